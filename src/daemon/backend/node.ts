@@ -4,6 +4,7 @@ import type { Ipv4Prefix, Ipv6Prefix, Prefix, UnderlayAddress } from '../../../d
 import type { IpFamily } from '../../base/ip-family.ts'
 import type { PlainBackend } from '../../config/backend-config.ts'
 import type { Encapsulation } from '../../config/mtu.ts'
+import type { SubnetRange } from '../../config/subnet-range.ts'
 import type { PublicAddresses } from '../../model/lease/lease.ts'
 
 export interface NodePlan {
@@ -23,6 +24,8 @@ export interface NodePlan {
   readonly directRouting?: boolean
   /** The backend, where it has no tunnel. */
   readonly plain?: PlainBackend
+  /** The IPv4 subnets that nodes choose from, for the backends of clouds. Default: the store assigns the subnets. */
+  readonly subnetRange?: SubnetRange<Ipv4Prefix> | undefined
   /** `Backend.GBP`: marks of packets cross the tunnel (draft-smith-vxlan-group-policy). Default: they do not. */
   readonly groupPolicy?: boolean
   /** `Backend.Learning`: the kernel's device learns MACs from the packets that it receives. Default: it does not. */

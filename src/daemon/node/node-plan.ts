@@ -5,6 +5,7 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf, IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
 import type { Log } from '../../base/log.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
+import { isCloudBackend } from '../../config/backends/cloud.ts'
 import { chooseMtu, followMtu, smallestOverlayBytes } from '../../config/mtu.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import type { UnderlayInterface } from '../../host/underlay/choice.ts'
@@ -47,6 +48,7 @@ export function planNode(
     untunnelled: planNetworks(config, backend.encapsulation === 'udp' ? ['ipv6'] : []),
     directRouting: backend.directRouting ?? false,
     ...(backend.plain === undefined ? {} : { plain: backend.plain }),
+    ...(isCloudBackend(backend.plain) && config.ipv4 !== null ? { subnetRange: config.ipv4 } : {}),
     groupPolicy: backend.groupPolicy ?? false,
     learning: backend.learning ?? false,
   }
@@ -104,7 +106,9 @@ export function localNode(plan: NodePlan, lease: Lease): LocalNode {
   })
   const { publicIp, publicIpv6 } = lease.attributes
   const own = plan.encapsulation === 'wireguard' ? { publicAddresses: { publicIp, publicIpv6 } } : {}
-  return { ...plan, ...own, tunnels, untunnelled: plan.untunnelled?.flatMap(withSubnet) ?? [] }
+  // Kubernetes assigns subnets from the whole network, whatever SubnetMin and SubnetMax say.
+  const assigned = lease.nodeName === undefined ? {} : { subnetRange: undefined }
+  return { ...plan, ...own, ...assigned, tunnels, untunnelled: plan.untunnelled?.flatMap(withSubnet) ?? [] }
 }
 
 /** The networks and subnets of a node, as subnet.env lists them. */

@@ -2,6 +2,7 @@
 // Instance N has the address 192.0.2.N, the interface eni-N and by default the subnet 10.244.N.0/24.
 import { onTestFinished } from 'vitest'
 import { parseIpv4 } from '../../../dataplane/wire/address.ts'
+import { parsePrefix } from '../../../dataplane/wire/prefix.ts'
 import type { LeaseStanding } from '../../../src/daemon/backend/backend.ts'
 import type { CloudAnswer, CloudRequest } from '../../../src/daemon/backend/cloud/cloud-client.ts'
 import { CloudRoutes } from '../../../src/daemon/backend/cloud/cloud-routes.ts'
@@ -15,6 +16,13 @@ import { temporaryDirectory } from './temporary-directory.ts'
 import { VirtualClock } from './virtual-clock.ts'
 
 export const CLOUD_RESYNC_MS = 60_000
+
+const SUBNET_RANGE = {
+  network: parsePrefix('10.244.0.0/16')!,
+  subnetLength: 24,
+  subnetMin: parseIpv4('10.244.1.0')!,
+  subnetMax: parseIpv4('10.244.252.0')!,
+}
 
 export const subnetOfHost = (host: number) => `10.244.${host}.0/24`
 
@@ -40,6 +48,7 @@ export class MemoryVpc {
   /** Instances in the VPC subnet of `rtb-b`. */
   readonly inSecondZone = new Set<number>()
   readonly stopped = new Set<number>()
+  readonly terminated = new Set<number>()
   /** Instances whose source/destination check is on. */
   readonly checked = new Set<number>()
   /** What reads show in place of the tables, while they lag. */
@@ -90,7 +99,8 @@ export class MemoryVpc {
     onTestFinished(() => backend.stop('keep'))
     const underlayAddress = parseIpv4(`192.0.2.${host}`)!
     await backend.prepare()
-    await backend.start(localNodeWith({ underlayAddress, networks: [networkOf('10.244.0.0/16', subnet)] }))
+    const node = localNodeWith({ underlayAddress, networks: [networkOf('10.244.0.0/16', subnet)] })
+    await backend.start({ ...node, subnetRange: options.isAssigned ? undefined : SUBNET_RANGE })
     await backend.setPeers(peers)
     const codes = () => backend.report().conditions.map(({ code }) => code)
     return { backend, log, standing, stateDirectory, codes }
@@ -125,8 +135,10 @@ export class MemoryVpc {
   #tables(): string {
     const routeOf = ([destination, target]: [string, string]) => {
       const host = /^eni-(\d+)$/.exec(target)?.[1]
-      const hop = host ? tag('networkInterfaceId', target) + tag('instanceId', `i-${host}`) : tag('gatewayId', target)
-      const state = this.stopped.has(Number(host)) ? 'blackhole' : 'active'
+      const isGone = this.terminated.has(Number(host))
+      const instance = isGone ? '' : tag('instanceId', `i-${host}`)
+      const hop = host ? tag('networkInterfaceId', target) + instance : tag('gatewayId', target)
+      const state = isGone || this.stopped.has(Number(host)) ? 'blackhole' : 'active'
       return tag('destinationCidrBlock', destination) + hop + tag('state', state) + tag('origin', 'CreateRoute')
     }
     const tables = Object.entries(this.frozen ?? this.tables).map(([id, routes]) => {
@@ -139,6 +151,8 @@ export class MemoryVpc {
 }
 
 interface NodeOptions {
+  /** True if the store assigns the subnets, as Kubernetes does. */
+  readonly isAssigned?: boolean
   readonly subnet?: string
   readonly routeTables?: readonly string[]
   readonly stateDirectory?: string

@@ -16,6 +16,8 @@ export interface CloudRoute {
   readonly isNodeRoute: boolean
   /** True if it delivers no packets: its next hop is stopped or gone. */
   readonly isDead: boolean
+  /** True if its next hop is an instance that no longer exists. One that is stopped may start again. */
+  readonly isOrphaned: boolean
   /** True if a node's route to the same destination can exist beside it, and is preferred. */
   readonly yields: boolean
 }
@@ -52,8 +54,8 @@ export interface CloudClient {
   remove(route: CloudRoute): Promise<void>
   /** Ends the obstacle of a view; absent where only the operator can. */
   enableForwarding?(target: string): Promise<void>
-  /** The addresses of a next hop in the last view; none if it is gone. Absent in a cloud with one table. */
-  addressesOf?(target: string): Promise<readonly string[]>
+  /** The addresses of a next hop in the last view; none if it is gone. */
+  addressesOf(target: string): Promise<readonly string[]>
   /** The command of the cloud's own program that does what `remove` does. */
   removalCommand(route: CloudRoute): readonly string[]
 }

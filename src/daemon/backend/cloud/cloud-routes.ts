@@ -115,7 +115,7 @@ export class CloudRoutes implements Backend {
     const isFirst = this.#peers === null
     this.#peers = peers
     this.#generation += 1
-    this.#running.stale.noteLeases(ipv4Subnets(peers))
+    this.#running.stale.noteLeases(peers)
     if (isFirst) await this.#awaitFirstCheck(this.#running)
     else this.#checkSoon()
     return this.#generation
@@ -237,5 +237,5 @@ export class CloudRoutes implements Backend {
 
 function cloudNodeOf(node: LocalNode): CloudNode {
   const { network, subnet } = networkFor(localNetworks(node), 'ipv4')!
-  return { network, subnet, address: formatAddress(node.tunnels[0].underlayAddress) }
+  return { network, subnet, range: node.subnetRange ?? null, address: formatAddress(node.tunnels[0].underlayAddress) }
 }

@@ -257,6 +257,7 @@ function tableOf(element: JsonObject): CloudTable {
     const instance = idAt(route, 'networkInterfaceId') || idAt(route, 'instanceId')
     const other = OTHER_TARGETS.map((name) => idAt(route, name)).find((one) => one !== '')
     const origin = textAt(route, 'origin')
+    const state = textAt(route, 'state')
     return [
       {
         table: id,
@@ -264,7 +265,9 @@ function tableOf(element: JsonObject): CloudTable {
         name: null,
         target: other ?? (instance || 'another kind of next hop'),
         isNodeRoute: other === undefined && instance !== '' && ['', 'CreateRoute'].includes(origin),
-        isDead: textAt(route, 'state') === 'blackhole',
+        isDead: state === 'blackhole',
+        // The route of a terminated instance keeps only its interface.
+        isOrphaned: state === 'blackhole' && textAt(route, 'instanceId') === '',
         yields: origin === 'EnableVgwRoutePropagation',
       },
     ]

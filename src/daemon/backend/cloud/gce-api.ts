@@ -26,6 +26,8 @@ interface GceCall {
   readonly permission: string
   readonly query?: Readonly<Record<string, string>>
   readonly body?: JsonObject
+  /** True if a reading asks for a resource that may have been deleted. */
+  readonly mayBeGone?: boolean
 }
 
 interface Refusal {
@@ -129,7 +131,7 @@ export class GceApi {
       return new CloudError(condition('cloud-permission-missing', named ?? call.permission, { holder }))
     }
     if (status >= 500 || code === '') return this.service.failure(`HTTP status ${status}, without a usable answer`)
-    const isOutdated = OUTDATED.includes(kind) && call.method !== 'GET'
+    const isOutdated = OUTDATED.includes(kind) && (call.method !== 'GET' || call.mayBeGone === true)
     return new CloudError(condition('cloud-call-refused', call.permission, { cause }), isOutdated)
   }
 

@@ -20,7 +20,9 @@ const PRIORITY = 1000
 const ROUTES_PER_PAGE = 500
 /** A network in auto mode takes the subnets of all regions from this range, those of future regions too. */
 const AUTO_MODE_RANGE = parsePrefix('10.128.0.0/9')!
-const DEAD_NEXT_HOP = ['NEXT_HOP_INSTANCE_NOT_FOUND', 'NEXT_HOP_NOT_RUNNING', 'NEXT_HOP_ADDRESS_NOT_ASSIGNED']
+const GONE_NEXT_HOP = ['NEXT_HOP_INSTANCE_NOT_FOUND', 'NEXT_HOP_ADDRESS_NOT_ASSIGNED']
+const DEAD_NEXT_HOP = [...GONE_NEXT_HOP, 'NEXT_HOP_NOT_RUNNING', 'NEXT_HOP_INSTANCE_NOT_ON_NETWORK']
+const INSTANCE_PATH = /^projects\/[\w.:-]+\/zones\/[\w-]+\/instances\/[\w-]+$/
 /** Members of a route that name its next hop, beside an instance and an address. */
 const OTHER_NEXT_HOPS = ['Gateway', 'Ilb', 'VpnTunnel', 'Peering', 'Network', 'Hub'].map((kind) => `nextHop${kind}`)
 
@@ -90,6 +92,18 @@ export class GceClient implements CloudClient {
     }
   }
 
+  async addressesOf(target: string): Promise<readonly string[]> {
+    if (parseIpv4(target) !== null) return [target]
+    if (!INSTANCE_PATH.test(target)) return []
+    try {
+      const call = { method: 'GET', path: target, permission: 'compute.instances.get', mayBeGone: true } as const
+      return objectsAt(await this.#api.call(call), 'networkInterfaces').flatMap(addressesOfInterface)
+    } catch (error) {
+      if (error instanceof CloudError && error.isOutdated) return []
+      throw error
+    }
+  }
+
   removalCommand({ table, destination }: CloudRoute): readonly string[] {
     return ['gcloud', 'compute', 'routes', 'delete', routeName(destination), '--project', projectOf(table), '--quiet']
   }
@@ -105,6 +119,11 @@ export class GceClient implements CloudClient {
     }
     return this.#reserved.get(network) ?? null
   }
+}
+
+/** Its private address, and the public ones that the cloud translates to it. */
+function addressesOfInterface(element: JsonObject): string[] {
+  return [textAt(element, 'networkIP'), ...objectsAt(element, 'accessConfigs').map((access) => textAt(access, 'natIP'))]
 }
 
 /** `flannel-10-5-3-0-24`, as flannel names it. */
@@ -135,13 +154,15 @@ function routeIn(network: string, route: JsonObject): CloudRoute | null {
   if (table !== network && !hasFlannelName) return null
   const instance = pathOf(textAt(route, 'nextHopInstance') || textAt(route, 'nextHopIp'))
   const other = OTHER_NEXT_HOPS.map((member) => pathOf(textAt(route, member))).find((one) => one !== '')
+  const warnings = objectsAt(route, 'warnings').map((warning) => textAt(warning, 'code'))
   return {
     table,
     destination,
     name,
     target: instance || (other ?? 'another kind of next hop'),
     isNodeRoute: table === network && hasFlannelName && instance !== '',
-    isDead: objectsAt(route, 'warnings').some((warning) => DEAD_NEXT_HOP.includes(textAt(warning, 'code'))),
+    isDead: warnings.some((code) => DEAD_NEXT_HOP.includes(code)),
+    isOrphaned: warnings.some((code) => GONE_NEXT_HOP.includes(code)),
     yields: !hasFlannelName && Number(route.priority) > PRIORITY,
   }
 }

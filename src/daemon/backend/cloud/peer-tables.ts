@@ -21,7 +21,6 @@ export class PeerTables {
   /** Resolves with those of the tables that have the route of a peer. */
   async among(tables: readonly CloudTable[], peers: readonly Lease[], calls: CheckCalls): Promise<CloudTable[]> {
     const addresses = new Map(peers.map((peer) => [nameOf(peer), identityInWords(peer.attributes)]))
-    const lookUp = this.#client.addressesOf?.bind(this.#client)
     const known = this.#answers
     const current = new Map<string, boolean>()
     const found: CloudTable[] = []
@@ -32,7 +31,7 @@ export class PeerTables {
       })
       const isProven = () => candidates.some(({ key }) => known.get(key) === true)
       for (const { target, address, key } of candidates.filter(({ key }) => !known.has(key)).slice(0, MAX_LOOKUPS)) {
-        const answer = lookUp === undefined || isProven() ? null : await calls.attempt(() => lookUp(target))
+        const answer = isProven() ? null : await calls.attempt(() => this.#client.addressesOf(target))
         if (answer !== null) known.set(key, answer.result.includes(address))
       }
       for (const { key } of candidates) if (known.has(key)) current.set(key, known.get(key) === true)

@@ -1,6 +1,7 @@
 // What a reading of the cloud means for a node, as pure functions: the tables that need its route, the state of that route
 // in each, and the peers that have one.
 import { containsPrefix, formatPrefix, type Ipv4Prefix, samePrefix } from '../../../../dataplane/index.ts'
+import type { SubnetRange } from '../../../config/subnet-range.ts'
 import { identityInWords, type Lease, tunnelFor } from '../../../model/lease/lease.ts'
 import { condition } from '../../../model/status/conditions.ts'
 import type { PeerPath, PeerPaths } from '../../../model/status/peer-paths.ts'
@@ -10,6 +11,8 @@ export interface CloudNode {
   /** The pod network. */
   readonly network: Ipv4Prefix
   readonly subnet: Ipv4Prefix
+  /** The subnets that nodes choose from; `null` where the store assigns them. */
+  readonly range: SubnetRange<Ipv4Prefix> | null
   /** The address of the underlay interface. */
   readonly address: string
 }

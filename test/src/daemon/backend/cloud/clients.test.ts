@@ -167,6 +167,7 @@ describe('Compute Engine', () => {
       if (pathname.startsWith('/computeMetadata/')) return ok(METADATA[pathname.split('/').at(-1)!])
       if (method !== 'GET' || pathname.includes('/operations/'))
         return answers.length > 1 ? answers.shift()! : answers[0]!
+      if (pathname.endsWith('/gone')) return refusal(404, 'notFound')
       if (pathname.endsWith('/routes')) return ok({ items: routes })
       if (pathname.endsWith(network)) return ok({ autoCreateSubnetworks: true })
       return ok({ selfLink: LINK + INSTANCE, networkInterfaces: [{ network: LINK + network, networkIP: ADDRESS }] })
@@ -211,10 +212,17 @@ describe('Compute Engine', () => {
       { ...route, name: 'ipv6', destRange: '::/0' },
     ]
     expect((await onInstance({ routes }).client.read(ADDRESS)).tables[0]!.routes).toMatchObject([
-      { isNodeRoute: true, isDead: true, target: INSTANCE },
+      { isNodeRoute: true, isDead: true, isOrphaned: false, target: INSTANCE },
       { isNodeRoute: false, yields: true },
       { isNodeRoute: false, table: 'projects/own/global/networks/other' },
     ])
+  })
+
+  test('finds the addresses of a next hop, and none of an instance that is gone', async () => {
+    const { client } = onInstance()
+    expect(await client.addressesOf(INSTANCE)).toEqual([ADDRESS])
+    expect(await client.addressesOf('192.0.2.7')).toEqual(['192.0.2.7'])
+    expect(await client.addressesOf(INSTANCE.replace('node-1', 'gone'))).toEqual([])
   })
 
   const quota = { errors: [{ code: 'QUOTA_EXCEEDED', message: "Quota 'ROUTES' exceeded. Limit: 100.0 globally." }] }

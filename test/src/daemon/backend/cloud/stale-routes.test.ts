@@ -1,5 +1,5 @@
 // Which routes a node removes, and when; and many nodes that check at once.
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { CLOUD_RESYNC_MS, cloudLease, MemoryVpc, subnetOfHost } from '../../../../support/host/memory-vpc.ts'
 import { prefixes } from '../../../../support/host/peer-lease.ts'
 
@@ -32,7 +32,10 @@ test('the route of a lease that has ended is removed, but not within one interva
 })
 
 test.each([
-  ['to a stopped instance', '10.244.9.0/24', 'eni-8', false],
+  ['to a terminated instance', '10.244.9.0/24', 'eni-8', false],
+  ['to a stopped instance whose lease was never seen', '10.244.9.0/24', 'eni-7', true],
+  ['below SubnetMin, to a terminated instance', '10.244.0.0/24', 'eni-8', true],
+  ['above SubnetMax, to this instance', '10.244.253.0/24', 'eni-1', true],
   ['to this instance, of an earlier subnet', '10.244.9.0/24', 'eni-1', false],
   ['to a running instance whose lease was never seen', '10.244.9.0/24', 'eni-9', true],
   ['outside the network', '10.99.0.0/24', 'eni-8', true],
@@ -41,12 +44,61 @@ test.each([
   ['to a gateway', '10.244.9.0/24', 'igw-1', true],
 ])('a route without a lease %s: %s via %s stays: %s', async (_, destination, target, stays) => {
   const vpc = new MemoryVpc()
-  vpc.stopped.add(8)
+  vpc.stopped.add(7)
+  vpc.terminated.add(8)
   for (const table of Object.values(vpc.tables)) table[destination] = target
   await vpc.start(1)
   await vpc.clock.advance(THREE_CHECKS_MS)
   // No node uses the second table.
   expect(Object.values(vpc.tables).map((table) => destination in table)).toEqual([stays, true])
+})
+
+test('where the store assigns the subnets, the first of the network can have had a lease', async () => {
+  const vpc = new MemoryVpc()
+  vpc.terminated.add(8)
+  vpc.tables['rtb-a'] = { '10.244.0.0/24': 'eni-8', '10.244.9.0/25': 'eni-8' }
+  await vpc.start(1, [], { isAssigned: true })
+  await vpc.clock.advance(THREE_CHECKS_MS)
+  expect(Object.keys(vpc.tables['rtb-a'])).toEqual(['10.244.9.0/25', subnetOfHost(1)])
+})
+
+describe('another cluster in the same table, with the subnet of a node that leaves', () => {
+  test.each(['running', 'stopped'])('keeps its route to a %s instance, which is looked up once', async (state) => {
+    const { vpc, backend } = await withPeer()
+    vpc.tables['rtb-a']![GONE] = 'eni-9'
+    if (state === 'stopped') vpc.stopped.add(9)
+    await backend.setPeers([])
+    await vpc.clock.advance(10 * THREE_CHECKS_MS)
+    expect(vpc.tables['rtb-a']![GONE]).toBe('eni-9')
+    const count = (action: string) => vpc.calls.filter((call) => call === action).length
+    expect(count('DescribeInstances')).toBe(count('DescribeRouteTables') + 1)
+  })
+
+  test('has its route deleted at most once, if the instance of that node has joined it', async () => {
+    const { vpc, backend } = await withPeer()
+    await backend.setPeers([])
+    for (let second = 0; second < 3600; second += 10) {
+      await vpc.clock.advance(10_000)
+      vpc.tables['rtb-a']![GONE] = 'eni-2'
+    }
+    expect(vpc.writes.filter((write) => write.includes('DeleteRoute'))).toEqual([`1 DeleteRoute rtb-a ${GONE}`])
+  })
+})
+
+test('the route of a stopped instance is removed when its lease has ended', async () => {
+  const { vpc, backend, isRouted } = await withPeer()
+  vpc.stopped.add(2)
+  await backend.setPeers([])
+  await vpc.clock.advance(THREE_CHECKS_MS)
+  expect(isRouted()).toBe(false)
+})
+
+test('a lease with another public address is recognised by the addresses of its Node', async () => {
+  const { vpc, backend, isRouted } = await withPeer()
+  await backend.setPeers([{ ...cloudLease(77, GONE), nodeAddresses: [cloudLease(2).attributes.publicIp] }])
+  await backend.setPeers([])
+  await vpc.clock.advance(THREE_CHECKS_MS)
+  expect(isRouted()).toBe(false)
 })
 
 test('the route of a stopped instance stays while its lease lives, also one that is left out', async () => {

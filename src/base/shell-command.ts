@@ -1,0 +1,21 @@
+// Commands that are printed for an operator, who runs them as root. Names of devices, files and nodes come from outside,
+// so a command is a list of words, and only this file turns the list into text.
+import { shellWord } from './text.ts'
+
+/** A shell reads such a first word as the assignment of a variable, and runs the second word. */
+const ASSIGNMENT = /^\w+\+?=/
+
+/**
+ * Returns the line that a POSIX shell splits into exactly these words. A word is quoted only if it needs that. Syntax
+ * of the shell, such as `|`, `>` or `NAME=value`, belongs in the text around the result.
+ */
+export function shellCommand(...words: readonly (string | number)[]): string {
+  const quoted = words.map((word) => shellWord(String(word)))
+  if (ASSIGNMENT.test(quoted[0] ?? '')) quoted[0] = `'${quoted[0]}'`
+  return quoted.join(' ')
+}
+
+/** Returns a path in a form that no program takes for an option. */
+export function pathOperand(path: string): string {
+  return path.startsWith('-') ? `./${path}` : path
+}

@@ -6,6 +6,7 @@ import { CommanderError } from 'commander'
 import { systemClock } from './base/clock.ts'
 import { EXIT, FlanneletteError } from './base/errors.ts'
 import { readerOf } from './base/log-line.ts'
+import { shellCommand } from './base/shell-command.ts'
 import { escapeWrites } from './base/standard-streams.ts'
 import { terminalOf } from './base/terminal.ts'
 import { packageVersion } from './base/version.ts'
@@ -112,7 +113,7 @@ function printFailure(failure: Failure, { err, form = 'plain' }: Output): void {
 
 /** Converts Commander's error to our format: `error: unknown option '--x'` gets our name and a remedy. */
 function usageFailure(text: string, command: CliCommand): Failure {
-  const remedy = `see ${command.path.join(' ')} --help`
+  const remedy = `see ${shellCommand(...command.path, '--help')}`
   return { code: 'usage', message: text.replace(/^error: /, '').replace(/[.\s]+$/, ''), remedy }
 }
 

@@ -19,3 +19,16 @@ export function shellCommand(...words: readonly (string | number)[]): string {
 export function pathOperand(path: string): string {
   return path.startsWith('-') ? `./${path}` : path
 }
+
+/** Returns a name that is no path, such as a key or a unit, after `--` if a program would take it for an option. */
+export function nameOperand(name: string): string[] {
+  return name.startsWith('-') ? ['--', name] : [name]
+}
+
+/**
+ * Returns the words that select a device in `ip link`, which takes a name such as `br` or `up` for one of its keywords.
+ * No keyword has a digit, or starts as flannel's devices do.
+ */
+export function linkOperand(name: string): string[] {
+  return /^(?!flannel)[a-z_-]+$/.test(name) ? ['dev', name] : [name]
+}

@@ -1,5 +1,6 @@
 // `flannelette add-member`: adds a member to the etcd of `init`.
 import { resolve } from 'node:path'
+import { shellCommand } from '../base/shell-command.ts'
 import { shellWord } from '../base/text.ts'
 import { STORE_DIRECTORY, storePaths } from '../setup/store/layout.ts'
 import { CliCommand } from './usage/command.ts'
@@ -24,7 +25,7 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
       const lines = [
         `added ${address} as the learner ${id}`,
         `Copy ${shellWord(target)} to that host as ${STORE_DIRECTORY}, and start etcd there. Then, on this host:`,
-        `  . ${storePaths(directory).etcdctlVariables} && etcdctl member promote ${id}`,
+        `  ${shellCommand('.', storePaths(directory).etcdctlVariables)} && ${shellCommand('etcdctl', 'member', 'promote', id)}`,
       ]
       output.out(resultText(flags.output, { id, address, directory: target }, `${lines.join('\n')}\n`))
     })

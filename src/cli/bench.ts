@@ -5,9 +5,10 @@ import { writeFileAtomically, writingProblem } from '../base/atomic-file.ts'
 import { checkCount } from '../base/check-count.ts'
 import { EXIT, FlanneletteError, usageError } from '../base/errors.ts'
 import { InputTooLargeError } from '../base/input-limits.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import { eraseLine } from '../base/standard-streams.ts'
 import { terminalOf } from '../base/terminal.ts'
-import { jsonText, shellWord, withPort } from '../base/text.ts'
+import { jsonText, withPort } from '../base/text.ts'
 import { readTextFile } from '../base/text-input.ts'
 import { JsonProblem, parsePlainJson } from '../config/json-document.ts'
 import { isInstalled, MissingProgramError } from '../host/command.ts'
@@ -142,7 +143,7 @@ async function measure(flags: Flags, output: Writers): Promise<number> {
     throw new FlanneletteError('not-permitted', message, { remedy: 'run it as root' })
   }
   requirePrograms(flags.peer?.flatMap(({ name, program }) => [program, 'ping', ...OTHER_OVERLAYS[name].needs]))
-  const command = ['flannelette', ...process.argv.slice(2)].map(shellWord).join(' ')
+  const command = shellCommand('flannelette', ...process.argv.slice(2))
   const { clear, ...lines } = progressLines(output)
   const result = await runBench(plan, { rounds, seconds, command, signal: interruption(), ...lines }).finally(clear)
   if (result.entries.length === 0) return EXIT.failed

@@ -7,6 +7,7 @@ import { isDirectory } from '../base/directories.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { InputTooLargeError } from '../base/input-limits.ts'
 import { fileProblem, readRegularFile } from '../base/own-file.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import { readTextFile } from '../base/text-input.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { type RouteInfo, showJson } from '../host/ip.ts'
@@ -98,6 +99,6 @@ async function refuseRouteElsewhere(subnet: string | null): Promise<void> {
   const route = routes.find(({ dst, gateway }) => dst === subnet && gateway !== undefined)
   if (route === undefined) return
   throw new FlanneletteError('network-overlap', `there is a route to ${subnet} via ${route.gateway} already`, {
-    remedy: `remove it with "ip route delete ${subnet} via ${route.gateway}"`,
+    remedy: `remove it with "${shellCommand('ip', 'route', 'delete', subnet, 'via', route.gateway!)}"`,
   })
 }

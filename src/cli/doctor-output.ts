@@ -1,7 +1,9 @@
 // Renders doctor's report: as text, short if there are no problems, or as data.
+
+import { shellCommand } from '../base/shell-command.ts'
 import { table } from '../base/table.ts'
 import { mark, markColumn, paint, type Terminal } from '../base/terminal.ts'
-import { escapeControls, pluralize, shellWord } from '../base/text.ts'
+import { escapeControls, pluralize } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import type { BundledFile } from '../tools/doctor/bundle.ts'
 import type { ReportedFinding, Severity } from '../tools/doctor/finding.ts'
@@ -122,6 +124,6 @@ function closingLine(report: DoctorReport): string {
 /** The contents of a bundle, so that the operator can read it before sending it. `path`: `null` for standard output. */
 export function bundleText(path: string | null, files: readonly BundledFile[]): string {
   const rows = files.map(({ name, bytes }) => `  ${String(bytes).padStart(9)}  ${escapeControls(name)}\n`).join('')
-  const read = `read it before you send it: tar -xOzf ${path === null ? 'FILE' : escapeControls(shellWord(path))} | less`
+  const read = `read it before you send it: ${shellCommand('tar', '-xOzf', path ?? 'FILE')} | less`
   return `\n${escapeControls(path ?? 'the bundle')} contains, with secrets masked:\n${rows}${read}\n`
 }

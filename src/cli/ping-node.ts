@@ -4,8 +4,8 @@ import { setMaxListeners } from 'node:events'
 import { InvalidArgumentError, Option } from 'commander'
 import { checkCount } from '../base/check-count.ts'
 import { EXIT, type FlanneletteError, usageError } from '../base/errors.ts'
+import { nameOperand, shellCommand } from '../base/shell-command.ts'
 import { markColumn, type Terminal, terminalOf } from '../base/terminal.ts'
-import { shellWord } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { sharesNetwork } from '../host/process.ts'
@@ -92,12 +92,12 @@ async function pingNode(word: string, flags: Flags): Promise<number> {
 function otherNamespace(word: string, pid: number, stateDirectory: string): FlanneletteError {
   return usageError(
     `the daemon (pid ${pid}) runs in another network namespace`,
-    `run it there: nsenter -t ${pid} -n flannelette ping ${shellWord(word)} --state-dir ${shellWord(stateDirectory)}`,
+    `run it there: ${shellCommand('nsenter', '-t', pid, '-n', 'flannelette', 'ping', word, '--state-dir', stateDirectory)}`,
   )
 }
 
 function unannotatedNode(word: string): FlanneletteError {
-  const remedy = `a Node needs a podCIDR and the annotations of its daemon: kubectl describe node ${shellWord(word)}`
+  const remedy = `a Node needs a podCIDR and the annotations of its daemon: ${shellCommand('kubectl', 'describe', 'node', ...nameOperand(word))}`
   return usageError(`no Node "${word}" has a lease`, remedy)
 }
 

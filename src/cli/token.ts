@@ -1,5 +1,6 @@
 // `flannelette token`: prints the command with which a host joins, and replaces its token.
-import { shellWord } from '../base/text.ts'
+
+import { shellCommand } from '../base/shell-command.ts'
 import { STORE_DIRECTORY } from '../setup/store/layout.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
@@ -31,7 +32,7 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
         output.err('replaced the token; nodes that have joined continue\n')
       }
       const { address, token } = readJoinLine(directory)
-      const text = flags.quiet ? token : `flannelette join ${shellWord(address)} --token ${token}`
+      const text = flags.quiet ? token : shellCommand('flannelette', 'join', address, '--token', token)
       output.out(resultText(flags.output, { address, token }, `${text}\n`))
     })
 }

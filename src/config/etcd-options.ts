@@ -2,7 +2,7 @@
 import { isIP } from 'node:net'
 import { posix } from 'node:path'
 import { usageError } from '../base/errors.ts'
-import { shellWord } from '../base/text.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import { DEFAULT_ETCD_ENDPOINTS } from './flag-table.ts'
 import type { FlagValues } from './flag-values.ts'
 
@@ -122,15 +122,16 @@ export function keyUnder(prefix: string, name: string): string {
 }
 
 /** An etcdctl command with the endpoints and credentials of the daemon; etcdctl asks for the password. */
-export function etcdctlCommand({ endpoints, caFile, certFile, keyFile, username }: EtcdOptions): string {
+export function etcdctlCommand(options: EtcdOptions, ...words: string[]): string {
+  const { endpoints, caFile, certFile, keyFile, username } = options
   const flags = { endpoints: endpoints.join(','), cacert: caFile, cert: certFile, key: keyFile, user: username }
-  return commandLine('etcdctl', flags)
+  return shellCommand('etcdctl', ...flagWords(flags), ...words)
 }
 
 /** The command that copies this network from etcd's v2 key space. The operator fills in the password. */
 export function migrateCommandLine(options: EtcdOptions): string {
   const password = options.password === null ? '' : 'FLANNELETTE_ETCD_PASSWORD=PASSWORD '
-  return commandLine(`${password}flannelette migrate etcd-v2`, {
+  const flags = flagWords({
     'etcd-endpoints': options.endpoints.join(','),
     'etcd-prefix': options.prefix,
     'etcd-cafile': options.caFile,
@@ -138,11 +139,9 @@ export function migrateCommandLine(options: EtcdOptions): string {
     'etcd-keyfile': options.keyFile,
     'etcd-username': options.username,
   })
+  return password + shellCommand('flannelette', 'migrate', 'etcd-v2', ...flags)
 }
 
-function commandLine(program: string, flags: Readonly<Record<string, string | null>>): string {
-  const words = Object.entries(flags).flatMap(([name, value]) =>
-    value === null ? [] : [`--${name}`, shellWord(value)],
-  )
-  return [program, ...words].join(' ')
+function flagWords(flags: Readonly<Record<string, string | null>>): string[] {
+  return Object.entries(flags).flatMap(([name, value]) => (value === null ? [] : [`--${name}`, value]))
 }

@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { FlanneletteError } from '../base/errors.ts'
 import { IP_FAMILIES } from '../base/ip-family.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import { withPort } from '../base/text.ts'
 import { decodeBackend } from '../config/decode-backend.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
@@ -68,7 +69,10 @@ async function takenListeners({ healthzIp, healthzPort, metricsAddress, webListe
       await once(server.close(), 'close')
     } catch (error) {
       const message = `cannot listen on TCP ${withPort(host, port)} (${(error as NodeJS.ErrnoException).code})`
-      obstacles.push({ message, remedy: `choose another address, or find the holder: ss -ltnp sport = :${port}` })
+      obstacles.push({
+        message,
+        remedy: `choose another address, or find the holder: ${shellCommand('ss', '-ltnp', 'sport', '=', `:${port}`)}`,
+      })
     }
   }
   return obstacles

@@ -1,6 +1,6 @@
 // Faults of the bridge of this node's pods, each with the command that cures it. The daemon and doctor share this verdict.
 import { containsAddress, formatAddress, formatPrefix, type Prefix, parseIpAddress } from '../../dataplane/index.ts'
-import { shellWord } from '../base/text.ts'
+import { linkOperand, shellCommand } from '../base/shell-command.ts'
 import type { LinkInfo } from './ip.ts'
 import { bridgesIn, isBridge } from './pod-bridge.ts'
 
@@ -71,7 +71,7 @@ function staleFault({ ifname, addr_info = [] }: LinkInfo, subnets: readonly PodS
       bridge: ifname,
       kind: 'stale',
       cause: `${ifname} has ${wrong.text}, but the subnet of this node is ${formatPrefix(subnet)}: new pods cannot be created`,
-      remedy: `drain the node, then: ip link delete ${shellWord(ifname)} (the CNI plugin or container engine creates it again)`,
+      remedy: `drain the node, then: ${shellCommand('ip', 'link', 'delete', ...linkOperand(ifname))} (the CNI plugin or container engine creates it again)`,
     }
   }
   return null
@@ -82,8 +82,8 @@ function unusableFault({ ifname, flags }: LinkInfo, missing: readonly Prefix[]):
   const isDown = !flags.includes('UP')
   if (!isDown && missing.length === 0) return null
   const commands = [
-    ...(isDown ? [`ip link set ${shellWord(ifname)} up`] : []),
-    ...missing.map((subnet) => `ip address add ${gatewayOf(subnet)} dev ${shellWord(ifname)}`),
+    ...(isDown ? [shellCommand('ip', 'link', 'set', ...linkOperand(ifname), 'up')] : []),
+    ...missing.map((subnet) => shellCommand('ip', 'address', 'add', gatewayOf(subnet), 'dev', ifname)),
   ]
   const state = isDown ? 'is down' : `has no address in ${missing.map(formatPrefix).join(' and ')}`
   const cause = `${ifname}, the bridge of the pods, ${state}: its pods are cut off`

@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs'
 import { constants } from 'node:os'
 import { FlanneletteError } from '../base/errors.ts'
 import { memoizeLast } from '../base/memoize.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import { namespacePath, withOwnNamespaces } from './user-namespace.ts'
 
 export interface CommandOptions {
@@ -167,7 +168,7 @@ function failure(argv: readonly string[], cause: string, namespace: string | und
 
 function failureInWords(argv: readonly string[], cause: string, namespace: string | undefined): string {
   const where = namespace === undefined ? '' : ` (in namespace ${namespace})`
-  return `\`${argv.join(' ')}\` failed${where}: ${cause}`
+  return `\`${shellCommand(...argv)}\` failed${where}: ${cause}`
 }
 
 /** A program was killed at its time limit. */
@@ -179,7 +180,7 @@ export class TimeLimitError extends FlanneletteError {
 
 function startFailure(program: string, argv: readonly string[], cause: Error): FlanneletteError {
   if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return new MissingProgramError(program)
-  return new FlanneletteError('host-command', `\`${argv.join(' ')}\` could not run: ${cause.message}`, { cause })
+  return new FlanneletteError('host-command', `\`${shellCommand(...argv)}\` could not run: ${cause.message}`, { cause })
 }
 
 /** A program is not in PATH. */
@@ -195,7 +196,7 @@ export class MissingProgramError extends FlanneletteError {
 /** Returns `null` for a program whose package is not known. */
 export function installRemedy(program: string): string | null {
   const debianPackage = PACKAGES[program]
-  return debianPackage === undefined ? null : `install it: apt-get install ${debianPackage}`
+  return debianPackage === undefined ? null : `install it: ${shellCommand('apt-get', 'install', debianPackage)}`
 }
 
 /** The program in PATH is BusyBox's reduced version, so the full one is missing. */

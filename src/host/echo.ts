@@ -73,7 +73,7 @@ export async function echo(address: string, options: EchoOptions, where: InNames
 async function sendSeries(address: string, options: EchoOptions, where: InNamespace) {
   const { count, waitMs = DEFAULT_WAIT_MS, intervalMs = DEFAULT_INTERVAL_MS, packetBytes, dontFragment } = options
   const argv = [
-    ...`ping -n -c ${count} -W ${waitMs / 1000} -i ${intervalMs / 1000}`.split(' '),
+    ...['ping', '-n', '-c', String(count), '-W', String(waitMs / 1000), '-i', String(intervalMs / 1000)],
     ...(packetBytes === undefined ? [] : ['-s', String(packetBytes - echoHeaderBytes(address))]),
     ...(dontFragment === undefined ? [] : ['-M', dontFragment ? 'do' : 'dont']),
     ...(options.source === undefined ? [] : ['-I', options.source]),

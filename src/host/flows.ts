@@ -3,7 +3,7 @@
 
 import { formatAddress, formatPrefix, type Prefix, parseIpv6, prefixBehind } from '../../dataplane/index.ts'
 import type { IpFamily } from '../base/ip-family.ts'
-import { shellWord } from '../base/text.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
 import { routingMark } from './firewall/verdict/verdict.ts'
 import { type DescribedPacket, describePacket, type NeededPacket } from './packet.ts'
@@ -315,11 +315,13 @@ export function misroutingOf(flow: Flow): Misrouting | null {
   if (routing === undefined || expected === undefined) return null
   const { hops, rule, reverse } = routing
   const what = describePacket(packet)
-  const ip = packet.family === 'ipv6' ? 'ip -6' : 'ip'
-  const ask = `${ip} route get ${queryWords(routing.query).join(' ')}`
+  const ip = packet.family === 'ipv6' ? ['ip', '-6'] : ['ip']
+  const query = [...ip, 'route', 'get', ...queryWords(routing.query)]
+  const ask = shellCommand(...query)
   if (routing.isMarkUnknown) {
     const cause = `the route of ${what} is not known: it depends on a mark that the firewall may set`
-    return { effect: 'unknown', rule: null, cause, remedy: `try the marks of ${ip} rule show: ${ask} mark MARK` }
+    const remedy = `try the marks of ${shellCommand(...ip, 'rule', 'show')}: ${shellCommand(...query, 'mark', 'MARK')}`
+    return { effect: 'unknown', rule: null, cause, remedy }
   }
   if (hops.length === 0 && packet.hasReversePath === false && packet.family === 'ipv4' && reverse !== null) {
     const cause = `rp_filter discards ${what} on ${packet.inputDevice}: the reply ${describeDecision(reverse)}`
@@ -328,7 +330,7 @@ export function misroutingOf(flow: Flow): Misrouting | null {
       effect: 'lost',
       rule: reverse.rule,
       cause,
-      remedy: `correct the route of the reply, or: sysctl -w ${shellWord(`${setting}=2`)}`,
+      remedy: `correct the route of the reply, or: ${shellCommand('sysctl', '-w', `${setting}=2`)}`,
     }
   }
   if (hops.length === 0 && routing.route === null && rule === null && packet.direction === 'forward') {
@@ -337,7 +339,7 @@ export function misroutingOf(flow: Flow): Misrouting | null {
       effect: 'lost',
       rule,
       cause: `the kernel does not forward ${what}`,
-      remedy: `check forwarding and the route: sysctl ${shellWord(setting)}; ${ask}`,
+      remedy: `check forwarding and the route: ${shellCommand('sysctl', setting)}; ${ask}`,
     }
   }
   const leavesHost = kind === 'tunnel' && packet.direction === 'output' && hops.length > 0
@@ -349,6 +351,7 @@ export function misroutingOf(flow: Flow): Misrouting | null {
   return { effect: leavesHost ? 'detour' : 'lost', rule, cause, remedy }
 }
 
-function exemption(ip: string, { priority }: PolicyRule, destination = ''): string {
-  return `delete the rule, or put an exception before it: ${ip} rule add to ${destination} lookup main priority ${Math.max(0, priority - 1)}`
+function exemption(ip: readonly string[], { priority }: PolicyRule, destination = ''): string {
+  const rule = ['to', destination, 'lookup', 'main', 'priority', Math.max(0, priority - 1)]
+  return `delete the rule, or put an exception before it: ${shellCommand(...ip, 'rule', 'add', ...rule)}`
 }

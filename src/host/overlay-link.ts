@@ -12,7 +12,7 @@ import {
 } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { familyOf, IP_FAMILIES, type IpFamily } from '../base/ip-family.ts'
-import { shellWord } from '../base/text.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import type { InNamespace } from './command.ts'
 import { batch, type LinkInfo, type RouteInfo, readLink, showFamilies } from './ip.ts'
 import {
@@ -83,7 +83,11 @@ export function judgeOverlayDevice(name: string, link: LinkInfo | null): Overlay
   if (kind === 'tun' && mode === 'tun' && link.ifalias === DEVICE_ALIAS) return { kind: 'ours', link }
   const type = kind === 'tun' ? String(mode ?? 'tun') : (kind ?? 'physical')
   const alias = kind === 'tun' && mode === 'tun' ? ` without the alias "${DEVICE_ALIAS}"` : ''
-  return { kind: 'foreign', what: `a ${type} device${alias}`, removeCommand: `ip link delete dev ${shellWord(name)}` }
+  return {
+    kind: 'foreign',
+    what: `a ${type} device${alias}`,
+    removeCommand: shellCommand('ip', 'link', 'delete', 'dev', name),
+  }
 }
 
 /**
@@ -127,7 +131,7 @@ export class RouteConflictError extends FlanneletteError {
   constructor(network: string, conflicting: RouteInfo) {
     const route = describeRoute(conflicting)
     super('network-overlap', `a conflicting route takes the packets to ${network}: ${route}`, {
-      remedy: `if no program needs it: ip route delete ${conflicting.dst}`,
+      remedy: `if no program needs it: ${shellCommand('ip', 'route', 'delete', conflicting.dst)}`,
     })
     this.network = network
     this.route = route

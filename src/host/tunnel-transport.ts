@@ -8,8 +8,8 @@ export interface TunnelTransport {
   readonly name: string
   /** `UDP 8472`, `IP protocol 4`. */
   readonly shortName: string
-  /** An expression of tcpdump. */
-  readonly capture: string
+  /** The words of an expression of tcpdump. */
+  readonly capture: readonly string[]
   /** A match of nft. */
   readonly nft: string
   /** Arguments of iptables. */
@@ -21,7 +21,7 @@ export interface TunnelTransport {
 const IPIP: TunnelTransport = {
   name: `IP protocol ${ipv4.PROTOCOL_IPIP}`,
   shortName: `IP protocol ${ipv4.PROTOCOL_IPIP}`,
-  capture: `ip proto ${ipv4.PROTOCOL_IPIP}`,
+  capture: ['ip', 'proto', String(ipv4.PROTOCOL_IPIP)],
   nft: `ip protocol ${ipv4.PROTOCOL_IPIP}`,
   iptables: ['-p', String(ipv4.PROTOCOL_IPIP)],
   packet: { protocol: 'ipip' },
@@ -32,7 +32,7 @@ export function tunnelTransport(port: number): TunnelTransport {
   return {
     name: `UDP port ${port}`,
     shortName: `UDP ${port}`,
-    capture: `udp port ${port}`,
+    capture: ['udp', 'port', String(port)],
     nft: `udp dport ${port}`,
     iptables: ['-p', 'udp', '--dport', String(port)],
     packet: { protocol: 'udp', destinationPort: port },

@@ -16,6 +16,7 @@ import { removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { holdFileLock } from '../base/file-lock.ts'
 import { kindAt } from '../base/own-file.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import { jsonText, shellWord } from '../base/text.ts'
 import { isInstalledForNamespaces, MissingProgramError } from '../host/command.ts'
 import { endProcesses, identify } from '../host/process.ts'
@@ -164,7 +165,7 @@ function writePrivateFiles(pid: number, directory: string): void {
   script(
     `${WRAPPERS}/tcpdump`,
     `export PATH=${shellWord(namespacePath())}`,
-    `exec nsenter --user=/proc/${pid}/fd/${TCPDUMP_FD} --preserve-credentials tcpdump "$@"`,
+    `exec ${shellCommand('nsenter', `--user=/proc/${pid}/fd/${TCPDUMP_FD}`, '--preserve-credentials', 'tcpdump')} "$@"`,
   )
   symlinkSync(directory, root + HOLDER_FILES.userLink)
 }

@@ -6,6 +6,7 @@ import { writeFileAtomically } from '../base/atomic-file.ts'
 import { removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { readOwnFile } from '../base/own-file.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import { jsonText } from '../base/text.ts'
 import { identify, isAlive, type ProcessIdentity } from '../host/process.ts'
 import { isRoot, namespacesDirectory, userDirectory } from '../host/user-namespace.ts'
@@ -168,7 +169,7 @@ export function newerLabProblem(name: string): string | null {
 export function refuseNewerLab(name: string): void {
   const problem = newerLabProblem(name)
   if (problem === null) return
-  const remedy = `use the flannelette that brought it up, or remove it: flannelette lab down --name ${name}`
+  const remedy = `use the flannelette that brought it up, or remove it: ${shellCommand('flannelette', 'lab', 'down', '--name', name)}`
   throw new FlanneletteError('lab-state', `cannot open the lab "${name}": ${problem}`, { remedy })
 }
 
@@ -218,7 +219,7 @@ export function requireLabState(name: string): LabState {
   const remedy =
     others.length === 0
       ? 'bring one up: flannelette lab up'
-      : `bring it up with flannelette lab up --name ${name}, or name another: ${others.join(', ')}`
+      : `bring it up with ${shellCommand('flannelette', 'lab', 'up', '--name', name)}, or name another: ${others.join(', ')}`
   const what = state === null ? `there is no lab "${name}"` : `the lab "${name}" is not up`
   throw new FlanneletteError('lab-state', what, { remedy })
 }

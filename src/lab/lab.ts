@@ -5,6 +5,7 @@ import { writeFileAtomically } from '../base/atomic-file.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { holdFileLock } from '../base/file-lock.ts'
 import type { IpFamily } from '../base/ip-family.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import { attempt, type CommandOptions, type CommandResult } from '../host/command.ts'
 import { endProcesses, identify, signal, waitGone } from '../host/process.ts'
 import { hasLostHolder, isRoot, userDirectory } from '../host/user-namespace.ts'
@@ -127,7 +128,7 @@ export class Lab {
     refuseLabOfRoot(name)
     const lab = Lab.open(name)
     if (!hasLostHolder()) return lab
-    const remedy = `remove it: flannelette lab down --name ${name}`
+    const remedy = `remove it: ${shellCommand('flannelette', 'lab', 'down', '--name', name)}`
     throw new FlanneletteError('lab-state', `the namespaces of the lab "${name}" are gone`, { remedy })
   }
 
@@ -386,7 +387,7 @@ export class Lab {
     const { daemon } = this.host(name)
     if (daemon === null || !signal(daemon, 'SIGKILL')) {
       throw new FlanneletteError('lab-state', `the daemon of ${name} does not run`, {
-        remedy: `start it again: flannelette lab heal ${name}`,
+        remedy: `start it again: ${shellCommand('flannelette', 'lab', 'heal', name)}`,
       })
     }
     await waitGone([daemon], 2_000)

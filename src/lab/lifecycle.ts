@@ -3,6 +3,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { formatPrefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import { pluralize } from '../base/text.ts'
 import { attempt, commandFailure } from '../host/command.ts'
 import { batch } from '../host/ip.ts'
@@ -198,7 +199,7 @@ export async function claimName(state: LabState, progress: UpContext['progress']
     progress?.(`removing the stale lab "${name}": ${why}`)
     await removeParts(name)
   } else if (existing?.phase === 'up') {
-    throw taken('is up already', `take it down first: flannelette lab down --name ${name}`)
+    throw taken('is up already', `take it down first: ${shellCommand('flannelette', 'lab', 'down', '--name', name)}`)
   }
   if (!claimLab(state)) throw taken('is being started by another process', 'wait for it')
 }

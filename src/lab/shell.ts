@@ -1,7 +1,7 @@
 // Command lines that put an operator into a member of a lab: its network, its hostname, and a prompt that names it.
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { withOwnProgram } from '../base/own-program.ts'
-import { shellWord } from '../base/text.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import { inNamespace } from '../host/command.ts'
 import { labFiles } from './lab-state.ts'
 import type { Endpoint } from './ping.ts'
@@ -19,9 +19,9 @@ export function inMember({ name, namespace }: Omit<Endpoint, 'address'>, words: 
 /** Writes the start-up file of a lab's shells, and returns the command line of a shell in which `flannelette` is this build. */
 export function interactiveShell(lab: string): string[] {
   const path = `${labFiles(lab).directory}/bashrc`
-  const program = withOwnProgram(['flannelette']).map(shellWord)
+  const program = shellCommand(...withOwnProgram(['flannelette']))
   const lines = [
-    `function flannelette { ${program.join(' ')} "$@"; }`,
+    `function flannelette { ${program} "$@"; }`,
     '[[ $- == *i* ]] || return 0',
     '[ -r ~/.bashrc ] && . ~/.bashrc',
     'unset PROMPT_COMMAND',

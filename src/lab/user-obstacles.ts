@@ -2,6 +2,7 @@
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { MAX_SOCKET_PATH_BYTES } from '../base/local-socket.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import { pluralize } from '../base/text.ts'
 import { WIREGUARD_DEVICES } from '../config/backends/wireguard.ts'
 import { programSocket } from '../config/wireguard-options.ts'
@@ -31,7 +32,7 @@ function readProc(path: string): string {
 export function namespaceRefusal(stderr: string, read: ReadProc = readProc): FlanneletteError {
   const setting = (name: string) => read(`/proc/sys/${name.replaceAll('.', '/')}`).trim()
   const forbiddenBy = (name: string, wanted: number) =>
-    refusal(`${name} is ${setting(name)}`, `sysctl -w ${name}=${wanted}`)
+    refusal(`${name} is ${setting(name)}`, shellCommand('sysctl', '-w', `${name}=${wanted}`))
   const said = firstLine(stderr) || 'unshare ended without a message'
   if (said.includes('No space left on device')) {
     const zero = LIMITS.find((name) => setting(name) === '0')
@@ -66,7 +67,10 @@ export function requireTun(path = TUN): void {
     const mode = code === 'EACCES' ? statSync(path, { throwIfNoEntry: false })?.mode : undefined
     if (mode !== undefined && (mode & 0o006) !== 0o006) {
       // Creating a device still needs CAP_NET_ADMIN in its network namespace (tuntap.rst).
-      throw refusal(`${path} has mode ${(mode & 0o777).toString(8).padStart(4, '0')}`, `chmod 0666 ${path}`)
+      throw refusal(
+        `${path} has mode ${(mode & 0o777).toString(8).padStart(4, '0')}`,
+        shellCommand('chmod', '0666', path),
+      )
     }
     const remedy = `ask the administrator: modprobe tun, or start the container with --device ${TUN}`
     throw new FlanneletteError('tun-unavailable', `${path} cannot be opened (${code})`, { remedy })

@@ -2,7 +2,8 @@
 // taken from the lab's state, because their rules depend on chance and on lengths; so are the decisions of a cloud.
 
 import { familyOf } from '../base/ip-family.ts'
-import { shellWord } from '../base/text.ts'
+import { shellCommand } from '../base/shell-command.ts'
+import { isNftLiteral } from '../host/firewall/remedy/accept-rules.ts'
 import { type ChainName, describeRule } from '../host/firewall/verdict/ruleset.ts'
 import { bridgeVerdict } from '../host/firewall/verdict/verdict.ts'
 import type { LinkInfo } from '../host/ip.ts'
@@ -95,7 +96,7 @@ class LabScope implements Scope {
     const input = linkWithAddress(next, nextHop)!
     const { lladdr: mac = input.address, state } = neighbourEntry(stack, link.ifname, nextHop) ?? {}
     if (mac !== input.address) {
-      const remedy = `ip neighbour delete ${nextHop} dev ${shellWord(link.ifname)}`
+      const remedy = shellCommand('ip', 'neighbour', 'delete', nextHop, 'dev', link.ifname)
       // The kernel corrects a dynamic entry after some lost packets.
       const report = state?.includes('PERMANENT') ? record.stop : record.mayStop
       report(`the entry for ${nextHop} has ${mac}, but ${next.name} has ${input.address}`, { remedy })
@@ -156,7 +157,7 @@ class LabScope implements Scope {
     const record = course.at('link', 'fault')
     for (const fault of faults) {
       if ('hosts' in fault && !fault.hosts.every((host) => ends.includes(host))) continue
-      const details = { remedy: `flannelette lab heal ${fault.kind} --name ${this.#lab.name}` }
+      const details = { remedy: shellCommand('flannelette', 'lab', 'heal', fault.kind, '--name', this.#lab.name) }
       if (fault.kind === 'cut') record.stop(`${link} is cut`, details)
       if (fault.kind === 'loss') {
         record[fault.percent === 100 ? 'stop' : 'mayStop'](`${link} loses ${fault.percent} % of its packets`, details)
@@ -193,9 +194,12 @@ async function crossBridge(
     const state = port.linkinfo?.info_slave_data?.state
     if (state !== 'forwarding') return record.stop(`the port ${port.ifname} of ${bridge.ifname} is ${state}`)
   }
-  const listing = ({ table }: ChainName) => ({
-    remedy: `read the rules: flannelette lab exec ${owner.name} -- nft list table ${table.split(' ').map(shellWord).join(' ')}`,
-  })
+  const listing = (name: ChainName) => {
+    const rules = isNftLiteral(name) ? ['table', ...name.table.split(' ')] : ['ruleset']
+    return {
+      remedy: `read the rules: ${shellCommand('flannelette', 'lab', 'exec', owner.name, '--', 'nft', 'list', ...rules)}`,
+    }
+  }
   const chain = owner.ruleset.chains.find(({ devices }) => devices?.some((device) => names.includes(device)))?.name
   if (chain !== undefined)
     record.mayStop(`${chain.program} ${chain.table} ${chain.chain} may drop the frame`, listing(chain))

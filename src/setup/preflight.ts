@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { formatPrefix } from '../../dataplane/index.ts'
 import { FlanneletteError, withRemedy } from '../base/errors.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import type { RunOptions } from '../config/options.ts'
 import { planCleanup } from '../daemon/node/cleanup.ts'
@@ -65,7 +66,7 @@ export async function refuseBusyPorts(ports: readonly number[]): Promise<void> {
       await once(server.close(), 'close')
     } catch (cause) {
       const message = `the store cannot listen on TCP port ${port} (${(cause as NodeJS.ErrnoException).code})`
-      const remedy = `choose another with --store-port, or find the holder: ss -ltnp sport = :${port}`
+      const remedy = `choose another with --store-port, or find the holder: ${shellCommand('ss', '-ltnp', 'sport', '=', `:${port}`)}`
       throw new FlanneletteError('port-busy', message, { remedy, cause })
     }
   }

@@ -2,6 +2,7 @@
 // number only.
 import { randomBytes } from 'node:crypto'
 import { EXIT } from '../../base/errors.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { table } from '../../base/table.ts'
 import { mark, terminalOf } from '../../base/terminal.ts'
 import { sanitize } from '../../base/text.ts'
@@ -79,7 +80,11 @@ function startText(lab: Lab, { name, seed }: ExerciseState): string {
     return [host.name, host.dataplane, host.underlayAddress, pod.name, pod.address]
   })
   const store = `${labFiles(lab.name).store}; a host reaches it by the link ${hostFiles(lab.name, 'HOST').store}`
-  const next = ['exercise check', 'shell host1', 'exercise hint'].map((words) => `  ${labLine(lab.name, words)}\n`)
+  const next = [
+    labLine(lab.name, 'exercise', 'check'),
+    labLine(lab.name, 'shell', 'host1'),
+    labLine(lab.name, 'exercise', 'hint'),
+  ].map((line) => `  ${line}\n`)
   return [
     wrapped(`${title} (seed ${sanitize(seed)})`, `Exercise ${headingOf(name).number}: `),
     wrapped(story),
@@ -107,7 +112,7 @@ function hintCommand(): CliCommand {
     const exercise = { ...before, hintsShown: hints.length }
     await Lab.enter(flags.name).setExercise(exercise)
     const lines = hints.map((hint, index) => wrapped(hint, `hint ${index + 1} of ${all.length}: `))
-    if (hints.length === all.length) lines.push(`the commands: ${labLine(flags.name, 'exercise solve')}\n`)
+    if (hints.length === all.length) lines.push(`the commands: ${labLine(flags.name, 'exercise', 'solve')}\n`)
     printResult(flags, { ...summaryOf(exercise), hints }, lines.join(''))
   })
 }
@@ -128,7 +133,7 @@ function checkCommand(): CliCommand {
       const rows = pairs.map((pair) => [pair.from, pair.to, cell(pair.ping), cell(pair.largePing), cell(pair.tcp)])
       const verdict = passed
         ? `Solved.\n${causeText(exercise.name)}`
-        : `${packetsText(packets, recording)}Not yet. For a hint: ${labLine(flags.name, 'exercise hint')}\n`
+        : `${packetsText(packets, recording)}Not yet. For a hint: ${labLine(flags.name, 'exercise', 'hint')}\n`
       const text = `${table(['FROM', 'TO', 'PING', 'LARGE PING', 'TCP'], rows, terminal)}\n${verdict}`
       printResult(flags, { ...summaryOf(exercise), passed, pairs, packets: packets.map(packetLine) }, text)
       if (!passed) process.exitCode = EXIT.failed
@@ -180,8 +185,8 @@ function causeText(name: ExerciseName): string {
   return wrapped(EXERCISES[name].explanation, 'cause:  ') + wrapped(prediction, 'answer: ')
 }
 
-function labLine(lab: string, words: string): string {
-  return `flannelette lab ${words}${lab === LAB_DEFAULTS.name ? '' : ` --name ${lab}`}`
+function labLine(lab: string, ...words: string[]): string {
+  return shellCommand('flannelette', 'lab', ...words, ...(lab === LAB_DEFAULTS.name ? [] : ['--name', lab]))
 }
 
 function wrapped(text: string, label = ''): string {

@@ -1,6 +1,7 @@
 // Renders results of lab commands as text.
 import { basename } from 'node:path'
 import { withOwnProgram } from '../../base/own-program.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { table } from '../../base/table.ts'
 import { mark, type Terminal } from '../../base/terminal.ts'
 import { formatBitrate, shellWord } from '../../base/text.ts'
@@ -102,7 +103,11 @@ export function labListText(labs: readonly LabSummary[], terminal: Terminal): st
   const stale = labs.map(({ name, why }) =>
     why === null
       ? ''
-      : paragraph(`${why}; remove it: flannelette lab down --name ${name}`, terminal, `${name} is stale: `),
+      : paragraph(
+          `${why}; remove it: ${shellCommand('flannelette', 'lab', 'down', '--name', name)}`,
+          terminal,
+          `${name} is stale: `,
+        ),
   )
   return (
     table(['NAME', 'STATE', 'BACKEND', 'DAEMONS', 'PODS', { title: 'FAULTS', wrap: true }], rows, terminal) +
@@ -197,13 +202,17 @@ function overflowText({ overflowedPackets, to }: IperfResult): string {
 export function suggestions(report: LabReport, alias = aliasLine()): string {
   const [first] = report.pods
   const last = report.pods.at(-1)
-  const name = report.name === LAB_DEFAULTS.name ? '' : ` --name ${report.name}`
-  const line = (words: string, program = '') => `  flannelette lab ${words}${name}${program}`
-  const lines = [line('status'), line('ping all')]
+  const name = report.name === LAB_DEFAULTS.name ? [] : ['--name', report.name]
+  const line = (words: readonly string[], ...program: string[]) =>
+    `  ${shellCommand('flannelette', 'lab', ...words, ...name, ...program)}`
+  const lines = [line(['status']), line(['ping', 'all'])]
   if (first !== undefined && last !== undefined && first !== last) {
-    lines.push(line(`iperf ${first.name} ${last.name}`), line(`exec ${first.name}`, ` -- ping -c 3 ${last.address}`))
+    lines.push(
+      line(['iperf', first.name, last.name]),
+      line(['exec', first.name], '--', 'ping', '-c', '3', last.address),
+    )
   }
-  lines.push(line('web'), line('fault loss 1'), line('heal'), line('down'))
+  lines.push(line(['web']), line(['fault', 'loss', '1']), line(['heal']), line(['down']))
   return `try next:\n${alias}${lines.join('\n')}\n`
 }
 
@@ -215,5 +224,5 @@ export function aliasLine(program = uninstalledProgram()): string {
 /** Returns the words that start this build if it was not started as an installed `flannelette`, as in a clone. */
 export function uninstalledProgram(script = process.argv[1] ?? ''): string | null {
   if (basename(script) !== 'main.js' && isInstalled('flannelette')) return null
-  return withOwnProgram(['flannelette']).map(shellWord).join(' ')
+  return shellCommand(...withOwnProgram(['flannelette']))
 }

@@ -2,8 +2,8 @@
 import { InvalidArgumentError, Option } from 'commander'
 import { formatPrefix, parsePrefix } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { terminalOf } from '../../base/terminal.ts'
-import { shellWord } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { FlagValues } from '../../config/flag-values.ts'
 import { type FirstNode, initWithEtcd, initWithOwnStore } from '../../setup/init.ts'
@@ -52,7 +52,9 @@ export function initCommand(writers: Writers): CliCommand {
     const request = { ...setupRequestOf(flags, writers), network, backend, storePort }
     const node = await (etcd === null ? initWithOwnStore(request) : initWithEtcd(request, etcd))
     const line =
-      node.join === null ? initLine(etcd ?? {}) : `flannelette join ${node.join.address} --token ${node.join.token}`
+      node.join === null
+        ? initLine(etcd ?? {})
+        : shellCommand('flannelette', 'join', node.join.address, '--token', node.join.token)
     const data = { join: { ...node.join, command: line } }
     await finishSetup(node, request, writers, { command: 'init', form, data, text: invitation(node, line) })
   })
@@ -76,8 +78,8 @@ function etcdFlagsOf(command: CliCommand, { storePort }: Flags): NodeFlags | nul
 
 /** The operator fills in the password. */
 function initLine({ 'etcd-password': password, ...others }: NodeFlags): string {
-  const words = Object.entries(others).map(([name, value]) => `--${name} ${shellWord(value)}`)
-  return `${password === undefined ? '' : 'FLANNELETTE_ETCD_PASSWORD=PASSWORD '}flannelette init ${words.join(' ')}`
+  const words = Object.entries(others).flatMap(([name, value]) => [`--${name}`, value])
+  return `${password === undefined ? '' : 'FLANNELETTE_ETCD_PASSWORD=PASSWORD '}${shellCommand('flannelette', 'init', ...words)}`
 }
 
 /** The command is never wrapped: the operator copies it. */

@@ -1,5 +1,6 @@
 // What the commands `init` and `join` share: flags, exit codes, the result, and the time in the foreground.
 import { Option } from 'commander'
+import { shellCommand } from '../../base/shell-command.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { type ReadyNode, type SetupRequest, serviceFailure } from '../../setup/host-setup.ts'
@@ -73,7 +74,9 @@ export async function finishSetup(node: ReadyNode, { report, signal }: Request, 
   out(resultText(form, result, paragraph(sentence, terminalOf(process.stdout)) + text))
   if (node.foreground === null) return
   surviveLostOutput()
-  report.note(`running in the foreground: Ctrl-C stops the node, flannelette ${command} starts it again`)
+  report.note(
+    `running in the foreground: Ctrl-C stops the node, ${shellCommand('flannelette', command)} starts it again`,
+  )
   const failed = await node.foreground.runToEnd(signal)
   if (failed !== null) throw await serviceFailure(failed, node.foreground, report)
 }

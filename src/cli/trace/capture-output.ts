@@ -6,7 +6,6 @@ import { release, type } from 'node:os'
 import type { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
-import { shellWord } from '../../base/text.ts'
 import { packageVersion } from '../../base/version.ts'
 import { PcapngWriter } from '../../tools/trace/capture/pcapng-writer.ts'
 import { decodeHint } from '../../tools/trace/capture/wireshark-profile.ts'
@@ -63,7 +62,7 @@ export function captureOutput(
   const nodes = source.coverage.map(({ node }) => node)
   const { stream, close }: Destination =
     pcapng === undefined ? startWireshark(nodes, interrupted) : openDestination(pcapng)
-  if (pcapng !== undefined) process.stderr.write(`${decodeHint(nodes, shellWord(pcapng))}\n`)
+  if (pcapng !== undefined) process.stderr.write(`${decodeHint(nodes, pcapng)}\n`)
   const closed = new AbortController()
   const signal = AbortSignal.any([interrupted, closed.signal])
   // `close` reports a failure; a window that was closed is not one.

@@ -9,7 +9,7 @@ import { finished } from 'node:stream/promises'
 import { makeDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
-import { shellWord } from '../../base/text.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import { profileFiles } from '../../tools/trace/capture/wireshark-profile.ts'
 import type { TracedNode } from '../../tools/trace/packet-trace.ts'
@@ -52,7 +52,7 @@ export function startWireshark(
 /** Replaces the files of an earlier installation. Returns the text for the operator. @throws FlanneletteError */
 export function installWiresharkProfile(): string {
   const configuration = configurationDirectory()
-  const script = `#!/bin/sh\nexec ${withOwnProgram(['flannelette', 'extcap']).map(shellWord).join(' ')} "$@"\n`
+  const script = `#!/bin/sh\nexec ${shellCommand(...withOwnProgram(['flannelette', 'extcap']))} "$@"\n`
   // Wireshark 4.2 moved the personal extcap directory.
   const extcaps = [configuration, join(homedir(), '.local/lib/wireshark')].map((base) =>
     join(base, 'extcap/flannelette'),

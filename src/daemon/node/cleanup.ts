@@ -8,7 +8,7 @@ import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { holdFileLock } from '../../base/file-lock.ts'
 import { silentLog } from '../../base/log.ts'
 import { isForeignFile, kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
-import { shellWord } from '../../base/text.ts'
+import { pathOperand, shellCommand } from '../../base/shell-command.ts'
 import { keyFileOf } from '../../config/wireguard-options.ts'
 import type { CommandOptions } from '../../host/command.ts'
 import type { FirewallCommand } from '../../host/firewall/rules.ts'
@@ -195,9 +195,9 @@ async function runAll(steps: readonly CleanupStep[], options: CleanupOptions): P
 
 /** A step as a line for a shell. */
 export function stepText(step: CleanupStep): string {
-  if (step.kind === 'file') return `rm -f ${shellWord(step.path)}`
-  if (step.kind === 'directory') return `rmdir --ignore-fail-on-non-empty ${shellWord(step.path)}`
-  const words = step.argv.map(shellWord).join(' ')
+  if (step.kind === 'file') return shellCommand('rm', '-f', pathOperand(step.path))
+  if (step.kind === 'directory') return shellCommand('rmdir', '--ignore-fail-on-non-empty', pathOperand(step.path))
+  const words = shellCommand(...step.argv)
   return step.kind === 'call' || step.input === undefined ? words : `${words} <<'END'\n${step.input}END`
 }
 
@@ -214,7 +214,7 @@ function foreignFileStays(path: string): string {
 function daemonRunningError(pid: number | null): FlanneletteError {
   const who = pid === null ? 'a daemon' : `a daemon (pid ${pid})`
   return new FlanneletteError('device-busy', `${who} runs on this host`, {
-    remedy: `stop it first${pid === null ? '' : `: kill ${pid}`}`,
+    remedy: `stop it first${pid === null ? '' : `: ${shellCommand('kill', pid)}`}`,
   })
 }
 

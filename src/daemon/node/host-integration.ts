@@ -4,6 +4,7 @@ import { formatPrefix } from '../../../dataplane/index.ts'
 import { FlanneletteError, inOneLine, withRemedy } from '../../base/errors.ts'
 import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { FirewallRules, usableMode } from '../../host/firewall/firewall-rules.ts'
 import { bridgeNetfilterProblem, droppingRules } from '../../host/firewall/host-problems.ts'
@@ -190,7 +191,8 @@ export class HostIntegration implements HostWork {
       const inUse = this.#areRoutesClean ? null : await this.#usedByOtherDaemons()
       const isMine = (dst: string) => this.#isOwn(dst) || (inUse !== null && !liesWithin(inUse.networks, dst))
       const commands = await syncBlackholeRoutes(wanted, isMine)
-      for (const command of commands) log.info('blackhole-route', `blackhole route: ip ${command}`)
+      for (const command of commands)
+        log.info('blackhole-route', `blackhole route: ${shellCommand('ip', ...command.split(' '))}`)
       this.#areRoutesClean = true
       return []
     } catch (error) {
@@ -229,7 +231,7 @@ export class HostIntegration implements HostWork {
     const { log } = this.#options
     const { commands, failures, unlisted } = await rules.removeStale(running)
     for (const { argv } of commands) {
-      log.info('firewall-leftover-removed', `removed rules of an earlier start by ${argv.join(' ')}`)
+      log.info('firewall-leftover-removed', `removed rules of an earlier start by ${shellCommand(...argv)}`)
     }
     for (const { error } of failures)
       log.warn('leftovers-kept', `cannot remove rules of an earlier start: ${inOneLine(error)}`)

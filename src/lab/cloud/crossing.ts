@@ -1,4 +1,6 @@
 // The decisions of the lab's cloud about a packet that a host sends, for `why`.
+
+import { shellCommand } from '../../base/shell-command.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { Course, ImaginedPacket } from '../../tools/why/course.ts'
 import {
@@ -22,7 +24,7 @@ interface CloudCrossing {
 export function crossCloud(course: Course, crossing: CloudCrossing, { source, destination }: ImaginedPacket): null {
   const { lab, vpc, sender } = crossing
   const ask = (host: string) => ({
-    remedy: `read the conditions of its daemon: flannelette lab exec ${host} --name ${lab} -- flannelette status`,
+    remedy: `read the conditions of its daemon: ${shellCommand('flannelette', 'lab', 'exec', host, '--name', lab, '--', 'flannelette', 'status')}`,
   })
   const refuse = ({ host }: VpcInstance, what: string) =>
     course.at('cloud', 'forwarding').stop(`${host} cannot ${what}: ${whyNotForwarding(vpc)}`, ask(host))
@@ -31,7 +33,9 @@ export function crossCloud(course: Course, crossing: CloudCrossing, { source, de
   const record = course.at('cloud', 'route')
   const table = vpc.linkTables[sender.link]!
   const route = vpcRouteTo(vpc, table, destination)
-  const compare = { remedy: `compare routes and subnets: flannelette lab status --name ${lab}` }
+  const compare = {
+    remedy: `compare routes and subnets: ${shellCommand('flannelette', 'lab', 'status', '--name', lab)}`,
+  }
   if (route === undefined) return record.stop(`the table ${table} has no route to ${destination}`, compare)
   const text = `${route.destination} in the table ${table} leads to`
   if (route.target === GATEWAY_TARGET) return record.stop(`${text} the gateway, and a lab has no way out`, compare)

@@ -1,7 +1,7 @@
 // What each exercise breaks in a lab, and the commands that repair it. ../exercise-catalog.ts has the texts.
 import { createHash } from 'node:crypto'
 import { parseIpv4, VXLAN_PORT } from '../../../dataplane/index.ts'
-import { shellWord } from '../../base/text.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { run } from '../../host/command.ts'
 import { signal } from '../../host/process.ts'
 import type { ExerciseName } from '../exercise-catalog.ts'
@@ -51,7 +51,22 @@ type Scene = (lab: Lab, variant: Variant) => Promise<string[]>
 export const SCENES: Readonly<Record<ExerciseName, Scene>> = {
   port: async (lab, { host }) => {
     await lab.fault({ kind: 'firewall', host })
-    return [execLine(lab, host, `nft insert rule inet ${HIDDEN_TABLE} chain0 udp dport ${VXLAN_PORT} accept`)]
+    return [
+      execLine(
+        lab,
+        host,
+        'nft',
+        'insert',
+        'rule',
+        'inet',
+        HIDDEN_TABLE,
+        'chain0',
+        'udp',
+        'dport',
+        VXLAN_PORT,
+        'accept',
+      ),
+    ]
   },
   lease: async (lab, { host }) => {
     await lab.fault({ kind: 'lease-expired', host })
@@ -60,45 +75,47 @@ export const SCENES: Readonly<Record<ExerciseName, Scene>> = {
   vni: async (lab, { host }) => {
     await lab.fault({ kind: 'vni', host })
     return [
-      `sed -i 's/"VNI":2/"VNI":1/' ${shellWord(hostFiles(lab.name, host).store)}/config`,
-      `flannelette lab restart ${host} --name ${lab.name}`,
+      shellCommand('sed', '-i', 's/"VNI":2/"VNI":1/', `${hostFiles(lab.name, host).store}/config`),
+      shellCommand('flannelette', 'lab', 'restart', host, '--name', lab.name),
     ]
   },
   mac: async (lab, { host, peer, staleMac }) => {
     const mac = vtepMacOf(lab, host, peer)
     await lab.fault({ kind: 'mac', host, mac: staleMac })
-    const lease = `${shellWord(labFiles(lab.name).store)}/subnets/${lab.host(host).subnet.replace('/', '-')}`
-    return [`sed -i 's/"VtepMAC":"[^"]*"/"VtepMAC":"${mac}"/' ${lease}`, linkStoreLine(lab, host)]
+    const lease = `${labFiles(lab.name).store}/subnets/${lab.host(host).subnet.replace('/', '-')}`
+    return [shellCommand('sed', '-i', `s/"VtepMAC":"[^"]*"/"VtepMAC":"${mac}"/`, lease), linkStoreLine(lab, host)]
   },
   spoof: async (lab, { host }) => {
     await lab.fault({ kind: 'spoof', host })
-    return [execLine(lab, host, `nft delete table inet ${HIDDEN_TABLE}`)]
+    return [execLine(lab, host, 'nft', 'delete', 'table', 'inet', HIDDEN_TABLE)]
   },
   mtu: async (lab, { host, linkMtuBytes }) => {
     await lab.fault({ kind: 'mtu', bytes: linkMtuBytes, hosts: [host] })
-    return lab.hosts.map(({ name }) => execLine(lab, name, `ip link set ${UNDERLAY_INTERFACE} mtu ${linkMtuBytes}`))
+    return lab.hosts.map(({ name }) =>
+      execLine(lab, name, 'ip', 'link', 'set', UNDERLAY_INTERFACE, 'mtu', linkMtuBytes),
+    )
   },
   fdb: async (lab, { host, peer }) => {
     const { daemon, namespace } = lab.host(host)
-    const row = `${vtepMacOf(lab, peer, host)} dev ${DEVICE} dst ${lab.host(peer).underlayAddress} self permanent`
+    const row = [vtepMacOf(lab, peer, host), 'dev', DEVICE, 'dst', lab.host(peer).underlayAddress, 'self', 'permanent']
     // A running daemon would restore the row at once.
     if (daemon !== null) signal(daemon, 'SIGSTOP')
-    await run(['bridge', 'fdb', 'del', ...row.split(' ')], { namespace })
-    return [execLine(lab, host, `bridge fdb replace ${row}`)]
+    await run(['bridge', 'fdb', 'del', ...row], { namespace })
+    return [execLine(lab, host, 'bridge', 'fdb', 'replace', ...row)]
   },
   checksum: async (lab, { host }) => {
     const port = { namespace: lab.namespace('switch'), device: host }
     await loadHiddenChains([portChain(port, 'ingress', faultyCardRules(lab, host))])
-    return [execLine(lab, host, `ethtool -K ${DEVICE} tx-checksum-ip-generic off`)]
+    return [execLine(lab, host, 'ethtool', '-K', DEVICE, 'tx-checksum-ip-generic', 'off')]
   },
 }
 
-function execLine(lab: Lab, member: string, command: string): string {
-  return `flannelette lab exec ${member} --name ${lab.name} -- ${command}`
+function execLine(lab: Lab, member: string, ...words: (string | number)[]): string {
+  return shellCommand('flannelette', 'lab', 'exec', member, '--name', lab.name, '--', ...words)
 }
 
 function linkStoreLine(lab: Lab, host: string): string {
-  return `ln -sfn ${shellWord(labFiles(lab.name).store)} ${shellWord(hostFiles(lab.name, host).store)}`
+  return shellCommand('ln', '-sfn', labFiles(lab.name).store, hostFiles(lab.name, host).store)
 }
 
 /** Returns the VTEP MAC that `observer` has for `host`. */

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, w
 import { formatMac, type Prefix, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { formatSubnetKey, makeLease, vxlanData } from '../../model/lease/flannel-json.ts'
 import { type Lease, type LeaseKey, leaseKey } from '../../model/lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../../model/lease/lease-file.ts'
@@ -179,7 +180,7 @@ function readLease(lab: FaultTarget, host: string): Lease {
   try {
     return parseLeaseFile(key, readFileSync(leasePath(lab, key), 'utf8')).lease
   } catch (cause) {
-    const remedy = `start its daemon: flannelette lab heal ${host}`
+    const remedy = `start its daemon: ${shellCommand('flannelette', 'lab', 'heal', host)}`
     throw new FlanneletteError('lab-state', `${host} has no readable lease in the store`, { remedy, cause })
   }
 }

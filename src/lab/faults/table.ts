@@ -2,6 +2,7 @@
 // list in docs/lab.md are made from the rows.
 import { rmSync } from 'node:fs'
 import { usageError } from '../../base/errors.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { awaitStatus } from '../daemon-process.ts'
 import { type Fault, hostFiles } from '../lab-state.ts'
 import { setSegmentation } from '../network.ts'
@@ -41,7 +42,7 @@ export function checkFault(lab: FaultTarget, fault: Fault, active: readonly Faul
   rowOf(fault).check?.(fault, lab)
   const rival = active.filter(affectsStore).find((one) => hosts.length === 0 || isOnHost(one, hosts[0]!))
   if (!affectsStore(fault) || rival === undefined) return
-  const remedy = `heal that first: flannelette lab heal ${rival.kind}`
+  const remedy = `heal that first: ${shellCommand('flannelette', 'lab', 'heal', rival.kind)}`
   throw usageError(`${fault.kind} cannot be combined with "${describeFault(rival)}"`, remedy)
 }
 

@@ -1,5 +1,5 @@
 // How a daemon was started, and the commands that follow from it: a remedy names systemd only where systemd runs it.
-import { shellWord } from '../../base/text.ts'
+import { nameOperand, pathOperand, shellCommand } from '../../base/shell-command.ts'
 
 /** A lab sets this variable to `LAB/HOST` for each of its daemons. */
 export const LAB_HOST_VARIABLE = 'FLANNEL_LAB_HOST'
@@ -44,18 +44,23 @@ interface LaunchCommands {
 /** The default is for the status of version 0.1.0, which has no `launch`. */
 export function commandsOf(launch: Launch = { by: 'systemd', unit: 'flannelette' }): LaunchCommands {
   if (launch.by === 'systemd') {
-    const unit = shellWord(launch.unit)
-    return { start: `systemctl start ${unit}`, restart: `systemctl restart ${unit}`, log: `journalctl -u ${unit} -e` }
+    const systemctl = (verb: string) => shellCommand('systemctl', verb, ...nameOperand(launch.unit))
+    return {
+      start: systemctl('start'),
+      restart: systemctl('restart'),
+      log: shellCommand('journalctl', '-u', launch.unit, '-e'),
+    }
   }
   if (launch.by === 'lab') {
-    const command = (verb: string) => `flannelette lab ${verb} ${launch.host} --name ${launch.lab}`
+    const command = (verb: string) => shellCommand('flannelette', 'lab', verb, launch.host, '--name', launch.lab)
     return { start: command('heal'), restart: command('heal'), log: command('logs') }
   }
   if (launch.by === 'kubernetes') {
-    const command = (verb: string) => `kubectl -n ${shellWord(launch.namespace)} ${verb} ${shellWord(launch.pod)}`
-    return { start: command('delete pod'), restart: command('delete pod'), log: command('logs') }
+    const command = (...words: string[]) =>
+      shellCommand('kubectl', '-n', launch.namespace, ...words, ...nameOperand(launch.pod))
+    return { start: command('delete', 'pod'), restart: command('delete', 'pod'), log: command('logs') }
   }
   const start = 'repeat the command that started it (flannelette run)'
-  const log = launch.logFile === null ? 'read its standard error' : `tail ${shellWord(launch.logFile)}`
+  const log = launch.logFile === null ? 'read its standard error' : shellCommand('tail', pathOperand(launch.logFile))
   return { start, restart: start, log }
 }

@@ -1,4 +1,6 @@
 // What to do about packets that the source check has rejected. `doctor` and `why` give the same advice.
+
+import { shellCommand } from '../../base/shell-command.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { DaemonStatus } from './daemon-status.ts'
 
@@ -15,19 +17,19 @@ export function sourceAdvice({ outerSource, innerSource, reason }: Rejection, pe
     return `${outerSource} sends to addresses that this node neither holds nor forwards: look there for an outdated lease or a wrong route`
   }
   if (reason !== 'unknown-peer') {
-    const allow = `--source-allow ${innerSource}/${innerSource.includes(':') ? 128 : 32} (or their CIDR)`
+    const allow = `${shellCommand('--source-allow', `${innerSource}/${innerSource.includes(':') ? 128 : 32}`)} (or their CIDR)`
     return `if ${outerSource} has this address too, or forwards packets of other hosts, run this node with ${allow}; a route to them through that peer admits them as well`
   }
   const isIpv6 = outerSource.includes(':')
   const flag = isIpv6 ? '--public-ipv6' : '--public-ip'
   if (owner === undefined) {
-    return `if ${outerSource} is a node, start it with ${flag} ${outerSource} and its own address as --iface; otherwise block it`
+    return `if ${outerSource} is a node, start it with ${shellCommand(flag, outerSource)} and its own address as --iface; otherwise block it`
   }
   const own = (isIpv6 ? owner.publicIpv6 : null) ?? owner.publicIp
   return [
     `${innerSource} belongs to peer ${owner.publicIp}: ${outerSource} may be its address after NAT, or its second address`,
     WITHOUT_CHECK,
-    `else check there with flannelette why ${innerSource} POD_IP`,
-    `correct the NAT rule or route, or start the peer with ${flag} ${outerSource} --iface ${own}`,
+    `else check there with ${shellCommand('flannelette', 'why', innerSource, 'POD_IP')}`,
+    `correct the NAT rule or route, or start the peer with ${shellCommand(flag, outerSource, '--iface', own)}`,
   ].join('; ')
 }

@@ -2,7 +2,7 @@
 // command, and the exit code. The format of `-o json` is stable: docs/status.schema.json.
 
 import { EXIT, withRemedy } from '../../base/errors.ts'
-import { shellWord } from '../../base/text.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { type ConditionCode, condition, messageOf, remedyOf } from './conditions.ts'
 import type { DaemonStatus, StatusFound } from './daemon-status.ts'
 import { type DropCount, dropCounts } from './drop-counts.ts'
@@ -85,7 +85,7 @@ function pathWarnings({ publicIp, ways }: DaemonStatus['peers'][number]): string
 }
 
 function command(...parts: readonly (readonly string[])[]): string {
-  return ['flannelette', ...parts.flat().map(shellWord)].join(' ')
+  return shellCommand('flannelette', ...parts.flat())
 }
 
 /** After an error the log comes first: a restarted daemon would fail again. */

@@ -1,5 +1,7 @@
 // What the operator's tools need to know of a daemon's store, and the words for it. A status names no kind of store: the name
 // in a lease shows that the store assigns subnets. No other reader of a status draws that conclusion.
+
+import { shellCommand } from '../../base/shell-command.ts'
 import type { LeaseStatus } from './lease-status.ts'
 
 type Named = Pick<LeaseStatus, 'nodeName'>
@@ -19,7 +21,7 @@ const CHOSEN_SUBNETS: StoreTerms = {
   assignsSubnets: false,
   entry: 'lease',
   unsetPublicIp: 'leave --public-ip out',
-  selectAddress: (address) => `--iface ${address}`,
+  selectAddress: (address) => shellCommand('--iface', address),
 }
 
 const ASSIGNED_SUBNETS: StoreTerms = {

@@ -2,6 +2,7 @@
 import { mkdirSync, rmSync } from 'node:fs'
 import type { Etcd3, IMember } from 'etcd3'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { retrying } from './access.ts'
 import { certifyMember } from './certificates.ts'
 import { clientIdentity } from './client-identity.ts'
@@ -61,12 +62,17 @@ async function addLearner({ cluster }: Etcd3, url: string): Promise<IMember[]> {
   const known = members.find(({ peerURLs }) => peerURLs.includes(url))
   if (known?.name === '') return members
   if (known !== undefined) {
-    throw usageError(`${url} is a member already`, `if its data are lost: etcdctl member remove ${hexId(known)}`)
+    throw usageError(
+      `${url} is a member already`,
+      `if its data are lost: ${shellCommand('etcdctl', 'member', 'remove', hexId(known))}`,
+    )
   }
   const learner = members.find(({ isLearner }) => isLearner)
   if (learner === undefined) return (await cluster.memberAdd({ peerURLs: [url], isLearner: true })).members
   const message = `etcd allows one learner at a time, and ${learner.peerURLs[0]} is one`
-  throw new FlanneletteError('usage', message, { remedy: `start it, then: etcdctl member promote ${hexId(learner)}` })
+  throw new FlanneletteError('usage', message, {
+    remedy: `start it, then: ${shellCommand('etcdctl', 'member', 'promote', hexId(learner))}`,
+  })
 }
 
 function hexId({ ID }: IMember): string {

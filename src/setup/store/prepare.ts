@@ -7,6 +7,7 @@ import { makeDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { readOwnFile } from '../../base/own-file.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { sanitize, shellWord } from '../../base/text.ts'
 import { endingWithParent, isInstalled, MissingProgramError } from '../../host/command.ts'
 import { clientOptions, retrying, withEtcd } from './access.ts'
@@ -57,7 +58,7 @@ export function findEtcd(): string {
     { program: 'openssl', debianPackage: 'openssl' },
   ].filter(({ program }) => !isInstalled(program))
   if (missing[0] !== undefined) {
-    const install = `apt-get install ${missing.map(({ debianPackage }) => debianPackage).join(' ')}`
+    const install = shellCommand('apt-get', 'install', ...missing.map(({ debianPackage }) => debianPackage))
     const remedy = `use an existing cluster with --etcd-endpoints, or install it: ${install}`
     throw new MissingProgramError(missing[0].program, 'is missing', remedy)
   }

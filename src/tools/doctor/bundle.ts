@@ -8,6 +8,7 @@ import { isDirectory } from '../../base/directories.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { readFileEnd, readOwnFile } from '../../base/own-file.ts'
 import { maskSecrets, maskWords } from '../../base/secrets.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { escapeForTerminal } from '../../base/terminal.ts'
 import { escapeControls } from '../../base/text.ts'
 import { attempt, run } from '../../host/command.ts'
@@ -104,11 +105,12 @@ async function contents({ facts, report, logFile, cniDirectory }: BundleOptions)
   ]
 }
 
-/** File name and command. */
-function commands({ view }: Facts): Entry[] {
+type Listing = readonly [file: string, command: readonly string[]]
+
+function commands({ view }: Facts): Listing[] {
   const node = view.status?.node
   const devices = [...(node ? [node.underlayInterface] : []), node?.device ?? 'flannel.1']
-  return [
+  const fixed: Entry[] = [
     ['uname.txt', 'uname -a'],
     ['ip-link.txt', 'ip -d -s link show'],
     ['ip-address.txt', 'ip -d address show'],
@@ -128,18 +130,21 @@ function commands({ view }: Facts): Entry[] {
     ['sysctl-net.txt', 'sysctl -e net.ipv4.ip_forward net.core net.ipv4.conf net.ipv6.conf.all net.bridge'],
     ['units.txt', 'systemctl cat --no-pager flannelette flanneld'],
     ['journal.txt', 'journalctl --no-pager -n 5000 -u flannelette -u flanneld'],
-    ...devices.flatMap((name): Entry[] => [
-      [`ethtool-k-${name}.txt`, `ethtool -k ${name}`],
-      [`ethtool-i-${name}.txt`, `ethtool -i ${name}`],
+  ]
+  return [
+    ...fixed.map(([file, line]): Listing => [file, line.split(' ')]),
+    ...devices.flatMap((name): Listing[] => [
+      [`ethtool-k-${name}.txt`, ['ethtool', '-k', name]],
+      [`ethtool-i-${name}.txt`, ['ethtool', '-i', name]],
     ]),
   ]
 }
 
 /** Returns the output of a program, or its error. */
-async function outputOf(command: string): Promise<string> {
-  const heading = `$ ${command}\n`
+async function outputOf(command: readonly string[]): Promise<string> {
+  const heading = `$ ${shellCommand(...command)}\n`
   try {
-    const { stdout, stderr, exitCode } = await attempt(command.split(' '), { timeoutMs: PROGRAM_MS })
+    const { stdout, stderr, exitCode } = await attempt(command, { timeoutMs: PROGRAM_MS })
     return `${heading}${stdout}${stderr}${exitCode === 0 ? '' : `exit code ${exitCode}\n`}`
   } catch (error) {
     return `${heading}${inOneLine(error)}\n`

@@ -8,14 +8,14 @@ import { leaseSubnets } from './path.ts'
 export const FAMILY_TOOLS = {
   ipv4: {
     networkKey: 'Network',
-    showRoutes: 'ip route show',
+    showRoutes: ['ip', 'route', 'show'],
     filterProgram: 'iptables',
     forwarding: 'net.ipv4.ip_forward',
     forwardingIsOn: 'ip_forward is on',
   },
   ipv6: {
     networkKey: 'IPv6Network',
-    showRoutes: 'ip -6 route show',
+    showRoutes: ['ip', '-6', 'route', 'show'],
     filterProgram: 'ip6tables',
     forwarding: 'net.ipv6.conf.all.forwarding',
     forwardingIsOn: 'forwarding of IPv6 is on',

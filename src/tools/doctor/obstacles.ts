@@ -1,4 +1,6 @@
 // What stops flows on this host, as findings for `doctor` and `ping`: one for each rule or route, however many flows meet it.
+
+import { shellCommand } from '../../base/shell-command.ts'
 import { pluralize } from '../../base/text.ts'
 import { findObstacles, type Obstacle } from '../../host/firewall/remedy/obstacles.ts'
 import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
@@ -21,7 +23,8 @@ function findingOf({ kind, cause, command, advice, flows: [flow] }: Obstacle): F
   if (kind === 'fault') return error(cause, command ?? advice)
   if (kind === 'intended') return note(cause, advice)
   if (kind === 'unread') return unreadable(`firewall: ${cause}`)
-  const test = flow!.kind === 'tunnel' ? `flannelette ping ${flow!.peer ?? 'NODE'}` : 'a connection from a pod'
+  const test =
+    flow!.kind === 'tunnel' ? shellCommand('flannelette', 'ping', flow!.peer ?? 'NODE') : 'a connection from a pod'
   return warning(
     cause,
     `test it with ${test}, or ${command === null ? advice : `accept these packets first: ${command}`}`,

@@ -1,5 +1,6 @@
 // What the session of a WireGuard device with a peer says about the path to it, for `doctor`, `ping` and `why`.
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import type { SessionStatus } from '../../model/status/wireguard-status.ts'
 import type { PeerView } from './node-view.ts'
 
@@ -26,7 +27,7 @@ export function endpointOf({ publicIp, publicIpv6 }: PeerView, session?: Session
 /** WireGuard answers no message that it cannot verify, so these causes look the same from here. The likeliest is first. */
 export function silenceCauses(port: number): string[] {
   return [
-    `a firewall on the path: tcpdump -ni any udp port ${port} there shows nothing`,
+    `a firewall on the path: ${shellCommand('tcpdump', '-ni', 'any', 'udp', 'port', port)} there shows nothing`,
     'one node does not have the present key of the other: both must reach the store; compare flannelette status -o json',
     'the nodes have started with different values of Backend.PSK: restart the daemon that reports config-changed',
     'the peer is behind NAT and has not sent first: set Backend.PersistentKeepaliveInterval to 25',

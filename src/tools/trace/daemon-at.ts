@@ -1,7 +1,7 @@
 // Reads from a daemon's status what a trace needs to know about its node.
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { localSocketError } from '../../base/local-socket.ts'
-import { shellWord } from '../../base/text.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { apiSocketOf } from '../../model/instances/daemon-arguments.ts'
 import { findStatus, type StatusLocation } from '../../model/instances/status-source.ts'
 import type { TracedDaemon } from './journey/live.ts'
@@ -27,8 +27,8 @@ export async function daemonAt(location: StatusLocation, hostName?: string): Pro
     const orPeer = dataplane === 'kernel' ? ', or trace a peer with the userspace dataplane' : ''
     const remedy =
       dataplane === 'wireguard'
-        ? `capture them before encryption with tcpdump -ni ${shellWord(device)}`
-        : `capture them with tcpdump -ni ${shellWord(underlayInterface)}${orPeer}`
+        ? `capture them before encryption with ${shellCommand('tcpdump', '-ni', device)}`
+        : `capture them with ${shellCommand('tcpdump', '-ni', underlayInterface)}${orPeer}`
     throw usageError(`the packets of ${name} do not pass through its daemon (dataplane ${dataplane})`, remedy)
   }
   // Leases of plain UDP have no backend type.

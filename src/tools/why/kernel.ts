@@ -1,7 +1,7 @@
 // What the kernel of one stack does with a packet: route, firewall, MTU, devices, and delivery to a socket.
 
 import { FAMILY_NAMES } from '../../base/ip-family.ts'
-import { shellWord } from '../../base/text.ts'
+import { linkOperand, shellCommand } from '../../base/shell-command.ts'
 import { run } from '../../host/command.ts'
 import { firewallVerdict, routingMark } from '../../host/firewall/verdict/verdict.ts'
 import { misroutingOf } from '../../host/flows.ts'
@@ -127,7 +127,7 @@ async function checkForwarding(course: Course, { stack, packet, inputDevice }: P
   const paths = packet.family === 'ipv4' ? [`net/ipv4/conf/${inputDevice}/forwarding`] : ofIpv6
   for (const path of paths) if ((await sysctlOf(stack, path)) !== 0) return
   const isOffForAll = packet.family === 'ipv4' && (await sysctlOf(stack, 'net/ipv4/ip_forward')) === 0
-  const remedy = `sysctl -w ${isOffForAll ? 'net.ipv4.ip_forward' : shellWord(paths[0]!)}=1`
+  const remedy = shellCommand('sysctl', '-w', `${isOffForAll ? 'net.ipv4.ip_forward' : paths[0]}=1`)
   course.at(stack.name, 'route').stop(`${FAMILY_NAMES[packet.family]} forwarding is off for ${inputDevice}`, { remedy })
 }
 
@@ -149,7 +149,7 @@ function checkRoute(course: Course, stack: Stack, routing: Routing): Hop | null 
     const missing = missingLease(stack, packet.destination)
     if (missing !== undefined) return record.stop(`${text}: no lease covers it`, missing)
     return record.stop(text, {
-      remedy: `correct the route; check it with: ip route get ${queryWords(query).map(shellWord).join(' ')}`,
+      remedy: `correct the route; check it with: ${shellCommand('ip', 'route', 'get', ...queryWords(query))}`,
     })
   }
   if (hops.length > 1) record.mayStop(`${text}; only the first of these paths is followed`)
@@ -176,7 +176,8 @@ function fitMtu(course: Course, { stack, packet, inputDevice }: Position, link: 
 /** Checks that a device passes packets. A TUN without its daemon has no carrier, which tunnel.ts explains. */
 export function checkDevice(course: Course, stack: Stack, { ifname, flags, xdp, linkinfo }: LinkInfo): void {
   const record = course.at(stack.name, 'device')
-  if (!flags.includes('UP')) record.stop(`${ifname} is down`, { remedy: `ip link set ${shellWord(ifname)} up` })
+  if (!flags.includes('UP'))
+    record.stop(`${ifname} is down`, { remedy: shellCommand('ip', 'link', 'set', ...linkOperand(ifname), 'up') })
   if (!flags.includes('LOWER_UP') && linkinfo?.info_kind !== 'tun') {
     record.stop(`${ifname} has no carrier`, { remedy: 'bring up the other end of its link' })
   }
@@ -186,7 +187,7 @@ export function checkDevice(course: Course, stack: Stack, { ifname, flags, xdp, 
       ([key, value]) => /^(loss|corrupt)/.test(key) || (key === 'limit' && !value),
     )
     if (!loses && !['ingress', 'clsact', 'blackhole'].includes(kind)) continue
-    const remedy = `read its counters: tc -s qdisc show dev ${shellWord(ifname)}`
+    const remedy = `read its counters: ${shellCommand('tc', '-s', 'qdisc', 'show', 'dev', ifname)}`
     record.mayStop(`the ${kind} qdisc of ${ifname} may drop the packet`, { remedy })
   }
 }
@@ -203,7 +204,7 @@ export async function checkReceiver(course: Course, { stack, packet }: Position)
   if (protocol === 'icmp') {
     const path = family === 'ipv4' ? 'net/ipv4/icmp_echo_ignore_all' : 'net/ipv6/icmp/echo_ignore_all'
     if ((await sysctlOf(stack, path)) === 0) return record.pass('the kernel answers the echo request')
-    return record.stop('the kernel ignores echo requests', { remedy: `sysctl -w ${shellWord(path)}=0` })
+    return record.stop('the kernel ignores echo requests', { remedy: shellCommand('sysctl', '-w', `${path}=0`) })
   }
   const listing = await run(['ss', '-Hln', `--${protocol}`, `sport = :${port}`], stack)
   const bound = listing.split('\n').flatMap((line) => line.split(/\s+/)[3] ?? [])

@@ -1,6 +1,8 @@
 // Address translation on the path of a packet: destination NAT, by which kube-proxy implements Services, masquerading, and
 // the reverse translation of the reply by connection tracking.
-import { shellWord, withPort } from '../../base/text.ts'
+
+import { shellCommand } from '../../base/shell-command.ts'
+import { withPort } from '../../base/text.ts'
 import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
 import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import type { LinkInfo } from '../../host/ip.ts'
@@ -129,7 +131,7 @@ export async function checkSameBridge(course: Course, { stack, packet }: Positio
     (await sysctlOf(stack, `net/bridge/bridge-nf-call-${tables}`)) !== 0
   if (!isFiltered && sent.packet.source === packet.source) {
     record.stop(`the reply of ${sent.packet.destination} would cross ${ifname} without being translated back`, {
-      remedy: `modprobe br_netfilter; sysctl -w net.bridge.bridge-nf-call-${tables}=1`,
+      remedy: `modprobe br_netfilter; ${shellCommand('sysctl', '-w', `net.bridge.bridge-nf-call-${tables}=1`)}`,
     })
   }
   // With br_netfilter the packet is bridged, and a bridge sends no frame back to its port except in hairpin mode.
@@ -138,7 +140,7 @@ export async function checkSameBridge(course: Course, { stack, packet }: Positio
   const closed = ports.filter((port) => !port.linkinfo?.info_slave_data?.hairpin)
   if (closed.length === 0) return
   const text = `the pod is its own endpoint, which needs hairpin mode on its port of ${ifname}`
-  const remedy = `set "hairpinMode": true in the delegate of the CNI config, and create the pod again; check it with: bridge -d link show master ${shellWord(ifname)}`
+  const remedy = `set "hairpinMode": true in the delegate of the CNI config, and create the pod again; check it with: ${shellCommand('bridge', '-d', 'link', 'show', 'master', ifname)}`
   record[closed.length === ports.length ? 'stop' : 'mayStop'](text, { remedy })
 }
 

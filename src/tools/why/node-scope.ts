@@ -1,6 +1,7 @@
 // One real node: its pods, the underlay and its peers cannot be read, but the node may have evidence against them.
 import { formatAddress } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { addressAndName, nameOfNode } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
@@ -94,7 +95,7 @@ function leave(course: Course, departure: Departure): null {
   const peer = peerAt(stack, destination)
   if (peer !== undefined && isSilent(peer)) {
     record.mayStop(`the peer ${addressAndName(peer)} has the state ${peer.state}`, {
-      remedy: `flannelette ping ${peer.publicIp}`,
+      remedy: shellCommand('flannelette', 'ping', peer.publicIp),
     })
   }
   // Peers accept this node's packets by its lease.

@@ -3,6 +3,7 @@ import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import { checkCount } from '../../base/check-count.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { sanitize } from '../../base/text.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
@@ -79,7 +80,7 @@ export async function askNode(
     throw new FlanneletteError('daemon-unreachable', `${stateDirectory} has no status of a started node`, { remedy })
   }
   if (view.alive && !sharesNetwork(status.pid)) {
-    const remedy = `run the command there: nsenter -t ${status.pid} -n flannelette why …`
+    const remedy = `run the command there: ${shellCommand('nsenter', '-t', status.pid, '-n', 'flannelette', 'why')} …`
     throw usageError(`the daemon (pid ${status.pid}) runs in another network namespace`, remedy)
   }
   const stack = await readStack('this node', undefined, view)

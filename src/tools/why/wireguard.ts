@@ -3,6 +3,7 @@
 
 import { wireguard } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { commandsOf } from '../../model/status/launch.ts'
 import { addressAndName } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
@@ -118,14 +119,14 @@ async function findPeer(course: Course, { stack, link }: Departure, address: str
   }
   record.pass(`${address} is among the allowed IPs of the peer at ${session.endpoint}`)
   if (isSilent(peer)) {
-    const details = { notes: silenceCauses(endpoint.port), remedy: `flannelette ping ${peer.publicIp}` }
+    const details = { notes: silenceCauses(endpoint.port), remedy: shellCommand('flannelette', 'ping', peer.publicIp) }
     course.at(stack.name, 'handshake').mayStop(`the peer does not answer: ${handshakeInWords(session)}`, details)
   }
   // WireGuard's socket has no address: the route to the endpoint chooses the source.
   const toEndpoint = { family: familyOf(endpoint.address), protocol: 'udp', state: 'new', direction: 'output' } as const
   const route = await routeDetails(stack, { packet: { ...toEndpoint, destination: endpoint.address } })
   if (route?.prefsrc !== undefined) return { key: session.publicKey, endpoint, localAddress: route.prefsrc }
-  const remedy = `correct the route; check it with: ip route get ${endpoint.address}`
+  const remedy = `correct the route; check it with: ${shellCommand('ip', 'route', 'get', endpoint.address)}`
   return course.at(stack.name, 'route').stop(`no route leads to the endpoint ${endpoint.address}`, { remedy })
 }
 

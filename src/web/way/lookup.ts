@@ -1,7 +1,7 @@
 // Finds rows, devices and owners of addresses in the tables of a network.
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { shellWord } from '../../base/text.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import type { Device, NeighbourRow, Network, NetworkHost, NetworkStack, Pod, RouteRow } from './network.ts'
 import type { Match } from './stop.ts'
 
@@ -74,7 +74,9 @@ export function commandFor({ table, row }: Match): string | null {
   const { device } = row
   if (row.holder === 'cloud') return null
   if (row.holder === 'engine') return 'flannelette status -o wide'
-  if (row.holder === 'wireguard') return `wg show ${shellWord(device)} allowed-ips`
+  if (row.holder === 'wireguard') return shellCommand('wg', 'show', device, 'allowed-ips')
   if (table === 'routes') return familyOf(row.subnet) === 'ipv6' ? 'ip -6 route' : 'ip route'
-  return table === 'fdb' ? `bridge fdb show dev ${shellWord(device)}` : `ip neigh show dev ${shellWord(device)}`
+  return table === 'fdb'
+    ? shellCommand('bridge', 'fdb', 'show', 'dev', device)
+    : shellCommand('ip', 'neigh', 'show', 'dev', device)
 }

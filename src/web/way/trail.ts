@@ -1,6 +1,6 @@
 // A packet on its way: its present headers, and the stops that it has passed.
 import type { RecordedStep } from '../../../dataplane/index.ts'
-import { shellWord } from '../../base/text.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
 import { ipOf, withTtlChanged } from './headers.ts'
 import { commandFor } from './lookup.ts'
@@ -67,7 +67,7 @@ export class Trail {
   pass(spot: Spot, decision: StopDecision): void {
     const { place, host, pod = null, device = null, match = null, trace = null, steps = [] } = spot
     const space = spaceOf(spot)
-    const capture = device === null ? null : `tcpdump -eni ${shellWord(device)}`
+    const capture = device === null ? null : shellCommand('tcpdump', '-eni', device)
     this.stops.push({
       place,
       host,

@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { formatAddress, formatMac } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { IP_FAMILIES } from '../../../base/ip-family.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
 import type { InNamespace } from '../../../host/command.ts'
 import { batch, type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
@@ -170,7 +171,7 @@ export async function tryPort(local: Pick<VtepPlan, 'port' | 'underlayAddress'>)
 
 function portBusy(local: Pick<VtepPlan, 'port'>, cause: unknown): FlanneletteError {
   return new FlanneletteError('port-busy', `UDP port ${local.port} is in use by another program`, {
-    remedy: `find it with: ss -lunp 'sport = :${local.port}'`,
+    remedy: `find it with: ${shellCommand('ss', '-lunp', `sport = :${local.port}`)}`,
     cause,
   })
 }
@@ -269,7 +270,7 @@ export function explainDeviceFailure(error: unknown, local: VtepPlan): unknown {
   }
   if (/Unknown device type|Operation not supported/i.test(error.message)) {
     return new FlanneletteError('host-command', `this kernel has no ${local.encapsulation} device`, {
-      remedy: `load it with \`modprobe ${local.encapsulation}\`, or use --dataplane userspace, which needs none`,
+      remedy: `load it with \`${shellCommand('modprobe', local.encapsulation)}\`, or use --dataplane userspace, which needs none`,
       cause: error,
     })
   }

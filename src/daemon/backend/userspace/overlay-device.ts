@@ -9,7 +9,7 @@ import { errno, type Feature, readDeviceMtu, type TunFailure } from '../../../..
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
-import { shellWord } from '../../../base/text.ts'
+import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
 import { deviceColumns } from '../../../host/interface.ts'
 import { batch, type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
 import {
@@ -112,7 +112,7 @@ function tunError(name: string, failure: TunFailure): FlanneletteError {
     'tun-unavailable',
     `${name} cannot be created (${failure.step}, errno ${failure.errno})`,
     {
-      remedy: `remove a left-over device with "ip link delete ${shellWord(name)}"`,
+      remedy: `remove a left-over device with "${shellCommand('ip', 'link', 'delete', ...linkOperand(name))}"`,
     },
   )
 }

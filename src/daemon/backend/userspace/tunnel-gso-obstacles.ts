@@ -8,9 +8,9 @@ import {
   type UnderlayAddress,
   USERSPACE_MAC_OCTET,
 } from '../../../../dataplane/index.ts'
-import { shellWord } from '../../../base/text.ts'
 import { tunnelOf } from '../../../config/mtu.ts'
 import { attempt } from '../../../host/command.ts'
+import { acceptDevicesCommand } from '../../../host/firewall/remedy/accept-rules.ts'
 import { describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { judgePacket, routingMark } from '../../../host/firewall/verdict/verdict.ts'
 import { type Features, readFeatures } from '../../../host/interface.ts'
@@ -195,11 +195,7 @@ function firewallObstacle(ruleset: HostRuleset, packet: DescribedPacket): string
   if (verdict.kind === 'accepted') return null
   if (verdict.kind === 'unread') return `the firewall cannot be read: ${verdict.why}`
   // Only the base chain is sure to serve no other hook.
-  const { program, table, chain } = stop?.place?.chain ?? verdict.rule
-  const accept =
-    program === 'nft'
-      ? `nft ${shellWord(`insert rule ${table} ${chain} iifname "${TAP_PREFIX}*" accept`)}`
-      : `${program} -t ${table} -I ${shellWord(chain)} -i ${TAP_PREFIX}+ -j ACCEPT`
+  const accept = acceptDevicesCommand(stop?.place?.chain ?? verdict.rule, TAP_PREFIX)
   const stops = verdict.kind === 'unknown' ? 'may stop' : 'stops'
-  return `${describeRule(verdict.rule)} ${stops} its packets; accept them: ${accept}`
+  return `${describeRule(verdict.rule)} ${stops} its packets; accept them: ${accept ?? `exempt the devices ${TAP_PREFIX}* from that rule`}`
 }

@@ -23,6 +23,7 @@ import {
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
 import { localPortRange } from '../../../host/sysctl.ts'
 import type { VtepPlan } from '../node.ts'
 import { wantedQueues } from './device-queues.ts'
@@ -150,7 +151,7 @@ export function offerSockets(deviceName: string, current: () => OpenSockets | nu
 export function smallBufferAdvice(grantedBytes: number): string | null {
   if (grantedBytes === 0 || grantedBytes >= LEAST_RECEIVE_BUFFER) return null
   const lost = 'bursts overflow it, and are dropped as rx-queue-full'
-  return `the receive buffer has ${grantedBytes} of ${LEAST_RECEIVE_BUFFER} bytes: ${lost}; sysctl -w net.core.rmem_max=${LEAST_RECEIVE_BUFFER}, then restart the daemon`
+  return `the receive buffer has ${grantedBytes} of ${LEAST_RECEIVE_BUFFER} bytes: ${lost}; ${shellCommand('sysctl', '-w', `net.core.rmem_max=${LEAST_RECEIVE_BUFFER}`)}, then restart the daemon`
 }
 
 /** Opens a pair for each worker where DF is set. If that fails, closes `receiving`: senders would get no ICMP errors. */
@@ -210,7 +211,7 @@ function socketError(underlayAddress: UnderlayAddress, port: number, failure: nu
   const where = `UDP ${typeof underlayAddress === 'bigint' ? `[${address}]` : address}:${port}`
   if (failure === errno.EADDRINUSE) {
     return new FlanneletteError('port-busy', `${where} is in use by another program or by a kernel vxlan device`, {
-      remedy: `find it with "ss -lunp sport = ${port}" and "ip -d link show type vxlan", then stop or delete it`,
+      remedy: `find it with "${shellCommand('ss', '-lunp', 'sport', '=', port)}" and "ip -d link show type vxlan", then stop or delete it`,
     })
   }
   if (failure === errno.EADDRNOTAVAIL) {

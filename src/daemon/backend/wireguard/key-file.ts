@@ -5,7 +5,7 @@ import { writeFileAtomically, writingProblem } from '../../../base/atomic-file.t
 import { usageError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import { fileProblem, readRegularFile } from '../../../base/own-file.ts'
-import { shellWord } from '../../../base/text.ts'
+import { pathOperand, shellCommand } from '../../../base/shell-command.ts'
 import { parseWireguardKey, ZERO_KEY } from '../../../config/backends/wireguard.ts'
 
 /** Both in base64. */
@@ -74,7 +74,10 @@ function readKey(path: string, log: Log): string | null {
     throw usageError(`the WireGuard key file ${path} does not hold a key of 32 bytes in base64`, remedy)
   }
   if ((statSync(path).mode & 0o044) !== 0) {
-    log.warn('wireguard-key-exposed', `other users can read the WireGuard key; run: chmod 400 ${shellWord(path)}`)
+    log.warn(
+      'wireguard-key-exposed',
+      `other users can read the WireGuard key; run: ${shellCommand('chmod', '400', pathOperand(path))}`,
+    )
   }
   return key
 }

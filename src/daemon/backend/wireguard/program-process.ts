@@ -4,7 +4,8 @@ import { spawn } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { makeDirectory } from '../../../base/directories.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
-import { sanitize, shellWord } from '../../../base/text.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
+import { sanitize } from '../../../base/text.ts'
 import { WIREGUARD_SOCKET_DIRECTORY } from '../../../config/flag-table.ts'
 import type { WireguardOptions } from '../../../config/wireguard-options.ts'
 import { batch } from '../../../host/ip.ts'
@@ -26,7 +27,7 @@ export async function startProgram(device: string, options: ProgramOptions): Pro
   const failure = await runToExit(commandOf(device, options))
   if (failure === null) return
   const { program } = options
-  throw new FlanneletteError('host-command', `\`${shellWord(program)} ${device}\` failed: ${failure}`, {
+  throw new FlanneletteError('host-command', `\`${shellCommand(program, device)}\` failed: ${failure}`, {
     remedy: `it needs /dev/net/tun and a writable ${WIREGUARD_SOCKET_DIRECTORY}, and must go into the background`,
   })
 }

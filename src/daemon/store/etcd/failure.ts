@@ -77,7 +77,7 @@ function connectionFailure(
     return { ...unreachable, why: 'its cluster has no leader', remedy: 'check that most members of the cluster run' }
   }
   if (/database space exceeded/.test(text)) {
-    const remedy = `compact and defragment it, then: ${etcdctlCommand(options)} alarm disarm`
+    const remedy = `compact and defragment it, then: ${etcdctlCommand(options, 'alarm', 'disarm')}`
     return { ...unreachable, tryNext: false, why: 'its database is full', remedy }
   }
   // grpc-js has no last error for a connection that the other end closed before it sent anything.

@@ -16,6 +16,7 @@ import { FlanneletteError } from '../../../base/errors.ts'
 import { LockError, withFileLock } from '../../../base/file-lock.ts'
 import { InputTooLargeError } from '../../../base/input-limits.ts'
 import { ForeignFileError, readOwnFile } from '../../../base/own-file.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
 import { shellWord } from '../../../base/text.ts'
 import { readNetworkConfigFile } from '../../../config/config-file.ts'
 import { Allocations, type LeaseChange } from '../../../model/lease/allocations.ts'
@@ -72,7 +73,7 @@ export class FileStore implements LeaseStore {
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw this.#asStoreError(error)
       const example = `{"Network": "10.244.0.0/16", "Backend": {"Type": "vxlan"}}`
-      const remedy = `write one, for example: echo '${example}' > ${shellWord(path)}`
+      const remedy = `write one, for example: ${shellCommand('echo', example)} > ${shellWord(path)}`
       throw new FlanneletteError('config-missing', `there is no network config at ${path}`, { remedy, retryable: true })
     }
   }

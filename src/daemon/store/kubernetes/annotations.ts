@@ -14,7 +14,8 @@ import {
 import { usageError } from '../../../base/errors.ts'
 import { refusePastLimit } from '../../../base/input-limits.ts'
 import { familyOf, IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
-import { sanitize, shellWord } from '../../../base/text.ts'
+import { nameOperand, shellCommand } from '../../../base/shell-command.ts'
+import { sanitize } from '../../../base/text.ts'
 import { parseJson, toPlain } from '../../../config/json-document.ts'
 import type { AnnotatedAddresses } from '../../../model/lease/assignment.ts'
 import { formatGoJson, makeLease } from '../../../model/lease/flannel-json.ts'
@@ -138,7 +139,7 @@ export class Annotations {
       const { name } = node.metadata
       throw usageError(
         `Node ${name}: ${(error as Error).message}`,
-        `correct or remove it: kubectl edit node ${shellWord(name)}`,
+        `correct or remove it: ${shellCommand('kubectl', 'edit', 'node', ...nameOperand(name))}`,
       )
     }
   }

@@ -1,10 +1,12 @@
 // Commands of iptables and nft that accept passages in a base chain. Other chains may be shared by several hooks and
 // zones, so that a rule in them would open more.
+
+import { shellCommand } from '../../../base/shell-command.ts'
 import { shellWord } from '../../../base/text.ts'
 import { tunnelTransport } from '../../tunnel-transport.ts'
 import { NETFILTER_NAMES } from '../rules.ts'
 import { NEIGHBOUR_TYPES } from '../verdict/fields.ts'
-import type { BaseChain } from '../verdict/ruleset.ts'
+import type { BaseChain, ChainName } from '../verdict/ruleset.ts'
 import type { Passage } from './passage.ts'
 
 /** The place before the rule with this index. */
@@ -24,8 +26,23 @@ export function acceptCommands(passages: readonly Passage[], position: RulePosit
   }))
   if (!visible.every((passage) => isDistinct(passage, hook) && hasLiteralDevices(passage))) return null
   if (name.program !== 'nft') return [...new Set(visible.flatMap((passage) => iptablesCommands(passage, position)))]
-  if (!/^\w+ [\w./-]+ [\w./-]+$/.test(`${name.table} ${name.chain}`)) return null
+  if (!isNftLiteral(name)) return null
   return [...new Set(visible.map((passage) => nftCommand(passage, position)))]
+}
+
+/** Returns the command that accepts all packets from devices with this prefix; `null` if nft cannot name the chain. */
+export function acceptDevicesCommand(name: ChainName, prefix: string): string | null {
+  const { program, table, chain } = name
+  if (program !== 'nft') return shellCommand(program, '-t', table, '-I', chain, '-i', `${prefix}+`, '-j', 'ACCEPT')
+  return isNftLiteral(name) ? shellCommand('nft', `insert rule ${table} ${chain} iifname "${prefix}*" accept`) : null
+}
+
+/**
+ * nft joins its arguments and parses them again, and has no quotes for the name of a table or chain. Another program
+ * can create one with any name, such as `a; flush ruleset`.
+ */
+export function isNftLiteral({ table, chain }: ChainName): boolean {
+  return /^\w+ [\w./-]+ [\w./-]+$/.test(`${table} ${chain}`)
 }
 
 function isDistinct({ kind, sources }: Passage, hook: string): boolean {
@@ -59,7 +76,7 @@ function iptablesRule(passage: Passage, { name, hook, rules, index }: RulePositi
     ...['-j', 'ACCEPT'],
   ]
   const command = (...words: string[]) =>
-    [name.program, ...(name.table === 'filter' ? [] : ['-t', name.table]), ...words].map(shellWord).join(' ')
+    shellCommand(name.program, ...(name.table === 'filter' ? [] : ['-t', name.table]), ...words)
   const place =
     index === rules.length ? ['-A', name.chain] : ['-I', name.chain, ...(index === 0 ? [] : [String(index + 1)])]
   if (hook !== 'postrouting' || inputDevice === undefined) return [command(...place, ...accept)]
@@ -88,7 +105,8 @@ function nftCommand(passage: Passage, { name, hook, rules, index }: RulePosition
     'accept',
   ]
   const command = words.join(' ')
-  return `nft ${command.split(' ').every((word) => shellWord(word) === word) ? command : shellWord(command)}`
+  const isPlain = command.split(' ').every((word) => shellWord(word) === word)
+  return shellCommand('nft', ...(isPlain ? command.split(' ') : [command]))
 }
 
 /** Leaves out the quotes where the name cannot be a keyword: a log in JSON would escape them, and spoil the command. */

@@ -3,7 +3,7 @@
 
 import { ipv4 } from '../../../../dataplane/index.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
-import { shellWord } from '../../../base/text.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
 import type { DescribedPacket } from '../../packet.ts'
 import { fieldsOf } from '../verdict/fields.ts'
 import type { RuleName } from '../verdict/ruleset.ts'
@@ -44,8 +44,6 @@ const MANAGERS: Readonly<Record<string, (blockage: Blockage) => string[] | null>
   ufw: ufwCommands,
 }
 
-const line = (...words: string[]) => words.map(shellWord).join(' ')
-
 /** fw4 puts a rule for any zone before the rules of all zones, and accepts replies by itself. */
 function fw4Commands({ passages }: Blockage): string[] {
   const rules = passages
@@ -64,9 +62,9 @@ function fw4Commands({ passages }: Blockage): string[] {
       ]
       const lists = [...sources.map((one) => `src_ip=${one}`), ...destinations.map((one) => `dest_ip=${one}`)]
       return [
-        line('uci', 'set', `${section}=rule`),
-        ...options.map((option) => line('uci', 'set', `${section}.${option}`)),
-        ...lists.map((option) => line('uci', 'add_list', `${section}.${option}`)),
+        shellCommand('uci', 'set', `${section}=rule`),
+        ...options.map((option) => shellCommand('uci', 'set', `${section}.${option}`)),
+        ...lists.map((option) => shellCommand('uci', 'add_list', `${section}.${option}`)),
       ]
     })
   return [...rules, 'uci commit firewall', 'fw4 reload']
@@ -74,7 +72,7 @@ function fw4Commands({ passages }: Blockage): string[] {
 
 /** Pods get a zone that forwards only within itself; the zone `trusted` would also open this host to them. */
 function firewalldCommands({ passages, rule }: Blockage): string[] | null {
-  const permanent = (...words: string[]) => line('firewall-cmd', '--permanent', ...words)
+  const permanent = (...words: string[]) => shellCommand('firewall-cmd', '--permanent', ...words)
   if (passages.every(({ direction }) => direction === 'input')) {
     const zone = /^(?:filter_)?IN_(?!policy_)(.+?)(?:_(?:pre|deny|post))?$/.exec(rule.chain)?.[1]
     const match = (port?: number) =>
@@ -85,7 +83,7 @@ function firewalldCommands({ passages, rule }: Blockage): string[] | null {
       ),
     )
     const words = [...(zone === undefined ? [] : [`--zone=${zone}`]), ...rules]
-    return [line('firewall-cmd', ...words), permanent(...words)]
+    return [shellCommand('firewall-cmd', ...words), permanent(...words)]
   }
   // With direct routes one of the devices is that of the underlay, which must stay in its zone.
   const isTunnelled = ({ kind, inputDevice, outputDevice }: Passage) =>
@@ -116,7 +114,7 @@ function ufwCommands({ passages, rule }: Blockage): string[] | null {
       ]
       const toPort = port === undefined ? [] : ['port', String(port), 'proto', 'udp']
       return orAny(sources).flatMap((from) =>
-        orAny(destinations).map((to) => line(...start, 'from', from, 'to', to, ...toPort)),
+        orAny(destinations).map((to) => shellCommand(...start, 'from', from, 'to', to, ...toPort)),
       )
     })
 }

@@ -1,6 +1,7 @@
 // Finds the rules that change the source of packets between pods, each with its remedy. No remedy deletes a rule, which
 // other traffic may need.
-import { shellWord } from '../../../base/text.ts'
+
+import { shellCommand } from '../../../base/shell-command.ts'
 import { describePacket, type NeededPacket } from '../../packet.ts'
 import { describeRule, type HostRuleset } from '../verdict/ruleset.ts'
 import { judgePacket, type RuleAction } from '../verdict/verdict.ts'
@@ -30,7 +31,7 @@ export function findMasquerading(flows: readonly NeededPacket[], ruleset: HostRu
     const what = describePacket(flow.packet)
     const flows = same.map((one) => one.flow)
     if (!isCertain) {
-      const remedy = `read the source of such packets: tcpdump -ni ${shellWord(flow.packet.outputDevice ?? 'any')}`
+      const remedy = `read the source of such packets: ${shellCommand('tcpdump', '-ni', flow.packet.outputDevice ?? 'any')}`
       return { cause: `it is not known whether ${what} keeps its source: cannot decide ${rule}`, remedy, flows }
     }
     const owner = ownerOf(translation.rule)

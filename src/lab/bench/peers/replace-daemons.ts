@@ -1,6 +1,7 @@
 // Other userspace overlays. Each replaces the daemons of a lab, so that it has the same hosts, link, bridges and pods.
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../../../base/errors.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
 import { attempt, firstLine, inNamespace } from '../../../host/command.ts'
 import { batch, showJson } from '../../../host/ip.ts'
 import { endProcesses } from '../../../host/process.ts'
@@ -67,7 +68,7 @@ function siteOf(lab: Lab, index: number, signal?: AbortSignal): PeerSite {
         const log = lastLine(file(`${host.name}.log`)) || 'empty'
         throw new FlanneletteError(
           'host-command',
-          `\`${argv.join(' ')}\` keeps failing on ${host.name}; the log: ${log}`,
+          `\`${shellCommand(...argv)}\` keeps failing on ${host.name}; the log: ${log}`,
         )
       }
       await pause(POLL_MS)

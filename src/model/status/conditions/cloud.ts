@@ -1,5 +1,6 @@
 // Conditions of the backends `aws-vpc` and `gce`: of the node's route in the cloud, and of calls to the cloud's API.
 import { withRemedy } from '../../../base/errors.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
 import { type Caused, type Failed, type Kind, kind, type NoData } from './kind.ts'
 
 const SUBNET = '10.244.1.0/24'
@@ -41,7 +42,14 @@ export const CLOUD_CONDITIONS = {
       example: ['eni-0a1b2c3d', {}],
       message: (_, id) => `the source/destination check of ${id} is on: the cloud drops the packets of pods`,
       remedy: (_, id) =>
-        `aws ec2 modify-network-interface-attribute --network-interface-id ${id} --no-source-dest-check`,
+        shellCommand(
+          'aws',
+          'ec2',
+          'modify-network-interface-attribute',
+          '--network-interface-id',
+          id,
+          '--no-source-dest-check',
+        ),
     },
   ),
   'cloud-ip-forward-off': logged<NoData>('cloud-ip-forward-off', (name) => `the instance ${name} may forward packets`, {

@@ -1,6 +1,6 @@
 // The conditions of a daemon that does not get the CPU time it needs, and the wording that doctor shares with them.
 import { basename } from 'node:path'
-import { shellWord } from '../../../base/text.ts'
+import { nameOperand, shellCommand } from '../../../base/shell-command.ts'
 import type { Launch } from '../launch.ts'
 import { kind } from './kind.ts'
 
@@ -26,7 +26,7 @@ export function cpuLimitRemedy(cgroup: string, startedBy: Launch['by'] | undefin
   }
   const name = basename(cgroup)
   if (startedBy === 'systemd' && name.endsWith('.service')) {
-    return `remove the limit: systemctl set-property ${shellWord(name)} CPUQuota=`
+    return `remove the limit: ${shellCommand('systemctl', 'set-property', ...nameOperand(name), 'CPUQuota=')}`
   }
   // A slice limits other services too, so its limit may have to stay.
   if (name.endsWith('.slice')) return `raise CPUQuota= of ${name}, or run the daemon in another slice (Slice=)`

@@ -1,5 +1,7 @@
 // Conditions of what the daemon reads and keeps on its host.
 import { withRemedy } from '../../../base/errors.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
+import { shellWord } from '../../../base/text.ts'
 import type { HostFailure } from '../../../host/command.ts'
 import { type Failed, kind } from './kind.ts'
 
@@ -22,15 +24,15 @@ const UNREADABLE = {
 
 function unreadableRemedy({ failure, program, pid }: HostUnreadable): string {
   if (failure === 'program-missing') {
-    return `install \`${program}\` (Debian: iproute2); if it is installed, add its directory to the daemon's PATH: tr '\\0' '\\n' < /proc/${pid}/environ | grep ^PATH=`
+    return `install \`${program}\` (Debian: iproute2); if it is installed, add its directory to the daemon's PATH: tr '\\0' '\\n' < ${shellWord(`/proc/${pid}/environ`)} | grep ^PATH=`
   }
   if (failure === 'files-exhausted') {
-    return `the daemon is out of file descriptors: grep files /proc/${pid}/limits; raise LimitNOFILE=`
+    return `the daemon is out of file descriptors: ${shellCommand('grep', 'files', `/proc/${pid}/limits`)}; raise LimitNOFILE=`
   }
   if (failure === 'not-permitted') {
     return 'check that the daemon may run `ip`: ls -l "$(command -v ip)", then the systemd unit, AppArmor and SELinux'
   }
-  return `run the command by hand: nsenter -t ${pid} -n ip -json route show; the daemon tries again by itself`
+  return `run the command by hand: ${shellCommand('nsenter', '-t', pid, '-n', 'ip', '-json', 'route', 'show')}; the daemon tries again by itself`
 }
 
 export const HOST_CONDITIONS = {

@@ -1,5 +1,6 @@
 // The form of a row in the table of conditions, and what several rows share.
 import type { LogLevel } from '../../../base/log-line.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
 
 /**
  * `not-ready`: packets of pods do not go where they should. `degraded`: packets are forwarded, but the node needs
@@ -63,10 +64,11 @@ export interface Failed extends Caused {
   readonly remedy: string | null
 }
 export interface Route {
-  /** As `ip route` shows it. */
+  /** The words of `ip route`, joined by blanks. No word has one: Linux refuses blanks in the name of a device. */
   readonly route: string
 }
 
-export const deleteUnneededRoute = ({ route }: Route) => `if no program needs it: ip route delete ${route}`
+export const deleteUnneededRoute = ({ route }: Route) =>
+  `if no program needs it: ${shellCommand('ip', 'route', 'delete', ...route.split(' '))}`
 
 export const deleteLease = () => 'delete the lease that no running node holds (in Kubernetes: its Node)'

@@ -1,4 +1,6 @@
 // Conditions of all peers, and of one subnet of a peer.
+
+import { shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
 import { type ConditionLines, deleteLease, deleteUnneededRoute, kind, type NoData, type Route } from './kind.ts'
 
@@ -77,8 +79,11 @@ export const PEER_CONDITIONS = {
       return `a conflicting route takes a part of its packets: ${route}${more}`
     },
     remedy: ({ route, others }, subnet) => {
-      const family = subnet.includes(':') ? '-6 ' : ''
-      return deleteUnneededRoute({ route }) + (others === 0 ? '' : `; list them: ip ${family}route show root ${subnet}`)
+      const family = subnet.includes(':') ? ['-6'] : []
+      return (
+        deleteUnneededRoute({ route }) +
+        (others === 0 ? '' : `; list them: ${shellCommand('ip', ...family, 'route', 'show', 'root', subnet)}`)
+      )
     },
     log: conflictingRoute,
   }),
@@ -113,7 +118,7 @@ export const PEER_CONDITIONS = {
     example: [SUBNET, { gateway: '192.0.2.2', device: 'eth0', cause: 'Nexthop has invalid gateway.' }],
     message: ({ gateway, device, cause }) => `${gateway} is not on the link of ${device} (${cause})`,
     remedy: ({ gateway }) =>
-      `check the route: ip route get ${gateway}; peers behind a router need Backend.Type "vxlan", optionally with DirectRouting`,
+      `check the route: ${shellCommand('ip', 'route', 'get', gateway)}; peers behind a router need Backend.Type "vxlan", optionally with DirectRouting`,
     log: pendingPeer,
   }),
   'peer-refused-by-kernel': kind({
@@ -191,14 +196,14 @@ export const PEER_CONDITIONS = {
     about: 'peer',
     example: [SUBNET, { publicIp: '192.0.2.2' }],
     message: ({ publicIp }, subnet) => `sending to ${publicIp} (${subnet}), but it does not answer`,
-    remedy: ({ publicIp }) => `flannelette ping ${publicIp}`,
+    remedy: ({ publicIp }) => shellCommand('flannelette', 'ping', publicIp),
   }),
   'peer-never-answered': kind({
     severity: 'notice',
     about: 'peer',
     example: [SUBNET, { publicIp: '192.0.2.2' }],
     message: ({ publicIp }, subnet) => `${publicIp} (${subnet}) has never answered`,
-    remedy: ({ publicIp }) => `flannelette ping ${publicIp}`,
+    remedy: ({ publicIp }) => shellCommand('flannelette', 'ping', publicIp),
   }),
   'peer-vni-differs': kind({
     severity: 'notice',

@@ -1,7 +1,8 @@
 // Checks of the daemon by its status: running, drops, unused peers.
 
 import type { DropReason } from '../../../../dataplane/index.ts'
-import { pluralize, shellWord } from '../../../base/text.ts'
+import { linkOperand, pathOperand, shellCommand } from '../../../base/shell-command.ts'
+import { pluralize } from '../../../base/text.ts'
 import type { ConditionStatus } from '../../../model/status/condition-status.ts'
 import { type Condition, type ConditionCode, condition, messageOf, remedyOf } from '../../../model/status/conditions.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
@@ -128,7 +129,12 @@ function networkNamespace({ view, inOtherNamespace }: Facts): Finding[] {
   if (!inOtherNamespace) return [ok('doctor and daemon are in the same network namespace')]
   const pid = view.status?.pid ?? 'PID'
   const message = `the daemon (pid ${pid}) runs in another network namespace: doctor cannot read its devices, routes and firewall`
-  return [error(message, `nsenter -t ${pid} -n flannelette doctor --state-dir ${shellWord(view.stateDirectory)}`)]
+  return [
+    error(
+      message,
+      shellCommand('nsenter', '-t', pid, '-n', 'flannelette', 'doctor', '--state-dir', view.stateDirectory),
+    ),
+  ]
 }
 
 function apiSocket({ view, apiSocket: path, apiAnswers }: Facts): Finding[] {
@@ -142,9 +148,10 @@ function apiSocket({ view, apiSocket: path, apiAnswers }: Facts): Finding[] {
 function stateDirectory({ view, stateProblem }: Facts): Finding[] {
   const { stateDirectory: path } = view
   if (stateProblem === null) return view.status === null ? [] : [ok(`${path} is writable`)]
-  const word = shellWord(path)
+  const word = pathOperand(path)
+  const looks = [shellCommand('df', '-h', word), shellCommand('df', '-i', word), shellCommand('findmnt', '-T', word)]
   const message = `${path}: ${stateProblem}: the daemon cannot persist its lease, and status.json is out of date`
-  return [error(message, `make room, or choose another --state-dir: df -h ${word}; df -i ${word}; findmnt -T ${word}`)]
+  return [error(message, `make room, or choose another --state-dir: ${looks.join('; ')}`)]
 }
 
 function drops({ view, laterCounters }: Facts): Finding[] {
@@ -184,7 +191,7 @@ function checksums({ view: { alive, status }, laterCounters }: Facts): Finding[]
   if (!alive || now === 0) return []
   const message = `${pluralize(now, 'packet')} arrived with a wrong TCP or UDP checksum, which pods discard`
   const device = status?.node?.device ?? 'DEVICE'
-  const remedy = `flannelette trace shows the sender; turn off its checksum offload: ethtool -K ${shellWord(device)} tx-checksum-ip-generic off`
+  const remedy = `flannelette trace shows the sender; turn off its checksum offload: ${shellCommand('ethtool', '-K', device, 'tx-checksum-ip-generic', 'off')}`
   return [now > before ? warning(message, remedy) : note(`${message}; none just now`, remedy)]
 }
 
@@ -343,7 +350,7 @@ function macTaken({ view, links }: Facts): Finding[] {
   if (!links.readable || node === null || node.mac === NO_MAC) return []
   const same = links.value.filter(({ address, ifname }) => address === node.mac && ifname !== node.device)
   return same.map(({ ifname }) => {
-    const remedy = `ip link set ${shellWord(ifname)} address another, or delete it`
+    const remedy = `${shellCommand('ip', 'link', 'set', ...linkOperand(ifname), 'address', 'another')}, or delete it`
     return error(`the interface ${ifname} has the VTEP's MAC ${node.mac}`, remedy)
   })
 }

@@ -1,7 +1,7 @@
 // Checks of this host's forwarding of pod packets: forwarding settings, filters, programs that manage its devices.
 
 import type { IpFamily } from '../../../base/ip-family.ts'
-import { shellWord } from '../../../base/text.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
 import { closedSettings } from '../../../host/forwarding.ts'
 import { type Check, type Facts, overlayNames } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
@@ -31,10 +31,11 @@ function judgeForwarding(family: IpFamily, facts: Facts): Finding[] {
   if (closed === null) return [unreadable(`${forwarding} is not readable`)]
   if (closed.length === 0) return [ok(forwardingIsOn)]
   return closed.map(({ setting, device }) => {
-    const change = shellWord(`${setting}=1`)
-    if (device !== null) return error(`${device} does not forward although ip_forward is 1`, `sysctl -w ${change}`)
+    const change = `${setting}=1`
+    if (device !== null)
+      return error(`${device} does not forward although ip_forward is 1`, shellCommand('sysctl', '-w', change))
     const changes = [...(family === 'ipv6' ? settingsBeforeForwarding(facts) : []), change]
-    const remedy = `sysctl -w ${changes.join(' ')} # and in /etc/sysctl.d for the next boot`
+    const remedy = `${shellCommand('sysctl', '-w', ...changes)} # and in /etc/sysctl.d for the next boot`
     return error(`${setting} is 0: packets of pods are not forwarded`, remedy)
   })
 }

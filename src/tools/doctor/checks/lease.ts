@@ -1,7 +1,8 @@
 // Checks of the cluster's view of this node: store, own lease, and subnet.env that is derived from it.
 
 import { containsPrefix, formatPrefix, samePrefix } from '../../../../dataplane/index.ts'
-import { formatSpan, sanitize, shellWord } from '../../../base/text.ts'
+import { nameOperand, pathOperand, shellCommand } from '../../../base/shell-command.ts'
+import { formatSpan, sanitize } from '../../../base/text.ts'
 import { optionOf } from '../../../model/instances/daemon-arguments.ts'
 import { parseDotenv, parseSubnetFile } from '../../../model/state/subnet-file.ts'
 import { messageOf } from '../../../model/status/conditions.ts'
@@ -187,10 +188,14 @@ const PLAIN_KEY = /^[\w./:&-]+$/
 function inspectionAdvice({ name, client = 'etcdctl' }: DaemonStatus['store'], key: string): string {
   const isPlain = PLAIN_KEY.test(key)
   if (client === 'kubectl') {
-    return `look at it: kubectl describe ${isPlain ? key : 'nodes'}; the daemon of a Node writes its annotations again`
+    return `look at it: ${shellCommand('kubectl', 'describe', isPlain ? key : 'nodes')}; the daemon of a Node writes its annotations again`
   }
   const owner = 'restart the daemon that owns the lease, or delete the lease if no node owns it'
-  if (name.startsWith('file:')) return `look at it${isPlain ? `: cat -v ${shellWord(key)}` : ' with cat -v'}; ${owner}`
-  if (isPlain) return `look at it: ${client} get -w fields '${key}'; ${owner}: ${client} del '${key}'`
-  return `look at it: ${client} get -w fields --prefix PREFIX/subnets/; ${owner}`
+  if (name.startsWith('file:'))
+    return `look at it${isPlain ? `: ${shellCommand('cat', '-v', pathOperand(key))}` : ' with cat -v'}; ${owner}`
+  // The daemon has printed `client` as a command.
+  const etcdctl = (...words: string[]) => `${client} ${shellCommand(...words)}`
+  if (!isPlain) return `look at it: ${etcdctl('get', '-w', 'fields', '--prefix', 'PREFIX/subnets/')}; ${owner}`
+  const operand = nameOperand(key)
+  return `look at it: ${etcdctl('get', '-w', 'fields', ...operand)}; ${owner}: ${etcdctl('del', ...operand)}`
 }

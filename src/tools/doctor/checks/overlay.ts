@@ -9,7 +9,7 @@ import {
   samePrefix,
 } from '../../../../dataplane/index.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
-import { shellWord } from '../../../base/text.ts'
+import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
 import type { LinkInfo, RouteInfo } from '../../../host/ip.ts'
 import { judgeOverlayDevice } from '../../../host/overlay-link.ts'
 import { findNetworkOverlap, parseDestination } from '../../../host/routes/network-overlap.ts'
@@ -57,7 +57,8 @@ function judgeDevice(name: string, links: readonly LinkInfo[], { alive, status }
     if (!alive) return note(`${name} does not exist: the daemon creates it at its start`)
     return error(`the overlay device ${name} is gone`, 'the daemon creates it again within seconds; else restart it')
   }
-  if (!link.flags.includes('UP')) return error(`${name} is down`, `ip link set ${shellWord(name)} up`)
+  if (!link.flags.includes('UP'))
+    return error(`${name} is down`, shellCommand('ip', 'link', 'set', ...linkOperand(name), 'up'))
   if (!link.flags.includes('LOWER_UP') && status?.dataplane === 'userspace') {
     const message = `no process holds ${name}: packets of pods are lost (IPv4) or refused (IPv6)`
     return error(message, commandsOf(status.launch).start)
@@ -82,7 +83,7 @@ function kernelVtep(facts: Facts): Finding[] {
   return found.map(({ ifname, linkinfo }) => {
     const { id, port: itsPort } = linkinfo?.info_data ?? {}
     const message = `${ifname} is a kernel VTEP (VNI ${id}, port ${itsPort}) that uses our port or our name`
-    const remedy = `stop flanneld if it is still running; ip link delete ${shellWord(ifname)}`
+    const remedy = `stop flanneld if it is still running; ${shellCommand('ip', 'link', 'delete', ...linkOperand(ifname))}`
     return isKernel || !view.alive ? warning(message, remedy) : error(message, remedy)
   })
 }
@@ -152,7 +153,7 @@ function partialRoutes(
     const via = gateway === undefined ? '' : ` via ${gateway}`
     const nextHop = dev === undefined ? `nowhere (${type ?? 'no device'})` : `${via} to ${dev}`.trim()
     const message = `${formatPrefix(prefix)} of the pod network leads ${nextHop}, not into ${device}`
-    const remedy = `give another range to the program that added the route, such as a container engine: see ${FAMILY_TOOLS[family].showRoutes} ${dst}`
+    const remedy = `give another range to the program that added the route, such as a container engine: see ${shellCommand(...FAMILY_TOOLS[family].showRoutes, dst)}`
     const hit = peers.filter((peer) => leaseSubnets(peer).some((subnet) => overlaps(subnet, prefix)))
     const causes = bridges.includes(dev ?? '') ? ['bridge-address'] : []
     if (hit.length === 0) return [{ ...warning(message, remedy), causes }]
@@ -199,7 +200,7 @@ function rpFilter(facts: Facts): Finding[] {
   if (isStrict && !isRouted && needsNetworkRoute(view)) {
     const message = `strict rp_filter (${text}) drops packets from the tunnel while the network route is missing`
     const setting = deviceSysctl('ipv4', node.device, 'rp_filter')
-    return [error(message, `sysctl -w ${shellWord(`${setting}=2`)}, and see network-route`)]
+    return [error(message, `${shellCommand('sysctl', '-w', `${setting}=2`)}, and see network-route`)]
   }
   return [ok(`rp_filter: ${text}${isStrict ? ' (strict, and the route exists)' : ''}`)]
 }

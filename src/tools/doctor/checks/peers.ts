@@ -1,4 +1,6 @@
 // The checks of the answers to `doctor --peers`: one finding for each problem, however many peers have it.
+
+import { shellCommand } from '../../../base/shell-command.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
@@ -24,7 +26,7 @@ function peerSteps({ peerSteps: steps = [] }: Facts): Finding[] {
     const finding = verdict === 'bad' ? error : warning
     const message = `${publicIp} (${subnet}), step ${name} of ping: ${text}`
     const key = obstacle === 'traced' ? `${next}` : `${name} ${verdict}`
-    return { key, peer: publicIp, finding: finding(message, next ?? `flannelette ping ${publicIp}`) }
+    return { key, peer: publicIp, finding: finding(message, next ?? shellCommand('flannelette', 'ping', publicIp)) }
   })
   return oneForAllPeers(each)
 }
@@ -44,7 +46,7 @@ function judgePeer(row: MatrixRow, local: PathOrigin): PeerFinding[] {
   }
   if (vtepMs === null || ipv6Ms !== null) return found
   return about(row, [
-    error(`${publicIp} (${subnet}) is reached by IPv4, but not by IPv6`, `flannelette ping ${publicIp}`),
+    error(`${publicIp} (${subnet}) is reached by IPv4, but not by IPv6`, shellCommand('flannelette', 'ping', publicIp)),
   ])
 }
 
@@ -62,18 +64,21 @@ function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin): F
   }
   if (row.direct && row.vtepMs === null) {
     return [
-      { ...error(`${name} does not answer on its direct route`, `flannelette ping ${publicIp}`), causes: PATH_CHECKS },
+      {
+        ...error(`${name} does not answer on its direct route`, shellCommand('flannelette', 'ping', publicIp)),
+        causes: PATH_CHECKS,
+      },
     ]
   }
   if (isGone(row)) {
-    const remedy = `check that it is up: flannelette ping ${publicIp}`
+    const remedy = `check that it is up: ${shellCommand('flannelette', 'ping', publicIp)}`
     return [{ ...error(`${name} answers neither ICMP nor through the tunnel`, remedy), causes: PATH_CHECKS }]
   }
   if (row.vtepMs === null) {
     const port = tunnel.port ?? local.port
     const finding = silentTunnel('error', `${name} answers ICMP, but not through the tunnel`, port, publicIp)
     if (!local.isWireguard) return [finding]
-    return [{ ...finding, remedy: `flannelette ping ${publicIp}`, guesses: silenceCauses(port) }]
+    return [{ ...finding, remedy: shellCommand('flannelette', 'ping', publicIp), guesses: silenceCauses(port) }]
   }
   if (!row.whole) return [judgeSmallPath(row, name, tunnel, local)]
   if (!row.fragmented) {
@@ -92,7 +97,7 @@ function judgeSmallPath(
 ): Finding {
   const { largestBytes: largest, namedBytes } = sizes ?? { largestBytes: null, namedBytes: null }
   const full = tunnel.mtuBytes
-  const ping = `flannelette ping ${publicIp}`
+  const ping = shellCommand('flannelette', 'ping', publicIp)
   if (largest === null) return error(`${name} answers small packets only: there is an MTU black hole`, ping)
   if (local.outerDf === 'set' && largest === namedBytes) {
     return note(
@@ -107,10 +112,10 @@ function judgeSmallPath(
 /** Returns the finding of a tunnel without an answer: its usual reasons, and how to tell them apart. */
 export function silentTunnel(severity: 'error' | 'warning', message: string, port: number, peer: string): Finding {
   const guesses = [
-    `a firewall on the path: tcpdump -ni any ${tunnelTransport(port).capture} there shows nothing`,
+    `a firewall on the path: ${shellCommand('tcpdump', '-ni', 'any', ...tunnelTransport(port).capture)} there shows nothing`,
     port === 0
       ? 'a cloud or a NAT that passes only TCP, UDP and ICMP: use the backend vxlan there'
-      : `a hypervisor that takes UDP ${port}: only plain bytes arrive (echo x | nc -u ${peer} ${port})`,
+      : `a hypervisor that takes UDP ${port}: only plain bytes arrive (echo x | ${shellCommand('nc', '-u', peer, port)})`,
     'NAT: flannelette why POD_IP PEER_POD_IP on both nodes',
   ]
   const remedy = `flannelette doctor on ${peer} checks its firewall${port === 0 ? '' : ', port and VNI'}`

@@ -1,7 +1,8 @@
 // IPv6 forwarding on a host that depends on router advertisements. With forwarding on, the kernel ignores them unless
 // accept_ra is 2 (ip-sysctl.rst): it deletes their default routes at once, and their addresses expire.
 
-import { formatSpan, shellWord } from '../../../base/text.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
+import { formatSpan } from '../../../base/text.ts'
 import { deviceSysctl } from '../../../host/sysctl.ts'
 import type { Facts } from '../facts.ts'
 import { tunnelFamilies } from '../family.ts'
@@ -20,7 +21,7 @@ function dependentInterfaces({ links, routes, settings }: Facts) {
 }
 
 function acceptSetting(name: string): string {
-  return shellWord(`${deviceSysctl('ipv6', name, 'accept_ra')}=2`)
+  return `${deviceSysctl('ipv6', name, 'accept_ra')}=2`
 }
 
 /** The arguments of sysctl(8) that must precede the one which turns on IPv6 forwarding. */
@@ -39,6 +40,9 @@ export function routerAdvertisements(facts: Facts): Finding[] {
   return ignoring.map(({ name, what, seconds }) => {
     const end = seconds === undefined ? 'is not renewed' : `expires in ${formatSpan(seconds * 1000)}`
     const message = `${name} ignores router advertisements because it forwards: its ${what} ${end}`
-    return finding(message, `sysctl -w ${acceptSetting(name)} # and in /etc/sysctl.d for the next boot`)
+    return finding(
+      message,
+      `${shellCommand('sysctl', '-w', acceptSetting(name))} # and in /etc/sysctl.d for the next boot`,
+    )
   })
 }

@@ -1,7 +1,7 @@
 // Checks of the interface below the tunnel: sizes, offloads, the UDP port, and filters on the host.
 import { formatAddress } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
-import { shellWord } from '../../../base/text.ts'
+import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
@@ -59,7 +59,10 @@ function judgeUnderlayInterface(node: Node, links: readonly LinkInfo[]): Finding
     return error(`the underlay interface ${name} is gone`, 'restore it, or restart with another --iface')
   }
   if (!link.flags.includes('UP'))
-    return error(`the underlay interface ${name} is down`, `ip link set ${shellWord(name)} up`)
+    return error(
+      `the underlay interface ${name} is down`,
+      shellCommand('ip', 'link', 'set', ...linkOperand(name), 'up'),
+    )
   if (!link.flags.includes('LOWER_UP')) {
     return error(`the underlay interface ${name} has no carrier`, 'check cable or hypervisor')
   }
@@ -87,7 +90,10 @@ function mtu(facts: Facts): Finding[] {
     const has = mtuOf(device)
     if (has === undefined || has === set) continue
     found.push(
-      warning(`${device} has MTU ${has}, the daemon set ${set}`, `ip link set ${shellWord(device)} mtu ${set}`),
+      warning(
+        `${device} has MTU ${has}, the daemon set ${set}`,
+        shellCommand('ip', 'link', 'set', ...linkOperand(device), 'mtu', set),
+      ),
     )
   }
   const sum = `underlay ${underlay} − overhead ${overhead}`
@@ -101,7 +107,10 @@ function mtu(facts: Facts): Finding[] {
     if (has <= node.mtu) continue
     const message = `${ifname} has MTU ${has}, the overlay ${node.mtu}: packets of pods are refused or fragmented`
     found.push(
-      warning(message, `ip link set ${shellWord(ifname)} mtu ${node.mtu} # new pods get FLANNEL_MTU of subnet.env`),
+      warning(
+        message,
+        `${shellCommand('ip', 'link', 'set', ...linkOperand(ifname), 'mtu', node.mtu)} # new pods get FLANNEL_MTU of subnet.env`,
+      ),
     )
   }
   for (const { publicIp, pathMtu } of view.status?.peers ?? []) {
@@ -128,7 +137,7 @@ function largePackets(facts: Facts): Finding[] {
   const outerDf = view.status?.outerDf ?? 'clear'
   const lost = holes.map(({ publicIp, subnet, bytes }) => {
     const message = `large packets to or from ${publicIp} (${subnet}) are lost: small ones are answered, those of ${bytes} bytes are not, and no router reports a limit`
-    const measure = `flannelette ping ${publicIp} measures it, flannelette doctor --peers for all peers`
+    const measure = `${shellCommand('flannelette', 'ping', publicIp)} measures it, flannelette doctor --peers for all peers`
     const icmp = icmpAdvice({ underlayFamily: familyOf(publicIp) }, { outerDf, isIpip: tunnelKindOf(facts) === 'ipip' })
     const setting = mtuSetting({ isPlainUdp: tunnelKindOf(facts) === 'udp' })
     const repair = `repair the path, or else set ${setting} on all nodes to the size that the underlay passes`
@@ -144,7 +153,7 @@ function silentPeers(probes: readonly LargePacketProbe[], { view }: Facts): Find
   if (peers.length === 0) return []
   const known = view.peers.filter(isSilent).flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6])
   const finding = peers.every((peer) => known.includes(peer)) ? note : warning
-  const remedy = `flannelette ping ${peers[0]} finds the step that fails`
+  const remedy = `${shellCommand('flannelette', 'ping', peers[0]!)} finds the step that fails`
   return [{ ...finding(`even small probes to ${peers.join(', ')} are lost`, remedy), causes: PATH_CHECKS }]
 }
 
@@ -157,11 +166,11 @@ function offloads({ offloads: reading, view }: Facts): Finding[] {
   const found: Finding[] = []
   if (reading.value['large-receive-offload'] === true) {
     const message = `${name} has large-receive-offload on, which damages forwarded packets`
-    found.push(warning(message, `ethtool -K ${shellWord(name)} lro off`))
+    found.push(warning(message, shellCommand('ethtool', '-K', name, 'lro', 'off')))
   }
   if (reading.value['generic-receive-offload'] === false) {
     const message = `${name} has generic-receive-offload off: datagrams arrive one by one, not in GRO batches`
-    found.push(note(message, `ethtool -K ${shellWord(name)} gro on`))
+    found.push(note(message, shellCommand('ethtool', '-K', name, 'gro', 'on')))
   }
   if (reading.value['tx-udp-segmentation'] === false && view.status.node.port !== 0) {
     found.push(note(`${name} has tx-udp-segmentation off: the kernel segments GSO batches in software`))
@@ -187,7 +196,7 @@ function portOwner(facts: Facts): Finding[] {
     const [first] = sockets
     if (first === undefined) return [ok(`UDP port ${port} is free`)]
     const message = `UDP port ${port} is held by ${holdersOf(first) || 'the kernel or another user'}: a daemon cannot start`
-    const remedy = `ss -lunp sport = :${port}; ip -d link show type vxlan`
+    const remedy = `${shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)}; ip -d link show type vxlan`
     // The holder may be a daemon whose status is not known, or the device that a start takes over.
     if (view.statusProblem !== null) return [unreadable(`the holder of UDP port ${port} may be the daemon`, remedy)]
     const isKept = first.holders.length === 0 && readableLinks(facts).some((link) => isOverlayVtep(link, facts))

@@ -1,4 +1,6 @@
 // Checks of the backend `wireguard`: what carries its devices, who holds their ports, and the handshakes with peers.
+
+import { shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { WireguardDeviceStatus } from '../../../model/status/wireguard-status.ts'
@@ -91,7 +93,7 @@ function holdersOf({ holders }: PortSocket): string {
 }
 
 function otherPort(port: number): string {
-  return `choose another Backend.ListenPort or ListenPortV6, or find the holder: ss -lunp sport = :${port}; wg show`
+  return `choose another Backend.ListenPort or ListenPortV6, or find the holder: ${shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)}; wg show`
 }
 
 function handshakes({ view: { status, peers, alive } }: Facts): Finding[] {

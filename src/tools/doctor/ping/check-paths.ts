@@ -3,7 +3,8 @@
 
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
-import { formatSpan, shellWord } from '../../../base/text.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
+import { formatSpan } from '../../../base/text.ts'
 import { messageOf, remedyOf } from '../../../model/status/conditions.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
@@ -103,7 +104,7 @@ function askWithRetry({ probes, count, signal }: CheckOptions): Ask {
 
 /** Checks that the node has a lease that this node uses, according to the daemon's status. */
 function storeStep(target: Target, view: NodeView, now: number): Outcome {
-  const see = `flannelette doctor --state-dir ${shellWord(view.stateDirectory)}`
+  const see = shellCommand('flannelette', 'doctor', '--state-dir', view.stateDirectory)
   if (target.kind === 'left-out') {
     return outcome('bad', `lease ${target.subnet} of ${target.publicIp} is not used: ${target.why}`, see)
   }

@@ -2,6 +2,7 @@
 // not pass. One probe is in flight at a time: a daemon sends packets that it reads together as one GSO batch, and
 // virtual links (veth, bridges) pass such a batch whatever the size of its segments.
 
+import { shellCommand } from '../../../base/shell-command.ts'
 import { leastUnderlayBytes, type Path, type PathOrigin, type TunnelDevice } from '../path.ts'
 import { type Outcome, outcome } from './outcome.ts'
 
@@ -100,7 +101,7 @@ export function judgeTunnelSizes(
     if (isPathSmaller) return outcome('bad', text, smallPathAdvice(tunnel, local, path) + icmpAdvice(tunnel, local))
     const next =
       largest === 0
-        ? `find what drops large ${local.isIpip ? 'packets' : 'UDP'} between the nodes: tracepath -n -l ${whole} on both`
+        ? `find what drops large ${local.isIpip ? 'packets' : 'UDP'} between the nodes: ${shellCommand('tracepath', '-n', '-l', whole)} on both`
         : holeAdvice(tunnel, local, largest)
     return outcome('bad', text, next)
   }
@@ -138,7 +139,7 @@ export function judgeLinkSizes(
     return outcome('good', `${what}, the whole MTU of the link; pods send up to ${pods}`)
   }
   const text = `${what} of the link's ${expected}; pods send up to ${pods}`
-  const next = `find the hop that drops them: tracepath -n -l ${expected} ${publicIp}`
+  const next = `find the hop that drops them: ${shellCommand('tracepath', '-n', '-l', expected, publicIp)}`
   return outcome(largest < pods ? 'bad' : 'warning', text, next)
 }
 

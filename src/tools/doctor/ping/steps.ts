@@ -2,7 +2,7 @@
 // network and interprets the answer or its absence. check-paths.ts runs them in order.
 
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
-import { shellWord } from '../../../base/text.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
 import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
@@ -49,7 +49,8 @@ async function underlayStep(path: Path, run: PingRun): Promise<Outcome> {
   if (path.kind === 'route' || judged.averageMs !== null) return judged
   if (judged.verdict === 'unproven' && (await run.vtep(path)).received > 0) return judged
   const icmp = publicIp.includes(':') ? 'icmp6' : 'icmp'
-  const capture = `tcpdump -ni ${shellWord(await egressDevice(path, run))} 'host ${publicIp} and (${icmp} or ${tunnelTransport(port).capture})'`
+  const filter = `host ${publicIp} and (${icmp} or ${tunnelTransport(port).capture.join(' ')})`
+  const capture = shellCommand('tcpdump', '-ni', await egressDevice(path, run), filter)
   const advice = judged.next ?? `neither ICMP nor the tunnel answers: check that ${publicIp} is up; ${capture}`
   const [obstacle] = await obstaclesOn(path, run, ({ kind }) => kind === 'tunnel')
   return { ...judged, verdict: 'bad', next: withObstacle(obstacle, advice) }
@@ -83,20 +84,22 @@ export async function askHost(host: PeerHost, ask: Ask, probes: Probes): Promise
   const text = `ICMP ${publicIp}: `
   if (udp === 'refused') {
     const refused = `${text}${tunnelTransport(port).name} is refused: no program listens there`
-    const look = port === 0 ? 'flannelette status' : `ss -lunp sport = :${port}`
+    const look = port === 0 ? 'flannelette status' : shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)
     return { ...outcome('bad', refused, `on ${publicIp}: ${look}`), averageMs: echoes.averageMs }
   }
   if (echoes.received > 0) return answered(text, echoes, publicIp)
   if (echoes.refusal === '') return outcome('unproven', `${text}no answer (ICMP may be blocked: not proven)`)
   // The peer does not answer ARP (over IPv6 neighbour solicitation), on this link or at the last router.
   const isNeighbourSilent = /Host Unreachable|Address unreachable/.test(echoes.refusal)
-  const neighbour = isNeighbourSilent ? `check that it is up: ip neigh show to ${publicIp}; ` : ''
-  return outcome('bad', text + echoes.refusal, `${neighbour}ip route get ${publicIp}`)
+  const neighbour = isNeighbourSilent
+    ? `check that it is up: ${shellCommand('ip', 'neigh', 'show', 'to', publicIp)}; `
+    : ''
+  return outcome('bad', text + echoes.refusal, `${neighbour}${shellCommand('ip', 'route', 'get', publicIp)}`)
 }
 
 function answered(text: string, { sent, received, averageMs }: EchoResult, publicIp: string): Outcome {
   if (received === sent) return { verdict: 'good', text: `${text}answers`, averageMs, next: null }
-  const next = `packets are lost: ping -c 100 -i 0.05 ${publicIp}`
+  const next = `packets are lost: ${shellCommand('ping', '-c', '100', '-i', '0.05', publicIp)}`
   return { verdict: 'warning', text: `${text}${received} of ${sent} answered`, averageMs, next }
 }
 
@@ -148,18 +151,19 @@ async function silentTunnelAdvice(path: Path, run: PingRun, isUnderlayBad: boole
   if (beside === null) {
     if (isUnderlayBad) return 'see the underlay first'
     const { capture, shortName } = tunnelTransport(port)
-    const here = `(here: tcpdump -ni ${shellWord(await egressDevice(path, run))} ${capture})`
-    return `on ${publicIp}: tcpdump -ni any ${capture}; nothing seen there: a firewall or a hypervisor drops ${shortName} ${here}; seen: its own firewall, ${port === 0 ? '' : 'VNI, VTEP MAC, '}source check (flannelette doctor there)`
+    const here = `(here: ${shellCommand('tcpdump', '-ni', await egressDevice(path, run), ...capture)})`
+    return `on ${publicIp}: ${shellCommand('tcpdump', '-ni', 'any', ...capture)}; nothing seen there: a firewall or a hypervisor drops ${shortName} ${here}; seen: its own firewall, ${port === 0 ? '' : 'VNI, VTEP MAC, '}source check (flannelette doctor there)`
   }
   const isRoute = beside.kind === 'route'
-  const capture = `on ${beside.publicIp}: tcpdump -ni any`
+  const capture = (...filter: string[]) =>
+    `on ${beside.publicIp}: ${shellCommand('tcpdump', '-ni', 'any', ...filter, 'udp', 'port', port)}`
   if (path.steps.includes('underlay')) {
     const seeFirst = isUnderlayBad ? 'see the underlay over IPv6 first; ' : ''
     const ipv4 = isRoute ? 'IPv4 does not use its tunnel' : 'the tunnel over IPv4 passes'
-    return `${seeFirst}${ipv4}, that over IPv6 does not pass: ping ${publicIp}; ${capture} ip6 and udp port ${port}`
+    return `${seeFirst}${ipv4}, that over IPv6 does not pass: ${shellCommand('ping', publicIp)}; ${capture('ip6', 'and')}`
   }
-  if (isRoute) return `IPv4 does not use the tunnel, and IPv6 needs it: ${capture} udp port ${port}`
-  return `IPv4 passes, so look at IPv6 on ${publicIp}: ip -6 address show ${shellWord(tunnel.device)}; ip6tables -S INPUT`
+  if (isRoute) return `IPv4 does not use the tunnel, and IPv6 needs it: ${capture()}`
+  return `IPv4 passes, so look at IPv6 on ${publicIp}: ${shellCommand('ip', '-6', 'address', 'show', tunnel.device)}; ip6tables -S INPUT`
 }
 
 /** Checks that this host sends packets for the peer's pods directly to the peer, without the tunnel. */
@@ -248,7 +252,7 @@ async function askBridge(path: Path, run: PingRun): Promise<Outcome> {
     if (ofPodman.received > 0) return answered(about, ofPodman, publicIp)
   }
   if (hasNoBridge) return outcome('skipped', `${text}no pod has run there yet`)
-  const next = `on ${publicIp}: check that a pod has run there: ip address show to ${bridgeIp}; sysctl ${FAMILY_TOOLS[path.family].forwarding}`
+  const next = `on ${publicIp}: check that a pod has run there: ${shellCommand('ip', 'address', 'show', 'to', bridgeIp)}; ${shellCommand('sysctl', FAMILY_TOOLS[path.family].forwarding)}`
   // The VTEP has proven that packets for the subnet arrive. Along a route nothing has: the underlay may drop them.
   if (path.kind === 'tunnel' && result.refusal === '') {
     return outcome('unproven', `${text}no answer: no pod has run there yet, or its firewall drops ICMP`, next)
@@ -284,6 +288,6 @@ async function silentHostAdvice(path: Path, run: PingRun): Promise<string> {
   if (path.kind === 'tunnel' || (await run.underlay(path)).verdict !== 'unproven') return ''
   const { publicIp, local } = path
   const [filter, protocol] = publicIp.includes(':') ? ['ip6tables', 'icmp6'] : ['iptables', 'icmp']
-  const capture = `tcpdump -ni ${shellWord(local.underlayInterface)} 'host ${publicIp} and ${protocol}'`
-  return `the host has not answered either: check that it is up: ip neigh show to ${publicIp}; find what drops ICMP: ${capture}; ${filter} -S INPUT there; `
+  const capture = shellCommand('tcpdump', '-ni', local.underlayInterface, `host ${publicIp} and ${protocol}`)
+  return `the host has not answered either: check that it is up: ${shellCommand('ip', 'neigh', 'show', 'to', publicIp)}; find what drops ICMP: ${capture}; ${shellCommand(filter, '-S', 'INPUT')} there; `
 }

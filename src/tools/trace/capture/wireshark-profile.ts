@@ -1,4 +1,6 @@
 // What Wireshark needs to show a trace well: the tunnel's ports, the names in the file, columns and colours.
+
+import { shellCommand } from '../../../base/shell-command.ts'
 import type { TracedNode } from '../packet-trace.ts'
 
 type TunnelPort = Pick<TracedNode, 'encapsulation' | 'port'>
@@ -70,12 +72,13 @@ export function profileFiles(tunnels: readonly TunnelPort[]): Record<string, str
   }
 }
 
-/** Returns one or two lines on how to read the file without the profile. `file` is a word for a shell. */
+/** Returns one or two lines on how to read the file without the profile. */
 export function decodeHint(tunnels: readonly TunnelPort[], file: string): string {
   const rules = new Set(
-    overUdp(tunnels).map(({ port, encapsulation }) => `-d udp.port==${port},${DISSECTORS[encapsulation].name}`),
+    overUdp(tunnels).map(({ port, encapsulation }) => `udp.port==${port},${DISSECTORS[encapsulation].name}`),
   )
-  const command = `decode the tunnel with: ${['tshark', ...rules].join(' ')} -r ${file}`
+  const options = [...rules].flatMap((rule) => ['-d', rule])
+  const command = `decode the tunnel with: ${shellCommand('tshark', ...options, '-r', file)}`
   const isOtv = tunnels.some(({ port }) => port === OTV_PORT)
   return isOtv ? `${command}\ntcpdump may print VXLAN on port ${OTV_PORT} as OTV, and the VNI as its instance` : command
 }

@@ -2,6 +2,7 @@
 import './lease-picture.css'
 import type { ComponentChildren } from 'preact'
 import { memoizeLast } from '../../../base/memoize.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
 import { useTexts } from '../../page/language.tsx'
 import { DEFAULT_SCENARIO } from '../../simulation/scenario.ts'
 import {
@@ -113,11 +114,17 @@ function CloseUp({ chapter, scene, before }: { chapter: Chapter; scene: Scene; b
   const { picture } = useTexts().leases
   const newcomer = scene.hosts.at(-1)!
   if (chapter === 'config') {
-    return <Listing title={picture.config} command={`etcdctl get ${STORE_PREFIX}/config`} text={CONFIG_TEXT} />
+    return (
+      <Listing
+        title={picture.config}
+        command={shellCommand('etcdctl', 'get', `${STORE_PREFIX}/config`)}
+        text={CONFIG_TEXT}
+      />
+    )
   }
   if (chapter === 'lease') {
     const { key, value } = scene.leases.find(({ host }) => host === newcomer.name)!
-    return <Listing title={picture.lease} command={`etcdctl get ${key}`} text={value} />
+    return <Listing title={picture.lease} command={shellCommand('etcdctl', 'get', key)} text={value} />
   }
   if (chapter === 'file') {
     return <Listing title={picture.file} command="cat /run/flannel/subnet.env" text={newcomer.subnetFile!} />

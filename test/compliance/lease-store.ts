@@ -134,6 +134,18 @@ function acquireRules(make: Make): void {
     expect(await harness.open().read(theirs)).toEqual(theirs)
   })
 
+  test('a previous subnet is reported as taken only if another node holds it', async () => {
+    const { open } = make()
+    const theirs = await open().acquire(request(B, '10.244.6.0/24'))
+    const onTaken = vi.fn()
+    await open().acquire({ ...request(B, '10.244.6.0/24'), onTaken })
+    await open().acquire({ ...request('192.0.2.3', '10.244.7.0/24'), onTaken })
+    expect(onTaken).not.toHaveBeenCalled()
+    await open().acquire({ ...request(A, '10.244.6.0/24'), onTaken })
+    const rival = expect.objectContaining({ attributes: theirs.attributes })
+    expect(onTaken.mock.calls).toEqual([[theirs.tunnels[0].subnet, rival]])
+  })
+
   test('an expired lease whose subnet is still free gives the same subnet again', async () => {
     const { clock, open } = make()
     await open().acquire(request(A, '10.244.6.0/24'))

@@ -11,7 +11,8 @@
 //   5. backend       opened for the network config; it opens device and socket: a start that fails must not write to the
 //                    store, where a node that runs on this host would take the write for another host's; then the public
 //                    address is claimed among the daemons of this host
-//   6. lease         acquired from the store, or persisted: then the node is `degraded` until the store confirms it
+//   6. lease         acquired from the store, or persisted: then the node is `degraded` until the store confirms it; a
+//                    subnet that the store shows with another holder is given up at once, see lost-subnet.ts
 //   7. device        the backend is started: address and route; the device is persistent from here on
 //   8. peers         from the first snapshot, or from the persisted leases; rules and routes of the host meanwhile
 //   9. subnet.env    and Docker options made from it: pods may start; `ready`
@@ -38,6 +39,7 @@ import { ConfigCheck } from './config-check.ts'
 import { EarlyForwarding } from './early-forwarding.ts'
 import { Forwarder, prepareBackend } from './forwarder.ts'
 import { describeNode, type InheritedNode } from './inherited-node.ts'
+import { giveUpSubnet } from './lost-subnet.ts'
 import { localNode, subnetsOfNode } from './node-plan.ts'
 import { dataplaneConditions, leaseConditions, NO_PEERS, type NodeReport, networkConditions } from './node-report.ts'
 import { type ObtainedLease, obtainLease } from './obtain-lease.ts'
@@ -111,6 +113,7 @@ export class NodeAgent {
         leaseData: prepared?.leaseData,
         signal,
         onStore: this.#onStartCall,
+        onLost: () => void this.#early.end(),
       })
       const node = localNode(plan.node, obtained.lease)
       removeStaleFiles(subnetsOfNode(node), options)
@@ -291,11 +294,10 @@ export class NodeAgent {
   }
 
   async #onLost(joined: Joined, error: FlanneletteError): Promise<void> {
-    const { log, hostWork, state } = this.#options
+    const { log, hostWork } = this.#options
     const ended = this.#end('lost')
     log.error('lease-lost', inOneLine(error))
-    withdrawSubnet(this.#options)
-    state.writeLease({ ...persistedOf(joined), isLost: true })
+    giveUpSubnet(persistedOf(joined), this.#options)
     await ended
     const stopped = Promise.all([joined.forwarder.backend.stop('keep'), hostWork.stop('keep'), this.#persisted.close()])
     await stopped.catch((failure: unknown) => log.error('stop-failed', inOneLine(failure)))

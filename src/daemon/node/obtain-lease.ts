@@ -20,6 +20,7 @@ import { fromWritten } from '../../model/state/state-directory.ts'
 import type { PlannedTunnel } from '../backend/node.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { confirmLease, RestartNeededError } from './inherited-node.ts'
+import { FallbackLease } from './lost-subnet.ts'
 import { previousLeaseTest } from './previous-lease.ts'
 import { isOutage, outageDelayMs, START_RETRIES } from './start-config.ts'
 import type { StartPlan } from './start-plan.ts'
@@ -39,6 +40,8 @@ export interface LeaseSearch {
   readonly leaseData: unknown
   readonly signal: AbortSignal
   readonly onStore: OnStore
+  /** Called when the store shows that another node holds a subnet of the previous run. */
+  readonly onLost: () => void
 }
 
 /** @throws FlanneletteError of the store */
@@ -52,11 +55,11 @@ export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
   const usable = usableLease(plan, store)
   // Peers would not know a new key, so such a start waits for the store as a first start does.
   const isRekeyed = usable !== null && hasOtherKey(usable, search)
-  const fallback = isRekeyed ? null : usable
+  const fallback = new FallbackLease(isRekeyed ? null : usable, plan.persisted, options, search.onLost)
   let outage = isRekeyed ? null : plan.outage
   if (outage === null) {
     try {
-      const { lease, isNew } = await acquire(search, fallback !== null)
+      const { lease, isNew } = await acquire(search, fallback)
       const macs = new Set(lease.tunnels.flatMap(({ vtepMac }) => (vtepMac === null ? [] : [formatMac(vtepMac)])))
       const fields = { mac: [...macs].join(' and '), revision: lease.revision }
       log.info('lease-acquired', `lease ${subnetsInWords(lease)} is ours`, fields)
@@ -64,11 +67,14 @@ export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
     } catch (error) {
       if (!isOutage(error)) throw error
       outage = error
+    } finally {
+      fallback.close()
     }
   }
-  if (fallback === null) throw outage
-  log.warn('degraded-start', `starting from the persisted lease ${subnetsInWords(fallback)}: ${inOneLine(outage)}`)
-  return { lease: fallback, isNew: false, isConfirmed: false }
+  const { lease } = fallback
+  if (lease === null) throw outage
+  log.warn('degraded-start', `starting from the persisted lease ${subnetsInWords(lease)}: ${inOneLine(outage)}`)
+  return { lease, isNew: false, isConfirmed: false }
 }
 
 /** Returns whether the lease announces another WireGuard key than this start has, as after a reboot. */
@@ -88,7 +94,7 @@ export function usableLease({ persisted, addresses, config }: StartPlan, store: 
  * Tries again when the network is full, when another node was faster, and when a store is unreachable without which the
  * node cannot start. @throws FlanneletteError of the store otherwise
  */
-async function acquire(search: LeaseSearch, hasFallback: boolean) {
+async function acquire(search: LeaseSearch, fallback: FallbackLease) {
   const { options, plan, signal, onStore } = search
   const { store, clock, log } = options
   const persisted = plan.persisted === null ? [] : leaseKey(plan.persisted.lease)
@@ -99,6 +105,7 @@ async function acquire(search: LeaseSearch, hasFallback: boolean) {
     publicIp: identityOf(plan.addresses),
     previousSubnets,
     isPrevious: previousLeaseTest(previousSubnets, plan, options),
+    onTaken: fallback.onTaken,
     attributes: (existing: Lease | null) => {
       isNew = existing === null
       return ownAttributes(search, existing)
@@ -113,7 +120,7 @@ async function acquire(search: LeaseSearch, hasFallback: boolean) {
     } catch (error) {
       if (!(error instanceof FlanneletteError) || signal.aborted) throw error
       onStore(!isOutage(error), error)
-      const isRetried = error.retryable && (!isOutage(error) || (store.remote && !hasFallback))
+      const isRetried = error.retryable && (!isOutage(error) || (store.remote && fallback.lease === null))
       if (!isRetried) throw error
       log.error('lease-unavailable', `no lease yet, trying again: ${inOneLine(error)}`)
       const backoffMs = backoff.next()

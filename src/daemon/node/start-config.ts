@@ -9,9 +9,9 @@ import { decodeBackend } from '../../config/decode-backend.ts'
 import { type NetworkConfig, parseNetworkConfig } from '../../config/network-config.ts'
 import { type Assignment, assignedSubnets, isAssigned } from '../../model/lease/assignment.ts'
 import { type LeaseStore, type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
-import { withdrawSubnet } from '../../model/state/published-subnet.ts'
 import type { PersistedLease } from '../../model/state/state-directory.ts'
 import type { AgentOptions } from './agent-options.ts'
+import { giveUpSubnet } from './lost-subnet.ts'
 
 export const START_RETRIES = { firstMs: 1000, maxMs: 30_000 }
 /** Delay between two calls to a server that does not answer, as with flannel. */
@@ -48,12 +48,18 @@ export async function readConfig(
 ): Promise<StartConfig> {
   const { store, clock, log, inherited } = options
   if (inherited !== undefined) return decode(inherited.config)
-  const known = persisted === null ? null : persistedConfig(persisted)
+  let known = persisted === null ? null : persistedConfig(persisted)
+  // The cluster may give a subnet to another node as soon as it no longer assigns it to this one.
+  const loseSubnet = () => {
+    giveUpSubnet(persisted, options)
+    known = null
+  }
   const backoff = new Backoff(START_RETRIES)
   while (true) {
     let assignment: Assignment | null = null
     try {
       if (store.readAssignment !== undefined) assignment = await withDeadline(clock, store.readAssignment(), store.name)
+      if (assignment && persisted && !persisted.isLost && !isAssigned(persisted.lease, assignment)) loseSubnet()
       const read = decode(await withDeadline(clock, store.readNetworkConfig(), store.name))
       // A config that has no room for the subnets of the running pods cannot be used.
       if (assignment && persisted && isAssigned(persisted.lease, assignment)) assignedSubnets(read.config, assignment)
@@ -71,7 +77,7 @@ export async function readConfig(
         log.warn(code, `waiting for the network config: ${inOneLine(error)}`)
         await awaitChange(options, (end) => store.awaitNetworkConfig(end), backoffMs, signal)
       } else if (code === 'subnet-unassigned') {
-        withdrawSubnet(options)
+        loseSubnet()
         log.warn(code, `waiting for a subnet: ${inOneLine(error)}`)
         await awaitChange(options, async (end) => store.awaitAssignment?.(end), backoffMs, signal)
       } else if (store.remote && isOutage(error) && error.retryable) {

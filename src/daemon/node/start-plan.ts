@@ -56,6 +56,7 @@ export function readPreviousRun(options: AgentOptions): PreviousRun {
   const file = readSubnetFile(options.subnetFile)
   const published = subnetsIn(file)
   removeStaleFiles(persisted === null ? {} : { subnet: tunnelFor(persisted.lease, 'ipv4')?.subnet ?? null }, options)
+  if (persisted?.isLost) removeStaleFiles({ subnet: null, ipv6Subnet: null }, options)
   tryPublishing(options)
   return { persisted, file, published }
 }

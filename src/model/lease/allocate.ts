@@ -16,6 +16,7 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import type { SubnetRange } from '../../config/subnet-range.ts'
+import { collide } from './diff.ts'
 import { identityInWords, identityOf, type Lease, type LeaseKey, leaseKey } from './lease.ts'
 import type { AcquireRequest } from './lease-store.ts'
 
@@ -74,6 +75,17 @@ export function chooseSubnets(
   }
   const subnets = rangesOf(network).map(choose) as [Prefix, ...Prefix[]]
   return { action: 'create', subnets, discard, note: notes.join('; ') || null }
+}
+
+/** Calls `onTaken` for each previous subnet that a lease of another node overlaps, unless an own lease still has it. */
+export function reportTakenSubnets(request: AcquireRequest, leases: readonly Lease[]): void {
+  const { publicIp, previousSubnets, isPrevious, onTaken } = request
+  const isOwn = (lease: Lease) => identityOf(lease.attributes) === publicIp || isPrevious?.(lease) === true
+  for (const subnet of previousSubnets) {
+    const holders = leases.filter((lease) => collide(lease, [subnet]))
+    const [rival] = holders
+    if (rival !== undefined && !holders.some(isOwn)) onTaken?.(subnet, rival)
+  }
 }
 
 /** The ranges of the configured families, IPv4 first; a network has at least one. */

@@ -3,7 +3,7 @@
 // permanent.
 import type { Prefix } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { chooseSubnets } from './allocate.ts'
+import { chooseSubnets, reportTakenSubnets } from './allocate.ts'
 import { collide, inAddressOrder } from './diff.ts'
 import { formatSubnetKey, makeLease } from './flannel-json.ts'
 import {
@@ -61,7 +61,9 @@ export class Allocations {
    * @throws FlanneletteError `out-of-subnets`
    */
   acquire(request: AcquireRequest, random: () => number, note: (sentence: string) => void): Lease {
-    const choice = chooseSubnets(request, this.leases(), this.#blocked, random)
+    const leases = this.leases()
+    reportTakenSubnets(request, leases)
+    const choice = chooseSubnets(request, leases, this.#blocked, random)
     for (const lease of choice.discard) this.#delete(keyOf(lease))
     if (choice.action === 'adopt') {
       const { lease } = choice
@@ -77,9 +79,9 @@ export class Allocations {
     const held = this.#leases.get(keyOf(lease))
     if (held === undefined) {
       const other = this.leases().find((candidate) => collide(candidate, subnets))
-      if (other !== undefined) throw leaseConflict(lease, other)
+      if (other !== undefined) throw new LeaseConflictError(lease, other)
     } else if (held.revision !== lease.revision) {
-      throw leaseConflict(lease, held)
+      throw new LeaseConflictError(lease, held)
     }
     return this.#put(subnets, lease.attributes, (held ?? lease).expiresAtMs !== null)
   }
@@ -111,10 +113,15 @@ function keyOf(lease: Lease): string {
   return formatSubnetKey(leaseKey(lease))
 }
 
-/** The `lease-conflict` error for a node that finds the lease of another node at its own key. */
-export function leaseConflict(lease: Lease, held: Lease): FlanneletteError {
-  const ours = `${nameOf(lease)} (ours: ${identityInWords(lease.attributes)}, revision ${lease.revision})`
-  const theirs = `${nameOf(held)} of ${identityInWords(held.attributes)}, revision ${held.revision}`
-  const remedy = 'give each node its own address with --iface or --public-ip'
-  return new FlanneletteError('lease-conflict', `lease ${ours} is now ${theirs}`, { remedy })
+/** A write of the own lease has found another lease at its key, or one that overlaps its subnets. */
+export class LeaseConflictError extends FlanneletteError {
+  readonly rival: Lease
+
+  constructor(lease: Lease, rival: Lease) {
+    const ours = `${nameOf(lease)} (ours: ${identityInWords(lease.attributes)}, revision ${lease.revision})`
+    const theirs = `${nameOf(rival)} of ${identityInWords(rival.attributes)}, revision ${rival.revision}`
+    const remedy = 'give each node its own address with --iface or --public-ip'
+    super('lease-conflict', `lease ${ours} is now ${theirs}`, { remedy })
+    this.rival = rival
+  }
 }

@@ -19,12 +19,20 @@ import { type Clock, delay, LONGEST_TIMER_MS, type Timer } from '../../base/cloc
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import { LEASE_TTL_MS } from './allocations.ts'
+import { LEASE_TTL_MS, LeaseConflictError } from './allocations.ts'
 import { isUnchanged, leaseFor, sameAttributes } from './diff.ts'
 import { makeLease } from './flannel-json.ts'
 import { hasKey, type Lease, type LeaseAttributes, leaseKey, nameOf, sameHolder } from './lease.ts'
 import { type LeaseNews, type LeaseStore, type OnStore, type UnreadableEntry, withDeadline } from './lease-store.ts'
-import { judgeOwnKey, type LeaseState, leaseState, nextState, type OwnLease, type OwnLeaseEvent } from './own-lease.ts'
+import {
+  judgeOwnKey,
+  type LeaseState,
+  leaseState,
+  nextState,
+  type OwnLease,
+  type OwnLeaseEvent,
+  provenLoss,
+} from './own-lease.ts'
 import { UnreadableLog } from './unreadable-log.ts'
 
 export interface LeaseManagerOptions {
@@ -216,13 +224,20 @@ export class LeaseManager {
       return true
     } catch (error) {
       if (!(error instanceof FlanneletteError) || error.code !== 'lease-conflict') throw error
-      const seen = await this.#call(store.read(lease))
+      // The read may fail, and a loss that is certain must not depend on it.
+      const seen = this.#isLoss(error) ? null : await this.#call(store.read(lease))
       // An outdated lease that this write could not replace is under another spelling of the key.
       const isIrreplaceable = seen?.revision === lease.revision && this.#isOutdated(seen)
       if (seen === null || isIrreplaceable) this.#lose(error)
       else await this.#validate(seen, null)
       return false
     }
+  }
+
+  /** A store that assigns subnets reports a conflict only when it has assigned another one. */
+  #isLoss(conflict: FlanneletteError): boolean {
+    if (!(conflict instanceof LeaseConflictError)) return this.#options.store.assignsSubnets
+    return provenLoss([conflict.rival], this.#own, false) !== null
   }
 
   #failed(error: unknown): void {
@@ -266,6 +281,9 @@ export class LeaseManager {
     const inSnapshot = assigned !== undefined && found !== null && !sameHolder(found, this.lease) ? null : found
     // A snapshot from before the reconnection, or from before our last write, does not show the current own key.
     const isOutdated = revision < this.lease.revision
+    const mayBeLost = !isOutdated && assigned === undefined && (found === null || !sameHolder(found, this.lease))
+    const loss = mayBeLost ? provenLoss(leases, this.#own, store.assignsSubnets) : null
+    if (loss !== null) return this.#lose(loss)
     const mustRead = isOutdated || this.#store?.reachable === false
     const seen = mustRead ? await this.#call(store.read(this.lease)) : inSnapshot
     const isUnreadable = unreadable.some(({ key }) => key !== null && hasKey(this.lease, key))

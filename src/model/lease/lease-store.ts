@@ -29,6 +29,11 @@ export interface AcquireRequest {
   readonly previousSubnets: readonly Prefix[]
   /** Returns whether a lease with another public IP is this node's, from before its address changed. Default: none is. */
   readonly isPrevious?: ((lease: Lease) => boolean) | undefined
+  /**
+   * Called as soon as the store sees that another node holds one of `previousSubnets`, also if the call fails afterwards.
+   * It may be called again for the same subnet. A store that assigns subnets never calls it.
+   */
+  readonly onTaken?: ((subnet: Prefix, rival: Lease) => void) | undefined
   /** Returns the attributes to write, given the existing lease of this node (its MAC may have to be kept). */
   attributes(existing: Lease | null): LeaseAttributes
 }

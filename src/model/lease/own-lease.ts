@@ -11,7 +11,7 @@
 //   as it was written              nothing
 //   gone                           written again by compare-and-swap, or lost when another node took the subnet
 //   unreadable as a lease          written again by compare-and-swap: it is not a claim of another node
-//   a lease of another node        lost
+//   a lease of another node        lost; also if the key is gone, and that lease overlaps a subnet of either family
 //   ours, at a later revision      a write of ours whose answer did not arrive, or a reservation made by an operator:
 //                                  taken over; otherwise another host uses our address: lost
 //   ours, at an earlier revision   the store was restored from a backup: taken over, and written again if it has an
@@ -20,7 +20,7 @@
 //                                  loaded, with new revisions): written again. A host that has our address writes later, too
 //   assigned to our name           taken over if it is unchanged, otherwise written again: the name decides, not the address
 import { FlanneletteError } from '../../base/errors.ts'
-import { isUnchanged, sameAttributes } from './diff.ts'
+import { collide, isUnchanged, sameAttributes } from './diff.ts'
 import {
   hasKey,
   holderOf,
@@ -143,6 +143,21 @@ export function judgeOwnKey(
   const mayBeOurWrite = kind === 'unconfirmed' || unanswered !== null
   const isOurs = mayBeOurWrite || isReserved || seen.revision <= lease.revision
   return isOurs && isEqual ? 'ours' : duplicate(lease, seen)
+}
+
+/**
+ * Returns the loss that these leases prove without a further call to the store: another node holds addresses of the own
+ * subnets, and this node does not. `null` otherwise.
+ */
+export function provenLoss(leases: readonly Lease[], own: OwnLease, isAssigned: boolean): FlanneletteError | null {
+  if (own.kind === 'lost') return null
+  const subnets = leaseKey(own.lease)
+  const holders = leases.filter((lease) => collide(lease, subnets))
+  // A lease of this node has another address before and after a move.
+  const isOfOtherNode = (lease: Lease) =>
+    !sameHolder(lease, own.lease) && judgeOwnKey(lease, own, { isAssigned }) instanceof FlanneletteError
+  const [rival] = holders
+  return rival !== undefined && holders.every(isOfOtherNode) ? ownerChanged(own.lease, rival) : null
 }
 
 /** A node keeps its MAC when its address changes, and its address when it gets a new MAC. */

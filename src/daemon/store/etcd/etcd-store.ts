@@ -8,8 +8,8 @@ import { delay } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { shellWord } from '../../../base/text.ts'
 import { type EtcdOptions, etcdctlCommand, keyUnder, migrateCommandLine } from '../../../config/etcd-options.ts'
-import { chooseSubnets, type SubnetChoice } from '../../../model/lease/allocate.ts'
-import { LEASE_TTL_MS, leaseConflict } from '../../../model/lease/allocations.ts'
+import { chooseSubnets, reportTakenSubnets, type SubnetChoice } from '../../../model/lease/allocate.ts'
+import { LEASE_TTL_MS, LeaseConflictError } from '../../../model/lease/allocations.ts'
 import { collide } from '../../../model/lease/diff.ts'
 import { formatLeaseValue, makeLease } from '../../../model/lease/flannel-json.ts'
 import { type Lease, leaseKey, sameSubnet } from '../../../model/lease/lease.ts'
@@ -117,12 +117,15 @@ export class EtcdStore implements LeaseStore {
   async acquire(request: AcquireRequest): Promise<Lease> {
     for (let attempt = 1; attempt <= RACE_RETRIES; attempt++) {
       const table = await this.#list()
+      reportTakenSubnets(request, table.leases)
       const choice = await this.#choose(request, table)
-      const { lease } =
+      const { lease, answer } =
         choice.action === 'adopt'
           ? await this.#adopt(request, choice, table)
           : await this.#create(request, choice, table)
       if (lease !== null) return lease
+      // The answer to a lost race names the winner, and the next listing may fail.
+      reportTakenSubnets(request, this.#leasesIn(answer.pairs))
     }
     const message = `other nodes took the chosen subnet ${RACE_RETRIES} times in a row`
     throw new FlanneletteError('lease-conflict', message, { remedy: 'the daemon tries again', retryable: true })
@@ -132,7 +135,7 @@ export class EtcdStore implements LeaseStore {
     const written = await this.#write(lease, { when: [this.#unchanged(lease)] })
     if (written.lease !== null) return written.lease
     const rival = this.#rivalIn(written.answer.pairs, lease)
-    if (rival !== null) throw leaseConflict(lease, rival)
+    if (rival !== null) throw new LeaseConflictError(lease, rival)
     return this.#restore(lease)
   }
 
@@ -282,7 +285,7 @@ export class EtcdStore implements LeaseStore {
   async #restore(lease: Lease): Promise<Lease> {
     const table = await this.#list()
     const other = table.leases.find((candidate) => collide(candidate, leaseKey(lease)))
-    if (other !== undefined) throw leaseConflict(lease, other)
+    if (other !== undefined) throw new LeaseConflictError(lease, other)
     const key = this.#keyOf(lease)
     const unreadable = table.known(key)
     const condition: KeyCondition =
@@ -292,7 +295,7 @@ export class EtcdStore implements LeaseStore {
     const written = await this.#write(lease, { when: [condition], absentAt: table.revision })
     if (written.lease !== null) return written.lease
     const rival = this.#rivalIn(written.answer.pairs, lease)
-    if (rival !== null) throw leaseConflict(lease, rival)
+    if (rival !== null) throw new LeaseConflictError(lease, rival)
     const message = `the own lease ${key} cannot be restored: its key contains something else`
     const remedy = `delete that key: ${this.client} del ${shellWord(key)}`
     throw new FlanneletteError('store-unreadable', message, { remedy, retryable: true })
@@ -306,9 +309,13 @@ export class EtcdStore implements LeaseStore {
     return this.#keys.keyOf(leaseKey(lease))
   }
 
+  #leasesIn(pairs: readonly KeyValue[]): Lease[] {
+    return pairs.flatMap((pair) => this.#keys.read(pair).lease ?? [])
+  }
+
   /** Returns the lease among these that overlaps the subnets; of several the latest. */
   #rivalIn(pairs: readonly KeyValue[], lease: Lease): Lease | null {
-    const held = pairs.flatMap((pair) => this.#keys.read(pair).lease ?? [])
+    const held = this.#leasesIn(pairs)
     const rivals = held.filter((other) => collide(other, leaseKey(lease)) && other.revision !== lease.revision)
     return rivals.sort(byRevision).at(-1) ?? null
   }

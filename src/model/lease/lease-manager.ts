@@ -9,7 +9,7 @@
 //    clock do not move it. A tick that is far too late means that the machine was suspended: then the own key is read
 //    again first. Each store call has its own deadline. A watch that hangs has no effect on renewal.
 // 2. Watch. Each snapshot is first searched for the own lease, then reported. After an outage the own key is read
-//    first.
+//    first. If that read fails, the next tick handles the snapshot again: a quiet store sends no further one.
 //
 // own-lease.ts defines the states of the own lease, the transitions, and the meaning of the content of the own key. A
 // key that another program overwrites is written again at most twice in half a minute.
@@ -85,6 +85,8 @@ export class LeaseManager {
   /** Boot-clock time of the last rewrite of an own key that another program had overwritten. */
   #rewrittenAtBootMs = Number.NEGATIVE_INFINITY
   #unpublished: FlanneletteError | null = null
+  /** The latest snapshot of a watch that still runs, until it is reported. */
+  #unreported: Snapshot | null = null
   #lastRenewalWallMs: number | null = null
   #timer: Timer | null = null
   #endPause: (() => void) | null = null
@@ -197,6 +199,7 @@ export class LeaseManager {
   async #tick(now: number, wasSuspended: boolean): Promise<void> {
     if (wasSuspended) await this.#readAgain()
     if (!this.#done && now >= this.#own.renewAtMs) await this.#renew()
+    if (!this.#done && this.#unreported !== null) await this.#receive(this.#unreported)
   }
 
   async #readAgain(): Promise<void> {
@@ -260,6 +263,7 @@ export class LeaseManager {
       try {
         for await (const news of store.watch(signal, this.lease)) {
           if (this.#done) return
+          this.#unreported = news.type === 'snapshot' ? news : null
           if (news.type === 'disconnected') this.#reportStore(news.error)
           else await this.#enqueue(() => this.#receive(news))
         }
@@ -270,7 +274,8 @@ export class LeaseManager {
     }
   }
 
-  async #receive({ leases, revision, unreadable, restored, assigned, outage }: Snapshot): Promise<void> {
+  async #receive(snapshot: Snapshot): Promise<void> {
+    const { leases, revision, unreadable, restored, assigned, outage } = snapshot
     const { store, log } = this.#options
     this.#unreadable.replace(unreadable)
     if (restored !== undefined) {
@@ -292,7 +297,8 @@ export class LeaseManager {
     else if (isUnreadable && (seen === null || !isOutdated)) await this.#replaceUnreadable(seen ?? inSnapshot, revision)
     else if (seen === null && restored !== undefined) await this.#writeBack(this.lease)
     else await this.#validate(seen, revision)
-    if (this.#done) return
+    if (this.#done || this.#unreported !== snapshot) return
+    this.#unreported = null
     this.#reportStore(outage ?? null)
     this.#options.onLeases(leases)
   }

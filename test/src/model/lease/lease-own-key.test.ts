@@ -15,7 +15,8 @@ const THEIRS = formatLeaseValue(hostLease(9, SUBNET).attributes)
 /** A node that holds its lease and watches. */
 async function holding() {
   const { clock, etcd, log, store } = stubStore()
-  const { manager, snapshots, losses } = startManager(await store.acquire(request(A, SUBNET)), { store, clock, log })
+  const lease = await store.acquire(request(A, SUBNET))
+  const { manager, snapshots, losses, reachable } = startManager(lease, { store, clock, log })
   await clock.advance(1000)
   expect(snapshots).toHaveLength(1)
   const stored = async () => (await etcd.range({ from: KEY, to: null })).pairs[0]
@@ -27,8 +28,21 @@ async function holding() {
     etcd.compact()
     await clock.advance(10_000)
   }
-  return { clock, etcd, log, manager, losses, snapshots, stored, whileCompacted }
+  return { clock, etcd, log, store, manager, losses, reachable, snapshots, stored, whileCompacted }
 }
+
+test('the first snapshot after an outage is used at the next tick if the read of the own key fails once', async () => {
+  const { clock, etcd, store, snapshots, reachable } = await holding()
+  etcd.away = true
+  etcd.breakStreams()
+  await clock.advance(10_000)
+  etcd.put('/net/subnets/10.244.2.0-24', THEIRS, '7')
+  vi.spyOn(store, 'read').mockRejectedValueOnce(new FlanneletteError('store-unreadable', 'no leader'))
+  etcd.away = false
+  await clock.advance(40_000)
+  expect(snapshots.at(-1)?.map(nameOf)).toEqual([SUBNET, '10.244.2.0/24'])
+  expect(reachable.at(-1)).toBe(true)
+})
 
 describe('in compacted history', () => {
   test('a deletion is reported once, and the lease written again; the watch continues', async () => {

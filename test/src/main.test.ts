@@ -280,5 +280,5 @@ test('without arguments the help is short and goes to stderr', async () => {
 })
 
 test('the version is that of the package', async () => {
-  expect((await runMain('--version')).out).toMatch(/^\d+\.\d+\.\d+\n$/)
+  expect((await runMain('--version')).out).toMatch(/^\d+\.\d+\.\d+(-dev)?\n$/)
 })

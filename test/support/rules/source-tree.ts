@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseSync } from 'vite'
+import { memoizeByObject } from '../../../src/base/memoize.ts'
 
 export const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..')
 
@@ -40,12 +41,12 @@ export function projectFiles(): SourceFile[] {
 /** Reads a file by its path from the root. */
 export const textOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
 
-/** @throws SyntaxError when the file is not valid TypeScript. */
-export function syntaxTree(file: SourceFile): SyntaxNode {
+/** Parses a file once for all rules. @throws SyntaxError when the file is not valid TypeScript. */
+export const syntaxTree = memoizeByObject((file: SourceFile): SyntaxNode => {
   const { program, errors } = parseSync(file.path, file.text)
   if (errors.length > 0) throw new SyntaxError(`${file.path}: ${errors[0]?.message}`)
   return program as unknown as SyntaxNode
-}
+})
 
 /** Calls `visit` for every node, outermost first. */
 export function walk(node: SyntaxNode, visit: (node: SyntaxNode) => void): void {

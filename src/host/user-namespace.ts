@@ -75,8 +75,11 @@ export function namespacesDirectory(): string {
 export function withOwnNamespaces(argv: readonly string[], role: 'user' | 'creator' = 'user'): string[] {
   const holder = isRoot() ? null : runningHolder()
   if (holder === null) return [...argv]
-  const user = role === 'creator' ? '--user' : `--user=/proc/${holder.pid}/fd/${PROGRAMS_FD}`
-  const enter = ['nsenter', `--target=${holder.pid}`, user, '--mount', '--net', '--preserve-credentials']
+  const files = `/proc/${holder.pid}`
+  const user = role === 'creator' ? `${files}/ns/user` : `${files}/fd/${PROGRAMS_FD}`
+  // With --target, nsenter 2.41 enters mount and network before a user namespace that is a file, which the kernel refuses.
+  const namespaces = [`--user=${user}`, `--mount=${files}/ns/mnt`, `--net=${files}/ns/net`]
+  const enter = ['nsenter', ...namespaces, '--preserve-credentials']
   // Entering a mount namespace leads to its root directory.
   return [...enter, 'sh', HOLDER_FILES.start, workingDirectory(), ...argv]
 }

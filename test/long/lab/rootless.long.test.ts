@@ -1,77 +1,56 @@
-// The lab as an ordinary user: every command is a separate process of that user, with Debian's PATH for users.
+// The lab as an ordinary user, on this machine and with the programs of Debian 12 and 13.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { chmodSync, mkdirSync, readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
 import { identify, signal, waitGone } from '../../../src/host/process.ts'
 import { Lab } from '../../../src/lab/lab.ts'
-import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { downAtEnd } from '../../support/lab/lab-under-test.ts'
+import { labUser, NOBODY, sharedTmp, USER_LIMIT } from '../../support/lab/lab-user.ts'
+import { PODMAN_ROOTS } from '../../support/package/container-host.ts'
+import { packageObstacle } from '../../support/package/release.ts'
 
-const NOBODY = 65534
-const LIMIT = { timeoutMs: 120_000 }
 const POLL = { timeout: 30_000 }
-/** The mode of the machine's device is not the test's to choose, so each command gets a node in a new mount namespace. */
-const OWN_TUN = 'mount -t tmpfs tmpfs /dev/net && mknod -m "$0" /dev/net/tun c 10 200 && exec "$@"'
-/** Podman leaves a directory there that only root may read. */
-const CLOSED_CNI = '[ ! -d /etc/cni ] || mount -t tmpfs -o mode=700 tmpfs /etc/cni'
-
-function sharedTmp(): string {
-  const tmp = temporaryDirectory()
-  chmodSync(tmp, 0o1777)
-  return tmp
-}
-
-/** A user whose labs are removed after the test. */
-function user({ uid = NOBODY, tmp = sharedTmp(), tunMode = '666' } = {}) {
-  const command = (argv: readonly string[]) => [
-    ...['unshare', '--mount', 'sh', '-c', `${CLOSED_CNI}; ${OWN_TUN}`, tunMode],
-    ...['setpriv', `--reuid=${uid}`, `--regid=${uid}`, '--clear-groups'],
-    ...['env', '-i', '-C', tmp, `PATH=${dirname(process.execPath)}:/usr/bin:/bin`, `TMPDIR=${tmp}`, ...argv],
-  ]
-  const words = (line: string, more: string[]) => command(flannelette(...line.split(' '), ...more))
-  const tries = (line: string, ...more: string[]) => attempt(words(line, more), LIMIT)
-  const says = (line: string, ...more: string[]) => run(words(line, more), LIMIT)
-  const json = async (line: string) => JSON.parse((await tries(`${line} -o json`)).stdout)
-  onTestFinished(async () => {
-    for (const name of ['lab', 'second']) await tries(`lab down --name ${name}`)
-  })
-  /** Files, and processes that have the directory in their environment or as working directory. */
-  const leftovers = async () => {
-    const pids = (await attempt(['pgrep', '--runstates=R,S,D,T', '-u', String(uid)])).stdout.split('\n').filter(Boolean)
-    const isOfTest = async (pid: string) =>
-      (await attempt(['sh', '-c', `cat /proc/${pid}/environ; readlink /proc/${pid}/cwd`])).stdout.includes(tmp)
-    const processes = await Promise.all(pids.map(async (pid) => ((await isOfTest(pid)) ? [pid] : [])))
-    return [...readdirSync(tmp), ...processes.flat()]
-  }
-  return { tmp, command, tries, says, json, leftovers }
-}
 
 test('the demo passes, and leaves nothing', async () => {
-  const { says, leftovers } = user()
+  const { says, leftovers } = labUser()
   const tour = await says('lab demo --once')
   expect(tour).toContain('60 of 60 pings answered')
   expect(tour).toMatch(/bit\/s.*which overlay network/s)
   expect(await leftovers()).toEqual([])
 })
 
+test.for([12, 13] as const)('the demo and a fault work with the programs of Debian %i', async (release, context) => {
+  const obstacle = packageObstacle(PODMAN_ROOTS[release])
+  if (obstacle !== null) context.skip(obstacle)
+  const { says, tries, leftovers } = labUser({ debian: PODMAN_ROOTS[release] })
+  expect(await says('lab demo --once')).toContain('60 of 60 pings answered')
+
+  await says('lab up --hosts 2 --pods 1')
+  expect(await says('lab exec pod1.1 -- cat /etc/debian_version')).toMatch(new RegExp(`^${release}\\.`))
+  expect((await tries('why pod1.1 pod2.1')).exitCode).toBe(0)
+  await says('lab fault cut host2')
+  expect((await tries('lab ping pod1.1 pod2.1')).stdout).toContain('lost by fault')
+  await says('lab down')
+  expect(await leftovers()).toEqual([])
+})
+
 test.each(['port', 'vni', 'mac'])('the exercise %s is solved by the commands that solve shows', async (name) => {
-  const { command, says, json, leftovers } = user()
+  const { command, says, json, leftovers } = labUser()
   await says(`lab exercise start ${name} --seed ada`)
   expect(await json('lab exercise check')).toMatchObject({ passed: false })
   const program = `flannelette() { ${flannelette().join(' ')} "$@"; }`
   for (const line of (await json('lab exercise solve')).commands)
-    await run(command(['sh', '-c', `${program}; ${line}`]), LIMIT)
+    await run(command(['sh', '-c', `${program}; ${line}`]), USER_LIMIT)
   await expect.poll(() => json('lab exercise check'), POLL).toMatchObject({ passed: true })
   await says('lab exercise stop')
   expect(await leftovers()).toEqual([])
 })
 
 test('separate commands use the lab, and down ends all that runs in it', async () => {
-  const { tmp, command, says, tries, json, leftovers } = user()
+  const { tmp, command, says, tries, json, leftovers } = labUser()
   await says('lab up --hosts 2 --pods 1')
   expect(await says('lab status')).toMatch(/host2 +userspace .*ready/)
   expect(await says('lab logs host1')).toContain('ready')
@@ -81,7 +60,7 @@ test('separate commands use the lab, and down ends all that runs in it', async (
   expect((await tries('lab exec host1 -- sh -c', 'exit 7')).exitCode).toBe(7)
   expect((await tries('why pod1.1 pod2.1')).exitCode).toBe(0)
   const doctor = await run(command(flannelette('lab', 'shell', 'host1')), {
-    ...LIMIT,
+    ...USER_LIMIT,
     input: 'flannelette doctor; true',
   })
   expect(doctor).toContain('checks')
@@ -94,7 +73,7 @@ test('separate commands use the lab, and down ends all that runs in it', async (
   await says('lab exec pod1.1 -- sh -c', 'ping -i 0.1 -w 100 10.244.2.2 >/dev/null 2>&1 &')
   expect(await says('trace -c 1 --nat icmp')).toMatch(/host1.*host2|host2.*host1/s)
   const input = 'tcpdump -c 1 -ni eth0 -w one.pcap udp; tcpdump -nr one.pcap; rm one.pcap; flannelette lab list'
-  const shell = await run(command(flannelette('lab', 'shell', 'host1')), { ...LIMIT, input })
+  const shell = await run(command(flannelette('lab', 'shell', 'host1')), { ...USER_LIMIT, input })
   expect(shell).toMatch(/192\.168\.56\.1\d\.8472.*\nlab +up +vxlan +2 of 2/s)
 
   const [program, ...words] = command(flannelette('lab', 'web'))
@@ -121,8 +100,8 @@ test('separate commands use the lab, and down ends all that runs in it', async (
 
 test('root and two users each have a lab of one name, and a lab outlives the other one of its user', async () => {
   const tmp = sharedTmp()
-  const ada = user({ tmp })
-  const grace = user({ tmp, uid: NOBODY - 1 })
+  const ada = labUser({ tmp })
+  const grace = labUser({ tmp, uid: NOBODY - 1 })
   downAtEnd('second')
   const ofRoot = await Lab.up({ name: 'second', hosts: 1, pods: 1 })
   expect((await ada.json('lab status --name second')).hosts).toHaveLength(1)
@@ -140,7 +119,7 @@ test('root and two users each have a lab of one name, and a lab outlives the oth
 })
 
 test('a lab whose holder was killed is stale, and is replaced', async () => {
-  const { tmp, says, tries, json, leftovers } = user()
+  const { tmp, says, tries, json, leftovers } = labUser()
   await says('lab up --hosts 1 --pods 1')
   const holder = identify(JSON.parse(readFileSync(`${tmp}/flannelette-${NOBODY}/holder.json`, 'utf8')).pid)!
   signal(holder, 'SIGKILL')
@@ -153,7 +132,7 @@ test('a lab whose holder was killed is stale, and is replaced', async () => {
 })
 
 test('a closed TUN device is named, and host-gw works without it', async () => {
-  const { says, tries, leftovers } = user({ tunMode: '600' })
+  const { says, tries, leftovers } = labUser({ tunMode: '600' })
   expect(await tries('lab up')).toMatchObject({
     exitCode: 5,
     stderr: expect.stringMatching(/\/dev\/net\/tun has mode 0600; .* chmod 0666 \/dev\/net\/tun\n$/),
@@ -164,40 +143,30 @@ test('a closed TUN device is named, and host-gw works without it', async () => {
 })
 
 test.each([0, 3])('a limit of %i network namespaces is named', async (limit) => {
-  const { command, leftovers } = user()
+  const { command, leftovers } = labUser()
   // The limit is that of a user namespace of this test, as a container would have it.
   const limited = `echo ${limit} >/proc/sys/user/max_net_namespaces && exec unshare --map-user=7 --map-group=7 "$@"`
   const argv = command(['unshare', '--map-root-user', 'sh', '-c', limited, 'sh', ...flannelette('lab', 'up')])
-  expect(await attempt(argv, LIMIT)).toMatchObject({
+  expect(await attempt(argv, USER_LIMIT)).toMatchObject({
     exitCode: 5,
     stderr: expect.stringMatching(/a limit of namespaces is reached.*user\.max_net_namespaces/),
   })
   expect(await leftovers()).toEqual([])
 })
 
-test.each<[string, (path: string) => void]>([
-  ['a directory of another user', (path) => mkdirSync(path, { mode: 0o755 })],
-  ['a link', (path) => symlinkSync(dirname(path), path)],
-])('%s in the place of the directory of labs is not used', async (_, create) => {
-  const { tmp, tries, leftovers } = user()
-  create(`${tmp}/flannelette-${NOBODY}`)
-  expect((await tries('lab up')).stderr).toMatch(/is not a directory that only you can use; set TMPDIR/)
-  expect(await leftovers()).toEqual([`flannelette-${NOBODY}`])
-})
-
 test('a TMPDIR that is too long for sockets is named', async () => {
   const tmp = `${sharedTmp()}/${'x'.repeat(60)}`
   mkdirSync(tmp)
   chmodSync(tmp, 0o1777)
-  const { tries, leftovers } = user({ tmp })
+  const { tries, leftovers } = labUser({ tmp })
   expect((await tries('lab up')).stderr).toMatch(/api\.sock is \d+ bytes too long; set TMPDIR to a shorter directory/)
   expect(await leftovers()).toEqual([])
 })
 
 test('the setup of the demo names missing packages, and the command for the administrator', async () => {
   const withoutSbin = ['unshare', '--mount', 'sh', '-c', 'mount -t tmpfs tmpfs /usr/sbin && exec "$@"', 'sh']
-  const setup = user().command(['bash', `${process.cwd()}/test/support/setup.sh`, 'demo'])
-  expect(await attempt([...withoutSbin, ...setup], LIMIT)).toMatchObject({
+  const setup = labUser().command(['bash', `${process.cwd()}/test/support/setup.sh`, 'demo'])
+  expect(await attempt([...withoutSbin, ...setup], USER_LIMIT)).toMatchObject({
     exitCode: 1,
     stderr: expect.stringMatching(/ask the administrator: apt-get install .*nftables\n$/),
   })

@@ -1,78 +1,10 @@
-// `flannelette run --supervise` as process 1 of containers that share the network and the state directory, as pods do.
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+// The supervisor with daemons that hang, and with successors that cannot take over.
+import { readFileSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { activityOf } from '../../../src/host/process.ts'
 import { answered } from '../../support/lab/answered.ts'
-import {
-  CONFIG,
-  daemonArguments,
-  type Host,
-  linkKindOf,
-  RunningDaemon,
-  readyDaemon,
-  twoHosts,
-  writeConfig,
-} from '../../support/lab/daemon-under-test.ts'
+import { CONFIG, linkKindOf, readyDaemon, twoHosts, writeConfig } from '../../support/lab/daemon-under-test.ts'
+import { container, isZombie, PATIENTLY } from '../../support/lab/supervised-container.ts'
 import { pingedNode } from '../../support/scenarios/takeover.ts'
-
-const PATIENTLY = { timeout: 120_000 }
-const UNSHARE = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc']
-/** As in a pod, the registry of instances is the container's own. */
-const OWN_REGISTRY = 'mkdir -p /run/flannelette && mount -t tmpfs tmpfs /run/flannelette && exec "$@"'
-
-const childrenOf = (pid: number) => readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? []
-const isZombie = (pid: number) => activityOf(pid)?.threadStates[0] === 'Z'
-
-/** `nodeOptions` are options of Node.js for the supervisor, its daemons and their threads. */
-function container(host: Host, name: string, flags: readonly string[] = [], nodeOptions: readonly string[] = []) {
-  const readyFile = `${host.stateDirectory}-${name}.ready`
-  const argv = daemonArguments(host, ['--supervise', `--ready-file=${readyFile}`, ...flags])
-  const inside = ['sh', '-c', OWN_REGISTRY, 'sh', 'env', `POD_NAME=${name}`, ...argv.toSpliced(1, 0, ...nodeOptions)]
-  const outer = new RunningDaemon(host, [...UNSHARE, ...inside])
-  const supervisor = () => Number(childrenOf(outer.pid)[0])
-  const children = () => childrenOf(supervisor()).map(Number)
-  const count = (event: string) => outer.output.split(`"event":"${event}"`).length - 1
-  return {
-    outer,
-    children,
-    count,
-    isReady: () => existsSync(readyFile),
-    ready: () => expect.poll(() => existsSync(readyFile) || outer.output, PATIENTLY).toBe(true),
-    signal: (signal: NodeJS.Signals) => {
-      process.kill(supervisor(), signal)
-      return outer.exited()
-    },
-    /** Causes a fault of the daemon, and waits for the next daemon. */
-    async fault(cause: (daemon: number) => void) {
-      const starts = count('ready')
-      cause(children().find((pid) => !isZombie(pid))!)
-      await expect.poll(() => count('ready'), PATIENTLY).toBe(starts + 1)
-      await this.ready()
-    },
-  }
-}
-
-test('the old container idles, also after a restart, and has the node again only if the new one is stopped first', async () => {
-  const { host, first, lost } = await pingedNode(['--on-exit=remove'])
-  const old = container(host, 'old', ['--on-exit=remove'])
-  await old.ready()
-  expect(await first.exited()).toBe(0)
-  const next = container(host, 'next')
-  await next.ready()
-  await old.outer.logged('supervisor-idle')
-  expect([old.isReady(), old.children().every(isZombie)]).toEqual([false, true])
-  expect(await old.signal('SIGTERM')).toBe(0)
-  const restarted = container(host, 'old')
-  await restarted.outer.logged('supervisor-idle')
-  expect([restarted.isReady(), next.count('handing-over')]).toEqual([false, 0])
-  expect(await lost()).toEqual([])
-
-  await next.fault((daemon) => process.kill(daemon, 'SIGKILL'))
-  expect(restarted.children()).toEqual([])
-  expect(await next.signal('SIGTERM')).toBe(0)
-  await restarted.ready()
-  expect(restarted.count('supervisor-resumed')).toBe(1)
-})
 
 test('a daemon that is killed, is stopped or has a stuck worker is replaced, and zombies do not pile up', async () => {
   const [host, peer] = twoHosts()

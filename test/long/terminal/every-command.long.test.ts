@@ -65,7 +65,7 @@ test('no command is missing here', async () => {
   // test/long/backends/cloud-faults.long.test.ts has those of a cloud's routes.
   // test/netns/host/attach.test.ts has those of attach and detach, test/long/package/two-hosts.long.test.ts of podman-network.
   // test/long/setup/init-join-leave.long.test.ts has those of these three commands.
-  // test/netns/store/own-store.slow.test.ts has those of token, test/long/store/own-store.long.test.ts of add-member.
+  // test/netns/store/own-store.test.ts has those of token, test/long/store/own-store.long.test.ts of add-member.
   const lines = [
     'token',
     'add-member',

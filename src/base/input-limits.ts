@@ -31,7 +31,11 @@ export const INPUT_LIMITS = {
   kubeconfigTokens: { noun: 'a kubeconfig', most: 200_000, unit: 'tokens', remedy: ONE_CONTEXT },
   certificate: ofBytes('a certificate or key file', 4 * MIB),
   secret: ofBytes('a token or password file', 64 * KIB),
-  cloudAnswer: ofBytes('an answer of a cloud', 32 * MIB, 'check the endpoint of the cloud'),
+  cloudAnswer: ofBytes(
+    'an answer of a cloud with all its pages',
+    4 * MIB,
+    'check the endpoint, and delete unused routes and tables',
+  ),
   cniInput: ofBytes('the input of the CNI plugin', 4 * MIB, 'check the network configuration of the container runtime'),
   cniData: ofBytes('a file of the CNI data directory', 4 * MIB, 'remove the file'),
   stateFile: ofBytes('a state file', 64 * MIB, 'remove the file if no other program needs it'),

@@ -7,6 +7,7 @@ import { silentLog } from '../../base/log.ts'
 import { isCloudBackend } from '../../config/backends/cloud.ts'
 import { tunnelFor } from '../../model/lease/lease.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
+import { messageOf } from '../../model/status/conditions.ts'
 import type { RouteRemoval } from '../backend/cloud/route-removal.ts'
 import { persistedConfig } from './start-config.ts'
 
@@ -29,7 +30,9 @@ export async function planCloudCleanup(stateDirectory: string, environment: Node
     return { removals: await findRouteRemovals(backend, { subnet, address }, { environment, clock: systemClock() }) }
   } catch (error) {
     if (!(error instanceof FlanneletteError)) throw error
-    const message = `cannot look for the route of ${formatPrefix(subnet)} in the cloud: ${error.message}`
+    const { ignoredVariables } = await import('../backend/cloud/ignored-variables.ts')
+    const causes = [error.message, ...ignoredVariables(backend.type, environment).map(messageOf)]
+    const message = `cannot look for the route of ${formatPrefix(subnet)} in the cloud: ${causes.join('; ')}`
     const remedy = "give cleanup the daemon's variables for the cloud; else peers remove the route when the lease ends"
     const failure = new FlanneletteError('cloud-failed', withRemedy(message, error.remedy), { remedy })
     return { removals: [], failure }

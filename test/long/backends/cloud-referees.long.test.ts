@@ -3,6 +3,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { formatPrefix, parsePrefix } from '../../../dataplane/index.ts'
 import { systemClock } from '../../../src/base/clock.ts'
+import { ec2Endpoint, THROTTLING_CODES, TRANSIENT_CODES } from '../../../src/daemon/backend/cloud/aws-tables.ts'
 import type { CloudAnswer, CloudClient, CloudRequest } from '../../../src/daemon/backend/cloud/cloud-client.ts'
 import { Ec2Client } from '../../../src/daemon/backend/cloud/ec2-client.ts'
 import { GceClient } from '../../../src/daemon/backend/cloud/gce-client.ts'
@@ -105,6 +106,31 @@ test("AWS's own client works with the stand-in", async (context) => {
     ],
     instance: { NetworkInterfaces: [{ SourceDestCheck: false, PrivateIpAddresses: addresses }] },
   })
+})
+
+const BOTOCORE_TABLES = `
+import json, botocore.session
+from botocore.retries.standard import ThrottledRetryableChecker, TransientRetryableChecker
+session = botocore.session.get_session()
+resolver = session._get_internal_component('endpoint_resolver')
+hosts = {
+    region: resolver.construct_endpoint('ec2', region)['hostname']
+    for partition in session.get_available_partitions()
+    for region in session.get_available_regions('ec2', partition)
+}
+codes = ThrottledRetryableChecker._THROTTLED_ERROR_CODES, TransientRetryableChecker._TRANSIENT_ERROR_CODES
+print(json.dumps({'hosts': hosts, 'throttling': codes[0], 'transient': codes[1]}))
+`
+
+test("the hosts of all regions and the codes of passing errors are those of AWS's own client", async (context) => {
+  requireReferees(context)
+  const output = await run(refereeCommand({}, 'python', '-c', BOTOCORE_TABLES), { timeoutMs: 120_000 })
+  const { hosts, throttling, transient } = JSON.parse(output)
+  const regions = Object.keys(hosts)
+  expect(regions).toEqual(expect.arrayContaining(['eu-west-1', 'us-iso-east-1']))
+  expect(Object.fromEntries(regions.map((region) => [region, ec2Endpoint(region).host]))).toEqual(hosts)
+  expect(THROTTLING_CODES).toEqual(expect.arrayContaining(throttling))
+  expect([...THROTTLING_CODES, ...TRANSIENT_CODES]).toEqual(expect.arrayContaining(transient))
 })
 
 test('the calls of the client of GCE and the answers of the stand-in follow the discovery document', async (context) => {

@@ -88,7 +88,7 @@ export class MemoryVpc {
         clock: this.clock,
         log,
         random: seededRandom(host),
-        environment: { AWS_ACCESS_KEY_ID: 'made-up-id', AWS_SECRET_ACCESS_KEY: 'made-up-secret' },
+        environment: { AWS_ACCESS_KEY_ID: 'made-up-id', AWS_SECRET_ACCESS_KEY: 'made-up-secret', ...options.variables },
         send: this.sendOf(host),
         resyncMs: CLOUD_RESYNC_MS,
         stateDirectory,
@@ -154,6 +154,7 @@ interface NodeOptions {
   /** True if the store assigns the subnets, as Kubernetes does. */
   readonly isAssigned?: boolean
   readonly subnet?: string
+  readonly variables?: Readonly<Record<string, string>>
   readonly routeTables?: readonly string[]
   readonly stateDirectory?: string
   readonly standing?: Partial<LeaseStanding>

@@ -14,6 +14,8 @@ export interface CloudRoute {
   readonly target: string
   /** True if it has the form in which flannel and this daemon write routes. No other route is ever changed. */
   readonly isNodeRoute: boolean
+  /** False if the packets of this node do not follow it: the cloud has filtered it, or it is for instances with other tags. */
+  readonly applies: boolean
   /** True if it delivers no packets: its next hop is stopped or gone. */
   readonly isDead: boolean
   /** True if its next hop is an instance that no longer exists. One that is stopped may start again. */
@@ -25,7 +27,7 @@ export interface CloudRoute {
 /** A route table of a VPC; in Google's cloud, the routes of a network. */
 export interface CloudTable {
   readonly id: string
-  /** Those with an IPv4 destination, and those of other tables that keep this one from having a route to theirs. */
+  /** Those with an IPv4 destination. */
   readonly routes: readonly CloudRoute[]
 }
 

@@ -18,6 +18,7 @@ import { type LocalNode, localNetworks, networkFor } from '../node.ts'
 import { emptyReport } from '../report.ts'
 import { CheckCalls } from './check-calls.ts'
 import type { CloudClient, CloudClientOptions, CloudView } from './cloud-client.ts'
+import { ignoredVariables } from './ignored-variables.ts'
 import { openCloud } from './open-cloud.ts'
 import { OwnRoute } from './own-route.ts'
 import { PeerTables } from './peer-tables.ts'
@@ -61,6 +62,7 @@ export class CloudRoutes implements Backend {
   readonly #record: RouteRecord
   readonly #conditionLog: ConditionLog
   readonly #backoff: Backoff
+  readonly #ignoredVariables: readonly Condition[]
   readonly #pathsOf = memoizeLast(pathsInCloud)
   #client: CloudClient | null = null
   #running: Running | null = null
@@ -81,6 +83,7 @@ export class CloudRoutes implements Backend {
     this.#tools = tools
     this.#record = new RouteRecord(stateDirectory, log)
     this.#conditionLog = new ConditionLog(log)
+    this.#ignoredVariables = ignoredVariables(backend.type, tools.environment)
     this.#backoff = new Backoff({ firstMs: FIRST_RETRY_MS, maxMs: resyncMs, jitter: 0.5, random })
   }
 
@@ -135,7 +138,11 @@ export class CloudRoutes implements Backend {
   }
 
   report(): BackendReport {
-    return { ...emptyReport('cloud'), conditions: [...this.#findings, ...this.#failures], paths: this.#paths }
+    return { ...emptyReport('cloud'), conditions: this.#conditions, paths: this.#paths }
+  }
+
+  get #conditions(): Condition[] {
+    return [...this.#findings, ...this.#failures, ...this.#ignoredVariables]
   }
 
   get #paths(): PeerPaths {
@@ -179,7 +186,7 @@ export class CloudRoutes implements Backend {
     this.#view = view ?? this.#view
     this.#findings = findings
     this.#failures = calls.failures
-    this.#conditionLog.replace([...findings, ...calls.failures])
+    this.#conditionLog.replace(this.#conditions)
     this.#tools.onChange()
     const isSettled = calls.failures.length === 0 && isReady(findings) && !own.isUnconfirmed && !this.#hasUnroutedPeer
     return { retryInMs: this.#delayMs(isSettled) }

@@ -17,3 +17,9 @@ export function objectsAt(document: unknown, ...path: readonly string[]): JsonOb
   const value = valueAt(document, ...path)
   return Array.isArray(value) ? value.filter(isJsonObject) : []
 }
+
+/** Returns the texts of a list; none for anything else. */
+export function textsAt(document: unknown, ...path: readonly string[]): string[] {
+  const value = valueAt(document, ...path)
+  return Array.isArray(value) ? value.filter((item) => typeof item === 'string') : []
+}

@@ -1,23 +1,24 @@
 // The route tables of an AWS VPC, by the EC2 Query API: a signed form is posted, and the answer is XML.
 import { createRequire } from 'node:module'
 import aws4 from 'aws4'
-import { formatPrefix, type Ipv4Prefix, parsePrefix } from '../../../../dataplane/index.ts'
+import { formatPrefix, type Ipv4Prefix } from '../../../../dataplane/index.ts'
 import { isJsonObject, type JsonObject } from '../../../base/json-object.ts'
-import { sanitize } from '../../../base/text.ts'
 import { condition } from '../../../model/status/conditions.ts'
+import { type AwsKeys, chooseKeySource, type KeySource } from './aws-keys.ts'
+import { ec2Endpoint, THROTTLING_CODES, TRANSIENT_CODES } from './aws-tables.ts'
 import {
   type CloudClient,
   type CloudClientOptions,
   CloudError,
   type CloudRoute,
-  type CloudTable,
   type CloudView,
   failedWith,
 } from './cloud-client.ts'
 import { objectsAt, textAt, valueAt } from './documents.ts'
-import { type AwsKeys, Ec2Metadata } from './ec2-metadata.ts'
+import { Ec2Metadata } from './ec2-metadata.ts'
+import { idAt, itemsOf, readRouteTable, tableOfVpcSubnet } from './ec2-route-tables.ts'
 import { ExpiringCredentials } from './expiring-credentials.ts'
-import { CloudService, endpointIn, quoteCloud } from './service.ts'
+import { CloudService, endpointIn, type Listing, quoteCloud } from './service.ts'
 
 // The package's CommonJS form is one file; its modules take Node longer to load, and more memory.
 const { XMLParser } = createRequire(import.meta.url)('fast-xml-parser') as typeof import('fast-xml-parser')
@@ -28,7 +29,6 @@ const API_VERSION = '2016-11-15'
 const TABLES_PER_PAGE = 100
 
 const FORBIDDEN = ['UnauthorizedOperation', 'AccessDenied']
-const THROTTLED = ['RequestLimitExceeded', 'Throttling']
 const OUTDATED = ['RouteAlreadyExists', 'InvalidRoute.NotFound', 'InvalidInstanceID.NotFound']
 const UNAUTHENTICATED = [
   'AuthFailure',
@@ -37,17 +37,6 @@ const UNAUTHENTICATED = [
   'InvalidClientTokenId',
   'RequestExpired',
   'SignatureDoesNotMatch',
-]
-
-/** Members of a route that name its next hop, beside `networkInterfaceId`. */
-const OTHER_TARGETS = [
-  'gatewayId',
-  'natGatewayId',
-  'transitGatewayId',
-  'vpcPeeringConnectionId',
-  'localGatewayId',
-  'carrierGatewayId',
-  'coreNetworkArn',
 ]
 
 type Form = Readonly<Record<string, string>>
@@ -64,6 +53,7 @@ export class Ec2Client implements CloudClient {
   /** `null`: that of the instance's region. */
   readonly #endpoint: URL | null
   readonly #metadata: Ec2Metadata
+  readonly #keySource: KeySource
   readonly #keys: ExpiringCredentials<AwsKeys>
   #instance: Instance | null = null
   /** By network interface, for the routes of the last reading. */
@@ -75,7 +65,8 @@ export class Ec2Client implements CloudClient {
     this.#options = options
     this.#endpoint = endpointIn(environment, 'AWS_ENDPOINT_URL_EC2') ?? endpointIn(environment, 'AWS_ENDPOINT_URL')
     this.#metadata = new Ec2Metadata(options)
-    this.#keys = new ExpiringCredentials(clock, () => this.#metadata.keys())
+    this.#keySource = chooseKeySource(options, this.#metadata)
+    this.#keys = new ExpiringCredentials(clock, () => this.#keySource.issue())
   }
 
   async read(address: string): Promise<CloudView> {
@@ -83,22 +74,19 @@ export class Ec2Client implements CloudClient {
     const own = await this.#interfaceWith(address)
     const target = idAt(own, 'networkInterfaceId')
     const inVpc = { 'Filter.1.Name': 'vpc-id', 'Filter.1.Value.1': textAt(own, 'vpcId') }
-    const tables = await api.allPages(async (token) => {
+    const tables = await api.allPages(async (token, listing) => {
       const paging = { MaxResults: String(TABLES_PER_PAGE), ...(token === null ? {} : { NextToken: token }) }
-      const page = await this.#call('DescribeRouteTables', { ...inVpc, ...paging })
+      const page = await this.#call('DescribeRouteTables', { ...inVpc, ...paging }, listing)
       return [itemsOf(page, 'routeTableSet'), textAt(page, 'nextToken')]
     })
-    const associated = (name: string, value: string) =>
-      tables.find((table) => itemsOf(table, 'associationSet').some((one) => textAt(one, name) === value))
-    // A subnet without a table of its own follows the main table of the VPC.
-    const ownTable = associated('subnetId', textAt(own, 'subnetId')) ?? associated('main', 'true')
+    const ownTable = tableOfVpcSubnet(tables, textAt(own, 'subnetId'))
     if (ownTable === undefined) throw api.failure('it lists no route table for the subnet of this node')
     const routes = tables.flatMap((table) => itemsOf(table, 'routeSet'))
     this.#instanceIds = new Map(routes.map((route) => [idAt(route, 'networkInterfaceId'), idAt(route, 'instanceId')]))
     return {
       target,
       ownTable: idAt(ownTable, 'routeTableId'),
-      tables: tables.map(tableOf),
+      tables: tables.map(readRouteTable),
       obstacle: textAt(own, 'sourceDestCheck') === 'false' ? null : condition('cloud-source-check-on', target, {}),
       reserved: null,
     }
@@ -153,8 +141,7 @@ export class Ec2Client implements CloudClient {
   async #identify(): Promise<Instance> {
     if (this.#instance !== null) return this.#instance
     const { instanceId, region } = await this.#metadata.identity()
-    const domain = region.startsWith('cn-') ? 'amazonaws.com.cn' : 'amazonaws.com'
-    const url = this.#endpoint ?? new URL(`https://ec2.${region}.${domain}`)
+    const url = this.#endpoint ?? ec2Endpoint(region)
     this.#instance = { instanceId, region, api: new CloudService('the EC2 API', 'api', url, this.#options) }
     return this.#instance
   }
@@ -173,7 +160,7 @@ export class Ec2Client implements CloudClient {
   }
 
   /** Resolves with the content of the answer's root element. */
-  async #call(action: string, form: Form): Promise<unknown> {
+  async #call(action: string, form: Form, listing?: Listing): Promise<unknown> {
     const { api, region } = await this.#identify()
     const { url } = api
     const body = new URLSearchParams({ Action: action, Version: API_VERSION, ...form }).toString()
@@ -182,7 +169,7 @@ export class Ec2Client implements CloudClient {
       const headers = Object.fromEntries(
         Object.entries(signed.headers ?? {}).map(([name, value]) => [name, `${value}`]),
       )
-      const answer = await api.exchange({ method: 'POST', url, headers, body })
+      const answer = await api.exchange({ method: 'POST', url, headers, body }, listing)
       const document = parseXml(answer.body)
       const content = valueAt(document, `${action}Response`)
       if (answer.status === 200 && content !== undefined) return content
@@ -197,17 +184,16 @@ export class Ec2Client implements CloudClient {
     const [error] = objectsAt(valueAt(root, 'Errors') ?? root, 'Error')
     const secrets = Object.values(keys)
     const code = quoteCloud(textAt(error, 'Code'), secrets)
-    const isOfRole = this.#metadata.givenKeys === null
-    if (THROTTLED.includes(code) || status === 429) return api.throttled()
-    if (code === '' || status >= 500) return api.failure(`HTTP status ${status}, ${code || 'not an answer of EC2'}`)
-    if (FORBIDDEN.includes(code)) {
-      const holder = isOfRole ? "the instance's role" : 'the owner of AWS_ACCESS_KEY_ID'
-      return new CloudError(condition('cloud-permission-missing', action, { holder }))
-    }
+    const { holder } = this.#keySource
+    if (THROTTLING_CODES.includes(code) || status === 429) return api.throttled()
+    const summary = `HTTP status ${status}, ${code || 'not an answer of EC2'}`
+    if (status >= 500 || TRANSIENT_CODES.includes(code)) return api.fault(summary)
+    if (code === '') return api.failure(summary)
+    if (FORBIDDEN.includes(code)) return new CloudError(condition('cloud-permission-missing', action, { holder }))
     if (UNAUTHENTICATED.includes(code)) {
       // The cloud's own words are left out: they may quote the signed request.
-      const cause = `EC2 answers ${code} to the keys of ${isOfRole ? "the instance's role" : 'the environment'}`
-      const remedy = `check this host's clock, and ${isOfRole ? 'the role' : 'restart the daemon with valid keys'}`
+      const cause = `EC2 answers ${code} to the keys of ${holder}`
+      const remedy = `check this host's clock, and ${this.#keySource.remedy}`
       return new CloudError(condition('cloud-credentials-unusable', 'credentials', { cause, remedy }))
     }
     const cause = quoteCloud(`${code}: ${textAt(error, 'Message')}`, secrets)
@@ -220,20 +206,14 @@ export class Ec2Client implements CloudClient {
 
 /** Returns `null` for other text. */
 function parseXml(text: string): JsonObject | null {
+  // EC2 declares no entities, whose expansion would get around the limit of an answer.
+  if (text.includes('<!DOCTYPE')) return null
   try {
     const document: unknown = XML.parse(text)
     return isJsonObject(document) ? document : null
   } catch {
     return null
   }
-}
-
-function itemsOf(element: unknown, list: string): JsonObject[] {
-  return objectsAt(element, list, 'item')
-}
-
-function idAt(element: unknown, name: string): string {
-  return sanitize(textAt(element, name), 200)
 }
 
 /** Its private addresses, and the public ones that AWS translates to them. */
@@ -246,31 +226,4 @@ function addressesOfInterface(element: JsonObject): string[] {
 
 function routeForm({ table, destination }: Pick<CloudRoute, 'table' | 'destination'>): Form {
   return { RouteTableId: table, DestinationCidrBlock: formatPrefix(destination) }
-}
-
-function tableOf(element: JsonObject): CloudTable {
-  const id = idAt(element, 'routeTableId')
-  const routes = itemsOf(element, 'routeSet').flatMap((route): CloudRoute[] => {
-    // Routes to prefix lists and to IPv6 have no such member.
-    const destination = parsePrefix(textAt(route, 'destinationCidrBlock'))
-    if (destination === null) return []
-    const instance = idAt(route, 'networkInterfaceId') || idAt(route, 'instanceId')
-    const other = OTHER_TARGETS.map((name) => idAt(route, name)).find((one) => one !== '')
-    const origin = textAt(route, 'origin')
-    const state = textAt(route, 'state')
-    return [
-      {
-        table: id,
-        destination,
-        name: null,
-        target: other ?? (instance || 'another kind of next hop'),
-        isNodeRoute: other === undefined && instance !== '' && ['', 'CreateRoute'].includes(origin),
-        isDead: state === 'blackhole',
-        // The route of a terminated instance keeps only its interface.
-        isOrphaned: state === 'blackhole' && textAt(route, 'instanceId') === '',
-        yields: origin === 'EnableVgwRoutePropagation',
-      },
-    ]
-  })
-  return { id, routes }
 }

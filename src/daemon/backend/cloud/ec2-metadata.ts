@@ -1,18 +1,6 @@
-// Identity and credentials of an EC2 instance: from the environment, else from its metadata service by IMDSv2.
-import { usageError } from '../../../base/errors.ts'
-import { parseJsonObject } from '../../../base/json-object.ts'
-import { condition } from '../../../model/status/conditions.ts'
-import { type CloudClientOptions, CloudError } from './cloud-client.ts'
-import { textAt } from './documents.ts'
-import type { IssuedCredentials } from './expiring-credentials.ts'
-import { CloudService, endpointIn, METADATA_ADDRESS, variableOf } from './service.ts'
-
-export interface AwsKeys {
-  readonly accessKeyId: string
-  readonly secretAccessKey: string
-  /** Empty for the keys of a user. */
-  readonly sessionToken: string
-}
+// The metadata service of an EC2 instance, by IMDSv2: its identity, and the keys of its role.
+import type { CloudClientOptions } from './cloud-client.ts'
+import { CloudService, endpointIn, METADATA_ADDRESS } from './service.ts'
 
 export interface Ec2Identity {
   readonly instanceId: string
@@ -27,18 +15,13 @@ const ROLES = 'iam/security-credentials/'
 type Session = (path: string) => Promise<string | null>
 
 export class Ec2Metadata {
-  /** `null`: those of the instance's role are used. */
-  readonly givenKeys: AwsKeys | null
   readonly #service: CloudService
-  readonly #options: CloudClientOptions
 
   /** @throws FlanneletteError `usage` for wrong variables */
   constructor(options: CloudClientOptions) {
     const { environment } = options
     const url = endpointIn(environment, 'AWS_EC2_METADATA_SERVICE_ENDPOINT') ?? new URL(`http://${METADATA_ADDRESS}`)
-    this.givenKeys = keysOf(environment)
     this.#service = new CloudService('the metadata service', 'metadata', url, options)
-    this.#options = options
   }
 
   /** @throws CloudError */
@@ -51,22 +34,13 @@ export class Ec2Metadata {
     throw this.#service.failure('it names no instance and region')
   }
 
-  /** @throws CloudError */
-  async keys(): Promise<IssuedCredentials<AwsKeys>> {
-    if (this.givenKeys !== null) return { value: this.givenKeys, lifetimeMs: Number.POSITIVE_INFINITY }
+  /** Resolves with the JSON that has the keys of the instance's role; `null` without a role. @throws CloudError */
+  async roleDocument(): Promise<string | null> {
     const read = await this.#openSession()
     const [role = ''] = ((await read(ROLES)) ?? '').split('\n')
-    if (role === '') throw noKeys('the instance has no IAM role')
+    if (role === '') return null
     if (!/^[\w+=,.@-]+$/.test(role)) throw this.#service.failure('it names no role')
-    const document = parseJsonObject((await read(ROLES + role)) ?? '')
-    const value = {
-      accessKeyId: textAt(document, 'AccessKeyId'),
-      secretAccessKey: textAt(document, 'SecretAccessKey'),
-      sessionToken: textAt(document, 'Token'),
-    }
-    if (value.accessKeyId === '' || value.secretAccessKey === '') throw noKeys("the instance's role has no keys")
-    // Keys that seem expired are tried: this host's clock may be wrong, and AWS extends keys during its own outages.
-    return { value, lifetimeMs: Date.parse(textAt(document, 'Expiration')) - this.#options.clock.wallMs() || 0 }
+    return (await read(ROLES + role)) ?? ''
   }
 
   async #openSession(): Promise<Session> {
@@ -81,24 +55,6 @@ export class Ec2Metadata {
     const { status, body } = await service.exchange({ method, url: new URL(`latest/${path}`, service.url), headers })
     if (status === 200) return body.trim()
     if (status === 404) return null
-    throw status === 429 ? service.throttled() : service.failure(`HTTP status ${status}`)
+    throw service.unexpected(status)
   }
-}
-
-function keysOf(environment: NodeJS.ProcessEnv): AwsKeys | null {
-  const accessKeyId = variableOf(environment, 'AWS_ACCESS_KEY_ID')
-  const secretAccessKey = variableOf(environment, 'AWS_SECRET_ACCESS_KEY')
-  if (accessKeyId === null && secretAccessKey === null) return null
-  if (accessKeyId === null || secretAccessKey === null) {
-    throw usageError(
-      'only one of the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set',
-      "set both, or neither to use the instance's role",
-    )
-  }
-  return { accessKeyId, secretAccessKey, sessionToken: variableOf(environment, 'AWS_SESSION_TOKEN') ?? '' }
-}
-
-function noKeys(cause: string): CloudError {
-  const remedy = 'attach an instance profile to the instance, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY'
-  return new CloudError(condition('cloud-credentials-unusable', 'credentials', { cause, remedy }))
 }

@@ -7,7 +7,7 @@ import { condition } from '../../../model/status/conditions.ts'
 import { type CloudClientOptions, CloudError, type CloudRequest } from './cloud-client.ts'
 import { objectsAt, textAt, valueAt } from './documents.ts'
 import { ExpiringCredentials, type IssuedCredentials } from './expiring-credentials.ts'
-import { CloudService, endpointIn, METADATA_ADDRESS, quoteCloud } from './service.ts'
+import { CloudService, endpointIn, type Listing, METADATA_ADDRESS, quoteCloud } from './service.ts'
 
 const DEFAULT_API = 'https://compute.googleapis.com/compute/v1/'
 /** Pauses between two reads of an operation, and the time after which the next check looks at the routes instead. */
@@ -26,6 +26,8 @@ interface GceCall {
   readonly permission: string
   readonly query?: Readonly<Record<string, string>>
   readonly body?: JsonObject
+  /** Set for a page of a listing. */
+  readonly listing?: Listing
   /** True if a reading asks for a resource that may have been deleted. */
   readonly mayBeGone?: boolean
 }
@@ -82,7 +84,7 @@ export class GceApi {
     const content = body === undefined ? {} : { body: JSON.stringify(body) }
     return this.#token.use(async (token) => {
       const headers = { Authorization: `Bearer ${token}`, ...(body && { 'Content-Type': 'application/json' }) }
-      const answer = await this.service.exchange({ method, url, headers, ...content })
+      const answer = await this.service.exchange({ method, url, headers, ...content }, call.listing)
       const document = parseJsonObject(answer.body)
       if (answer.status !== 200 || document === null) {
         const code = textAt(objectsAt(document, 'error', 'errors')[0], 'reason') || textAt(document, 'error', 'status')
@@ -130,7 +132,8 @@ export class GceApi {
       const holder = "the instance's service account"
       return new CloudError(condition('cloud-permission-missing', named ?? call.permission, { holder }))
     }
-    if (status >= 500 || code === '') return this.service.failure(`HTTP status ${status}, without a usable answer`)
+    if (status >= 500) return this.service.fault(cause)
+    if (code === '') return this.service.failure(`HTTP status ${status}, without a usable answer`)
     const isOutdated = OUTDATED.includes(kind) && (call.method !== 'GET' || call.mayBeGone === true)
     return new CloudError(condition('cloud-call-refused', call.permission, { cause }), isOutdated)
   }
@@ -153,7 +156,7 @@ export class GceApi {
     const { status, body } = await service.exchange({ method: 'GET', url, headers: { 'Metadata-Flavor': 'Google' } })
     if (status === 200) return body.trim()
     if (status === 404) return null
-    throw status === 429 ? service.throttled() : service.failure(`HTTP status ${status}`)
+    throw service.unexpected(status)
   }
 }
 

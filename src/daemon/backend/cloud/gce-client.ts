@@ -1,5 +1,6 @@
 // The routes of a network of Google Compute Engine. They belong to a project, have a name that is unique there, and cannot
 // be changed.
+import { createHash } from 'node:crypto'
 import { formatPrefix, type Ipv4Prefix, parseIpv4, parsePrefix } from '../../../../dataplane/index.ts'
 import type { JsonObject } from '../../../base/json-object.ts'
 import { sanitize } from '../../../base/text.ts'
@@ -12,7 +13,7 @@ import {
   type CloudView,
   failedWith,
 } from './cloud-client.ts'
-import { objectsAt, textAt } from './documents.ts'
+import { objectsAt, textAt, textsAt } from './documents.ts'
 import { GceApi } from './gce-api.ts'
 
 /** flannel's priority, which is also the default; a lower number wins. */
@@ -24,7 +25,9 @@ const GONE_NEXT_HOP = ['NEXT_HOP_INSTANCE_NOT_FOUND', 'NEXT_HOP_ADDRESS_NOT_ASSI
 const DEAD_NEXT_HOP = [...GONE_NEXT_HOP, 'NEXT_HOP_NOT_RUNNING', 'NEXT_HOP_INSTANCE_NOT_ON_NETWORK']
 const INSTANCE_PATH = /^projects\/[\w.:-]+\/zones\/[\w-]+\/instances\/[\w-]+$/
 /** Members of a route that name its next hop, beside an instance and an address. */
-const OTHER_NEXT_HOPS = ['Gateway', 'Ilb', 'VpnTunnel', 'Peering', 'Network', 'Hub'].map((kind) => `nextHop${kind}`)
+const OTHER_NEXT_HOPS = ['Gateway', 'Ilb', 'VpnTunnel', 'Peering', 'Network', 'Hub', 'InterconnectAttachment'].map(
+  (kind) => `nextHop${kind}`,
+)
 
 export class GceClient implements CloudClient {
   readonly #api: GceApi
@@ -32,6 +35,8 @@ export class GceClient implements CloudClient {
   readonly #links = new Map<string, string>()
   /** By network; read once. */
   readonly #reserved = new Map<string, Ipv4Prefix | null>()
+  /** Names in the last listing that no route of a node of this network has. */
+  #takenNames = new Set<string>()
 
   /** @throws FlanneletteError `usage` for wrong variables */
   constructor(options: CloudClientOptions) {
@@ -50,16 +55,23 @@ export class GceClient implements CloudClient {
       throw api.service.failure('it names no network of the instance')
     }
     this.#links.set(network, textAt(own, 'network')).set(path, textAt(instance, 'selfLink') || path)
-    const listed = await api.service.allPages(async (token) => {
+    const listed = await api.service.allPages(async (token, listing) => {
       const query = { maxResults: String(ROUTES_PER_PAGE), ...(token === null ? {} : { pageToken: token }) }
-      const page = await api.call({ method: 'GET', path: routesOf(network), permission: 'compute.routes.list', query })
+      const permission = 'compute.routes.list'
+      const page = await api.call({ method: 'GET', path: routesOf(network), permission, query, listing })
       return [objectsAt(page, 'items'), textAt(page, 'nextPageToken')]
     })
+    const tags = textsAt(instance, 'tags', 'items')
+    const routes = listed.flatMap((route) => routeIn(network, tags, route) ?? [])
+    this.#takenNames = new Set(listed.map((route) => textAt(route, 'name')))
+    for (const { isNodeRoute, name } of routes) {
+      if (isNodeRoute && name !== null) this.#takenNames.delete(name)
+    }
     return {
       // A route of a Shared VPC belongs to the host project, and reaches an instance of another project by its address.
       target: projectOf(network) === projectOf(path) ? path : sanitize(textAt(own, 'networkIP')),
       ownTable: network,
-      tables: [{ id: network, routes: listed.flatMap((route) => routeIn(network, route) ?? []) }],
+      tables: [{ id: network, routes }],
       obstacle: instance.canIpForward === true ? null : condition('cloud-ip-forward-off', path.split('/').at(-1)!, {}),
       reserved: await this.#reservedIn(network),
     }
@@ -67,8 +79,9 @@ export class GceClient implements CloudClient {
 
   async create(network: string, destination: Ipv4Prefix, target: string): Promise<void> {
     const link = (path: string) => this.#links.get(path) ?? path
+    const name = flannelName(destination)
     const body = {
-      name: routeName(destination),
+      name: this.#takenNames.has(name) ? nameWithNetwork(destination, network) : name,
       destRange: formatPrefix(destination),
       network: link(network),
       ...(parseIpv4(target) === null ? { nextHopInstance: link(target) } : { nextHopIp: target }),
@@ -83,8 +96,8 @@ export class GceClient implements CloudClient {
     await this.create(route.table, route.destination, target)
   }
 
-  async remove({ table, destination }: CloudRoute): Promise<void> {
-    const path = `${routesOf(table)}/${routeName(destination)}`
+  async remove({ table, name }: CloudRoute): Promise<void> {
+    const path = `${routesOf(table)}/${name}`
     try {
       await this.#api.write(projectOf(table), { method: 'DELETE', path, permission: 'compute.routes.delete' })
     } catch (error) {
@@ -104,8 +117,8 @@ export class GceClient implements CloudClient {
     }
   }
 
-  removalCommand({ table, destination }: CloudRoute): readonly string[] {
-    return ['gcloud', 'compute', 'routes', 'delete', routeName(destination), '--project', projectOf(table), '--quiet']
+  removalCommand({ table, name }: CloudRoute): readonly string[] {
+    return ['gcloud', 'compute', 'routes', 'delete', name ?? '', '--project', projectOf(table), '--quiet']
   }
 
   /** The answer serves only a notice, so no failure of this call stops the routes. */
@@ -127,8 +140,13 @@ function addressesOfInterface(element: JsonObject): string[] {
 }
 
 /** `flannel-10-5-3-0-24`, as flannel names it. */
-function routeName(destination: Ipv4Prefix): string {
+function flannelName(destination: Ipv4Prefix): string {
   return `flannel-${formatPrefix(destination).replace(/[./]/g, '-')}`
+}
+
+/** `flannel-10-5-3-0-24-1a2b3c4d`, for a project in which another route has flannel's name, as one of another network does. */
+function nameWithNetwork(destination: Ipv4Prefix, network: string): string {
+  return `${flannelName(destination)}-${createHash('sha256').update(network).digest('hex').slice(0, 8)}`
 }
 
 /** `projects/P/…` of a full or partial URL. */
@@ -144,25 +162,30 @@ function routesOf(network: string): string {
   return `projects/${projectOf(network)}/global/routes`
 }
 
-/** Returns `null` for a route of another network, unless it holds a name that a node of this one may need. */
-function routeIn(network: string, route: JsonObject): CloudRoute | null {
+/**
+ * Returns `null` for a route of another network, or to IPv6.
+ * @param ownTags the network tags of this instance
+ */
+function routeIn(network: string, ownTags: readonly string[], route: JsonObject): CloudRoute | null {
   const destination = parsePrefix(textAt(route, 'destRange'))
-  if (destination === null) return null
+  if (destination === null || pathOf(textAt(route, 'network')) !== network) return null
   const name = sanitize(textAt(route, 'name'))
-  const hasFlannelName = name === routeName(destination)
-  const table = pathOf(textAt(route, 'network'))
-  if (table !== network && !hasFlannelName) return null
+  const hasNodeName = name === flannelName(destination) || name === nameWithNetwork(destination, network)
+  // A route with tags is for the instances that have one of them. Nodes write none.
+  const tags = textsAt(route, 'tags')
+  const isForInstance = tags.length === 0 || tags.some((tag) => ownTags.includes(tag))
   const instance = pathOf(textAt(route, 'nextHopInstance') || textAt(route, 'nextHopIp'))
-  const other = OTHER_NEXT_HOPS.map((member) => pathOf(textAt(route, member))).find((one) => one !== '')
+  const other = OTHER_NEXT_HOPS.map((member) => pathOf(textAt(route, member))).find((path) => path !== '')
   const warnings = objectsAt(route, 'warnings').map((warning) => textAt(warning, 'code'))
   return {
-    table,
+    table: network,
     destination,
     name,
     target: instance || (other ?? 'another kind of next hop'),
-    isNodeRoute: table === network && hasFlannelName && instance !== '',
+    isNodeRoute: hasNodeName && tags.length === 0 && instance !== '',
+    applies: isForInstance && ['', 'ACTIVE'].includes(textAt(route, 'routeStatus')),
     isDead: warnings.some((code) => DEAD_NEXT_HOP.includes(code)),
     isOrphaned: warnings.some((code) => GONE_NEXT_HOP.includes(code)),
-    yields: !hasFlannelName && Number(route.priority) > PRIORITY,
+    yields: Number(route.priority) > PRIORITY,
   }
 }

@@ -84,7 +84,7 @@ export class OwnRoute {
     if (foreign.some(({ destination }) => samePrefix(destination, node.subnet))) return { isRouted: false, foreign }
     if (present?.target === view.target) {
       this.#confirm(id)
-      return { isRouted: true, foreign }
+      return { isRouted: present.applies, foreign }
     }
     if (this.#mayLag(id)) return { isRouted: true, foreign }
     const isInUse = present !== undefined && !present.isDead

@@ -48,13 +48,12 @@ export interface SubnetRoutes {
   readonly foreign: readonly CloudRoute[]
 }
 
-export function routesOfSubnet({ id, routes }: CloudTable, { target }: CloudView, { subnet }: CloudNode): SubnetRoutes {
+export function routesOfSubnet({ routes }: CloudTable, { target }: CloudView, { subnet }: CloudNode): SubnetRoutes {
   const inside = routes.filter(({ destination }) => containsPrefix(subnet, destination))
   const present = inside.find(({ isNodeRoute, destination }) => isNodeRoute && samePrefix(destination, subnet))
   const isInTheWay = (route: CloudRoute) => {
     const isWhole = samePrefix(route.destination, subnet)
-    if (route.table !== id) return isWhole
-    return route !== present && route.target !== target && !(isWhole && route.yields)
+    return route !== present && route.applies && route.target !== target && !(isWhole && route.yields)
   }
   return { present, foreign: inside.filter(isInTheWay) }
 }
@@ -68,7 +67,7 @@ export function pathsInCloud(
   peers: readonly Lease[],
 ): PeerPaths {
   const live = (tables.find(({ id }) => id === ownTable)?.routes ?? []).filter(
-    ({ table, isDead, destination }) => table === ownTable && !isDead && containsPrefix(network, destination),
+    ({ applies, isDead, destination }) => applies && !isDead && containsPrefix(network, destination),
   )
   return new Map(
     peers.flatMap((peer) =>

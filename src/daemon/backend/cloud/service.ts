@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
-import { refusePastLimit } from '../../../base/input-limits.ts'
+import { InputTooLargeError, refusePastLimit } from '../../../base/input-limits.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { MASK } from '../../../base/secrets.ts'
 import { sanitize } from '../../../base/text.ts'
@@ -22,10 +22,19 @@ const KINDS = {
     timeoutMs: 3000,
     remedy: 'check that this host is an instance of that cloud, with its metadata service enabled',
   },
+  container: {
+    timeoutMs: 3000,
+    remedy: 'check that the agent of EKS Pod Identity or of ECS runs on this host',
+  },
 } as const
 
 /** Pages of one listing; a server that always names a next page must not keep the daemon busy. */
 const MAX_PAGES = 200
+
+/** The pages of a listing are kept together, so they share the limit of one answer. */
+export interface Listing {
+  receivedBytes: number
+}
 
 export class CloudService {
   readonly url: URL
@@ -42,7 +51,7 @@ export class CloudService {
   }
 
   /** Resolves with an answer of any status. @throws CloudError `cloud-unreachable` */
-  async exchange(request: CloudRequest): Promise<CloudAnswer> {
+  async exchange(request: CloudRequest, listing: Listing = { receivedBytes: 0 }): Promise<CloudAnswer> {
     const { clock, signal, send = sendByHttp } = this.#options
     const { timeoutMs } = KINDS[this.#kind]
     const call = new AbortController()
@@ -51,8 +60,12 @@ export class CloudService {
     signal.addEventListener('abort', abort)
     try {
       signal.throwIfAborted()
-      return await send(request, call.signal)
+      const answer = await send(request, call.signal)
+      listing.receivedBytes += Buffer.byteLength(answer.body)
+      refusePastLimit('its answer', 'cloudAnswer', listing.receivedBytes)
+      return answer
     } catch (error) {
+      if (error instanceof InputTooLargeError) throw this.failure(error.message, error.remedy)
       throw this.failure(call.signal.aborted ? `no answer within ${timeoutMs / 1000} s` : causeOf(error))
     } finally {
       timer.cancel()
@@ -60,13 +73,19 @@ export class CloudService {
     }
   }
 
-  /** Returns the items of all pages. `read` gets the token of a page, `null` for the first one. */
-  async allPages<Item>(read: (token: string | null) => Promise<readonly [readonly Item[], next: string]>) {
+  /**
+   * Returns the items of all pages.
+   * @param read gets the token of a page, `null` for the first one, and passes `listing` to `exchange`
+   */
+  async allPages<Item>(
+    read: (token: string | null, listing: Listing) => Promise<readonly [readonly Item[], next: string]>,
+  ) {
     const pages: (readonly Item[])[] = []
+    const listing: Listing = { receivedBytes: 0 }
     let token: string | null = null
     while (token !== '') {
       if (pages.length === MAX_PAGES) throw this.failure(`a listing has more than ${MAX_PAGES} pages`)
-      const page: readonly [readonly Item[], string] = await read(token)
+      const page: readonly [readonly Item[], string] = await read(token, listing)
       pages.push(page[0])
       token = page[1]
     }
@@ -74,8 +93,19 @@ export class CloudService {
   }
 
   /** The error for a missing or unusable answer. */
-  failure(cause: string): CloudError {
-    return new CloudError(condition('cloud-unreachable', this.name, { cause, remedy: KINDS[this.#kind].remedy }))
+  failure(cause: string, remedy: string = KINDS[this.#kind].remedy): CloudError {
+    return new CloudError(condition('cloud-unreachable', this.name, { cause, remedy }))
+  }
+
+  /** The error for an answer in which the service reports a fault of its own: the way to it works. */
+  fault(cause: string): CloudError {
+    return this.failure(cause, "the daemon tries again by itself; if this lasts, read the cloud's status page")
+  }
+
+  /** The error for an HTTP status that comes without an explanation. */
+  unexpected(status: number): CloudError {
+    if (status === 429) return this.throttled()
+    return status >= 500 ? this.fault(`HTTP status ${status}`) : this.failure(`HTTP status ${status}`)
   }
 
   throttled(): CloudError {

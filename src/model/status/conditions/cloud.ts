@@ -137,6 +137,16 @@ export const CLOUD_CONDITIONS = {
     message: (_, service) => `${service} throttles calls: the daemon tries again later`,
     remedy: () => 'if this lasts, raise --cloud-resync on all nodes',
   }),
+  'cloud-variable-ignored': logged<{ readonly feature: string; readonly remedy: string }>(
+    'cloud-variable-ignored',
+    (name) => `${name} is no longer set`,
+    {
+      severity: 'notice',
+      example: ['AWS_PROFILE', { feature: 'profiles', remedy: 'use the role of the instance' }],
+      message: ({ feature }, name) => `the variable ${name} has no effect: ${feature} are not supported`,
+      remedy: ({ remedy }, name) => `${remedy}; then unset ${name}`,
+    },
+  ),
   'cloud-network-reserved': logged<{ readonly range: string }>(
     'cloud-network-reserved',
     (network) => `${network} is no longer reserved`,

@@ -1,10 +1,11 @@
 // The clients of both clouds with a scripted transport: endpoints, credentials, and answers that the lab's cloud never gives.
 import { describe, expect, test } from 'vitest'
 import { parsePrefix } from '../../../../../dataplane/wire/prefix.ts'
+import { INPUT_LIMITS } from '../../../../../src/base/input-limits.ts'
 import type { CloudAnswer, CloudError, CloudRequest } from '../../../../../src/daemon/backend/cloud/cloud-client.ts'
 import { Ec2Client } from '../../../../../src/daemon/backend/cloud/ec2-client.ts'
 import { GceClient } from '../../../../../src/daemon/backend/cloud/gce-client.ts'
-import { ec2Refusal, MemoryVpc } from '../../../../support/host/memory-vpc.ts'
+import { cloudLease, ec2Refusal, MemoryVpc } from '../../../../support/host/memory-vpc.ts'
 import { VirtualClock } from '../../../../support/host/virtual-clock.ts'
 
 const ADDRESS = '192.0.2.1'
@@ -56,6 +57,8 @@ describe('EC2', () => {
 
   test.each([
     ['eu-west-1', {}, ['http://169.254.169.254', 'https://ec2.eu-west-1.amazonaws.com']],
+    ['eusc-de-east-1', {}, ['http://169.254.169.254', 'https://ec2.eusc-de-east-1.amazonaws.eu']],
+    ['us-isob-east-1', {}, ['http://169.254.169.254', 'https://ec2.us-isob-east-1.sc2s.sgov.gov']],
     ['cn-north-1', { AWS_ENDPOINT_URL: '' }, ['http://169.254.169.254', 'https://ec2.cn-north-1.amazonaws.com.cn']],
     [
       'eu-west-1',
@@ -138,6 +141,75 @@ describe('EC2', () => {
     ])
   })
 
+  const tablesAnswer = (tables: readonly string[], more = '') => {
+    const items = tables.map((table) => `<item>${table}</item>`).join('')
+    return ok(
+      `<DescribeRouteTablesResponse><routeTableSet>${items}</routeTableSet>${more}</DescribeRouteTablesResponse>`,
+    )
+  }
+  const associated = (id: string, member: string, state: string) =>
+    `<routeTableId>${id}</routeTableId><associationSet><item>${member}<associationState><state>${state}</state></associationState></item></associationSet>`
+  const MAIN = associated('rtb-main', '<main>true</main>', 'associated')
+
+  test.each([
+    ['associated', 'rtb-b'],
+    ['associating', 'rtb-b'],
+    ['disassociating', 'rtb-main'],
+    ['disassociated', 'rtb-main'],
+    ['failed', 'rtb-main'],
+  ])('with an association that is %s the node follows %s', async (state, table) => {
+    const { client, vpc } = onInstance()
+    const own = associated('rtb-b', '<subnetId>subnet-a</subnetId>', state)
+    const earlierMain = associated('rtb-c', '<main>true</main>', 'disassociated')
+    vpc.refusals.set('DescribeRouteTables', tablesAnswer([own, earlierMain, MAIN]))
+    expect((await client.read(ADDRESS)).ownTable).toBe(table)
+  })
+
+  test('a filtered route serves neither a peer nor this node, and does not conflict', async () => {
+    const vpc = new MemoryVpc()
+    const routes = Object.entries({ '10.244.1.0/24': 'eni-1', '10.244.1.0/25': 'eni-9', '10.244.2.0/24': 'eni-2' }).map(
+      ([destination, target]) =>
+        `<item><destinationCidrBlock>${destination}</destinationCidrBlock><networkInterfaceId>${target}</networkInterfaceId><state>filtered</state></item>`,
+    )
+    vpc.refusals.set('DescribeRouteTables', tablesAnswer([`${MAIN}<routeSet>${routes.join('')}</routeSet>`]))
+    const { backend, codes } = await vpc.start(1, [cloudLease(2)])
+    expect(codes()).toEqual(['cloud-route-missing'])
+    expect(backend.report().paths.get('10.244.2.0/24')?.kind).toBe('none')
+  })
+
+  test.each([
+    [ec2Refusal('EC2ThrottledException', 'slow down', 502), 'cloud-throttled'],
+    [ec2Refusal('RequestThrottled'), 'cloud-throttled'],
+    [ec2Refusal('InternalError', 'failed', 500), 'cloud-unreachable'],
+    [ec2Refusal('RequestTimeout'), 'cloud-unreachable'],
+    [{ status: 503, body: '<html>' }, 'cloud-unreachable'],
+  ])('gives no advice on firewalls for the answer %j', async (answer, code) => {
+    const { client, vpc } = onInstance()
+    vpc.refusals.set('DescribeInstances', answer)
+    const error = await failureOf(client.read(ADDRESS))
+    expect(error.condition.code).toBe(code)
+    expect(error.oneLine).toContain('tries again')
+    expect(error.oneLine).not.toContain('firewall')
+  })
+
+  test('ends a listing whose pages together pass the limit, and gives the next listing the whole limit', async () => {
+    const { client, vpc } = onInstance()
+    const padding = `<!--${'x'.repeat(INPUT_LIMITS.cloudAnswer.most * 0.6)}-->`
+    vpc.refusals.set('DescribeRouteTables', tablesAnswer([MAIN], `${padding}<nextToken>again</nextToken>`))
+    const error = await failureOf(client.read(ADDRESS))
+    expect(error.oneLine).toMatch(/more than 4 MiB.*delete unused routes/)
+    expect(vpc.calls.filter((call) => call === 'DescribeRouteTables')).toHaveLength(2)
+    vpc.refusals.set('DescribeRouteTables', tablesAnswer([MAIN], padding))
+    expect((await client.read(ADDRESS)).ownTable).toBe('rtb-main')
+  })
+
+  test('expands no entity that an answer declares', async () => {
+    const { client, vpc } = onInstance()
+    const { body } = tablesAnswer([MAIN.replace('rtb-main', '&id;')])
+    vpc.refusals.set('DescribeRouteTables', ok(`<!DOCTYPE a [<!ENTITY id "rtb-main">]>${body}`))
+    expect((await failureOf(client.read(ADDRESS))).message).toContain('not an answer of EC2')
+  })
+
   test('ends a listing that never ends', async () => {
     const { client, vpc } = onInstance()
     const page = '<DescribeRouteTablesResponse><nextToken>again</nextToken></DescribeRouteTablesResponse>'
@@ -162,15 +234,21 @@ describe('Compute Engine', () => {
   })
 
   /** `answers`: of the calls that write, and of those that read an operation, in order. */
-  function onInstance({ network = NETWORK, routes = [] as object[], answers = [] as CloudAnswer[] } = {}) {
+  function onInstance({
+    network = NETWORK,
+    routes = [] as object[],
+    answers = [] as CloudAnswer[],
+    nextPageToken = '',
+  } = {}) {
     const options = scripted(({ url: { pathname }, method }) => {
       if (pathname.startsWith('/computeMetadata/')) return ok(METADATA[pathname.split('/').at(-1)!])
       if (method !== 'GET' || pathname.includes('/operations/'))
         return answers.length > 1 ? answers.shift()! : answers[0]!
       if (pathname.endsWith('/gone')) return refusal(404, 'notFound')
-      if (pathname.endsWith('/routes')) return ok({ items: routes })
+      if (pathname.endsWith('/routes')) return ok({ items: routes, nextPageToken })
       if (pathname.endsWith(network)) return ok({ autoCreateSubnetworks: true })
-      return ok({ selfLink: LINK + INSTANCE, networkInterfaces: [{ network: LINK + network, networkIP: ADDRESS }] })
+      const networkInterfaces = [{ network: LINK + network, networkIP: ADDRESS }]
+      return ok({ selfLink: LINK + INSTANCE, networkInterfaces, tags: { items: ['node'] } })
     })
     const client = new GceClient(options)
     const create = async () => {
@@ -214,8 +292,41 @@ describe('Compute Engine', () => {
     expect((await onInstance({ routes }).client.read(ADDRESS)).tables[0]!.routes).toMatchObject([
       { isNodeRoute: true, isDead: true, isOrphaned: false, target: INSTANCE },
       { isNodeRoute: false, yields: true },
-      { isNodeRoute: false, table: 'projects/own/global/networks/other' },
     ])
+  })
+
+  const NAME = 'flannel-10-244-1-0-24'
+  const ROUTE = { name: NAME, destRange: '10.244.1.0/24', network: LINK + NETWORK, nextHopInstance: LINK + INSTANCE }
+
+  test.each([
+    [{}, { applies: true, isNodeRoute: true }],
+    [{ tags: ['vpn'] }, { applies: false, isNodeRoute: false }],
+    [{ tags: ['vpn', 'node'] }, { applies: true, isNodeRoute: false }],
+    [{ routeStatus: 'INACTIVE' }, { applies: false }],
+  ])('on an instance with the tag node, a route with %j is %j', async (members, wanted) => {
+    const { client } = onInstance({ routes: [{ ...ROUTE, ...members }] })
+    expect((await client.read(ADDRESS)).tables[0]!.routes).toMatchObject([wanted])
+  })
+
+  test('adds a suffix to a name that another network of the project uses, and removes only that route', async () => {
+    const routes: object[] = [{ ...ROUTE, network: `${LINK}projects/own/global/networks/other` }]
+    const { client, create, inserted, options } = onInstance({ routes, answers: [DONE] })
+    await create()
+    const written = JSON.parse(inserted().body!)
+    // Later versions must recognise this name.
+    expect(written.name).toBe(`${NAME}-b7d1ff42`)
+    routes.push(written)
+    const found = (await client.read(ADDRESS)).tables[0]!.routes
+    expect(found).toMatchObject([{ isNodeRoute: true, name: written.name }])
+    await client.remove(found[0]!)
+    expect(options.requests.at(-1)!.url.pathname).toBe(`/compute/v1/projects/own/global/routes/${written.name}`)
+    expect(client.removalCommand(found[0]!)).toContain(written.name)
+  })
+
+  test('ends a listing whose pages together pass the limit', async () => {
+    const description = 'x'.repeat(INPUT_LIMITS.cloudAnswer.most * 0.6)
+    const { client } = onInstance({ routes: [{ ...ROUTE, description }], nextPageToken: 'again' })
+    expect((await failureOf(client.read(ADDRESS))).message).toContain('more than 4 MiB')
   })
 
   test('finds the addresses of a next hop, and none of an instance that is gone', async () => {
@@ -234,6 +345,7 @@ describe('Compute Engine', () => {
     [[refusal(403, 'insufficientPermissions')], 'cloud-credentials-unusable', 'compute-rw'],
     [[refusal(403, 'rateLimitExceeded')], 'cloud-throttled', 'throttles'],
     [[refusal(400, 'invalid', 'not for made-up-token')], 'cloud-call-refused', 'invalid: not for ‹masked›'],
+    [[refusal(503, 'backendError')], 'cloud-unreachable', 'status page'],
     [[RUNNING], 'cloud-unreachable', 'not done after 120 s'],
   ])('makes a condition of %j', async (answers, code, text) => {
     const { create, options } = onInstance({ answers })

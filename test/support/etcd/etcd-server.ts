@@ -112,6 +112,12 @@ export class EtcdServer {
     return this.#child?.pid ?? 0
   }
 
+  /** The end of its log if the process has ended by itself; otherwise `null`. */
+  get crash(): string | null {
+    const child = this.#child
+    return child === null || (child.exitCode === null && child.signalCode === null) ? null : this.#output
+  }
+
   /** Starts the process with the data that it has stored before. */
   run(): void {
     const argv = this.#at(this.#argv)

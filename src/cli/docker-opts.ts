@@ -1,17 +1,18 @@
 // `flannelette docker-opts`: writes Docker options like mk-docker-opts.sh of flannel, with its flags.
 
-import { writeFileSync } from 'node:fs'
+import { statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { isDirectory } from '../base/directories.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { InputTooLargeError } from '../base/input-limits.ts'
-import { fileProblem, readRegularFile } from '../base/own-file.ts'
+import { fileProblem, kindAt, readRegularFile } from '../base/own-file.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { readTextFile } from '../base/text-input.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { type RouteInfo, showJson } from '../host/ip.ts'
 import { dockerOptions, routeToSubnet } from '../model/state/docker-options.ts'
+import { withoutOptions } from '../model/state/options-in-subnet-file.ts'
 import { nodeFile } from './option-values.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText } from './usage/result.ts'
@@ -34,6 +35,7 @@ export function dockerOptsCommand(): CliCommand {
       'write one variable for the unit of Docker',
     )
     .note("The letters of the flags are those of flannel's mk-docker-opts.sh.")
+    .note('If -d names subnet.env itself, the FLANNEL_* lines stay, and the daemon keeps the options up to date.')
     .note(
       'Docker 28 and later also drop the packets of other nodes; flannelette doctor prints the rules that admit them.',
     )
@@ -60,8 +62,21 @@ async function writeDockerOptions({ f, d, i, c, m, k }: Flags): Promise<void> {
   const subnetFile = read(f)
   const both = i === undefined && c === undefined
   const wanted = { individual: i ?? both, combined: c ?? both, key: k, ipMasq: m === undefined }
-  write(d, dockerOptions(subnetFile, process.env, wanted))
+  if (isSameFile(f, d)) {
+    // The CNI plugin needs the daemon's lines. The options of an earlier run are replaced.
+    const ownLines = withoutOptions(subnetFile).trimEnd()
+    write(d, `${ownLines}\n${dockerOptions(ownLines, process.env, wanted)}`)
+  } else {
+    write(d, dockerOptions(subnetFile, process.env, wanted))
+  }
   await refuseRouteElsewhere(routeToSubnet(subnetFile))
+}
+
+/** Two paths can lead to one file, as those through /run and /var/run do. */
+function isSameFile(source: string, target: string): boolean {
+  if (kindAt(target) !== 'regular file' || STREAM.test(source)) return false
+  const [read, written] = [statSync(source), statSync(target)]
+  return read.dev === written.dev && read.ino === written.ino
 }
 
 /** Paths of descriptors and of the null device, which are used in place. */

@@ -3,7 +3,13 @@
 
 import { inOneLine } from '../../base/errors.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
-import { type FileFault, findFileFaults, publishSubnet } from '../../model/state/published-subnet.ts'
+import {
+  type FileFault,
+  findFileFaults,
+  isReplacedByOptions,
+  publishSubnet,
+  watchForOptions,
+} from '../../model/state/published-subnet.ts'
 import type { SubnetFile } from '../../model/state/subnet-file-text.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
 import type { LocalNode } from '../backend/node.ts'
@@ -31,7 +37,13 @@ export class SubnetPublisher {
   /** Starts the checks, also after a stop. */
   start(): void {
     const { clock, resyncMs } = this.#options
-    this.#loop ??= new Reconciler({ clock, intervalMs: resyncMs, isAligned: true, check: async () => this.#restore() })
+    this.#loop ??= new Reconciler({
+      clock,
+      intervalMs: resyncMs,
+      isAligned: true,
+      watch: (kick) => watchForOptions(this.#options, kick),
+      check: async () => this.#restore(),
+    })
   }
 
   stop(): void {
@@ -54,13 +66,17 @@ export class SubnetPublisher {
   }
 
   #restore(): CheckResult {
-    const { log } = this.#options
+    const { log, subnetFile } = this.#options
     const faults = this.#faults().map(({ path, fault }) => `${path} ${fault}`)
     this.#failure = null
     if (this.#subnet === null || faults.length === 0) return 'in-sync'
     try {
+      // A unit with mk-docker-opts.sh does this at each start, so it is no cause for a warning.
+      const isByScript = faults.length === 1 && isReplacedByOptions(this.#options)
       publishSubnet(this.#options, this.#subnet)
-      log.warn('published-file-restored', `${faults.join(', ')}; restored`)
+      if (isByScript)
+        log.info('docker-options-kept', `kept the Docker options in ${subnetFile}, and restored its lines`)
+      else log.warn('published-file-restored', `${faults.join(', ')}; restored`)
     } catch (error) {
       this.#failure = inOneLine(error)
       log.error('published-file-unwritable', this.#failure)

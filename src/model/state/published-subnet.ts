@@ -1,11 +1,22 @@
 // Files with which a node publishes its subnets to other programs of the host: subnet.env and, if requested, the
 // options of a Docker daemon derived from it. They change together: options of another subnet never exist beside it,
 // and subnet.env, which other programs wait for, is written last.
-import { statSync } from 'node:fs'
+import { statSync, watch } from 'node:fs'
+import { basename, dirname, resolve } from 'node:path'
 import { holdsAlready, writeFileAtomically, writingProblem } from '../../base/atomic-file.ts'
+import { INPUT_LIMITS } from '../../base/input-limits.ts'
 import { fileProblem, kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
+import type { Watch } from '../../base/reconciler.ts'
 import { dockerOptions } from './docker-options.ts'
-import { type KnownSubnets, removeStaleSubnetFile, unwritable, writeSubnetFile } from './subnet-file.ts'
+import { currentOptions, hasOnlyOptions, withoutOptions } from './options-in-subnet-file.ts'
+import {
+  isCurrentSubnetText,
+  type KnownSubnets,
+  readSubnetText,
+  removeStaleSubnetFile,
+  unwritable,
+  writeSubnetFile,
+} from './subnet-file.ts'
 import { formatSubnetFile, type SubnetFile } from './subnet-file-text.ts'
 
 export interface PublishedFiles {
@@ -30,15 +41,27 @@ export function tryPublishing({ subnetFile, dockerOptsFile }: PublishedFiles): v
 }
 
 /** Writes both. @throws FlanneletteError `usage` when one cannot be written; no options exist then */
-export function publishSubnet({ subnetFile, dockerOptsFile }: PublishedFiles, subnet: SubnetFile): void {
-  removeStaleSubnetFile(subnetFile, subnet)
+export function publishSubnet(files: PublishedFiles, subnet: SubnetFile): void {
+  const { subnetFile, dockerOptsFile } = files
+  if (isOneFile(files)) {
+    writeSubnetFile(subnetFile, subnet, optionsFor(formatSubnetFile(subnet)))
+    return
+  }
+  // The options in subnet.env outlive the removal of its stale lines.
+  const keptOptions = currentOptions(readSubnetText(subnetFile) ?? '', subnet)
+  const wasRemoved = removeStaleSubnetFile(subnetFile, subnet)
   if (dockerOptsFile !== undefined) writeOptions(dockerOptsFile, optionsFor(formatSubnetFile(subnet)))
   try {
-    writeSubnetFile(subnetFile, subnet)
+    writeSubnetFile(subnetFile, subnet, wasRemoved ? keptOptions : undefined)
   } catch (error) {
     if (dockerOptsFile !== undefined) removeOwnFile(dockerOptsFile)
     throw error
   }
+}
+
+/** Returns whether `--docker-opts-file` names subnet.env itself. */
+function isOneFile({ subnetFile, dockerOptsFile }: PublishedFiles): boolean {
+  return dockerOptsFile !== undefined && resolve(dockerOptsFile) === resolve(subnetFile)
 }
 
 export interface FileFault {
@@ -48,20 +71,42 @@ export interface FileFault {
 }
 
 /** Returns the files that do not hold what `publishSubnet` writes. */
-export function findFileFaults({ subnetFile, dockerOptsFile }: PublishedFiles, subnet: SubnetFile): FileFault[] {
-  const text = formatSubnetFile(subnet)
+export function findFileFaults(files: PublishedFiles, subnet: SubnetFile): FileFault[] {
+  const { subnetFile, dockerOptsFile } = files
+  const options = () => optionsFor(formatSubnetFile(subnet))
+  if (isOneFile(files)) return faultOf(subnetFile, (text) => isCurrentSubnetText(text, subnet, options()))
   return [
-    ...faultOf(subnetFile, text),
-    ...(dockerOptsFile === undefined ? [] : faultOf(dockerOptsFile, optionsFor(text))),
+    ...faultOf(subnetFile, (text) => isCurrentSubnetText(text, subnet)),
+    ...(dockerOptsFile === undefined ? [] : faultOf(dockerOptsFile, (text) => text === options())),
   ]
 }
 
-function faultOf(path: string, text: string): FileFault[] {
+/** Returns whether mk-docker-opts.sh has replaced the lines of subnet.env by Docker options. */
+export function isReplacedByOptions({ subnetFile }: PublishedFiles): boolean {
+  return hasOnlyOptions(readSubnetText(subnetFile) ?? '')
+}
+
+/** Calls `onReplaced` as soon as that has happened: until the lines are back, the CNI plugin creates no pod. */
+export function watchForOptions(files: PublishedFiles, onReplaced: () => void): Watch {
+  const onEvent = (_: string, name: string | null) => {
+    if (name === basename(files.subnetFile) && isReplacedByOptions(files)) onReplaced()
+  }
+  try {
+    const watcher = watch(dirname(files.subnetFile), { persistent: false }, onEvent).on('error', onReplaced)
+    return { stop: () => watcher.close() }
+  } catch {
+    return { stop: () => {} } // without inotify the next resync restores the lines
+  }
+}
+
+function faultOf(path: string, isCurrent: (text: string) => boolean): FileFault[] {
   const kind = kindAt(path)
   if (kind !== 'regular file') return [{ path, fault: kind === null ? 'is missing' : `is a ${kind}` }]
   try {
-    // The size comes first: another process may have written gigabytes.
-    const isIntact = statSync(path).size === text.length && readOwnFile(path) === text
+    // The size comes first: another process may have written gigabytes. It also tells the same text in another encoding.
+    const { size } = statSync(path)
+    const text = size > INPUT_LIMITS.subnetFile.most ? '' : readOwnFile(path)
+    const isIntact = size === Buffer.byteLength(text) && isCurrent(text)
     return isIntact ? [] : [{ path, fault: 'was changed by another process' }]
   } catch {
     return [] // a daemon without a file descriptor left learns nothing about the file
@@ -75,9 +120,10 @@ export function withdrawSubnet({ subnetFile, dockerOptsFile }: PublishedFiles): 
 }
 
 /** Removes files that contradict the known state, and options not made from subnet.env. Returns their paths. */
-export function withdrawStale({ subnetFile, dockerOptsFile }: PublishedFiles, known: KnownSubnets): string[] {
+export function withdrawStale(files: PublishedFiles, known: KnownSubnets): string[] {
+  const { subnetFile, dockerOptsFile } = files
   const removed = removeStaleSubnetFile(subnetFile, known) ? [subnetFile] : []
-  if (dockerOptsFile === undefined) return removed
+  if (dockerOptsFile === undefined || isOneFile(files)) return removed
   if (kindAt(dockerOptsFile) !== 'regular file' || isDerived(dockerOptsFile, subnetFile)) return removed
   removeOwnFile(dockerOptsFile)
   return [...removed, dockerOptsFile]
@@ -93,7 +139,7 @@ export function publishedFiles({ subnetFile, dockerOptsFile }: PublishedFiles): 
 /** Returns false also if a file is missing or invalid: any program may have written it. */
 function isDerived(dockerOptsFile: string, subnetFile: string): boolean {
   try {
-    return holdsAlready(dockerOptsFile, optionsFor(readOwnFile(subnetFile, 'subnetFile')))
+    return holdsAlready(dockerOptsFile, optionsFor(withoutOptions(readOwnFile(subnetFile, 'subnetFile'))))
   } catch {
     return false
   }

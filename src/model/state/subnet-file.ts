@@ -1,8 +1,10 @@
 // subnet.env: the file from which the CNI plugin and container engines read this node's subnets and MTU. Written byte
-// for byte as flannel writes it, read leniently, and removed as soon as its content is no longer true.
+// for byte as flannel writes it, read leniently, and removed as soon as its content is no longer true. Docker options that
+// another program has put there stay.
 
 import { rmSync, statSync } from 'node:fs'
 import {
+  containsPrefix,
   type Ipv4Prefix,
   type Ipv6Prefix,
   type Prefix,
@@ -13,7 +15,8 @@ import {
 import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { InputTooLargeError, refusePastLimit } from '../../base/input-limits.ts'
-import { fileProblem, readOwnFile } from '../../base/own-file.ts'
+import { fileProblem, readOwnFile, writeOwnFile } from '../../base/own-file.ts'
+import { bridgeAddressIn, currentOptions, hasOnlyOptions, withoutOptions } from './options-in-subnet-file.ts'
 import {
   formatSubnetFile,
   type NodeSubnets,
@@ -38,17 +41,31 @@ export interface ReadSubnets {
 /**
  * Writes the file as a whole and durably, mode 0644 regardless of the umask, or the mode of the existing file; creates
  * a missing directory. A file with the same content is not written.
+ * @param options Docker options to write in place of those that the file has
  * @throws FlanneletteError `usage` when that is impossible
  */
-export function writeSubnetFile(path: string, file: SubnetFile): void {
+export function writeSubnetFile(path: string, file: SubnetFile, options?: string): void {
   try {
-    const text = formatSubnetFile(file)
-    if (holdsAlready(path, text)) return
+    const present = readSubnetText(path) ?? ''
+    const own = formatSubnetFile(file)
+    if (isCurrentSubnetText(present, file, options) && holdsAlready(path, present)) return
+    const wantedOptions = options ?? currentOptions(present, file)
+    if (present !== '' && present === wantedOptions) {
+      // The script may still be appending its lines, and a rename would lose one.
+      writeOwnFile(path, own, 'append')
+      return
+    }
     const mode = (statSync(path, { throwIfNoEntry: false })?.mode ?? 0o644) & 0o777
-    writeFileAtomically(path, text, { mode, durable: true })
+    writeFileAtomically(path, own + wantedOptions, { mode, durable: true })
   } catch (cause) {
     throw unwritable(path, '--subnet-file', fileProblem(cause), cause)
   }
+}
+
+/** Returns whether `writeSubnetFile` would leave a file with this text as it is. */
+export function isCurrentSubnetText(text: string, file: SubnetFile, options = currentOptions(text, file)): boolean {
+  const own = formatSubnetFile(file)
+  return withoutOptions(text) === own && text.replace(own, '') === options
 }
 
 /** Returns the error for a file that a flag names and that cannot be written. */
@@ -59,16 +76,20 @@ export function unwritable(path: string, flag: string, why: string, cause?: unkn
 
 /** Reads a file back; `null` when there is none, or it cannot be opened. */
 export function readSubnetFile(path: string): ReadSubnets | null {
-  let text: string
-  try {
-    text = readOwnFile(path, 'subnetFile')
-  } catch {
-    return null
-  }
-  return parseSubnetFile(text)
+  const text = readSubnetText(path)
+  return text === null ? null : parseSubnetFile(text)
 }
 
-/** Reads the text of a subnet file. A text past the limit names no subnets. */
+/** Returns the text of the file; `null` when there is none, or it cannot be opened. */
+export function readSubnetText(path: string): string | null {
+  try {
+    return readOwnFile(path, 'subnetFile')
+  } catch {
+    return null // the daemon replaces such a file, or reports why it cannot
+  }
+}
+
+/** Reads the text of a subnet file. A text past the limit names no subnets, and Docker options alone name one by `--bip`. */
 export function parseSubnetFile(text: string): ReadSubnets {
   let values = new Map<string, string>()
   try {
@@ -76,9 +97,10 @@ export function parseSubnetFile(text: string): ReadSubnets {
   } catch (error) {
     if (!(error instanceof InputTooLargeError)) throw error
   }
+  const subnet = hasOnlyOptions(text) ? bridgeAddressIn(text) : values.get(SUBNET_VARIABLES.subnet)
   return {
     network: prefixesIn(values.get(SUBNET_VARIABLES.network), parsePrefix),
-    subnet: onlyPrefix(values.get(SUBNET_VARIABLES.subnet), parsePrefix),
+    subnet: onlyPrefix(subnet, parsePrefix),
     ipv6Network: prefixesIn(values.get(SUBNET_VARIABLES.ipv6Network), parseIpv6Prefix),
     ipv6Subnet: onlyPrefix(values.get(SUBNET_VARIABLES.ipv6Subnet), parseIpv6Prefix),
   }
@@ -89,11 +111,20 @@ export function parseSubnetFile(text: string): ReadSubnets {
  * whether a file was removed.
  */
 export function removeStaleSubnetFile(path: string, known: KnownSubnets): boolean {
-  const remembered = readSubnetFile(path)
-  if (remembered === null) return false
-  if (SUBNET_FIELDS.every((name) => agrees([remembered[name] ?? []].flat(), known[name]))) return false
+  const text = readSubnetText(path)
+  if (text === null || !contradicts(text, known)) return false
   rmSync(path, { force: true })
   return true
+}
+
+function contradicts(text: string, known: KnownSubnets): boolean {
+  const remembered = parseSubnetFile(text)
+  const isWrong = (name: keyof NodeSubnets) => !agrees([remembered[name] ?? []].flat(), known[name])
+  if (!hasOnlyOptions(text)) return SUBNET_FIELDS.some(isWrong)
+  // Docker options name the IPv4 subnet, and no network.
+  const { subnet } = remembered
+  if (subnet === null || known.network === undefined) return isWrong('subnet')
+  return isWrong('subnet') || known.network === null || !containsPrefix(known.network, subnet)
 }
 
 function agrees(remembered: readonly Prefix[], known: Prefix | null | undefined): boolean {

@@ -17,6 +17,7 @@ import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
 import { mayConfigureNetwork, mayOpenRawSockets, sharesNetwork } from '../../host/process.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { inUseBy, listInstances } from '../../model/instances/registry.ts'
+import { readSubnetText } from '../../model/state/subnet-file.ts'
 import { droppedPackets } from '../../model/status/drop-counts.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
 import type { CniConfig, Facts, ManagedDevice, ModuleSupport, PortSocket, Reading } from './facts.ts'
@@ -92,7 +93,9 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     foreignNetworks: (await readFor('bridge-address', 'other daemons', () => readForeignNetworks(pid))) ?? [],
     subnetFilePath: options.subnetFile,
     subnetFile: await attemptRead(async () => readOrNull(options.subnetFile)),
-    engineOptions: await readFor('engine-options', 'engine options', async () => readEngineOptions(daemonArguments)),
+    engineOptions: await readFor('engine-options', 'engine options', async () =>
+      readEngineOptions(daemonArguments, options.subnetFile),
+    ),
     cniConfigs: await readFor('cni-order', 'CNI configs', async () => readCniConfigs(options.cniDirectory)),
     reservations: await attemptRead(async () => readReservations(options.cniDirectory)),
     failures,
@@ -342,10 +345,11 @@ function readOrNull(path: string, quiet = false): string | null {
   }
 }
 
-/** From the paths of the daemon's flags, else from the usual paths. */
-function readEngineOptions(daemonArguments: Facts['daemonArguments']): Facts['engineOptions'] {
+/** From the paths of the daemon's flags, else from subnet.env if it has them, else from the usual paths. */
+function readEngineOptions(daemonArguments: Facts['daemonArguments'], subnetFile: string): Facts['engineOptions'] {
   const named = daemonArguments.readable ? optionOf(daemonArguments.value, 'docker-opts-file') : null
-  for (const path of named === null ? ENGINE_OPTION_FILES : [named]) {
+  const usual = readSubnetText(subnetFile)?.includes('--bip=') ? [subnetFile] : ENGINE_OPTION_FILES
+  for (const path of named === null ? usual : [named]) {
     const text = readOrNull(path)
     if (text !== null) return { path, text }
   }

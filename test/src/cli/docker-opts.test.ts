@@ -71,3 +71,15 @@ test('fails after writing when a route leads to the subnet through another node'
   expect([code, text.split('\n').length]).toEqual([1, 4])
   expect(err).toMatch(/^flannelette: .*10\.1\.74\.0\/24 via 192\.0\.2\.9 already; remove it with/)
 })
+
+test('keeps the lines of subnet.env when it writes there, also by another path, and replaces its earlier options', async () => {
+  const directory = temporaryDirectory()
+  const path = `${directory}/subnet.env`
+  const own = 'FLANNEL_SUBNET=10.1.74.1/24\nFLANNEL_MTU=1472\nFLANNEL_IPMASQ=true\n'
+  writeFileSync(path, own)
+  symlinkSync('.', `${directory}/link`)
+  await runMain('docker-opts', '-k', 'OPTIONS', '-f', path, '-d', path)
+  expect(readFileSync(path, 'utf8')).toMatch(/^FLANNEL_SUBNET=.*^DOCKER_OPT_BIP=.*^OPTIONS=/ms)
+  await runMain('docker-opts', '-c', '-m', '-k', 'OPTIONS', '-f', path, '-d', `${directory}/link/subnet.env`)
+  expect(readFileSync(path, 'utf8')).toBe(`${own}OPTIONS=" --bip=10.1.74.1/24 --mtu=1472"\n`)
+})

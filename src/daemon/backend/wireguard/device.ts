@@ -65,6 +65,18 @@ export interface WireguardDevice {
 }
 
 /**
+ * A program that does not report its private key lacks a part of WireGuard's interface. boringtun is one; it also ends when a
+ * peer is changed, and reports the age of a handshake in place of its time.
+ */
+export class UnsuitableProgramError extends FlanneletteError {
+  constructor(program: string) {
+    super('driver-unavailable', `${program} cannot serve as WireGuard: its socket does not report the private key`, {
+      remedy: "leave --wireguard-program out to use wireguard-go, or load the kernel's module: modprobe wireguard",
+    })
+  }
+}
+
+/**
  * Returns what implements an existing device. A kernel device of flanneld counts as ours: it has the same settings.
  * @throws FlanneletteError `device-foreign`
  */

@@ -98,7 +98,7 @@ export class ProgramDevice implements WireguardDevice {
     }
   }
 
-  /** A program can only open a TUN of its own kind: wireguard-go one with one queue, boringtun one with several. */
+  /** A program can only open a TUN of its own kind: wireguard-go one with one queue, others one with several. */
   async #create(): Promise<void> {
     try {
       await this.#startOnNewTun('')

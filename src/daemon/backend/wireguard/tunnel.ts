@@ -24,7 +24,7 @@ import { ConflictingRouteWatch } from '../routes/conflicting-route-watch.ts'
 import { allCarried } from '../routes/peer-route-plan.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import { configureDevice, isConfigured } from '../userspace/overlay-device.ts'
-import { type DeviceState, implementationOf, type WireguardDevice } from './device.ts'
+import { type DeviceState, implementationOf, UnsuitableProgramError, type WireguardDevice } from './device.ts'
 import { PeerTable } from './peer-table.ts'
 import { deleteDevice } from './program-process.ts'
 import { wantedPeers, withUniqueKeys } from './wanted-peers.ts'
@@ -84,11 +84,14 @@ export class WireguardTunnel implements TunnelBackend {
     const { name, device, tools } = this.#options
     const isNew = (await readLink(name)) === null
     try {
-      await this.#repair(node)
-      await this.#setKeyAndPort(node, await device.read())
+      await this.#setUp(node)
     } catch (error) {
-      if (isNew) await this.stop('remove').catch(() => {})
-      throw error
+      const isUnsuitable = error instanceof UnsuitableProgramError
+      // The start reports its own failure, and the next one takes a device that is left.
+      if (isNew || isUnsuitable) await this.stop('remove').catch(() => {})
+      if (isNew || !isUnsuitable || (await readLink(name)) !== null) throw error
+      // The program was that of an earlier run. The one that the flags name may be another.
+      return this.start(node)
     }
     const loop: Reconciler = new Reconciler({
       ...CHECKS,
@@ -154,11 +157,19 @@ export class WireguardTunnel implements TunnelBackend {
     return subnetTexts(lease).flatMap((subnet) => this.#table.sessionOf(subnet) ?? [])
   }
 
+  async #setUp(node: LocalVtep): Promise<void> {
+    await this.#repair(node)
+    const state = await this.#options.device.read()
+    await this.#setKeyAndPort(node, state)
+  }
+
   async #check(node: LocalVtep): Promise<CheckResult> {
     const { name, device } = this.#options
     let hasChanged = false
     try {
-      hasChanged = await this.#setPeers(node, await this.#setKeyAndPort(node, await this.#readWorking(node)))
+      const state = await this.#readOrRepair(node)
+      const peers = await this.#setKeyAndPort(node, state)
+      hasChanged = await this.#setPeers(node, peers)
       this.#fault = null
     } catch (error) {
       this.#fault = faultOf(name, error)
@@ -174,7 +185,7 @@ export class WireguardTunnel implements TunnelBackend {
   }
 
   /** Reads the device, after a repair if it needs one. Only a repair starts `ip`. */
-  async #readWorking(node: LocalVtep): Promise<DeviceState> {
+  async #readOrRepair(node: LocalVtep): Promise<DeviceState> {
     const { name, device, program, tools } = this.#options
     if (device.implementation === 'kernel' && (await isConfigured(node))) {
       return device.read().catch((cause: unknown) => Promise.reject(new UnreadableError('unreadable', { cause })))
@@ -209,7 +220,7 @@ export class WireguardTunnel implements TunnelBackend {
 
   /** Resolves with the peers that are left: sessions under another key are void. */
   async #setKeyAndPort({ port }: LocalVtep, state: DeviceState): Promise<DeviceState['peers']> {
-    const { device } = this.#options
+    const { device, program } = this.#options
     const privateKey = this.#options.privateKey()
     if (state.port !== port) {
       await requireFreePort(port)
@@ -217,6 +228,7 @@ export class WireguardTunnel implements TunnelBackend {
     }
     if (state.privateKey === privateKey) return state.peers
     await device.apply({ privateKey, removed: [...state.peers.keys()], changed: [] })
+    if ((await device.read()).privateKey === null) throw new UnsuitableProgramError(program)
     return new Map()
   }
 

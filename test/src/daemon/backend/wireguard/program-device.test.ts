@@ -4,7 +4,7 @@ import { ProgramDevice } from '../../../../../src/daemon/backend/wireguard/progr
 
 test.each([
   ['wireguard-go', 'install it: apt-get install wireguard-go'],
-  ['boringtun-cli', 'install it, or correct --wireguard-program'],
+  ['wireguard-go-newer', 'install it, or correct --wireguard-program'],
 ])('a missing %s has a remedy', (program, remedy) => {
   vi.stubEnv('PATH', '/nonexistent')
   onTestFinished(() => void vi.unstubAllEnvs())

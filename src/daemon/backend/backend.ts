@@ -100,6 +100,8 @@ export interface Backend<Plan = NodePlan, Node = LocalNode> {
    * not-permitted
    */
   prepare(plan: Plan): Promise<unknown>
+  /** Makes a new WireGuard key between `prepare` and `start`, which stores it. Returns the public key. */
+  replaceKey?(): string
   /** Creates device, address, routes and sockets, after `prepare`. @throws FlanneletteError as `prepare`, and `host-command` */
   start(node: Node): Promise<void>
   /**

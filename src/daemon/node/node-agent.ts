@@ -44,6 +44,7 @@ import { localNode, subnetsOfNode } from './node-plan.ts'
 import { dataplaneConditions, leaseConditions, NO_PEERS, type NodeReport, networkConditions } from './node-report.ts'
 import { type ObtainedLease, obtainLease } from './obtain-lease.ts'
 import { whyNotStart } from './own-addresses.ts'
+import type { PreparedBackend } from './own-attributes.ts'
 import { planStart, readPreviousRun, removeStaleFiles, type StartPlan } from './start-plan.ts'
 import { StoreContact } from './store-contact.ts'
 import { SubnetPublisher } from './subnet-publisher.ts'
@@ -110,7 +111,7 @@ export class NodeAgent {
       obtained = await obtainLease({
         options,
         plan,
-        leaseData: prepared?.leaseData,
+        prepared,
         signal,
         onStore: this.#onStartCall,
         onLost: () => void this.#early.end(),
@@ -221,7 +222,7 @@ export class NodeAgent {
     if (isReachable && error !== null && error.code !== 'config-invalid') void this.#early.end()
   }
 
-  async #prepare(plan: StartPlan): Promise<{ readonly backend: Backend; readonly leaseData: unknown }> {
+  async #prepare(plan: StartPlan): Promise<PreparedBackend> {
     const backend = await this.#options.openBackend(plan.backend)
     this.#phase = { name: 'opened', backend }
     return { backend, leaseData: await prepareBackend(backend, plan, this.#options) }

@@ -54,18 +54,26 @@ async function previousRequest(
 }
 
 /** Warns and resolves with no leases if the store does not answer. */
-async function readLeases({ store, clock, log }: StoreAccess): Promise<readonly Lease[]> {
+function readLeases(options: StoreAccess): Promise<readonly Lease[]> {
+  return listLeases(options).catch((error) => {
+    const message = `choosing the address without this node's previous lease: ${inOneLine(error)}`
+    options.log.warn('previous-lease-unknown', message)
+    return []
+  })
+}
+
+/** @throws FlanneletteError if the store does not answer in time */
+export async function listLeases({ store, clock }: StoreAccess): Promise<readonly Lease[]> {
   const done = new AbortController()
   const firstLeases = async () => {
     for await (const news of store.watch(done.signal)) if (news.type === 'snapshot') return news.leases
     return []
   }
-  const leases = await withDeadline(clock, firstLeases(), store.name).catch((error) => {
-    log.warn('previous-lease-unknown', `choosing the address without this node's previous lease: ${inOneLine(error)}`)
-    return []
-  })
-  done.abort()
-  return leases
+  try {
+    return await withDeadline(clock, firstLeases(), store.name)
+  } finally {
+    done.abort()
+  }
 }
 
 /**

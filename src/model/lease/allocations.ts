@@ -67,10 +67,10 @@ export class Allocations {
     for (const lease of choice.discard) this.#delete(keyOf(lease))
     if (choice.action === 'adopt') {
       const { lease } = choice
-      return this.#put(leaseKey(lease), request.attributes(lease), lease.expiresAtMs !== null)
+      return this.#put(leaseKey(lease), request.attributes(lease, leases), lease.expiresAtMs !== null)
     }
     if (choice.note !== null) note(choice.note)
-    return this.#put(choice.subnets, request.attributes(choice.discard[0] ?? null), true)
+    return this.#put(choice.subnets, request.attributes(choice.discard[0] ?? null, leases), true)
   }
 
   /** See `LeaseStore.renew`. @throws FlanneletteError `lease-conflict` */

@@ -34,8 +34,11 @@ export interface AcquireRequest {
    * It may be called again for the same subnet. A store that assigns subnets never calls it.
    */
   readonly onTaken?: ((subnet: Prefix, rival: Lease) => void) | undefined
-  /** Returns the attributes to write, given the existing lease of this node (its MAC may have to be kept). */
-  attributes(existing: Lease | null): LeaseAttributes
+  /**
+   * Returns the attributes to write, given the existing lease of this node, whose MAC may have to be kept, and all leases, whose
+   * MACs and keys must not be used again. A store that assigns subnets passes only the first.
+   */
+  attributes(existing: Lease | null, leases?: readonly Lease[]): LeaseAttributes
 }
 
 /** An entry among the leases whose content is not a lease, or whose name is not a lease key. */

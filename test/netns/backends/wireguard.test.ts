@@ -1,5 +1,5 @@
 // The backend `wireguard` with wireguard-go: two nodes, the life of the program, and starts that must fail.
-import { existsSync, readFileSync, renameSync, symlinkSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { expect, test } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
@@ -21,6 +21,19 @@ import { PRESHARED_KEY, sessionsOf, wireguardFlags } from '../../support/lab/wir
 
 const WAIT = { timeout: 30_000, interval: 50 }
 const PROGRAM = ['--dataplane=userspace']
+
+/** Stands for boringtun, whose answer to `get` has `own_public_key` in place of `private_key`. It ends with its device. */
+const KEYLESS_PROGRAM = `#!${process.execPath}
+const [device, role] = process.argv.slice(2)
+const path = '/var/run/wireguard/' + device + '.sock'
+if (role === undefined) {
+  require('child_process').fork(__filename, [device, 'server'], { detached: true, stdio: 'ignore' }).on('message', () => process.exit())
+} else {
+  const answer = (socket) => socket.on('data', () => socket.end('own_public_key=${'1'.repeat(64)}\\nerrno=0\\n\\n'))
+  const server = require('net').createServer(answer).listen(path, () => process.send('listening'))
+  const hasDevice = () => require('fs').readFileSync('/proc/net/dev', 'utf8').includes(device)
+  setInterval(() => hasDevice() || server.close(() => process.exit()), 20)
+}`
 
 function hosts(): [Host, Host] {
   const both = twoHosts()
@@ -76,6 +89,21 @@ test('a session outlives the daemon; a program that dies is replaced, and ends w
   ])
 })
 
+test('a copy of the disk makes a new key, and reaches the original, which keeps key and lease', async () => {
+  const [host, copy] = hosts()
+  const original = await readyDaemon(host, 0, [...PROGRAM, ...wireguardFlags(host)])
+  const keyOf = ({ stateDirectory }: Host) => readFileSync(`${stateDirectory}.key`, 'utf8')
+  const key = keyOf(host)
+  cpSync(`${host.stateDirectory}.key`, `${copy.stateDirectory}.key`)
+  cpSync(`${host.stateDirectory}/lease.json`, `${copy.stateDirectory}/lease.json`)
+  const later = await readyDaemon(copy, 1, [...PROGRAM, ...wireguardFlags(copy)])
+  await untilAnswered(copy.namespace, original.overlayAddress, WAIT.timeout)
+  expect(keyOf(host)).toBe(key)
+  expect(keyOf(copy)).not.toBe(key)
+  expect(later.warnings).toContainEqual(expect.stringContaining('made a new WireGuard key: the lease of 192.0.2.1'))
+  expect(original.warnings).toEqual([])
+})
+
 test('cleanup ends the program, and removes the key beside subnet.env', async () => {
   const [host] = hosts()
   const { namespace, stateDirectory, subnetFile } = host
@@ -87,6 +115,19 @@ test('cleanup ends the program, and removes the key beside subnet.env', async ()
   expect([isAlive(program), existsSync(keyFile)]).toEqual([true, true])
   await run(flannelette('cleanup', '--yes', '--state-dir', stateDirectory, '--subnet-file', subnetFile), { namespace })
   await expect.poll(() => [isAlive(program), existsSync(keyFile)], WAIT).toEqual([false, false])
+})
+
+test('a program that does not report its private key is refused, and the next start can use another', async () => {
+  const [host] = hosts()
+  const program = `${host.stateDirectory}-keyless`
+  writeFileSync(program, KEYLESS_PROGRAM, { mode: 0o755 })
+  const flags = [...PROGRAM, ...wireguardFlags(host)]
+  const daemon = startDaemon(host, [...flags, `--wireguard-program=${program}`])
+  expect(await daemon.exited()).toBe(1)
+  expect(daemon.messages.join()).toContain('cannot serve as WireGuard: its socket does not report the private key')
+  expect(leasesIn(host.store)).toEqual([])
+  expect(ip('-n', host.namespace, 'link')).not.toContain('flannel-wg')
+  await readyDaemon(host, 0, flags)
 })
 
 test('a missing program fails the start, which leaves neither a lease nor a key', async () => {

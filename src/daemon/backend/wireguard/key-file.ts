@@ -29,20 +29,30 @@ export function keyPairOf(secret: Uint8Array): KeyPair {
 }
 
 export class KeyFile {
-  readonly keys: KeyPair
   readonly #path: string
   readonly #log: Log
-  readonly #isNew: boolean
+  #keys: KeyPair
+  #isNew: boolean
 
   /** Reads the file, or makes a key for `save`. @throws FlanneletteError `usage` for a file that cannot be used */
   constructor(path: string, log: Log) {
     const stored = readKey(path, log)
     const problem = stored === null ? writingProblem(path) : null
     if (problem !== null) throw unusable(path, `cannot be written: ${problem}`)
-    this.keys = keyPairOf(stored === null ? randomBytes(KEY_BYTES) : Buffer.from(stored, 'base64'))
+    this.#keys = keyPairOf(stored === null ? randomBytes(KEY_BYTES) : Buffer.from(stored, 'base64'))
     this.#path = path
     this.#log = log
     this.#isNew = stored === null
+  }
+
+  get keys(): KeyPair {
+    return this.#keys
+  }
+
+  /** Makes a key that `save` writes in place of the stored one. */
+  replace(): void {
+    this.#keys = keyPairOf(randomBytes(KEY_BYTES))
+    this.#isNew = true
   }
 
   /** Writes a new key; called once the node has a lease. @throws FlanneletteError `usage` */

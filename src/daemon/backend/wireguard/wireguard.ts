@@ -120,6 +120,11 @@ class WireguardBackend implements Backend {
     return this.#keyFile.keys.publicKey
   }
 
+  replaceKey(): string {
+    this.#prepared.replace()
+    return this.#prepared.keys.publicKey
+  }
+
   async start(node: LocalNode): Promise<void> {
     this.#prepared.save()
     await this.#all.start(node)

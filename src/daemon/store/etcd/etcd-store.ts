@@ -254,7 +254,8 @@ export class EtcdStore implements LeaseStore {
     table: LeaseTable,
   ): Promise<Written> {
     const existing = await this.#withExpiry(lease, table.sourceOf(lease)?.leaseId ?? null)
-    const adopted = makeLease(leaseKey(lease), request.attributes(existing), lease.expiresAtMs, lease.revision)
+    const attributes = request.attributes(existing, table.leases)
+    const adopted = makeLease(leaseKey(lease), attributes, lease.expiresAtMs, lease.revision)
     return this.#write(adopted, {
       when: [lease, ...discard].map((old) => this.#unchanged(old)),
       deletes: discard.map((old) => this.#keyOf(old)),
@@ -270,7 +271,7 @@ export class EtcdStore implements LeaseStore {
     if (note !== null) log.warn('previous-subnet-unavailable', note)
     const isReplaced = discard.some((old) => collide(old, subnets))
     const free = isReplaced ? { from: this.#keys.keyOf(subnets), to: null } : this.#keys.rivalsOf(subnets)
-    const attributes = request.attributes(discard[0] ?? null)
+    const attributes = request.attributes(discard[0] ?? null, table.leases)
     return this.#write(makeLease(subnets, attributes, clock.wallMs() + LEASE_TTL_MS, 0), {
       when: [{ ...free, version: 0 }, ...discard.map((old) => this.#unchanged(old))],
       deletes: discard.map((old) => this.#keyOf(old)),

@@ -10,6 +10,9 @@ const pendingPeer = (_: unknown, subnet: string, message: string): ConditionLine
   isPending: true,
 })
 
+/** Deleting a lease is no cure: its node writes it again, or is cut off. */
+export const SHARED_KEY_REMEDY = 'remove the key file on the node that was set up later, and restart its daemon'
+
 export const WIREGUARD_CONDITIONS = {
   'wireguard-failed': kind<Failed>({
     severity: 'not-ready',
@@ -36,8 +39,7 @@ export const WIREGUARD_CONDITIONS = {
     about: 'peer',
     example: [SUBNET, { holder: '192.0.2.3', subnet: '10.244.3.0/24' }],
     message: ({ holder, subnet }) => `its WireGuard key is also that of ${holder} (${subnet})`,
-    remedy: () =>
-      'delete the lease that no running node holds; if both nodes run, remove the key file of one and restart its daemon',
+    remedy: () => SHARED_KEY_REMEDY,
     log: pendingPeer,
   }),
   'wireguard-endpoint-missing': kind({

@@ -4,6 +4,7 @@ import type { DropReason } from '../../../../dataplane/index.ts'
 import { linkOperand, pathOperand, shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
 import type { ConditionStatus } from '../../../model/status/condition-status.ts'
+import { SHARED_KEY_REMEDY } from '../../../model/status/conditions/wireguard.ts'
 import { type Condition, type ConditionCode, condition, messageOf, remedyOf } from '../../../model/status/conditions.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../../model/status/drop-counts.ts'
@@ -289,6 +290,7 @@ function peers({ view }: Facts): Finding[] {
     const { subnet, publicIp, reason, detail } = peer
     const owner = publicIp === '0.0.0.0' ? 'with its owner' : `on ${publicIp}`
     const message = `peer ${holderName(peer)} (${subnet}) is not used: ${reason}: ${detail}`
+    if (reason === 'own-key') return warning(message, SHARED_KEY_REMEDY)
     return warning(message, `correct it ${owner}, or delete its ${storeTermsOf(peer).entry}`)
   })
   const conflicts = status.conflicts.map((example) =>

@@ -5,7 +5,7 @@ import { formatIpv4, formatMac, parseIpv4 } from '../../../../dataplane/wire/add
 import { formatPrefix, parseIpv6Prefix, parsePrefix } from '../../../../dataplane/wire/prefix.ts'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
 import { localNetworks, networkFor } from '../../../../src/daemon/backend/node.ts'
-import { randomMac } from '../../../../src/daemon/node/obtain-lease.ts'
+import { randomMac } from '../../../../src/daemon/node/own-attributes.ts'
 import { nameOf } from '../../../../src/model/lease/lease.ts'
 import { StateDirectory } from '../../../../src/model/state/state-directory.ts'
 import { writeSubnetFile } from '../../../../src/model/state/subnet-file.ts'

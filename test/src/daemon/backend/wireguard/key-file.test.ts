@@ -27,6 +27,18 @@ test("a new key is written in flannel's form when it is saved, and the next star
   expect(JSON.stringify(log.lines)).not.toContain(file.keys.privateKey)
 })
 
+test('a replaced key reaches the file only when it is saved', () => {
+  const path = `${temporaryDirectory()}/wgkey`
+  writeFileSync(path, keyOf(5), { mode: 0o400 })
+  const file = new KeyFile(path, new RecordingLog())
+  const stored = file.keys
+  file.replace()
+  expect(file.keys.publicKey).not.toBe(stored.publicKey)
+  expect(readFileSync(path, 'utf8')).toBe(keyOf(5))
+  file.save()
+  expect(new KeyFile(path, new RecordingLog()).keys).toEqual(file.keys)
+})
+
 test('the file of `wg genkey` is used and left alone, with a warning if other users can read it', () => {
   const path = `${temporaryDirectory()}/wgkey`
   const log = new RecordingLog()

@@ -234,3 +234,9 @@ test('each reason of drops leads to its row in the docs, those with a cause outs
     /^peers have another MAC of this node: .*restart the daemon; docs/,
   )
 })
+
+test('the remedy for a lease with the own WireGuard key deletes no lease: it may be that of the original', () => {
+  const leftOut = [{ subnet: '10.244.5.0/24', publicIp: '192.0.2.5', reason: 'own-key', detail: 'it has our key' }]
+  const finding = findingsOf('peers', healthy(withStatus({ leftOut }))).find(({ message }) => /own-key/.test(message))
+  expect(finding?.remedy).toBe('remove the key file on the node that was set up later, and restart its daemon')
+})

@@ -112,10 +112,10 @@ export class EtcdServer {
     return this.#child?.pid ?? 0
   }
 
-  /** The end of its log if the process has ended by itself; otherwise `null`. */
+  /** Exit code or signal, and the end of its log, if the process has ended without `end`; otherwise `null`. */
   get crash(): string | null {
-    const child = this.#child
-    return child === null || (child.exitCode === null && child.signalCode === null) ? null : this.#output
+    const cause = this.#child?.signalCode ?? this.#child?.exitCode ?? null
+    return cause === null ? null : `the etcd member ${this.name} has ended with ${cause}: ${this.#output}`
   }
 
   /** Starts the process with the data that it has stored before. */

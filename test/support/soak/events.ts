@@ -84,11 +84,10 @@ const ACTIONS: Record<EventKind, (scene: Scene) => Promise<unknown>> = {
   'quorum-lost': (scene) => killMembers(scene, 2 + (scene.event.variant % 2)),
   async 'member-frozen'({ network, event, wait }) {
     const member = network.store.members[event.target - 1]!
-    if (member.crash !== null) throw new Error(member.crash)
-    member.freeze()
+    // The checks report a member that has ended.
+    if (member.crash === null) member.freeze()
     await wait()
-    if (member.crash !== null) throw new Error(member.crash)
-    member.thaw()
+    if (member.crash === null) member.thaw()
   },
   async 'changed-config'({ network, host, event, inDaemonLane }) {
     await network.changeConfig(event.variant % 2 === 0 ? 'backend' : 'firewall')

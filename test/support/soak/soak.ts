@@ -135,8 +135,8 @@ class Soak {
 
   /** The service hides a crash from all other checks, because it starts the daemon again. */
   #refuseCrashes(): void {
-    for (const { name, crash } of this.#network.store.members) {
-      if (crash !== null) throw new Error(`the etcd member ${name} has ended: ${crash}`)
+    for (const { crash } of this.#network.store.members) {
+      if (crash !== null) throw new Error(crash)
     }
     if (this.#witness.service.starts > 1) throw new Error(`the daemon of ${this.#witness.name} has ended`)
     for (const host of this.#network.hosts) {

@@ -13,7 +13,7 @@ export interface PodSubnet {
 
 export interface BridgeFault {
   readonly bridge: string
-  /** `stale`: it has another subnet, and the CNI plugin refuses new pods. `unusable`: its pods are cut off. */
+  /** `stale`: it has another subnet, so its pods are not reached, and the CNI plugin refuses new ones. `unusable`: its pods are cut off. */
   readonly kind: 'stale' | 'unusable'
   readonly cause: string
   readonly remedy: string
@@ -70,7 +70,7 @@ function staleFault({ ifname, addr_info = [] }: LinkInfo, subnets: readonly PodS
     return {
       bridge: ifname,
       kind: 'stale',
-      cause: `${ifname} has ${wrong.text}, but the subnet of this node is ${formatPrefix(subnet)}: new pods cannot be created`,
+      cause: `${ifname} has ${wrong.text}, but the subnet of this node is ${formatPrefix(subnet)}: other nodes do not reach its pods, and new pods cannot be created`,
       remedy: `drain the node, then: ${shellCommand('ip', 'link', 'delete', ...linkOperand(ifname))} (the CNI plugin or container engine creates it again)`,
     }
   }

@@ -33,7 +33,8 @@ export const POD_CONDITIONS = {
     example: [
       'cni0',
       {
-        cause: 'cni0 has 10.244.8.1/24, but the subnet of this node is 10.244.1.0/24: new pods cannot be created',
+        cause:
+          'cni0 has 10.244.8.1/24, but the subnet of this node is 10.244.1.0/24: other nodes do not reach its pods, and new pods cannot be created',
         remedy: 'drain the node, then: ip link delete cni0 (the CNI plugin or container engine creates it again)',
       },
     ],

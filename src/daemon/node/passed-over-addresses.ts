@@ -1,8 +1,8 @@
 // Names the addresses of a Kubernetes Node that a start does not use, and the flags that its annotations overrule.
-import { formatAddress, formatPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { formatAddress, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { familyOf, IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
 import { publicAddressFlag } from '../../host/underlay/choice.ts'
-import type { Assignment } from '../../model/lease/assignment.ts'
+import { type Assignment, unusedPodCidrs } from '../../model/lease/assignment.ts'
 import { networkOf, type PodNetworks } from '../../model/lease/lease.ts'
 import type { OwnAddresses } from './own-addresses.ts'
 
@@ -17,12 +17,10 @@ interface Choice {
 /** Returns one sentence for each address or podCIDR without effect. */
 export function passedOverAddresses(assignment: Assignment | null, choice: Choice): string[] {
   if (assignment === null) return []
-  const unused = assignment.subnets.filter(({ address }) => networkOf(choice.networks, familyOf(address)) === null)
+  const enabled = IP_FAMILIES.filter((family) => networkOf(choice.networks, family) !== null)
   return [
     ...IP_FAMILIES.flatMap((family) => [...passedOverIn(family, assignment, choice)]),
-    ...unused.map(
-      (subnet) => `the podCIDR ${formatPrefix(subnet)} has no effect: the network config does not enable its family`,
-    ),
+    ...unusedPodCidrs(assignment.subnets, enabled),
   ]
 }
 

@@ -8,7 +8,7 @@ import {
   type UnderlayAddress,
 } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { familyOf } from '../../base/ip-family.ts'
+import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import { type Lease, type LeaseKey, leaseKey } from './lease.ts'
 
@@ -57,6 +57,15 @@ export function refuseSubnetOutside(config: NetworkConfig, subnet: Prefix, nodeN
   const message = `the podCIDR ${formatPrefix(subnet)} of the Node ${nodeName} lies outside ${key} ${formatPrefix(network)}`
   throw new FlanneletteError('config-invalid', message, {
     remedy: `set ${key} to --cluster-cidr of kube-controller-manager`,
+  })
+}
+
+/** Returns a sentence for each podCIDR whose family is not among the enabled ones. */
+export function unusedPodCidrs(subnets: readonly Prefix[], enabled: readonly IpFamily[]): string[] {
+  const unused = subnets.filter(({ address }) => !enabled.includes(familyOf(address)))
+  return unused.map((subnet) => {
+    const keys = familyOf(subnet.address) === 'ipv4' ? 'EnableIPv4 and Network' : 'EnableIPv6 and IPv6Network'
+    return `the podCIDR ${formatPrefix(subnet)} has no effect: pods get no address from it until the network config sets ${keys}`
   })
 }
 

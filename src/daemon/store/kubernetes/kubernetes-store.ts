@@ -9,7 +9,7 @@ import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { DEFAULT_ANNOTATION_PREFIX } from '../../../config/flag-table.ts'
 import type { KubernetesOptions } from '../../../config/kubernetes-options.ts'
-import { type Assignment, assignedSubnets } from '../../../model/lease/assignment.ts'
+import { type Assignment, assignedSubnets, unusedPodCidrs } from '../../../model/lease/assignment.ts'
 import { isUnchanged } from '../../../model/lease/diff.ts'
 import { makeLease } from '../../../model/lease/flannel-json.ts'
 import {
@@ -123,6 +123,7 @@ export class KubernetesStore implements LeaseStore {
       const subnets = assignedSubnets(request.network, { nodeName: node.metadata.name, subnets: assigned })
       const attributes = request.attributes(this.#leaseOf(node, subnets))
       replaced = this.#annotations.replaced(node, attributes)
+      for (const sentence of unusedBy(subnets, assigned)) this.#notices.add(sentence) // the start has logged it
       return { subnets, attributes }
     })
     if (replaced.length > 0) {
@@ -161,7 +162,10 @@ export class KubernetesStore implements LeaseStore {
   async *watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews> {
     const cache = new NodeTable(this.#annotations, own, (node, isChanged) => {
       if (isChanged) this.#condition?.resync()
-      if (node !== null) this.#noticeNewChoice(node)
+      if (node === null) return
+      this.#noticeNewChoice(node)
+      // A takeover, and a start without the API server, learn the podCIDRs only here.
+      if (own !== undefined) for (const sentence of unusedBy(leaseKey(own), podCidrsOf(node))) this.#notice(sentence)
     })
     // The file may have changed since the start. A lease with a backend type is not one of `alloc`.
     const changes =
@@ -264,4 +268,10 @@ export class KubernetesStore implements LeaseStore {
     const { name, resourceVersion } = node.metadata
     return this.#api.patchStatus(name, { metadata: { annotations, resourceVersion } })
   }
+}
+
+/** Returns a sentence for each podCIDR of a family that the lease does not have. */
+function unusedBy(leased: LeaseKey, podCidrs: LeaseKey | null): string[] {
+  const families = leased.map(({ address }) => familyOf(address))
+  return unusedPodCidrs(podCidrs ?? [], families)
 }

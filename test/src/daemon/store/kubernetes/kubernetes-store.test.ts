@@ -174,6 +174,20 @@ describe('podCIDRs', () => {
     expect(cluster.log.messages('config-notice')).toEqual([expect.stringContaining('10.244.9.0/24')])
   })
 
+  test('of a family that is not enabled are named once by a successor, whose start has not read them', async () => {
+    const { cluster, store } = clusterWith([IPV4, IPV6])
+    const own = await store.acquire(request(A))
+    const ofFirst = collectNews(store, own)
+    await cluster.clock.advance(0)
+    expect(cluster.log.messages('config-notice')).toEqual([])
+    const ofSuccessor = collectNews(cluster.open('node1'), own)
+    await cluster.clock.advance(0)
+    cluster.annotate('node1', { other: 'x' })
+    await cluster.clock.advance(0)
+    expect(cluster.log.messages('config-notice')).toEqual([expect.stringMatching(/podCIDR fd00:.* EnableIPv6/)])
+    await Promise.all([ofFirst.stop(), ofSuccessor.stop()])
+  })
+
   test('are awaited without polling', async () => {
     const cluster = new MemoryCluster()
     const waiting = cluster

@@ -36,6 +36,7 @@ export type ErrorCode =
   | 'interface-unsuitable'
   | 'daemon-unreachable'
   | 'takeover-failed'
+  | 'change-failed'
   | 'setup-failed'
   | 'setup-timeout'
   | 'lab-state'

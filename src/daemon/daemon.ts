@@ -1,58 +1,45 @@
-// `flannelette run` as a process: the only place that names concrete stores and dataplanes, and that handles signals.
+// `flannelette run` as a process: the only place that names concrete stores, and that handles signals.
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
-import { formatAddress } from '../../dataplane/index.ts'
 import { ChangeSignal, signalling } from '../base/change-signal.ts'
 import { type Clock, pausable, systemClock } from '../base/clock.ts'
 import { missingDirectories, removeEmptyDirectory } from '../base/directories.ts'
 import { EXIT, FlanneletteError, inOneLine } from '../base/errors.ts'
 import { isHostName } from '../base/host-name.ts'
-import type { ClosableLog, Log } from '../base/log.ts'
+import type { Log } from '../base/log.ts'
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import { packageVersion } from '../base/version.ts'
-import { withoutFlagVariables } from '../config/flag-values.ts'
 import type { RunOptions } from '../config/options.ts'
-import { keyFileOf } from '../config/wireguard-options.ts'
-import { readLink } from '../host/ip.ts'
-import { ipipObstacle } from '../host/ipip-support.ts'
-import { isRoute, isRouting, sharedMonitor } from '../host/route-monitor.ts'
-import { routeTable } from '../host/routes/route-table.ts'
-import { selectUnderlay } from '../host/underlay/select.ts'
-import { vxlanObstacle } from '../host/vxlan-support.ts'
+import { sharedMonitor } from '../host/route-monitor.ts'
 import { OwnInstance } from '../model/instances/own-instance.ts'
 import { REGISTRY_DIRECTORY, sweepRegistry } from '../model/instances/registry.ts'
 import { type LeaseStore, withDeadline } from '../model/lease/lease-store.ts'
+import { tryPublishing } from '../model/state/published-subnet.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { LAB_HOST_VARIABLE } from '../model/status/launch.ts'
 import { isReady } from '../model/status/node-state.ts'
 import { withAutoWorkers } from './auto-workers.ts'
-import type { LeaseStanding } from './backend/backend.ts'
-import { ExtensionJournal } from './backend/extension/journal.ts'
-import { KernelVtep } from './backend/kernel/kernel-vtep.ts'
 import { outlivesDaemon } from './backend/node.ts'
-import { type BackendHost, openBackend, reportUnopened } from './backend/open-backend.ts'
-import type { RouteTools } from './backend/routes/peer-routes.ts'
-import { UserspaceBackend } from './backend/userspace/userspace.ts'
-import { checkOnHost } from './node/host-check.ts'
-import { HostIntegration } from './node/host-integration.ts'
-import { awaitHealth, awaitTrial, type InheritedNode, RestartNeededError } from './node/inherited-node.ts'
-import { NodeAgent } from './node/node-agent.ts'
-import { resourcesOf } from './node/node-plan.ts'
-import { leaseStanding } from './node/node-report.ts'
-import { ResumeCheck } from './node/resume.ts'
+import { type Context, createAgent, hostForCheck, type ProcessContext } from './create-agent.ts'
+import { planForHost } from './node/host-check.ts'
+import { awaitHealth, awaitTrial, RestartNeededError } from './node/inherited-node.ts'
+import type { NodeAgent } from './node/node-agent.ts'
+import { persistedConfig } from './node/start-config.ts'
+import { WayBack } from './node/way-back.ts'
 import { Liveness } from './observe/liveness.ts'
 import { Operations, type ServePage } from './observe/operations.ts'
 import { takeServiceVariables } from './observe/systemd.ts'
 import { isOnTerminal, openLog, stopSignal } from './own-process.ts'
 import { FileStore } from './store/file/file-store.ts'
 import { MeteredStore } from './store/metered-store.ts'
-import { linkToSupervisor, type SupervisorLink } from './supervisor/link.ts'
+import { linkToSupervisor } from './supervisor/link.ts'
+import { checkBackend } from './takeover/backend-check.ts'
 import { isDetached, reportReady, startDetached } from './takeover/detach.ts'
 import { fixedFlags } from './takeover/fixed-flags.ts'
 import { Handover, type SuccessorProcess } from './takeover/handover.ts'
-import { Predecessor } from './takeover/predecessor.ts'
+import { Predecessor, type Successor } from './takeover/predecessor.ts'
 import { findPredecessor } from './takeover/succession.ts'
 
 /**
@@ -68,35 +55,23 @@ const STOP_LIMIT_MS = { keep: 1500, remove: 8000 } as const
  */
 const HEAP_GROWTH_PERCENT = 40
 
-/** What a process has before it opens its store. */
-interface ProcessContext {
-  readonly options: RunOptions
-  readonly clock: Clock
-  readonly log: ClosableLog
-  readonly liveness: Liveness
-  /** Signals the log's events, and the changes of the node's report that are not logged. */
-  readonly changes: ChangeSignal
-  /** Starts a watch over the host's links, addresses, routes, rules and settings of forwarding. */
-  readonly watchHost: ReturnType<typeof sharedMonitor>
-  /** `null` without `--supervise`. */
-  readonly supervisor: SupervisorLink | null
+/** Time for which a supervised daemon must stay alive before the supervisor of its predecessor stops standing by, milliseconds. */
+const PROBATION_MS = 2000
+
+/** What stays the same when a process starts its node again after a failed change. */
+interface Setting extends Omit<Context, 'store'> {
+  readonly own: Successor
+  readonly servePage: ServePage
+  /** Resolves with the name of the signal that stops the node. */
+  readonly signal: Promise<string>
+  /** True if this supervised daemon has made another one end. After a failure the supervisors then decide who goes back. */
+  readonly isReplacement: () => boolean
 }
 
-/** What the parts of a daemon share. */
-interface Context extends ProcessContext {
-  readonly store: MeteredStore
-  readonly state: StateDirectory
-  readonly instance: OwnInstance
-  readonly descriptors: SharedDescriptors
-  readonly inherited: InheritedNode | undefined
-}
-
-interface Daemon extends Context {
+interface Daemon extends Setting, Context {
   readonly agent: NodeAgent
   readonly operations: Operations
   readonly handover: Handover
-  /** Resolves with the name of the signal that stops the node. */
-  readonly signal: Promise<string>
 }
 
 /**
@@ -132,42 +107,85 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
   const store = new MeteredStore(await openStore(options, log, clock), clock)
   const state = new StateDirectory(options.stateDirectory, log, store.locations)
   const instance = new OwnInstance(options, log)
+  const wayBack = new WayBack({ state, clock, log })
   const own = { version: packageVersion(), flags: fixedFlags(options), service: takeServiceVariables(process.env) }
-  const checkStart = (rawConfig: string) => checkOnHost(rawConfig, options, openStore)
+  let isReplacement = false
+  const beforeEnd = (rawConfig: string) => {
+    if (supervisor === null) return
+    isReplacement = true
+    wayBack.begin(state.readLease(), rawConfig)
+    supervisor.send({ type: 'replacing' })
+  }
   const connect = () => {
     if (supervisor === null) return options.takeOver ? Predecessor.connect(options, own) : null
-    return findPredecessor({ ...ofProcess, supervisor, own, store, state, checkStart })
+    const checkStart = (rawConfig: string) => checkBesideDaemon(rawConfig, { ...ofProcess, store, state })
+    return findPredecessor({ ...ofProcess, supervisor, own, store, state, checkStart, beforeEnd })
   }
   const predecessor = await Promise.race([connect(), interruption(signal)])
   const { service, node: inherited } = predecessor?.offer ?? { service: own.service }
   const descriptors = new SharedDescriptors(predecessor?.descriptors)
-  const context = { ...ofProcess, store, state, instance, descriptors, inherited }
+  const parts = { state, instance, descriptors, inherited, wayBack, servePage, signal }
+  const setting = { ...ofProcess, ...parts, own: { ...own, service }, isReplacement: () => isReplacement }
+  let daemon = assemble(setting, store)
+  if (!isOnTerminal(options)) process.on('SIGHUP', () => resync(daemon.agent, log))
+  if (!state.exists) await requireStore(store, clock)
+  const created = [state.path, REGISTRY_DIRECTORY].flatMap((path) => missingDirectories(resolve(path)))
+  await state.claim(descriptors)
+  if (predecessor !== null) {
+    await instance.register(descriptors)
+    wayBack.inherit(predecessor.offer.node.failedChange)
+    await takeOver(daemon, predecessor, beforeEnd)
+    return serve(daemon, predecessor.awaitExit()).catch((error: unknown) => {
+      wayBack.fail(error)
+      throw error
+    })
+  }
+  try {
+    wayBack.resume()
+    for (;;) {
+      try {
+        await instance.register(descriptors)
+        return await serve(daemon, start(daemon))
+      } catch (error) {
+        const failed = wayBack.fail(error)
+        if (failed === null || isReplacement) throw error
+        wayBack.goBack(failed)
+        daemon = assemble(setting, new MeteredStore(await openStore(options, log, clock), clock))
+      }
+    }
+  } finally {
+    if (daemon.agent.report().lease === null) await removeTraces(daemon, created)
+  }
+}
+
+/** Makes the parts that serve one start of the node. */
+function assemble(setting: Setting, store: MeteredStore): Daemon {
+  const { options, clock, log, descriptors, own, supervisor } = setting
+  const context = { ...setting, store }
   const agentClock = pausable(clock)
   const agent = createAgent({ ...context, clock: agentClock })
-  const handover = new Handover({ agent, clock: agentClock, descriptors, log, daemon: { ...own, service } })
+  const handover = new Handover({ agent, clock: agentClock, descriptors, log, daemon: own })
   const operations = new Operations({
     ...context,
     run: options,
-    service,
-    servePage,
+    service: own.service,
     // flanneld holds the port of the probes until its pod is deleted, which waits for this one to be ready.
     awaitsPorts: supervisor !== null && store.replacesFlannel,
     report: () => agent.report(),
     onTakeover: (stream) => void handover.accept(stream),
   })
-  const daemon = { ...context, agent, operations, handover, signal }
-  if (!isOnTerminal(options)) process.on('SIGHUP', () => resync(agent, log))
-  if (!state.exists) await requireStore(store, clock)
-  const created = [state.path, REGISTRY_DIRECTORY].flatMap((path) => missingDirectories(resolve(path)))
-  await state.claim(descriptors)
-  try {
-    await instance.register(descriptors)
-    if (predecessor === null) return await serve(daemon, start(daemon))
-    await takeOver(daemon, predecessor)
-    return await serve(daemon, predecessor.awaitExit())
-  } finally {
-    if (predecessor === null && agent.report().lease === null) await removeTraces(daemon, created)
-  }
+  return { ...context, agent, operations, handover }
+}
+
+/** Tries all that a start with this config needs, as far as that is possible while another daemon has the node. */
+async function checkBesideDaemon(rawConfig: string, context: ProcessContext & Pick<Context, 'store' | 'state'>) {
+  const { options, state } = context
+  tryPublishing(options)
+  const { backend: config, node } = await planForHost(rawConfig, options, openStore)
+  const persisted = state.readLease()
+  // Without its lease the running daemon may hold any device and port of the new config.
+  const running = (persisted && persistedConfig(persisted)?.backend) ?? config
+  await checkBackend({ config, node, running, host: hostForCheck(context) })
 }
 
 /** A daemon that never had a lease leaves no file. `created`: the directories that it made. */
@@ -179,50 +197,6 @@ async function removeTraces({ state, log }: Daemon, created: readonly string[]):
   } catch (error) {
     log.warn('leftovers-kept', `cannot remove the files of this start: ${inOneLine(error)}`)
   }
-}
-
-function createAgent(context: Context): NodeAgent {
-  const { options, clock, log, store, state, instance, inherited, changes, watchHost: watch } = context
-  const resume = new ResumeCheck({ clock, monotonicMs: () => performance.now(), validate: () => agent.wake() })
-  const routes = { log, clock, table: routeTable(), watch }
-  const host = backendHost(context, routes, {
-    onStall: (stallMs) => resume.mayResume(stallMs),
-    standing: () => leaseStanding(agent.report()),
-  })
-  const agent: NodeAgent = new NodeAgent({
-    store,
-    openBackend: (config) => openBackend(config, host),
-    unopenedBackend: reportUnopened(host),
-    state,
-    inherited,
-    hostWork: new HostIntegration({
-      ...options,
-      clock,
-      log,
-      instance,
-      changes,
-      watch: (kick) => watch(kick, isRouting),
-      watchLinks: (kick) => watch(kick, (line) => !isRoute(line)),
-      report: () => agent.report(),
-    }),
-    claimResources: (plan, backend) => instance.claimResources(resourcesOf(plan, backend)),
-    ipMasq: options.ipMasq,
-    clock,
-    log,
-    changes,
-    random: Math.random,
-    selectUnderlay: (request) => selectUnderlay(options, request),
-    underlayWatch: { watch: (kick) => watch(kick, (line) => !isRoute(line)), readLink },
-    claimIdentity: (publicIp) => instance.claimIdentity({ publicIp: formatAddress(publicIp), store: store.name }),
-    publicAddresses: [options.publicIp, options.publicIpv6].filter((address) => address !== undefined),
-    tunnelFlags: options.tunnelFlags,
-    udpFlags: options.udpFlags,
-    subnetFile: options.subnetFile,
-    ...(options.dockerOptsFile === undefined ? {} : { dockerOptsFile: options.dockerOptsFile }),
-    resyncMs: options.iptablesResyncSeconds * 1000,
-    renewMarginMs: options.renewMarginMinutes * 60_000,
-  })
-  return agent
 }
 
 /** SIGHUP checks the host again. It must not end the pod network: operators send it to all daemons of a host. */
@@ -251,7 +225,7 @@ async function start({ options, operations, agent, log }: Daemon): Promise<void>
 }
 
 /** Starts the node beside the running daemon, which answers probes and clients until then. A failure removes nothing. */
-async function takeOver(daemon: Daemon, predecessor: Predecessor): Promise<void> {
+async function takeOver(daemon: Daemon, predecessor: Predecessor, beforeEnd: (rawConfig: string) => void) {
   const { agent, operations, instance, descriptors, signal, clock, log } = daemon
   const { node, version } = predecessor.offer
   log.info('taking-over', `taking the node over from ${predecessor.name}, version ${version}`)
@@ -266,8 +240,10 @@ async function takeOver(daemon: Daemon, predecessor: Predecessor): Promise<void>
     await predecessor.relieve(unlessEnded(becomeReady()), () => descriptors.taken)
     const forwarding = descriptors.setStandby(false)
     log.info('takeover-trial', `forwarding in place of ${predecessor.name}, which stands by`)
-    await predecessor.replace(unlessEnded(forwarding.then(() => awaitTrial(() => agent.report(), clock))))
+    const trial = unlessEnded(forwarding.then(() => awaitTrial(() => agent.report(), clock)))
+    await predecessor.replace(trial.then(() => beforeEnd(node.config)))
   } catch (error) {
+    daemon.wayBack.endTrial() // the running daemon continues
     await Promise.allSettled([operations.release(), stopAgent(daemon, 'keep')])
     throw error
   }
@@ -279,21 +255,18 @@ async function takeOver(daemon: Daemon, predecessor: Predecessor): Promise<void>
 
 /** Runs the node until it is stopped, lost or taken over. Resolves with the exit code. */
 async function serve(daemon: Daemon, starting: Promise<void>): Promise<number> {
-  const { options, agent, operations, handover, instance, signal, log, supervisor } = daemon
-  const running = starting.then(() => {
-    operations.ready()
-    if (options.detach) reportReady()
-    supervisor?.started(() => operations.isIdle || isReady(agent.report().conditions))
-    return agent.lost
-  })
+  const { options, agent, operations, handover, instance, signal, log, wayBack } = daemon
+  const running = awaitStart(daemon, starting).then(() => agent.lost)
   let hasHandedOver = false
   try {
-    const event = await Promise.race([running, signal, handover.done])
+    const event = await Promise.race([running, agent.lost, signal, handover.done])
     if (typeof event === 'object' && 'peerPid' in event) {
       hasHandedOver = true
       return await leave(daemon, event)
     }
     handover.cancel()
+    // A stop is no failure of a change. But an older supervisor that takes the node back needs the config that worked.
+    if (!daemon.isReplacement()) wayBack.endTrial()
     if (event instanceof FlanneletteError) return EXIT.failed
     operations.stopping()
     const { onExit } = options
@@ -310,6 +283,33 @@ async function serve(daemon: Daemon, starting: Promise<void>): Promise<number> {
       instance.unregister()
     }
   }
+}
+
+/** Reports the end of the start. Resolves when a change has passed its trial. @throws after it has stopped the node */
+async function awaitStart(daemon: Daemon, starting: Promise<void>): Promise<void> {
+  const { options, agent, operations, supervisor, wayBack, inherited } = daemon
+  let hasPassed = false
+  const started = starting.then(() => {
+    if (agent.report().stage !== 'running') return // the start was stopped
+    operations.ready()
+    if (options.detach) reportReady()
+    supervisor?.started(() => ({
+      isReady: operations.isIdle || isReady(agent.report().conditions),
+      isProven: hasPassed && !wayBack.hasOldConfig,
+    }))
+  })
+  try {
+    const probationMs = daemon.isReplacement() ? PROBATION_MS : 0
+    await wayBack.watch(started, { report: () => agent.report(), probationMs, mustForward: inherited === undefined })
+  } catch (error) {
+    // A start that fails has undone itself. One that is late still holds device and ports, which the way back needs.
+    if (agent.report().stage === 'stopping' || !wayBack.isOnTrial) throw error
+    await Promise.allSettled([stopAgent(daemon, 'keep')])
+    await Promise.race([Promise.allSettled([started]), setTimeout(STOP_LIMIT_MS.keep, null, { ref: false })])
+    throw error
+  }
+  hasPassed = true
+  supervisor?.beat()
 }
 
 /** Ends this daemon after a takeover. The last probes are answered first: they must not see a node that stops. */
@@ -355,38 +355,4 @@ export async function openStore(options: RunOptions, log: Log, clock: Clock): Pr
     throw new FlanneletteError('usage', `--store ${store} is not known`, { remedy })
   }
   return new FileStore(resolve(directory), tools)
-}
-
-function backendHost(
-  { options, clock, log, store, descriptors, inherited, liveness, changes }: Context,
-  routes: RouteTools,
-  { onStall, standing }: { onStall: (stallMs: number) => Promise<boolean>; standing: () => LeaseStanding },
-): BackendHost {
-  const { dataplane, udpChecksum, userspace: settings, stateDirectory } = options
-  const { replacesFlannel } = store
-  const onChange = changes.notify
-  return {
-    log,
-    dataplane,
-    kernel: (why) => new KernelVtep({ log, clock, udpChecksum, why }),
-    userspace: (why) =>
-      new UserspaceBackend({ settings, tools: routes, descriptors, liveness, why, onStall, onChange, replacesFlannel }),
-    isDataplaneSet: options.isDataplaneSet,
-    vxlanObstacle,
-    ipipObstacle,
-    isTakeover: inherited !== undefined,
-    routes,
-    wireguard: () => {
-      const { wireguard, subnetFile } = options
-      return { ...wireguard, keyFile: keyFileOf(subnetFile, wireguard.keyFile, process.env.WIREGUARD_KEY_FILE) }
-    },
-    cloud: () => {
-      const resyncMs = options.cloudResyncSeconds * 1000
-      return { log, clock, random: Math.random, environment: process.env, stateDirectory, resyncMs, standing, onChange }
-    },
-    extension: () => {
-      const environment = withoutFlagVariables(process.env)
-      return { log, environment, journal: new ExtensionJournal(stateDirectory, log) }
-    },
-  }
 }

@@ -14,6 +14,7 @@ import type { Backend, BackendReport } from '../backend/backend.ts'
 import type { LocalNode, NodePlan } from '../backend/node.ts'
 import type { InheritedNode } from './inherited-node.ts'
 import type { UnderlayWatch } from './underlay-follower.ts'
+import type { WayBack } from './way-back.ts'
 
 /** Firewall rules and routes on the host that do not belong to the backend. */
 export interface HostWork {
@@ -35,6 +36,8 @@ export interface AgentOptions {
   readonly state: StateDirectory
   /** The node of the running daemon that this one replaces. Default: no daemon runs. */
   readonly inherited?: InheritedNode | undefined
+  /** Default: a start with a changed config that fails stays failed. */
+  readonly wayBack?: WayBack
   readonly hostWork: HostWork
   readonly clock: Clock
   readonly log: Log

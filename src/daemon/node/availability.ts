@@ -1,20 +1,24 @@
 // Tells the cluster whether this node forwards packets, so that no new pods are placed on a node that does not. A fault is
 // reported after PATIENCE_MS, and a stop is not reported: restarts and repairs leave the cluster's view as it is.
-import { FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { FlanneletteError, inOneLine, withRemedy } from '../../base/errors.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../../base/reconciler.ts'
+import { isAttached } from '../../host/overlay-link.ts'
 import { withDeadline } from '../../model/lease/lease-store.ts'
-import { type Condition, messageOf } from '../../model/status/conditions.ts'
+import { type Condition, messageOf, remedyOf } from '../../model/status/conditions.ts'
 import { failedCheck } from '../../model/status/node-state.ts'
 import type { AgentOptions } from './agent-options.ts'
 import type { NodeReport } from './node-report.ts'
-import { isOutage } from './start-config.ts'
+import { isOutage, persistedConfig } from './start-config.ts'
 
 const CHECK_MS = 2000
 const PATIENCE_MS = 10_000
 /** Longest time for which a failed start waits for the store to take its reason, milliseconds. */
 const LAST_CALL_MS = 2000
 
-type AvailabilityOptions = Pick<AgentOptions, 'store' | 'clock' | 'log' | 'changes'>
+type AvailabilityOptions = Pick<
+  AgentOptions,
+  'store' | 'state' | 'clock' | 'log' | 'changes' | 'wayBack' | 'underlayWatch'
+>
 
 export class Availability {
   readonly #options: AvailabilityOptions
@@ -51,17 +55,33 @@ export class Availability {
     this.#loop?.kick()
   }
 
-  /** Reports why the start has failed, unless another process holds device or port: that one may be forwarding. */
+  /** Reports why the start has failed, unless the node goes back to an earlier config, or another process may be forwarding. */
   async startFailed(error: unknown): Promise<void> {
-    const { store, clock } = this.#options
-    const isBusy = error instanceof FlanneletteError && ['device-busy', 'port-busy'].includes(error.code)
-    if (this.#loop === null || store.publishUnavailable === undefined || isBusy || isOutage(error)) return
+    const { store, clock, wayBack } = this.#options
+    if (this.#loop === null || store.publishUnavailable === undefined || isOutage(error) || wayBack?.isOnTrial) return
+    if (await this.#mayBeServed(error)) return
     const call = store.publishUnavailable(`the start has failed: ${inOneLine(error)}`)
     await withDeadline(clock, call, store.name, LAST_CALL_MS).catch(this.#warn)
   }
 
   stop(): void {
     void this.#loop?.stop()
+  }
+
+  /** The holder of the port is another daemon only if it has the overlay device open, too. */
+  async #mayBeServed(error: unknown): Promise<boolean> {
+    if (!(error instanceof FlanneletteError)) return false
+    if (error.code !== 'port-busy') return error.code === 'device-busy'
+    const { state, underlayWatch } = this.#options
+    const persisted = state.readLease()
+    const deviceName = persisted && persistedConfig(persisted)?.backend.deviceName
+    if (!deviceName || underlayWatch === undefined) return true
+    try {
+      const link = await underlayWatch.readLink(deviceName)
+      return link !== null && isAttached(link)
+    } catch {
+      return true // nothing is known of the device
+    }
   }
 
   #check(): void {
@@ -76,17 +96,19 @@ export class Availability {
       return
     }
     this.#faultSinceMs ??= clock.bootMs()
-    const isLasting = clock.bootMs() - this.#faultSinceMs >= PATIENCE_MS
+    // No repair ends a stale bridge, and each pod that is placed here in the meantime hangs.
+    const isStale = fault.code === 'pod-bridge-stale'
+    const isLasting = isStale || clock.bootMs() - this.#faultSinceMs >= PATIENCE_MS
     if (!isLasting || !report.store.isReachable || this.#published === fault.code) return
     this.#published = fault.code
-    store.publishUnavailable?.(messageOf(fault)).catch(this.#warn)
+    store.publishUnavailable?.(withRemedy(messageOf(fault), isStale ? remedyOf(fault) : null)).catch(this.#warn)
   }
 
   readonly #warn = (error: unknown) => this.#options.log.warn('ready-unpublished', inOneLine(error))
 }
 
-/** Returns the condition that stops all packets. A pending peer or a silent store does not. */
+/** Returns the condition that stops all packets of pods. A pending peer or a silent store does not. */
 function faultOf({ conditions, node }: NodeReport): Condition | undefined {
   const waiting = node === null ? conditions.find(({ code }) => code === 'store-waiting') : undefined
-  return waiting ?? conditions.find((found) => failedCheck(found) === 'device')
+  return waiting ?? conditions.find((found) => failedCheck(found) === 'device' || found.code === 'pod-bridge-stale')
 }

@@ -23,6 +23,7 @@ import {
   staleRecords,
   sweepRegistry,
 } from '../../model/instances/registry.ts'
+import { CHANGE_FILE } from '../../model/state/change-record.ts'
 import { API_SOCKET, CLOUD_ROUTE_FILE, STATUS_FILE, WEB_URL_FILE } from '../../model/state/file-names.ts'
 import { publishedFiles } from '../../model/state/published-subnet.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
@@ -63,7 +64,7 @@ export interface CleanupPlan {
 
 /** Files of a state directory that only a running daemon needs. */
 const RUNTIME_FILES = [CLOUD_ROUTE_FILE, WEB_URL_FILE, STATUS_FILE, API_SOCKET, 'lock']
-const PERSISTED_FILES = ['mac', 'mac-v6', 'lease.json', 'leases.json', JOURNAL_FILE]
+const PERSISTED_FILES = ['mac', 'mac-v6', 'lease.json', 'leases.json', CHANGE_FILE, JOURNAL_FILE]
 
 /**
  * Lists what flannelette left on the host. @throws FlanneletteError `device-busy` while the daemon of this state directory runs,

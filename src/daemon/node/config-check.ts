@@ -17,7 +17,8 @@ const MOST_CHANGES = 5
 /** Keys that decide the addresses or the MTU of pods. */
 const AFFECTS_PODS = /^(?:enableipv[46]|(?:ipv6)?(?:network|subnet(?:len|min|max))|backend\.(?:type|mtu))$/i
 
-export interface ConfigCheckOptions extends Pick<AgentOptions, 'store' | 'state' | 'clock' | 'log' | 'resyncMs'> {
+export interface ConfigCheckOptions
+  extends Pick<AgentOptions, 'store' | 'state' | 'clock' | 'log' | 'resyncMs' | 'wayBack'> {
   /** The config that this node runs with. */
   readonly rawConfig: string
   /** No call is made to a store that the watch has lost. */
@@ -42,7 +43,7 @@ export class ConfigCheck {
   }
 
   get conditions(): readonly Condition[] {
-    return this.#conditions
+    return [...(this.#options.wayBack?.conditions ?? []), ...this.#conditions]
   }
 
   resync(): void {
@@ -54,10 +55,11 @@ export class ConfigCheck {
   }
 
   async #check(): Promise<CheckResult> {
-    const { store, state, clock, isReachable } = this.#options
+    const { store, state, clock, isReachable, wayBack } = this.#options
     if (!isReachable()) return 'in-sync'
     try {
       this.#conditions = this.#compare(await withDeadline(clock, store.readNetworkConfig(), store.name), this.#options)
+      if (this.#conditions.length === 0) wayBack?.onConfigInStore()
     } catch (error) {
       // The watch reports a store that cannot be read.
       if (!(error instanceof FlanneletteError) || error.code !== 'config-missing') return 'in-sync'
@@ -69,7 +71,7 @@ export class ConfigCheck {
   }
 }
 
-function compareConfigs(stored: string, { rawConfig, whyNotStart }: ConfigCheckOptions): readonly Condition[] {
+function compareConfigs(stored: string, { rawConfig, whyNotStart, wayBack }: ConfigCheckOptions): readonly Condition[] {
   const before = fieldsOf(rawConfig)
   const after = fieldsOf(stored)
   const changed = [...new Map([...after, ...before])].filter(
@@ -81,7 +83,7 @@ function compareConfigs(stored: string, { rawConfig, whyNotStart }: ConfigCheckO
   })
   if (changed.length > MOST_CHANGES) shown.push(`${changed.length - MOST_CHANGES} more`)
   const changes = after.size === 0 ? 'the whole text' : shown.join(', ')
-  const why = whyNotStart(stored)
+  const why = whyNotStart(stored) || (wayBack?.whyFailed(stored) ?? '')
   const pods = changed.some(([key]) => AFFECTS_PODS.test(key))
     ? ', then recreate the pods where subnet.env has changed'
     : ''

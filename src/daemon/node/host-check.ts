@@ -4,6 +4,7 @@ import { formatAddress } from '../../../dataplane/index.ts'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { type Log, silentLog } from '../../base/log.ts'
+import type { BackendConfig } from '../../config/backend-config.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import type { RunOptions } from '../../config/options.ts'
@@ -15,18 +16,28 @@ import type { LeaseStore } from '../../model/lease/lease-store.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { readSubnetFile } from '../../model/state/subnet-file.ts'
 import type { HostChoice } from '../../model/status/start-facts.ts'
-import { vtepsOf } from '../backend/node.ts'
+import { type NodePlan, vtepsOf } from '../backend/node.ts'
 import { planNode, podNetworks } from './node-plan.ts'
 import { addressesOfLease, addsRoutes, refuseOtherGateway, refusePodAddresses } from './own-addresses.ts'
 import { passedOverAddresses } from './passed-over-addresses.ts'
 import { requestOfStart } from './previous-lease.ts'
 
+type OpenStore = (options: RunOptions, log: Log, clock: Clock) => Promise<LeaseStore>
+
+export interface HostPlan {
+  readonly backend: BackendConfig
+  readonly node: NodePlan
+  readonly choice: HostChoice
+}
+
+/** @throws FlanneletteError as {@link planForHost} */
+export async function checkOnHost(rawConfig: string, options: RunOptions, openStore: OpenStore): Promise<HostChoice> {
+  const { choice } = await planForHost(rawConfig, options, openStore)
+  return choice
+}
+
 /** @throws FlanneletteError `config-invalid`, `interface-unsuitable`, `network-overlap`, `host-command`, `usage` */
-export async function checkOnHost(
-  rawConfig: string,
-  options: RunOptions,
-  openStore: (options: RunOptions, log: Log, clock: Clock) => Promise<LeaseStore>,
-): Promise<HostChoice> {
+export async function planForHost(rawConfig: string, options: RunOptions, openStore: OpenStore): Promise<HostPlan> {
   const warnings: string[] = []
   const log = { ...silentLog, warn: (_event: string, message: string) => void warnings.push(message) }
   const config = parseNetworkConfig(rawConfig)
@@ -50,7 +61,7 @@ export async function checkOnHost(
   refusePodAddresses(podNetworks(config), backend, own)
   const node = planNode(config, backend, underlay, log)
   if (addsRoutes(backend)) for (const tunnel of vtepsOf(node)) await refuseNetworkOverlap(tunnel)
-  return {
+  const choice = {
     interface: underlay.name,
     addresses: underlay.addresses.map(formatAddress),
     publicIp: identityInWords(addresses),
@@ -63,4 +74,5 @@ export async function checkOnHost(
       ...warnings,
     ],
   }
+  return { backend, node, choice }
 }

@@ -30,11 +30,16 @@ export interface InheritedNode {
   readonly store: { readonly name: string; readonly isReachable: boolean }
   /** True if no condition needs attention, apart from those of the host's setup. */
   readonly isHealthy: boolean
+  /** Why a change has failed, if the node has gone back from one. */
+  readonly failedChange?: string
 }
 
-/** Versions up to 0.2.0 do not see faults of the host's setup, and must be replaceable in spite of them. */
-function countsAgainstDaemon(one: Condition): boolean {
-  return needsAttention(one) && !isOfHostSetup(one)
+/**
+ * Versions up to 0.2.0 do not see faults of the host's setup, and must be replaceable in spite of them. A failed change passes
+ * from daemon to daemon.
+ */
+function countsAgainstDaemon(fault: Condition): boolean {
+  return needsAttention(fault) && !isOfHostSetup(fault) && fault.code !== 'change-failed'
 }
 
 export function takeoverError(why: string, remedy = 'restart the daemon instead'): FlanneletteError {
@@ -57,12 +62,14 @@ export function whyNotHandOver({ stage, backend }: NodeReport): string | null {
 /** @throws Error for a node that has not started */
 export function describeNode({ node, lease, backend, store, conditions }: NodeReport, config: string): InheritedNode {
   if (node === null || lease === null) throw new Error('the node has not started')
+  const failure = conditions.find((fault) => fault.code === 'change-failed')
   return {
     lease: toWritten(lease.lease),
     config,
     invariants: invariantsOf(node, lease.lease.attributes, dataplaneOf(backend)),
     store: { name: store.name, isReachable: store.isReachable },
     isHealthy: !conditions.some(countsAgainstDaemon),
+    ...(failure !== undefined && { failedChange: failure.data.cause }),
   }
 }
 

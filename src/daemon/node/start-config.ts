@@ -1,5 +1,5 @@
-// The network config of a start: read from the store, waited for, or the one that was persisted with the lease. Where
-// the cluster assigns subnets, the start waits for its own as well.
+// The network config of a start: read from the store, waited for, or the one that was persisted with the lease, as after a
+// change that has failed. Where the cluster assigns subnets, the start waits for its own as well.
 
 import { Backoff } from '../../base/backoff.ts'
 import { delay } from '../../base/clock.ts'
@@ -46,7 +46,7 @@ export async function readConfig(
   signal: AbortSignal,
   onStore: OnStore,
 ): Promise<StartConfig> {
-  const { store, clock, log, inherited } = options
+  const { store, clock, log, inherited, wayBack } = options
   if (inherited !== undefined) return decode(inherited.config)
   let known = persisted === null ? null : persistedConfig(persisted)
   // The cluster may give a subnet to another node as soon as it no longer assigns it to this one.
@@ -64,12 +64,14 @@ export async function readConfig(
       // A config that has no room for the subnets of the running pods cannot be used.
       if (assignment && persisted && isAssigned(persisted.lease, assignment)) assignedSubnets(read.config, assignment)
       onStore(true, null)
-      return { ...read, assignment }
+      const chosen = wayBack?.choose(read.rawConfig, persisted) ?? read.rawConfig
+      return { ...(chosen === read.rawConfig ? read : decode(chosen)), assignment }
     } catch (error) {
       if (!(error instanceof FlanneletteError)) throw error
       const { code } = error
       onStore(!isOutage(error), error)
       const isUnusable = store.remote && code === 'config-invalid'
+      if (isUnusable && known !== null) wayBack?.keepOldConfig()
       if ((isOutage(error) || isUnusable) && known !== null) return { ...known, assignment, outage: error }
       if (signal.aborted) throw error
       const backoffMs = backoff.next()

@@ -17,17 +17,25 @@ export type DaemonEvent =
   | 'handed-over'
   /** The daemon ends because its settings differ too much from those of the running daemon for a takeover. */
   | 'restart-needed'
-  /** The daemon has made the running daemon stop. */
-  | 'stopped-predecessor'
+  /** The daemon is about to make the running daemon end. */
+  | 'replacing'
 
-export type DaemonMessage = { readonly type: DaemonEvent } | { readonly type: 'heartbeat'; readonly isReady: boolean }
+export interface DaemonStanding {
+  readonly isReady: boolean
+  /** True once the daemon has passed its trial, unless it has gone back to an earlier config. */
+  readonly isProven: boolean
+}
+
+export type DaemonMessage = { readonly type: DaemonEvent } | ({ readonly type: 'heartbeat' } & DaemonStanding)
 
 /** The daemon's end of the connection. */
 export interface SupervisorLink {
   readonly succession: Succession
   send(message: DaemonMessage): void
-  /** Reports the end of the start; from then on each heartbeat carries the result of `isReady`. */
-  started(isReady: () => boolean): void
+  /** Reports the end of the start; from then on each heartbeat carries the result of `readStanding`. */
+  started(readStanding: () => DaemonStanding): void
+  /** Sends a heartbeat now. */
+  beat(): void
 }
 
 /** Returns whether a supervisor has started this process. */
@@ -44,15 +52,16 @@ export function linkToSupervisor(liveness: Liveness): SupervisorLink | null {
   process.once('disconnect', () => process.kill(process.pid, 'SIGTERM'))
   // The callback receives the error of a closed channel, which would otherwise be thrown.
   const send = (message: DaemonMessage) => void process.send?.(message, () => {})
-  let readiness = () => false
-  const beat = () => send({ type: 'heartbeat', isReady: readiness() })
+  let standing = (): DaemonStanding => ({ isReady: false, isProven: false })
+  const beat = () => send({ type: 'heartbeat', ...standing() })
   liveness.every(HEARTBEAT_MS, beat)
   beat()
   return {
     succession: process.env[SUCCESSION_VARIABLE] === 'restart' ? 'restart' : 'take-over',
     send,
-    started: (isReady) => {
-      readiness = isReady
+    beat,
+    started: (readStanding) => {
+      standing = readStanding
       send({ type: 'started' })
       beat()
     },

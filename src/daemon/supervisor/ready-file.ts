@@ -1,5 +1,6 @@
-// The file of `--ready-file`, which exists while the daemon of this supervisor has the node and is ready. Two pods in the host's
-// network share the port of /readyz, so only a file inside the pod tells a probe which of them forwards.
+// The file of `--ready-file`, which exists while the daemon of this supervisor has the node and is ready, and while a successor
+// is on trial. Two pods in the host's network share the port of /readyz, so only a file inside the pod tells a probe which of
+// them forwards.
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { usageError } from '../../base/errors.ts'
 import { fileProblem, refuseForeignFile, removeOwnFile } from '../../base/own-file.ts'

@@ -6,16 +6,22 @@
 //   fails to start                      starts the next one after a back-off; ends if the settings were never usable
 //   needs a restart of the node         lets the next one stop the running daemon, once
 //   hands the node over                 idles while a supervisor with a higher claim runs (supervisor-claims.ts)
+//   ends before it has passed its trial leaves the node to the older supervisor, and idles while that runs
+//
+// A rollout halts only while the old pod is ready and the new one is not: Kubernetes deletes an old pod that is not ready, and
+// then goes on to the next node. So the old supervisor keeps its ready file until the new one has proven its claim.
 import { randomUUID } from 'node:crypto'
 import { Backoff } from '../../base/backoff.ts'
 import { delay, systemClock } from '../../base/clock.ts'
 import { EXIT, inOneLine } from '../../base/errors.ts'
 import { memoizeLast } from '../../base/memoize.ts'
 import { reapOrphans } from '../../base/orphans.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
 import type { RunOptions } from '../../config/options.ts'
+import { explainChange } from '../../model/state/change-record.ts'
 import { SupervisorClaims } from '../../model/state/supervisor-claims.ts'
 import { isOnTerminal, openLog, stopSignal } from '../own-process.ts'
-import type { DaemonMessage, Succession } from './link.ts'
+import type { DaemonMessage, DaemonStanding, Succession } from './link.ts'
 import { ReadyFile } from './ready-file.ts'
 import { type DaemonExit, SupervisedDaemon } from './supervised-daemon.ts'
 
@@ -42,17 +48,23 @@ class Supervisor {
   readonly #stopping = new AbortController()
   readonly #backoff = new Backoff(START_BACKOFF)
   readonly #claims: SupervisorClaims
+  /** Orders the changes of the own claim. */
+  readonly #claimChanges = new SerialQueue()
+  readonly #stateDirectory: string
   readonly #readyFile: ReadyFile
   /** Opened at the first line, because the logger takes memory and most supervisors never write one. */
   readonly #log: () => ReturnType<typeof openLog>
   #daemon: SupervisedDaemon | null = null
   #hasHadNode = false
   #killedStarts = 0
-  /** True from the stop of another daemon until a start succeeds: settings that fail must not cost a second gap. */
-  #hasStoppedPredecessor = false
+  /** Whether the settings of this supervisor have worked. Those that have `failed` must not cost a second gap. */
+  #settings: 'none' | 'proven' | 'failed' = 'none'
+  /** True from a handover until a successor has proven itself, or the next own daemon has started. */
+  #isStandingBy = false
 
   constructor(options: RunOptions) {
     this.#log = memoizeLast(() => openLog(options, this.#clock))
+    this.#stateDirectory = options.stateDirectory
     this.#claims = new SupervisorClaims(options.stateDirectory, process.env.POD_NAME || randomUUID())
     this.#readyFile = new ReadyFile(options.readyFile, (message) => this.#log().warn('ready-file-unwritable', message))
     void stopSignal(options).then(() => this.#stopping.abort())
@@ -60,17 +72,28 @@ class Supervisor {
   }
 
   async run(): Promise<number> {
-    await this.#orFalse(this.#claims.resume())
+    this.#settings = await this.#orElse('none', () => this.#claims.resume())
+    const exitCode = await this.#runDaemons()
+    this.#readyFile.set(false)
+    await this.#changeClaim(async () => this.#claims.withdraw())
+    return exitCode
+  }
+
+  async #runDaemons(): Promise<number> {
     let succession: Succession = 'take-over'
     while (await this.#awaitTurn()) {
       reapOrphans()
-      const daemon = new SupervisedDaemon(succession, (message) => this.#onMessage(message))
+      const daemon: SupervisedDaemon = new SupervisedDaemon(succession, (message) => this.#onMessage(daemon, message))
+      const knownClaim = await this.#latestOtherClaim()
       const exit = await this.#watch(daemon)
       if (this.#isStopping) return daemon.hasReported('started') ? (exit.code ?? EXIT.failed) : EXIT.ok
+      if (this.#hasFailedTrial(daemon)) await this.#giveNodeBack(exit)
+      const hasFailed = this.#settings === 'failed'
       // The container ends, so that the orchestrator shows the failure.
-      if (FINAL_CODES.includes(exit.code) && !this.#hasHadNode && !this.#hasStoppedPredecessor) return exit.code!
-      succession = daemon.hasReported('restart-needed') && !this.#hasStoppedPredecessor ? 'restart' : 'take-over'
-      if (succession === 'take-over') await this.#pauseAfter(daemon, exit)
+      if (FINAL_CODES.includes(exit.code) && !this.#hasHadNode && !hasFailed) return exit.code!
+      succession = daemon.hasReported('restart-needed') && !hasFailed ? 'restart' : 'take-over'
+      if (daemon.hasReported('handed-over')) await this.#awaitNewClaim(knownClaim)
+      else if (succession === 'take-over' && !(await this.#mustYield())) await this.#pauseAfter(daemon, exit)
     }
     return EXIT.ok
   }
@@ -79,15 +102,41 @@ class Supervisor {
     return this.#stopping.signal.aborted
   }
 
-  /** Idles while a newer supervisor runs. Resolves with false if this one is to stop. */
+  /** Resolves with false if this supervisor is to stop. */
   async #awaitTurn(): Promise<boolean> {
-    if (!(await this.#isSuperseded())) return !this.#isStopping
-    this.#log().info('supervisor-idle', 'a newer supervisor has the node: idling until this one is stopped')
-    while (!this.#isStopping && (await this.#isSuperseded())) await this.#pause(CLAIMS_POLL_MS)
-    if (this.#isStopping) return false
-    // An undo at the moment of a takeover deletes the new pod and keeps this one.
-    this.#log().warn('supervisor-resumed', 'the newer supervisor has ended before this one: starting a daemon')
-    return true
+    if (await this.#mustYield()) {
+      const remedy = 'undo the change, or delete this pod to try it again'
+      this.#log().error(
+        'supervisor-failed',
+        `the new settings have failed: the older supervisor has the node; ${remedy}`,
+      )
+      while (!this.#isStopping && (await this.#mustYield())) await this.#pause(CLAIMS_POLL_MS)
+    }
+    if (await this.#isSuperseded()) await this.#idle()
+    return !this.#isStopping
+  }
+
+  async #mustYield(): Promise<boolean> {
+    return this.#settings === 'failed' && this.#orElse(false, () => this.#claims.hasOthers())
+  }
+
+  /** Resolves when no newer supervisor runs, or at a signal. */
+  async #idle(): Promise<void> {
+    this.#log().info('supervisor-standby', 'a newer supervisor has the node: standing by in case its settings fail')
+    let wasReplaced = false
+    while (!this.#isStopping && (await this.#isSuperseded())) {
+      if (!wasReplaced) {
+        wasReplaced = await this.#orElse(false, () => this.#claims.isReplaced())
+        this.#isStandingBy = !wasReplaced
+        this.#readyFile.set(this.#isStandingBy)
+        if (wasReplaced)
+          this.#log().info('supervisor-idle', 'its settings work: idling until this supervisor is stopped')
+      }
+      await this.#pause(CLAIMS_POLL_MS)
+    }
+    if (this.#isStopping) return
+    // Besides a failure, an undo at the moment of a takeover deletes the new pod and keeps this one.
+    this.#log().warn('supervisor-resumed', 'the newer supervisor has failed or ended: starting a daemon')
   }
 
   /** Resolves when the daemon has ended. It is stopped at a signal, and if a newer supervisor gets the node during its start. */
@@ -105,44 +154,74 @@ class Supervisor {
     if (this.#isStopping && daemon.hasReported('started')) await this.#handBack(daemon)
     daemon.stop()
     const exit = await daemon.exited
-    this.#readyFile.set(false)
+    this.#isStandingBy = daemon.hasReported('handed-over')
+    if (!this.#isStandingBy) this.#readyFile.set(false)
     return exit
   }
 
   /** Lets a supervisor that idles take the node over before this one stops its daemon. */
   async #handBack(daemon: SupervisedDaemon): Promise<void> {
-    this.#claims.release()
+    await this.#changeClaim(async () => this.#claims.release())
     const deadline = this.#clock.bootMs() + HAND_BACK_LIMIT_MS
-    while (!daemon.hasEnded && this.#clock.bootMs() < deadline && (await this.#orFalse(this.#claims.hasOthers()))) {
+    const hasOthers = () => this.#orElse(false, () => this.#claims.hasOthers())
+    while (!daemon.hasEnded && this.#clock.bootMs() < deadline && (await hasOthers())) {
       await delay(this.#clock, CLAIMS_POLL_MS)
     }
   }
 
-  #onMessage(message: DaemonMessage): void {
+  #onMessage(daemon: SupervisedDaemon, message: DaemonMessage): void {
     if (message.type === 'heartbeat') {
-      this.#readyFile.set(message.isReady)
-    } else if (message.type === 'stopped-predecessor') {
-      this.#hasStoppedPredecessor = true
-    } else if (message.type === 'started') {
+      if (!daemon.hasReported('handed-over')) this.#onHeartbeat(message)
+      return
+    }
+    if (message.type === 'started') {
       this.#hasHadNode = true
-      this.#hasStoppedPredecessor = false
+      this.#isStandingBy = false
       this.#killedStarts = 0
       this.#backoff.reset()
-      if (!this.#isStopping) void this.#orFalse(this.#claims.claim())
+    }
+    const takesNode = message.type === 'started' || message.type === 'replacing'
+    if (takesNode && this.#settings !== 'proven' && !this.#isStopping) {
+      void this.#changeClaim(() => this.#claims.claimOnTrial())
+    }
+  }
+
+  #onHeartbeat({ isReady, isProven }: DaemonStanding): void {
+    if (isProven && this.#settings !== 'proven' && !this.#isStopping) {
+      this.#settings = 'proven'
+      void this.#changeClaim(() => this.#claims.claim())
+    }
+    if (!this.#isStandingBy) this.#readyFile.set(isReady && this.#settings === 'proven')
+  }
+
+  #hasFailedTrial(daemon: SupervisedDaemon): boolean {
+    const hasTakenNode = daemon.hasReported('replacing') || daemon.hasReported('started')
+    return hasTakenNode && this.#settings !== 'proven' && !daemon.hasReported('handed-over')
+  }
+
+  /** The older supervisor starts its daemon as soon as the claim has no lock. That daemon reports the reason. */
+  async #giveNodeBack({ how }: DaemonExit): Promise<void> {
+    this.#settings = 'failed'
+    await this.#orElse(undefined, async () => explainChange(this.#stateDirectory, `the new daemon ${how}`))
+    await this.#changeClaim(async () => this.#claims.release())
+  }
+
+  /** Waits for the claim of the successor's supervisor, which may have failed already. `known`: the latest one before. */
+  async #awaitNewClaim(known: string | undefined): Promise<void> {
+    const deadline = this.#clock.bootMs() + CLAIM_LIMIT_MS
+    let hasAppeared = false
+    while (!hasAppeared && !this.#isStopping && this.#clock.bootMs() < deadline && !(await this.#isSuperseded())) {
+      hasAppeared = (await this.#latestOtherClaim()) !== known
+      await this.#pause(CLAIMS_POLL_MS) // a claim that has just appeared gets its lock in this time
     }
   }
 
   async #pauseAfter(daemon: SupervisedDaemon, { code, how }: DaemonExit): Promise<void> {
-    if (daemon.hasReported('handed-over')) {
-      const deadline = this.#clock.bootMs() + CLAIM_LIMIT_MS
-      while (!this.#isStopping && this.#clock.bootMs() < deadline && !(await this.#isSuperseded())) {
-        await this.#pause(CLAIMS_POLL_MS)
-      }
-    } else if (daemon.hasReported('started') || (code === null && ++this.#killedStarts <= MAX_KILLED_STARTS)) {
+    if (daemon.hasReported('started') || (code === null && ++this.#killedStarts <= MAX_KILLED_STARTS)) {
       // The line follows the start of the next daemon, which must not wait for the logger to load.
       setImmediate(() => this.#log().error('daemon-died', `the daemon (pid ${daemon.pid}) ${how}; restarted it`))
     } else if (!(await this.#isSuperseded())) {
-      const delayMs = this.#backoff.next()
+      const delayMs = daemon.hasReported('replacing') ? 0 : this.#backoff.next()
       this.#log().warn('daemon-start-failed', `the daemon ${how} during its start; the next start is in ${delayMs} ms`)
       await this.#pause(delayMs)
     }
@@ -153,16 +232,24 @@ class Supervisor {
   }
 
   #isSuperseded(): Promise<boolean> {
-    return this.#orFalse(this.#claims.isSuperseded())
+    return this.#orElse(false, () => this.#claims.isSuperseded())
+  }
+
+  #latestOtherClaim(): Promise<string | undefined> {
+    return this.#orElse(undefined, async () => this.#claims.latestOther())
+  }
+
+  #changeClaim(change: () => Promise<void>): Promise<void> {
+    return this.#claimChanges.run(() => this.#orElse(undefined, change))
   }
 
   /** A fault of the state directory must not leave the node without a daemon, so the supervisor then acts as the only one. */
-  async #orFalse(work: Promise<unknown>): Promise<boolean> {
+  async #orElse<Result>(alone: NoInfer<Result>, work: () => Promise<Result>): Promise<Result> {
     try {
-      return (await work) === true
+      return await work()
     } catch (error) {
       this.#log().warn('claims-unusable', `cannot check for other supervisors of this node: ${inOneLine(error)}`)
-      return false
+      return alone
     }
   }
 }

@@ -55,9 +55,10 @@ export class Predecessor {
 
   /**
    * Makes the daemon of a state directory end without removing anything, by the messages of a takeover that succeeds. Resolves
-   * when it has ended; with false if no daemon listens. @throws as {@link connect}
+   * when it has ended; with false if no daemon listens. `beforeEnd` is called when the daemon has agreed to end.
+   * @throws as {@link connect}
    */
-  static async stop(files: Files, own: Successor): Promise<boolean> {
+  static async stop(files: Files, own: Successor, beforeEnd: () => void = () => {}): Promise<boolean> {
     const channel = await openChannel(files)
     if (channel === null) return false
     try {
@@ -67,6 +68,7 @@ export class Predecessor {
         refuseOtherUnit(first, own)
         await step(channel, Promise.resolve({ type: 'started' }), 'forward')
       } else if (first.type !== 'abort' || first.canStop !== true) throw errorOf(first)
+      beforeEnd()
       await step(channel, Promise.resolve({ type: 'ready' }), 'done')
       await channel.awaitExit()
       return true

@@ -4,15 +4,14 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
-import { parsePlainJson } from '../../config/json-document.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { NO_ANNOTATED_ADDRESSES } from '../../model/lease/assignment.ts'
 import { type LeaseStore, withDeadline } from '../../model/lease/lease-store.ts'
 import type { StateDirectory } from '../../model/state/state-directory.ts'
-import { refuseGroupPolicy } from '../backend/userspace/overlay-device.ts'
 import { type InheritedNode, RestartNeededError } from '../node/inherited-node.ts'
 import { isOutage } from '../node/start-config.ts'
+import { isSameConfig } from '../node/way-back.ts'
 import type { SupervisorLink } from '../supervisor/link.ts'
 import { Predecessor, type Successor } from './predecessor.ts'
 
@@ -26,6 +25,8 @@ export interface SuccessionOptions {
   readonly log: Log
   /** Rejects with the error that a start on this host would have with the network config. */
   readonly checkStart: (rawConfig: string) => Promise<unknown>
+  /** Called just before the running daemon ends, with the network config that the node is to use from then on. */
+  readonly beforeEnd: (rawConfig: string) => void
 }
 
 /**
@@ -52,8 +53,7 @@ async function refuseNewSettings(running: InheritedNode, succession: SuccessionO
     if (running.store.isReachable || store.hasLocalConfig === true) {
       const rawConfig = await withDeadline(clock, store.readNetworkConfig(), store.name)
       decodeBackend(parseNetworkConfig(rawConfig))
-      const isSame = isDeepStrictEqual(parsePlainJson(rawConfig), parsePlainJson(running.config))
-      if (!isSame) throw new RestartNeededError('the network config has changed')
+      if (!isSameConfig(rawConfig, running.config)) throw new RestartNeededError('the network config has changed')
     }
     if (!running.store.isReachable || store.readAssignment === undefined) return
     const assignment = await withDeadline(clock, store.readAssignment(), store.name)
@@ -66,11 +66,9 @@ async function refuseNewSettings(running: InheritedNode, succession: SuccessionO
 }
 
 async function stopPredecessor(succession: SuccessionOptions): Promise<void> {
-  const { options, own, supervisor, store, clock, log, checkStart } = succession
+  const { options, own, store, clock, log, checkStart, beforeEnd } = succession
   const rawConfig = await withDeadline(clock, store.readNetworkConfig(), store.name)
-  if (options.dataplane === 'userspace') refuseGroupPolicy(decodeBackend(parseNetworkConfig(rawConfig)))
   await checkStart(rawConfig)
-  if (!(await Predecessor.stop(options, own))) return
-  supervisor.send({ type: 'stopped-predecessor' })
+  if (!(await Predecessor.stop(options, own, () => beforeEnd(rawConfig)))) return
   log.warn('predecessor-stopped', 'stopped the running daemon to apply the new settings; packets are lost for a moment')
 }

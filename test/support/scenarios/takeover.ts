@@ -11,6 +11,7 @@ import {
   writeConfig,
 } from '../lab/daemon-under-test.ts'
 import { FULL_RATE, SteadyPing } from '../lab/steady-ping.ts'
+import { signalAtLine } from './self-signal.ts'
 
 /** Both nodes run with these flags, and with these keys in the network config. Call inside a test. */
 export async function pingedNode(flags: readonly string[] = [], config: object = {}) {
@@ -32,15 +33,9 @@ export async function pingedNode(flags: readonly string[] = [], config: object =
     first: first!,
     ping: pings[0]!,
     successor: (...more: string[]) => startDaemon(host, [...flags, '--take-over', ...more]),
-    /** A successor that sends itself the signal when it logs the event: a signal from outside might come too late. */
+    /** A successor that sends itself the signal when it logs the event. */
     successorUntil: (event: string, signal: NodeJS.Signals) => {
-      const hook = `const write = process.stderr.write.bind(process.stderr)
-        process.stderr.write = (line, ...rest) => {
-          const hasRoom = write(line, ...rest)
-          if (line.includes('"event":"${event}"')) process.kill(process.pid, '${signal}')
-          return hasRoom
-        }`
-      const preload = `--import=data:text/javascript,${encodeURIComponent(hook)}`
+      const preload = signalAtLine(`"event":"${event}"`, signal)
       return new RunningDaemon(host, daemonArguments(host, [...flags, '--take-over']).toSpliced(1, 0, preload))
     },
     /** Ends the pings; resolves with the numbers of the lost ones. */

@@ -30,6 +30,13 @@ export const NODE_CONDITIONS = {
         ? 'the daemon restores it at the next resync, or at once after SIGHUP'
         : `remove the cause, and the daemon restores it: ${cause}`,
   }),
+  'change-failed': kind({
+    severity: 'degraded',
+    about: 'node',
+    example: ['node', { cause: 'UDP 192.0.2.1:4789 is in use by another program or by a kernel vxlan device' }],
+    message: ({ cause }) => `a change has failed, and the node uses the settings that last worked: ${cause}`,
+    remedy: () => 'undo the change, or remove the cause and restart the daemon (in a rollout: delete the new pod)',
+  }),
   'workers-restarted': kind({
     severity: 'notice',
     about: 'driver',

@@ -4,8 +4,19 @@ import { expect, test, vi } from 'vitest'
 import { ChangeSignal } from '../../../../src/base/change-signal.ts'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
 import type { AgentOptions } from '../../../../src/daemon/node/agent-options.ts'
+import { WayBack } from '../../../../src/daemon/node/way-back.ts'
+import type { LinkInfo } from '../../../../src/host/ip.ts'
+import { StateDirectory } from '../../../../src/model/state/state-directory.ts'
 import { condition } from '../../../../src/model/status/conditions.ts'
-import { CONFIG, type Host, makeHost, remote, running, stopped } from '../../../support/host/agent-host.ts'
+import {
+  CONFIG,
+  FakeHostWork,
+  type Host,
+  makeHost,
+  remote,
+  running,
+  stopped,
+} from '../../../support/host/agent-host.ts'
 
 const NO_TUN = new FlanneletteError('tun-unavailable', 'no /dev/net/tun')
 
@@ -94,4 +105,34 @@ test('a start that fails beside another daemon, or beside the subnet.env of flan
   expect(await toldByFailedStart(host, new FlanneletteError('port-busy', 'the port is busy'))).toEqual([])
   rmSync(`${host.directory}/state`, { recursive: true })
   expect(await toldByFailedStart(host, NO_TUN)).toEqual([])
+})
+
+test.each([
+  [['UP', 'LOWER_UP'], []],
+  [['UP', 'NO-CARRIER'], ['the start has failed: the port is busy']],
+])('a busy port is reported unless a process holds the overlay device (%s)', async (flags, expected) => {
+  const { host } = await stopped()
+  const link = { ifname: 'flannel.1', flags } as unknown as LinkInfo
+  const underlayWatch = { watch: () => ({ stop: () => {} }), readLink: async () => link }
+  const busy = new FlanneletteError('port-busy', 'the port is busy')
+  expect(await toldByFailedStart(host, busy, { underlayWatch })).toEqual(expected)
+})
+
+test('a change that fails says nothing, because the way back follows', async () => {
+  const { host } = await stopped()
+  host.shared.config = CONFIG.replace('vxlan', 'udp')
+  const wayBack = new WayBack({ ...host, state: new StateDirectory(`${host.directory}/state`, host.log) })
+  expect(await toldByFailedStart(host, NO_TUN, { wayBack })).toEqual([])
+})
+
+test('a node whose pods have another subnet is unavailable from its start until their bridge is gone', async () => {
+  const host = makeHost()
+  const hostWork = new FakeHostWork()
+  hostWork.missing = [condition('pod-bridge-stale', 'cni0', { cause: 'cni0 is stale', remedy: 'drain the node' })]
+  const { agent, told } = boot(host, { hostWork })
+  await agent.start()
+  expect(told).toEqual(['cni0 is stale; drain the node'])
+  hostWork.missing = []
+  await host.clock.advance(2000)
+  expect(told.at(-1)).toBe('up')
 })

@@ -37,3 +37,21 @@ test('old claims are removed, except those of supervisors that run', async () =>
   }
   expect(claimsIn(directory).map(({ name }) => name)).toEqual(['pod12', 'pod11', 'pod10', 'pod9', 'pod2'])
 })
+
+test('a claim on trial supersedes without replacing, and a restart finds it failed', async () => {
+  const directory = temporaryDirectory()
+  const old = await started(directory, 'old')
+  await old.claim()
+  const next = await started(directory, 'next')
+  await next.claimOnTrial()
+  expect(await old.isSuperseded()).toBe(true)
+  expect(await old.isReplaced()).toBe(false)
+
+  next.release()
+  expect(await new SupervisorClaims(directory, 'next').resume()).toBe('failed')
+  expect(await old.isSuperseded()).toBe(false)
+
+  await (await started(directory, 'corrected')).claim()
+  expect(await old.isReplaced()).toBe(true)
+  expect(claimsIn(directory).map(({ name }) => name)).toEqual(['corrected', 'old'])
+})

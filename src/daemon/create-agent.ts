@@ -1,0 +1,148 @@
+import { formatAddress } from '../../dataplane/index.ts'
+import type { ChangeSignal } from '../base/change-signal.ts'
+import type { Clock } from '../base/clock.ts'
+import { type ClosableLog, silentLog } from '../base/log.ts'
+import { SharedDescriptors } from '../base/shared-descriptors.ts'
+import { withoutFlagVariables } from '../config/flag-values.ts'
+import type { RunOptions } from '../config/options.ts'
+import { keyFileOf } from '../config/wireguard-options.ts'
+import { readLink } from '../host/ip.ts'
+import { ipipObstacle } from '../host/ipip-support.ts'
+import { isRoute, isRouting, type sharedMonitor } from '../host/route-monitor.ts'
+import { routeTable } from '../host/routes/route-table.ts'
+import { selectUnderlay } from '../host/underlay/select.ts'
+import { vxlanObstacle } from '../host/vxlan-support.ts'
+import type { OwnInstance } from '../model/instances/own-instance.ts'
+import type { StateDirectory } from '../model/state/state-directory.ts'
+import type { LeaseStanding } from './backend/backend.ts'
+import { ExtensionJournal } from './backend/extension/journal.ts'
+import { KernelVtep } from './backend/kernel/kernel-vtep.ts'
+import { type BackendHost, openBackend, reportUnopened } from './backend/open-backend.ts'
+import type { RouteTools } from './backend/routes/peer-routes.ts'
+import { UserspaceBackend } from './backend/userspace/userspace.ts'
+import { HostIntegration } from './node/host-integration.ts'
+import type { InheritedNode } from './node/inherited-node.ts'
+import { NodeAgent } from './node/node-agent.ts'
+import { resourcesOf } from './node/node-plan.ts'
+import { leaseStanding } from './node/node-report.ts'
+import { ResumeCheck } from './node/resume.ts'
+import type { WayBack } from './node/way-back.ts'
+import { Liveness } from './observe/liveness.ts'
+import type { MeteredStore } from './store/metered-store.ts'
+import type { SupervisorLink } from './supervisor/link.ts'
+
+/** What a process has before it opens its store. */
+export interface ProcessContext {
+  readonly options: RunOptions
+  readonly clock: Clock
+  readonly log: ClosableLog
+  readonly liveness: Liveness
+  /** Signals the log's events, and the changes of the node's report that are not logged. */
+  readonly changes: ChangeSignal
+  /** Starts a watch over the host's links, addresses, routes, rules and settings of forwarding. */
+  readonly watchHost: ReturnType<typeof sharedMonitor>
+  /** `null` without `--supervise`. */
+  readonly supervisor: SupervisorLink | null
+}
+
+/** What the parts of a daemon share. */
+export interface Context extends ProcessContext {
+  readonly store: MeteredStore
+  readonly state: StateDirectory
+  readonly instance: OwnInstance
+  readonly descriptors: SharedDescriptors
+  readonly inherited: InheritedNode | undefined
+  readonly wayBack: WayBack
+}
+
+export function createAgent(context: Context): NodeAgent {
+  const { options, clock, log, store, state, instance, inherited, wayBack, changes, watchHost: watch } = context
+  const resume = new ResumeCheck({ clock, monotonicMs: () => performance.now(), validate: () => agent.wake() })
+  const routes = { log, clock, table: routeTable(), watch }
+  const host = backendHost(context, routes, {
+    onStall: (stallMs) => resume.mayResume(stallMs),
+    standing: () => leaseStanding(agent.report()),
+  })
+  const agent: NodeAgent = new NodeAgent({
+    store,
+    openBackend: (config) => openBackend(config, host),
+    unopenedBackend: reportUnopened(host),
+    state,
+    inherited,
+    wayBack,
+    hostWork: new HostIntegration({
+      ...options,
+      clock,
+      log,
+      instance,
+      changes,
+      watch: (kick) => watch(kick, isRouting),
+      watchLinks: (kick) => watch(kick, (line) => !isRoute(line)),
+      report: () => agent.report(),
+    }),
+    claimResources: (plan, backend) => instance.claimResources(resourcesOf(plan, backend)),
+    ipMasq: options.ipMasq,
+    clock,
+    log,
+    changes,
+    random: Math.random,
+    selectUnderlay: (request) => selectUnderlay(options, request),
+    underlayWatch: { watch: (kick) => watch(kick, (line) => !isRoute(line)), readLink },
+    claimIdentity: (publicIp) => instance.claimIdentity({ publicIp: formatAddress(publicIp), store: store.name }),
+    publicAddresses: [options.publicIp, options.publicIpv6].filter((address) => address !== undefined),
+    tunnelFlags: options.tunnelFlags,
+    udpFlags: options.udpFlags,
+    subnetFile: options.subnetFile,
+    ...(options.dockerOptsFile === undefined ? {} : { dockerOptsFile: options.dockerOptsFile }),
+    resyncMs: options.iptablesResyncSeconds * 1000,
+    renewMarginMs: options.renewMarginMinutes * 60_000,
+  })
+  return agent
+}
+
+type BackendContext = Omit<Context, 'state' | 'instance' | 'wayBack'>
+
+/** Returns a host on which a backend can be prepared beside a running daemon: it shares nothing, and logs nothing. */
+export function hostForCheck(context: Omit<BackendContext, 'descriptors' | 'inherited'>): BackendHost {
+  const log = { ...silentLog, close: () => {} }
+  const own = { log, descriptors: new SharedDescriptors(), liveness: new Liveness(), inherited: undefined }
+  const routes = { log, clock: context.clock, table: routeTable(), watch: context.watchHost }
+  return backendHost({ ...context, ...own }, routes, {
+    onStall: async () => false,
+    standing: () => ({ isCurrent: false, isOwnExpired: false, unusedSubnets: [] }),
+  })
+}
+
+function backendHost(
+  { options, clock, log, store, descriptors, inherited, liveness, changes }: BackendContext,
+  routes: RouteTools,
+  { onStall, standing }: { onStall: (stallMs: number) => Promise<boolean>; standing: () => LeaseStanding },
+): BackendHost {
+  const { dataplane, udpChecksum, userspace: settings, stateDirectory } = options
+  const { replacesFlannel } = store
+  const onChange = changes.notify
+  return {
+    log,
+    dataplane,
+    kernel: (why) => new KernelVtep({ log, clock, udpChecksum, why }),
+    userspace: (why) =>
+      new UserspaceBackend({ settings, tools: routes, descriptors, liveness, why, onStall, onChange, replacesFlannel }),
+    isDataplaneSet: options.isDataplaneSet,
+    vxlanObstacle,
+    ipipObstacle,
+    isTakeover: inherited !== undefined,
+    routes,
+    wireguard: () => {
+      const { wireguard, subnetFile } = options
+      return { ...wireguard, keyFile: keyFileOf(subnetFile, wireguard.keyFile, process.env.WIREGUARD_KEY_FILE) }
+    },
+    cloud: () => {
+      const resyncMs = options.cloudResyncSeconds * 1000
+      return { log, clock, random: Math.random, environment: process.env, stateDirectory, resyncMs, standing, onChange }
+    },
+    extension: () => {
+      const environment = withoutFlagVariables(process.env)
+      return { log, environment, journal: new ExtensionJournal(stateDirectory, log) }
+    },
+  }
+}

@@ -1,0 +1,81 @@
+// Tries the backend of a new config beside the running daemon, before that is stopped: its programs, keys, driver, devices and
+// ports. A device or port that the running daemon holds cannot be tried, so a spare one stands in for it.
+import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
+import { FlanneletteError } from '../../base/errors.ts'
+import type { BackendConfig } from '../../config/backend-config.ts'
+import { type LinkInfo, showJson } from '../../host/ip.ts'
+import { tryPort } from '../backend/kernel/vtep-device.ts'
+import { mapTunnels, type NodePlan, vtepsOf } from '../backend/node.ts'
+import { type BackendHost, openBackend } from '../backend/open-backend.ts'
+import { TRIAL_DEVICE } from '../backend/userspace/overlay-device.ts'
+
+export interface BackendCheck {
+  readonly config: BackendConfig
+  readonly node: NodePlan
+  /** The backend of the running daemon. */
+  readonly running: BackendConfig
+  /** It must share no descriptors with the daemon of this process. */
+  readonly host: BackendHost
+}
+
+/** Leaves nothing on the host. @throws FlanneletteError as `Backend.prepare` */
+export async function checkBackend({ config, node, running, host }: BackendCheck): Promise<void> {
+  // The preparation of this backend runs a command of the operator, which may change the host.
+  if (config.plain?.type === 'extension') return
+  const backend = await openBackend(config, host)
+  const { dataplane } = backend.report()
+  const plan = await withSpares(node, running)
+  try {
+    await backend.prepare(plan)
+  } catch (error) {
+    // A route into the running device conflicts with the spare one only. The check of the host has used the real names.
+    if (!(error instanceof FlanneletteError) || error.code !== 'network-overlap') throw error
+  } finally {
+    await backend.stop('keep')
+  }
+  if (dataplane === 'kernel') await checkKernelDevice(plan, host)
+  if (dataplane === 'wireguard') await checkWireguardPorts(plan)
+}
+
+async function withSpares(node: NodePlan, running: BackendConfig): Promise<NodePlan> {
+  const heldDevices = [running.deviceName, running.ipv6DeviceName].filter(Boolean)
+  const heldPorts = [running.port, running.ipv6Port].filter(Boolean)
+  const sparePort = await findFreePort()
+  const tunnels = mapTunnels(node.tunnels, (tunnel, index) => {
+    const { deviceName, port = node.port } = tunnel
+    return {
+      ...tunnel,
+      deviceName: heldDevices.includes(deviceName) ? `${TRIAL_DEVICE}${index}` : deviceName,
+      port: heldPorts.includes(port) ? sparePort : port,
+    }
+  })
+  return { ...node, tunnels }
+}
+
+async function findFreePort(): Promise<number> {
+  const socket = createSocket('udp4')
+  await once(socket.bind(0), 'listening')
+  const { port } = socket.address()
+  await once(socket.close(), 'close')
+  return port
+}
+
+/** The preparation creates no device, and leaves the port out on a host that has a VXLAN device. */
+async function checkKernelDevice(plan: NodePlan, host: BackendHost): Promise<void> {
+  const obstacle = await (plan.encapsulation === 'ipip' ? host.ipipObstacle() : host.vxlanObstacle())
+  if (obstacle !== null) {
+    throw new FlanneletteError('host-command', obstacle, { remedy: 'use --dataplane userspace, which needs none' })
+  }
+  if (plan.encapsulation === 'ipip') return
+  const devices = await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'vxlan'])
+  const sharedPorts = devices.map(({ linkinfo }) => linkinfo?.info_data?.port)
+  for (const vtep of vtepsOf(plan)) if (!sharedPorts.includes(vtep.port)) await tryPort(vtep)
+}
+
+/** The preparation leaves the port out if the device exists. A device listens in both families. */
+async function checkWireguardPorts(plan: NodePlan): Promise<void> {
+  for (const { port } of vtepsOf(plan)) {
+    for (const underlayAddress of [0, 0n]) await tryPort({ port, underlayAddress })
+  }
+}

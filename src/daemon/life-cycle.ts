@@ -1,0 +1,175 @@
+import { setTimeout } from 'node:timers/promises'
+import { pausable } from '../base/clock.ts'
+import { EXIT, FlanneletteError } from '../base/errors.ts'
+import { isReady } from '../model/status/node-state.ts'
+import { outlivesDaemon } from './backend/node.ts'
+import { type Context, createAgent } from './create-agent.ts'
+import { awaitHealth, awaitTrial } from './node/inherited-node.ts'
+import type { NodeAgent } from './node/node-agent.ts'
+import { Operations, type ServePage } from './observe/operations.ts'
+import type { MeteredStore } from './store/metered-store.ts'
+import { reportReady } from './takeover/detach.ts'
+import { Handover, type SuccessorProcess } from './takeover/handover.ts'
+import type { Predecessor, Successor } from './takeover/predecessor.ts'
+
+/**
+ * Longest time that a stop may take, milliseconds: a supervisor kills the daemon after 10 s or more. Removal runs programs,
+ * each of which may wait on a busy host.
+ */
+const STOP_LIMIT_MS = { keep: 1500, remove: 8000 } as const
+
+/** Time for which a supervised daemon must stay alive before the supervisor of its predecessor stops standing by, milliseconds. */
+const PROBATION_MS = 2000
+
+/** What stays the same when a process starts its node again after a failed change. */
+interface Setting extends Omit<Context, 'store'> {
+  readonly own: Successor
+  readonly servePage: ServePage
+  /** Resolves with the name of the signal that stops the node. */
+  readonly signal: Promise<string>
+  /** True if this supervised daemon has made another one end. After a failure the supervisors then decide who goes back. */
+  readonly isReplacement: () => boolean
+}
+
+export interface Daemon extends Setting, Context {
+  readonly agent: NodeAgent
+  readonly operations: Operations
+  readonly handover: Handover
+}
+
+/** Makes the parts that serve one start of the node. */
+export function assemble(setting: Setting, store: MeteredStore): Daemon {
+  const { options, clock, log, descriptors, own, supervisor } = setting
+  const context = { ...setting, store }
+  const agentClock = pausable(clock)
+  const agent = createAgent({ ...context, clock: agentClock })
+  const handover = new Handover({ agent, clock: agentClock, descriptors, log, daemon: own })
+  const operations = new Operations({
+    ...context,
+    run: options,
+    service: own.service,
+    // flanneld holds the port of the probes until its pod is deleted, which waits for this one to be ready.
+    awaitsPorts: supervisor !== null && store.replacesFlannel,
+    report: () => agent.report(),
+    onTakeover: (stream) => void handover.accept(stream),
+  })
+  return { ...context, agent, operations, handover }
+}
+
+/** Starts the outputs before the node, so that probes and clients see the start. */
+export async function start({ options, operations, agent, log }: Daemon): Promise<void> {
+  if (options.takeOver) log.info('takeover-skipped', 'found no running daemon to take over from: starting the node')
+  await operations.listen()
+  await operations.start()
+  await agent.start()
+}
+
+/** Starts the node beside the running daemon, which answers probes and clients until then. A failure removes nothing. */
+export async function takeOver(daemon: Daemon, predecessor: Predecessor, beforeEnd: (rawConfig: string) => void) {
+  const { agent, operations, instance, descriptors, signal, clock, log } = daemon
+  const { node, version } = predecessor.offer
+  log.info('taking-over', `taking the node over from ${predecessor.name}, version ${version}`)
+  const becomeReady = async () => {
+    await agent.start()
+    await awaitHealth(node, () => agent.report(), clock)
+    await operations.listen()
+  }
+  const lost = agent.lost.then((error) => Promise.reject(error))
+  const unlessEnded = (work: Promise<void>) => Promise.race([work, lost, interruption(signal)])
+  try {
+    await predecessor.relieve(unlessEnded(becomeReady()), () => descriptors.taken)
+    const forwarding = descriptors.setStandby(false)
+    log.info('takeover-trial', `forwarding in place of ${predecessor.name}, which stands by`)
+    const trial = unlessEnded(forwarding.then(() => awaitTrial(() => agent.report(), clock)))
+    await predecessor.replace(trial.then(() => beforeEnd(node.config)))
+  } catch (error) {
+    daemon.wayBack.endTrial() // the running daemon continues
+    await Promise.allSettled([operations.release(), stopAgent(daemon, 'keep')])
+    throw error
+  }
+  await instance.takeOver()
+  await operations.start()
+  descriptors.closeUntaken()
+  log.info('took-over', `took the node over from ${predecessor.name}`)
+}
+
+/** Runs the node until it is stopped, lost or taken over. Resolves with the exit code. */
+export async function serve(daemon: Daemon, starting: Promise<void>): Promise<number> {
+  const { options, agent, operations, handover, instance, signal, log, wayBack } = daemon
+  const running = awaitStart(daemon, starting).then(() => agent.lost)
+  let hasHandedOver = false
+  try {
+    const event = await Promise.race([running, agent.lost, signal, handover.done])
+    if (typeof event === 'object' && 'peerPid' in event) {
+      hasHandedOver = true
+      return await leave(daemon, event)
+    }
+    handover.cancel()
+    // A stop is no failure of a change. But an older supervisor that takes the node back needs the config that worked.
+    if (!daemon.isReplacement()) wayBack.endTrial()
+    if (event instanceof FlanneletteError) return EXIT.failed
+    operations.stopping()
+    const { onExit } = options
+    const { node } = agent.report()
+    const kept = node === null || outlivesDaemon(node) ? 'device, routes and rules stay' : 'rules stay'
+    log.info('stopping', `${event}: stopping, ${onExit === 'keep' ? kept : 'removing all'}`)
+    const isIncomplete = !(await stopAgent(daemon, onExit)) && onExit === 'remove'
+    if (isIncomplete) log.error('removal-incomplete', 'cannot remove everything in time; run: flannelette cleanup')
+    log.close(['stopped', 'stopped'])
+    return isIncomplete ? EXIT.failed : EXIT.ok
+  } finally {
+    if (!hasHandedOver) {
+      operations.stop()
+      instance.unregister()
+    }
+  }
+}
+
+/** Reports the end of the start. Resolves when a change has passed its trial. @throws after it has stopped the node */
+async function awaitStart(daemon: Daemon, starting: Promise<void>): Promise<void> {
+  const { options, agent, operations, supervisor, wayBack, inherited } = daemon
+  let hasPassed = false
+  const started = starting.then(() => {
+    if (agent.report().stage !== 'running') return // the start was stopped
+    operations.ready()
+    if (options.detach) reportReady()
+    supervisor?.started(() => ({
+      isReady: operations.isIdle || isReady(agent.report().conditions),
+      isProven: hasPassed && !wayBack.hasOldConfig,
+    }))
+  })
+  try {
+    const probationMs = daemon.isReplacement() ? PROBATION_MS : 0
+    await wayBack.watch(started, { report: () => agent.report(), probationMs, mustForward: inherited === undefined })
+  } catch (error) {
+    // A start that fails has undone itself. One that is late still holds device and ports, which the way back needs.
+    if (agent.report().stage === 'stopping' || !wayBack.isOnTrial) throw error
+    await Promise.allSettled([stopAgent(daemon, 'keep')])
+    await Promise.race([Promise.allSettled([started]), setTimeout(STOP_LIMIT_MS.keep, null, { ref: false })])
+    throw error
+  }
+  hasPassed = true
+  supervisor?.beat()
+}
+
+/** Ends this daemon after a takeover. The last probes are answered first: they must not see a node that stops. */
+async function leave(daemon: Daemon, { peerPid, peerName }: SuccessorProcess): Promise<number> {
+  daemon.supervisor?.send({ type: 'handed-over' })
+  await daemon.operations.release(peerPid)
+  await stopAgent(daemon, 'keep')
+  daemon.log.close(['handed-over', `handed the node over to ${peerName}`])
+  return EXIT.ok
+}
+
+/** Resolves with whether the stop ended within its time limit. */
+async function stopAgent({ agent, log }: Daemon, mode: 'keep' | 'remove'): Promise<boolean> {
+  const limitMs = STOP_LIMIT_MS[mode]
+  const outcome = await Promise.race([agent.stop(mode), setTimeout(limitMs, 'late', { ref: false })])
+  if (outcome === 'late') log.warn('stop-cut-off', `stopping took longer than ${limitMs} ms and was aborted`)
+  return outcome !== 'late'
+}
+
+/** @throws FlanneletteError `interrupted` at the signal */
+export async function interruption(signal: Promise<string>): Promise<never> {
+  throw new FlanneletteError('interrupted', `${await signal} interrupted the takeover`)
+}

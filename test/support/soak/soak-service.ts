@@ -54,9 +54,9 @@ export class SoakService {
 
   #spawn(more: readonly string[]): ChildProcess {
     clearTimeout(this.#restart)
-    const [program, ...args] = [...this.#argv, ...more]
+    const [program, ...args] = this.#argv
     const log = openSync(this.#logFile, 'a')
-    const daemon = spawn(program!, args, { stdio: ['ignore', log, log] })
+    const daemon = spawn(program!, [...args, ...more], { stdio: ['ignore', log, log] })
     closeSync(log)
     const startedMs = performance.now()
     this.starts += 1

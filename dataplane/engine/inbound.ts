@@ -44,6 +44,7 @@ import { decrementTtl } from './inner/ttl.ts'
 import { Coalescer } from './offload/coalesce.ts'
 import { TunGsoSupport } from './offload/tun-gso-support.ts'
 import { TunWriter } from './offload/tun-writer.ts'
+import { UnsegmentedPackets } from './offload/unsegmented.ts'
 import type { DirectionOptions } from './options.ts'
 import type { PeerAddresses } from './source-check/peer-addresses.ts'
 import { RejectedSources } from './source-check/rejected-sources.ts'
@@ -79,6 +80,7 @@ export class Inbound {
   readonly #slots: ReceiveSlots
   readonly #writer: TunWriter
   readonly #coalescer: Coalescer
+  readonly #unsegmented: UnsegmentedPackets
   readonly #sourceCheck: SourceCheck
   readonly rejectedSources: RejectedSources
   readonly #peerAddresses: PeerAddresses
@@ -88,7 +90,6 @@ export class Inbound {
   #answerCount = 0
   readonly #packet = new InnerPacket()
   #datagramSerial = 0
-  #mtu: number
   #sink: StepSink | null = null
   /** True if frames may pass without a separate check of each: the sink treats their flow as one, and no TTL is decremented. */
   #mayExtend: boolean
@@ -103,7 +104,7 @@ export class Inbound {
     this.#encapsulation = encapsulation
     this.#encapBytes = encapsulation.headerBytes
     this.#counters = counters
-    this.#mtu = settings.mtuBytes
+    this.#unsegmented = new UnsegmentedPackets(memory.view, settings.mtuBytes)
     this.#mayExtend = !encapsulation.countsHop
     this.#slots = new ReceiveSlots(memory, SLOTS)
     const support = new TunGsoSupport(counters, settings)
@@ -122,7 +123,7 @@ export class Inbound {
   }
 
   setMtu(mtuBytes: number): void {
-    this.#mtu = mtuBytes
+    this.#unsegmented.mtuBytes = mtuBytes
   }
 
   setSink(sink: StepSink | null): void {
@@ -259,8 +260,8 @@ export class Inbound {
   #packetsInRejected(at: number, length: number, segmentSize: number): number {
     const packet = this.#packet
     if (packet.read(this.#view, at, length) !== null || packet.headerBytes === 0) return 1
-    if (!this.#isLarge(segmentSize) || verifyTransport(this.#memory, packet) !== CHECKSUM_PARTIAL) return 1
-    return packet.segments(this.#gsoSize(segmentSize))
+    if (!this.#unsegmented.isSuperPacket(packet, segmentSize)) return 1
+    return verifyTransport(this.#memory, packet) === CHECKSUM_PARTIAL ? this.#unsegmented.count(packet, segmentSize) : 1
   }
 
   /** Step 2: tunnel header, inner IP header, and whether the whole inner packet is there. */
@@ -316,7 +317,7 @@ export class Inbound {
     }
     if (state === CHECKSUM_PARTIAL) {
       this.#counters.add(PARTIAL, 1)
-      if (this.#isLarge(segmentSize)) return this.#superPacket(id, frameBytes, segmentSize)
+      if (this.#unsegmented.isSuperPacket(packet, segmentSize)) return this.#superPacket(id, frameBytes, segmentSize)
     }
     if (state === CHECKSUM_GOOD || state === CHECKSUM_PARTIAL) {
       this.#coalescer.offer(id, packet, frameBytes, state === CHECKSUM_PARTIAL)
@@ -329,28 +330,14 @@ export class Inbound {
     return 1
   }
 
-  /** Returns whether the packet exceeds the MTU, or holds several datagrams of a pod's UDP_SEGMENT that fit it together. */
-  #isLarge(segmentSize: number): boolean {
-    const { length, headerBytes, protocol } = this.#packet
-    if (length > this.#mtu) return true
-    return protocol === ipv4.PROTOCOL_UDP && segmentSize > 0 && length - headerBytes > segmentSize
-  }
-
-  /** Payload bytes of each segment of a large packet; 0 without segments, as for UDP that the kernel fragments. */
-  #gsoSize(segmentSize: number): number {
-    const { length, headerBytes, protocol } = this.#packet
-    if (length === headerBytes) return 0
-    return segmentSize > 0 || protocol === ipv4.PROTOCOL_UDP ? segmentSize : Math.max(0, this.#mtu - headerBytes)
-  }
-
   /** Writes the super-packet of a peer's kernel as a super-packet: the receiving kernel takes it whole. */
   #superPacket(id: number, frameBytes: number, segmentSize: number): number {
     const packet = this.#packet
     const isTcp = packet.protocol === ipv4.PROTOCOL_TCP
     const gsoTcp = packet.version === 4 ? virtioNet.GSO_TCPV4 : virtioNet.GSO_TCPV6
-    const gsoSize = this.#gsoSize(segmentSize)
+    const gsoSize = this.#unsegmented.gsoSize(packet, segmentSize)
     const gsoType = gsoSize === 0 ? virtioNet.GSO_NONE : isTcp ? gsoTcp : virtioNet.GSO_UDP_L4
-    const packets = packet.segments(gsoSize)
+    const packets = this.#unsegmented.count(packet, segmentSize)
     this.#coalescer.flushFlow(packet)
     this.#writer.setOffloaded(gsoType, gsoSize, packet.headerBytes, packet.ipBytes, checksumOffsetOf(packet.protocol))
     this.#writer.writeOffloaded(id, packet.at, packet.length, frameBytes, packets)

@@ -86,22 +86,47 @@ describe.each(FAMILIES)('a partial checksum, $name', ({ tcpPacket, udpPacket, se
 })
 
 describe.each(FAMILIES)('a TCP super-packet in one datagram, $name', ({ tcpPacket, ipBytes, gsoTcp }) => {
+  const leastMtu = gsoTcp === virtioNet.GSO_TCPV4 ? 576 : 1280
   const options = { payload: countingBytes(20_000), tcpOptions: countingBytes(12), identification: 7 }
   const packet = tcpPacket({ ...options, flags: tcp.FLAG_ACK | tcp.FLAG_PSH, checksum: 'partial' })
 
-  it('is written to be segmented at what fits the MTU', () => {
+  it('is written to be segmented at what fits the least MTU, and counts as packets that fill the tunnel’s', () => {
     const { written, b } = receivePackets([packet])
     expect(packetsIn(written)).toEqual([packet])
     expect(written[0]!.vnet).toEqual({
       flags: virtioNet.FLAG_NEEDS_CSUM,
       gsoType: gsoTcp,
       headerLength: ipBytes + 32,
-      gsoSize: MTU - ipBytes - 32,
+      gsoSize: leastMtu - ipBytes - 32,
       checksumStart: ipBytes,
       checksumOffset: tcp.CHECKSUM_OFFSET,
     })
-    for (const segment of written.flatMap(resplit)) expect(segment.length).toBeLessThanOrEqual(MTU)
+    for (const segment of written.flatMap(resplit)) expect(segment.length).toBeLessThanOrEqual(leastMtu)
     expect(b.counters.get('inbound.packets.passed')).toBe(15)
+  })
+
+  const pushed = { ...options, flags: tcp.FLAG_ACK | tcp.FLAG_PSH, checksum: 'partial' } as const
+  const payloadFor = (length: number, tcpBytes = 32) => countingBytes(length - ipBytes - tcpBytes)
+
+  it.each([MTU, leastMtu + 1])('may have only %i bytes, and then counts as one packet', (length) => {
+    const small = tcpPacket({ ...pushed, payload: payloadFor(length) })
+    const { written, b } = receivePackets([small])
+    expect(packetsIn(written)).toEqual([small])
+    expect(written[0]!.vnet).toMatchObject({ gsoType: gsoTcp, gsoSize: leastMtu - ipBytes - 32 })
+    expect(b.counters.get('inbound.packets.passed')).toBe(1)
+  })
+
+  it.each([
+    ['that fits the least MTU', { payload: payloadFor(leastMtu) }],
+    ['without PSH', { flags: tcp.FLAG_ACK }],
+    ['with urgent data', { flags: pushed.flags | tcp.FLAG_URG }],
+    ['with room for a signature', { tcpOptions: countingBytes(16), payload: payloadFor(MTU, 36) }],
+    ['with a complete checksum', { checksum: 'good' as const }],
+  ])('is not suspected in a packet %s', (_, difference) => {
+    const single = tcpPacket({ ...pushed, payload: payloadFor(MTU), ...difference })
+    const { written } = receivePackets([single])
+    expect(packetsIn(written)).toEqual([single])
+    expect(written[0]!.vnet.gsoType).toBe(virtioNet.GSO_NONE)
   })
 
   it('keeps its position among the other segments of its flow', () => {

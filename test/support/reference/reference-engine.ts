@@ -175,7 +175,7 @@ function frameOutcome({ bytes, from, tos, segmentSize }: Arriving, encapsulation
     if (typeof packet === 'string' || packet.headerBytes === 0) return dropped(reason, bytes.length)
     const inner = behind.slice(0, packet.length)
     if (checksumOf(inner, packet) !== 'partial') return dropped(reason, bytes.length)
-    return dropped(reason, bytes.length, finished(inner, packet, segmentSize, mtuOf(encapsulation)).length)
+    return dropped(reason, bytes.length, countOf(inner, packet, segmentSize, mtuOf(encapsulation)))
   }
   const fault = encapsulation === 'udp' ? null : faultOfVxlan(bytes)
   if (fault !== null) return refuse(fault)
@@ -191,8 +191,10 @@ function frameOutcome({ bytes, from, tos, segmentSize }: Arriving, encapsulation
     whole = withOneHopLess(whole, packet)
   }
   const checksum = packet.headerBytes === 0 ? 'unused' : checksumOf(whole, packet)
-  const out = checksum === 'partial' ? finished(whole, packet, segmentSize, mtuOf(encapsulation)) : [whole]
-  return { reason: null, packets: out.length, bytes: bytes.length, out, checksum }
+  if (checksum !== 'partial') return { reason: null, packets: 1, bytes: bytes.length, out: [whole], checksum }
+  const mtu = mtuOf(encapsulation)
+  const out = finished(whole, packet, segmentSize, mtu)
+  return { reason: null, packets: countOf(whole, packet, segmentSize, mtu), bytes: bytes.length, out, checksum }
 }
 
 /** Returns whether the packet is an ICMP error, not a redirect, that quotes the IP header of a packet to node A. */
@@ -252,10 +254,27 @@ function marked(packet: Uint8Array, { version, tos, optionsEnd }: Inspected, out
 function finished(packet: Uint8Array, facts: Inspected, segmentSize: number, mtu: number): readonly Uint8Array[] {
   const isTcp = facts.protocol === ipv4.PROTOCOL_TCP
   const isBatch = !isTcp && segmentSize > 0 && packet.length - facts.headerBytes > segmentSize
-  const isWhole = (packet.length <= mtu && !isBatch) || (!isTcp && segmentSize === 0)
-  if (isWhole) return [withChecksums(packet)]
-  const gsoSize = segmentSize > 0 ? segmentSize : mtu - facts.headerBytes
-  return packetsOf(superFromTun(packet, gsoSize))
+  const isSuper = packet.length > mtu || isBatch || (isTcp && segmentSize === 0 && isPushedData(packet, facts))
+  if (!isSuper || (!isTcp && segmentSize === 0)) return [withChecksums(packet)]
+  const gsoSize = segmentSize > 0 ? segmentSize : LEAST_MTU[facts.version]! - facts.headerBytes
+  return packet.length - facts.headerBytes > gsoSize
+    ? packetsOf(superFromTun(packet, gsoSize))
+    : [withChecksums(packet)]
+}
+
+const LEAST_MTU: Readonly<Record<number, number>> = { 4: 576, 6: 1280 }
+
+/** Returns whether a TCP packet has PSH, no SYN, RST or URG, and no more options than timestamps take. */
+function isPushedData(packet: Uint8Array, { version, ipBytes, headerBytes }: Inspected): boolean {
+  const flags = tcp.getFlags(viewOf(packet), ipBytes)
+  const isUsual = (flags & (tcp.FLAG_SYN | tcp.FLAG_RST | tcp.FLAG_URG)) === 0
+  return (flags & tcp.FLAG_PSH) !== 0 && isUsual && headerBytes <= (version === 4 ? 52 : 72)
+}
+
+/** Packets that one with a partial checksum counts as: TCP without a segment size as if its segments filled the MTU. */
+function countOf(packet: Uint8Array, facts: Inspected, segmentSize: number, mtu: number): number {
+  if (facts.protocol !== ipv4.PROTOCOL_TCP || segmentSize > 0) return finished(packet, facts, segmentSize, mtu).length
+  return Math.max(1, Math.ceil((packet.length - facts.headerBytes) / (mtu - facts.headerBytes)))
 }
 
 /** A checksum is partial if it equals the pseudo-header sum. A correct one is correct, even if it equals that sum. */

@@ -5,14 +5,7 @@ import { EAGAIN, EINVAL, EIO } from '../../../../dataplane/driver/errno.ts'
 import * as tcp from '../../../../dataplane/wire/tcp.ts'
 import * as virtioNet from '../../../../dataplane/wire/virtio-net.ts'
 import { receiveDatagrams, receiveMore, receivePackets } from '../../../support/engine/arrival.ts'
-import {
-  enginePair,
-  isPlain,
-  MTU,
-  type NodeOptions,
-  packetsIn,
-  type Written,
-} from '../../../support/engine/engine-pair.ts'
+import { enginePair, isPlain, type NodeOptions, packetsIn, type Written } from '../../../support/engine/engine-pair.ts'
 import type { Family } from '../../../support/engine/families.ts'
 import { V4, V6 } from '../../../support/engine/families.ts'
 import { countingBytes, tcpPacket, udpPacket } from '../../../support/engine/packets.ts'
@@ -29,14 +22,14 @@ const errnoFor =
     isPlain(written) ? 0 : errno
 
 const SMALL = { ...partial, payload: countingBytes(99) }
-const wholeSegments = (family: Family, count: number) =>
-  family.tcpPacket({ ...BULK, payload: countingBytes(count * (MTU - family.ipBytes - tcp.HEADER_LEN)) })
+const wholeSegments = (family: Family, count: number, leastMtu: number) =>
+  family.tcpPacket({ ...BULK, payload: countingBytes(count * (leastMtu - family.ipBytes - tcp.HEADER_LEN)) })
 
 /** Name, packet, segment size of its datagram, and the offload that is disabled after repeated refusals. */
 const OFFLOADED = [
   ['a TCP super-packet', tcpPacket(BULK), 0, 'tun-short-tail'],
-  ['a TCP super-packet of whole segments', wholeSegments(V4, 14), 0, 'tun-gso-tcp4'],
-  ['a TCPv6 super-packet', wholeSegments(V6, 10), 0, 'tun-gso-tcp6'],
+  ['a TCP super-packet of whole segments', wholeSegments(V4, 14, 576), 0, 'tun-gso-tcp4'],
+  ['a TCPv6 super-packet', wholeSegments(V6, 10, 1280), 0, 'tun-gso-tcp6'],
   ['a UDP super-packet', udpPacket(UDP_BULK), 1200, 'tun-gso-udp'],
   ['a UDPv6 super-packet', V6.udpPacket(UDP_BULK), 1200, 'tun-gso-udp'],
   ['a partial TCP checksum', tcpPacket(SMALL), 0, 'tun-checksum'],
@@ -83,7 +76,8 @@ describe.each(OFFLOADED)('%s that the TUN refuses', (_, packet, segmentSize, dow
 
   test('because it is full is not segmented: its segments would be refused too', () => {
     const { b } = receive({ refuseWrite: () => EAGAIN })
-    expect(b.counters.dropped('inbound', 'tun-backpressure').packets).toBe(expected.length)
+    const whenAccepted = receive().b.counters.get('inbound.packets.passed')
+    expect(b.counters.dropped('inbound', 'tun-backpressure').packets).toBe(whenAccepted)
     expect(b.counters.get('inbound.calls.write')).toBe(1)
   })
 
@@ -100,7 +94,7 @@ test('a segment that is refused is dropped alone', () => {
   const refuseWrite = (written: Written): number => (isPlain(written) && ++writes !== 3 ? 0 : EINVAL)
   const { written, b } = receivePackets([tcpPacket(BULK)], { refuseWrite })
   expect(packetsIn(written)).toEqual(expected.filter((_, index) => index !== 2))
-  expect(b.counters.dropped('inbound', 'tun-rejected')).toEqual({ packets: 1, bytes: MTU - 40 })
+  expect(b.counters.dropped('inbound', 'tun-rejected')).toEqual({ packets: 1, bytes: 576 - 40 })
 })
 
 test('a refused super-packet keeps its position in its flow', () => {

@@ -1,6 +1,7 @@
 // `flannelette podman-network`: sets up or removes the Podman network whose containers are in the pod network.
 import { resolve } from 'node:path'
 import { formatAddress, parseIpPrefix } from '../../../dataplane/index.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { PODMAN_NETWORK, removePodmanNetwork, setUpPodmanNetwork } from '../../cni/containers/podman-network.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../../config/flag-table.ts'
 import { nodeFile } from '../option-values.ts'
@@ -45,7 +46,8 @@ export function podmanNetworkCommand({ out, err }: Writers): CliCommand {
       if (!isPersistent) err('flannelette.service does not run the daemon, so repeat this command after each boot\n')
       const { subnets, mtuBytes } = share
       const first = subnets.map(firstContainerAddress).join(' and ')
-      const text = `podman run --network ${PODMAN_NETWORK} gives containers addresses from ${first} on\n`
+      const run = shellCommand('podman', 'run', '--network', PODMAN_NETWORK)
+      const text = `${run} gives containers addresses from ${first} on\n`
       out(resultText(output, { network: PODMAN_NETWORK, subnets, mtuBytes, changes }, text))
     })
 }

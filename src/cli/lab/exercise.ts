@@ -99,8 +99,8 @@ function startText(lab: Lab, { name, seed }: ExerciseState): string {
 function runningCommand(name: string, about: string, example: string): CliCommand {
   return labSubcommand(name, about)
     .outputForms()
-    .example(`flannelette lab exercise ${name}`, example)
-    .example(`flannelette lab exercise ${name} --name ada`, 'do so in one of several labs')
+    .example(labLine(LAB_DEFAULTS.name, 'exercise', name), example)
+    .example(labLine('ada', 'exercise', name), 'do so in one of several labs')
 }
 
 function hintCommand(): CliCommand {

@@ -1,4 +1,6 @@
 // `flannelette lab fault` with one command for each row of the fault table, and `flannelette lab heal`.
+
+import { shellCommand } from '../../base/shell-command.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { runDelayLine } from '../../lab/faults/delay-line.ts'
@@ -22,7 +24,9 @@ export function faultCommand(): CliCommand {
 function rowCommand(kind: string, row: FaultRow): CliCommand {
   const command = labSubcommand(kind, row.about).outputForms().note(row.symptom)
   if (row.usage !== '') command.arguments(row.usage)
-  for (const [words, about] of row.examples) command.example(`flannelette lab fault ${kind} ${words}`.trim(), about)
+  for (const [words, about] of row.examples) {
+    command.example(shellCommand('flannelette', 'lab', 'fault', kind, ...words.split(' ').filter(Boolean)), about)
+  }
   if (row.examples.length === 1)
     command.example(`${command.examples[0]?.line} --name demo`, 'do so in one of several labs')
   return command.action(async () => {

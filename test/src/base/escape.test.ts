@@ -16,8 +16,7 @@ import { runMain } from '../../support/commands/command-line.ts'
 import { HEALTHY } from '../../support/docs/status-example.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
-import { commandsQuoteNames } from '../../support/rules/shell-rules.ts'
-import { projectFiles, ROOT } from '../../support/rules/source-tree.ts'
+import { ROOT } from '../../support/rules/source-tree.ts'
 
 const NAME = 'a\u001b[8m\u001b[1m\u001b]0;title\u0007\nforged\u009b2J\u202e\u007f'
 const hasControlsInLines = (text: string) => text.split('\n').some(hasControls)
@@ -89,8 +88,4 @@ test('a name in a bench result adds no cell, line or tag to the Markdown', async
   writeFileSync(path, JSON.stringify({ ...result, entries: [{ ...result.entries[0], contestant: 'a|b\n<img>' }] }))
   const { out } = await runMain('bench', 'compare', path, path, '-o', 'markdown')
   expect(out).toContain(' of a\\|b \\<img>, ')
-})
-
-test('a printed command quotes the names in it', () => {
-  expect(commandsQuoteNames(projectFiles())).toEqual([])
 })

@@ -1,6 +1,6 @@
 // A printed command, as a real shell splits it.
 import { expect, test } from 'vitest'
-import { pathOperand, shellCommand } from '../../../src/base/shell-command.ts'
+import { linkOperand, nameOperand, pathOperand, shellCommand } from '../../../src/base/shell-command.ts'
 import { AWKWARD_NAMES, callsOf } from '../../support/commands/printed-command.ts'
 
 test('ordinary words and numbers are printed as they are', () => {
@@ -24,4 +24,17 @@ test('a command can be a word of another command', () => {
 
 test('a path that starts with a dash does not look like an option', () => {
   expect(['-rf', '/run/-a', 'a-b'].map(pathOperand)).toEqual(['./-rf', '/run/-a', 'a-b'])
+})
+
+test('a name that starts with a dash follows the end of the options', () => {
+  expect(['-x/config', '/x/config'].map(nameOperand)).toEqual([['--', '-x/config'], ['/x/config']])
+})
+
+test('a device whose name could be a keyword of ip link is marked as a device', () => {
+  expect(['br', 'up', 'eth0', 'flannel-wg'].map(linkOperand)).toEqual([
+    ['dev', 'br'],
+    ['dev', 'up'],
+    ['eth0'],
+    ['flannel-wg'],
+  ])
 })

@@ -1,25 +1,72 @@
 // A rule about printed commands: an operator runs them as root, and names of interfaces, paths and nodes come from outside.
-import type { Rule } from './house-rules.ts'
+// A command with a variable part is therefore a list of words for `shellCommand`, and never a template or a sum.
+import { isParsed, type Rule } from './house-rules.ts'
+import { lineAt, type SourceFile, type SyntaxNode, syntaxTree, walk } from './source-tree.ts'
 
-const PROGRAMS = [
-  'ip (?:-[\\w-]+ )*(?:link|address|route|neigh|rule|netns)',
-  '(?:ethtool|tcpdump|tc|nsenter|journalctl|ip6?tables[\\w-]*|rm|ls|cat|mkdir) -',
-  '(?:sysctl|kubectl|etcdctl|systemctl|chmod|chown|mkdir|nmcli|firewall-cmd|ufw) ',
-  'flannelette (?:ping|why|doctor|status|trace|cleanup|run|config check) ',
+/** What stands for a part of a text: any value, a result of `shellCommand`, a result of `shellWord`. */
+const VALUE = '§'
+const COMMAND = '¶'
+const WORD = '¤'
+
+/** How commands start. A program whose name is also a word of prose counts only with an option or a subcommand. */
+const STARTS = [
+  'ip (?:-[\\w-]+ |§)*(?:link|addr(?:ess)?|route|neigh(?:bour)?|rule|netns|tuntap)',
+  'nft (?:add|insert|delete|list|flush)',
+  'bridge (?:fdb|link)',
+  'wg (?:show|set)',
+  'flannelette (?:add-member|attach|cleanup|config|doctor|init|join|lab|leave|migrate|ping|run|status|token|trace|why)',
+  '(?:docker|podman) (?:exec|network|rm|run)',
+  '(?:aws ec2|gcloud compute)',
+  '(?:bridge|cat|conntrack|cp|curl|df|ip|ip6?tables[\\w-]*|ln|ls|mount|mv|nc|ping|sed|ss|tail|tar|tc|tshark)(?= -)',
+  '(?:apt-get|chmod|chown|crictl|etcdctl|ethtool|firewall-cmd|helm|journalctl|kill|kubectl|mkdir|modprobe|nmcli)',
+  '(?:nsenter|rm|rmdir|sysctl|systemctl|tcpdump|tracepath|uci|ufw)',
 ]
-const OUTSIDE_NAME = '[\\w.?]*(?:name|device|interface|path|directory|file|chain|setting|word|key)'
-/** A program, the rest of its clause within one literal, and a name that is inserted as it is. */
-const UNQUOTED = new RegExp(
-  `(?<![\\w/.-])(?:${PROGRAMS.join('|')})(?:(?![;:,] | (?:and|is|or|has|the) )[^\`\\n])*?\\$\\{(${OUTSIDE_NAME})\\}`,
-  'gi',
-)
+/** Words of prose, which end a command. */
+const PROSE = '(?:and|as|at|cannot|checks|does|failed|first|for|has|in|is|lists|on|or|says|the|there|was|with)(?!\\S)'
+/** An argument that does not end the clause, and is no syntax of the shell. */
+const ARGUMENT = `(?!${PROSE}|[#(|<>&])\\S*[^\\s;:,\`")]`
+const PASTED = new RegExp(`(?<![\\w/.-])(?:${STARTS.join('|')})(?: ${ARGUMENT})* (?!\\()\\S*[${VALUE}${WORD}]`)
+/** A value as a further argument of a finished command, or a quoted word inside quotes. */
+const APPENDED = new RegExp(`${COMMAND} (?:-\\S+ )*(?!\\()\\S*${VALUE}|'[${COMMAND}${WORD}]'`)
 
-/** Lab and bench choose or validate their names, and the bundle runs its commands without a shell. */
-export const commandsQuoteNames: Rule = (files) =>
-  files
-    .filter(({ path }) => /^src\/(?!lab\/|tools\/doctor\/bundle).*\.ts$/.test(path))
-    .flatMap(({ path, text }) =>
-      [...text.matchAll(UNQUOTED)].map(
-        ({ 1: name, index }) => `${path}:${text.slice(0, index).split('\n').length}: wrap ${name} in shellWord()`,
-      ),
-    )
+/** Constants of the sources are not variable. */
+const CONSTANT = /^[A-Z][A-Z0-9_]+$/
+
+export const commandsAreWordLists: Rule = (files) =>
+  files.filter((file) => file.path.startsWith('src/') && isParsed(file)).flatMap(complaintsAbout)
+
+function complaintsAbout(file: SourceFile): string[] {
+  const lines = new Set<number>()
+  walk(syntaxTree(file), (node) => {
+    if (isPasted(node) || mapsShellWord(node)) lines.add(lineAt(file.text, node.start))
+  })
+  return [...lines].map((line) => `${file.path}:${line}: give the words of this command to shellCommand()`)
+}
+
+function isPasted(node: SyntaxNode): boolean {
+  if (node.type !== 'TemplateLiteral' && node.type !== 'BinaryExpression') return false
+  const text = outlineOf(node)
+  return PASTED.test(text) || APPENDED.test(text)
+}
+
+/** Returns the text of an expression, with one sign for each part that is not literal. */
+function outlineOf(node: SyntaxNode): string {
+  if (node.type === 'Literal') return String(node.value)
+  if (node.type === 'Identifier' && CONSTANT.test(String(node.name))) return 'CONSTANT'
+  if (node.type === 'BinaryExpression' && node.operator === '+') {
+    return outlineOf(node.left as SyntaxNode) + outlineOf(node.right as SyntaxNode)
+  }
+  if (node.type === 'TemplateLiteral') {
+    const values = (node.expressions as SyntaxNode[]).map(outlineOf)
+    const texts = node.quasis as { readonly value: { readonly cooked: string } }[]
+    return texts.map(({ value }, index) => value.cooked + (values[index] ?? '')).join('')
+  }
+  const called = node.type === 'CallExpression' ? (node.callee as SyntaxNode).name : undefined
+  if (called === 'shellCommand') return COMMAND
+  return called === 'shellWord' ? WORD : VALUE
+}
+
+/** Finds `words.map(shellWord)`, which is a second function that prints a command. */
+function mapsShellWord(node: SyntaxNode): boolean {
+  return node.type === 'CallExpression' && (node.arguments as SyntaxNode[]).some(({ name }) => name === 'shellWord')
+}

@@ -27,6 +27,8 @@ const RECENT_MS = 30_000
 const UNANSWERED_MS = 10_000
 /** Smallest number of unanswered packets of pods after which a peer is silent. */
 const UNANSWERED_PACKETS = 5
+/** A packet that is sent this soon after a received one may be its ACK, which has no answer (RFC 9293, 3.8.6.3); milliseconds. */
+const ACK_DELAY_MS = 500
 /** Time for the reply to a keepalive, and for a new peer to learn the lease of this node, milliseconds. */
 const REPLY_MS = 5000
 /** Keepalives in a row without a reply after which a peer is silent. */
@@ -117,6 +119,8 @@ class TunnelHistory {
   #answeredMs = NEVER
   /** When the last packet for a pod arrived, answer or not. */
   #receivedMs = NEVER
+  /** Until when packets that are sent may only acknowledge it. */
+  #acksUntilMs = NEVER
   /** When the first packet of a pod was sent. */
   #firstSentMs = Number.POSITIVE_INFINITY
   /** Packets of pods that were sent since the last answer, without a pause of {@link RECENT_MS}. */
@@ -141,7 +145,7 @@ class TunnelHistory {
     this.#traffic = sample.traffic
     if (nowMs - (this.#unanswered?.lastMs ?? nowMs) >= RECENT_MS) this.#unanswered = null
     if (received > 0) this.#countReceived(isAnswered, nowMs)
-    else if (sent > 0) this.#countSent(sent, nowMs)
+    else if (sent > 0 && sample.traffic!.lastSentMs > this.#acksUntilMs) this.#countSent(sent, nowMs)
     if (!sample.isUsed) this.#stopWaiting()
   }
 
@@ -190,6 +194,7 @@ class TunnelHistory {
 
   #countReceived(isAnswer: boolean, nowMs: number): void {
     this.#receivedMs = nowMs
+    this.#acksUntilMs = this.#traffic!.lastReceivedMs + ACK_DELAY_MS
     this.#unanswered = null
     // Requests also arrive from a peer that receives nothing, so they do not replace a keepalive.
     if (!isAnswer) return

@@ -33,6 +33,7 @@ function peerWith(keepaliveSeconds: number, { isCounted = true, address = 2 as n
   const count = (direction: 'sent' | 'received', packets: number, bytes: number) => {
     traffic[`${direction}Packets`] += packets
     traffic[`${direction}Bytes`] += packets * bytes
+    if (packets > 0) traffic[direction === 'sent' ? 'lastSentMs' : 'lastReceivedMs'] = nowMs
   }
   let nowMs = 0
   let replied = new Set<number | bigint>()
@@ -107,6 +108,21 @@ describe('without keepalives', () => {
     pass(1, { sent: 1 })
     pass(600)
     expect(pass(10, { sent: 9 }).states).toEqual(['sending'])
+  })
+
+  test.each([
+    [20, 'active'],
+    [900, 'no-answer'],
+  ])('a burst that ends %i ms after the last packet of a transfer leaves the peer %s', (delayMs, state) => {
+    const watch = new PeerWatch()
+    const received = { receivedPackets: 900, receivedBytes: 900_000, lastReceivedMs: 990, answers: 9 }
+    const stateAt = (nowMs: number, sentPackets: number, lastSentMs: number) => {
+      const traffic = { ...received, sentPackets, sentBytes: 52 * sentPackets, lastSentMs }
+      return watch.update({ publicAddress: 2, overlayAddress: 2, isUsed: true, traffic }, nowMs)
+    }
+    stateAt(1000, 400, 980)
+    stateAt(2000, 450, 990 + delayMs)
+    expect(stateAt(15_000, 450, 990 + delayMs)).toBe(state)
   })
 
   test.each([28, 56])('responses of %i bytes to keepalives of the peer need no answer', (responseBytes) => {

@@ -1,5 +1,7 @@
 // Names from outside stay single words in every printed command: by a rule for the sources, and as a shell splits them.
 import { describe, expect, test } from 'vitest'
+import { shellCommand } from '../src/base/shell-command.ts'
+import { wrapLines } from '../src/base/wrap.ts'
 import { stepText } from '../src/daemon/node/cleanup.ts'
 import { acceptDevicesCommand } from '../src/host/firewall/remedy/accept-rules.ts'
 import { describeRoute } from '../src/host/routes/route-entry.ts'
@@ -101,6 +103,16 @@ test.each(AWKWARD_NAMES)('the name %j of a file, a lab or a cloud interface is o
   ])
   expect(callsFrom('tshark', decodeHint([], name))).toEqual([['tshark', '-r', name]])
 })
+
+test.each(['tcpdump -ni', 'df -h', 'kubectl describe node', 'chmod 400', 'tail'])(
+  '%s keeps its words in a narrow terminal',
+  (start) => {
+    const words = [...start.split(' '), "it's a name; with, blanks", '$(x) y']
+    for (let width = 12; width < 60; width += 6) {
+      expect(callsOf(wrapLines(shellCommand(...words), width).join('\n'))).toEqual([words])
+    }
+  },
+)
 
 test('a file or unit whose name starts with a dash is no option', () => {
   expect(stepText({ kind: 'file', path: '-r' })).toBe('rm -f ./-r')

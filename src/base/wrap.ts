@@ -4,13 +4,16 @@ import { shownLine, type Terminal, widthOf } from './terminal.ts'
 /** How the commands in remedies begin. */
 const COMMAND_STARTS = [
   '(?:ip6?tables[\\w-]*|sysctl|tcpdump|ethtool|journalctl|nsenter|firewall-cmd|ip|nft|tar) -',
-  'ip (?:link|address|route|rule|netns) ',
+  '(?:bridge|cat|df|findmnt|kubectl|rm|ss|tc|tracepath|tshark) -',
+  'ip (?:link|address|neigh|route|rule|netns) ',
+  "kubectl (?:describe|edit) |aws ec2 |chmod \\d|tail [./'$]",
   "nft '?(?:add|insert|delete|list|monitor) ",
   '(?:etcdctl|systemctl|modprobe|apt-get) ',
   'uci (?:set|add_list|commit) |ufw (?:route|prepend|allow) ',
   'flannelette (?:run|status|ping|trace|doctor|why|history|explain|cleanup|config|lab)\\b',
 ]
-const QUOTED = `'[^']*'|"[^"]*"`
+/** The escaped quote stands between the two quoted parts of a word such as `'it'\''s'`. */
+const QUOTED = `\\\\'|'[^']*'|"[^"]*"`
 
 /** A command up to the end of its clause, or a word; both with the blanks before them. */
 const COMMAND_OR_WORD = new RegExp(

@@ -150,7 +150,7 @@ export async function batch(tool: IpTool, commands: readonly string[], where: In
   const result = await attempt(toolCommand(tool, ['-batch', '-'], where), { input: batchInput(commands) })
   if (result.exitCode === 0) return
   const index = explainFailures(result.stderr)[0]?.index ?? 0
-  throw commandFailure([tool, commands[index] ?? ''], result, where.namespace)
+  throw commandFailure([tool, ...(commands[index]?.split(' ') ?? [])], result, where.namespace)
 }
 
 /** A failed command of a batch, by its index. */

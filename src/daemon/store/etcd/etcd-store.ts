@@ -6,6 +6,7 @@
 // lease and reads again. A write that succeeds revokes the etcd lease that the key had before.
 import { delay } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
+import { nameOperand } from '../../../base/shell-command.ts'
 import { shellWord } from '../../../base/text.ts'
 import { type EtcdOptions, etcdctlCommand, keyUnder, migrateCommandLine } from '../../../config/etcd-options.ts'
 import { chooseSubnets, reportTakenSubnets, type SubnetChoice } from '../../../model/lease/allocate.ts'
@@ -193,7 +194,8 @@ export class EtcdStore implements LeaseStore {
     }
     const message = `there is no network config at ${key}, by etcd's API v3${await this.#similarKey()}`
     const example = `{"Network": "10.244.0.0/16", "Backend": {"Type": "vxlan"}}`
-    const remedy = `write one, for example: ETCDCTL_API=3 ${this.client} put ${shellWord(key)} '${example}'`
+    const put = etcdctlCommand(this.#etcd, 'put', ...nameOperand(key), example)
+    const remedy = `write one, for example: ETCDCTL_API=3 ${put}`
     throw new FlanneletteError('config-missing', message, { remedy, retryable: true })
   }
 
@@ -298,7 +300,7 @@ export class EtcdStore implements LeaseStore {
     const rival = this.#rivalIn(written.answer.pairs, lease)
     if (rival !== null) throw new LeaseConflictError(lease, rival)
     const message = `the own lease ${key} cannot be restored: its key contains something else`
-    const remedy = `delete that key: ${this.client} del ${shellWord(key)}`
+    const remedy = `delete that key: ${etcdctlCommand(this.#etcd, 'del', ...nameOperand(key))}`
     throw new FlanneletteError('store-unreadable', message, { remedy, retryable: true })
   }
 

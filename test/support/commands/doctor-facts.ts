@@ -109,7 +109,9 @@ export function largeProbe(number: number, more: Partial<LargePacketProbe> = {})
 /** Facts of a host whose running daemon has another status. */
 export function withStatus(more: Partial<DaemonStatus>, facts: Partial<Facts> = {}): Facts {
   const changed = status(more)
-  return healthy({ view: { ...healthy().view, status: changed, peers: changed.peers }, ...facts })
+  // The answers to the probes of a healthy host would overrule what the status says of its peers.
+  const probes = more.peers === undefined ? {} : { largePackets: null }
+  return healthy({ view: { ...healthy().view, status: changed, peers: changed.peers }, ...probes, ...facts })
 }
 
 /** Facts of a host whose daemon has gone. */

@@ -1,6 +1,7 @@
 // Every check of `flannelette doctor`.
 
 import { inOneLine } from '../../../base/errors.ts'
+import { withProbeAnswers } from '../answering-peers.ts'
 import { explain } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
 import { type Finding, GROUPS, type Group, type ReportedFinding, unreadable } from '../finding.ts'
@@ -28,7 +29,8 @@ export const CHECKS: Readonly<Record<Group, readonly Check[]>> = {
 }
 
 /** All findings, group by group; with `preflight` only those about what a start needs from the host. */
-export function examine(facts: Facts, { preflight = false } = {}): ReportedFinding[] {
+export function examine(gathered: Facts, { preflight = false } = {}): ReportedFinding[] {
+  const facts = withProbeAnswers(gathered)
   const tunnel = tunnelKindOf(facts)
   const applies = ({ needsTunnel }: Check) =>
     needsTunnel === undefined || (needsTunnel === true ? tunnel !== 'none' : needsTunnel.includes(tunnel))

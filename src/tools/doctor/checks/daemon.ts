@@ -15,6 +15,7 @@ import { isSilent } from '../../../model/status/peer-watch.ts'
 import { sourceAdvice } from '../../../model/status/source-advice.ts'
 import { endInWords, isForwarding, stateInWords } from '../../../model/status/status-line.ts'
 import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
+import { hasAnsweredProbe } from '../answering-peers.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import { type Check, type Facts, tunnelPort } from '../facts.ts'
 import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
@@ -250,6 +251,7 @@ function silence(facts: Facts): Finding[] {
     if (sent === undefined || received === undefined) return [unreadable('traffic: the daemon does not count it now')]
     if (received > 0) return [ok('packets are sent and received')]
     if (sent <= ENOUGH_SENT) return [ok(`no packet received yet, ${sent} packets sent`)]
+    if (hasAnsweredProbe(facts)) return [ok(`${sent} packets had no answer, but peers answer probes`)]
     return [silentTunnel('warning', `${sent} packets were sent to peers and none received`, port, peers[0]!.publicIp)]
   }
   const each = silent.map((peer) => {

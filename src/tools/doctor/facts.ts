@@ -14,6 +14,7 @@ import type { PathOrigin } from './path.ts'
 import type { LargePacketProbe } from './ping/large-packets.ts'
 import type { MatrixRow } from './ping/peer-matrix.ts'
 import type { PeerStep } from './ping/peer-steps.ts'
+import type { PodSourceProbe } from './ping/pod-source.ts'
 import type { ReservationFolder } from './read-reservations.ts'
 import { tunnelPorts } from './tunnel-kind.ts'
 
@@ -104,6 +105,8 @@ export interface Facts {
   readonly managed: Reading<readonly ManagedDevice[]>
   /** `null` if no peer was probed: there is no daemon, or `--peers` probes all peers. */
   readonly largePackets: Reading<readonly LargePacketProbe[]> | null
+  /** The probes from a pod's address along direct routes to the same peers; absent if none were sent. */
+  readonly podSources?: readonly PodSourceProbe[]
   /** The answers of all peers; `null` when they were not probed. */
   readonly peerMatrix: { readonly rows: readonly MatrixRow[]; readonly local: PathOrigin } | null
   /** The steps of `ping` that did not pass; absent when the peers were not probed. */

@@ -27,6 +27,7 @@ import { pathOriginOf, pathsTo } from './path.ts'
 import { probeLargePackets } from './ping/large-packets.ts'
 import { askPeers } from './ping/peer-matrix.ts'
 import { askPeerSteps, withFlows } from './ping/peer-steps.ts'
+import { probePodSources } from './ping/pod-source.ts'
 import { networkProbes, readPathOrigin } from './ping/probes.ts'
 import { readReservations } from './read-reservations.ts'
 
@@ -73,6 +74,8 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   const failures = new Map<string, string>()
   const readFor = readerFor(failures)
   const probesAll = options.askEveryPeer && !inOtherNamespace
+  // After the counters were read: otherwise these packets would count as traffic of pods.
+  const largePackets = probesSomePeers ? await readHere(() => askForLargePackets(view)) : null
   return {
     ...system,
     ...network,
@@ -85,8 +88,8 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     laterCounters,
     stateProblem: storageProblem(options.stateDirectory, system.root),
     settings: inOtherNamespace ? new Map() : readSettings(network.links),
-    // After the counters were read: otherwise these packets would count as traffic of pods.
-    largePackets: probesSomePeers ? await readHere(() => askForLargePackets(view)) : null,
+    largePackets,
+    ...(await readFor('source-filter', 'probes from addresses of pods', () => askFromPodAddress(view, largePackets))),
     peerMatrix: null,
     ...(probesAll ? await readFor('peer-matrix', 'probes of peers', () => askEveryPeer(view, network.hostFlows)) : {}),
     ...(await readFor('start', 'the next start', () => readStart(options, view))),
@@ -137,6 +140,12 @@ async function attemptRead<T>(read: () => Promise<T>): Promise<Reading<T>> {
 async function askForLargePackets(view: NodeView) {
   const local = await readPathOrigin(view.status)
   return local === null ? [] : probeLargePackets(view, local, networkProbes(view))
+}
+
+async function askFromPodAddress(view: NodeView, asked: Facts['largePackets']): Promise<Pick<Facts, 'podSources'>> {
+  const local = pathOriginOf(view.status, null)
+  if (local === null || !asked?.readable) return {}
+  return { podSources: await probePodSources(view, local, asked.value, networkProbes(view)) }
 }
 
 async function askEveryPeer(

@@ -21,6 +21,7 @@ import {
   statusOf,
   subnetFileOf,
 } from '../../support/lab/lab-under-test.ts'
+import { filterSources } from '../../support/lab/source-filter.ts'
 import { expectTransfer } from '../../support/lab/transfer.ts'
 
 /** The routes must converge within 5 s; the limit is three times that. */
@@ -135,6 +136,25 @@ describe('three hosts with host-gw', () => {
 
 describe('two hosts with host-gw and both families', () => {
   const lab = labUnderTest({ name: 'hostgw6', hosts: 2, pods: 1, backend: 'host-gw', family: 'dual' })
+
+  test('ping and doctor name a switch that drops the addresses of pods, until its filter is off', async () => {
+    const turnOff = await filterSources(lab(), 'host1', 'host2')
+    expect(await lab().ping('pod1.1', 'pod2.1')).toMatchObject({ received: 0 })
+    const [ping, doctor] = await Promise.all([askPing(lab(), 'host1', 'host2', '-c', '1'), askDoctor(lab(), 'host2')])
+    const cures = expect.stringMatching(/turn that filter off for all nodes .* or set Backend.Type to "vxlan"/)
+    expect(ping.steps.filter(({ verdict }) => verdict !== 'good')).toMatchObject([
+      { name: 'pod-side', text: expect.stringContaining('not from its pod address 10.244.1.1'), next: cures },
+      {
+        name: 'pod-side-ipv6',
+        text: expect.stringContaining('not from its pod address fd00:10:244:1::1'),
+        next: cures,
+      },
+    ])
+    expect(doctor.errors).toMatchObject(Array(2).fill({ check: 'source-filter', remedy: cures }))
+    await turnOff()
+    await expectPodsReachEachOther(lab(), 2)
+    expect((await askDoctor(lab(), 'host2')).failed).toEqual([])
+  })
 
   test('ping names the step of IPv6 that fails while IPv4 works', async () => {
     const podOfHost2 = 'fd00:10:244:2::2'

@@ -12,6 +12,7 @@ import {
   outputOn,
   statusOf,
 } from '../../support/lab/lab-under-test.ts'
+import { filterSources } from '../../support/lab/source-filter.ts'
 
 /** The routes must converge within 5 s; the limit is three times that. */
 const CONVERGED_MS = 3 * 5000
@@ -70,6 +71,18 @@ describe('neighbours and a host behind a router', () => {
       expect(steps[2]).toMatchObject({ name, verdict: 'good' })
     }
     expect((await askDoctor(lab(), 'host1', '--peers')).failed).toEqual([])
+  })
+
+  test('doctor names a switch that drops the addresses of pods, and the tunnel passes that switch', async () => {
+    await filterSources(lab(), 'host1')
+    expect(await lab().ping('pod1.1', 'pod2.1')).toMatchObject({ received: 0 })
+    expect(await lab().ping('pod1.1', 'pod3.1')).toMatchObject({ received: 1 })
+    expect((await askDoctor(lab(), 'host1', '--peers')).errors).toMatchObject([
+      {
+        message: expect.stringMatching(/^192\.168\.56\.12 .* not from its pod address/),
+        remedy: expect.stringMatching(/turn that filter off .* or turn Backend.DirectRouting off/),
+      },
+    ])
   })
 
   test('a peer is reached through the tunnel while its route has a gateway, and other peers lose no packet', async () => {

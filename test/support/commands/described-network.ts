@@ -90,6 +90,7 @@ export function probesOf(network: Network) {
         refusal: answered > 0 || answers.includes(address) ? '' : refusal,
       }
     },
+    podAddress: async () => null,
     askUdpPort: async (_, port) => {
       ports.push(port)
       return refused ? 'refused' : 'silent'

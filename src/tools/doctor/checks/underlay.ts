@@ -16,11 +16,13 @@ import { DIRECTION_ADVICE, icmpAdvice, mtuSetting } from '../ping/sizes.ts'
 import { tunnelKindOf, UDP_TUNNELS } from '../tunnel-kind.ts'
 import { firewallPort } from './flows.ts'
 import { podBridges } from './pod-bridges.ts'
+import { sourceFilter } from './source-filter.ts'
 
 export const UNDERLAY_CHECKS: readonly Check[] = [
   { id: 'underlay-interface', preflight: true, judge: underlayInterface },
   { id: 'mtu', needsTunnel: true, judge: mtu },
   { id: 'large-packets', judge: largePackets },
+  { id: 'source-filter', causes: PATH_CHECKS, judge: sourceFilter },
   { id: 'offloads', needsTunnel: true, judge: offloads },
   { id: 'port-owner', preflight: true, needsTunnel: UDP_TUNNELS, judge: portOwner },
   { id: 'firewall-port', preflight: true, needsTunnel: true, judge: firewallPort },

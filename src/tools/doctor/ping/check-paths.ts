@@ -12,8 +12,9 @@ import { vniNotice } from '../../../model/status/notices.ts'
 import type { NodeView } from '../node-view.ts'
 import { type Path, type PathOrigin, pathsTo, type StepKind } from '../path.ts'
 import { type Outcome, outcome, type StepName, type StepResult } from './outcome.ts'
+import type { PingRun } from './ping-run.ts'
 import type { Ask, Probes } from './probes.ts'
-import { askHost, type PingRun, STEPS } from './steps.ts'
+import { askHost, STEPS } from './steps.ts'
 import type { Target } from './target.ts'
 
 interface CheckOptions {

@@ -1,4 +1,6 @@
 // The result of one step of a path check.
+import { shellCommand } from '../../../base/shell-command.ts'
+import type { EchoResult } from '../../../host/echo.ts'
 import type { Path, StepKind } from '../path.ts'
 
 /**
@@ -26,4 +28,16 @@ export interface StepResult extends Outcome {
 
 export function outcome(verdict: Verdict, text: string, next: string | null = null): Outcome {
   return { verdict, text, averageMs: null, next }
+}
+
+/** Judges a series with at least one answer. */
+export function answered(text: string, { sent, received, averageMs }: EchoResult, publicIp: string): Outcome {
+  if (received === sent) return { verdict: 'good', text: `${text}answers`, averageMs, next: null }
+  const next = `packets are lost: ${shellCommand('ping', '-c', '100', '-i', '0.05', publicIp)}`
+  return { verdict: 'warning', text: `${text}${received} of ${sent} answered`, averageMs, next }
+}
+
+/** Returns what came in place of an answer. */
+export function silent({ refusal }: EchoResult): string {
+  return refusal === '' ? 'no answer' : refusal
 }

@@ -1,13 +1,14 @@
 // The probes of the network along paths, and their implementation with programs. Tests provide a simulated network
 // instead.
 import { icmpv4 } from '../../../../dataplane/index.ts'
-import { familyOf } from '../../../base/ip-family.ts'
+import { familyOf, type IpFamily } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
 import { type EchoOptions, type EchoResult, echo } from '../../../host/echo.ts'
 import { traceDrop } from '../../../host/firewall/verdict/nft-trace.ts'
 import type { HostFlows } from '../../../host/flows.ts'
-import { readLink } from '../../../host/ip.ts'
+import { type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
 import { askIpip } from '../../../host/ipip-refusal.ts'
+import { covers } from '../../../host/routes/policy-rules.ts'
 import { askUdpPort, type UdpAnswer } from '../../../host/udp-refusal.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { readHostFlows } from '../node-flows.ts'
@@ -17,6 +18,8 @@ import { findLargest, type LargestPacket, type SizeAnswer } from './sizes.ts'
 
 export interface Probes {
   echo(address: string, options: EchoOptions): Promise<EchoResult>
+  /** Returns an address of this host in its own subnet, such as that of the pods' bridge; `null` if it has none. */
+  podAddress(family: IpFamily): Promise<string | null>
   /** Port 0 asks whether IP in IP is refused. */
   askUdpPort(address: string, port: number): Promise<UdpAnswer>
   /** The firewall of this host, and the routes of the packets along a path. */
@@ -72,6 +75,14 @@ export function sizeAnswer({ received, tooBig }: EchoResult): SizeAnswer {
 /** Longest wait for a refusal of the UDP port, milliseconds. */
 const REFUSAL_WAIT_MS = 500
 
+/** Returns the addresses of this host that lie in its own subnets. They are read once for all peers. */
+const podAddresses = memoizeByObject(async ({ status }: NodeView) => {
+  const subnets = [status?.lease?.subnet, status?.lease?.ipv6Subnet]
+  const links = await showJson<LinkInfo>('ip', ['address', 'show', 'up'])
+  const addresses = links.flatMap(({ addr_info = [] }) => addr_info.map(({ local }) => local))
+  return addresses.filter((address) => subnets.some((subnet) => subnet && covers(subnet, address)))
+})
+
 /** Probes of the real network. */
 export function networkProbes(view: NodeView): Probes {
   const { status, peers } = view
@@ -84,8 +95,9 @@ export function networkProbes(view: NodeView): Probes {
       echo(address, {
         ...options,
         pattern: icmpv4.PROBE_PATTERN,
-        source: hosts.has(address) ? ownFor(address) : undefined,
+        source: options.source ?? (hosts.has(address) ? ownFor(address) : undefined),
       }),
+    podAddress: async (family) => (await podAddresses(view)).find((address) => familyOf(address) === family) ?? null,
     askUdpPort: async (address, port) => {
       const localAddress = ownFor(address)
       if (localAddress === undefined) return 'silent'

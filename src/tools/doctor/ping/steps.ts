@@ -3,34 +3,19 @@
 
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
-import { overheadBytes } from '../../../config/mtu.ts'
-import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
+import type { EchoOptions } from '../../../host/echo.ts'
 import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
 import type { Flow } from '../../../host/flows.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
-import { FAMILY_TOOLS } from '../family.ts'
 import type { Finding } from '../finding.ts'
 import { firewallObstacles, routeObstacles } from '../obstacles.ts'
-import { type Path, podmanBridgeIp, type StepKind } from '../path.ts'
+import type { Path, StepKind } from '../path.ts'
 import { handshakeInWords, silenceCauses } from '../wireguard-session.ts'
-import { type Outcome, outcome } from './outcome.ts'
+import { answered, type Outcome, outcome, silent } from './outcome.ts'
+import { askOnce, type PingRun } from './ping-run.ts'
+import { askPodSide } from './pod-side.ts'
 import { type Ask, askSize, askUnderlay, largestTo, type PeerHost, type Probes } from './probes.ts'
 import { judgeLinkSizes, judgeTunnelSizes } from './sizes.ts'
-
-/** State shared by the steps of one run: each host and each VTEP is probed once. */
-export interface PingRun {
-  readonly paths: readonly Path[]
-  readonly probes: Probes
-  readonly signal?: AbortSignal | undefined
-  /** How to start the daemon, if it has ended and its userspace dataplane with it; else `null`. */
-  readonly startCommand: string | null
-  /** Sends a series of echo requests; a series without any answer is repeated. */
-  readonly ask: Ask
-  /** Verdict on the answer of the peer's host on the underlay, if nothing else is known. */
-  readonly underlay: (path: Path) => Promise<Outcome>
-  /** Answer of the peer's VTEP through the tunnel. */
-  readonly vtep: (path: Path) => Promise<EchoResult>
-}
 
 type Step = (path: Path, run: PingRun) => Promise<Outcome>
 
@@ -95,16 +80,6 @@ export async function askHost(host: PeerHost, ask: Ask, probes: Probes): Promise
     ? `check that it is up: ${shellCommand('ip', 'neigh', 'show', 'to', publicIp)}; `
     : ''
   return outcome('bad', text + echoes.refusal, `${neighbour}${shellCommand('ip', 'route', 'get', publicIp)}`)
-}
-
-function answered(text: string, { sent, received, averageMs }: EchoResult, publicIp: string): Outcome {
-  if (received === sent) return { verdict: 'good', text: `${text}answers`, averageMs, next: null }
-  const next = `packets are lost: ${shellCommand('ping', '-c', '100', '-i', '0.05', publicIp)}`
-  return { verdict: 'warning', text: `${text}${received} of ${sent} answered`, averageMs, next }
-}
-
-function silent({ refusal }: EchoResult): string {
-  return refusal === '' ? 'no answer' : refusal
 }
 
 async function vtepStep(path: Path, run: PingRun): Promise<Outcome> {
@@ -184,11 +159,6 @@ function pending({ subnet, why, remedy }: Path): Outcome {
 /** The remedy for a pending subnet if the daemon has none for the reason. */
 export const RETRY_REMEDY = 'the daemon tries again by itself; its log shows each change'
 
-/** Sends one request with a short wait, unless the call says otherwise. */
-function askOnce({ probes, signal }: PingRun): Ask {
-  return (address, more) => probes.echo(address, { count: 1, waitMs: 250, ...more, signal })
-}
-
 /** Measures tunnel and underlay at the same time. */
 async function tunnelSizesStep(path: Path, run: PingRun): Promise<Outcome> {
   const { tunnel, local, answeringIp, publicIp } = path
@@ -222,7 +192,7 @@ async function podSideStep(path: Path, run: PingRun): Promise<Outcome> {
   if (certain !== undefined)
     return { ...outcome('bad', `on this host ${certain.message}`, certain.remedy), obstacle: 'judged' }
   const [possible] = lists.flat()
-  const probed = await askBridge(path, run)
+  const probed = await askPodSide(path, run)
   if (possible === undefined || probed.verdict === 'bad') return probed
   return {
     ...probed,
@@ -231,63 +201,4 @@ async function podSideStep(path: Path, run: PingRun): Promise<Outcome> {
     text: `${probed.text}; on this host ${possible.message}`,
     next: possible.remedy,
   }
-}
-
-const CLOUD_ADVICE =
-  "the cloud's firewall must admit the pod network and the hosts; run flannelette doctor on the peer; "
-
-async function askBridge(path: Path, run: PingRun): Promise<Outcome> {
-  const { subnet, bridgeIp, publicIp, beside } = path
-  const result = await run.ask(bridgeIp)
-  const text = `${bridgeIp}, the bridge of ${subnet}: `
-  if (result.received > 0) return answered(text, result, publicIp)
-  const hasNoBridge =
-    isForwardedByPeer(result, path) ||
-    (await lacksBridge(path, run)) ||
-    (beside !== null && (await lacksBridge(beside, run)))
-  if (hasNoBridge || result.refusal === '') {
-    const podmanIp = podmanBridgeIp(path)
-    const ofPodman = await askOnce(run)(podmanIp)
-    const about = `${podmanIp}, the address for Podman's bridge in ${subnet}: `
-    if (ofPodman.received > 0) return answered(about, ofPodman, publicIp)
-  }
-  if (hasNoBridge) return outcome('skipped', `${text}no pod has run there yet`)
-  const next = `on ${publicIp}: check that a pod has run there: ${shellCommand('ip', 'address', 'show', 'to', bridgeIp)}; ${shellCommand('sysctl', FAMILY_TOOLS[path.family].forwarding)}`
-  // The VTEP has proven that packets for the subnet arrive. Along a route nothing has: the underlay may drop them.
-  if (path.kind === 'tunnel' && result.refusal === '') {
-    return outcome('unproven', `${text}no answer: no pod has run there yet, or its firewall drops ICMP`, next)
-  }
-  const inCloud = path.local.isCloud ? CLOUD_ADVICE : ''
-  return outcome('bad', text + silent(result), (await silentHostAdvice(path, run)) + inCloud + next)
-}
-
-/**
- * Linux charges an ICMP error for a missing IPv4 route twice, one second each (`route.error_cost`, `icmp_ratelimit`).
- * After a burst, requests at a shorter interval get no error at all.
- */
-const ICMP_ERROR_INTERVAL_MS = 2200
-
-/**
- * A peer without the bridge's address tries to forward the request, and reports that it has no route or that the TTL has
- * expired. With a blackhole route, or without forwarding, it is silent.
- */
-async function lacksBridge(path: Path, run: PingRun): Promise<boolean> {
-  // Each end of a plain UDP tunnel counts as a hop, and so may the router of a cloud.
-  const ttl = path.tunnel.overheadBytes === overheadBytes('udp', false) ? 3 : path.local.isCloud ? 2 : 1
-  const series = { ttl, count: 2, intervalMs: ICMP_ERROR_INTERVAL_MS, waitMs: 1000, anyAnswer: true }
-  return isForwardedByPeer(await askOnce(run)(path.bridgeIp, series), path)
-}
-
-function isForwardedByPeer(result: EchoResult, { answeringIp, publicIp }: Path): boolean {
-  const by = forwardedBy(result)
-  return by === answeringIp || by === publicIp
-}
-
-/** Silence of a host that is reached without a tunnel proves a fault if its pods are silent as well. */
-async function silentHostAdvice(path: Path, run: PingRun): Promise<string> {
-  if (path.kind === 'tunnel' || (await run.underlay(path)).verdict !== 'unproven') return ''
-  const { publicIp, local } = path
-  const [filter, protocol] = publicIp.includes(':') ? ['ip6tables', 'icmp6'] : ['iptables', 'icmp']
-  const capture = shellCommand('tcpdump', '-ni', local.underlayInterface, `host ${publicIp} and ${protocol}`)
-  return `the host has not answered either: check that it is up: ${shellCommand('ip', 'neigh', 'show', 'to', publicIp)}; find what drops ICMP: ${capture}; ${shellCommand(filter, '-S', 'INPUT')} there; `
 }

@@ -25,6 +25,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
   expect(silent).toEqual([
     'checksums',
     'start',
+    'source-filter',
     'cloud-routes',
     ...ofTunnels,
     'pods-outside',

@@ -184,7 +184,7 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
       'only the pods are silent',
       { answers: without(IPV6.bridge) },
       ['underlay-ipv6 good', 'route-ipv6 good', 'sizes-ipv6 good', 'pod-side-ipv6 bad'],
-      /^on 2001:db8::2: check that a pod has run there: .*net\.ipv6\.conf\.all\.forwarding/,
+      /^the underlay may pass only .*; on 2001:db8::2: check that a pod has run there: .*net\.ipv6\.conf\.all\.forwarding/,
     ],
     [
       'the link takes less',

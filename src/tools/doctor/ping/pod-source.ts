@@ -1,0 +1,99 @@
+// Finds an underlay that passes only a host's own source address, as clouds and many hypervisors do. Along a direct
+// route the hosts then reach each other, and their pods do not. The probes go to the peer's subnet, because this host
+// would masquerade a packet from a pod's address to the peer's own.
+import { formatAddress } from '../../../../dataplane/index.ts'
+import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
+import type { NodeView } from '../node-view.ts'
+import { type Path, type PathOrigin, probedPaths, subnetOf } from '../path.ts'
+import type { LargePacketProbe } from './large-packets.ts'
+import type { Probes } from './probes.ts'
+
+/** The fate of packets that this host sends to a peer's subnet from an address of its own subnet. */
+export interface PodSourceProbe {
+  readonly path: Path
+  readonly source: string
+  /**
+   * `dropped`: the peer answers the same probes from the host's address. `silent`: it answers neither source.
+   * `refused`: this host or a router has reported an error, so no silent filter is the cause.
+   */
+  readonly fate: 'passes' | 'dropped' | 'silent' | 'refused'
+}
+
+type SourceProbes = Pick<Probes, 'echo' | 'podAddress'>
+
+/**
+ * Linux charges an ICMP error for a missing IPv4 route twice, one second each (`route.error_cost`, `icmp_ratelimit`).
+ * After a burst, requests at a shorter interval get no error at all.
+ */
+export const PATIENT_SERIES: EchoOptions = { count: 2, intervalMs: 2200, waitMs: 1000, anyAnswer: true }
+const QUICK_SERIES: EchoOptions = { count: 1, waitMs: 500, anyAnswer: true }
+
+/** Resolves with `null` for a tunnel, and on a host that has no address in its subnet, as before its first pod. */
+export async function probePodSource(
+  path: Path,
+  probes: SourceProbes,
+  signal?: AbortSignal,
+): Promise<PodSourceProbe | null> {
+  const source = path.kind === 'route' ? await probes.podAddress(path.family) : null
+  if (source === null) return null
+  const first = await askSubnet(path, probes, { ...QUICK_SERIES, source, signal })
+  if (first !== 'silent') return { path, source, fate: first }
+  // The peer limits the rate of its errors, and on a busy host an answer may be late.
+  const [fromPod, fromHost] = await Promise.all([
+    askSubnet(path, probes, { ...PATIENT_SERIES, source, signal }),
+    askSubnet(path, probes, { ...PATIENT_SERIES, signal }),
+  ])
+  return { path, source, fate: fromPod === 'silent' && fromHost === 'passes' ? 'dropped' : fromPod }
+}
+
+/**
+ * The reply of the peer's bridge has the source of a pod, which the filter may drop too. So a second probe expires at
+ * the peer on its way to a pod: the peer reports that from its own address.
+ */
+async function askSubnet(path: Path, { echo }: SourceProbes, series: EchoOptions) {
+  const isFromPeer = (result: EchoResult) => result.received > 0 || forwardedBy(result) === path.publicIp
+  const ofBridge = await echo(path.bridgeIp, series)
+  if (isFromPeer(ofBridge)) return 'passes'
+  // The router of a cloud may count as a hop.
+  const expired = await echo(firstPodIp(path), { ...series, ttl: path.local.isCloud ? 2 : 1 })
+  if (isFromPeer(expired)) return 'passes'
+  return ofBridge.refusal === '' && expired.refusal === '' ? 'silent' : 'refused'
+}
+
+function firstPodIp({ subnet }: Path): string {
+  const { address } = subnetOf(subnet)!
+  return formatAddress(typeof address === 'number' ? address + 2 : address + 2n)
+}
+
+/** The probe of plain `doctor`, along the direct routes to the hosts that have answered. */
+export async function probePodSources(
+  view: NodeView,
+  local: PathOrigin,
+  asked: readonly LargePacketProbe[],
+  probes: SourceProbes,
+): Promise<PodSourceProbe[]> {
+  const answering = new Set(asked.filter(({ smallPasses }) => smallPasses).map(({ subnet }) => subnet))
+  const paths = view.peers.flatMap((peer) => probedPaths(peer, local)).filter(({ subnet }) => answering.has(subnet))
+  const found = await Promise.all(paths.map((path) => probePodSource(path, probes)))
+  return found.filter((probe) => probe !== null)
+}
+
+/** Says what was observed of a probe whose fate is `dropped`. */
+export function droppedSourceText({ path, source }: PodSourceProbe): string {
+  return `${path.publicIp} answers packets to ${path.subnet} from this host's address, but not from its pod address ${source}`
+}
+
+/** Names the filter, and its two cures. */
+export function sourceFilterAdvice({ tunnel }: Path): string {
+  const useTunnel = tunnel.device === '' ? 'set Backend.Type to "vxlan"' : 'turn Backend.DirectRouting off'
+  return (
+    "the underlay may pass only a host's own source address, as clouds and hypervisors do: " +
+    'turn that filter off for all nodes (AWS: the source/destination check; GCE: set canIpForward; OpenStack: port security), ' +
+    `or ${useTunnel} and restart all daemons`
+  )
+}
+
+/** A peer without a route back, or with a firewall, looks the same from here. */
+export function droppedSourceAdvice(path: Path): string {
+  return `${sourceFilterAdvice(path)}; without such a filter, run flannelette doctor on ${path.publicIp}`
+}

@@ -1,8 +1,9 @@
 // The manifests against the API types of the Kubernetes client, and against this version. `npm run check:manifests`.
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import * as api from '@kubernetes/client-node/dist/gen/models/all.js'
 import { expect, test } from 'vitest'
+import { parse } from 'yaml'
 import { packageVersion } from '../src/base/version.ts'
 import { checkNetworkConfig } from '../src/config/check-network-config.ts'
 import { main } from '../src/main.ts'
@@ -68,4 +69,15 @@ test.each(['kubernetes/daemonset.yaml', 'uninstall/daemonset.yaml', 'helm/Chart.
 test('the image has an nft that reads the named sets of a current host: that of Debian 13 or newer', () => {
   const dockerfile = readFileSync(`${ROOT}/docs/deploy/Dockerfile`, 'utf8')
   expect(Number(/^ARG BASE_IMAGE=.*debian:(\d+)/m.exec(dockerfile)?.[1])).toBeGreaterThanOrEqual(13)
+})
+
+test('the defaults that the templates of the chart read are those of values.yaml', () => {
+  const read = (file: string) => parse(readFileSync(`${ROOT}/docs/deploy/helm/${file}`, 'utf8'))
+  expect(read('defaults.yaml')).toEqual(read('values.yaml'))
+})
+
+test('the templates of the chart read values only after the defaults and the values of flannel are applied', () => {
+  const folder = `${ROOT}/docs/deploy/helm/templates`
+  const readers = readdirSync(folder).filter((file) => readFileSync(`${folder}/${file}`, 'utf8').includes('.Values'))
+  expect(readers).toEqual(['_values.tpl'])
 })

@@ -1,4 +1,5 @@
 # With these values the chart gives the objects of ../kubernetes, without the namespace.
+# The values of flannel's chart count too: flannel-values.yaml says what each one sets, or why it is refused.
 image:
   repository: flannelette
   # Default: the version of the chart.
@@ -19,10 +20,24 @@ args:
 # Further variables of the daemon, as `env` and `envFrom` of a container: for example a Secret with the keys of aws-vpc.
 env: []
 envFrom: []
+# 0 serves no /healthz, and leaves out the liveness probe.
 healthzPort: 8081
+# true declares the port under the name healthz, as for a PodMonitor. It needs maxSurge: 0 or OnDelete, because a declared
+# port keeps the second pod of an update off the node.
+namedHealthzPort: false
+# The times of the probes.
+livenessProbe:
+  periodSeconds: 5
+  timeoutSeconds: 5
+  failureThreshold: 6
+readinessProbe:
+  periodSeconds: 5
+  timeoutSeconds: 10
+  failureThreshold: 2
 # RollingUpdate replaces the pods without losing a packet. With OnDelete the operator deletes each pod, with a gap.
 updateStrategy: RollingUpdate
 # Nodes that are updated at the same time, as a number or a percentage, and how long a new pod must be ready before the next.
+# With maxSurge: 0 a node needs no room for a second pod: its pod ends before the next one starts, with a gap.
 maxSurge: 1
 minReadySeconds: 5
 
@@ -31,6 +46,8 @@ cni:
   confDir: /etc/cni/net.d
   # false keeps the plugin that the hosts have, for example on hosts without glibc.
   installPlugin: true
+  # false leaves the CNI config to another program.
+  installConfig: true
   config:
     name: cbr0
     cniVersion: 0.3.1
@@ -54,3 +71,13 @@ nodeSelector:
   kubernetes.io/os: linux
 tolerations:
   - operator: Exists
+
+# Enforces NetworkPolicies with kube-network-policies, as a second container of the pod.
+netpol:
+  enabled: false
+  args:
+    - --hostname-override=$(MY_NODE_NAME)
+    - --v=2
+  image:
+    repository: registry.k8s.io/networking/kube-network-policies
+    tag: v1.0.0

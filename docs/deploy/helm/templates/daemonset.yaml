@@ -1,4 +1,6 @@
-{{- $image := printf "%s:%v" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
+{{- $values := dict }}
+{{- include "flannelette.values" (dict "root" . "into" $values) }}
+{{- $image := printf "%s:%v" $values.image.repository ($values.image.tag | default .Chart.AppVersion) }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -11,13 +13,13 @@ spec:
     matchLabels:
       app: flannel
   updateStrategy:
-    type: {{ .Values.updateStrategy }}
-    {{- if eq .Values.updateStrategy "RollingUpdate" }}
+    type: {{ $values.updateStrategy }}
+    {{- if eq $values.updateStrategy "RollingUpdate" }}
     rollingUpdate:
-      maxSurge: {{ .Values.maxSurge }}
-      maxUnavailable: 0
+      maxSurge: {{ $values.maxSurge }}
+      maxUnavailable: {{ ternary 0 1 $values.surges }}
     {{- end }}
-  minReadySeconds: {{ .Values.minReadySeconds }}
+  minReadySeconds: {{ $values.minReadySeconds }}
   template:
     metadata:
       labels:
@@ -31,9 +33,9 @@ spec:
       serviceAccountName: flannel
       hostNetwork: true
       priorityClassName: system-node-critical
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ toJson .Values.tolerations }}
-      {{- with .Values.imagePullSecrets }}
+      nodeSelector: {{ toJson $values.nodeSelector }}
+      tolerations: {{ toJson $values.tolerations }}
+      {{- with $values.imagePullSecrets }}
       imagePullSecrets: {{ toJson . }}
       {{- end }}
       terminationGracePeriodSeconds: 10
@@ -41,7 +43,10 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       initContainers:
-        {{- if .Values.cni.installPlugin }}
+        {{- if $values.netpol.enabled }}
+        {{- include "flannelette.netpolCheck" $values.netpol | nindent 8 }}
+        {{- end }}
+        {{- if $values.cni.installPlugin }}
         - name: install-cni-plugin
           image: {{ $image }}
           command: [flannelette, install-cni, /opt/cni/bin/flannel]
@@ -55,6 +60,7 @@ spec:
             - name: cni-plugin
               mountPath: /opt/cni/bin
         {{- end }}
+        {{- if $values.cni.installConfig }}
         - name: install-cni
           image: {{ $image }}
           command: [flannelette, install-cni-config, /etc/kube-flannel/cni-conf.json, /etc/cni/net.d/10-flannel.conflist]
@@ -75,6 +81,7 @@ spec:
             - name: flannel-cfg
               mountPath: /etc/kube-flannel
               readOnly: true
+        {{- end }}
       containers:
         - name: kube-flannel
           image: {{ $image }}
@@ -83,10 +90,19 @@ spec:
             - --kube-subnet-mgr
             - --supervise
             - --ready-file=/run/flannelette/ready
-            {{- range .Values.args }}
+            {{- range $values.args }}
+            {{- if ne (toString .) "--kube-subnet-mgr" }}
             - {{ quote . }}
             {{- end }}
-            - --healthz-port={{ .Values.healthzPort }}
+            {{- end }}
+            {{- if $values.healthzPort }}
+            - --healthz-port={{ $values.healthzPort }}
+            {{- end }}
+          {{- if $values.namedHealthzPort }}
+          ports:
+            - name: healthz
+              containerPort: {{ $values.healthzPort }}
+          {{- end }}
           env:
             - name: NODE_NAME
               valueFrom:
@@ -100,10 +116,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            {{- range .Values.env }}
+            {{- range $values.env }}
             - {{ toJson . }}
             {{- end }}
-          {{- with .Values.envFrom }}
+          {{- with $values.envFrom }}
           envFrom: {{ toJson . }}
           {{- end }}
           startupProbe:
@@ -120,20 +136,20 @@ spec:
                 - |
                   fail() { echo "$1"; exit 1; }
                   test -e /run/flannelette/ready || fail "the daemon of this pod is not ready, or has handed over"
+                  {{- if $values.cni.installConfig }}
                   grep -q installedBy /etc/cni/net.d/10-flannel.conflist || fail "another program has replaced the CNI config"
-            periodSeconds: 5
-            timeoutSeconds: 10
-            failureThreshold: 2
+                  {{- end }}
+            {{- toYaml $values.readinessProbe | nindent 12 }}
+          {{- if $values.healthzPort }}
           livenessProbe:
             httpGet:
               path: /healthz
-              port: {{ .Values.healthzPort }}
-            periodSeconds: 5
-            timeoutSeconds: 5
-            failureThreshold: 6
-          resources: {{ toJson .Values.resources }}
+              port: {{ $values.healthzPort }}
+            {{- toYaml $values.livenessProbe | nindent 12 }}
+          {{- end }}
+          resources: {{ toJson $values.resources }}
           securityContext:
-            {{- if .Values.privileged }}
+            {{- if $values.privileged }}
             privileged: true
             {{- else }}
             allowPrivilegeEscalation: false
@@ -141,7 +157,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-              add: [NET_ADMIN, NET_RAW{{ if has "--worker-priority=realtime" .Values.args }}, SYS_NICE{{ end }}]
+              add: [NET_ADMIN, NET_RAW{{ if has "--worker-priority=realtime" $values.args }}, SYS_NICE{{ end }}]
           volumeMounts:
             - name: run
               mountPath: /run/flannel
@@ -166,6 +182,9 @@ spec:
             - name: reservations
               mountPath: /var/lib/cni/networks
               readOnly: true
+        {{- if $values.netpol.enabled }}
+        {{- include "flannelette.netpolContainer" $values.netpol | nindent 8 }}
+        {{- end }}
       volumes:
         - name: run
           hostPath:
@@ -193,11 +212,11 @@ spec:
             type: FileOrCreate
         - name: cni-plugin
           hostPath:
-            path: {{ .Values.cni.binDir }}
+            path: {{ $values.cni.binDir }}
             type: DirectoryOrCreate
         - name: cni
           hostPath:
-            path: {{ .Values.cni.confDir }}
+            path: {{ $values.cni.confDir }}
             type: DirectoryOrCreate
         - name: reservations
           hostPath:

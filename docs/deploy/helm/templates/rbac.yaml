@@ -1,3 +1,5 @@
+{{- $values := dict }}
+{{- include "flannelette.values" (dict "root" . "into" $values) }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -22,6 +24,10 @@ rules:
   - apiGroups: [""]
     resources: [nodes/status]
     verbs: [patch]
+  {{- if $values.netpol.enabled }}
+  {{- include "flannelette.netpolRules" . | nindent 2 }}
+  {{- end }}
+  {{- include "flannelette.flanneldRule" . | nindent 2 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

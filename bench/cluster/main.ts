@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../src/base/errors.ts'
 import { NODES } from '../../test/support/cluster/addresses.ts'
 import { Cluster } from '../../test/support/cluster/cluster.ts'
-import { flannelDaemonSet } from '../../test/support/cluster/flannel-imitation.ts'
+import { flannelObjects, installFlanneld, manifestOf } from '../../test/support/cluster/flannel-imitation.ts'
 import { GapMeter } from '../../test/support/cluster/gap-meter.ts'
 import { clusterObstacle } from '../../test/support/cluster/images.ts'
 import { applyKustomization, DAEMON_SET, NAMESPACE, rolledOut } from '../../test/support/cluster/install.ts'
@@ -40,7 +40,8 @@ async function measure(event: string, { web1, web2 }: Workloads, disturb: () => 
 async function changeToFlannel(cluster: Cluster): Promise<void> {
   await cluster.kubectl([`--namespace=${NAMESPACE}`, 'delete', DAEMON_SET, '--cascade=foreground'])
   for (const node of NODES) await cluster.on(node, ['rm', '-r', '/var/lib/flannelette'])
-  await cluster.kubectl(['create', '--filename=-'], JSON.stringify(flannelDaemonSet()))
+  await installFlanneld(cluster)
+  await cluster.kubectl(['apply', '--filename=-'], manifestOf(flannelObjects('repository')))
   await rolledOut(cluster)
 }
 

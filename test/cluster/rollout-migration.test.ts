@@ -1,15 +1,31 @@
-// Rollouts from and back to DaemonSets that cannot take over: that of the last release, and flannel's.
-import { expect, test } from 'vitest'
+// Rollouts from and back to DaemonSets that cannot take over: that of the last release, and flannel's by the manual.
+import { describe, expect, test } from 'vitest'
 import { NODES } from '../support/cluster/addresses.ts'
 import { clusterUnderTest } from '../support/cluster/cluster-under-test.ts'
-import { flannelDaemonSet, RECREATED } from '../support/cluster/flannel-imitation.ts'
+import {
+  type FlannelForm,
+  flannelObjects,
+  installFlanneld,
+  manifestOf,
+  RECREATED,
+  writeFlannelChart,
+} from '../support/cluster/flannel-imitation.ts'
 import { IMAGES, RELEASE_DEPLOY } from '../support/cluster/images.ts'
-import { applyKustomization, DAEMON_SET, daemonPods, rolledOut } from '../support/cluster/install.ts'
+import { applyKustomization, DAEMON_SET, daemonPods, NAMESPACE, rolledOut } from '../support/cluster/install.ts'
+import { enforcesPolicies, importNetpolImage } from '../support/cluster/netpol-imitation.ts'
 import { hurry, inNamespace, pingsLostDuring, readyPods, statusOn } from '../support/cluster/rollouts.ts'
 import { until } from '../support/cluster/until.ts'
+import { asOperator, operatorFolder, replaceSteps } from '../support/kubernetes/replace-steps.ts'
 
 const cluster = clusterUnderTest({ withRelease: true }, async (started) => {
   await applyKustomization(started, { deploy: RELEASE_DEPLOY, image: IMAGES.release })
+  await installFlanneld(started)
+  await importNetpolImage(started)
+  for (const node of NODES) {
+    // The manual names this registry.
+    const names = [`docker.io/library/${IMAGES.current}`, `registry.example/${IMAGES.current}`]
+    await started.on(node, ['ctr', '--namespace=k8s.io', 'images', 'tag', ...names])
+  }
   await rolledOut(started)
 })
 
@@ -36,16 +52,28 @@ test('the update from the last release loses no ping, and its undo completes', a
   )
 })
 
-test('a running flanneld is replaced without making its device again, and the undo completes', async () => {
+/** Removes what the last test has installed. The nodes keep their devices and files. */
+async function removeObjects(): Promise<void> {
   await kubectl('delete', DAEMON_SET, '--cascade=foreground')
-  await onNodes('rm', '-r', '/var/lib/flannelette')
-  await cluster().kubectl(['create', '--filename=-'], JSON.stringify(flannelDaemonSet()))
+  const roles = ['flannel', 'flannelette'].flatMap((name) => [`clusterrole/${name}`, `clusterrolebinding/${name}`])
+  await kubectl('delete', '--ignore-not-found', 'configmap/kube-flannel-cfg', 'serviceaccount/flannel', ...roles)
+}
+
+async function expectFlannel(): Promise<void> {
   await rolledOut(cluster())
   expect(await deviceKinds()).toEqual(['vxlan', 'vxlan'])
-  const flannelPods = await daemonPods(cluster())
-  const flannelLogs = flannelPods.map(({ metadata }) => kubectl('logs', '--follow', metadata.name))
-  await pingsLostDuring(cluster(), 'replacing flannel', async () => {
-    await cluster().kubectl(['replace', '--filename=docs/deploy/kubernetes/daemonset.yaml'])
+}
+
+/** Follows the steps of the manual and their undo, and calls `check` after each. */
+async function replaceAndUndo(tool: 'kubectl' | 'Helm', form: FlannelForm, check = async () => {}): Promise<void> {
+  const steps = replaceSteps(tool)
+  const folder = operatorFolder(cluster().folder)
+  await expectFlannel()
+  const flannelLogs = (await daemonPods(cluster())).map(({ metadata }) =>
+    kubectl('logs', '--follow', '--container=kube-flannel', metadata.name),
+  )
+  await pingsLostDuring(cluster(), `replacing flannel of the ${form}`, async () => {
+    await cluster().on('control', asOperator(folder, steps.replace))
     await rolledOut(cluster())
   })
   expect((await Promise.all(flannelLogs)).join()).not.toContain(RECREATED)
@@ -56,8 +84,35 @@ test('a running flanneld is replaced without making its device again, and the un
     await until('the port that flanneld had', async () => (await readyz()).includes('flanneld is ready'))
     expect((await statusOn(cluster(), node)).dataplane).toBe('userspace')
   }
-  await pingsLostDuring(cluster(), 'undo to flannel', async () => {
-    await undo()
-    await until("flannel's devices", async () => (await deviceKinds()).join() === 'vxlan,vxlan')
+  await check()
+
+  await pingsLostDuring(cluster(), `undo to flannel of the ${form}`, async () => {
+    await cluster().on('control', asOperator(folder, steps.undo))
+    await expectFlannel()
+  })
+  await check()
+}
+
+describe('"Replace flannel" and its undo run as printed', () => {
+  test('from the manifest of a release, on nodes that have never run flannelette', async () => {
+    await removeObjects()
+    await onNodes('rm', '-r', '/var/lib/flannelette')
+    await cluster().kubectl(['apply', '--filename=-'], manifestOf(flannelObjects('release')))
+    await replaceAndUndo('kubectl', 'release')
+  })
+
+  test('from the manifest of the repository, on nodes with the state of an earlier attempt', async () => {
+    await removeObjects()
+    await cluster().kubectl(['apply', '--filename=-'], manifestOf(flannelObjects('repository')))
+    await replaceAndUndo('kubectl', 'repository')
+  })
+
+  test('from the chart, and the network policies are enforced after both', async () => {
+    await removeObjects()
+    const chart = writeFlannelChart(cluster().folder, flannelObjects('chart', { hasNetpol: true }))
+    await cluster().helm(['install', 'flannel', chart, `--namespace=${NAMESPACE}`, '--set=netpol.enabled=true'])
+    await replaceAndUndo('Helm', 'chart', async () => {
+      for (const node of NODES) await until(`the policies of ${node}`, () => enforcesPolicies(cluster(), node))
+    })
   })
 })

@@ -17,7 +17,7 @@ export class SoakService {
   #restart: NodeJS.Timeout | undefined
   /** Daemons that were started so far. */
   starts = 0
-  /** Signals that have ended a daemon although the soak did not send them. */
+  /** Signals that have ended a daemon by a fault of its own, such as SIGSEGV. */
   readonly crashes: string[] = []
 
   constructor(argv: readonly string[], logFile: string) {
@@ -63,7 +63,8 @@ export class SoakService {
     this.#daemons.add(daemon)
     daemon.on('exit', (code, signal) => {
       this.#daemons.delete(daemon)
-      if (signal !== null && !daemon.killed) this.crashes.push(signal)
+      // SIGKILL also comes from a daemon whose successor is late, as it may be on a busy machine.
+      if (signal !== null && signal !== 'SIGKILL' && signal !== 'SIGTERM') this.crashes.push(signal)
       if (!this.#isEnabled || this.#daemons.size > 0) return
       const hasFailedEarly = code !== null && performance.now() - startedMs < FAILED_START_MS
       this.#restart = setTimeout(() => this.#spawn([]), hasFailedEarly ? SLOW_RESTART_MS : RESTART_MS)

@@ -11,6 +11,7 @@ import { inOneLine } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { hasKey, subnetsInWords } from '../../model/lease/lease.ts'
+import { readPersistedLeases } from '../../model/state/persisted-leases.ts'
 import type { LocalNode } from '../backend/node.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { Forwarder, prepareBackend } from './forwarder.ts'
@@ -84,7 +85,7 @@ export class EarlyForwarding {
     try {
       await prepareBackend(backend, plan, options)
       const forwarder = await Forwarder.start(backend, localNode(plan.node, lease), plan, options)
-      await forwarder.offer(options.state.readLeases(), lease, 'persisted leases')
+      await forwarder.offer(readPersistedLeases(options.state, lease), lease, 'persisted leases')
       this.#running = { forwarder, plan }
     } catch (error) {
       await backend.stop('keep')

@@ -25,7 +25,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { identityInWords, type Lease, nameOf, subnetsInWords } from '../../model/lease/lease.ts'
 import { LeaseManager } from '../../model/lease/lease-manager.ts'
 import { type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
-import { PersistedLeases } from '../../model/state/persisted-leases.ts'
+import { PersistedLeases, readPersistedLeases } from '../../model/state/persisted-leases.ts'
 import { withdrawSubnet } from '../../model/state/published-subnet.ts'
 import type { PersistedLease } from '../../model/state/state-directory.ts'
 import { type Condition, condition, messageOf } from '../../model/status/conditions.ts'
@@ -238,7 +238,7 @@ export class NodeAgent {
     if (signal.aborted) return this.stop('keep')
     const forward = async () => {
       const needsTable = !isConfirmed && forwarder.peers.generation === 0
-      if (needsTable) await forwarder.offer(state.readLeases(), lease, 'persisted leases')
+      if (needsTable) await forwarder.offer(readPersistedLeases(state, lease), lease, 'persisted leases')
       joined.manager.start()
       if (isConfirmed) await this.#firstSnapshot
     }

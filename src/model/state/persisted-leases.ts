@@ -4,13 +4,22 @@
 // in force a moment before, as if it had been killed then (docs/design/stores.md#outages).
 import type { Clock } from '../../base/clock.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
-import type { Lease } from '../lease/lease.ts'
+import { type Lease, sameSubnet } from '../lease/lease.ts'
 import type { StateDirectory } from './state-directory.ts'
 
 /** Milliseconds from one write to the next. */
 export const REST_MS = 1000
 
 type LeaseStorage = Pick<StateDirectory, 'writeLeases'>
+
+/**
+ * Returns the persisted leases, with `own` in place of the entry for its subnet. They are written when peers change, so that
+ * entry may have an earlier address of this node, and would look like a rival.
+ */
+export function readPersistedLeases(state: StateDirectory, own: Lease): readonly Lease[] {
+  const isOwn = (lease: Lease) => sameSubnet(lease, own) && lease.nodeName === own.nodeName
+  return state.readLeases().map((lease) => (isOwn(lease) ? own : lease))
+}
 
 export class PersistedLeases {
   readonly #storage: LeaseStorage

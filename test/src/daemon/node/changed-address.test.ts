@@ -4,6 +4,7 @@ import { parseIpv4 } from '../../../../dataplane/index.ts'
 import type { AgentOptions } from '../../../../src/daemon/node/agent-options.ts'
 import { StateDirectory } from '../../../../src/model/state/state-directory.ts'
 import { CONFIG, ETH0, started, stopped } from '../../../support/host/agent-host.ts'
+import { following } from '../../../support/host/following-host.ts'
 
 const OTHER = parseIpv4('203.0.113.7')!
 const BEHIND_NAT = { publicAddresses: [OTHER] }
@@ -59,4 +60,14 @@ test('a copy of the state of a node behind NAT leaves alone a lease that the nod
   await host.shared.open().renew(host.shared.leases()[0]!)
   const { peers } = (await started(host)).status()
   expect(peers).toMatchObject([{ subnet: first.status().lease!.subnet, publicIp: '203.0.113.7' }])
+})
+
+test('a node that has moved, and restarts during an outage, does not take its earlier lease for a rival', async () => {
+  const host = await following()
+  host.readdress('203.0.113.7')
+  await host.clock.advance(10_000)
+  await host.agent.stop('keep')
+  host.shared.setOutage('switched off')
+  const { status } = await started(host, on([OTHER]))
+  expect(status()).toMatchObject({ lease: { publicIp: '203.0.113.7' }, leftOut: [], conflicts: [] })
 })

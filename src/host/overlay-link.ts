@@ -15,6 +15,7 @@ import { familyOf, IP_FAMILIES, type IpFamily } from '../base/ip-family.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import type { InNamespace } from './command.ts'
 import { batch, type LinkInfo, type RouteInfo, readLink, showFamilies } from './ip.ts'
+import { isOurDevice, routeOwner } from './ownership.ts'
 import {
   DEVICE_ALIAS,
   deleteRoute,
@@ -80,7 +81,7 @@ export function judgeOverlayDevice(name: string, link: LinkInfo | null): Overlay
   if (link === null) return { kind: 'absent' }
   const kind = link.linkinfo?.info_kind
   const mode = link.linkinfo?.info_data?.type
-  if (kind === 'tun' && mode === 'tun' && link.ifalias === DEVICE_ALIAS) return { kind: 'ours', link }
+  if (kind === 'tun' && mode === 'tun' && isOurDevice(link)) return { kind: 'ours', link }
   const type = kind === 'tun' ? String(mode ?? 'tun') : (kind ?? 'physical')
   const alias = kind === 'tun' && mode === 'tun' ? ` without the alias "${DEVICE_ALIAS}"` : ''
   return {
@@ -216,9 +217,11 @@ function planFamily(
   const destination = wanted === null ? null : formatPrefix(wanted.network)
   if (address !== null && !ownAddresses.includes(address)) plan.push(addAddress(address, name))
   const present = routes.filter((route) => route.dst === destination && hasDefaultMetric(route))
-  // The operator may have changed our route, to give it an MTU or a congestion control: it is left alone.
-  const isTuned = present.some(({ dev, metrics }) => dev === name && metrics !== undefined)
-  if (wanted !== null && destination !== null && !isTuned && findConflicting(routes, destination, name) === null) {
+  // The operator may have written the route, or given ours an MTU or a congestion control: it is used as it is.
+  const isServed = present.some(
+    (route) => route.dev === name && (routeOwner(route, name) === 'other' || route.metrics !== undefined),
+  )
+  if (wanted !== null && destination !== null && !isServed && findConflicting(routes, destination, name) === null) {
     // Always replaced: the kernel deletes an IPv4 route together with its source address, without a message.
     const scope = family === 'ipv4' ? ' scope link' : ''
     const entry = `${destination} dev ${name} proto ${ROUTE_PROTOCOL}${scope} src ${formatAddress(wanted.address)}`

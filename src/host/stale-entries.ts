@@ -5,14 +5,17 @@ import { attempt, commandFailure, type InNamespace } from './command.ts'
 import { firewallRemovals, type Removals } from './firewall/firewall-rules.ts'
 import type { FirewallCommand } from './firewall/rules.ts'
 import { type AddressInfo, batch, batchEach, type LinkInfo, type RouteInfo, showFamilies, showJson } from './ip.ts'
+import { isOurDevice } from './ownership.ts'
 import { deleteBlackhole } from './routes/blackhole-route.ts'
 import { lostRoutesClause } from './routes/host-routing.ts'
 import { liesWithin } from './routes/network-overlap.ts'
-import { DEVICE_ALIAS, deleteRoute, isOurPeerRoute, isOurRoute, ROUTE_PROTOCOL } from './routes/route-entry.ts'
+import { deleteRoute, isOurPeerRoute, isOurRoute, ROUTE_PROTOCOL } from './routes/route-entry.ts'
 
 export interface StaleEntries extends Removals {
   /** Commands that remove the entries, in this order: rules, routes, devices. */
   readonly commands: readonly FirewallCommand[]
+  /** Names of the devices that the commands delete. */
+  readonly devices: readonly string[]
   /** Addresses of our devices. */
   readonly addresses: readonly AddressInfo[]
 }
@@ -31,14 +34,16 @@ export async function findStaleEntries(where: InNamespace = {}, inUse = NOTHING)
   const [rules, links, routes] = await Promise.all([
     firewallRemovals(where, inUse.instances),
     showJson<LinkInfo>('ip', ['address', 'show'], where),
-    showFamilies<RouteInfo>(['route', 'show', 'table', 'all'], where),
+    // The daemon writes only the main table. A route with its protocol in another one is the operator's copy.
+    showFamilies<RouteInfo>(['route', 'show'], where),
   ])
-  const devices = links.filter(({ ifalias, ifname }) => ifalias === DEVICE_ALIAS && !inUse.devices.has(ifname))
+  const devices = links.filter((link) => isOurDevice(link) && !inUse.devices.has(link.ifname))
   const unused = routes.filter(({ dev, dst }) => !inUse.devices.has(dev ?? '') && !liesWithin(inUse.networks, dst))
   const removals = [...routeRemovals(unused), ...devices.map(({ ifname }) => `link delete dev ${ifname}`)]
   return {
     unlisted: rules.unlisted,
     commands: [...rules.commands, ...removals.map((command) => ({ argv: ['ip', ...command.split(' ')] }))],
+    devices: devices.map(({ ifname }) => ifname),
     addresses: devices.flatMap(({ addr_info }) => addr_info ?? []),
   }
 }
@@ -58,7 +63,7 @@ export async function runRemoval({ argv, input }: FirewallCommand, where: InName
  */
 export async function removeStaleDevices(inUse: readonly string[]): Promise<{ name: string; lostRoutes: string }[]> {
   const links = await showJson<LinkInfo>('ip', ['link', 'show'])
-  const stale = links.filter(({ ifalias, ifname }) => ifalias === DEVICE_ALIAS && !inUse.includes(ifname))
+  const stale = links.filter((link) => isOurDevice(link) && !inUse.includes(link.ifname))
   const removed = await Promise.all(
     stale.map(async ({ ifname: name }) => ({ name, lostRoutes: await lostRoutesClause(name) })),
   )

@@ -1,7 +1,7 @@
 // What must be true of a host before it becomes a node: no other node is or was there, the ports are free, and doctor's
 // checks of a start pass. Changes nothing.
 import { once } from 'node:events'
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { formatPrefix } from '../../dataplane/index.ts'
 import { FlanneletteError, withRemedy } from '../base/errors.ts'
@@ -11,7 +11,7 @@ import type { RunOptions } from '../config/options.ts'
 import { planCleanup } from '../daemon/node/cleanup.ts'
 import { readStartFacts } from '../daemon/preflight.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
-import { sharesNetwork } from '../host/process.ts'
+import { findFlanneld } from '../host/ownership.ts'
 import { instanceOf } from '../model/instances/registry.ts'
 import { examine } from '../tools/doctor/checks/all.ts'
 import { gatherFacts } from '../tools/doctor/gather.ts'
@@ -25,8 +25,8 @@ const MIGRATE = 'to replace flanneld and keep its network, see docs/migrating-fr
 /** `leave` removes everything of a node, so it could not restore an earlier one. @throws FlanneletteError */
 export async function refuseOtherNode(options: RunOptions, services: ServiceManager): Promise<void> {
   const { stateDirectory, subnetFile } = options
-  const flanneld = readdirSync('/proc').find(isFlanneld)
-  if (flanneld !== undefined) throw setupError(`flanneld runs on this host (pid ${flanneld})`, MIGRATE)
+  const flanneld = findFlanneld()
+  if (flanneld !== null) throw setupError(`flanneld runs on this host (pid ${flanneld})`, MIGRATE)
   if (await services.isEnabled('flanneld')) throw setupError('flanneld.service is enabled on this host', MIGRATE)
   const removeIt = 'remove what it has left: flannelette cleanup --state'
   if ((await services.isEnabled(NODE_SERVICE)) || (await services.isRunning(NODE_SERVICE))) {
@@ -44,16 +44,6 @@ export async function refuseOtherNode(options: RunOptions, services: ServiceMana
   if (steps.some(({ kind }) => kind !== 'directory')) throw setupError('this host has been a node before', removeIt)
   if (existsSync(subnetFile)) {
     throw setupError(`${subnetFile} belongs to another node`, `remove it if that node has ended; ${MIGRATE}`)
-  }
-}
-
-function isFlanneld(pid: string): boolean {
-  try {
-    return (
-      /^\d+$/.test(pid) && readFileSync(`/proc/${pid}/comm`, 'latin1').startsWith('flanneld') && sharesNetwork(+pid)
-    )
-  } catch {
-    return false // the process has ended
   }
 }
 

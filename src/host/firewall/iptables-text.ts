@@ -77,8 +77,8 @@ export interface Repair {
 /**
  * Returns the changes after which the listing is `wanted` (`null`: no rule of ours). Our chain is compared and
  * rewritten as a whole, so that a wrong order or a rule of another program in it is found. In the hook a rule is ours
- * if it has our comment, jumps to our chain, or equals a rule of our chain: earlier versions of flannel wrote all their
- * rules there, the first versions without a comment. The jump is appended when it is missing, and stays at its position
+ * if it has our comment or jumps to our chain: earlier versions of flannel wrote all their rules there, the first
+ * versions without a comment (`uncommentedOfFlannel`). The jump is appended when it is missing, and stays at its position
  * otherwise: two programs that both move their rule to the front would never stop. `listed` is the program's listing of
  * `wanted`, if known.
  */
@@ -89,7 +89,7 @@ export function planRepair(
   listed: ChainText | null = wanted,
 ): Repair {
   const { name, hook } = chain
-  const early = new Set((wanted?.rules ?? []).map((line) => withoutComment(chain, line.replace(name, hook))))
+  const early = uncommentedOfFlannel(chain, wanted, present)
   const isEarly = (line: string) => early.has(withoutComment(chain, line))
   const ours = present.hook.filter((line) => isOurs(chain, line) || isEarly(line))
   const keptIndex = listed === null ? -1 : ours.indexOf(listed.jump)
@@ -126,6 +126,18 @@ export function printedForm(chain: Chain, written: ChainText, listing: ChainList
 
 function isOurs({ comment, name }: Chain, line: string): boolean {
   return line.includes(` --comment "${comment}"`) || new RegExp(` -[jg] ${name}( |$)`).test(line)
+}
+
+/**
+ * Returns the rules without a comment that count as flannel's. Operators write single ones of them too, above all those that
+ * accept, so only a hook with all of flannel's masquerading rules is evidence.
+ */
+function uncommentedOfFlannel(chain: Chain, wanted: ChainText | null, present: ChainListing): ReadonlySet<string> {
+  const rules = (wanted?.rules ?? []).map((line) => withoutComment(chain, line.replace(chain.name, chain.hook)))
+  const inHook = present.hook.filter((line) => !isOurs(chain, line)).map((line) => withoutComment(chain, line))
+  const masquerading = rules.filter((line) => line.endsWith(' -j MASQUERADE'))
+  const isEvident = masquerading.length > 0 && masquerading.every((line) => inHook.includes(line))
+  return new Set(isEvident ? rules : [])
 }
 
 /** Returns a rule in the form of earlier versions: without comment and random ports. */

@@ -10,11 +10,12 @@ import { isOurRoute, ROUTE_PROTOCOL } from './route-entry.ts'
  */
 const METRIC = 4_000_000
 
-/** Commands after which our blackhole routes are those to these subnets. */
+/** Commands after which our blackhole routes are those to these subnets. An equal route of the operator is used as it is. */
 export function planBlackholeRoutes(wanted: readonly Prefix[], present: readonly RouteInfo[]): string[] {
   const subnets = wanted.map(formatPrefix)
-  const known = present.map(({ dst }) => dst)
-  const stale = known.filter((dst) => !subnets.includes(dst))
+  const ours = present.filter(({ protocol }) => isOurRoute(protocol)).map(({ dst }) => dst)
+  const known = [...ours, ...present.filter(({ metric }) => metric === METRIC).map(({ dst }) => dst)]
+  const stale = ours.filter((dst) => !subnets.includes(dst))
   const missing = subnets.filter((subnet) => !known.includes(subnet))
   return [
     ...stale.map(deleteBlackhole),
@@ -38,7 +39,7 @@ export async function syncBlackholeRoutes(
 ): Promise<string[]> {
   const subnets = wanted.map(formatPrefix)
   const routes = await showFamilies<RouteInfo>(['route', 'show', 'type', 'blackhole'])
-  const present = routes.filter(({ protocol, dst }) => isOurRoute(protocol) && (subnets.includes(dst) || isMine(dst)))
+  const present = routes.filter(({ dst }) => subnets.includes(dst) || isMine(dst))
   const commands = planBlackholeRoutes(wanted, present)
   await batch('ip', commands)
   return commands

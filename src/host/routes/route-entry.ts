@@ -40,14 +40,6 @@ export function verbFor(isOursPresent: boolean): 'replace' | 'add' {
   return isOursPresent ? 'replace' : 'add'
 }
 
-/** RTPROT_BOOT is the default of `ip`, which flannel uses (rtnetlink(7)); the other names stand for 0. */
-const UNTAGGED: readonly string[] = ['boot', 'unspec', 'none', '0']
-
-/** Returns whether the route has no protocol of a program, as routes of flannel. */
-export function isUntagged({ protocol }: RouteInfo): boolean {
-  return protocol === undefined || UNTAGGED.includes(protocol)
-}
-
 /** Command that deletes exactly this route of the daemon. */
 export function deleteRoute(route: RouteInfo): string {
   const device = route.dev === undefined ? '' : ` dev ${route.dev}`

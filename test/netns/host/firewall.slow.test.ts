@@ -77,9 +77,10 @@ describe('in iptables mode', () => {
   })
 
   test('rules of an earlier version in front of the daemon’s are removed: packets from pod to pod are not translated', async () => {
-    for (const rule of ['-s 10.244.0.0/16 ! -d 224.0.0.0/4 -j MASQUERADE', `-s 10.9.0.0/16 ${MASQ} -j RETURN`]) {
-      await onHost('sh', '-c', `iptables -t nat -I POSTROUTING ${rule}; iptables -t nat -I POSTROUTING ${rule}`)
-    }
+    const uncommented = ['-s 10.244.0.0/16 ! -d 224.0.0.0/4', '! -s 10.244.0.0/16 -d 10.244.0.0/16']
+    const rules = [...uncommented.map((match) => `${match} -j MASQUERADE`), `-s 10.9.0.0/16 ${MASQ} -j RETURN`]
+    const lines = [...rules, ...rules].map((rule) => `-I POSTROUTING ${rule}\n`).join('')
+    await onHost('sh', '-c', 'printf %s "$0" | iptables-restore --noflush', `*nat\n${lines}COMMIT\n`)
     await listsNat(nat)
     const pod = lab().endpoint('pod1.1')
     expect(await seenSource(pod, lab().endpoint('pod2.1'))).toBe(pod.address)

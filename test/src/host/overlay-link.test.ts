@@ -103,6 +103,14 @@ describe('a conflicting route to the network', () => {
   ])('%s', (_what, change, command) => {
     expect(planOverlayLink(OVERLAY, DONE, [{ ...foreign, ...change }])).toEqual([command])
   })
+
+  test.each([
+    { protocol: 'static' },
+    { protocol: 'static', prefsrc: '10.244.1.0' },
+    { protocol: 'boot', prefsrc: '192.0.2.1' },
+  ])('of the operator into our own device is left alone: %j', (change) => {
+    expect(planOverlayLink(OVERLAY, DONE, [{ ...foreign, dev: 'flannel.1', ...change }])).toEqual([])
+  })
 })
 
 describe('the overlay device of a dual-stack node', () => {

@@ -9,6 +9,7 @@ import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../../../base/rec
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { carriesAddress } from '../../../host/interface.ts'
 import { batchEach } from '../../../host/ip.ts'
+import { deleteOurDevice } from '../../../host/ownership.ts'
 import { requireNetworkAdmin } from '../../../host/process.ts'
 import { isElsewhere, sharedMonitor } from '../../../host/route-monitor.ts'
 import { refuseNetworkOverlap } from '../../../host/routes/network-overlap.ts'
@@ -146,8 +147,7 @@ export class KernelVtep implements TunnelBackend {
     await this.#running?.loop.stop()
     await this.#queue.idle()
     if (mode === 'keep' || this.#running === null) return
-    // The device may be gone already.
-    await batchEach('ip', [`link delete dev ${this.#running.node.deviceName}`], { namespace })
+    await deleteOurDevice(this.#running.node.deviceName, { namespace })
   }
 
   report(): BackendReport {

@@ -20,6 +20,7 @@ import {
   judgeOverlayDevice,
   planNoLinkLocal,
 } from '../../../host/overlay-link.ts'
+import { isOurDevice } from '../../../host/ownership.ts'
 import { lostRoutesClause } from '../../../host/routes/host-routing.ts'
 import { DEVICE_ALIAS } from '../../../host/routes/route-entry.ts'
 import { kernelHasIpv6 } from '../../../host/sysctl.ts'
@@ -247,7 +248,7 @@ function requireUsable(link: LinkInfo | null, local: VtepPlan, udpChecksum: bool
   const differences = deviceDifferences(link, local, udpChecksum)
   const device = judgeOverlayDevice(local.deviceName, link)
   if (device.kind === 'ours' && isAttached(link)) throw deviceBusy(local.deviceName)
-  if (differences.length === 0 || link.ifalias === DEVICE_ALIAS || device.kind !== 'foreign') return differences
+  if (differences.length === 0 || isOurDevice(link) || device.kind !== 'foreign') return differences
   const message = `${local.deviceName} is ${device.what} that is not ours (${differences.join('; ')})`
   const remedy = `remove it if nothing needs it: ${device.removeCommand}`
   throw new FlanneletteError('device-foreign', message, { remedy })

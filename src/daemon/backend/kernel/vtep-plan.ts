@@ -2,7 +2,8 @@
 // commands out; vtep-entries.ts runs them.
 import { formatAddress, formatMac, formatPrefix, type Prefix } from '../../../../dataplane/index.ts'
 import type { FdbInfo, NeighborInfo, RouteInfo } from '../../../host/ip.ts'
-import { deleteRoute, isOurPeerRoute, isOurRoute, ROUTE_PROTOCOL } from '../../../host/routes/route-entry.ts'
+import { neighborOwner } from '../../../host/ownership.ts'
+import { deleteRoute, isOurPeerRoute, ROUTE_PROTOCOL } from '../../../host/routes/route-entry.ts'
 import type { Lease } from '../../../model/lease/lease.ts'
 import { type OwnTunnel, peerVtep } from '../../../model/lease/peer-vtep.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
@@ -133,8 +134,7 @@ export function planProgram(device: string, rows: readonly PeerRow[], present: P
       plan.fdb.push({ subnet: subnets[0].subnet, command })
     }
     for (const { subnet, gateway } of subnets) {
-      const neighbor = neighbors.get(gateway)
-      if (neighbor?.lladdr !== mac || !isOurNeighbor(neighbor)) {
+      if (!isInPlace(neighbors.get(gateway), mac)) {
         const command = `neigh replace ${gateway} lladdr ${mac} dev ${device} nud permanent protocol ${ROUTE_PROTOCOL}`
         plan.neighbors.push({ subnet, command })
       }
@@ -176,7 +176,7 @@ export function planRemoval(
   const subnets = new Set(wanted.map((row) => row.subnet))
   const gateways = new Set(wanted.map((row) => row.gateway))
   const wantedMacs = new Set(rows.map((row) => row.mac))
-  const ownNeighbors = present.neighbors.filter(isOurNeighbor)
+  const ownNeighbors = present.neighbors.filter((entry) => neighborOwner(entry) === 'flannelette' && isPermanent(entry))
   const ownMacs = new Set([...macs, ...ownNeighbors.map(({ lladdr }) => lladdr)])
   const staleRoutes = present.routes.filter(
     (route) => isOurPeerRoute(route) && route.dev === device && !subnets.has(route.dst),
@@ -192,7 +192,12 @@ export function planRemoval(
   }
 }
 
+/** An equal entry of the operator is used as it is; one of flanneld gets the daemon's tag. */
+function isInPlace(neighbor: NeighborInfo | undefined, mac: string): boolean {
+  return neighbor?.lladdr === mac && isPermanent(neighbor) && neighborOwner(neighbor) !== 'flanneld'
+}
+
 /** Another process that replaces an entry keeps its tag, but may change its state. */
-function isOurNeighbor({ protocol, state }: NeighborInfo): boolean {
-  return isOurRoute(protocol) && state?.includes('PERMANENT') === true
+function isPermanent({ state }: NeighborInfo): boolean {
+  return state?.includes('PERMANENT') === true
 }

@@ -2,13 +2,13 @@
 // commands for the difference. Pure, and the same for both families; peer-routes.ts runs the commands.
 import { formatAddress, formatPrefix } from '../../../../dataplane/index.ts'
 import type { RouteInfo } from '../../../host/ip.ts'
+import { routeOwner } from '../../../host/ownership.ts'
 import {
   defaultMetric,
   deleteRoute,
   describeRoute,
   hasDefaultMetric,
   isOurPeerRoute,
-  isUntagged,
   metricOf,
   ROUTE_PROTOCOL,
   verbFor,
@@ -99,7 +99,10 @@ export function planPeerRoutes(
 /** Compares a wanted route with the routes to its subnet. `spare` lists those of the daemon that are not needed. */
 function planOne(wanted: PeerRoute, toSubnet: readonly RouteInfo[]): { step: RouteStep; spare: readonly RouteInfo[] } {
   const ours = toSubnet.filter(isOurPeerRoute)
-  const ofFlannel = wanted.onlink === true ? toSubnet.find((route) => isLeftByFlannel(route, wanted)) : undefined
+  const overlayDevice = wanted.onlink === true ? wanted.device : null
+  const ofFlannel = toSubnet.find(
+    (route) => routeOwner(route, overlayDevice) === 'flanneld' && isTheSame(route, wanted),
+  )
   // A route with a higher metric does not compete: the kernel prefers the daemon's. One with a lower metric always wins.
   const rivals = toSubnet.filter(
     (route) => !isOurPeerRoute(route) && route !== ofFlannel && metricOf(route) <= defaultMetric(wanted.subnet),
@@ -129,12 +132,6 @@ export function routeCommand(verb: 'add' | 'replace', { subnet, gateway, device,
 
 function isTheSame(route: RouteInfo, { gateway, device }: PeerRoute): boolean {
   return route.gateway === gateway && route.dev === device
-}
-
-/** A route with a source address, an MTU or the like is the operator's: flannel sets none of them. */
-function isLeftByFlannel(route: RouteInfo, wanted: PeerRoute): boolean {
-  const isPlain = route.prefsrc === undefined && route.metrics === undefined
-  return isPlain && isUntagged(route) && isTheSame(route, wanted) && hasDefaultMetric(route)
 }
 
 /** Command that deletes this route and no other to the same subnet. */

@@ -19,10 +19,10 @@ import {
   isAttached,
   removeOverlayLink,
 } from '../../../host/overlay-link.ts'
+import { isOurDevice } from '../../../host/ownership.ts'
 import { networkAdminMissing } from '../../../host/process.ts'
 import { lostRoutesClause } from '../../../host/routes/host-routing.ts'
 import { hasIpv6Address, hasRoute } from '../../../host/routes/proc-route.ts'
-import { DEVICE_ALIAS } from '../../../host/routes/route-entry.ts'
 import type { LocalVtep, VtepPlan } from '../node.ts'
 import { warnOfRemovedAddresses } from '../removed-addresses.ts'
 import { adoptQueues, type DeviceQueues, openQueues } from './device-queues.ts'
@@ -139,11 +139,10 @@ export async function findOwnVtep(
 ): Promise<boolean> {
   if (encapsulation === 'ipip') {
     const link = await readLink(deviceName)
-    return link?.linkinfo?.info_kind === 'ipip' && (link.ifalias === DEVICE_ALIAS || replacesFlannel)
+    return link?.linkinfo?.info_kind === 'ipip' && (isOurDevice(link) || replacesFlannel)
   }
   const vteps = await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'vxlan'])
-  const isOwn = ({ ifalias, linkinfo }: LinkInfo) =>
-    ifalias === DEVICE_ALIAS || (replacesFlannel && linkinfo?.info_data?.id === vni)
+  const isOwn = (link: LinkInfo) => isOurDevice(link) || (replacesFlannel && link.linkinfo?.info_data?.id === vni)
   if (!vteps.some((link) => link.ifname === deviceName && isOwn(link))) return false
   const overIpv6 = typeof underlayAddress === 'bigint'
   const other = vteps.find(({ ifname, linkinfo }) => {

@@ -9,7 +9,7 @@ import {
   planRepair,
   printedForm,
 } from '../../../../src/host/firewall/iptables-text.ts'
-import { masqueradeRules } from '../../../../src/host/firewall/rules.ts'
+import { forwardRules, masqueradeRules } from '../../../../src/host/firewall/rules.ts'
 import { networkOf } from '../../../support/host/local-vtep.ts'
 
 const CHAIN = chainsOf(1).masquerade
@@ -25,6 +25,7 @@ const OTHER_PROGRAMS = [
 const OLDEST = [
   '-A POSTROUTING -s 10.244.0.0/16 -d 10.244.1.0/24 -j RETURN',
   '-A POSTROUTING -s 10.244.0.0/16 ! -d 224.0.0.0/4 -j MASQUERADE',
+  '-A POSTROUTING ! -s 10.244.0.0/16 -d 10.244.0.0/16 -j MASQUERADE',
 ]
 const inHook = (line: string) => line.replace(CHAIN.name, CHAIN.hook)
 
@@ -49,7 +50,9 @@ function restored({ hook, chain }: ChainListing, lines: readonly string[]): Chai
 
 const misplaced = [...EARLIER.rules, ...WANTED.rules].map(inHook)
 const anyListing = fc.record<ChainListing>({
-  hook: fc.array(fc.constantFrom(WANTED.jump, ...OTHER_PROGRAMS, ...OLDEST, ...misplaced), { maxLength: 8 }),
+  hook: fc
+    .array(fc.constantFrom<string | string[]>(WANTED.jump, ...OTHER_PROGRAMS, OLDEST, ...misplaced), { maxLength: 8 })
+    .map((lines) => lines.flat()),
   chain: fc.option(
     fc.oneof(
       fc.constant([...WANTED.rules]),
@@ -81,6 +84,18 @@ test('a removal deletes the rules with our name, and a second one finds nothing'
       expect(planRepair(CHAIN, null, after)).toEqual({ faults: [], lines: [] })
     }),
   )
+})
+
+test.each([
+  ['masquerade', WANTED, OLDEST.slice(0, 2)],
+  [
+    'forward',
+    chainText(forwardRules(networks('10.244.0.0/16', '10.244.1.0/24')), false),
+    ['-A FORWARD -s 10.244.0.0/16 -j ACCEPT', '-A FORWARD -d 10.244.0.0/16 -j ACCEPT'],
+  ],
+] as const)('rules of the operator that equal our %s rules stay', (name, wanted, rules) => {
+  const present = { hook: [...rules, wanted.jump], chain: wanted.rules }
+  expect(planRepair(chainsOf(1)[name], wanted, present)).toEqual({ faults: [], lines: [] })
 })
 
 test('a rule that iptables prints differently is accepted in that form, until it changes', () => {

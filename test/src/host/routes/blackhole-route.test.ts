@@ -24,3 +24,9 @@ test.each([
 test('none are wanted', () => {
   expect(planBlackholeRoutes([], present('10.244.1.0/24'))).toEqual(['route delete blackhole 10.244.1.0/24 proto 142'])
 })
+
+test('an equal route of the operator is neither added again nor deleted', () => {
+  const routes = [{ type: 'blackhole', dst: '10.244.1.0/24', protocol: 'static', metric: 4_000_000 }]
+  expect(planBlackholeRoutes(SUBNETS, routes)).toEqual([ADD6])
+  expect(planBlackholeRoutes([], routes)).toEqual([])
+})

@@ -6,7 +6,6 @@ import {
   describeRoute,
   findConflicting,
   hasDefaultMetric,
-  isUntagged,
   verbFor,
 } from '../../../../src/host/routes/route-entry.ts'
 
@@ -21,16 +20,6 @@ test('the default metric is 0 for IPv4 and 1024 for IPv6', () => {
 
 test('only what is ours is replaced', () => {
   expect([true, false].map(verbFor)).toEqual(['replace', 'add'])
-})
-
-test.each([
-  [undefined, true],
-  ['boot', true],
-  ['static', false],
-  ['kernel', false],
-  ['142', false],
-])('protocol %s: no program has tagged it: %s', (protocol, untagged) => {
-  expect(isUntagged({ dst: NETWORK, ...(protocol === undefined ? {} : { protocol }) })).toBe(untagged)
 })
 
 describe('of routes to the network', () => {

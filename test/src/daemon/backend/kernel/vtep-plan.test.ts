@@ -72,6 +72,14 @@ describe('a peer', () => {
     expect(removals([HOST2, HOST3], present)).toEqual(NOTHING)
   })
 
+  test('with equal entries of the operator leaves their neighbour and route alone, also when it leaves', () => {
+    const { neighbors, fdb, routes } = programmed([HOST2])
+    const asStatic = <Entry>(entry: Entry) => ({ ...entry, protocol: 'static' })
+    const present = { neighbors: neighbors.map(asStatic), fdb, routes: routes.map(asStatic) }
+    expect(additions([HOST2], present)).toMatchObject(NOTHING)
+    expect(removals([], present)).toEqual(NOTHING)
+  })
+
   test('with a new MAC changes neighbour and FDB, and the FDB entry of the old MAC is deleted', () => {
     const changed = [peerLease('10.244.2.0/24', '192.0.2.2', '02:00:00:00:00:99')]
     const present = programmed([HOST2])

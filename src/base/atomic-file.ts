@@ -135,9 +135,13 @@ function temporaryIn(directory: string): string {
 
 /** Removes temporary files of killed writers from a directory. Call it only under a lock that all its writers take. */
 export function sweepTemporaryFiles(directory: string): void {
-  for (const name of readdirSync(directory)) {
-    if (/^\.\d+-[0-9a-f-]+\.tmp$/.test(name)) removeOwnFile(`${directory}/${name}`)
-  }
+  for (const path of temporaryFilesIn(directory)) removeOwnFile(path)
+}
+
+/** Returns the paths of the temporary files in a directory; none if it does not exist. */
+export function temporaryFilesIn(directory: string): string[] {
+  const names = isDirectory(directory) ? readdirSync(directory) : []
+  return names.filter((name) => /^\.\d+-[0-9a-f-]+\.tmp$/.test(name)).map((name) => `${directory}/${name}`)
 }
 
 /** Flushes a directory: a rename is on disk only after that. */

@@ -1,5 +1,6 @@
 // The client side of a daemon's local socket: HTTP over a Unix socket.
 import { get, type IncomingMessage } from 'node:http'
+import { connect } from 'node:net'
 import { FlanneletteError } from './errors.ts'
 
 /** Size of sun_path without the final zero, unix(7). */
@@ -17,6 +18,17 @@ export function getFromSocket(socketPath: string, path: string, silenceMs: numbe
     const call = get(options, resolve)
     call.on('timeout', () => call.destroy(new Error('no answer in time')))
     call.on('error', reject)
+  })
+}
+
+/** Resolves with `false` only if it is certain that no process listens at the path. */
+export function isListening(socketPath: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ path: socketPath }, () => {
+      socket.destroy()
+      resolve(true)
+    })
+    socket.on('error', ({ code }: NodeJS.ErrnoException) => resolve(code !== 'ECONNREFUSED' && code !== 'ENOENT'))
   })
 }
 

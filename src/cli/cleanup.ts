@@ -3,7 +3,7 @@ import { resolve } from 'node:path'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { pluralize } from '../base/text.ts'
 import { type CniRemoval, findCniRemoval } from '../cni/removal.ts'
-import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
+import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE, WIREGUARD_SOCKET_DIRECTORY } from '../config/flag-table.ts'
 import {
   type CleanupOptions,
   type CleanupPlan,
@@ -13,6 +13,7 @@ import {
   stepText,
 } from '../daemon/node/cleanup.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
+import { findFlanneld } from '../host/ownership.ts'
 import { confirm } from './confirm.ts'
 import { nodeFile } from './option-values.ts'
 import { CliCommand } from './usage/command.ts'
@@ -24,6 +25,7 @@ interface Flags {
   readonly dryRun?: boolean
   readonly state?: boolean
   readonly dockerOptsFile?: string
+  readonly wireguardSocketDir: string
   readonly cniPlugin?: string
   readonly cniDir: string
 }
@@ -43,7 +45,11 @@ export function cleanupCommand(): CliCommand {
     .option('-n, --dry-run', 'only print the commands')
     .option('--state', 'also remove MAC, lease and peers of this node: it may get another subnet next time')
     .option('--subnet-file <path>', 'subnet file, removed if it belongs to this node', DEFAULT_SUBNET_FILE)
-    .option('--docker-opts-file <path>', 'Docker options, removed if made from the subnet file')
+    .option(
+      '--docker-opts-file <path>',
+      'Docker options, removed if made from the subnet file (default: docker beside it)',
+    )
+    .option('--wireguard-socket-dir <path>', 'directory of the sockets of wireguard-go', WIREGUARD_SOCKET_DIRECTORY)
     .option(
       '--cni-plugin <path>',
       'also remove this file of install-cni, with Node.js, 10-flannel.conflist and its bridge',
@@ -57,7 +63,8 @@ export function cleanupCommand(): CliCommand {
       const options = {
         subnetFile: nodeFile(command, 'subnetFile', ({ subnetFile }) => subnetFile),
         stateDirectory: nodeFile(command, 'stateDir', ({ stateDirectory }) => stateDirectory),
-        ...(dockerOptsFile === undefined ? {} : { dockerOptsFile }),
+        dockerOptsFile,
+        wireguardSocketDirectory: flags.wireguardSocketDir,
         ...(findCni === null ? {} : { planMore: async () => cniPlan(await findCni()) }),
         state,
       }
@@ -97,7 +104,10 @@ function refuseAttachedPods({ pods }: CniRemoval): void {
 /** Runs the plan if the operator agrees. Resolves with the steps that were done. */
 async function remove(options: CleanupOptions, plan: CleanupPlan, agreed: boolean): Promise<CleanupStep[]> {
   if (plan.steps.length === 0) {
-    const isClean = plan.failure === undefined && (options.planMore === undefined || plan.kept.length === 0)
+    const isClean =
+      plan.failure === undefined &&
+      (options.planMore === undefined || plan.kept.length === 0) &&
+      findFlanneld() === null
     process.stderr.write(isClean ? 'nothing of flannelette is on this host\n' : 'nothing else is to be removed\n')
     return []
   }

@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import type { InNamespace } from './command.ts'
 import { batchEach, type LinkInfo, type NeighborInfo, type RouteInfo, readLink } from './ip.ts'
-import { sharesNetwork } from './process.ts'
+import { hasEnded, sharesNetwork } from './process.ts'
 import { DEVICE_ALIAS, hasDefaultMetric, isOurRoute } from './routes/route-entry.ts'
 
 /** An entry of `flanneld` is taken over where the daemon needs the same one. An entry of `other` is never changed. */
@@ -49,7 +49,8 @@ export function findFlanneld(): number | null {
 
 function isFlanneld(pid: number): boolean {
   try {
-    return readFileSync(`/proc/${pid}/comm`, 'latin1').startsWith('flanneld') && sharesNetwork(pid)
+    const hasName = readFileSync(`/proc/${pid}/comm`, 'latin1').startsWith('flanneld')
+    return hasName && sharesNetwork(pid) && !hasEnded(pid)
   } catch {
     return false // the process has ended
   }

@@ -1,11 +1,7 @@
 // Removes the node of this host: its lease from the store, then what `flannelette cleanup --state` removes.
-import { existsSync } from 'node:fs'
-import { setTimeout as pause } from 'node:timers/promises'
 import { inOneLine } from '../base/errors.ts'
 import { silentLog } from '../base/log.ts'
-import { WIREGUARD_DEVICES } from '../config/backends/wireguard.ts'
 import type { RunOptions } from '../config/options.ts'
-import { programSocket } from '../config/wireguard-options.ts'
 import { planCleanup, runCleanup } from '../daemon/node/cleanup.ts'
 import { withStore } from '../daemon/with-store.ts'
 import { endProcesses, identify, sharesNetwork } from '../host/process.ts'
@@ -19,8 +15,6 @@ import type { Report } from './report.ts'
 /** Milliseconds after which a store counts as away. */
 const STORE_LIMIT_MS = 8000
 const STOP_LIMIT_MS = 10_000
-/** wireguard-go removes its socket a moment after its device is gone. */
-const SOCKET_LIMIT_MS = 2000
 
 /** Resolves with the other nodes that have a lease; while the store is away, as the daemon last knew them. */
 export async function otherNodes(options: RunOptions): Promise<string[]> {
@@ -46,7 +40,7 @@ interface NodeRemoval {
 }
 
 export async function removeNode(options: RunOptions, { netfilter, deletesStore }: NodeRemoval, report: Report) {
-  const { stateDirectory, subnetFile, dockerOptsFile } = options
+  const { stateDirectory, subnetFile, dockerOptsFile, apiSocket } = options
   // In the foreground a takeover leaves a daemon that is no child of `init` or `join`.
   const successor = identify((await instanceOf(stateDirectory))?.pid ?? 0)
   if (successor !== null && sharesNetwork(successor.pid)) await endProcesses([successor], STOP_LIMIT_MS)
@@ -58,7 +52,9 @@ export async function removeNode(options: RunOptions, { netfilter, deletesStore 
     stateDirectory,
     subnetFile,
     state: true,
-    ...(dockerOptsFile === undefined ? {} : { dockerOptsFile }),
+    dockerOptsFile,
+    apiSocket,
+    wireguardSocketDirectory: options.wireguard.socketDirectory,
   }
   const plan = await planCleanup(cleanup)
   if (plan.steps.length > 0) await runCleanup(cleanup, plan)
@@ -66,13 +62,6 @@ export async function removeNode(options: RunOptions, { netfilter, deletesStore 
   for (const sentence of plan.kept) report.warn(sentence)
   if (plan.failure !== undefined) report.warn(inOneLine(plan.failure))
   if (netfilter !== null) await removeEmptyBuiltIns(netfilter)
-  await waitForSocketsToGo(options.wireguard.socketDirectory)
-}
-
-async function waitForSocketsToGo(directory: string): Promise<void> {
-  const sockets = Object.values(WIREGUARD_DEVICES).map((device) => programSocket(directory, device))
-  const endMs = performance.now() + SOCKET_LIMIT_MS
-  while (sockets.some((socket) => existsSync(socket)) && performance.now() < endMs) await pause(20)
 }
 
 async function releaseLease(options: RunOptions, changed: Report['changed']): Promise<void> {

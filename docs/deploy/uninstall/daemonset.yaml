@@ -42,6 +42,8 @@ spec:
           volumeMounts:
             - name: run
               mountPath: /run/flannel
+            - name: wireguard
+              mountPath: /run/wireguard
             - name: instances
               mountPath: /run/flannelette
             - name: state
@@ -68,6 +70,10 @@ spec:
         - name: run
           hostPath:
             path: /run/flannel
+            type: DirectoryOrCreate
+        - name: wireguard
+          hostPath:
+            path: /run/wireguard
             type: DirectoryOrCreate
         - name: instances
           hostPath:

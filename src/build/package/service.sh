@@ -44,7 +44,7 @@ cloud_variables() {
 clean_up() (
   set -f
   for variable in $(cloud_variables); do export "${variable?}"; done
-  exec "$prefix/bin/flannelette" cleanup --yes --docker-opts-file /run/flannel/docker
+  exec "$prefix/bin/flannelette" cleanup --yes
 )
 
 # `leave` refuses while containers use the network, and nobody could repeat it after the removal. The containers keep running.
@@ -71,12 +71,7 @@ remove_podman_network() {
 clean_host() {
   # Without state no daemon has run from this root. In a chroot, devices and rules belong to the host outside.
   [ -d /var/lib/flannelette ] || return 0
-  # A host that went back to flanneld uses the same subnet.env and the same names of chains.
-  if grep -qs '^flanneld' /proc/[0-9]*/comm; then
-    echo 'flannelette: flanneld runs, so devices, routes, rules and subnet.env stay'
-  elif ! clean_up; then
-    echo 'flannelette: devices, routes and rules that are left on this host stay until the next boot' >&2
-  fi
+  clean_up || echo 'flannelette: devices, routes and rules that are left on this host stay until the next boot' >&2
 }
 
 case $1 in
@@ -90,6 +85,7 @@ case $1 in
     remove_podman_network
     stop_service
     clean_host
+    # The unit's RuntimeDirectory=.
     rmdir /run/flannel /run/flannelette /run/wireguard 2>/dev/null || true
     ;;
 esac

@@ -2,19 +2,18 @@
 // becomes a list of steps, which an operator may read before they run.
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { formatAddress, samePrefix } from '../../../dataplane/index.ts'
+import { setTimeout as pause } from 'node:timers/promises'
 import { isDirectory, removeEmptyDirectory } from '../../base/directories.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { holdFileLock } from '../../base/file-lock.ts'
-import { silentLog } from '../../base/log.ts'
+import { isListening } from '../../base/local-socket.ts'
 import { isForeignFile, kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
 import { pathOperand, shellCommand } from '../../base/shell-command.ts'
-import { keyFileOf } from '../../config/wireguard-options.ts'
 import type { CommandOptions } from '../../host/command.ts'
 import type { FirewallCommand } from '../../host/firewall/rules.ts'
-import type { AddressInfo } from '../../host/ip.ts'
+import { findFlanneld } from '../../host/ownership.ts'
 import { isNetworkAdmin } from '../../host/process.ts'
-import { findStaleEntries, runRemoval } from '../../host/stale-entries.ts'
+import { findStaleEntries, runRemoval, type StaleEntries } from '../../host/stale-entries.ts'
 import {
   holdGuard,
   inUseBy,
@@ -23,21 +22,12 @@ import {
   staleRecords,
   sweepRegistry,
 } from '../../model/instances/registry.ts'
-import { CHANGE_FILE } from '../../model/state/change-record.ts'
-import { API_SOCKET, CLOUD_ROUTE_FILE, STATUS_FILE, WEB_URL_FILE } from '../../model/state/file-names.ts'
-import { publishedFiles } from '../../model/state/published-subnet.ts'
-import { StateDirectory } from '../../model/state/state-directory.ts'
-import { readSubnetFile } from '../../model/state/subnet-file.ts'
-import { claimsIn } from '../../model/state/supervisor-claims.ts'
+import { STATUS_FILE } from '../../model/state/file-names.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
-import { JOURNAL_FILE } from '../backend/extension/journal.ts'
 import { planCloudCleanup } from './cloud-cleanup.ts'
+import { findLeftFiles, type NodePaths } from './left-files.ts'
 
-export interface CleanupOptions {
-  readonly subnetFile: string
-  /** Docker options made from it. Default: none. */
-  readonly dockerOptsFile?: string
-  readonly stateDirectory: string
+export interface CleanupOptions extends NodePaths {
   /** Whether MAC, lease and last peers are removed as well. */
   readonly state: boolean
   /** Plans the removal of what other programs of flannelette have put on the host. Default: nothing. */
@@ -51,6 +41,8 @@ export type CleanupStep =
   /** A call to a cloud, which the command would make too. */
   | { readonly kind: 'call'; readonly argv: readonly string[]; readonly run: () => Promise<void> }
   | { readonly kind: 'file'; readonly path: string }
+  /** Removed when its program has ended, which that does a moment after the deletion of its device. */
+  | { readonly kind: 'program-socket'; readonly path: string }
   /** Removed if it is empty when its turn comes. */
   | { readonly kind: 'directory'; readonly path: string }
 
@@ -62,9 +54,10 @@ export interface CleanupPlan {
   readonly failure?: FlanneletteError | undefined
 }
 
-/** Files of a state directory that only a running daemon needs. */
-const RUNTIME_FILES = [CLOUD_ROUTE_FILE, WEB_URL_FILE, STATUS_FILE, API_SOCKET, 'lock']
-const PERSISTED_FILES = ['mac', 'mac-v6', 'lease.json', 'leases.json', CHANGE_FILE, JOURNAL_FILE]
+/** Milliseconds that a WireGuard program has to end. */
+const PROGRAM_END_MS = 2000
+const PROGRAM_POLL_MS = 20
+const NO_ENTRIES: StaleEntries = { commands: [], unlisted: [], devices: [], addresses: [] }
 
 /**
  * Lists what flannelette left on the host. @throws FlanneletteError `device-busy` while the daemon of this state directory runs,
@@ -81,6 +74,8 @@ export async function planCleanup(options: CleanupOptions): Promise<CleanupPlan>
     release()
   }
   const { steps, kept } = await findAll(options)
+  // A flanneld on this instance needs the same route.
+  if (findFlanneld() !== null) return { steps, kept }
   const cloud = await planCloudCleanup(options.stateDirectory, process.env)
   const calls = cloud.removals.map((removal) => ({ kind: 'call' as const, ...removal }))
   return { steps: [...calls, ...steps], kept, failure: cloud.failure }
@@ -88,46 +83,37 @@ export async function planCleanup(options: CleanupOptions): Promise<CleanupPlan>
 
 /** Plans without a check of the state directory's lock. @throws FlanneletteError as planCleanup */
 async function findAll(options: CleanupOptions): Promise<CleanupPlan> {
-  const { stateDirectory, subnetFile } = options
   const registry = registryOf(options)
   const instances = await listInstances(registry)
   const inUse = inUseBy(instances)
   // A daemon that has not recorded what it uses may use anything that looks like ours.
   if (inUse === null) throw daemonRunningError(instances.find(({ resources }) => resources === null)?.pid || null)
-  const found = await findStaleEntries(namespaceOf(options), inUse)
-  const kept = instances.map((other) => `what the daemon of ${other.stateDirectory} (pid ${other.pid}) uses stays`)
-  kept.push(...found.unlisted.map(({ program, error }) => `rules of ${program}, if any, stay: ${inOneLine(error)}`))
-  const files: string[] = []
-  if (instances.some((other) => other.subnetFile === resolve(subnetFile))) {
-    kept.push(`${subnetFile} stays with it`)
-  } else if (isForeignFile(subnetFile)) {
-    kept.push(foreignFileStays(subnetFile))
-  } else if (existsSync(subnetFile)) {
-    if (isOurSubnetFile(options, found.addresses)) files.push(...publishedFiles(options))
-    else
-      kept.push(
-        `${subnetFile} stays: it names a subnet that is neither in the state directory nor on a device of this node`,
-      )
-  }
-  const keyFile = keyFileOf(subnetFile)
-  const hasKeyUser = instances.some(({ resources }) => resources?.devices.some((name) => name.startsWith('flannel-wg')))
-  if (!hasKeyUser && isOurKeyFile(keyFile, options)) files.push(keyFile)
-  files.push(...(await staleRecords(registry)))
-  for (const name of [...(options.state ? PERSISTED_FILES : []), ...RUNTIME_FILES]) {
-    const path = `${stateDirectory}/${name}`
-    if (isForeignFile(path, name === API_SOCKET ? 'socket' : 'regular file')) kept.push(foreignFileStays(path))
-    else if (existsSync(path)) files.push(path)
-  }
-  files.push(...claimsIn(stateDirectory).map(({ path }) => path))
-  const emptied = (path: string) => readdirSync(path).every((name) => files.includes(`${path}/${name}`))
-  const directories = [registry, stateDirectory].filter(
-    (path) => kindAt(path) === 'directory' && emptied(path) && !isMountPoint(path),
+  // A flanneld takes over the device, and uses the same names for its rules and files.
+  const hasFlanneld = findFlanneld() !== null
+  const found = hasFlanneld ? NO_ENTRIES : await findStaleEntries(namespaceOf(options), inUse)
+  const usedSubnetFiles = instances.map(({ subnetFile }) => subnetFile)
+  const left = await findLeftFiles(options, { stale: found, usedDevices: inUse.devices, usedSubnetFiles, hasFlanneld })
+  const due = left.filter(({ isPersisted }) => options.state || !isPersisted)
+  const kept = [
+    ...(hasFlanneld ? ['flanneld runs, so devices, routes, rules and subnet.env stay'] : []),
+    ...instances.map((other) => `what the daemon of ${other.stateDirectory} (pid ${other.pid}) uses stays`),
+    ...found.unlisted.map(({ program, error }) => `rules of ${program}, if any, stay: ${inOneLine(error)}`),
+    ...due.flatMap(({ whyKept }) => whyKept ?? []),
+  ]
+  const files = [
+    ...due.filter(({ whyKept }) => whyKept === null).map(({ kind, path }) => ({ kind, path })),
+    ...(await staleRecords(registry)).map((path) => ({ kind: 'file' as const, path })),
+  ]
+  const isRemoved = (path: string) => files.some((file) => resolve(file.path) === resolve(path))
+  const isEmptied = (path: string) => readdirSync(path).every((name) => isRemoved(`${path}/${name}`))
+  const directories = [registry, options.stateDirectory].filter(
+    (path) => kindAt(path) === 'directory' && isEmptied(path) && !isMountPoint(path),
   )
   const more = (await options.planMore?.()) ?? { steps: [], kept: [] }
   return {
     steps: [
       ...found.commands.map((command) => ({ kind: 'command' as const, ...command })),
-      ...files.map((path) => ({ kind: 'file' as const, path })),
+      ...files,
       ...directories.map((path) => ({ kind: 'directory' as const, path })),
       ...more.steps,
     ],
@@ -179,7 +165,8 @@ export async function runCleanup(options: CleanupOptions, { steps }: CleanupPlan
   const directories = steps.filter(({ kind }) => kind === 'directory')
   failures.push(...(await runAll(directories, options)))
   if (failures.length > 0) throw failures[0]
-  return [...skipped, ...steps.filter((step) => isDeferred(step) && 'path' in step && existsSync(step.path))]
+  const mayStay = (step: CleanupStep) => isDeferred(step) || (step.kind === 'program-socket' && !skipped.includes(step))
+  return [...skipped, ...steps.filter((step) => mayStay(step) && 'path' in step && existsSync(step.path))]
 }
 
 /** Returns whether the step removes a file of an instance, which is safe only while this process holds the instance's lock. */
@@ -196,7 +183,7 @@ async function runAll(steps: readonly CleanupStep[], options: CleanupOptions): P
 
 /** A step as a line for a shell. */
 export function stepText(step: CleanupStep): string {
-  if (step.kind === 'file') return shellCommand('rm', '-f', pathOperand(step.path))
+  if (step.kind === 'file' || step.kind === 'program-socket') return shellCommand('rm', '-f', pathOperand(step.path))
   if (step.kind === 'directory') return shellCommand('rmdir', '--ignore-fail-on-non-empty', pathOperand(step.path))
   const words = shellCommand(...step.argv)
   return step.kind === 'call' || step.input === undefined ? words : `${words} <<'END'\n${step.input}END`
@@ -204,12 +191,19 @@ export function stepText(step: CleanupStep): string {
 
 async function runStep(step: CleanupStep, where: Pick<CommandOptions, 'namespace'>): Promise<void> {
   if (step.kind === 'file') return rmSync(step.path, { force: true })
+  if (step.kind === 'program-socket') return removeProgramSocket(step.path)
   if (step.kind === 'directory') return void removeEmptyDirectory(step.path)
   return step.kind === 'call' ? step.run() : runRemoval(step, where)
 }
 
-function foreignFileStays(path: string): string {
-  return `${path} stays: flannelette creates no ${kindAt(path)} there`
+/** A socket on which a program still listens stays. */
+async function removeProgramSocket(path: string): Promise<void> {
+  const deadlineMs = performance.now() + PROGRAM_END_MS
+  while (await isListening(path)) {
+    if (performance.now() >= deadlineMs) return
+    await pause(PROGRAM_POLL_MS)
+  }
+  removeOwnFile(path, 'socket')
 }
 
 function daemonRunningError(pid: number | null): FlanneletteError {
@@ -227,22 +221,6 @@ function pidIn(stateDirectory: string): number | null {
   } catch {
     return null
   }
-}
-
-/** Whether the file names the subnet of the persisted lease, or one whose first address is on a device of ours. */
-function isOurSubnetFile(options: CleanupOptions, addresses: readonly AddressInfo[]): boolean {
-  const file = readSubnetFile(options.subnetFile)
-  const subnet = file?.subnet ?? file?.ipv6Subnet ?? null
-  if (subnet === null) return false
-  const persisted = new StateDirectory(options.stateDirectory, silentLog).readLease()
-  if (persisted !== null && samePrefix(persisted.lease.tunnels[0].subnet, subnet)) return true
-  return addresses.some(({ local }) => local === formatAddress(subnet.address))
-}
-
-/** A key in another place than the default one is the operator's. */
-function isOurKeyFile(path: string, { stateDirectory }: CleanupOptions): boolean {
-  if (kindAt(path) !== 'regular file') return false
-  return new StateDirectory(stateDirectory, silentLog).readLease()?.lease.attributes.backendType === 'wireguard'
 }
 
 function registryOf({ registryDirectory = REGISTRY_DIRECTORY }: CleanupOptions): string {

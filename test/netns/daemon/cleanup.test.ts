@@ -1,17 +1,22 @@
 // What cleanup recognizes as ours and removes, on a host without a running daemon.
-import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { copyFileSync, existsSync, linkSync, mkdirSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { parsePrefix } from '../../../dataplane/wire/prefix.ts'
 import { silentLog } from '../../../src/base/log.ts'
 import { planCleanup, runCleanup, stepText } from '../../../src/daemon/node/cleanup.ts'
-import { attempt } from '../../../src/host/command.ts'
+import { attempt, inNamespace } from '../../../src/host/command.ts'
+import { configureOverlayLink } from '../../../src/host/overlay-link.ts'
 import { OwnInstance } from '../../../src/model/instances/own-instance.ts'
 import { listInstances, recordPath } from '../../../src/model/instances/registry.ts'
+import { StateDirectory } from '../../../src/model/state/state-directory.ts'
 import { writeSubnetFile } from '../../../src/model/state/subnet-file.ts'
 import { ip, ownNamespace } from '../../support/host/own-namespace.ts'
+import { alteredLease, hostLease } from '../../support/host/peer-lease.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
-import { flannelette } from '../../support/lab/daemon-under-test.ts'
+import { flannelette, withEmptyRegistry } from '../../support/lab/daemon-under-test.ts'
 
 const NETWORK = parsePrefix('10.244.0.0/16')!
 const SUBNET = parsePrefix('10.244.1.0/24')!
@@ -24,7 +29,7 @@ function emptyHost() {
   const subnets = { network: NETWORK, subnet: SUBNET, ipv6Network: null, ipv6Subnet: null }
   writeSubnetFile(subnetFile, { ...subnets, mtuBytes: 1450, ipMasq: false })
   const options = { subnetFile, stateDirectory, state: true, registryDirectory: `${directory}/registry` }
-  return { ...options, namespace: ownNamespace() }
+  return { ...options, wireguardSocketDirectory: directory, namespace: ownNamespace() }
 }
 
 test('a subnet.env that no other trace of the daemon confirms stays, and what another program made is no step', async () => {
@@ -65,6 +70,73 @@ test('a device of ours confirms the subnet.env; a file of another program keeps 
   await runCleanup(host, plan)
   expect([existsSync(host.subnetFile), existsSync(`${host.stateDirectory}/notes`)]).toEqual([false, true])
   expect(await planCleanup(host)).toEqual({ steps: [], kept: [] })
+})
+
+test("routes of the operator that equal ours are not rewritten, and are no steps; flanneld's is taken over", async () => {
+  const host = emptyHost()
+  const on = (line: string) => ip('-n', host.namespace, ...line.split(' '))
+  const overlay = { name: 'flannel.1', mtuBytes: 1450, queuePackets: 500 }
+  const configure = () =>
+    configureOverlayLink({ ...overlay, networks: [{ network: NETWORK, address: SUBNET.address }] }, host)
+  on('tuntap add dev flannel.1 mode tun')
+  await configure()
+  on('route replace 10.244.0.0/16 dev flannel.1')
+  await configure()
+  expect(on('route show 10.244.0.0/16')).toContain('proto 142')
+  on('route replace 10.244.0.0/16 dev flannel.1 proto static src 10.244.1.0')
+  on('route add 10.244.0.0/16 dev flannel.1 proto 142 table 100')
+  await configure()
+  expect(on('route show 10.244.0.0/16')).toContain('proto static')
+  const { steps } = await planCleanup(host)
+  expect(steps.map(stepText).filter((step) => step.startsWith('ip route'))).toEqual([])
+})
+
+test('beside a flanneld, which may have taken them over, the device and subnet.env stay', async () => {
+  const { namespace, stateDirectory, subnetFile } = emptyHost()
+  ip('-n', namespace, 'link', 'add', 'flannel.1', 'type', 'bridge')
+  ip('-n', namespace, 'link', 'set', 'flannel.1', 'alias', 'flannelette')
+  ip('-n', namespace, 'address', 'add', '10.244.1.0/32', 'dev', 'flannel.1')
+  const program = `${temporaryDirectory()}/flanneld`
+  copyFileSync('/bin/sh', program)
+  const [first, ...words] = inNamespace(namespace, [program, '-c', 'echo started; read line'])
+  const flanneld = spawn(first!, words)
+  const ended = once(flanneld, 'close')
+  onTestFinished(async () => {
+    flanneld.stdin.end()
+    await ended
+  })
+  await once(flanneld.stdout, 'data')
+  const cleanup = flannelette('cleanup', '--yes', '--state-dir', stateDirectory, '--subnet-file', subnetFile)
+  const result = await attempt(withEmptyRegistry(cleanup), { namespace, timeoutMs: 60_000 })
+  expect(result).toMatchObject({ exitCode: 0, stderr: expect.stringContaining('flanneld runs') })
+  expect(existsSync(subnetFile)).toBe(true)
+  expect(ip('-n', namespace, 'link', 'show')).toContain('flannel.1')
+})
+
+test('the socket of a killed WireGuard program is removed, but not while a program listens on it', async () => {
+  const host = emptyHost()
+  const socket = `${host.wireguardSocketDirectory}/flannel-wg.sock`
+  // A server removes the name that it has bound, so the socket gets a second one.
+  const program = createServer((connection) => connection.destroy()).listen(`${socket}.bound`)
+  await once(program, 'listening')
+  linkSync(`${socket}.bound`, socket)
+  const whileListening = await planCleanup(host)
+  await once(program.close(), 'close')
+  expect(whileListening.kept).toContain(`${socket} stays: a program listens on it`)
+  expect(await runCleanup(host, await planCleanup(host))).toEqual([])
+  expect(existsSync(socket)).toBe(false)
+})
+
+test('a WireGuard key that the lease does not announce stays', async () => {
+  const host = emptyHost()
+  const attributes = { backendType: 'wireguard', backendData: { PublicKey: Buffer.alloc(32, 1).toString('base64') } }
+  const lease = alteredLease(hostLease(1), attributes)
+  new StateDirectory(host.stateDirectory, silentLog).writeLease({ lease, config: '{}' })
+  writeFileSync(`${host.stateDirectory}/wgkey`, Buffer.alloc(32, 2).toString('base64'))
+  const plan = await planCleanup(host)
+  await runCleanup(host, plan)
+  expect(plan.kept).toContainEqual(expect.stringContaining('wgkey stays'))
+  expect(existsSync(`${host.stateDirectory}/wgkey`)).toBe(true)
 })
 
 /** A host with a device of ours, and the record of a daemon that was killed. */

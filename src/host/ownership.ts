@@ -7,7 +7,7 @@ import { hasEnded, sharesNetwork } from './process.ts'
 import { DEVICE_ALIAS, hasDefaultMetric, isOurRoute } from './routes/route-entry.ts'
 
 /** An entry of `flanneld` is taken over where the daemon needs the same one. An entry of `other` is never changed. */
-export type Owner = 'flannelette' | 'flanneld' | 'other'
+export type EntryOwner = 'flannelette' | 'flanneld' | 'other'
 
 /** RTPROT_BOOT is the default of `ip`, which flannel uses (rtnetlink(7)); the other names stand for 0. */
 const UNTAGGED: readonly string[] = ['boot', 'unspec', 'none', '0']
@@ -20,14 +20,14 @@ export function isOurDevice(link: LinkInfo | null): boolean {
  * flanneld tags no route, so only its form shows it: it leads into the overlay device, and has no source address, metric
  * or MTU. On another device that form is also the operator's.
  */
-export function routeOwner(route: RouteInfo, overlayDevice: string | null): Owner {
+export function routeOwner(route: RouteInfo, overlayDevice: string | null): EntryOwner {
   if (isOurRoute(route.protocol)) return 'flannelette'
   const isPlain = route.prefsrc === undefined && route.metrics === undefined && hasDefaultMetric(route)
   return route.dev === overlayDevice && isUntagged(route) && isPlain ? 'flanneld' : 'other'
 }
 
 /** For an entry of the overlay device. */
-export function neighborOwner(neighbor: NeighborInfo): Owner {
+export function neighborOwner(neighbor: NeighborInfo): EntryOwner {
   if (isOurRoute(neighbor.protocol)) return 'flannelette'
   return isUntagged(neighbor) ? 'flanneld' : 'other'
 }

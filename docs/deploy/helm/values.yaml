@@ -34,7 +34,8 @@ readinessProbe:
   periodSeconds: 5
   timeoutSeconds: 10
   failureThreshold: 2
-# RollingUpdate replaces the pods without losing a packet. With OnDelete the operator deletes each pod, with a gap.
+# RollingUpdate replaces the pods without losing a packet, except with wireguard-go: it ends with the old pod, which costs each
+# node a second or two. With OnDelete the operator deletes each pod, with a gap.
 updateStrategy: RollingUpdate
 # Nodes that are updated at the same time, as a number or a percentage, and how long a new pod must be ready before the next.
 # With maxSurge: 0 a node needs no room for a second pod: its pod ends before the next one starts, with a gap.

@@ -12,7 +12,8 @@ spec:
   updateStrategy:
     type: RollingUpdate
     rollingUpdate:
-      # The new pod starts beside the old one, and takes the node over without losing a packet.
+      # The new pod starts beside the old one, and takes the node over without losing a packet. Only wireguard-go, which
+      # ends with the old pod, leaves a gap of a second or two.
       maxSurge: 1
       maxUnavailable: 0
   minReadySeconds: 5

@@ -1,3 +1,4 @@
+// Makes the agent of a node from the flags: the only place that names concrete dataplanes.
 import { formatAddress } from '../../dataplane/index.ts'
 import type { ChangeSignal } from '../base/change-signal.ts'
 import type { Clock } from '../base/clock.ts'

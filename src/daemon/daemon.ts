@@ -20,7 +20,7 @@ import { StateDirectory } from '../model/state/state-directory.ts'
 import { LAB_HOST_VARIABLE } from '../model/status/launch.ts'
 import { withAutoWorkers } from './auto-workers.ts'
 import { type Context, hostForCheck, type ProcessContext } from './create-agent.ts'
-import { assemble, type Daemon, interruption, serve, start, takeOver } from './life-cycle.ts'
+import { assemble, type Daemon, rejectAtSignal, serve, startAlone, takeOver } from './life-cycle.ts'
 import { planForHost } from './node/host-check.ts'
 import { RestartNeededError } from './node/inherited-node.ts'
 import type { NodeAgent } from './node/node-agent.ts'
@@ -93,7 +93,7 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
     const checkStart = (rawConfig: string) => checkBesideDaemon(rawConfig, { ...ofProcess, store, state })
     return findPredecessor({ ...ofProcess, supervisor, own, store, state, checkStart, beforeEnd })
   }
-  const predecessor = await Promise.race([connect(), interruption(signal)])
+  const predecessor = await Promise.race([connect(), rejectAtSignal(signal)])
   const { service, node: inherited } = predecessor?.offer ?? { service: own.service }
   const descriptors = new SharedDescriptors(predecessor?.descriptors)
   const parts = { state, instance, descriptors, inherited, wayBack, servePage, signal }
@@ -117,9 +117,11 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
     for (;;) {
       try {
         await instance.register(descriptors)
-        return await serve(daemon, start(daemon))
+        return await serve(daemon, startAlone(daemon))
       } catch (error) {
+        if (!isReplacement && isInvalidLocalConfig(error, store)) wayBack.endTrial()
         const failed = wayBack.fail(error)
+        // After a replacement the supervisors decide which of them goes back.
         if (failed === null || isReplacement) throw error
         wayBack.goBack(failed)
         daemon = assemble(setting, new MeteredStore(await openStore(options, log, clock), clock))
@@ -128,6 +130,11 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
   } finally {
     if (daemon.agent.report().lease === null) await removeTraces(daemon, created)
   }
+}
+
+/** The config of a local store is a file of this host, and a wrong one ends the start as a wrong flag does. */
+function isInvalidLocalConfig(error: unknown, store: LeaseStore): boolean {
+  return !store.remote && error instanceof FlanneletteError && error.code === 'config-invalid'
 }
 
 /** Tries all that a start with this config needs, as far as that is possible while another daemon has the node. */

@@ -1,3 +1,4 @@
+// One start of a node in the daemon's process: its parts, the start or takeover with its trial, and the stop.
 import { setTimeout } from 'node:timers/promises'
 import { pausable } from '../base/clock.ts'
 import { EXIT, FlanneletteError } from '../base/errors.ts'
@@ -57,7 +58,7 @@ export function assemble(setting: Setting, store: MeteredStore): Daemon {
 }
 
 /** Starts the outputs before the node, so that probes and clients see the start. */
-export async function start({ options, operations, agent, log }: Daemon): Promise<void> {
+export async function startAlone({ options, operations, agent, log }: Daemon): Promise<void> {
   if (options.takeOver) log.info('takeover-skipped', 'found no running daemon to take over from: starting the node')
   await operations.listen()
   await operations.start()
@@ -75,7 +76,7 @@ export async function takeOver(daemon: Daemon, predecessor: Predecessor, beforeE
     await operations.listen()
   }
   const lost = agent.lost.then((error) => Promise.reject(error))
-  const unlessEnded = (work: Promise<void>) => Promise.race([work, lost, interruption(signal)])
+  const unlessEnded = (work: Promise<void>) => Promise.race([work, lost, rejectAtSignal(signal)])
   try {
     await predecessor.relieve(unlessEnded(becomeReady()), () => descriptors.taken)
     const forwarding = descriptors.setStandby(false)
@@ -170,6 +171,6 @@ async function stopAgent({ agent, log }: Daemon, mode: 'keep' | 'remove'): Promi
 }
 
 /** @throws FlanneletteError `interrupted` at the signal */
-export async function interruption(signal: Promise<string>): Promise<never> {
+export async function rejectAtSignal(signal: Promise<string>): Promise<never> {
   throw new FlanneletteError('interrupted', `${await signal} interrupted the takeover`)
 }

@@ -24,7 +24,7 @@ import { requestOfStart } from './previous-lease.ts'
 
 type OpenStore = (options: RunOptions, log: Log, clock: Clock) => Promise<LeaseStore>
 
-export interface HostPlan {
+export interface PlanForHost {
   readonly backend: BackendConfig
   readonly node: NodePlan
   readonly choice: HostChoice
@@ -37,7 +37,7 @@ export async function checkOnHost(rawConfig: string, options: RunOptions, openSt
 }
 
 /** @throws FlanneletteError `config-invalid`, `interface-unsuitable`, `network-overlap`, `host-command`, `usage` */
-export async function planForHost(rawConfig: string, options: RunOptions, openStore: OpenStore): Promise<HostPlan> {
+export async function planForHost(rawConfig: string, options: RunOptions, openStore: OpenStore): Promise<PlanForHost> {
   const warnings: string[] = []
   const log = { ...silentLog, warn: (_event: string, message: string) => void warnings.push(message) }
   const config = parseNetworkConfig(rawConfig)

@@ -187,7 +187,7 @@ class Supervisor {
   }
 
   #onHeartbeat({ isReady, isProven }: DaemonStanding): void {
-    if (isProven && this.#settings !== 'proven' && !this.#isStopping) {
+    if (isProven && isReady && this.#settings !== 'proven' && !this.#isStopping) {
       this.#settings = 'proven'
       void this.#changeClaim(() => this.#claims.claim())
     }

@@ -59,7 +59,7 @@ test.each([
   [
     'a backend whose program is missing',
     ['backend.Type=wireguard', 'args={--ip-masq,--dataplane=userspace,--wireguard-program=absent-go}'],
-    'absent-go is missing',
+    '`absent-go` is missing',
   ],
   ['an interface that does not exist', ['args={--ip-masq,--iface=missing0}'], 'missing0'],
   ['a network without the podCIDRs', ['podCidr=10.200.0.0/16'], 'outside Network'],
@@ -73,7 +73,7 @@ test('an image that does not exist halts the rollout, and loses no ping', async 
 })
 
 test('a successor that is killed after it has stopped the old daemon halts the rollout, and the old pod forwards again', async () => {
-  const killAfterLease = signalAtLine(' is ours', 'SIGKILL').replace(',', '\\,')
+  const killAfterLease = signalAtLine('lease-acquired', 'SIGKILL').replace(',', '\\,')
   const values = ['backend.Type=host-gw', 'env[0].name=NODE_OPTIONS', `env[0].value=${killAfterLease}`]
   await haltsAndIsUndone('a crash after the stop of the old daemon', values, async () => {
     await until('the way back', async () => (await conditionsOfNodes()).includes('change-failed'))

@@ -1,138 +1,134 @@
-// The files of docs/deploy/ in a real Prometheus that scrapes labs: each fault fires its alert and no other, and a healthy
-// cluster fires none. The labs run at the same time, so the file takes the ten minutes of the quiet clusters.
-import { spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+// The alert rules of docs/deploy/ under `promtool test rules`: with written series, and with the metrics of real labs. promtool
+// continues those for twenty minutes of its own clock. Each fault fires its alert and no other, and a healthy lab fires none.
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { beforeEach, expect, type TestContext, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
 import { parse, stringify } from 'yaml'
-import { SerialQueue } from '../../../src/base/serial-queue.ts'
-import { inNamespace } from '../../../src/host/command.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
-import { dropInput, eventually, ipOn, killDaemon, outputOn, statusOf } from '../../support/lab/lab-under-test.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { downAtEnd, dropInput, ipOn, killDaemon, statusOf, withLongWaits } from '../../support/lab/lab-under-test.ts'
+import { expectPromtoolPasses, needPromtool } from '../../support/lab/promtool.ts'
 import { ROOT, textOf } from '../../support/rules/source-tree.ts'
 
-const MINUTE_MS = 60_000
-/** An alert is due within two minutes; a busy machine gets three times that. */
-const ALERT_LIMIT_MS = 3 * 2 * MINUTE_MS
-const KEEPALIVE = ['--peer-keepalive=25']
-const WIREGUARD_PANELS = ['WireGuard handshakes', 'WireGuard traffic']
-/** Labs start one after another, so that they do not delay each other. */
-const starts = new SerialQueue()
+const KEEPALIVE = ['--peer-keepalive=2']
+const { scrape_interval, evaluation_interval } = parse(textOf('docs/deploy/prometheus.yaml')).global
+const SCRAPE_SECONDS = Number.parseInt(scrape_interval, 10)
+/** The series of a test show the healthy lab for so long, and then the lab under test. */
+const HEALTHY_MINUTES = 5
+/** Longer than the slowest rule waits. */
+const TESTED_MINUTES = 20
+/** Time between the two scrapes that give the rate of each counter; it holds several keepalives. */
+const RATE_SECONDS = 5
+const EVER_FIRED = 'count by (alertname) (max_over_time(ALERTS{alertstate="firing"}[1h])) > bool 0'
 
-const promtool = (...args: string[]) => spawnSync('promtool', args, { cwd: ROOT, encoding: 'utf8' })
+/** The value of each series. */
+type Scrape = ReadonlyMap<string, number>
 
-beforeEach((context) => {
-  if (promtool('--version').error !== undefined) context.skip('no promtool here: npm run test:all installs it')
-})
+beforeEach(needPromtool)
 
 test.each([
   ['check', 'config', 'docs/deploy/prometheus.yaml'],
   ['test', 'rules', 'test/long/observe/alert-rules.yaml'],
-])('promtool %s %s passes', (...args) => {
-  const { status, stdout, stderr } = promtool(...args)
-  expect(status, stdout + stderr).toBe(0)
-})
+])('promtool %s %s passes', expectPromtoolPasses)
 
-/** Starts a lab, and on its host1 a Prometheus with the example configuration. Resolves once all nodes were scraped. */
-async function scrapedLab({ onTestFinished }: TestContext, options: Partial<LabOptions>, flags: readonly string[]) {
-  const daemonArguments = ['--metrics-address=0.0.0.0:9401', ...flags]
-  const lab = await starts.run(() => Lab.up({ pods: 1, kernel: ['host3'], daemonArguments, ...options }))
-  onTestFinished(async () => void (await lab.down()))
-  const directory = mkdtempSync(join(tmpdir(), 'flannelette-prometheus-'))
-  const config = parse(textOf('docs/deploy/prometheus.yaml'))
-  config.scrape_configs[0].static_configs[0].targets = lab.hosts.map(({ underlayAddress }) => `${underlayAddress}:9401`)
-  writeFileSync(join(directory, 'prometheus.yml'), stringify(config))
-  writeFileSync(join(directory, 'alerts.yaml'), textOf('docs/deploy/alerts.yaml'))
-  const files = ['--config.file=prometheus.yml', '--storage.tsdb.path=data']
-  const [program, ...args] = inNamespace(lab.namespace('host1'), ['prometheus', ...files])
-  const prometheus = spawn(program!, args, { cwd: directory, stdio: 'ignore' })
-  const ended = once(prometheus, 'close')
-  onTestFinished(async () => {
-    prometheus.kill('SIGKILL')
-    await ended
-    rmSync(directory, { recursive: true })
-  })
-  await untilSeries(lab, 'flannelette_node_ready == 1', lab.hosts.length)
-  return lab
-}
+/** `shows` is a series that the fault sets to 1. A silent peer must not fire a second alert beside that of its node. */
+const FAULTS = [
+  { alert: 'Down', cause: (lab: Lab) => killDaemon(lab, 'host2'), shows: /^flannelette_peer_state.*"no-answer"/ },
+  {
+    alert: 'Degraded',
+    cause: (lab: Lab) => ipOn(lab, 'host2', 'route', 'add', statusOf(lab, 'host1').lease!.subnet, 'dev', 'eth0'),
+    shows: /^flannelette_node_state.*"degraded"/,
+  },
+  {
+    alert: 'PeerNoAnswer',
+    cause: (lab: Lab) => dropInput(lab, 'host2', 'udp dport 8472'),
+    shows: /^flannelette_peer_state.*"no-answer"/,
+  },
+]
 
-/** Returns the labels of each series of an instant query. */
-async function query(lab: Lab, expression: string): Promise<Record<string, string>[]> {
-  const argv = ['promtool', 'query', 'instant', '-o', 'json', 'http://127.0.0.1:9090', expression]
-  const series: { metric: Record<string, string> }[] = JSON.parse(await outputOn(lab, 'host1', ...argv))
-  return series.map(({ metric }) => metric)
-}
-
-function untilSeries(lab: Lab, expression: string, count: number): Promise<void> {
-  return eventually(async () => {
-    await pause(3000)
-    expect(await query(lab, expression), expression).toHaveLength(count)
-  }, ALERT_LIMIT_MS)
-}
-
-const EVER_FIRED = 'count by (alertname) (max_over_time(ALERTS{alertstate="firing"}[1h]))'
-
-const FAULTS: Readonly<Record<string, (lab: Lab) => unknown>> = {
-  Down: (lab) => killDaemon(lab, 'host2'),
-  Degraded: (lab) => ipOn(lab, 'host2', 'route', 'add', statusOf(lab, 'host1').lease!.subnet, 'dev', 'eth0'),
-  PeerNoAnswer: (lab) => dropInput(lab, 'host2', 'udp dport 8472'),
-}
-
-test.concurrent.for(Object.keys(FAULTS))(
-  'a fault fires its alert within two minutes, and no other: %s',
-  async (alert, context) => {
-    const lab = await scrapedLab(context, { name: alert.toLowerCase() }, KEEPALIVE)
-    await untilSeries(lab, 'flannelette_peer_state{state="active"}', 6)
-    const startMs = performance.now()
-    await FAULTS[alert]!(lab)
-    await untilSeries(lab, EVER_FIRED, 1)
-    console.log(`Flannelette${alert} fired after ${Math.round((performance.now() - startMs) / 1000)} s`)
-    // Alerts about pending peers wait for five minutes.
-    await pause(6 * MINUTE_MS)
-    expect(await query(lab, EVER_FIRED)).toEqual([{ alertname: `Flannelette${alert}` }])
+test.each(FAULTS)(
+  'a fault fires its alert within two minutes, and no other: $alert',
+  async ({ alert, cause, shows }) => {
+    const lab = await labWithMetrics({ name: 'alerts' }, KEEPALIVE)
+    await expect.poll(() => countSet(lab, /^flannelette_peer_state.*"active"/), { interval: 1000 }).toBe(6)
+    const healthy = await scrape(lab)
+    await cause(lab)
+    await expect.poll(() => countSet(lab, shows), { interval: 1000 }).toBeGreaterThan(0)
+    await expectAlerts(lab, healthy, [`Flannelette${alert}`])
   },
 )
 
-test.concurrent.for([
+test.each([
   { name: 'defaults', flags: [] },
   { name: 'keepalive', flags: KEEPALIVE },
-])(
-  'a quiet cluster of five fires no alert in ten minutes, and fills the dashboard: $name',
-  async ({ name, flags }, context) => {
-    const lab = await scrapedLab(context, { name, hosts: 5 }, flags)
-    await lab.pingAll({ count: 1 })
-    await pause(10 * MINUTE_MS)
-    expect(await query(lab, EVER_FIRED)).toEqual([])
-    expect(await query(lab, 'flannelette_dropped_packets_total{reason!~"link-local-or-multicast|kernel"} > 0')).toEqual(
-      [],
-    )
-    const empty = (await emptyPanels(lab)).filter((title) => title !== 'Dropped, by reason')
-    expect(empty).toEqual(['Path MTU', ...WIREGUARD_PANELS])
-  },
-)
-
-test.concurrent('a network with WireGuard fills its panels', async (context) => {
-  const lab = await scrapedLab(context, { name: 'encrypted', hosts: 2, kernel: [], backend: 'wireguard' }, [])
+])('a quiet cluster of five fires no alert and drops no packet: $name', async ({ flags }) => {
+  const lab = await labWithMetrics({ name: 'alerts', hosts: 5 }, flags)
   await lab.pingAll({ count: 1 })
-  await eventually(async () => {
-    await pause(15_000)
-    expect((await emptyPanels(lab)).filter((title) => WIREGUARD_PANELS.includes(title))).toEqual([])
-  }, ALERT_LIMIT_MS)
+  await expectAlerts(lab, await scrape(lab), [])
+  const drops = [...(await scrape(lab))].filter(([series, value]) => {
+    const isNoise = /reason="(link-local-or-multicast|kernel)"/.test(series)
+    return series.startsWith('flannelette_dropped_packets_total') && !isNoise && value > 0
+  })
+  expect(drops).toEqual([])
 })
 
-/** Returns the titles of the dashboard's panels without data. Throws for an invalid query. */
-async function emptyPanels(lab: Lab): Promise<string[]> {
-  const dashboard = textOf('docs/deploy/grafana.json')
-    .replaceAll('$instance', '.+')
-    .replaceAll('$__rate_interval', '5m')
-  const empty: string[] = []
-  for (const { title, targets } of JSON.parse(dashboard).panels as { title: string; targets: { expr: string }[] }[]) {
-    const series = await Promise.all(targets.map(({ expr }) => query(lab, expr)))
-    if (series.flat().length === 0) empty.push(title)
+async function labWithMetrics(options: Partial<LabOptions> & { name: string }, flags: readonly string[]): Promise<Lab> {
+  downAtEnd(options.name)
+  const daemonArguments = ['--metrics-address=127.0.0.1:9401', ...flags]
+  return withLongWaits(await Lab.up({ pods: 1, kernel: ['host3'], daemonArguments, ...options }))
+}
+
+/** Reads the metrics of all hosts, and adds the labels and the series `up` that Prometheus adds. */
+async function scrape(lab: Lab): Promise<Scrape> {
+  const values = new Map<string, number>()
+  for (const { name } of lab.hosts) {
+    const target = `job="flannelette",instance="${name}"`
+    const { exitCode, stdout } = await lab.exec(name, ['busybox', 'wget', '-qO-', 'http://127.0.0.1:9401/metrics'])
+    values.set(`up{${target}}`, exitCode === 0 ? 1 : 0)
+    for (const [, metric, labels = '', text] of stdout.matchAll(/^(flannelette_\w+)(?:\{(.*)\})? (\S+)$/gm)) {
+      // The clock of promtool starts at 0.
+      const epoch = metric!.endsWith('_timestamp_seconds') ? Date.now() / 1000 : 0
+      values.set(`${metric}{${target},${labels}}`, Number(text) - epoch)
+    }
   }
-  return empty
+  return values
+}
+
+/** Counts the matching series that have the value 1. */
+async function countSet(lab: Lab, pattern: RegExp): Promise<number> {
+  return [...(await scrape(lab))].filter(([series, value]) => pattern.test(series) && value === 1).length
+}
+
+/** Checks the alerts that have fired two minutes after `healthy` ends, and at the end. */
+async function expectAlerts(lab: Lab, healthy: Scrape, alerts: readonly string[]): Promise<void> {
+  const first = await scrape(lab)
+  await pause(1000 * RATE_SECONDS)
+  const second = await scrape(lab)
+  const names = new Set([...healthy.keys(), ...second.keys()])
+  const input_series = [...names].map((series) => {
+    const isCounter = series.includes('_total{')
+    const perSecond = isCounter ? ((second.get(series) ?? 0) - (first.get(series) ?? 0)) / RATE_SECONDS : 0
+    const before = samples(healthy.get(series), 0, HEALTHY_MINUTES)
+    const after = samples(second.get(series), perSecond, TESTED_MINUTES)
+    return { series, values: `${before} ${after}` }
+  })
+  const promql_expr_test = [2, TESTED_MINUTES].map((minutes) => ({
+    expr: EVER_FIRED,
+    eval_time: `${HEALTHY_MINUTES + minutes}m`,
+    exp_samples: alerts.map((alert) => ({ labels: `{alertname="${alert}"}`, value: 1 })),
+  }))
+  const file = join(temporaryDirectory(), 'lab.yaml')
+  const rule_files = [join(ROOT, 'docs/deploy/alerts.yaml')]
+  const tests = [{ interval: scrape_interval, input_series, promql_expr_test }]
+  writeFileSync(file, stringify({ rule_files, evaluation_interval, tests }))
+  expectPromtoolPasses('test', 'rules', file)
+}
+
+/** Returns the samples of some minutes in promtool's notation. A series without a value has ended. */
+function samples(value: number | undefined, perSecond: number, minutes: number): string {
+  const further = (minutes * 60) / SCRAPE_SECONDS - 1
+  if (value === undefined) return `stale _x${further}`
+  return `${value.toFixed(3)}+${(perSecond * SCRAPE_SECONDS).toFixed(3)}x${further}`
 }

@@ -116,6 +116,20 @@ test('packets of an unknown source are dropped, and the source is reported', asy
   await expectUnharmed(daemonPid)
 })
 
+test('a peer that uses the pod address of another node is dropped by default', async () => {
+  const macOf = (host: string) => parseMac(statusOf(lab(), host).node!.mac)!
+  const spoofed = icmpEcho({ source: '10.244.3.2', destination: '10.244.1.2' })
+  const frame = vxlanFrame(spoofed, { destinationMac: macOf('host1'), sourceMac: macOf('host2'), vni: 1 })
+  const from = [lab().host('host2').underlayAddress, 0] as const
+  const socket = NamespaceSocket.udp(lab().namespace('host2'), {
+    from,
+    to: [lab().host('host1').underlayAddress, PORT],
+  })
+  const dropped = 'inbound.dropped.inner-source-spoofed'
+  const { before, after } = await send(socket, [frame], dropped)
+  expect(after[dropped]! - before[dropped]!).toBe(1)
+})
+
 test('malformed packets of a peer are counted, and do no harm', async () => {
   const { daemonPid, underlayAddress } = lab().host('host1')
   expect(await lab().ping('host2', 'host1')).toMatchObject({ received: 1 })

@@ -12,7 +12,7 @@ import {
   twoPrivateHosts,
 } from '../../support/host/setup-steps.ts'
 
-test('two commands make a network, can be repeated, and leave restores both hosts', async () => {
+test('two commands make a network, can be repeated, and leave restores both hosts', { timeout: 400_000 }, async () => {
   const [first, second] = await twoPrivateHosts()
   // The first host uses flannel's usual network. The default route of the second does not lead to the first.
   await first.sh(`ip route add 10.244.7.0/24 via 192.0.2.2 table 7; sysctl -qw net.ipv4.conf.eth0.forwarding=1`)
@@ -66,8 +66,12 @@ test('two commands make a network, can be repeated, and leave restores both host
   expect(left).toMatchObject({ exitCode: 0, stderr: expect.stringContaining('released the lease') })
   expect((await join.ended).exitCode).toBe(0)
   await expect.poll(async () => (await statusOf(first)).peers).toEqual([])
-  expect(await first.command('leave --yes --delete-store')).toMatchObject({ exitCode: 0 })
+  expect((await first.command('leave --yes')).stderr).toContain('kept the store')
   expect((await init.ended).exitCode).toBe(0)
+  const initAgain = await first.startNode('init')
+  expect(joinLineIn(initAgain.output.stdout)).toBe(line)
+  expect(await first.command('leave --yes --delete-store')).toMatchObject({ exitCode: 0 })
+  expect((await initAgain.ended).exitCode).toBe(0)
   expect([await first.state(), await second.state()]).toEqual(before)
   expect(JSON.parse((await first.command('leave --json')).stdout).outcome).toBe('nothing-to-do')
 })

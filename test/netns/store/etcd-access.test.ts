@@ -81,6 +81,15 @@ describe('TLS', () => {
     expect(await attempt(chained.url, { caFile: sibling })).toMatchObject({ code: 'store-refused' })
   })
 
+  test('a certificate of the CA for another address is refused', async () => {
+    // etcdctl refuses this server too, so the store itself waits for it.
+    const elsewhere = await EtcdServer.launch({ address: '127.0.0.2', tls: certificates.server, trustsClients: false })
+    onTestFinished(() => elsewhere.stop())
+    const outcome = () => attempt(elsewhere.url, { caFile: certificates.server.ca })
+    await expect.poll(outcome, { timeout: 60_000 }).not.toMatchObject({ code: 'store-unreadable' })
+    expect(await outcome()).toMatchObject({ code: 'store-refused', oneLine: expect.stringMatching(/certificate/) })
+  })
+
   test('plain HTTP to a TLS server is reported', async () => {
     const { code, oneLine } = await attempt(server.url.replace('https', 'http'))
     expect([code, oneLine]).toEqual(['store-unreadable', expect.stringContaining('if it speaks TLS, give https://')])

@@ -81,6 +81,9 @@ test('a node reads the config and writes leases, the token only admits, and a st
   expect(etcdctlAsRoot(directory, `del ${PREFIX}/config`).code).toBe(0)
   await expect(putConfigIfAbsent(clientOptions(access), '{}')).rejects.toThrow(/cannot write .*permission denied/)
   expect(await refusalOf({ address, token })).toMatch(/^config-missing: /)
+  // The password goes into a file of variables, where a line feed would start another one.
+  expect(etcdctlAsRoot(directory, `put /flannelette/node-password "$(printf 'a\\nb=c')"`).code).toBe(0)
+  expect(await refusalOf({ address, token })).toMatch(/^store-refused: etcd has no usable password/)
 
   const files = readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => `${directory}/${name}`)
   const outsideData = files.filter((path) => !path.startsWith(`${storePaths(directory).data}/`))

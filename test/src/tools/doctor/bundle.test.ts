@@ -1,6 +1,6 @@
 // A bundle of a host with secrets in every place that is packed: flags, variables, status, config, CNI, log.
 import { spawn } from 'node:child_process'
-import { appendFileSync, existsSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, mkdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { run } from '../../../../src/host/command.ts'
 import { writeBundle } from '../../../../src/tools/doctor/bundle.ts'
@@ -44,6 +44,7 @@ async function bundle(directory: string, pid: number): Promise<{ names: string[]
   const report = { text: `password: ${SECRET}\n`, json: '{}\n' }
   const { cniDirectory } = host
   const files = await writeBundle({ path, facts, report, logFile: `${directory}/daemon.log`, cniDirectory })
+  expect(statSync(path).mode & 0o777).toBe(0o600)
   const listed = await run(['tar', '-tzf', path])
   const names = files.map(({ name }) => name)
   for (const name of names) expect(listed).toContain(`out/${name}\n`)

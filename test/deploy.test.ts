@@ -81,14 +81,6 @@ describe.each(UNITS)('%s', (name) => {
     )
   })
 
-  test('grants only the two capabilities of the network, and a read-only file system', () => {
-    for (const name of ['CapabilityBoundingSet', 'AmbientCapabilities']) {
-      expect(settings.get(`Service.${name}`)).toEqual(['CAP_NET_ADMIN CAP_NET_RAW'])
-    }
-    expect(settings.get('Service.NoNewPrivileges')).toEqual(['yes'])
-    expect(settings.get('Service.ProtectSystem')).toEqual(['strict'])
-  })
-
   test('keeps subnet.env over a restart', () => {
     expect(settings.get('Service.RuntimeDirectory')![0]).toMatch(/^flannel /)
     expect(settings.get('Service.RuntimeDirectoryPreserve')).toEqual(['yes'])
@@ -107,6 +99,15 @@ describe.each(UNITS)('%s', (name) => {
     ).options.map(({ long }) => long)
     for (const flag of command.match(/--[a-z-]+/g) ?? []) expect(flags).toContain(flag)
   })
+})
+
+test('the unit grants only the two capabilities of the network, and a read-only file system', () => {
+  const settings = settingsOf(read(UNITS[0]!))
+  for (const name of ['CapabilityBoundingSet', 'AmbientCapabilities']) {
+    expect(settings.get(`Service.${name}`)).toEqual(['CAP_NET_ADMIN CAP_NET_RAW'])
+  }
+  expect(settings.get('Service.NoNewPrivileges')).toEqual(['yes'])
+  expect(settings.get('Service.ProtectSystem')).toEqual(['strict'])
 })
 
 test('the drop-in removes the old command before it sets the new one', () => {

@@ -143,6 +143,12 @@ describe.each(FAMILIES)('a TCP super-packet in one datagram, $name', ({ tcpPacke
   })
 })
 
+it('a TCP super-packet in ipip is written to be segmented at what fits the least MTU', () => {
+  const packet = V4.tcpPacket({ payload: countingBytes(20_000), checksum: 'partial' })
+  const { written } = receivePackets([packet], { encapsulation: 'ipip' })
+  expect(written[0]!.vnet).toMatchObject({ gsoType: virtioNet.GSO_TCPV4, gsoSize: 576 - 40 })
+})
+
 describe.each(FAMILIES)('a UDP super-packet in one datagram, $name', ({ udpPacket, ipBytes }) => {
   const packet = udpPacket({ payload: countingBytes(6000), checksum: 'partial' })
 

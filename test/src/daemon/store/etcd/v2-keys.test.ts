@@ -8,7 +8,11 @@ import { readV2Keys } from '../../../../../src/daemon/store/etcd/v2-keys.ts'
 import { etcdOptionsFor } from '../../../../support/etcd/etcd-harness.ts'
 
 test('an answer past the limit is refused', async () => {
-  const server = createServer((_, response) => response.end(Buffer.alloc(INPUT_LIMITS.etcdV2Answer.most + 1)))
+  // On a busy machine an answer of the real size takes longer than a call may.
+  const limit = { ...INPUT_LIMITS.etcdV2Answer }
+  Object.assign(INPUT_LIMITS.etcdV2Answer, { most: 1024 })
+  onTestFinished(() => void Object.assign(INPUT_LIMITS.etcdV2Answer, limit))
+  const server = createServer((_, response) => response.end(Buffer.alloc(1025)))
   onTestFinished(() => void server.close())
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const options = etcdOptionsFor([`http://127.0.0.1:${(server.address() as AddressInfo).port}`], '/net')

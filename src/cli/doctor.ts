@@ -21,6 +21,7 @@ interface Flags {
   readonly verbose: boolean
   readonly strict: boolean
   readonly preflight: boolean
+  readonly hostOnly: boolean
   readonly peers: boolean
   readonly bundle?: string
   readonly logFile?: string
@@ -63,6 +64,7 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
       'check only what a start needs: this host, and the store of the flags below; needs no daemon',
       false,
     )
+    .option('--host-only', 'for --preflight: leave out the store, as on a host whose etcd does not exist yet', false)
     .option('--peers', 'probe every peer through the underlay and the tunnel', false)
     .option(
       '--bundle <file>',
@@ -86,18 +88,26 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
 }
 
 /** @throws FlanneletteError `usage` */
-function refuseContradictions({ preflight, peers, environmentFile, bundle = '' }: Flags, given: GivenFlags): void {
+function refuseContradictions(flags: Flags, given: GivenFlags): void {
+  const { preflight, hostOnly, peers, environmentFile, bundle = '' } = flags
   if (preflight && peers) throw usageError('--preflight probes no peers', 'leave out --preflight or --peers')
-  const [unused] = preflight ? [] : [...given.keys(), ...(environmentFile === undefined ? [] : ['environment-file'])]
-  if (unused !== undefined) throw usageError(`--${unused} has no effect without --preflight`, 'add --preflight')
+  const startFlag = environmentFile === undefined ? [...given.keys()][0] : 'environment-file'
+  const preflightFlag = hostOnly ? 'host-only' : startFlag
+  if (!preflight && preflightFlag !== undefined) {
+    throw usageError(`--${preflightFlag} has no effect without --preflight`, 'add --preflight')
+  }
+  if (hostOnly && startFlag !== undefined) {
+    throw usageError(`--${startFlag} has no effect with --host-only`, 'leave one of them out')
+  }
   if (STANDARD_OUTPUT.includes(bundle) && process.stdout.isTTY) {
     throw usageError(`--bundle ${bundle} would write an archive to the terminal`, 'redirect the output, or name a file')
   }
 }
 
-/** Reads what the next start would meet; `null` if no flags are named and a daemon runs, which has its own. */
+/** Reads what the next start would meet; `null` for --host-only, and if a daemon runs and no flags replace its own. */
 async function readNextStart(flags: Flags, given: GivenFlags, isRunning: boolean): Promise<StartFacts | null> {
-  if (!flags.preflight || (isRunning && given.size === 0 && flags.environmentFile === undefined)) return null
+  if (!flags.preflight || flags.hostOnly) return null
+  if (isRunning && given.size === 0 && flags.environmentFile === undefined) return null
   const { options, origin } = startRequestOf(given, flags.environmentFile ?? DEFAULT_ENVIRONMENT_FILE, process.env)
   const { stateDir: stateDirectory = options.stateDirectory, subnetFile = options.subnetFile } = flags
   const { readStartFacts } = await import('../daemon/preflight.ts')
@@ -119,7 +129,7 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
   })
   const report: DoctorReport = {
     at: new Date(facts.now).toISOString(),
-    findings: examine(facts, { preflight }),
+    findings: examine(facts, { preflight }).filter(({ check }) => !(flags.hostOnly && check === 'start')),
     peers: flags.peers ? (facts.peerMatrix?.rows ?? []) : null,
     strict: flags.strict,
   }

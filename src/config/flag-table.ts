@@ -241,6 +241,7 @@ const DATAPLANE = [
   ),
   own.choice('source-check', 'mode', ['strict', 'peer', 'off'], 'source check for received packets', USERSPACE),
   own.list('source-allow', 'cidr', 'inner sources that the source check accepts from any peer (repeatable)', USERSPACE),
+  own.toggle('peer-transit', true, "accept packets of peers to addresses outside this node's subnet", USERSPACE),
   own.integer(
     'workers',
     'n',

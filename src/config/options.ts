@@ -24,6 +24,11 @@ import { type WireguardOptions, wireguardOptions } from './wireguard-options.ts'
 
 export type DataplaneKind = 'userspace' | 'kernel' | 'auto'
 
+interface UserspaceSettings extends OperatorSettings {
+  /** False if peers may send only to this node's subnets. */
+  readonly peerTransit: boolean
+}
+
 /** Address and port of a listening server. */
 export interface ListenAddress {
   /** An IP address. */
@@ -88,7 +93,7 @@ export interface RunOptions extends UnderlayOptions {
   /** False if `dataplane` is the flag's default, which a backend may replace by `auto`. */
   readonly isDataplaneSet: boolean
   /** Settings of the userspace dataplane. */
-  readonly userspace: OperatorSettings
+  readonly userspace: UserspaceSettings
   /** True if the daemon replaces `userspace.workers` by a number that suits the CPUs of its host. */
   readonly autoWorkers: boolean
   readonly udpChecksum: boolean
@@ -191,7 +196,7 @@ function storeOf(values: FlagValues): string {
 }
 
 /** The settings of the userspace dataplane. @throws FlanneletteError `usage` */
-function operatorSettings(values: FlagValues): OperatorSettings {
+function operatorSettings(values: FlagValues): UserspaceSettings {
   const driver = values.choice<WorkerDriver>('driver')
   const workers = values.text('workers') === 'auto' ? 1 : values.integer('workers')
   refuseWorkersOf(driver, workers)
@@ -215,6 +220,7 @@ function operatorSettings(values: FlagValues): OperatorSettings {
     outerDf: values.choice('outer-df'),
     sourceCheck: values.choice('source-check'),
     sourceAllow: values.list('source-allow').map(parseCidr),
+    peerTransit: values.boolean('peer-transit'),
   }
 }
 
@@ -239,6 +245,7 @@ function whyIgnored(setting: FlagSetting, values: FlagValues, etcd: EtcdOptions)
   if (name === 'warm-up' && values.text('driver') !== 'offload') return ` with --driver ${values.text('driver')}`
   const isPacing = ['worker-priority', 'busy-poll'].includes(name) && !hasDefaultValue(setting)
   if (isPacing && !hasOwnThreads(values.choice('driver'))) return ` with --driver ${values.text('driver')}`
+  if (name === 'peer-transit' && values.text('source-check') === 'off') return ' with --source-check off'
   if (name === 'ip-masq-exclude' && !values.boolean('ip-masq')) return ' without --ip-masq'
   if (name.startsWith('etcd-') && store !== 'etcd') return ` with --store ${store}`
   const isOfKubernetes = KUBERNETES_FLAGS.includes(setting.flag) && !hasDefaultValue(setting)

@@ -60,6 +60,7 @@ const DEFAULTS = {
     outerDf: 'clear',
     sourceCheck: 'strict',
     sourceAllow: [],
+    peerTransit: true,
   },
   autoWorkers: false,
   isDataplaneSet: false,
@@ -111,7 +112,7 @@ test('every flag of flannel arrives', async () => {
 test('every flag that flannel does not have arrives', async () => {
   const options = await optionsOf(`
     --store=file:/s --host-name=db1 --state-dir=/d --dataplane=kernel --source-check=off --udp-checksum=off
-    --source-allow=10.8.1.1/16 --source-allow=fd00:8::1/64 --workers=2 --source-ports=1
+    --source-allow=10.8.1.1/16 --source-allow=fd00:8::1/64 --workers=2 --source-ports=1 --peer-transit=false
     --driver=plain --udp-gso=on --tun-offload=off --on-exit=remove --log-format=json -v
     --metrics-address=:9401 --metrics-peers=off --api-socket=/run/x.sock --docker-opts-file=/o
     --wireguard-program=/opt/wg --wireguard-key-file=/k --wireguard-socket-dir=/w --cloud-resync=2m
@@ -137,6 +138,7 @@ test('every flag that flannel does not have arrives', async () => {
       udpGso: 'on',
       tunOffload: false,
       sourceCheck: 'off',
+      peerTransit: false,
       sourceAllow: [
         { address: 0x0a080000, length: 16 },
         { address: 0xfd00_0008n << 96n, length: 64 },
@@ -160,6 +162,11 @@ test('a flag of the other dataplane gets a notice only if it was given', async (
   )
   const userspace = await optionsOf('--driver=raw', { FLANNELETTE_UDP_CHECKSUM: 'on' })
   expect(userspace.notices).toEqual(['FLANNELETTE_UDP_CHECKSUM has no effect with --dataplane userspace'])
+})
+
+test('--peer-transit gets a notice without the source check, which enforces it', async () => {
+  const { notices } = await optionsOf('--peer-transit=false --source-check=off')
+  expect(notices).toEqual(['--peer-transit has no effect with --source-check off'])
 })
 
 test('a ready file needs a supervisor, which cannot be detached', async () => {

@@ -280,6 +280,20 @@ describe.each(['kernel', 'userspace'])('the %s dataplane', (dataplane) => {
   })
 })
 
+describe('with --peer-transit=false', () => {
+  const lab = labUnderTest({ name: 'same', hosts: 2, pods: 1, daemonArguments: ['--peer-transit=false'] })
+
+  test('pods reach each other, and a packet of a peer to another network is dropped', async () => {
+    await expectPing(lab(), 'pod1.1', '10.244.2.2')
+    await outputOn(lab(), 'host2', 'ip', 'address', 'add', '198.51.100.7', 'dev', 'lo')
+    await outputOn(lab(), 'host1', ...'ip route add 198.51.100.7 via 10.244.2.0 dev flannel.1 onlink'.split(' '))
+    await eventually(async () => {
+      await expectPing(lab(), 'pod1.1', '198.51.100.7', / 0 received/)
+      expect(statusOf(lab(), 'host2').offenders[0]?.reason).toBe('inner-destination-foreign')
+    }, 60_000)
+  })
+})
+
 describe.each(['strict', 'off'])(
   'behind a port forwarder that replaces the outer source, with the check %s',
   (mode) => {

@@ -3,6 +3,7 @@ import { chmodSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
+import { execIn } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { askDoctor, askInHost, findingsIn } from '../../support/lab/ask-in-host.ts'
 import {
@@ -160,6 +161,16 @@ test('the preflight reads the store, and tries the ports that the start would us
     { check: 'start', message: expect.stringContaining('TCP 0.0.0.0:8081') },
     { check: 'port-owner', message: expect.stringContaining('UDP port 4789 is held by') },
   ])
+})
+
+test('the preflight with --host-only passes before a store exists, and still finds a fault of the host', async () => {
+  const [host] = twoHosts()
+  const preflight = () => doctorOn(host, '--preflight', '--host-only')
+  execIn(host.namespace, 'ip', 'route', 'replace', 'default', 'dev', 'eth0')
+  execIn(host.namespace, 'sysctl', '-qw', 'net.ipv4.ip_forward=0')
+  expect((await preflight()).errors).toMatchObject([{ check: 'ip-forward' }])
+  enableForwarding(host.namespace)
+  expect(await preflight()).toMatchObject({ exitCode: 0, failed: [] })
 })
 
 test('--bundle - writes the archive to standard output, and no file', async () => {

@@ -45,3 +45,12 @@ test('the flag for the environment file reaches the command, and Node does not r
   expect(stderr).toContain('--environment-file has no effect without --preflight')
   expect(exitCode).toBe(2)
 })
+
+test.each([
+  [['--host-only'], '--host-only has no effect without --preflight'],
+  [['--preflight', '--host-only', '--store=file:/a'], '--store has no effect with --host-only'],
+])('doctor refuses %j', async (flags, message) => {
+  const { exitCode, stderr } = await attempt(flannelette('doctor', ...flags))
+  expect(stderr).toContain(message)
+  expect(exitCode).toBe(2)
+})

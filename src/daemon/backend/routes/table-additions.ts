@@ -33,9 +33,19 @@ export interface PlannedTable {
   readonly conditions: readonly Condition[]
 }
 
+export interface TablePolicy {
+  /** False if peers may send only to this node's subnets, which the engine admits without a row. Default: true. */
+  readonly peerTransit?: boolean
+}
+
 export const NO_ROUTING: HostRouting = { routes: [], rules: [] }
 
-export function planTable(peers: readonly Lease[], local: TableOwner, routing: HostRouting): PlannedTable {
+export function planTable(
+  peers: readonly Lease[],
+  local: TableOwner,
+  routing: HostRouting,
+  { peerTransit = true }: TablePolicy = {},
+): PlannedTable {
   const entries = forwardingEntries(peers, local)
   const networks = local.networks.map(({ network }) => network)
   const overlay = { deviceName: local.deviceName, networks, leased: entries }
@@ -47,13 +57,14 @@ export function planTable(peers: readonly Lease[], local: TableOwner, routing: H
     ...followed.sources,
   ]
   const admitted = (prefix: Prefix) => ({ prefix, isAdmitted: true })
-  const destinations = [
+  const transit = [
     ...networks.map(({ address }) => admitted(prefixAround(address, 0))),
     // Packets to a part of the pod network that leads nowhere show an outdated lease.
     ...[...NOT_TUNNELLED, ...networks].map((prefix) => ({ prefix, isAdmitted: false })),
     ...entries.map(({ prefix }) => admitted(prefix)),
     ...routedInside(routing, local).map(admitted),
   ]
+  const destinations = peerTransit ? transit : []
   return { entries, additions: { routes, unrouted, sources, destinations }, conditions }
 }
 

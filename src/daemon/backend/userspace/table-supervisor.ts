@@ -11,13 +11,20 @@ import { ConditionLog } from '../../../model/status/condition-log.ts'
 import type { Condition } from '../../../model/status/conditions.ts'
 import { hostUnreadable } from '../host-conditions.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
-import { NO_ROUTING, type PlannedTable, planTable, type TableOwner } from '../routes/table-additions.ts'
+import {
+  NO_ROUTING,
+  type PlannedTable,
+  planTable,
+  type TableOwner,
+  type TablePolicy,
+} from '../routes/table-additions.ts'
 
 /** Milliseconds. The monitor reports changes; the interval bounds the back-off. */
 const CHECKS = { intervalMs: 60_000, idleMs: SAFETY_CHECK_MS, restMs: 500, retryMs: 1000 }
 
 export class TableSupervisor {
   readonly #tools: RouteTools
+  readonly #policy: TablePolicy
   readonly #conditionLog: ConditionLog
   #routing = NO_ROUTING
   /** `null` until the first peers are known. */
@@ -25,8 +32,9 @@ export class TableSupervisor {
   #unreadable: Condition | null = null
   #loop: Reconciler | null = null
 
-  constructor(tools: RouteTools) {
+  constructor(tools: RouteTools, policy: TablePolicy) {
     this.#tools = tools
+    this.#policy = policy
     this.#conditionLog = new ConditionLog(tools.log)
   }
 
@@ -54,7 +62,7 @@ export class TableSupervisor {
   /** Returns the table for these peers and the routes that were read last. */
   plan(peers: readonly Lease[], local: TableOwner): PlannedTable {
     const before = this.table?.additions.routes ?? []
-    const table = planTable(peers, local, this.#routing)
+    const table = planTable(peers, local, this.#routing, this.#policy)
     const { routes } = table.additions
     this.#last = { peers, local, table }
     if (!isDeepStrictEqual(routes, before)) {

@@ -20,6 +20,7 @@ import type { LocalVtep, VtepPlan } from '../node.ts'
 import { ConflictingRouteWatch } from '../routes/conflicting-route-watch.ts'
 import { allCarried } from '../routes/peer-route-plan.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
+import type { TablePolicy } from '../routes/table-additions.ts'
 import { DeviceSupervisor } from './device-supervisor.ts'
 import { findOwnVtep, refuseGroupPolicy, removeOwnVtep, transmitDropped } from './overlay-device.ts'
 import { TableSupervisor } from './table-supervisor.ts'
@@ -38,7 +39,7 @@ import { nodeSettings, WorkerSupervisor } from './worker-supervisor.ts'
 export interface UserspaceOptions {
   /** True if the VTEP that flanneld has left is replaced. Default: it is refused. */
   readonly replacesFlannel?: boolean
-  readonly settings: OperatorSettings
+  readonly settings: OperatorSettings & TablePolicy
   readonly tools: RouteTools
   /** Queues and sockets of a predecessor, and for a successor. Default: there is neither. */
   readonly descriptors?: SharedDescriptors
@@ -111,7 +112,7 @@ export class UserspaceBackend implements TunnelBackend {
     const onChange = () => options.onChange?.()
     const onActive = () => (this.#phase.name === 'started' ? this.#phase.tunnelGso?.wake?.() : undefined)
     this.#workers = new WorkerSupervisor({ settings, clock, log, onStall, onDeviceFailed, onChange, onActive })
-    this.#table = new TableSupervisor(tools)
+    this.#table = new TableSupervisor(tools, settings)
     this.#conflicts = new ConflictingRouteWatch({ table, log })
     this.#conditionLog = new ConditionLog(log)
     options.liveness?.watch(() => this.#workers.group?.ping())

@@ -4,7 +4,8 @@ import { outageInWords } from '../../../model/status/status-line.ts'
 import type { Facts } from '../facts.ts'
 import { error, type Finding, ok, warning } from '../finding.ts'
 
-const OTHER_FLAGS = 'to check other flags, give them as to run: flannelette doctor --preflight --etcd-endpoints URL'
+const OTHER_FLAGS =
+  'to check other flags, give them as to run: flannelette doctor --preflight --etcd-endpoints URL; --host-only leaves the store out'
 
 export function nextStart({ start, view }: Facts): Finding[] {
   if (start === undefined) {

@@ -30,10 +30,10 @@ const rule = (priority: number, table: string, more: Partial<PolicyRule> = {}): 
   return { family: 'ipv4', priority, src: 'all', table, ...more }
 }
 
-function nodeWith(routes: readonly TableRoute[], rules: readonly PolicyRule[] = []) {
+function nodeWith(routes: readonly TableRoute[], rules: readonly PolicyRule[] = [], peerTransit = true) {
   const own = { dst: '10.244.0.0/16', dev: 'flannel.1', protocol: '142' }
   const routing = { routes: [own, ...routes], rules: [...rules, rule(32766, 'main')] }
-  const { conditions, ...table } = planTable([NODE, lease(3)], LOCAL, routing)
+  const { conditions, ...table } = planTable([NODE, lease(3)], LOCAL, routing, { peerTransit })
   const [subnet, ipv6Subnet] = LOCAL.networks.map((network) => network.subnet)
   const settings = { ...DEFAULT_ENGINE_SETTINGS, ...LOCAL, encapsulation: 'udp', subnet, ipv6Subnet }
   const engine = { ...table, settings, port: LOCAL.port, generation: 1 } as Parameters<typeof simulate>[0]
@@ -91,6 +91,16 @@ test.each([
   ['224.0.0.1', 'inner-destination-foreign'],
 ])("a peer's packet to %s: %s", (destination, verdict) => {
   expect(nodeWith([{ dst: '10.244.200.0/24', dev: 'eth1' }]).from(2, '10.244.2.2', destination)).toBe(verdict)
+})
+
+test("without transit a peer reaches only this node's subnets", () => {
+  const { from } = nodeWith([{ dst: '10.244.200.0/24', dev: 'eth1' }], [], false)
+  for (const destination of [SERVER, '10.244.3.7', '10.244.200.7']) {
+    expect(from(2, '10.244.2.2', destination)).toBe('inner-destination-foreign')
+  }
+  expect(from(2, 'fd00:10:244:2::2', '2001:db8:2::7')).toBe('inner-destination-foreign')
+  expect(from(2, '10.244.2.2', POD)).toBe('passed')
+  expect(from(2, 'fd00:10:244:2::2', POD6)).toBe('passed')
 })
 
 describe('a route through a peer', () => {

@@ -1,4 +1,5 @@
 // The store of `init` with a real etcd: who may do what, the token, and each refusal of `join`.
+import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { get, type RequestOptions } from 'node:https'
@@ -151,6 +152,26 @@ test('a server of another CA gets no byte, also if it sends the pinned CA along'
     const address = await listening(server, await freePort())
     expect(await refusalOf({ address, token })).toMatch(/^store-refused: the server at .* so no secret was sent; /)
   }
+  expect(received).toEqual([])
+})
+
+test('a server whose certificate names the pinned CA without its signature gets no byte', async () => {
+  const directory = temporaryDirectory()
+  await createCa(directory)
+  await certifyMember(directory, directory, ['127.0.0.1'])
+  const { ca, memberKey, memberChain } = storePaths(directory)
+  const caPem = readFileSync(ca, 'utf8')
+  // The signature is the last field of a certificate.
+  const damaged = Buffer.from(new X509Certificate(readFileSync(memberChain)).raw)
+  damaged[damaged.length - 1]! ^= 1
+  const received: Buffer[] = []
+  const identity = { key: readFileSync(memberKey), cert: new X509Certificate(damaged).toString() + caPem }
+  const server = createServer(identity, (socket) => {
+    socket.on('data', (data: Buffer) => received.push(data)).on('error', () => {})
+  })
+  const address = await listening(server, await freePort())
+  const token = formatToken({ pin: pinOf(caPem), seed: 'b'.repeat(32), secret: 'a'.repeat(32) })
+  expect(await refusalOf({ address, token })).toMatch(/^store-refused: .* pins, but no valid certificate of it/)
   expect(received).toEqual([])
 })
 

@@ -47,12 +47,13 @@ export function publishSubnet(files: PublishedFiles, subnet: SubnetFile): void {
     writeSubnetFile(subnetFile, subnet, optionsFor(formatSubnetFile(subnet)))
     return
   }
-  // The options in subnet.env outlive the removal of its stale lines.
-  const keptOptions = currentOptions(readSubnetText(subnetFile) ?? '', subnet)
-  const wasRemoved = removeStaleSubnetFile(subnetFile, subnet)
+  const present = readSubnetText(subnetFile) ?? ''
+  // mk-docker-opts.sh empties the file before it appends to it, so an empty one stays.
+  const wasRemoved = present !== '' && removeStaleSubnetFile(subnetFile, subnet)
   if (dockerOptsFile !== undefined) writeOptions(dockerOptsFile, optionsFor(formatSubnetFile(subnet)))
   try {
-    writeSubnetFile(subnetFile, subnet, wasRemoved ? keptOptions : undefined)
+    // The options in subnet.env outlive the removal of its stale lines.
+    writeSubnetFile(subnetFile, subnet, wasRemoved ? currentOptions(present, subnet) : undefined)
   } catch (error) {
     if (dockerOptsFile !== undefined) removeOwnFile(dockerOptsFile)
     throw error

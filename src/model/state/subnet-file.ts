@@ -46,11 +46,11 @@ export interface ReadSubnets {
  */
 export function writeSubnetFile(path: string, file: SubnetFile, options?: string): void {
   try {
-    const present = readSubnetText(path) ?? ''
+    const present = readSubnetText(path)
+    if (present !== null && isCurrentSubnetText(present, file, options) && holdsAlready(path, present)) return
     const own = formatSubnetFile(file)
-    if (isCurrentSubnetText(present, file, options) && holdsAlready(path, present)) return
-    const wantedOptions = options ?? currentOptions(present, file)
-    if (present !== '' && present === wantedOptions) {
+    const wantedOptions = options ?? currentOptions(present ?? '', file)
+    if (present === wantedOptions) {
       // The script may still be appending its lines, and a rename would lose one.
       writeOwnFile(path, own, 'append')
       return

@@ -1,5 +1,5 @@
 // Docker options that mk-docker-opts.sh writes over subnet.env: they stay, stay true, and have the daemon's lines beside them.
-import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { expect, test } from 'vitest'
 import { parsePrefix } from '../../../../dataplane/index.ts'
@@ -114,14 +114,18 @@ test('a node without IPv4 has no --bip', () => {
   expect(text()).not.toContain('--bip')
 })
 
-test('no line is lost when the daemon writes between two lines of the script', () => {
+test.each([0, 1])('no line is lost when the daemon writes while the script has the file open, after %i lines', (count) => {
   const { files, path, text } = published()
-  const [first, ...later] = scriptOutput(text()).split(/(?<=\n)/)
-  writeFileSync(path, first!)
+  const lines = scriptOutput(text()).split(/(?<=\n)/)
+  const first = lines.slice(0, count).join('')
+  const later = lines.slice(count).join('')
+  writeFileSync(path, first)
+  const fd = openSync(path, 'a')
   publishSubnet(files, NODE)
-  appendFileSync(path, later.join(''))
+  writeFileSync(fd, later)
+  closeSync(fd)
   expect(findFileFaults(files, NODE)).toEqual([])
-  expect(text()).toBe(first + formatSubnetFile(NODE) + later.join(''))
+  expect(text()).toBe(first + formatSubnetFile(NODE) + later)
 })
 
 test('a stale --bip is a fault, and a line that is no option does not stay', () => {

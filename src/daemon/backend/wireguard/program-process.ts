@@ -27,8 +27,9 @@ export async function startProgram(device: string, options: ProgramOptions): Pro
   const failure = await runToExit(commandOf(device, options))
   if (failure === null) return
   const { program } = options
+  const needs = `it needs /dev/net/tun and a writable ${WIREGUARD_SOCKET_DIRECTORY}, and must go into the background`
   throw new FlanneletteError('host-command', `\`${shellCommand(program, device)}\` failed: ${failure}`, {
-    remedy: `it needs /dev/net/tun and a writable ${WIREGUARD_SOCKET_DIRECTORY}, and must go into the background`,
+    remedy: program === 'wireguard-go' ? needs : `${needs}; --wireguard-program must name a build of wireguard-go`,
   })
 }
 

@@ -5,12 +5,9 @@ import { LAB_STATE_VERSION } from '../src/lab/lab-state.ts'
 import { STATE_VERSION } from '../src/model/state/state-directory.ts'
 import { offeredByThisTree } from './support/compat/offered.ts'
 import { FIRST_RELEASE, LAST_RELEASE, RELEASES, recorded } from './support/compat/releases.ts'
-import { expectOpens, STORED_FORMATS, sampleName } from './support/compat/stored.ts'
+import { expectOpens, formatsOf, STORED_FORMATS, sampleName } from './support/compat/stored.ts'
 import { brokenPromises } from './support/compat/upgrade-steps.ts'
 import { ROOT, textOf } from './support/rules/source-tree.ts'
-
-/** The formats of version 0.1.0 are the first of the list. */
-const FIRST_FORMATS = STORED_FORMATS.slice(0, STORED_FORMATS.indexOf('CNI data'))
 
 test('this build has the commands, flags, variables, exports, fields, metrics and alerts of every release', async () => {
   const offered = await offeredByThisTree()
@@ -27,7 +24,7 @@ test('only an upgrade step excuses a missing fact, and only one of the first rel
 })
 
 describe.each(RELEASES)('this build opens what version $version has stored', (release) => {
-  test.each(release === FIRST_RELEASE ? FIRST_FORMATS : STORED_FORMATS)('%s', (format) =>
+  test.each(formatsOf(release))('%s', (format) =>
     expectOpens(format, JSON.parse(recorded(release, sampleName(format)))),
   )
 })

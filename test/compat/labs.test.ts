@@ -6,11 +6,11 @@ import { LAB_STATE_VERSION, labFiles, readLabState } from '../../src/lab/lab-sta
 import { labOfBuild } from '../support/compat/lab-script.ts'
 import {
   FIRST_RELEASE,
-  LAST_RELEASE,
   outputOfBuild,
   RELEASES,
   requireBuild,
   runBuild,
+  SECOND_RELEASE,
 } from '../support/compat/releases.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
 
@@ -64,7 +64,7 @@ test('heal serves a direct link and a killed daemon of version 0.1.0', async (co
 })
 
 test('the migration keeps a store fault of version 0.2.0 in effect', async (context) => {
-  const root = requireBuild(LAST_RELEASE, context)
+  const root = requireBuild(SECOND_RELEASE, context)
   await labOfBuild(root, NAME)
   await lab(root, 'fault lease-expired host2')
   await lab(ROOT, 'heal loss')

@@ -1,30 +1,15 @@
 // This build opens what each release has stored, and continues its nodes.
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { JOURNAL_FILE } from '../../src/daemon/backend/extension/journal.ts'
+import { Lab } from '../../src/lab/lab.ts'
 import { hostFiles, labFiles } from '../../src/lab/lab-state.ts'
 import type { Action } from '../../src/web/simulation/scenario.ts'
 import { labOfBuild, whilePinging } from '../support/compat/lab-script.ts'
-import {
-  LAST_RELEASE,
-  outputOfBuild,
-  programOf,
-  RELEASES,
-  type Release,
-  recordOnce,
-  requireBuild,
-} from '../support/compat/releases.ts'
-import {
-  callPluginOf,
-  expectOpens,
-  type Files,
-  filesIn,
-  linkContent,
-  type StoredFormat,
-  sampleName,
-} from '../support/compat/stored.ts'
+import { LAST_RELEASE, outputOfBuild, programOf, RELEASES, requireBuild } from '../support/compat/releases.ts'
+import { callPluginOf, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 import {
   CONFIG,
@@ -36,13 +21,10 @@ import {
   twoHosts,
   writeConfig,
 } from '../support/lab/daemon-under-test.ts'
+import { wireguardFlags } from '../support/lab/wireguard-hosts.ts'
+import { ROOT } from '../support/rules/source-tree.ts'
 import { browserUnderTest, PLAYGROUND_URL } from '../support/web/browser.ts'
-import { perform, press } from '../support/web/playground-controls.ts'
-
-async function recordAndOpen(release: Release, format: StoredFormat, files: Files): Promise<void> {
-  recordOnce(release, sampleName(format), `${JSON.stringify(files, null, 2)}\n`)
-  await expectOpens(format, files)
-}
+import { openPanel, perform, press } from '../support/web/playground-controls.ts'
 
 /** Runs daemons of a build until each knows the other, stops them, and returns the last status of the first. */
 async function runAndStop(root: string, hosts: readonly Host[]) {
@@ -69,7 +51,8 @@ describe.each(RELEASES)('version $version', (release) => {
     }
 
     const daemon = await readyDaemon(host, 1)
-    expect([daemon.status, daemon.warnings]).toMatchObject([same, [expect.stringContaining('allows only one queue')]])
+    expect(daemon.status).toMatchObject(same)
+    expect(daemon.warnings).toEqual(release === LAST_RELEASE ? [] : [expect.stringContaining('allows only one queue')])
     await daemon.end('SIGTERM')
 
     for (const [name, text] of Object.entries(state)) writeFileSync(join(host.stateDirectory, name), text)
@@ -94,17 +77,52 @@ describe.each(RELEASES)('version $version', (release) => {
     await readyDaemon(host, 0)
     await expect.poll(() => filesIn(removed, readdirSync(removed))).toEqual({ [hosts[1].address]: `${peer!.subnet}\n` })
   })
-
-  test('lab state', async (context) => {
-    const root = requireBuild(release, context)
-    await labOfBuild(root, 'stored')
-    await outputOfBuild(root, 'lab', 'fault', 'loss', '1', '--name', 'stored')
-    await recordAndOpen(release, 'lab state', filesIn(labFiles('stored').directory, ['state.json']))
-  })
 })
 
-describe(`formats that began with version ${LAST_RELEASE.version}`, () => {
+// The samples of earlier releases were written in the same way, and test/releases.test.ts opens them.
+describe(`what version ${LAST_RELEASE.version} has just written`, () => {
   const open = browserUnderTest()
+
+  test('WireGuard key and supervisor claims: the node keeps its key, and the new supervisor ranks higher', async (context) => {
+    const root = requireBuild(LAST_RELEASE, context)
+    const [host] = twoHosts()
+    const { stateDirectory } = host
+    writeConfig(host.store, { ...CONFIG, Backend: { Type: 'wireguard' } })
+    const files = [`--wireguard-key-file=${stateDirectory}/wgkey`, `--ready-file=${stateDirectory}/ready`]
+    const words = daemonArguments(host, [...wireguardFlags(host), ...files, '--dataplane=userspace', '--supervise'])
+    const start = async (name: string, argv: readonly string[]) => {
+      const daemon = new RunningDaemon(host, ['env', `POD_NAME=${name}`, ...argv])
+      await expect.poll(() => existsSync(`${stateDirectory}/ready`), { timeout: 60_000 }).toBe(true)
+      return daemon
+    }
+    const claims = () => readdirSync(stateDirectory).filter((name) => name.startsWith('supervisor-'))
+    const old = await start('old-pod', words.with(1, programOf(root)))
+    const key = filesIn(stateDirectory, ['wgkey', 'lease.json'])
+    await recordAndOpen(LAST_RELEASE, 'WireGuard key', key)
+    await recordAndOpen(LAST_RELEASE, 'supervisor claims', filesIn(stateDirectory, [...claims(), 'ready']))
+    await old.end('SIGTERM')
+
+    const next = await start('new-pod', words)
+    expect(filesIn(stateDirectory, ['wgkey']).wgkey).toBe(key.wgkey)
+    await expect.poll(() => claims().sort()).toEqual(['supervisor-1-old-pod', 'supervisor-2-new-pod'])
+    await next.end('SIGTERM')
+  })
+
+  test('cloud route', async (context) => {
+    await labOfBuild(requireBuild(LAST_RELEASE, context), 'cloud', '--backend', 'aws-vpc')
+    const { stateDirectory } = hostFiles('cloud', 'host1')
+    await expect.poll(() => readdirSync(stateDirectory)).toContain('cloud-route')
+    const ofLab = filesIn(labFiles('cloud').directory, ['state.json', 'cloud.json'])
+    await recordAndOpen(LAST_RELEASE, 'cloud route', {
+      ...filesIn(stateDirectory, ['cloud-route', 'lease.json']),
+      ...ofLab,
+    })
+    expect(await outputOfBuild(ROOT, 'lab', 'status', '--name', 'cloud')).toContain(
+      Lab.open('cloud').host('host1').subnet,
+    )
+    await outputOfBuild(ROOT, 'lab', 'restart', 'host1', '--name', 'cloud')
+    await outputOfBuild(ROOT, 'lab', 'ping', 'all', '--name', 'cloud')
+  })
 
   test('CNI data', async (context) => {
     const dataDir = temporaryDirectory()
@@ -112,7 +130,7 @@ describe(`formats that began with version ${LAST_RELEASE.version}`, () => {
     await recordAndOpen(LAST_RELEASE, 'CNI data', filesIn(dataDir, ['pod1']))
   })
 
-  test('trace file', async (context) => {
+  test('trace file and lab state', async (context) => {
     const root = requireBuild(LAST_RELEASE, context)
     await labOfBuild(root, 'traced')
     const { stateDirectory } = hostFiles('traced', 'host1')
@@ -130,6 +148,8 @@ describe(`formats that began with version ${LAST_RELEASE.version}`, () => {
       'icmp',
     )
     await recordAndOpen(LAST_RELEASE, 'trace file', { 'trace.jsonl': await whilePinging('traced', trace) })
+    await outputOfBuild(root, 'lab', 'fault', 'loss', '1', '--name', 'traced')
+    await recordAndOpen(LAST_RELEASE, 'lab state', filesIn(labFiles('traced').directory, ['state.json']))
   })
 
   test('bench result', async (context) => {
@@ -157,7 +177,11 @@ describe(`formats that began with version ${LAST_RELEASE.version}`, () => {
     for (const action of actions) await perform(earlier, action)
     await press(earlier, 'Copy link')
     const hash = await earlier.evaluate<string>('location.hash')
-    await recordAndOpen(LAST_RELEASE, 'playground link', { hash })
+    await (await openPanel(earlier, 'Exercises')).getByRole('button').nth(2).click()
+    await press(earlier, 'Copy link')
+    const exerciseHash = await earlier.evaluate<string>('location.hash')
+    const { SIMULATED_EXERCISES } = await import(join(root, 'dist/src/web/simulation/exercises.js'))
+    await recordAndOpen(LAST_RELEASE, 'playground link', { hash, exerciseHash, exercise: SIMULATED_EXERCISES[2] })
 
     // One more action shows that the page holds the scenario of the link, and not only its address.
     const page = await open(PLAYGROUND_URL + hash)

@@ -1,7 +1,13 @@
-// Takeovers and restarts between this build, which has flow queues, and the latest release, which has none.
+// Takeovers and restarts between this build and the releases. Version 0.2.0 has no flow queues, and 0.1.0 no takeover.
 import { expect, type TestContext, test } from 'vitest'
-import { packageVersion } from '../../src/base/version.ts'
-import { LAST_RELEASE, programOf, RELEASES, requireBuild } from '../support/compat/releases.ts'
+import {
+  FIRST_RELEASE,
+  LAST_RELEASE,
+  programOf,
+  type Release,
+  requireBuild,
+  SECOND_RELEASE,
+} from '../support/compat/releases.ts'
 import { untilAnswered } from '../support/lab/answered.ts'
 import {
   daemonArguments,
@@ -15,10 +21,10 @@ import { FULL_RATE, SteadyPing } from '../support/lab/steady-ping.ts'
 import { NumberedFlows } from '../support/scenarios/numbered-flows.ts'
 import { pingedNode, replace } from '../support/scenarios/takeover.ts'
 
-/** Far fewer than the pings of a trial. The release lengthens the queues, for which the kernel stops the device. */
+/** Far fewer than the pings of a trial. */
 const MAX_LOST_PINGS = 8
 
-function released(context: TestContext, release = LAST_RELEASE) {
+function released(context: TestContext, release: Release) {
   const program = programOf(requireBuild(release, context))
   return (host: Host, ...flags: string[]) => new RunningDaemon(host, daemonArguments(host, flags).with(1, program))
 }
@@ -26,11 +32,11 @@ function released(context: TestContext, release = LAST_RELEASE) {
 const flowQueuesOf = (daemon: RunningDaemon) => daemon.status?.features['flow-queues']
 
 test.for([1, 2])(
-  'this build continues on the queues of the release without a loss: %i workers',
+  'this build continues on the queues of version 0.2.0 without a loss: %i workers',
   async (count, context) => {
     const workers = `--workers=${count}`
     const [host, peer] = twoHosts()
-    const old = released(context)(host, workers)
+    const old = released(context, SECOND_RELEASE)(host, workers)
     await readyDaemon(peer, 1)
     await old.ready(1)
     await untilAnswered(peer.namespace, old.overlayAddress, 10_000)
@@ -49,28 +55,29 @@ test.for([1, 2])(
   },
 )
 
-test.for(RELEASES)('a restart rolls back to version $version, which replaces the device', async (release, context) => {
-  const start = released(context, release)
-  const [host, peer] = twoHosts()
-  await readyDaemon(peer, 0)
-  await (await readyDaemon(host, 1)).end('SIGTERM')
-  const old = start(host)
-  await old.ready(1)
-  await untilAnswered(peer.namespace, old.overlayAddress, 10_000)
-  expect(old.warnings).toContainEqual(expect.stringContaining('was made for several workers'))
-})
+test.for([FIRST_RELEASE, SECOND_RELEASE])(
+  'a restart rolls back to version $version, which replaces the device',
+  async (release, context) => {
+    const start = released(context, release)
+    const [host, peer] = twoHosts()
+    await readyDaemon(peer, 0)
+    await (await readyDaemon(host, 1)).end('SIGTERM')
+    const old = start(host)
+    await old.ready(1)
+    await untilAnswered(peer.namespace, old.overlayAddress, 10_000)
+    expect(old.warnings).toContainEqual(expect.stringContaining('was made for several workers'))
+  },
+)
 
-test('the release takes over from this build with one worker, and every flow continues', async (context) => {
-  const start = released(context)
-  if (packageVersion() !== LAST_RELEASE.version) context.skip('the release replaces no daemon of a newer version')
+test('the last release takes over from this build and hands the node back, and every flow continues', async (context) => {
+  const start = released(context, LAST_RELEASE)
   const { host, peer, first, successor, lost } = await pingedNode()
   const own = { namespace: host.namespace, address: first.overlayAddress }
   const other = { namespace: peer.namespace, address: first.status!.peers[0]!.subnet.replace(/\/\d+$/, '') }
   const old = await replace(first, start(host, '--take-over'))
-  expect(old.output).toContain('"workers":1')
   const last = await replace(old, successor())
   expect((await lost()).length).toBeLessThanOrEqual(MAX_LOST_PINGS)
-  expect(flowQueuesOf(last)?.on).toBe(false)
+  expect(flowQueuesOf(last)?.on).toBe(true)
   await new NumberedFlows(own, other).settle()
   await new NumberedFlows(other, own).settle()
 })

@@ -6,7 +6,7 @@ import { attempt } from '../../../src/host/command.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
-import { FIRST_RELEASE, outputOfBuild, programOf, type Release, runBuild } from './releases.ts'
+import { FIRST_RELEASE, LAST_RELEASE, outputOfBuild, programOf, type Release, runBuild } from './releases.ts'
 
 /** Lines with `lab` get the name of the lab; the other lines run on host1. `TMP` is an empty directory. */
 const FIRST_COMMANDS = `
@@ -50,6 +50,12 @@ lab status -o json
 lab heal -o json
 lab restart host2 -o json`
 
+/** These change nothing, so the facts of the second script are the same with them. */
+const THIRD_COMMANDS = `
+detach TMP/none --subnet-file SUBNET_FILE -o json
+podman-network --remove --state-dir TMP -o json
+doctor --peers -o json`
+
 const PROBES = ['/healthz', '/readyz', '/readyz?format=json', '/metrics', '/none']
 const FIRST_ROUTES = ['/status', '/counters', '/health', '/none', '/trace?steps=0']
 const SECOND_ROUTES = ['/engines', '/history', '/drops', '/trace?snap=0']
@@ -86,7 +92,8 @@ export async function runScript(release: Release, root: string, lab: string): Pr
   if (isFirst) facts.push(...(await whilePinging(lab, request(lab, 'steps', { socketPath, path: '/trace?steps=40' }))))
   // The second release refuses two flags of the first script.
   const lines = isFirst ? FIRST_COMMANDS : FIRST_COMMANDS.replace(/^.*( -n |exec -o).*\n/gm, '') + SECOND_COMMANDS
-  for (const line of lines.trim().split('\n')) facts.push(...(await command(root, lab, line)))
+  const added = release === LAST_RELEASE ? THIRD_COMMANDS : ''
+  for (const line of (lines + added).trim().split('\n')) facts.push(...(await command(root, lab, line)))
   facts.push(...(await command(root, lab, 'lab down -o json')))
   return [...new Set(facts)]
 }

@@ -11,9 +11,11 @@ export interface Release {
 }
 
 export const FIRST_RELEASE: Release = { version: '0.1.0', commit: 'eccc24e' }
-export const LAST_RELEASE: Release = { version: '0.2.0', commit: 'fb2bf816' }
+export const SECOND_RELEASE: Release = { version: '0.2.0', commit: 'fb2bf816' }
+/** Its build prints the version 0.2.0. */
+export const LAST_RELEASE: Release = { version: '0.3.0', commit: '5076d425' }
 /** Oldest first. */
-export const RELEASES: readonly Release[] = [FIRST_RELEASE, LAST_RELEASE]
+export const RELEASES: readonly Release[] = [FIRST_RELEASE, SECOND_RELEASE, LAST_RELEASE]
 
 /** build-releases.sh fills this folder. */
 const BUILDS = '/var/cache/flannelette-test/releases'

@@ -13,17 +13,23 @@ import { parseSubnetKey } from '../../../src/model/lease/flannel-json.ts'
 import { formatLeaseFile, parseLeaseFile } from '../../../src/model/lease/lease-file.ts'
 import { StateDirectory, toWritten } from '../../../src/model/state/state-directory.ts'
 import { decodeLink } from '../../../src/web/simulation/link-format.ts'
+import type { Scenario } from '../../../src/web/simulation/scenario.ts'
 import { Simulation } from '../../../src/web/simulation/simulation.ts'
 import { RecordingLog } from '../host/recording-log.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { SUBNET_ENV, stubDelegate } from '../kubernetes/cni-runtime.ts'
 import { ROOT } from '../rules/source-tree.ts'
-import { outputOfBuild } from './releases.ts'
+import { FIRST_RELEASE, outputOfBuild, type Release, recordOnce, SECOND_RELEASE } from './releases.ts'
+import { NODE_CHECKS } from './stored-by-node.ts'
+import { SETUP_CHECKS } from './stored-by-setup.ts'
 
 /** Contents by relative path. */
 export type Files = Readonly<Record<string, string>>
 
-/** Each check gets the files of its format, and a directory that holds them. */
+/** Gets the files of its format, and a directory that holds them. */
+export type FormatCheck = (files: Files, directory: string) => void | Promise<void>
+
+/** In the order of the releases with which the formats began. */
 const CHECKS = {
   'state directory': (files, directory) => {
     const log = new RecordingLog()
@@ -39,8 +45,8 @@ const CHECKS = {
     const leases = Object.entries(files).filter(([path]) => path.startsWith('subnets/'))
     expect(leases).toHaveLength(2)
     for (const [path, text] of leases) {
-      const { lease, boot } = parseLeaseFile(parseSubnetKey(basename(path))!, text)
-      expect(formatLeaseFile(lease, boot)).toBe(text)
+      const { lease, boot, hostName } = parseLeaseFile(parseSubnetKey(basename(path))!, text)
+      expect(formatLeaseFile(lease, boot, hostName)).toBe(text)
     }
     expect(await outputOfBuild(ROOT, 'config', 'check', join(directory, 'config'))).toContain('10.244.0.0/16')
   },
@@ -71,14 +77,25 @@ const CHECKS = {
     const compared = JSON.parse(await outputOfBuild(ROOT, 'bench', 'compare', path, path, '-o', 'json'))
     expect(compared).toMatchObject(JSON.parse(files['compared.json']!))
   },
-  'playground link': (files) => {
-    const { scenario, position } = linkContent(files.hash!)
-    expect(decodeLink(new URLSearchParams(files.hash!.slice(1)).get('scenario')!)).toEqual({ scenario, position })
-    const simulation = new Simulation(scenario)
-    simulation.load(scenario, position)
-    expect([simulation.scenario, simulation.position]).toEqual([scenario, scenario.actions.length])
+  'playground link': ({ hash, exerciseHash, exercise }) => {
+    expectLinkOpens(hash!, linkContent(hash!).scenario)
+    if (exerciseHash === undefined) return
+    // A link of version 2 has the number of an exercise, which must lead to the same exercise for ever.
+    const { scenario } = linkContent(exerciseHash)
+    expect(scenario.setup.exercise).toBeTypeOf('number')
+    expectLinkOpens(exerciseHash, { ...scenario, setup: { ...scenario.setup, exercise } })
   },
-} satisfies Record<string, (files: Files, directory: string) => void | Promise<void>>
+  ...NODE_CHECKS,
+  ...SETUP_CHECKS,
+} satisfies Record<string, FormatCheck>
+
+function expectLinkOpens(hash: string, scenario: Scenario): void {
+  const { position } = linkContent(hash)
+  expect(decodeLink(new URLSearchParams(hash.slice(1)).get('scenario')!)).toEqual({ scenario, position })
+  const simulation = new Simulation(scenario)
+  simulation.load(scenario, position)
+  expect([simulation.scenario, simulation.position]).toEqual([scenario, scenario.actions.length])
+}
 
 export type StoredFormat = keyof typeof CHECKS
 
@@ -92,12 +109,25 @@ export async function expectOpens(format: StoredFormat, files: Files): Promise<v
   await CHECKS[format](files, directory)
 }
 
+/** Records files that a release has just written, unless they have a sample, and opens them. Call inside a test. */
+export async function recordAndOpen(release: Release, format: StoredFormat, files: Files): Promise<void> {
+  recordOnce(release, sampleName(format), `${JSON.stringify(files, null, 2)}\n`)
+  await expectOpens(format, files)
+}
+
 /** The name of a format's recording. */
 export function sampleName(format: string): string {
-  return `${format.toLowerCase().replaceAll(' ', '-')}.sample`
+  return `${format.toLowerCase().replaceAll('`', '').replaceAll(' ', '-')}.sample`
 }
 
 export const STORED_FORMATS = Object.keys(CHECKS) as StoredFormat[]
+
+/** Returns the formats that a release has. */
+export function formatsOf(release: Release): StoredFormat[] {
+  const before = (format: StoredFormat) => STORED_FORMATS.slice(0, STORED_FORMATS.indexOf(format))
+  if (release === FIRST_RELEASE) return before('CNI data')
+  return release === SECOND_RELEASE ? before('WireGuard key') : STORED_FORMATS
+}
 
 export function filesIn(directory: string, paths: readonly string[]): Files {
   return Object.fromEntries(paths.map((path) => [path, readFileSync(join(directory, path), 'utf8')]))

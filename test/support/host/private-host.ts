@@ -38,9 +38,13 @@ export interface Started {
 export class PrivateHost {
   readonly namespace: string
   readonly #enter: readonly string[]
+  readonly #pid: number
+  readonly #program: readonly string[]
 
-  private constructor(namespace: string, pid: number) {
+  private constructor(namespace: string, pid: number, program = flannelette()) {
     this.namespace = namespace
+    this.#pid = pid
+    this.#program = program
     this.#enter = ['nsenter', `--target=${pid}`, '--mount', '--net']
   }
 
@@ -54,6 +58,11 @@ export class PrivateHost {
     return new PrivateHost(namespace, holder.pid!)
   }
 
+  /** Returns the same host, whose commands are those of another build. */
+  withProgram(program: string): PrivateHost {
+    return new PrivateHost(this.namespace, this.#pid, flannelette().with(1, program))
+  }
+
   /** Resolves with the output of a script that must succeed. */
   sh(script: string): Promise<string> {
     return run([...this.#enter, 'sh', '-ec', script], { timeoutMs: LIMIT_MS })
@@ -61,11 +70,11 @@ export class PrivateHost {
 
   /** Runs a command of flannelette that ends by itself. */
   command(line: string, variables: readonly string[] = []): Promise<CommandResult> {
-    return attempt([...this.#enter, 'env', ...variables, ...flannelette(...line.split(' '))], { timeoutMs: LIMIT_MS })
+    return attempt([...this.#enter, 'env', ...variables, ...this.#program, ...line.split(' ')], { timeoutMs: LIMIT_MS })
   }
 
   start(line: string): Started {
-    const child = spawn(this.#enter[0]!, [...this.#enter.slice(1), ...flannelette(...line.split(' '))])
+    const child = spawn(this.#enter[0]!, [...this.#enter.slice(1), ...this.#program, ...line.split(' ')])
     const output = { stdout: '', stderr: '' }
     for (const name of ['stdout', 'stderr'] as const) {
       child[name].setEncoding('utf8').on('data', (text: string) => {

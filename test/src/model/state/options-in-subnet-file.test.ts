@@ -114,19 +114,22 @@ test('a node without IPv4 has no --bip', () => {
   expect(text()).not.toContain('--bip')
 })
 
-test.each([0, 1])('no line is lost when the daemon writes while the script has the file open, after %i lines', (count) => {
-  const { files, path, text } = published()
-  const lines = scriptOutput(text()).split(/(?<=\n)/)
-  const first = lines.slice(0, count).join('')
-  const later = lines.slice(count).join('')
-  writeFileSync(path, first)
-  const fd = openSync(path, 'a')
-  publishSubnet(files, NODE)
-  writeFileSync(fd, later)
-  closeSync(fd)
-  expect(findFileFaults(files, NODE)).toEqual([])
-  expect(text()).toBe(first + formatSubnetFile(NODE) + later)
-})
+test.each([0, 1])(
+  'no line is lost when the daemon writes while the script has the file open, after %i lines',
+  (count) => {
+    const { files, path, text } = published()
+    const lines = scriptOutput(text()).split(/(?<=\n)/)
+    const first = lines.slice(0, count).join('')
+    const later = lines.slice(count).join('')
+    writeFileSync(path, first)
+    const fd = openSync(path, 'a')
+    publishSubnet(files, NODE)
+    writeFileSync(fd, later)
+    closeSync(fd)
+    expect(findFileFaults(files, NODE)).toEqual([])
+    expect(text()).toBe(first + formatSubnetFile(NODE) + later)
+  },
+)
 
 test('a stale --bip is a fault, and a line that is no option does not stay', () => {
   const { files, path, text } = published()

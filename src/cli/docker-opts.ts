@@ -75,7 +75,8 @@ async function writeDockerOptions({ f, d, i, c, m, k }: Flags): Promise<void> {
 /** Two paths can lead to one file, as those through /run and /var/run do. */
 function isSameFile(source: string, target: string): boolean {
   if (kindAt(target) !== 'regular file' || STREAM.test(source)) return false
-  const [read, written] = [statSync(source), statSync(target)]
+  const read = statSync(source)
+  const written = statSync(target)
   return read.dev === written.dev && read.ino === written.ino
 }
 

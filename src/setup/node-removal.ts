@@ -1,12 +1,14 @@
 // Removes the node of this host: its lease from the store, then what `flannelette cleanup --state` removes.
+import { formatAddress } from '../../dataplane/index.ts'
 import { inOneLine } from '../base/errors.ts'
 import { silentLog } from '../base/log.ts'
 import type { RunOptions } from '../config/options.ts'
 import { planCleanup, runCleanup } from '../daemon/node/cleanup.ts'
 import { withStore } from '../daemon/with-store.ts'
+import { type LinkInfo, showJson } from '../host/ip.ts'
 import { endProcesses, identify, sharesNetwork } from '../host/process.ts'
 import { instanceOf } from '../model/instances/registry.ts'
-import { holderOf, type Lease, sameHolder, subnetsInWords } from '../model/lease/lease.ts'
+import { holderOf, identityOf, type Lease, sameHolder, subnetsInWords } from '../model/lease/lease.ts'
 import type { LeaseStore } from '../model/lease/lease-store.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { removeEmptyBuiltIns } from './netfilter.ts'
@@ -65,8 +67,15 @@ export async function removeNode(options: RunOptions, { netfilter, deletesStore 
 }
 
 async function releaseLease(options: RunOptions, changed: Report['changed']): Promise<void> {
-  const own = new StateDirectory(options.stateDirectory, silentLog).readLease()?.lease
-  if (own === undefined) return
+  const persisted = new StateDirectory(options.stateDirectory, silentLog).readLease()
+  if (persisted === null) return
+  const own = persisted.lease
+  // The copy of a disk has the lease of the original until its own daemon has started.
+  const address = formatAddress(persisted.underlayAddress ?? identityOf(own.attributes))
+  const links = await showJson<LinkInfo>('ip', ['address', 'show'])
+  if (!links.some(({ addr_info = [] }) => addr_info.some(({ local }) => local === address))) {
+    throw new Error(`${subnetsInWords(own)} is leased to ${address}, which is no address of this host`)
+  }
   const release = async (store: LeaseStore): Promise<void> => {
     const stored = await store.read(own)
     if (stored === null || !sameHolder(stored, own)) return

@@ -70,6 +70,9 @@ export class SoakHost {
   }
 
   async setUp(): Promise<void> {
+    // grpc-js cannot abort a connect, so each attempt of a cut-off daemon keeps its socket until the kernel gives up. With
+    // the default of two minutes these sockets look like a leak.
+    await this.exec('sh', '-c', 'echo 2 >/proc/sys/net/ipv4/tcp_syn_retries')
     await this.ip(
       `route add default via ${GATEWAY}`,
       'link add cni0 up type bridge',

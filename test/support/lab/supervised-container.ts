@@ -32,9 +32,9 @@ export function container(
     count,
     isReady: () => existsSync(readyFile),
     ready: () => expect.poll(() => existsSync(readyFile) || outer.output, PATIENTLY).toBe(true),
-    signal: (signal: NodeJS.Signals) => {
+    signal: async (signal: NodeJS.Signals) => {
       process.kill(supervisor(), signal)
-      return outer.exited()
+      return await outer.exited()
     },
     /** Causes a fault of the daemon, and waits for the next daemon. */
     async fault(cause: (daemon: number) => void) {

@@ -1,9 +1,10 @@
 // A network that `init` and `join` of the last release have made: this build runs it, admits a host by its token, and leaves.
 import { expect, test } from 'vitest'
 import { STORE_DIRECTORY } from '../../src/setup/store/layout.ts'
+import type { Files } from '../support/compat/format-check.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'
 import { LAST_RELEASE, programOf, requireBuild } from '../support/compat/releases.ts'
-import { type Files, recordAndOpen, type StoredFormat } from '../support/compat/stored.ts'
+import { recordAndOpen, type StoredFormat } from '../support/compat/stored.ts'
 import { OPERATOR_LINE, permissionText } from '../support/compat/stored-by-setup.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import { ip, joinedNamespaces } from '../support/host/own-namespace.ts'

@@ -11,21 +11,29 @@
 #   needs     an item that its list must have
 #   refused   why it is refused, and what to do
 
-flannel.args: {kind: list, to: args, needs: --kube-subnet-mgr}
-flannel.cniBinDir: {kind: string, to: cni.binDir}
-flannel.cniConf: {kind: json, to: cni.config}
-flannel.cniConfDir: {kind: string, to: cni.confDir}
-flannel.enableNFTables: {kind: boolean, to: enableNFTables}
-flannel.nodeSelector: {kind: map, to: nodeSelector}
-flannel.resources: {kind: map, to: resources, keys: [requests, limits]}
-flannel.skipCNIConfigInstallation: {kind: boolean, to: cni.installConfig, negate: true}
-flannel.tolerations: {kind: list, to: tolerations}
+flannel.args: { kind: list, to: args, needs: --kube-subnet-mgr }
+flannel.cniBinDir: { kind: string, to: cni.binDir }
+flannel.cniConf: { kind: json, to: cni.config }
+flannel.cniConfDir: { kind: string, to: cni.confDir }
+flannel.enableNFTables: { kind: boolean, to: enableNFTables }
+flannel.nodeSelector: { kind: map, to: nodeSelector }
+flannel.resources: { kind: map, to: resources, keys: [requests, limits] }
+flannel.skipCNIConfigInstallation: { kind: boolean, to: cni.installConfig, negate: true }
+flannel.tolerations: { kind: list, to: tolerations }
 
-flannel.healthz.port: {kind: integer, to: healthzPort}
+flannel.healthz.port: { kind: integer, to: healthzPort }
 flannel.healthz.livenessProbe:
   kind: map
   to: livenessProbe
-  keys: [initialDelaySeconds, periodSeconds, timeoutSeconds, successThreshold, failureThreshold, terminationGracePeriodSeconds]
+  keys:
+    [
+      initialDelaySeconds,
+      periodSeconds,
+      timeoutSeconds,
+      successThreshold,
+      failureThreshold,
+      terminationGracePeriodSeconds,
+    ]
 flannel.healthz.readinessProbe:
   kind: map
   to: readinessProbe
@@ -35,17 +43,17 @@ flannel.backend:
   kind: string
   to: backend.Type
   oneOf: [vxlan, host-gw, wireguard, udp, ipip, alloc, extension, aws-vpc, gce]
-flannel.backendPort: {kind: integer, key: {vxlan: Port, udp: Port, wireguard: ListenPort}}
-flannel.mtu: {kind: integer, key: {vxlan: MTU, wireguard: MTU}}
-flannel.vni: {kind: integer, key: {vxlan: VNI}}
-flannel.GBP: {kind: boolean, key: {vxlan: GBP}}
-flannel.directRouting: {kind: boolean, key: {vxlan: DirectRouting}}
+flannel.backendPort: { kind: integer, key: { vxlan: Port, udp: Port, wireguard: ListenPort } }
+flannel.mtu: { kind: integer, key: { vxlan: MTU, wireguard: MTU } }
+flannel.vni: { kind: integer, key: { vxlan: VNI } }
+flannel.GBP: { kind: boolean, key: { vxlan: GBP } }
+flannel.directRouting: { kind: boolean, key: { vxlan: DirectRouting } }
 # Only flanneld on Windows nodes reads this key.
-flannel.macPrefix: {kind: string, key: {vxlan: MacPrefix}}
-flannel.backendPortv6: {kind: integer, key: {wireguard: ListenPortV6}}
-flannel.psk: {kind: string, key: {wireguard: PSK}}
-flannel.tunnelMode: {kind: string, key: {wireguard: Mode}, oneOf: [separate, auto, ipv4, ipv6]}
-flannel.keepaliveInterval: {kind: integer, key: {wireguard: PersistentKeepaliveInterval}}
+flannel.macPrefix: { kind: string, key: { vxlan: MacPrefix } }
+flannel.backendPortv6: { kind: integer, key: { wireguard: ListenPortV6 } }
+flannel.psk: { kind: string, key: { wireguard: PSK } }
+flannel.tunnelMode: { kind: string, key: { wireguard: Mode }, oneOf: [separate, auto, ipv4, ipv6] }
+flannel.keepaliveInterval: { kind: integer, key: { wireguard: PersistentKeepaliveInterval } }
 
 flannel.image:
   refused: that is the image of flanneld; remove it, and name flannelette's in image.repository and image.tag
@@ -53,7 +61,7 @@ flannel.flannel_cni: &pluginImage
   refused: the CNI plugin comes with flannelette's image; remove it, and set cni.installPlugin=false to keep the nodes' plugin
 flannel.image_cni: *pluginImage
 
-netpol.enabled: {kind: boolean}
-netpol.args: {kind: list}
-netpol.image.repository: {kind: string}
-netpol.image.tag: {kind: string}
+netpol.enabled: { kind: boolean }
+netpol.args: { kind: list }
+netpol.image.repository: { kind: string }
+netpol.image.tag: { kind: string }

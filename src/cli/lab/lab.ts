@@ -20,7 +20,7 @@ import { labRouteCommand, standInCommand } from './cloud.ts'
 import { demoCommand } from './demo.ts'
 import { exerciseCommand } from './exercise.ts'
 import { delayLineCommand, faultCommand, healCommand } from './faults.ts'
-import { execCommand, logsCommand, restartCommand, shellCommand } from './members.ts'
+import { execCommand, labShellCommand, logsCommand, restartCommand } from './members.ts'
 import { iperfText, labListText, labStatusText, lostText, pingMatrix, pingText, suggestions } from './output.ts'
 import { type LabFlags, labSubcommand, printResult } from './subcommand.ts'
 import { twinCommand } from './twin.ts'
@@ -42,7 +42,7 @@ export function labCommand(): CliCommand {
     .addCommand(statusCommand())
     .addCommand(webCommand())
     .addCommand(logsCommand())
-    .addCommand(shellCommand())
+    .addCommand(labShellCommand())
     .addCommand(execCommand())
     .addCommand(pingCommand())
     .addCommand(iperfCommand())

@@ -33,7 +33,7 @@ export function execCommand(): CliCommand {
   )
 }
 
-export function shellCommand(): CliCommand {
+export function labShellCommand(): CliCommand {
   return labSubcommand('shell', 'open bash in a host, a pod or the switch, with its hostname and prompt')
     .example('flannelette lab shell host1', 'work on a node: flannelette status, tcpdump, ip')
     .example('flannelette lab shell pod1.1', 'work in a pod')

@@ -8,7 +8,7 @@ const QUOTED_ASSIGNMENT = /^([A-Za-z_]\w*)="(.*)"$/
 const DERIVED_OPTION = /(^| )--(bip|mtu|ip-masq)=\S*/g
 
 /** Returns whether the line is an option, or the variable with all options, whatever its name. */
-export function isOptionLine(line: string): boolean {
+function isOptionLine(line: string): boolean {
   const [, name = '', value = ''] = QUOTED_ASSIGNMENT.exec(line) ?? []
   return name.includes('DOCKER_OPT_') || value.search(DERIVED_OPTION) >= 0
 }

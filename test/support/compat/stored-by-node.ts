@@ -17,7 +17,7 @@ import { publicKeyOf } from '../../../src/model/lease/wireguard-lease.ts'
 import { StateDirectory } from '../../../src/model/state/state-directory.ts'
 import { claimsIn, SupervisorClaims } from '../../../src/model/state/supervisor-claims.ts'
 import { RecordingLog } from '../host/recording-log.ts'
-import type { FormatCheck } from './stored.ts'
+import type { FormatCheck } from './format-check.ts'
 
 export const NODE_CHECKS = {
   'WireGuard key': (_, directory) => {

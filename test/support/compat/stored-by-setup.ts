@@ -19,7 +19,7 @@ import { readStoreRecord, STORE_DIRECTORY, storePaths } from '../../../src/setup
 import { memberConfig } from '../../../src/setup/store/member-config.ts'
 import { readJoinLine } from '../../../src/setup/store/provision.ts'
 import { parseToken, pinOf } from '../../../src/setup/store/token.ts'
-import type { Files, FormatCheck } from './stored.ts'
+import type { Files, FormatCheck } from './format-check.ts'
 
 /** The line that the operator had in the environment file before `join`. */
 export const OPERATOR_LINE = 'FLANNELETTE_OPTS="--source-ports 4"\n'

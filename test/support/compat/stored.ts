@@ -19,15 +19,10 @@ import { RecordingLog } from '../host/recording-log.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { SUBNET_ENV, stubDelegate } from '../kubernetes/cni-runtime.ts'
 import { ROOT } from '../rules/source-tree.ts'
+import type { Files, FormatCheck } from './format-check.ts'
 import { FIRST_RELEASE, outputOfBuild, type Release, recordOnce, SECOND_RELEASE } from './releases.ts'
 import { NODE_CHECKS } from './stored-by-node.ts'
 import { SETUP_CHECKS } from './stored-by-setup.ts'
-
-/** Contents by relative path. */
-export type Files = Readonly<Record<string, string>>
-
-/** Gets the files of its format, and a directory that holds them. */
-export type FormatCheck = (files: Files, directory: string) => void | Promise<void>
 
 /** In the order of the releases with which the formats began. */
 const CHECKS = {

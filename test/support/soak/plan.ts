@@ -44,7 +44,7 @@ export interface SoakEvent {
   readonly variant: number
 }
 
-export const ABSENCES = ['stopped', 'partitioned', 'frozen', 'powered-off'] as const
+const ABSENCES = ['stopped', 'partitioned', 'frozen', 'powered-off'] as const
 
 /** A host stays away until its lease has expired and another host has its subnet. */
 export interface Absence {
@@ -52,7 +52,7 @@ export interface Absence {
   readonly host: number
 }
 
-export const BAD_CONFIGS = ['busy-port', 'unknown-backend'] as const
+const BAD_CONFIGS = ['busy-port', 'unknown-backend'] as const
 
 /** A daemon is restarted with a config that cannot start. */
 export interface BadConfig {

@@ -4,11 +4,9 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { formatAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import type { BackendConfig, CloudBackend } from '../../config/backend-config.ts'
+import type { BackendConfig } from '../../config/backend-config.ts'
 import { isCloudBackend } from '../../config/backends/cloud.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
-import { type CloudClientOptions, CloudError } from '../backend/cloud/cloud-client.ts'
-import { openCloud } from '../backend/cloud/open-cloud.ts'
 import { tryPort } from '../backend/kernel/vtep-device.ts'
 import { mapTunnels, type NodePlan, vtepsOf } from '../backend/node.ts'
 import { type BackendHost, openBackend } from '../backend/open-backend.ts'
@@ -27,8 +25,10 @@ export interface BackendCheck {
 export async function checkBackend({ config, node, running, host }: BackendCheck): Promise<void> {
   // The preparation of this backend runs a command of the operator, which may change the host.
   if (config.plain?.type === 'extension') return
-  if (isCloudBackend(config.plain))
+  if (isCloudBackend(config.plain)) {
+    const { checkCloud } = await import('../backend/cloud/cloud-check.ts')
     return checkCloud(config.plain, formatAddress(node.tunnels[0].underlayAddress), host.cloud())
+  }
   const backend = await openBackend(config, host)
   const { dataplane } = backend.report()
   const plan = await withSpares(node, running)
@@ -42,22 +42,6 @@ export async function checkBackend({ config, node, running, host }: BackendCheck
   }
   if (dataplane === 'kernel') await checkKernelDevice(plan, host)
   if (dataplane === 'wireguard') await checkWireguardPorts(plan)
-}
-
-/** Reads the route tables, which proves metadata service, keys and the right to read. @throws CloudError */
-export async function checkCloud(
-  backend: CloudBackend,
-  address: string,
-  tools: Pick<CloudClientOptions, 'environment' | 'clock'>,
-): Promise<void> {
-  const done = new AbortController()
-  try {
-    const client = await openCloud(backend, { ...tools, signal: done.signal })
-    const { obstacle } = await client.read(address)
-    if (obstacle !== null && client.enableForwarding === undefined) throw new CloudError(obstacle)
-  } finally {
-    done.abort()
-  }
 }
 
 async function withSpares(node: NodePlan, running: BackendConfig): Promise<NodePlan> {

@@ -2,11 +2,11 @@
 
 import { createServer } from 'node:http'
 import { expect, test } from 'vitest'
-import { systemClock } from '../../../../src/base/clock.ts'
-import type { CloudBackend } from '../../../../src/config/backend-config.ts'
-import { checkCloud } from '../../../../src/daemon/takeover/backend-check.ts'
-import { endpointVariables } from '../../../../src/lab/cloud-endpoints.ts'
-import { LOOPBACK, listenOnLoopback, loopbackCloud } from '../../../support/lab/loopback-cloud.ts'
+import { systemClock } from '../../../../../src/base/clock.ts'
+import type { CloudBackend } from '../../../../../src/config/backend-config.ts'
+import { checkCloud } from '../../../../../src/daemon/backend/cloud/cloud-check.ts'
+import { endpointVariables } from '../../../../../src/lab/cloud-endpoints.ts'
+import { LOOPBACK, listenOnLoopback, loopbackCloud } from '../../../../support/lab/loopback-cloud.ts'
 
 test.each(['aws-vpc', 'gce'] as const)(
   '%s passes if its routes can be read, and fails if the API refuses',

@@ -8,9 +8,11 @@ import { holdFileLock } from '../base/file-lock.ts'
 import { isJsonObject, parseJsonObject } from '../base/json-object.ts'
 import { kindAt, readOwnFile, removeOwnFile } from '../base/own-file.ts'
 import { jsonText, sanitize } from '../base/text.ts'
+import { SETUP_RECORD_FILE } from '../model/state/setup-record.ts'
+import { SETUP_ROLES, type SetupRole } from '../model/status/setup-role.ts'
 
-export const SETUP_DIRECTORY = '/etc/flannelette'
-const RECORD_FILE = `${SETUP_DIRECTORY}/setup.json`
+export { SETUP_DIRECTORY } from '../model/state/setup-record.ts'
+
 const LOCK_FILE = '/run/flannelette-setup.lock'
 
 /** See docs/formats.md. */
@@ -40,12 +42,10 @@ const FIELDS: Readonly<Record<HostChange['kind'], readonly string[]>> = {
   setting: ['previous'],
   node: ['netfilter'],
 }
-const ROLES = ['first', 'joined', 'external'] as const
 const MANAGERS = ['systemd', 'foreground'] as const
 
 export interface SetupKind {
-  /** `first` runs the network's etcd, `joined` came with a token, `external` uses an etcd of the operator. */
-  readonly role: (typeof ROLES)[number]
+  readonly role: SetupRole
   readonly manager: (typeof MANAGERS)[number]
 }
 
@@ -57,7 +57,7 @@ export class SetupRecord {
   #earlier: number
 
   /** Writes nothing before the first change. */
-  constructor(kind: SetupKind, path = RECORD_FILE, changes: readonly HostChange[] = []) {
+  constructor(kind: SetupKind, path = SETUP_RECORD_FILE, changes: readonly HostChange[] = []) {
     this.kind = kind
     this.#path = path
     this.#changes = [...changes]
@@ -65,14 +65,14 @@ export class SetupRecord {
   }
 
   /** Returns `null` on a host without a setup. @throws FlanneletteError `setup-failed` for a damaged or newer record */
-  static read(path = RECORD_FILE): SetupRecord | null {
+  static read(path = SETUP_RECORD_FILE): SetupRecord | null {
     if (kindAt(path) === null) return null
     const { version, role, manager, changes } = parseJsonObject(readOwnFile(path)) ?? {}
     if (typeof version === 'number' && version > RECORD_VERSION) {
       const message = `${path} has version ${sanitize(`${version}`)}, and this program reads version ${RECORD_VERSION}`
       throw setupError(message, 'use the version of flannelette that wrote it')
     }
-    const knownRole = ROLES.find((one) => one === role)
+    const knownRole = SETUP_ROLES.find((known) => known === role)
     const knownManager = MANAGERS.find((one) => one === manager)
     const isList = Array.isArray(changes) && changes.every(isChange)
     if (version !== RECORD_VERSION || knownRole === undefined || knownManager === undefined || !isList) {

@@ -12,9 +12,11 @@ import type { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import type { ListenAddress, RunOptions } from '../../config/options.ts'
 import { enginesToJson } from '../../model/api/daemon-tables.ts'
 import { API_SOCKET, WEB_URL_FILE } from '../../model/state/file-names.ts'
+import { readSetupRole } from '../../model/state/setup-record.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { ownLaunch } from '../../model/status/own-launch.ts'
 import { PeerWatch } from '../../model/status/peer-watch.ts'
+import type { SetupRole } from '../../model/status/setup-role.ts'
 import { statusLine } from '../../model/status/status-line.ts'
 import type { NodeReport } from '../node/node-report.ts'
 import type { MeteredStore } from '../store/metered-store.ts'
@@ -85,6 +87,7 @@ export class Operations {
   readonly #health: HealthWatch
   readonly #watch: PeerWatch
   readonly #launch = ownLaunch()
+  readonly #setupRole: SetupRole | null
   readonly #file: StatusFile
   readonly #api: ApiServer
   readonly #probes: ProbeServer
@@ -100,6 +103,7 @@ export class Operations {
   constructor(options: OperationsOptions) {
     const { report, clock, log, run, changes } = options
     this.#options = options
+    this.#setupRole = readSetupRole(run.stateDirectory)
     this.#lag = new LoopLag({ isIdle: () => this.isIdle, onLate: () => changes?.notify() })
     this.#throttling = new ThrottleWatch(clock, this.#launch.by)
     this.#health = new HealthWatch(
@@ -223,6 +227,7 @@ export class Operations {
     this.#lastStatus = {
       ...statusOf(report, { clock: this.#options.clock, watch: this.#watch, health: this.#health }),
       launch: this.#launch,
+      ...(this.#setupRole !== null && { setupRole: this.#setupRole }),
     }
     return this.#lastStatus
   }

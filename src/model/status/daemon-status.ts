@@ -8,6 +8,7 @@ import type { Launch } from './launch.ts'
 import type { LeaseStatus } from './lease-status.ts'
 import type { AgentState, HealthCheckName } from './node-state.ts'
 import type { PeerState } from './peer-watch.ts'
+import type { SetupRole } from './setup-role.ts'
 import type { UnreadableLeases } from './unreadable-leases.ts'
 import type { SessionStatus, WireguardStatus } from './wireguard-status.ts'
 
@@ -35,6 +36,8 @@ export interface DaemonStatus {
   readonly pid: number
   /** How the daemon was started; absent in the status of version 0.1.0. */
   readonly launch?: Launch
+  /** Present if `init` or `join` has made the node. */
+  readonly setupRole?: SetupRole
   readonly state: AgentState
   readonly dataplane: DataplaneName
   /** Reason for which the daemon chose this dataplane; `null` if the operator chose it. */

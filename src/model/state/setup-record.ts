@@ -1,0 +1,33 @@
+// Whether `init` or `join` has made a node, and in which role. The answer comes from the record that these commands keep,
+// so it needs no flag, and holds for a host that an earlier version has set up.
+import { resolve } from 'node:path'
+import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+import { SETUP_ROLES, type SetupRole } from '../status/setup-role.ts'
+
+export const SETUP_DIRECTORY = '/etc/flannelette'
+export const SETUP_RECORD_FILE = `${SETUP_DIRECTORY}/setup.json`
+
+/**
+ * Returns the role of the node with this state directory, or `null` if neither command has made it. Another daemon of the
+ * same host, such as one of a lab, has no role. Only root can read the record; other users find the role in the status.
+ */
+export function readSetupRole(stateDirectory: string, path = SETUP_RECORD_FILE): SetupRole | null {
+  const { role, changes } = parseJsonObject(readRecordText(path)) ?? {}
+  const isThisNode = (change: unknown): boolean =>
+    isJsonObject(change) &&
+    change.kind === 'node' &&
+    typeof change.target === 'string' &&
+    resolve(change.target) === resolve(stateDirectory)
+  if (!Array.isArray(changes) || !changes.some(isThisNode)) return null
+  return SETUP_ROLES.find((known) => known === role) ?? null
+}
+
+function readRecordText(path: string): string {
+  try {
+    return readOwnFile(path)
+  } catch {
+    // Most hosts have no record. `init`, `join` and `leave` report one that they cannot read; a daemon must start regardless.
+    return ''
+  }
+}

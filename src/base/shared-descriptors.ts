@@ -78,6 +78,13 @@ export class SharedDescriptors {
     this.#retired = []
   }
 
+  /** Forgets the offers and readers of owners that have ended, so that no successor is given a closed descriptor. */
+  withdrawAllBut(kept: string): void {
+    for (const name of this.#offers.keys()) if (name !== kept) this.#offers.delete(name)
+    this.#optional.clear()
+    this.#readers.length = 0
+  }
+
   offered(): NamedDescriptors {
     return new Map([...this.#offers].map(([name, current]) => [name, current()]))
   }

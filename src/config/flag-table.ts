@@ -146,6 +146,11 @@ const FILES = [
   own.toggle('detach', false, 'with --take-over: run in the background, and return once the takeover is complete'),
   own.toggle('supervise', false, 'in a container: take over, restart a daemon that dies or hangs, idle once replaced'),
   own.text('ready-file', 'path', '', 'with --supervise: file that exists while this daemon is ready (default: none)'),
+  own.toggle(
+    'apply-config',
+    false,
+    'apply a changed network config while running, unless this node would lose its subnet',
+  ),
   own.choice('on-exit', 'mode', ['keep', 'remove'], 'what a stop does with device, routes, rules and subnet file'),
 ]
 

@@ -110,6 +110,8 @@ export interface RunOptions extends UnderlayOptions {
   readonly supervise: boolean
   /** Only with `supervise`; absent: the file is not written. */
   readonly readyFile?: string
+  /** True if the running daemon applies a changed network config. Under a supervisor a rollout does that. */
+  readonly appliesConfig: boolean
   readonly onExit: 'keep' | 'remove'
   readonly logFormat: LogFormat
   readonly verbose: boolean
@@ -163,6 +165,7 @@ export function runOptions(values: FlagValues): RunOptions {
     detach: values.boolean('detach'),
     supervise: values.boolean('supervise'),
     ...(values.last('ready-file') === null ? {} : { readyFile: values.text('ready-file') }),
+    appliesConfig: values.boolean('apply-config') && !values.boolean('supervise'),
     onExit: values.choice('on-exit'),
     logFormat: values.choice('log-format'),
     verbose: values.integer('v') > 0,
@@ -246,6 +249,7 @@ function whyIgnored(setting: FlagSetting, values: FlagValues, etcd: EtcdOptions)
   const isPacing = ['worker-priority', 'busy-poll'].includes(name) && !hasDefaultValue(setting)
   if (isPacing && !hasOwnThreads(values.choice('driver'))) return ` with --driver ${values.text('driver')}`
   if (name === 'peer-transit' && values.text('source-check') === 'off') return ' with --source-check off'
+  if (name === 'apply-config' && values.boolean(name) && values.boolean('supervise')) return ' with --supervise'
   if (name === 'ip-masq-exclude' && !values.boolean('ip-masq')) return ' without --ip-masq'
   if (name.startsWith('etcd-') && store !== 'etcd') return ` with --store ${store}`
   const isOfKubernetes = KUBERNETES_FLAGS.includes(setting.flag) && !hasDefaultValue(setting)

@@ -21,6 +21,7 @@ import { KernelVtep } from './backend/kernel/kernel-vtep.ts'
 import { type BackendHost, openBackend, reportUnopened } from './backend/open-backend.ts'
 import type { RouteTools } from './backend/routes/peer-routes.ts'
 import { UserspaceBackend } from './backend/userspace/userspace.ts'
+import type { ConfigFollower } from './node/config-follower.ts'
 import { HostIntegration } from './node/host-integration.ts'
 import type { InheritedNode } from './node/inherited-node.ts'
 import { NodeAgent } from './node/node-agent.ts'
@@ -56,7 +57,7 @@ export interface Context extends ProcessContext {
   readonly wayBack: WayBack
 }
 
-export function createAgent(context: Context): NodeAgent {
+export function createAgent(context: Context, configFollower?: ConfigFollower): NodeAgent {
   const { options, clock, log, store, state, instance, inherited, wayBack, changes, watchHost: watch } = context
   const resume = new ResumeCheck({ clock, monotonicMs: () => performance.now(), validate: () => agent.wake() })
   const routes = { log, clock, table: routeTable(), watch }
@@ -71,6 +72,7 @@ export function createAgent(context: Context): NodeAgent {
     state,
     inherited,
     wayBack,
+    configFollower,
     hostWork: new HostIntegration({
       ...options,
       clock,

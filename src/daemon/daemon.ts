@@ -15,16 +15,13 @@ import { sharedMonitor } from '../host/route-monitor.ts'
 import { OwnInstance } from '../model/instances/own-instance.ts'
 import { REGISTRY_DIRECTORY, sweepRegistry } from '../model/instances/registry.ts'
 import { type LeaseStore, withDeadline } from '../model/lease/lease-store.ts'
-import { tryPublishing } from '../model/state/published-subnet.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { LAB_HOST_VARIABLE } from '../model/status/launch.ts'
 import { withAutoWorkers } from './auto-workers.ts'
-import { type Context, hostForCheck, type ProcessContext } from './create-agent.ts'
-import { assemble, type Daemon, rejectAtSignal, serve, startAlone, takeOver } from './life-cycle.ts'
-import { planForHost } from './node/host-check.ts'
+import type { ProcessContext } from './create-agent.ts'
+import { assemble, assembleAgain, type Daemon, rejectAtSignal, serve, startAlone, takeOver } from './life-cycle.ts'
 import { RestartNeededError } from './node/inherited-node.ts'
 import type { NodeAgent } from './node/node-agent.ts'
-import { persistedConfig } from './node/start-config.ts'
 import { WayBack } from './node/way-back.ts'
 import { Liveness } from './observe/liveness.ts'
 import type { ServePage } from './observe/operations.ts'
@@ -33,10 +30,10 @@ import { isOnTerminal, openLog, stopSignal } from './own-process.ts'
 import { FileStore } from './store/file/file-store.ts'
 import { MeteredStore } from './store/metered-store.ts'
 import { linkToSupervisor } from './supervisor/link.ts'
-import { checkBackend } from './takeover/backend-check.ts'
 import { isDetached, startDetached } from './takeover/detach.ts'
 import { fixedFlags } from './takeover/fixed-flags.ts'
 import { Predecessor } from './takeover/predecessor.ts'
+import { checkBesideDaemon } from './takeover/start-check.ts'
 import { findPredecessor } from './takeover/succession.ts'
 
 /**
@@ -88,17 +85,18 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
     wayBack.begin(state.readLease(), rawConfig)
     supervisor.send({ type: 'replacing' })
   }
+  const checkStart = (rawConfig: string) => checkBesideDaemon(rawConfig, { ...ofProcess, store, state }, openStore)
   const connect = () => {
     if (supervisor === null) return options.takeOver ? Predecessor.connect(options, own) : null
-    const checkStart = (rawConfig: string) => checkBesideDaemon(rawConfig, { ...ofProcess, store, state })
     return findPredecessor({ ...ofProcess, supervisor, own, store, state, checkStart, beforeEnd })
   }
   const predecessor = await Promise.race([connect(), rejectAtSignal(signal)])
   const { service, node: inherited } = predecessor?.offer ?? { service: own.service }
   const descriptors = new SharedDescriptors(predecessor?.descriptors)
-  const parts = { state, instance, descriptors, inherited, wayBack, servePage, signal }
+  const parts = { state, instance, descriptors, inherited, wayBack, servePage, signal, checkStart }
   const setting = { ...ofProcess, ...parts, own: { ...own, service }, isReplacement: () => isReplacement }
   let daemon = assemble(setting, store)
+  const nextDaemon = async () => assembleAgain(setting, new MeteredStore(await openStore(options, log, clock), clock))
   if (!isOnTerminal(options)) process.on('SIGHUP', () => resync(daemon.agent, log))
   if (!state.exists) await requireStore(store, clock)
   const created = [state.path, REGISTRY_DIRECTORY].flatMap((path) => missingDirectories(resolve(path)))
@@ -107,25 +105,28 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
     await instance.register(descriptors)
     wayBack.inherit(predecessor.offer.node.failedChange)
     await takeOver(daemon, predecessor, beforeEnd)
-    return serve(daemon, predecessor.awaitExit()).catch((error: unknown) => {
+    const ending = await serve(daemon, predecessor.awaitExit()).catch((error: unknown) => {
       wayBack.fail(error)
       throw error
     })
+    if (ending !== 'config-changed') return ending
+    daemon = await nextDaemon()
   }
   try {
     wayBack.resume()
     for (;;) {
       try {
         await instance.register(descriptors)
-        return await serve(daemon, startAlone(daemon))
+        const ending = await serve(daemon, startAlone(daemon))
+        if (ending !== 'config-changed') return ending
       } catch (error) {
         if (!isReplacement && isInvalidLocalConfig(error, store)) wayBack.endTrial()
         const failed = wayBack.fail(error)
         // After a replacement the supervisors decide which of them goes back.
         if (failed === null || isReplacement) throw error
         wayBack.goBack(failed)
-        daemon = assemble(setting, new MeteredStore(await openStore(options, log, clock), clock))
       }
+      daemon = await nextDaemon()
     }
   } finally {
     if (daemon.agent.report().lease === null) await removeTraces(daemon, created)
@@ -135,17 +136,6 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
 /** The config of a local store is a file of this host, and a wrong one ends the start as a wrong flag does. */
 function isInvalidLocalConfig(error: unknown, store: LeaseStore): boolean {
   return !store.remote && error instanceof FlanneletteError && error.code === 'config-invalid'
-}
-
-/** Tries all that a start with this config needs, as far as that is possible while another daemon has the node. */
-async function checkBesideDaemon(rawConfig: string, context: ProcessContext & Pick<Context, 'store' | 'state'>) {
-  const { options, state } = context
-  tryPublishing(options)
-  const { backend: config, node } = await planForHost(rawConfig, options, openStore)
-  const persisted = state.readLease()
-  // Without its lease the running daemon may hold any device and port of the new config.
-  const running = (persisted && persistedConfig(persisted)?.backend) ?? config
-  await checkBackend({ config, node, running, host: hostForCheck(context) })
 }
 
 /** A daemon that never had a lease leaves no file. `created`: the directories that it made. */

@@ -2,9 +2,11 @@
 import { setTimeout } from 'node:timers/promises'
 import { pausable } from '../base/clock.ts'
 import { EXIT, FlanneletteError } from '../base/errors.ts'
+import { STATE_LOCK } from '../model/state/state-directory.ts'
 import { isReady } from '../model/status/node-state.ts'
 import { outlivesDaemon } from './backend/node.ts'
 import { type Context, createAgent } from './create-agent.ts'
+import { ConfigFollower } from './node/config-follower.ts'
 import { awaitHealth, awaitTrial } from './node/inherited-node.ts'
 import type { NodeAgent } from './node/node-agent.ts'
 import { Operations, type ServePage } from './observe/operations.ts'
@@ -15,35 +17,42 @@ import type { Predecessor, Successor } from './takeover/predecessor.ts'
 
 /**
  * Longest time that a stop may take, milliseconds: a supervisor kills the daemon after 10 s or more. Removal runs programs,
- * each of which may wait on a busy host.
+ * each of which may wait on a busy host. A start in the same process needs device and ports, so it waits as long.
  */
-const STOP_LIMIT_MS = { keep: 1500, remove: 8000 } as const
+const STOP_LIMIT_MS = { keep: 1500, remove: 8000, restart: 8000 } as const
 
 /** Time for which a supervised daemon must stay alive before the supervisor of its predecessor stops standing by, milliseconds. */
 const PROBATION_MS = 2000
 
-/** What stays the same when a process starts its node again after a failed change. */
-interface Setting extends Omit<Context, 'store'> {
+/** What stays the same when a process starts its node again, for a change or after its failure. */
+export interface Setting extends Omit<Context, 'store'> {
   readonly own: Successor
   readonly servePage: ServePage
   /** Resolves with the name of the signal that stops the node. */
   readonly signal: Promise<string>
   /** True if this supervised daemon has made another one end. After a failure the supervisors then decide who goes back. */
   readonly isReplacement: () => boolean
+  /** Tries a network config beside the running node. */
+  readonly checkStart: (rawConfig: string) => Promise<void>
 }
 
 export interface Daemon extends Setting, Context {
   readonly agent: NodeAgent
   readonly operations: Operations
   readonly handover: Handover
+  readonly configFollower: ConfigFollower
 }
+
+/** The exit code of the process, or the reason for which it starts its node again. */
+type Ending = number | 'config-changed'
 
 /** Makes the parts that serve one start of the node. */
 export function assemble(setting: Setting, store: MeteredStore): Daemon {
   const { options, clock, log, descriptors, own, supervisor } = setting
   const context = { ...setting, store }
   const agentClock = pausable(clock)
-  const agent = createAgent({ ...context, clock: agentClock })
+  const configFollower = new ConfigFollower(setting)
+  const agent = createAgent({ ...context, clock: agentClock }, options.appliesConfig ? configFollower : undefined)
   const handover = new Handover({ agent, clock: agentClock, descriptors, log, daemon: own })
   const operations = new Operations({
     ...context,
@@ -54,7 +63,15 @@ export function assemble(setting: Setting, store: MeteredStore): Daemon {
     report: () => agent.report(),
     onTakeover: (stream) => void handover.accept(stream),
   })
-  return { ...context, agent, operations, handover }
+  return { ...context, agent, operations, handover, configFollower }
+}
+
+/** As {@link assemble}, after an earlier start of this process has ended. The new start takes nothing over. */
+export function assembleAgain(setting: Setting, store: MeteredStore): Daemon {
+  setting.descriptors.withdrawAllBut(STATE_LOCK)
+  setting.liveness.clear()
+  const options = { ...setting.options, takeOver: false, detach: false }
+  return assemble({ ...setting, options, inherited: undefined }, store)
 }
 
 /** Starts the outputs before the node, so that probes and clients see the start. */
@@ -94,10 +111,10 @@ export async function takeOver(daemon: Daemon, predecessor: Predecessor, beforeE
   log.info('took-over', `took the node over from ${predecessor.name}`)
 }
 
-/** Runs the node until it is stopped, lost or taken over. Resolves with the exit code. */
-export async function serve(daemon: Daemon, starting: Promise<void>): Promise<number> {
-  const { options, agent, operations, handover, instance, signal, log, wayBack } = daemon
-  const running = awaitStart(daemon, starting).then(() => agent.lost)
+/** Runs the node until it is stopped, lost or taken over, or must start again. */
+export async function serve(daemon: Daemon, starting: Promise<void>): Promise<Ending> {
+  const { options, agent, operations, handover, instance, signal, log, wayBack, configFollower } = daemon
+  const running = awaitStart(daemon, starting).then(() => configFollower.restartDue)
   let hasHandedOver = false
   try {
     const event = await Promise.race([running, agent.lost, signal, handover.done])
@@ -109,6 +126,11 @@ export async function serve(daemon: Daemon, starting: Promise<void>): Promise<nu
     // A stop is no failure of a change. But an older supervisor that takes the node back needs the config that worked.
     if (!daemon.isReplacement()) wayBack.endTrial()
     if (event instanceof FlanneletteError) return EXIT.failed
+    if (event === 'config-changed') {
+      // systemd is not told of this stop: the unit stays active, and no unit that requires it ends.
+      await stopAgent(daemon, 'keep', STOP_LIMIT_MS.restart)
+      return event
+    }
     operations.stopping()
     const { onExit } = options
     const { node } = agent.report()
@@ -163,8 +185,11 @@ async function leave(daemon: Daemon, { peerPid, peerName }: SuccessorProcess): P
 }
 
 /** Resolves with whether the stop ended within its time limit. */
-async function stopAgent({ agent, log }: Daemon, mode: 'keep' | 'remove'): Promise<boolean> {
-  const limitMs = STOP_LIMIT_MS[mode]
+async function stopAgent(
+  { agent, log }: Daemon,
+  mode: 'keep' | 'remove',
+  limitMs: number = STOP_LIMIT_MS[mode],
+): Promise<boolean> {
   const outcome = await Promise.race([agent.stop(mode), setTimeout(limitMs, 'late', { ref: false })])
   if (outcome === 'late') log.warn('stop-cut-off', `stopping took longer than ${limitMs} ms and was aborted`)
   return outcome !== 'late'

@@ -12,6 +12,7 @@ import type { Condition } from '../../model/status/conditions.ts'
 import type { DataplaneName } from '../../model/status/daemon-status.ts'
 import type { Backend, BackendReport } from '../backend/backend.ts'
 import type { LocalNode, NodePlan } from '../backend/node.ts'
+import type { ConfigFollower } from './config-follower.ts'
 import type { InheritedNode } from './inherited-node.ts'
 import type { UnderlayWatch } from './underlay-follower.ts'
 import type { WayBack } from './way-back.ts'
@@ -38,6 +39,8 @@ export interface AgentOptions {
   readonly inherited?: InheritedNode | undefined
   /** Default: a start with a changed config that fails stays failed. */
   readonly wayBack?: WayBack
+  /** Default: a changed config waits for the next start of the daemon. */
+  readonly configFollower?: ConfigFollower | undefined
   readonly hostWork: HostWork
   readonly clock: Clock
   readonly log: Log

@@ -1,11 +1,9 @@
-// The network config is read once, at the start: device, routes and pods depend on it until a restart. When the store holds
-// another config later, or none, a condition says what has changed and what it takes to use it.
+// A node keeps the network config of its start: device, routes and pods depend on it. When the store holds another config
+// later, or none, a condition says what has changed and what it takes to use it. config-follower.ts may then apply it.
 import { FlanneletteError } from '../../base/errors.ts'
 import { memoizeLast } from '../../base/memoize.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
-import { maskSecrets } from '../../base/secrets.ts'
-import { sanitize } from '../../base/text.ts'
-import { type JsonNode, parseJson, toPlain } from '../../config/json-document.ts'
+import { type ConfigChange, changeInWords, configChanges, hasKeys } from '../../config/config-changes.ts'
 import { withDeadline } from '../../model/lease/lease-store.ts'
 import { ConditionLog } from '../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
@@ -13,12 +11,12 @@ import type { AgentOptions } from './agent-options.ts'
 
 const SUBJECT = 'network config'
 /** Changes that are shown; the rest is counted. */
-const MOST_CHANGES = 5
+const MAX_CHANGES = 5
 /** Keys that decide the addresses or the MTU of pods. */
 const AFFECTS_PODS = /^(?:enableipv[46]|(?:ipv6)?(?:network|subnet(?:len|min|max))|backend\.(?:type|mtu))$/i
 
 export interface ConfigCheckOptions
-  extends Pick<AgentOptions, 'store' | 'state' | 'clock' | 'log' | 'resyncMs' | 'wayBack'> {
+  extends Pick<AgentOptions, 'store' | 'state' | 'clock' | 'log' | 'resyncMs' | 'wayBack' | 'configFollower'> {
   /** The config that this node runs with. */
   readonly rawConfig: string
   /** No call is made to a store that the watch has lost. */
@@ -55,70 +53,56 @@ export class ConfigCheck {
   }
 
   async #check(): Promise<CheckResult> {
-    const { store, state, clock, isReachable, wayBack } = this.#options
+    const { store, state, clock, isReachable, wayBack, configFollower } = this.#options
     if (!isReachable()) return 'in-sync'
+    let stored: string
     try {
-      this.#conditions = this.#compare(await withDeadline(clock, store.readNetworkConfig(), store.name), this.#options)
-      if (this.#conditions.length === 0) wayBack?.onConfigInStore()
+      stored = await withDeadline(clock, store.readNetworkConfig(), store.name)
     } catch (error) {
       // The watch reports a store that cannot be read.
       if (!(error instanceof FlanneletteError) || error.code !== 'config-missing') return 'in-sync'
       const remedy = `write it again: "Config" in ${state.path}/lease.json has its text`
-      this.#conditions = [condition('config-deleted', SUBJECT, { remedy })]
+      this.#report([condition('config-deleted', SUBJECT, { remedy })])
+      return 'in-sync'
     }
-    this.#conditionLog.replace(this.#conditions)
+    const { conditions, isFollowed } = this.#compare(stored, this.#options)
+    if (conditions.length === 0) {
+      wayBack?.onConfigInStore()
+      configFollower?.onConfigInStore()
+    }
+    this.#report(conditions)
+    if (isFollowed) await configFollower?.follow(stored)
     return 'in-sync'
   }
-}
 
-function compareConfigs(stored: string, { rawConfig, whyNotStart, wayBack }: ConfigCheckOptions): readonly Condition[] {
-  const before = fieldsOf(rawConfig)
-  const after = fieldsOf(stored)
-  const changed = [...new Map([...after, ...before])].filter(
-    ([key]) => before.get(key)?.value !== after.get(key)?.value,
-  )
-  if (changed.length === 0) return []
-  const shown = changed.slice(0, MOST_CHANGES).map(([key, { name }]) => {
-    return `${sanitize(name, 40)}: ${shownValue(before.get(key))} → ${shownValue(after.get(key))}`
-  })
-  if (changed.length > MOST_CHANGES) shown.push(`${changed.length - MOST_CHANGES} more`)
-  const changes = after.size === 0 ? 'the whole text' : shown.join(', ')
-  const why = whyNotStart(stored) || (wayBack?.whyFailed(stored) ?? '')
-  const pods = changed.some(([key]) => AFFECTS_PODS.test(key))
-    ? ', then recreate the pods where subnet.env has changed'
-    : ''
-  const remedy =
-    why === '' ? `restart the daemon of every node to use it${pods}` : `this node cannot start with it: ${why}`
-  return [condition('config-changed', SUBJECT, { changes, remedy })]
-}
-
-interface ConfigField {
-  /** As it is spelt: `Backend.VNI`. */
-  readonly name: string
-  /** As compact JSON. */
-  readonly value: string
-}
-
-/** The fields by their names in lower case, which is how they are matched; none of a text that is not a JSON object. */
-function fieldsOf(text: string): ReadonlyMap<string, ConfigField> {
-  try {
-    return new Map(fieldsIn(parseJson(text), '').map((field) => [field.name.toLowerCase(), field]))
-  } catch {
-    return new Map()
+  #report(conditions: readonly Condition[]): void {
+    this.#conditions = conditions
+    this.#conditionLog.replace(conditions)
   }
 }
 
-function fieldsIn(node: JsonNode, within: string): ConfigField[] {
-  if (node.kind !== 'object') return []
-  return node.members.flatMap(({ key, value }) => {
-    if (value.kind === 'object' && within === '') return fieldsIn(value, `${key}.`)
-    return [{ name: within + key, value: JSON.stringify(toPlain(value)) }]
-  })
+interface Comparison {
+  readonly conditions: readonly Condition[]
+  /** True if the node applies the stored config by itself. */
+  readonly isFollowed: boolean
 }
 
-/** The name decides whether a value is a secret, such as the PSK of another backend. */
-function shownValue(field: ConfigField | undefined): string {
-  if (field === undefined) return 'not set'
-  const label = `${field.name.slice(-40)}=`
-  return sanitize(maskSecrets(label + field.value.slice(0, 1000)).slice(label.length))
+function compareConfigs(stored: string, options: ConfigCheckOptions): Comparison {
+  const { rawConfig, whyNotStart, wayBack, configFollower } = options
+  const changed = configChanges(rawConfig, stored)
+  if (changed.length === 0) return { conditions: [], isFollowed: false }
+  const shown = changed.slice(0, MAX_CHANGES).map(changeInWords)
+  if (changed.length > MAX_CHANGES) shown.push(`${changed.length - MAX_CHANGES} more`)
+  const changes = hasKeys(stored) ? shown.join(', ') : 'the whole text'
+  const why = whyNotStart(stored) || (wayBack?.whyFailed(stored) ?? '')
+  const isFollowed = why === '' && configFollower?.mayApply(stored) === true
+  const remedy = why === '' ? howToApply(changed, isFollowed) : `this node cannot start with it: ${why}`
+  return { conditions: [condition('config-changed', SUBJECT, { changes, remedy })], isFollowed }
+}
+
+function howToApply(changed: readonly ConfigChange[], isFollowed: boolean): string {
+  if (isFollowed) return 'this node applies it by itself, as soon as it can work on this host'
+  const affectsPods = changed.some(({ key }) => AFFECTS_PODS.test(key))
+  const pods = affectsPods ? ', then recreate the pods where subnet.env has changed' : ''
+  return `restart the daemon of every node to use it${pods}`
 }

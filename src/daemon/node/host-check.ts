@@ -22,7 +22,7 @@ import { addressesOfLease, addsRoutes, refuseOtherGateway, refusePodAddresses } 
 import { passedOverAddresses } from './passed-over-addresses.ts'
 import { requestOfStart } from './previous-lease.ts'
 
-type OpenStore = (options: RunOptions, log: Log, clock: Clock) => Promise<LeaseStore>
+export type OpenStore = (options: RunOptions, log: Log, clock: Clock) => Promise<LeaseStore>
 
 export interface PlanForHost {
   readonly backend: BackendConfig

@@ -92,7 +92,7 @@ export class WayBack {
 
   /** Prepares the next start to use the config that last worked. */
   goBack(record: ChangeRecord): void {
-    const { state, log } = this.#options
+    const { state } = this.#options
     this.#tryOnRecord(() => {
       const persisted = state.readLease()
       if (persisted === null || persisted.isLost) return
@@ -102,10 +102,16 @@ export class WayBack {
         state.writeLease({ ...persisted, config: record.WorkingConfig, lease: fromWritten(record.WorkingLease) })
       }
       this.#failed = record
-      const failure = this.#raise(record.Why ?? 'the daemon ended while it tried the change')
-      log.error('change-failed', withRemedy(messageOf(failure), remedyOf(failure)))
+      this.#logFailure(this.#raise(record.Why ?? 'the daemon ended while it tried the change'))
     })
     this.#tryOnRecord(removeChange)
+  }
+
+  /** Reports a change that has failed beside the running node, before any trial. Logs each cause once. */
+  refuse(why: string): void {
+    const [before] = this.#conditions
+    const failure = this.#raise(why)
+    if (before === undefined || messageOf(before) !== messageOf(failure)) this.#logFailure(failure)
   }
 
   /** Continues to report the failed change of a predecessor, whose config this daemon has inherited. */
@@ -199,6 +205,10 @@ export class WayBack {
     const failure = condition('change-failed', 'node', { cause: sanitize(why, MAX_REASON_LENGTH) })
     this.#conditions = [failure]
     return failure
+  }
+
+  #logFailure(failure: Condition): void {
+    this.#options.log.error('change-failed', withRemedy(messageOf(failure), remedyOf(failure)))
   }
 
   /** A full disk or a damaged record must not stop a start: it only costs the way back after a crash. */

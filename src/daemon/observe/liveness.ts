@@ -13,6 +13,11 @@ export class Liveness {
     this.#pings.push(ping)
   }
 
+  /** Forgets all parts, when they have ended. */
+  clear(): void {
+    this.#pings.length = 0
+  }
+
   /** Calls `beat` at this interval while all parts answer, until the returned function is called. */
   every(intervalMs: number, beat: () => void): () => void {
     let isWaiting = false

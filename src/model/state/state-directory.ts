@@ -20,6 +20,9 @@ import { type Lease, leaseKey } from '../lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
 import { STATUS_FILE } from './file-names.ts'
 
+/** The name under which a successor gets the lock of the directory. */
+export const STATE_LOCK = 'state lock'
+
 /** Longest wait for a daemon that is stopping, milliseconds. */
 const CLAIM_TIMEOUT_MS = 2000
 
@@ -95,9 +98,9 @@ export class StateDirectory {
   async claim(shared = new SharedDescriptors()): Promise<void> {
     this.prepare()
     refuseForeignFile(`${this.path}/${STATUS_FILE}`)
-    const [inherited] = shared.take('state lock')
+    const [inherited] = shared.take(STATE_LOCK)
     const fd = inherited ?? (await this.#lock())
-    shared.offer('state lock', () => [fd])
+    shared.offer(STATE_LOCK, () => [fd])
     if (inherited !== undefined) return
     sweepTemporaryFiles(this.path)
     this.#previousStatus = this.#read(STATUS_FILE, (text) => text)

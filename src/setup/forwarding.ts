@@ -1,41 +1,87 @@
-// Switches IPv4 forwarding on, now and for every boot, and restores the settings that the switch changes.
+// Switches forwarding on, now and for every boot, and restores the settings that the switch changes.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { writeSetting } from '../host/sysctl.ts'
+import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
+import { advertisedInterfaces } from '../host/router-advertisements.ts'
+import { deviceSysctl, kernelHasIpv6, writeSetting } from '../host/sysctl.ts'
 import { putFile } from './files.ts'
 import type { HostChange, SetupRecord } from './record.ts'
 
 /** Of the files that set a value the last in the order of names counts, and Debian's 99-sysctl.conf may set 0. */
 const BOOT_FILE = '/etc/sysctl.d/99-zz-flannelette.conf'
-const BOOT_TEXT = '# Written by `flannelette init` or `join`, removed by `leave`.\nnet.ipv4.ip_forward = 1\n'
+const BOOT_HEADER = '# Written by `flannelette init` or `join`, removed by `leave`.\n'
 
 const SWITCH = 'net/ipv4/ip_forward'
+const IPV6_SWITCH = 'net/ipv6/conf/all/forwarding'
 
-/** The kernel copies a change of the switch to every device, and its opposite to accept_redirects (ip-sysctl.rst). */
-function settingsOfSwitch(): string[] {
-  const devices = readdirSync('/proc/sys/net/ipv4/conf').filter((name) => name !== 'all')
-  return [SWITCH, 'net/ipv4/conf/all/accept_redirects', ...devices.map((name) => `net/ipv4/conf/${name}/forwarding`)]
+type Changed = (what: string) => void
+
+/** The kernel copies a change of a family's switch to every device. */
+function deviceSwitches(family: 'ipv4' | 'ipv6'): string[] {
+  const devices = readdirSync(`/proc/sys/net/${family}/conf`).filter((name) => name !== 'all')
+  return devices.map((name) => `net/${family}/conf/${name}/forwarding`)
 }
 
 function readSetting(path: string): string {
   return readFileSync(`/proc/sys/${path}`, 'latin1').trim()
 }
 
-export async function enableForwarding(record: SetupRecord, changed: (what: string) => void): Promise<void> {
+function recordSettings(record: SetupRecord, target: string, paths: readonly string[]): void {
+  const previous = Object.fromEntries(paths.map((path) => [path, readSetting(path)]))
+  record.add({ kind: 'setting', target, previous })
+}
+
+/** @param hasIpv6 true if the pods have IPv6 addresses too */
+export async function enableForwarding(record: SetupRecord, hasIpv6: boolean, changed: Changed): Promise<void> {
   if (readSetting(SWITCH) === '0') {
-    const previous = Object.fromEntries(settingsOfSwitch().map((path) => [path, readSetting(path)]))
-    record.add({ kind: 'setting', target: 'net.ipv4.ip_forward', previous })
+    // The kernel also copies the opposite of the switch to accept_redirects (ip-sysctl.rst).
+    const paths = [SWITCH, 'net/ipv4/conf/all/accept_redirects', ...deviceSwitches('ipv4')]
+    recordSettings(record, 'net.ipv4.ip_forward', paths)
     await writeSetting(SWITCH, 1)
     changed('set net.ipv4.ip_forward to 1')
   }
+  const ipv6Lines = hasIpv6 && kernelHasIpv6() ? await enableIpv6Forwarding(record, changed) : []
   // Also where it is on: the program that has set it may not do so at the next boot.
-  if (putFile(record, BOOT_FILE, BOOT_TEXT)) changed(`wrote ${BOOT_FILE}`)
+  const lines = ['net.ipv4.ip_forward = 1', ...ipv6Lines]
+  if (putFile(record, BOOT_FILE, `${BOOT_HEADER}${lines.join('\n')}\n`)) changed(`wrote ${BOOT_FILE}`)
 }
 
-/** Returns the settings of doctor as they will be after `enableForwarding`. */
+/** Keeps the host's own routes and addresses from router advertisements. Resolves with the lines for the next boot. */
+async function enableIpv6Forwarding(record: SetupRecord, changed: Changed): Promise<string[]> {
+  const [links, routes] = await Promise.all([
+    showJson<LinkInfo>('ip', ['address', 'show']),
+    showJson<RouteInfo>('ip', ['-6', 'route', 'show']),
+  ])
+  const lines: string[] = []
+  for (const { name } of advertisedInterfaces(links, routes)) {
+    const path = `net/ipv6/conf/${name}/accept_ra`
+    const setting = deviceSysctl('ipv6', name, 'accept_ra')
+    // With 0 a network manager reads the advertisements in place of the kernel.
+    if (readSetting(path) === '0') continue
+    lines.push(`${setting} = 2`)
+    if (readSetting(path) === '2') continue
+    recordSettings(record, setting, [path])
+    await writeSetting(path, 2)
+    changed(`set ${setting} to 2`)
+  }
+  if (readSetting(IPV6_SWITCH) === '0') {
+    recordSettings(record, 'net.ipv6.conf.all.forwarding', [IPV6_SWITCH, ...deviceSwitches('ipv6')])
+    await writeSetting(IPV6_SWITCH, 1)
+    changed('set net.ipv6.conf.all.forwarding to 1')
+  }
+  return [...lines, 'net.ipv6.conf.all.forwarding = 1']
+}
+
+/** Returns the settings of doctor as they will be after `enableForwarding`. Those of IPv6 count only in a network that has it. */
 export function onceForwarding(settings: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
-  if (settings.get(SWITCH) !== '0') return settings
-  const isSwitched = (path: string) => path === SWITCH || /^net\/ipv4\/conf\/.*\/forwarding$/.test(path)
-  return new Map([...settings].map(([path, value]) => [path, isSwitched(path) ? '1' : value]))
+  const after = new Map(settings)
+  for (const [path, value] of settings) {
+    const isOfIpv4 = path === SWITCH || /^net\/ipv4\/conf\/.*\/forwarding$/.test(path)
+    if (isOfIpv4 && settings.get(SWITCH) === '0') after.set(path, '1')
+    if (settings.get(IPV6_SWITCH) !== '0') continue
+    if (/^net\/ipv6\/conf\/.*\/forwarding$/.test(path)) after.set(path, '1')
+    if (path.endsWith('/accept_ra') && value === '1') after.set(path, '2')
+  }
+  return after
 }
 
 /** Leaves out devices that are gone. */

@@ -2,12 +2,15 @@
 import { dirname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError, inOneLine, usageError } from '../base/errors.ts'
+import { silentLog } from '../base/log.ts'
 import { mainProgram } from '../base/own-program.ts'
 import { maskSecrets } from '../base/secrets.ts'
 import { formatSpan } from '../base/text.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../config/flag-table.ts'
+import { parseNetworkConfig } from '../config/network-config.ts'
 import { REGISTRY_DIRECTORY } from '../model/instances/registry.ts'
 import { findStatus } from '../model/instances/status-source.ts'
+import { StateDirectory } from '../model/state/state-directory.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { isForwarding, statusLine } from '../model/status/status-line.ts'
 import { putFile, recordDirectories, SECRET_MODE } from './files.ts'
@@ -23,6 +26,7 @@ import { hasSystemd, Systemd } from './services/systemd.ts'
 import { nodeUnit, UNIT_DIRECTORY } from './services/units.ts'
 import type { NodeAccess } from './store/access.ts'
 import { undoChange } from './undo.ts'
+import { keepKeyOnDisk } from './wireguard-key.ts'
 
 export const CA_FILE = `${SETUP_DIRECTORY}/ca.pem`
 const CERTIFICATE_FILE = `${SETUP_DIRECTORY}/client.pem`
@@ -64,6 +68,8 @@ export class HostSetup {
   /** The services that this run has started. */
   readonly #started: string[] = []
   #wasRestarted = false
+  /** The network config that this run has read from the store; `null` if it has not asked. */
+  #rawConfig: string | null = null
 
   /** Changes nothing. @throws FlanneletteError `setup-failed` if the host has another role, `usage` */
   constructor(role: SetupKind['role'], request: SetupRequest) {
@@ -117,6 +123,7 @@ export class HostSetup {
   /** Runs the preflight checks, unless the host is a node already. */
   async check(rawConfig: string): Promise<void> {
     const { ignoredChecks: ignored, report, signal } = this.#request
+    this.#rawConfig = rawConfig
     if (!this.isRepeated) await checkHost({ options: this.options.run, rawConfig, ignored, warn: report.warn })
     signal.throwIfAborted()
   }
@@ -171,8 +178,12 @@ export class HostSetup {
     const { record, options, services } = this
     const { report } = this.#request
     if (!this.isRepeated) options.setDefault('ip-masq', 'true')
+    options.setDefault('apply-config', 'true')
+    keepKeyOnDisk(options, (path, text, mode) => this.putFile(path, text, mode))
     const { stateDirectory, subnetFile, wireguard } = options.run
-    await enableForwarding(record, report.changed)
+    const rawConfig = this.#rawConfig ?? new StateDirectory(stateDirectory, silentLog).readLease()?.config
+    const hasIpv6 = rawConfig !== undefined && parseNetworkConfig(rawConfig).ipv6 !== null
+    await enableForwarding(record, hasIpv6, report.changed)
     const hasNewOptions = options.save(record)
     if (hasNewOptions) report.changed(`wrote the options to ${DEFAULT_ENVIRONMENT_FILE}`)
     if (!this.isRepeated) {

@@ -2,6 +2,7 @@
 import { formatAddress } from '../../dataplane/index.ts'
 import { inOneLine } from '../base/errors.ts'
 import { silentLog } from '../base/log.ts'
+import { removeOwnFile } from '../base/own-file.ts'
 import type { RunOptions } from '../config/options.ts'
 import { planCleanup, runCleanup } from '../daemon/node/cleanup.ts'
 import { withStore } from '../daemon/with-store.ts'
@@ -13,6 +14,7 @@ import type { LeaseStore } from '../model/lease/lease-store.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { removeEmptyBuiltIns } from './netfilter.ts'
 import type { Report } from './report.ts'
+import { keyFileIn } from './wireguard-key.ts'
 
 /** Milliseconds after which a store counts as away. */
 const STORE_LIMIT_MS = 8000
@@ -50,6 +52,8 @@ export async function removeNode(options: RunOptions, { netfilter, deletesStore 
   await releaseLease(options, report.changed).catch((error: Error) => {
     if (!deletesStore) report.warn(`the lease stays until it expires, within 24 hours: ${error.message}`)
   })
+  // `cleanup` takes a key for ours only if the lease announces it, which it does not after a change of the backend.
+  if (options.wireguard.keyFile === keyFileIn(stateDirectory)) removeOwnFile(options.wireguard.keyFile)
   const cleanup = {
     stateDirectory,
     subnetFile,

@@ -1,8 +1,8 @@
-// IPv6 forwarding on a host that depends on router advertisements. With forwarding on, the kernel ignores them unless
-// accept_ra is 2 (ip-sysctl.rst): it deletes their default routes at once, and their addresses expire.
+// IPv6 forwarding on a host that depends on router advertisements.
 
 import { shellCommand } from '../../../base/shell-command.ts'
 import { formatSpan } from '../../../base/text.ts'
+import { advertisedInterfaces } from '../../../host/router-advertisements.ts'
 import { deviceSysctl } from '../../../host/sysctl.ts'
 import type { Facts } from '../facts.ts'
 import { tunnelFamilies } from '../family.ts'
@@ -10,14 +10,11 @@ import { error, type Finding, ok, unreadable, warning } from '../finding.ts'
 
 /** Interfaces whose route or address the kernel took from advertisements. A network manager sets accept_ra to 0. */
 function dependentInterfaces({ links, routes, settings }: Facts) {
-  const advertised = routes.ipv6.readable ? routes.ipv6.value.filter(({ protocol }) => protocol === 'ra') : []
-  return (links.readable ? links.value : []).flatMap(({ ifname: name, addr_info = [] }) => {
-    if (settings.get(`net/ipv6/conf/${name}/accept_ra`) !== '1') return []
-    const route = advertised.find(({ dev }) => dev === name)
-    if (route !== undefined) return [{ name, what: `route ${route.dst}`, seconds: route.expires }]
-    const slaac = addr_info.find(({ mngtmpaddr, dynamic }) => mngtmpaddr === true && dynamic === true)
-    return slaac === undefined ? [] : [{ name, what: `address ${slaac.local}`, seconds: slaac.valid_life_time }]
-  })
+  const advertised = advertisedInterfaces(
+    links.readable ? links.value : [],
+    routes.ipv6.readable ? routes.ipv6.value : [],
+  )
+  return advertised.filter(({ name }) => settings.get(`net/ipv6/conf/${name}/accept_ra`) === '1')
 }
 
 function acceptSetting(name: string): string {

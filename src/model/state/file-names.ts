@@ -7,3 +7,5 @@ export const WEB_URL_FILE = 'web-url'
 export const STATUS_FILE = 'status.json'
 /** Exists while the cloud is known to route the node's subnet to it. */
 export const CLOUD_ROUTE_FILE = 'cloud-route'
+/** Holds the members of the store of `init`. */
+export const STORE_MEMBERS_FILE = 'store-members.json'

@@ -3,11 +3,13 @@ import type { Etcd3 } from 'etcd3'
 import { delay, systemClock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
-import { type EtcdOptions, keyUnder, parseEndpoints } from '../../config/etcd-options.ts'
+import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import { inBytes } from '../../daemon/store/etcd/calls.ts'
 import { EtcdConnection } from '../../daemon/store/etcd/connection.ts'
-import { failureOf, storeError } from '../../daemon/store/etcd/failure.ts'
+import { type EtcdFailure, failureOf, storeError } from '../../daemon/store/etcd/failure.ts'
 import type { ClientIdentity } from './client-identity.ts'
+
+export { otherEndpoints } from './members.ts'
 
 /** The values of a node's `--etcd-*` flags. The prefix is the default. */
 export interface NodeAccess extends ClientIdentity {
@@ -30,20 +32,28 @@ export function clientOptions(access: Omit<NodeAccess, 'username' | 'password'> 
 }
 
 /**
- * Makes calls to the first endpoint over one connection.
+ * Makes calls over one connection. If its endpoint fails, `perform` runs again at the next.
  * @throws FlanneletteError `store-refused`, `store-unreadable`, with the error of etcd as its cause
  */
 export async function withEtcd<T>(options: EtcdOptions, perform: (etcd: Etcd3) => Promise<T>): Promise<T> {
   const { EtcdClient } = await import('../../daemon/store/etcd/client.ts')
-  const client = new EtcdClient(options.endpoints[0]!, options)
-  try {
-    return await client.call(perform)
-  } catch (error) {
-    if (error instanceof FlanneletteError) throw error
-    throw storeError([failureOf(error, client.endpoint, options)], error)
-  } finally {
-    client.close()
+  const failures: EtcdFailure[] = []
+  let lastError: unknown
+  for (const endpoint of options.endpoints) {
+    const client = new EtcdClient(endpoint, options)
+    try {
+      return await client.call(perform)
+    } catch (error) {
+      if (error instanceof FlanneletteError) throw error
+      lastError = error
+      const failure = failureOf(error, endpoint, options)
+      failures.push(failure)
+      if (!failure.tryNext) break
+    } finally {
+      client.close()
+    }
   }
+  throw storeError(failures, lastError)
 }
 
 /** Repeats a call while its error is retryable, for `limitMs` at most. @throws the last error; `interrupted` */
@@ -68,13 +78,6 @@ export async function retrying<T>(
 /** @throws FlanneletteError `interrupted` after the signal has fired */
 export function refuseInterrupted(signal: AbortSignal | undefined): void {
   if (signal?.aborted) throw new FlanneletteError('interrupted', 'interrupted while waiting for etcd')
-}
-
-/** Returns the endpoints of the voting members except the one that answers. */
-export async function otherEndpoints({ cluster }: Etcd3): Promise<string[]> {
-  const { header, members } = await cluster.memberList({})
-  const others = members.filter(({ ID, isLearner }) => ID !== header.member_id && !isLearner)
-  return others.flatMap(({ clientURLs }) => clientURLs.flatMap((url) => parseEndpoints(url, 'a member of etcd'))).sort()
 }
 
 /**

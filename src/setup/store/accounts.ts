@@ -8,6 +8,7 @@ import { keyUnder } from '../../config/etcd-options.ts'
 import { type KeyRange, keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { NETWORK_PREFIX } from './access.ts'
 import type { StoreRecord } from './layout.ts'
+import { MEMBER_KEYS } from './members.ts'
 import { newPassword } from './token.ts'
 
 export const STORE_USERS = { root: 'root', join: 'join', node: 'node' } as const
@@ -16,7 +17,8 @@ const NODE_PASSWORD_KEY = '/flannelette/node-password'
 
 type Grant = readonly ['Read' | 'Readwrite', KeyRange]
 
-const GRANTS: Readonly<Record<keyof typeof STORE_USERS, readonly Grant[]>> = {
+/** `upgradeStore` gives an existing store the rights that are added here. */
+export const GRANTS: Readonly<Record<keyof typeof STORE_USERS, readonly Grant[]>> = {
   // etcd gives the role of this name every right.
   root: [],
   join: [['Read', { from: NODE_PASSWORD_KEY, to: null }]],
@@ -27,6 +29,7 @@ const GRANTS: Readonly<Record<keyof typeof STORE_USERS, readonly Grant[]>> = {
     ['Readwrite', keysUnder(keyUnder(NETWORK_PREFIX, 'subnets/'))],
     // The name that a node writes with its lease.
     ['Readwrite', keysUnder(keyUnder(NETWORK_PREFIX, 'names/'))],
+    ['Read', MEMBER_KEYS],
   ],
 }
 

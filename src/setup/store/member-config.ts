@@ -53,7 +53,7 @@ export function firstStartConfig(member: Member, dataDirectory: string, clusterT
 function settings(member: Member, listenAddress: string) {
   const { directory, address, port, others = [] } = member
   const paths = storePaths(directory)
-  const identity = { 'cert-file': paths.memberChain, 'key-file': paths.memberKey, 'client-cert-auth': true }
+  const identity = { 'cert-file': paths.memberChain, 'key-file': paths.memberKey }
   return {
     name: address,
     'data-dir': paths.data,
@@ -65,8 +65,9 @@ function settings(member: Member, listenAddress: string) {
     'initial-cluster': [`${address}=${peerUrl(member)}`, ...others].join(','),
     // With `new`, a member that has lost its data would create an empty cluster without authentication.
     'initial-cluster-state': 'existing',
-    'client-transport-security': { ...identity, 'trusted-ca-file': paths.clientCertificate },
-    'peer-transport-security': { ...identity, 'trusted-ca-file': paths.memberCa },
+    // The trusted file alone requires the certificate. With `client-cert-auth` etcd would take a name in it as a login.
+    'client-transport-security': { ...identity, 'client-cert-auth': false, 'trusted-ca-file': paths.clientCertificate },
+    'peer-transport-security': { ...identity, 'client-cert-auth': true, 'trusted-ca-file': paths.memberCa },
     'enable-grpc-gateway': false,
     // Passwords are 128 random bits. A slow hash adds nothing, and delays each login on a small host.
     'bcrypt-cost': 4,

@@ -12,6 +12,7 @@ import { DEFAULT_STORE_PORT, httpsUrl, readStoreRecord, storePaths, writeStoreRe
 import { peerUrl } from './member-config.ts'
 import { ETCD_START_MS } from './prepare.ts'
 import { formatToken, newPassword, pinOf } from './token.ts'
+import { upgradeStore } from './upgrade.ts'
 
 /** The arguments of `flannelette join`. */
 export interface JoinLine {
@@ -30,6 +31,12 @@ export async function provisionStore(request: {
 }): Promise<JoinLine & { access: NodeAccess; networkConfig: string }> {
   const { directory, signal } = request
   const root = rootOptions(directory)
+  await retrying(ETCD_START_MS, signal, () =>
+    asRoot(root, async (etcd) => {
+      await updatePeerUrl(etcd, peerUrl(readStoreRecord(directory)))
+      await upgradeStore(etcd)
+    }),
+  )
   const access = await retrying(ETCD_START_MS, signal, () =>
     withEtcd(root, async (etcd) => ({
       password: await readNodePassword(etcd),
@@ -38,7 +45,6 @@ export async function provisionStore(request: {
       ...tlsTexts(directory),
     })),
   )
-  await asRoot(root, (etcd) => updatePeerUrl(etcd, peerUrl(readStoreRecord(directory))))
   return { ...readJoinLine(directory), access, networkConfig: await putConfigIfAbsent(root, request.networkConfig) }
 }
 

@@ -54,8 +54,9 @@ export const SETUP_CHECKS = {
     }
     const range = async ({ key }: { key: Buffer }) => ({ kvs: [{ value: Buffer.from(keys[`${key}`]!) }] })
     expect(Object.values(keys)).toContain(await readNodePassword({ kv: { range } } as unknown as Etcd3))
-    // Nothing grants rights to an existing store, so a new right needs a migration.
-    expect(roles).toMatchObject(await rolesOfNewStore())
+    // `upgradeStore` adds rights to an existing store, and takes none away.
+    const granted = await rolesOfNewStore()
+    for (const [role, rights] of Object.entries(roles)) expect(granted[role]).toEqual(expect.arrayContaining(rights))
   },
   'folder of `add-member`': (files) => expectMember(files, '192.0.2.3', 2479),
   'setup record': async (files, directory) => {
@@ -85,6 +86,8 @@ function expectMember(files: Files, address: string, port: number): void {
   const paths = storePaths(STORE_DIRECTORY)
   const stored = parseYaml(fileAt(paths.config))
   const written = parseYaml(memberConfig({ directory: STORE_DIRECTORY, address, port }))
+  // The keeper of the member writes this setting.
+  stored['client-transport-security']['client-cert-auth'] = false
   for (const key of [
     'name',
     'data-dir',

@@ -1,0 +1,55 @@
+// Keeps a node's list of the members of the store of `init` up to date, while the node watches the leases.
+import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
+import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
+import type { LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
+import {
+  type KnownMembers,
+  MAX_ENDPOINTS,
+  MEMBER_KEY_PREFIX,
+  parseMemberEntry,
+} from '../../../model/state/store-members.ts'
+import { type EtcdCalls, keysUnder } from './calls.ts'
+
+/** As often as an idle watch asks for progress. A second watch would double the streams of the server. */
+const INTERVAL_MS = 10_000
+/** etcd logs each refusal, and a store of version 0.3.0 refuses until its first host is upgraded. */
+const REFUSED_RETRY_MS = 60_000
+
+type Tools = Pick<StoreOptions, 'clock' | 'log'>
+
+/** Passes the news of a watch on, and lists the members in the background from its first snapshot on. */
+export async function* learningMembers(
+  news: AsyncIterable<LeaseNews>,
+  calls: Pick<EtcdCalls, 'range'>,
+  known: KnownMembers,
+  tools: Tools,
+): AsyncGenerator<LeaseNews> {
+  const check = () => listMembers(calls, known, tools)
+  const loop = new Reconciler({ clock: tools.clock, check, intervalMs: INTERVAL_MS, isAligned: true })
+  let isConnected = false
+  try {
+    for await (const item of news) {
+      if (item.type === 'snapshot' && !isConnected) loop.kick()
+      isConnected = item.type === 'snapshot'
+      yield item
+    }
+  } finally {
+    await loop.stop()
+  }
+}
+
+async function listMembers(calls: Pick<EtcdCalls, 'range'>, known: KnownMembers, { log }: Tools): Promise<CheckResult> {
+  try {
+    const { pairs } = await calls.range({ ...keysUnder(MEMBER_KEY_PREFIX), limit: MAX_ENDPOINTS, isOptional: true })
+    const entries = pairs.flatMap(({ value }) => parseMemberEntry(value) ?? [])
+    const members = entries.flatMap(({ url, isLearner }) => (isLearner ? [] : [url])).sort()
+    if (members.length > 0 && known.write({ members })) {
+      log.info('store-members', `the members of the store are ${members.join(', ')}`)
+    }
+    return 'in-sync'
+  } catch (error) {
+    log.debug('store-members-unread', `cannot learn the members of the store: ${inOneLine(error)}`)
+    const isRefused = error instanceof FlanneletteError && error.code === 'store-refused'
+    return { retryInMs: isRefused ? REFUSED_RETRY_MS : INTERVAL_MS }
+  }
+}

@@ -57,13 +57,15 @@ export async function verifyJoin(request: JoinRequest): Promise<NodeAccess & { n
 
 /** @throws FlanneletteError `usage` */
 export function joinEndpoint(address: string): string {
-  const bare = address.replace(/^https:\/\/|\/$/g, '')
+  // Mail and chat add blanks and brackets, and make a link of an address. The store speaks only TLS, whatever the link says.
+  const unquoted = address.replace(/^[\s"'`<]+|[\s"'`>]+$/g, '')
+  const bare = unquoted.replace(/^https?:\/\/|\/$/gi, '')
   const hasPort = isIP(bare) === 0 && /:\d+$/.test(bare)
   const url =
     isIP(bare) === 0 ? `https://${bare}${hasPort ? '' : `:${DEFAULT_STORE_PORT}`}` : httpsUrl(bare, DEFAULT_STORE_PORT)
   try {
     // A token in the place of the address would be sent to the name server.
-    if (!/,|^FLT1_/i.test(bare)) return parseEndpoints(url)[0]!
+    if (!/,|^FLT[12]_/i.test(bare)) return parseEndpoints(url)[0]!
   } catch {
     // The message of the parser is about the flags of `run`.
   }

@@ -32,6 +32,7 @@ import {
   type Tunnel,
   tunnelFor,
 } from './lease.ts'
+import { isVacant } from './vacant-lease.ts'
 import { publicKeyOf, wireguardDataOf } from './wireguard-lease.ts'
 
 /** Reason for which a lease is left out; the status shows it. */
@@ -93,7 +94,7 @@ export function selectPeers(leases: readonly Lease[], own: Lease, config: Select
     for (const { family, subnet } of lease.tunnels) {
       if (whyOutside(networkOf(config, family), subnet) === null) claims[family].push({ lease, subnet })
     }
-    if (sameSubnet(lease, own) && sameHolder(lease, own)) continue
+    if (isVacant(lease) || (sameSubnet(lease, own) && sameHolder(lease, own))) continue
     const verdict = whyNotLease(lease, own, config)
     if (verdict !== null) {
       leftOut.push({ lease, subnet: nameOf(lease), ...verdict })

@@ -12,6 +12,7 @@ import { FlanneletteError } from './errors.ts'
 import { memoizeLast } from './memoize.ts'
 import { openOwnFile } from './own-file.ts'
 
+const LOCK_SH = 1
 const LOCK_EX = 2
 const LOCK_NB = 4
 
@@ -42,6 +43,18 @@ const OWNER_ONLY = 0o600
 export async function holdFileLock(path: string, timeoutMs: number, mode = OWNER_ONLY): Promise<(() => void) | null> {
   const fd = await openLocked(path, timeoutMs, mode)
   return fd === null ? null : () => closeSync(fd)
+}
+
+/**
+ * Takes a lock that other processes may hold too, until the returned function is called or the process ends. It blocks while
+ * {@link isLocked} tests the file, so use it only for files without another exclusive holder. @throws as {@link holdFileLock}
+ */
+export function holdSharedLock(path: string): () => void {
+  const fd = openOwnFile(path, 'append', OWNER_ONLY)
+  const errno = loadFlock()(fd, LOCK_SH)
+  if (errno === 0) return () => closeSync(fd)
+  closeSync(fd)
+  throw new LockError(path, errno)
 }
 
 /** Resolves with whether a process holds the lock on `path`. Creates no file. @throws as {@link holdFileLock} */

@@ -3,8 +3,9 @@
 // each store, would have to count otherwise.
 import type { Clock } from '../../base/clock.ts'
 import type { Assignment } from '../../model/lease/assignment.ts'
+import type { Holder } from '../../model/lease/holder.ts'
 import type { Lease } from '../../model/lease/lease.ts'
-import type { AcquireRequest, LeaseNews, LeaseStore } from '../../model/lease/lease-store.ts'
+import type { AcquireRequest, HolderState, LeaseNews, LeaseStore } from '../../model/lease/lease-store.ts'
 
 export const STORE_OPERATIONS = ['config', 'acquire', 'renew', 'release', 'read', 'watch', 'publish-ready'] as const
 export type StoreOperation = (typeof STORE_OPERATIONS)[number]
@@ -76,6 +77,18 @@ export class MeteredStore implements LeaseStore {
 
   async awaitAssignment(signal: AbortSignal): Promise<void> {
     await this.#store.awaitAssignment?.(signal)
+  }
+
+  async readReservation(): Promise<Lease | null> {
+    return (await this.#store.readReservation?.()) ?? null
+  }
+
+  async readHolder(lease: Lease): Promise<Holder | null> {
+    return (await this.#store.readHolder?.(lease)) ?? null
+  }
+
+  async askHolder(lease: Lease, signal: AbortSignal): Promise<HolderState> {
+    return (await this.#store.askHolder?.(lease, signal)) ?? 'unknown'
   }
 
   acquire(request: AcquireRequest): Promise<Lease> {

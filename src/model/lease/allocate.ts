@@ -17,7 +17,8 @@ import { familyOf } from '../../base/ip-family.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import type { SubnetRange } from '../../config/subnet-range.ts'
 import { collide } from './diff.ts'
-import { identityInWords, identityOf, type Lease, type LeaseKey, leaseKey } from './lease.ts'
+import type { Holder } from './holder.ts'
+import { hasKey, identityInWords, identityOf, type Lease, type LeaseKey, leaseKey, subnetsInWords } from './lease.ts'
 import type { AcquireRequest } from './lease-store.ts'
 
 /**
@@ -41,22 +42,27 @@ export type SubnetChoice =
       readonly note: string | null
     }
 
+export interface SubnetRequest extends Omit<AcquireRequest, 'attributes'> {
+  /** Returns the record of a lease with the public IP of the request. Default: the store has no records. */
+  readonly readHolder?: (lease: Lease) => Holder | null
+}
+
 /**
- * Returns the own lease by public IP, else by `isPrevious`; else for each family the previous subnet if no lease overlaps it, else a random
+ * Returns the reserved lease, else the own lease; else for each family the previous subnet if no lease overlaps it, else a random
  * free one. `discard` are own leases that no longer fit the network config and must be deleted; a subnet of them that
  * does fit is taken again, as when the network gained or lost IPv6. `blocked` are subnets that must not be assigned
  * although no readable lease holds them. `random` returns numbers in [0, 1).
- * @throws FlanneletteError `out-of-subnets` (retryable)
+ * @throws FlanneletteError `out-of-subnets`, `lease-conflict` (both retryable), `config-invalid`
  */
 export function chooseSubnets(
-  request: Pick<AcquireRequest, 'network' | 'publicIp' | 'previousSubnets' | 'isPrevious'>,
+  request: SubnetRequest,
   leases: readonly Lease[],
   blocked: readonly Prefix[],
   random: () => number,
 ): SubnetChoice {
-  const { network, publicIp, isPrevious } = request
-  const present = leases.filter((lease) => identityOf(lease.attributes) === publicIp)
-  const own = present.length > 0 ? present : leases.filter((lease) => isPrevious?.(lease))
+  const { network, publicIp, reserved } = request
+  if (reserved !== undefined) return { action: 'adopt', lease: findReserved(reserved, network, leases), discard: [] }
+  const own = ownLeases(request, leases)
   const fitting = own.find((lease) => fitsNetwork(network, lease))
   const discard = own.filter((lease) => lease !== fitting && !fitsNetwork(network, lease))
   if (fitting !== undefined) return { action: 'adopt', lease: fitting, discard }
@@ -77,10 +83,38 @@ export function chooseSubnets(
   return { action: 'create', subnets, discard, note: notes.join('; ') || null }
 }
 
+/** The leases of this node, first those with a subnet that its pods may use. Addresses pass from host to host. */
+function ownLeases(request: SubnetRequest, leases: readonly Lease[]): Lease[] {
+  const { publicIp, previousSubnets, isPrevious, isForeign, readHolder } = request
+  const present = leases.filter(
+    (lease) => identityOf(lease.attributes) === publicIp && isForeign?.(lease, readHolder?.(lease) ?? null) !== true,
+  )
+  const remembered = present.filter(({ tunnels }) =>
+    previousSubnets.some((subnet) => samePrefix(subnet, tunnels[0].subnet)),
+  )
+  const moved = leases.filter((lease) => isPrevious?.(lease))
+  return [...new Set([...remembered, ...moved, ...present])]
+}
+
+function findReserved(reserved: Lease, network: NetworkRanges, leases: readonly Lease[]): Lease {
+  const what = `the reserved lease ${subnetsInWords(reserved)}`
+  const found = leases.find((lease) => hasKey(lease, leaseKey(reserved)) && lease.revision === reserved.revision)
+  if (found === undefined) {
+    const remedy = 'the daemon tries again'
+    throw new FlanneletteError('lease-conflict', `${what} was changed meanwhile`, { remedy, retryable: true })
+  }
+  if (fitsNetwork(network, found)) return found
+  const remedy = 'undo the change of the network config, or remove this host and invite it again'
+  throw new FlanneletteError('config-invalid', `${what} does not fit the network config`, { remedy })
+}
+
 /** Calls `onTaken` for each previous subnet that a lease of another node overlaps, unless an own lease still has it. */
 export function reportTakenSubnets(request: AcquireRequest, leases: readonly Lease[]): void {
-  const { publicIp, previousSubnets, isPrevious, onTaken } = request
-  const isOwn = (lease: Lease) => identityOf(lease.attributes) === publicIp || isPrevious?.(lease) === true
+  const { publicIp, previousSubnets, isPrevious, reserved, onTaken } = request
+  const isOwn = (lease: Lease) =>
+    identityOf(lease.attributes) === publicIp ||
+    isPrevious?.(lease) === true ||
+    (reserved !== undefined && hasKey(lease, leaseKey(reserved)))
   for (const subnet of previousSubnets) {
     const holders = leases.filter((lease) => collide(lease, [subnet]))
     const [rival] = holders

@@ -3,7 +3,7 @@
 // permanent.
 import type { Prefix } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { chooseSubnets, reportTakenSubnets } from './allocate.ts'
+import { chooseSubnets, reportTakenSubnets, type SubnetRequest } from './allocate.ts'
 import { collide, inAddressOrder } from './diff.ts'
 import { formatSubnetKey, makeLease } from './flannel-json.ts'
 import {
@@ -60,7 +60,7 @@ export class Allocations {
    * See `LeaseStore.acquire`. `note` receives a sentence about a remembered subnet that could not be taken.
    * @throws FlanneletteError `out-of-subnets`
    */
-  acquire(request: AcquireRequest, random: () => number, note: (sentence: string) => void): Lease {
+  acquire(request: AcquireRequest & SubnetRequest, random: () => number, note: (sentence: string) => void): Lease {
     const leases = this.leases()
     reportTakenSubnets(request, leases)
     const choice = chooseSubnets(request, leases, this.#blocked, random)

@@ -21,11 +21,17 @@ export const LARGEST_REVISION = 2 ** 50
 const LATEST_BOOT_MS = 1e14
 
 /** Returns flannel's value, byte for byte, and a second line with expiry and revision. */
-export function formatLeaseFile(lease: Lease, boot: BootExpiry | null = null, hostName: string | null = null): string {
+export function formatLeaseFile(
+  lease: Lease,
+  boot: BootExpiry | null = null,
+  hostName: string | null = null,
+  machine: string | null = null,
+): string {
   const meta = {
     Expires: lease.expiresAtMs === null ? null : new Date(lease.expiresAtMs).toISOString(),
     Revision: lease.revision,
     Host: hostName ?? undefined,
+    Machine: machine ?? undefined,
     Node: lease.nodeName,
     NodeAddresses: lease.nodeAddresses?.map(formatAddress).join(),
     ...(boot === null ? {} : { Boot: boot.bootId, ExpiresAtBootMs: Math.round(boot.atBootMs) }),
@@ -33,11 +39,11 @@ export function formatLeaseFile(lease: Lease, boot: BootExpiry | null = null, ho
   return `${formatLeaseValue(lease.attributes)}\n${JSON.stringify(meta)}\n`
 }
 
-/** The lease, with its expiry on the boot clock and the name of its host if the file has them. @throws JsonProblem */
+/** The lease, with its expiry on the boot clock and name and machine of its host if the file has them. @throws JsonProblem */
 export function parseLeaseFile(
   key: LeaseKey,
   text: string,
-): { lease: Lease; boot: BootExpiry | null; hostName?: string } {
+): { lease: Lease; boot: BootExpiry | null; hostName?: string; machine?: string } {
   const [value = '', meta = ''] = text.split('\n')
   const attributes = parseLeaseValue(value)
   if (meta.trim() === '') return { lease: makeLease(key, attributes, null, 0), boot: null }
@@ -55,7 +61,8 @@ export function parseLeaseFile(
   const bootId = fields.get('Boot', 'string') ?? ''
   const atBootMs = fields.get('ExpiresAtBootMs', 'integer') ?? 0
   if (Math.abs(atBootMs) > LATEST_BOOT_MS) throw fields.refusal('ExpiresAtBootMs', 'is out of range')
-  const hostName = parseJsonObject(meta)?.Host
+  const { Host: hostName, Machine: machine } = parseJsonObject(meta) ?? {}
   const named = typeof hostName === 'string' && isHostName(hostName) ? { hostName } : {}
-  return { lease, boot: bootId === '' ? null : { bootId, atBootMs }, ...named }
+  const boot = bootId === '' ? null : { bootId, atBootMs }
+  return { lease, boot, ...named, ...(typeof machine === 'string' && { machine }) }
 }

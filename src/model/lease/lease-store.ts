@@ -7,10 +7,20 @@ import { FlanneletteError } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import type { Assignment } from './assignment.ts'
+import type { Holder } from './holder.ts'
 import type { Lease, LeaseAttributes, LeaseKey } from './lease.ts'
 
-/** Names by the identity of the node (`identityOf`). For operators only: any node can write any name, and two may be equal. */
-export type HostNames = ReadonlyMap<UnderlayAddress, string>
+/**
+ * Names by `holdingKey`, and by address for hosts of version 0.3.0; `hostNameOf` looks a lease up. For operators only: two names
+ * may be equal.
+ */
+export type HostNames = ReadonlyMap<UnderlayAddress | string, string>
+
+/** Whether the daemon that holds a lease runs. `unknown`: it cannot be asked, as flanneld and versions up to 0.3.0. */
+export type HolderState = 'running' | 'silent' | 'unknown'
+
+/** Milliseconds in which a running holder answers, also if it has to connect to the store again. */
+export const ANSWER_LIMIT_MS = 10_000
 
 export interface StoreOptions {
   readonly clock: Clock
@@ -19,16 +29,22 @@ export interface StoreOptions {
   readonly random: () => number
   /** The name to publish beside the own lease; `null` for none. Absent: the names of peers need not be read either. */
   readonly hostName?: string | null
+  /** The machine to publish with the name, see `readMachineId`. Default: none. */
+  readonly machine?: string | null
 }
 
 export interface AcquireRequest {
   readonly network: NetworkConfig
-  /** Own identity (`identityOf`): a lease with this public IP is taken over. */
+  /** Own identity (`identityOf`): a lease with this public IP is taken over, unless `isForeign`. */
   readonly publicIp: UnderlayAddress
   /** Subnets from the state directory or subnet.env; the first of each family is taken if it is free or ours. */
   readonly previousSubnets: readonly Prefix[]
   /** Returns whether a lease with another public IP is this node's, from before its address changed. Default: none is. */
   readonly isPrevious?: ((lease: Lease) => boolean) | undefined
+  /** Returns whether a lease with this node's public IP belongs to a host that had the address before. Default: none does. */
+  readonly isForeign?: ((lease: Lease, holder: Holder | null) => boolean) | undefined
+  /** The only lease that this node may write: it is taken over, if it is still as given. Default: any subnet will do. */
+  readonly reserved?: Lease | undefined
   /**
    * Called as soon as the store sees that another node holds one of `previousSubnets`, also if the call fails afterwards.
    * It may be called again for the same subnet. A store that assigns subnets never calls it.
@@ -109,8 +125,16 @@ export interface LeaseStore {
   readAssignment?(): Promise<Assignment | null>
   /** After `subnet-unassigned`: resolves as soon as this node has a subnet, and when `signal` aborts. Survives outages. */
   awaitAssignment?(signal: AbortSignal): Promise<void>
+  /** Returns the lease that is reserved for this node's login; absent or `null` where the node may take any subnet. */
+  readReservation?(): Promise<Lease | null>
+  /** Returns what the holder of a lease has published about itself; absent or `null` without that. */
+  readHolder?(lease: Lease): Promise<Holder | null>
+  /** Asks the holder of a lease whether it runs; that takes up to `ANSWER_LIMIT_MS`. Absent: `unknown`. */
+  askHolder?(lease: Lease, signal: AbortSignal): Promise<HolderState>
+  /** Reads `hostNames` now, for a command that does not watch. */
+  readHostNames?(): Promise<HostNames | undefined>
   /**
-   * Takes the assigned subnets; without an assignment the own lease by public IP, else the previous subnet if free, else a
+   * Takes the assigned subnets; without an assignment the own lease, else the previous subnet if free, else a
    * random free one. All writes are compare-and-swap; a lost race is tried again.
    * @throws FlanneletteError `out-of-subnets`, `subnet-unassigned`, `lease-conflict`, `store-unreadable`
    */
@@ -128,6 +152,7 @@ export interface LeaseStore {
   /**
    * Reports first the present state, then one item per change (bursts may be merged). Ends when `signal` aborts.
    * Survives outages. A store that assigns subnets reports those of the families of `own`; without it, all.
+   * With `own` the node counts as running for `askHolder`.
    */
   watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews>
   /** Tells the cluster that the node forwards packets. A store without a place for this does nothing. */

@@ -1,7 +1,8 @@
 // A lease in the status document: text and ISO 8601 in place of numbers.
 import { formatIpv6, formatMac, formatPrefix } from '../../../dataplane/index.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
-import { identityInWords, identityOf, type Lease, nameOf, tunnelFor } from '../lease/lease.ts'
+import { hostNameOf } from '../lease/holder.ts'
+import { identityInWords, type Lease, nameOf, tunnelFor } from '../lease/lease.ts'
 import type { HostNames } from '../lease/lease-store.ts'
 
 export interface LeaseStatus {
@@ -45,12 +46,10 @@ export const leaseStatus = memoizeByObject((lease: Lease): LeaseStatus => {
 })
 
 /** The field that names the holder of a lease in a status; no field for a holder without a name. */
-export function nameField(
-  { nodeName, attributes }: Lease,
-  hostNames?: HostNames,
-): Pick<LeaseStatus, 'nodeName' | 'hostName'> {
+export function nameField(lease: Lease, hostNames?: HostNames): Pick<LeaseStatus, 'nodeName' | 'hostName'> {
+  const { nodeName } = lease
   if (nodeName !== undefined) return { nodeName }
-  const hostName = hostNames?.get(identityOf(attributes))
+  const hostName = hostNameOf(lease, hostNames)
   return hostName === undefined ? {} : { hostName }
 }
 

@@ -13,8 +13,16 @@ import { chooseSubnets, reportTakenSubnets, type SubnetChoice } from '../../../m
 import { LEASE_TTL_MS, LeaseConflictError } from '../../../model/lease/allocations.ts'
 import { collide } from '../../../model/lease/diff.ts'
 import { formatLeaseValue, makeLease } from '../../../model/lease/flannel-json.ts'
-import { type Lease, leaseKey, sameSubnet } from '../../../model/lease/lease.ts'
-import type { AcquireRequest, LeaseNews, LeaseStore, StoreOptions } from '../../../model/lease/lease-store.ts'
+import type { Holder } from '../../../model/lease/holder.ts'
+import { identityOf, type Lease, leaseKey, sameSubnet } from '../../../model/lease/lease.ts'
+import type {
+  AcquireRequest,
+  HolderState,
+  HostNames,
+  LeaseNews,
+  LeaseStore,
+  StoreOptions,
+} from '../../../model/lease/lease-store.ts'
 import {
   type ChangeAnswer,
   type EtcdCalls,
@@ -95,6 +103,18 @@ export class EtcdStore implements LeaseStore {
     return this.#names.names
   }
 
+  readHostNames(): Promise<HostNames> {
+    return this.#names.readNames()
+  }
+
+  readHolder(lease: Lease): Promise<Holder | null> {
+    return this.#names.readHolder(lease)
+  }
+
+  askHolder(lease: Lease, signal: AbortSignal): Promise<HolderState> {
+    return this.#names.askHolder(lease, signal)
+  }
+
   async readNetworkConfig(): Promise<string> {
     const { pairs } = await this.#calls.range(this.#configKey)
     return pairs[0]?.value ?? this.#missingConfig()
@@ -156,10 +176,10 @@ export class EtcdStore implements LeaseStore {
     return null
   }
 
-  watch(signal: AbortSignal): AsyncIterable<LeaseNews> {
+  watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews> {
     const { clock, random, hostName } = this.#options
     const news = new LeaseWatch({ calls: this.#calls, keys: this.#keys, clock, random }).run(signal)
-    return hostName === undefined ? news : this.#names.following(news)
+    return hostName === undefined ? news : this.#names.following(news, own)
   }
 
   async publishReady(): Promise<void> {}
@@ -236,7 +256,12 @@ export class EtcdStore implements LeaseStore {
 
   /** @throws FlanneletteError `out-of-subnets` */
   async #choose(request: AcquireRequest, table: LeaseTable): Promise<SubnetChoice> {
-    const choose = (leases: readonly Lease[]) => chooseSubnets(request, leases, table.blocked, this.#options.random)
+    const holders = new Map<Lease, Holder | null>()
+    for (const lease of request.isForeign === undefined ? [] : table.leases) {
+      if (identityOf(lease.attributes) === request.publicIp) holders.set(lease, await this.readHolder(lease))
+    }
+    const withHolders = { ...request, readHolder: (lease: Lease) => holders.get(lease) ?? null }
+    const choose = (leases: readonly Lease[]) => chooseSubnets(withHolders, leases, table.blocked, this.#options.random)
     try {
       return choose(table.leases)
     } catch (error) {

@@ -120,3 +120,8 @@ export function storeError(failures: readonly EtcdFailure[], cause: unknown): Fl
   const message = `etcd refuses access (${all.join('; ')})`
   return new FlanneletteError('store-refused', message, { remedy: decisive.remedy, cause })
 }
+
+/** Returns whether etcd has refused the login, or a key to the user's role. */
+export function isRefusal(error: unknown): boolean {
+  return error instanceof FlanneletteError && error.code === 'store-refused'
+}

@@ -1,92 +1,203 @@
-// The names of hosts in etcd: `<prefix>/names/<public address>`, outside the keys that flanneld reads. A name is written in the
-// transaction of its lease and has the same etcd lease. A role without rights on these keys costs the names and nothing else.
-import { parseIpAddress, type UnderlayAddress } from '../../../../dataplane/index.ts'
-import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
+// The names of hosts in etcd, outside the keys that flanneld reads. `<prefix>/names/<lease key>` has the record of the holder,
+// and `<prefix>/names/<public address>` the name alone, for nodes of version 0.3.0. Both are written in the transaction of their
+// lease and have the same etcd lease. A role without rights on these keys loses no lease by that.
+import { formatPrefix, parseIpAddress, type UnderlayAddress } from '../../../../dataplane/index.ts'
+import { inOneLine } from '../../../base/errors.ts'
 import { isHostName } from '../../../base/host-name.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'
-import { identityInWords, type Lease } from '../../../model/lease/lease.ts'
-import type { HostNames, LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
-import { type Change, type ChangeAnswer, type EtcdCalls, inBytes, type KeyRange, keysUnder } from './calls.ts'
+import { formatSubnetKey, parseSubnetKey } from '../../../model/lease/flannel-json.ts'
+import { formatHolder, type Holder, holdingKey, parseHolder } from '../../../model/lease/holder.ts'
+import { identityInWords, type Lease, type LeaseKey, leaseKey } from '../../../model/lease/lease.ts'
+import type { HolderState, HostNames, LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
+import {
+  type Change,
+  type ChangeAnswer,
+  type EtcdCalls,
+  inBytes,
+  type KeyRange,
+  type KeyValue,
+  keysUnder,
+} from './calls.ts'
+import { isRefusal } from './failure.ts'
+import { addressInLease, answerQuestions, askHolder } from './holder-question.ts'
 
 /**
- * Each of n nodes lists n names, so the pause between two listings is this many milliseconds times n²: etcd then reads at most
- * 5000 names a second, in a network of any size.
+ * Each of n nodes lists all k keys, so the pause between two listings is this many milliseconds times n·k: etcd then reads at
+ * most 5000 keys a second, in a network of any size.
  */
 const REST_PER_PAIR_MS = 0.2
 const RETRY_MS = 30_000
-/** Most names of a listing; above the subnets of any network that a daemon can serve. */
-const MAX_NAMES = 100_000
+/** Most keys of a listing; above two for each subnet of any network that a daemon can serve. */
+const MAX_KEYS = 200_000
+
+/** The key of the record of a lease's holder. */
+export function holderKey(prefix: string, subnets: LeaseKey): string {
+  return keyUnder(prefix, `names/${formatSubnetKey(subnets)}`)
+}
 
 export class NameKeys {
   readonly #calls: EtcdCalls
   readonly #options: StoreOptions
   readonly #prefix: string
   readonly #range: KeyRange
+  readonly #leasePrefix: string
+  readonly #isInvited: boolean
   readonly #loop: Reconciler
   #names: HostNames = new Map()
   #mayWrite = true
+  /** The address in the last lease that this process has written. */
+  #writtenAddress: string | null = null
   #nextListingMs = Number.NEGATIVE_INFINITY
 
-  constructor(prefix: string, calls: EtcdCalls, options: StoreOptions) {
+  /** `isInvited`: the user may write only one lease and its record. */
+  constructor(prefix: string, calls: EtcdCalls, options: StoreOptions, isInvited = false) {
     this.#calls = calls
     this.#options = options
+    this.#isInvited = isInvited
     this.#prefix = keyUnder(prefix, 'names/')
     this.#range = keysUnder(inBytes(this.#prefix))
+    this.#leasePrefix = inBytes(keyUnder(prefix, 'subnets/'))
     const { clock } = options
-    this.#loop = new Reconciler({ clock, check: () => this.#list(), intervalMs: Number.POSITIVE_INFINITY })
+    this.#loop = new Reconciler({ clock, check: () => this.#refresh(), intervalMs: Number.POSITIVE_INFINITY })
   }
 
   get names(): HostNames {
     return this.#names
   }
 
-  /** Passes the news of a watch on, and lists the names in the background after each change of the leases. */
-  async *following(news: AsyncIterable<LeaseNews>): AsyncGenerator<LeaseNews> {
+  /**
+   * Passes the news of a watch on, and lists the names in the background after each change of the leases. While the watch of a
+   * node with the lease `own` lasts, the node answers the question whether it runs.
+   */
+  async *following(news: AsyncIterable<LeaseNews>, own?: Lease): AsyncGenerator<LeaseNews> {
+    const ended = new AbortController()
     let known: number | null = null
-    for await (const item of news) {
-      const revision = item.type === 'snapshot' ? item.revision : null
-      if (revision !== null && revision !== known) this.#loop.kick()
-      known = revision
-      yield item
+    let isAnswering = false
+    try {
+      for await (const item of news) {
+        const revision = item.type === 'snapshot' ? item.revision : null
+        if (revision !== null && revision !== known) this.#loop.kick()
+        if (revision !== null && own !== undefined && !isAnswering) {
+          isAnswering = true
+          void this.#answer(own, ended.signal)
+        }
+        known = revision
+        yield item
+      }
+    } finally {
+      ended.abort()
     }
   }
 
-  /** Commits a change that writes or deletes the own lease, and does the same with the name. */
+  /** Commits a change that writes or deletes the own lease, and does the same with the name keys. */
   async commit(change: Change, own: Lease): Promise<ChangeAnswer> {
-    const { hostName: value, log } = this.#options
-    if (!value || !this.#mayWrite) return this.#calls.commit(change)
-    const key = this.#range.from + identityInWords(own.attributes)
-    const { puts = [], deletes = [] } = change
-    const named = puts[0] ? { puts: [...puts, { ...puts[0], key, value }] } : { deletes: [...deletes, key] }
+    const { hostName, log } = this.#options
+    if (hostName === undefined || !this.#mayWrite) return this.#calls.commit(change)
+    let answer: ChangeAnswer
     try {
-      return await this.#calls.commit({ ...change, ...named })
+      answer = await this.#calls.commit(this.#withNames(change, own))
     } catch (error) {
       if (!isRefusal(error)) throw error
-      const answer = await this.#calls.commit(change)
+      answer = await this.#calls.commit(change)
       this.#mayWrite = false
       log.info('name-unpublished', `peers do not see the name of this host: grant read and write on ${this.#prefix}`)
       return answer
     }
+    if (answer.done) {
+      this.#writtenAddress = identityInWords(own.attributes)
+      await this.#deleteOldName(answer, own)
+    }
+    return answer
+  }
+
+  /** See `LeaseStore.readHolder`. */
+  async readHolder(lease: Lease): Promise<Holder | null> {
+    return (await this.#readRecord(lease))?.holder ?? null
+  }
+
+  /** See `LeaseStore.askHolder`. */
+  async askHolder(lease: Lease, signal: AbortSignal): Promise<HolderState> {
+    const record = await this.#readRecord(lease)
+    if (record === null) return 'unknown'
+    return askHolder(record.pair, record.holder, { calls: this.#calls, clock: this.#options.clock, signal })
+  }
+
+  /** Lists the names now. @throws FlanneletteError of the store */
+  async readNames(): Promise<HostNames> {
+    const { pairs } = await this.#calls.range({ ...this.#range, limit: MAX_KEYS })
+    return this.#namesIn(pairs)
   }
 
   close(): void {
     void this.#loop.stop()
   }
 
-  async #list(): Promise<CheckResult> {
+  #recordKey(lease: Lease): string {
+    return this.#range.from + formatSubnetKey(leaseKey(lease))
+  }
+
+  #ownHolder(address: string): Holder {
+    const { hostName = null, machine = null } = this.#options
+    return { address, name: hostName, machine, isInvited: this.#isInvited, isAsked: false }
+  }
+
+  #withNames(change: Change, own: Lease): Change {
+    const { hostName } = this.#options
+    const { puts = [], deletes = [] } = change
+    const address = identityInWords(own.attributes)
+    const names = hostName && !this.#isInvited ? [{ key: this.#range.from + address, value: hostName }] : []
+    const deletedRecords = deletes.map((key) => this.#range.from + key.slice(this.#leasePrefix.length))
+    const [lease] = puts
+    if (lease === undefined) {
+      return { ...change, deletes: [...deletes, ...deletedRecords, ...names.map(({ key }) => key)] }
+    }
+    const record = { key: this.#recordKey(own), value: formatHolder(this.#ownHolder(address)) }
+    const added = [record, ...names].map((pair) => ({ ...pair, leaseId: lease.leaseId }))
+    return { ...change, puts: [...puts, ...added], deletes: [...deletes, ...deletedRecords] }
+  }
+
+  /** After a move, deletes the name at the old address, unless a host that has that address now has written its own. */
+  async #deleteOldName({ replaced }: ChangeAnswer, own: Lease): Promise<void> {
+    const before = replaced.find(({ key }) => key.startsWith(this.#leasePrefix))
+    if (before === undefined || this.#isInvited) return
+    const address = addressInLease(before)
+    if (address === null || address === identityInWords(own.attributes)) return
+    const range = { from: this.#range.from + address, to: null }
+    const when = [{ ...range, modRevision: before.modRevision }]
+    await this.#calls.commit({ when, deletes: [range.from], readOtherwise: range }).catch((error: unknown) => {
+      this.#options.log.debug('name-left', `the name at the old address ${address} stays: ${inOneLine(error)}`)
+    })
+  }
+
+  async #readRecord(lease: Lease): Promise<{ readonly pair: KeyValue; readonly holder: Holder } | null> {
+    let pair: KeyValue | undefined
+    try {
+      pair = (await this.#calls.range({ from: this.#recordKey(lease), to: null })).pairs[0]
+    } catch (error) {
+      if (!isRefusal(error)) throw error
+      return null // the role has no rights on the names
+    }
+    if (pair === undefined) return null
+    const holder = parseHolder(pair.value)
+    return holder?.address === identityInWords(lease.attributes) ? { pair, holder } : null
+  }
+
+  async #answer(own: Lease, signal: AbortSignal): Promise<void> {
+    if (!this.#mayWrite) return
+    const keys = { leaseKey: this.#leasePrefix + formatSubnetKey(leaseKey(own)), nameKey: this.#recordKey(own) }
+    const holder = () => this.#ownHolder(this.#writtenAddress ?? identityInWords(own.attributes))
+    await answerQuestions({ ...this.#options, ...keys, calls: this.#calls, holder }, signal)
+  }
+
+  async #refresh(): Promise<CheckResult> {
     const { clock, log } = this.#options
     const waitMs = this.#nextListingMs - clock.bootMs()
     if (waitMs > 0) return { retryInMs: waitMs }
     try {
-      const { pairs } = await this.#calls.range({ ...this.#range, limit: MAX_NAMES, isOptional: true })
-      const names = new Map<UnderlayAddress, string>()
-      for (const { key, value } of pairs) {
-        const address = parseIpAddress(key.slice(this.#range.from.length))
-        if (address !== null && isHostName(value)) names.set(address, value)
-      }
-      this.#names = names
-      this.#nextListingMs = clock.bootMs() + REST_PER_PAIR_MS * names.size ** 2
+      const { pairs } = await this.#calls.range({ ...this.#range, limit: MAX_KEYS, isOptional: true })
+      this.#names = this.#namesIn(pairs)
+      this.#nextListingMs = clock.bootMs() + REST_PER_PAIR_MS * this.#names.size * pairs.length
       return 'in-sync'
     } catch (error) {
       log.debug('names-unread', `cannot read the names of peers: ${inOneLine(error)}`)
@@ -94,8 +205,28 @@ export class NameKeys {
       return { retryInMs: RETRY_MS }
     }
   }
-}
 
-function isRefusal(error: unknown): boolean {
-  return error instanceof FlanneletteError && error.code === 'store-refused'
+  #namesIn(pairs: readonly KeyValue[]): HostNames {
+    const names = new Map<UnderlayAddress | string, string>()
+    const holders: Holder[] = []
+    for (const { key, value } of pairs) {
+      const lastPart = key.slice(this.#range.from.length)
+      const address = parseIpAddress(lastPart)
+      if (address !== null) {
+        if (isHostName(value)) names.set(address, value)
+        continue
+      }
+      const subnets = parseSubnetKey(lastPart)
+      const holder = parseHolder(value)
+      if (subnets === null || !holder?.name) continue
+      names.set(holdingKey(formatPrefix(subnets[0]), holder.address), holder.name)
+      holders.push(holder)
+    }
+    // The name that such a holder has written at its address is not that of another lease with this address.
+    for (const holder of holders) {
+      const address = parseIpAddress(holder.address)
+      if (address !== null && names.get(address) === holder.name) names.delete(address)
+    }
+    return names
+  }
 }

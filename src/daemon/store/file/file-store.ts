@@ -3,6 +3,7 @@
 //   DIR/config           the network config, JSON
 //   DIR/subnets/<key>    one lease: flannel's value on the first line, expiry and revision on the second; the expiry on
 //                        the wall clock for operators and other boots, and on the boot clock, valid until a reboot
+//   DIR/holders/<key>    flock(2) while the holder of the lease runs
 //   DIR/revision         revision of the latest change; the next change gets a higher number
 //   DIR/lock             flock(2) around every change
 //
@@ -12,7 +13,7 @@
 import { existsSync, rmSync, statSync } from 'node:fs'
 import { sweepTemporaryFiles, writeFileAtomically } from '../../../base/atomic-file.ts'
 import { makeDirectory } from '../../../base/directories.ts'
-import { FlanneletteError } from '../../../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { LockError, withFileLock } from '../../../base/file-lock.ts'
 import { InputTooLargeError } from '../../../base/input-limits.ts'
 import { ForeignFileError, readOwnFile } from '../../../base/own-file.ts'
@@ -21,10 +22,13 @@ import { shellWord } from '../../../base/text.ts'
 import { readNetworkConfigFile } from '../../../config/config-file.ts'
 import { Allocations, type LeaseChange } from '../../../model/lease/allocations.ts'
 import { leaseFor } from '../../../model/lease/diff.ts'
+import type { Holder } from '../../../model/lease/holder.ts'
 import type { Lease } from '../../../model/lease/lease.ts'
 import { LARGEST_REVISION } from '../../../model/lease/lease-file.ts'
 import type {
   AcquireRequest,
+  HolderState,
+  HostNames,
   LeaseNews,
   LeaseStore,
   StoreOptions,
@@ -32,6 +36,7 @@ import type {
 } from '../../../model/lease/lease-store.ts'
 import { awaitConfig, type PolledSource, watchSnapshots } from '../polling.ts'
 import { watchStoreDirectory } from './directory-watch.ts'
+import { HolderLocks } from './holder-locks.ts'
 import { LeaseFiles } from './lease-files.ts'
 
 /** Longest wait of a change for the lock, in milliseconds; then it fails (retryable). */
@@ -52,6 +57,7 @@ export class FileStore implements LeaseStore {
   readonly #directory: string
   readonly #options: StoreOptions
   readonly #files: LeaseFiles
+  readonly #holders: HolderLocks
 
   constructor(directory: string, options: StoreOptions) {
     this.name = `file:${directory}`
@@ -59,10 +65,25 @@ export class FileStore implements LeaseStore {
     this.#directory = directory
     this.#options = options
     this.#files = new LeaseFiles(`${directory}/subnets`, options.clock)
+    this.#holders = new HolderLocks(directory)
   }
 
   get hostNames(): LeaseStore['hostNames'] {
     return this.#files.hostNames
+  }
+
+  async readHostNames(): Promise<HostNames> {
+    this.#read()
+    return this.#files.hostNames
+  }
+
+  async readHolder(lease: Lease): Promise<Holder | null> {
+    this.#read()
+    return this.#files.holderOf(lease)
+  }
+
+  askHolder(lease: Lease): Promise<HolderState> {
+    return this.#holders.ask(lease).catch((error: unknown) => Promise.reject(this.#asStoreError(error)))
   }
 
   async readNetworkConfig(): Promise<string> {
@@ -89,7 +110,8 @@ export class FileStore implements LeaseStore {
   acquire(request: AcquireRequest): Promise<Lease> {
     const { log, random } = this.#options
     const note = (sentence: string) => log.warn('previous-subnet-unavailable', sentence)
-    return this.#change((allocations) => allocations.acquire(request, random, note))
+    const readHolder = (lease: Lease) => this.#files.holderOf(lease)
+    return this.#change((allocations) => allocations.acquire({ ...request, readHolder }, random, note))
   }
 
   renew(lease: Lease): Promise<Lease> {
@@ -104,7 +126,36 @@ export class FileStore implements LeaseStore {
     return leaseFor(this.#read().allocations.leases(), own)
   }
 
-  watch(signal: AbortSignal): AsyncIterable<LeaseNews> {
+  async *watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews> {
+    let release = () => {}
+    try {
+      for await (const news of this.#watchFiles(signal)) {
+        // The lock is taken again, because its file is removed with a lease that the daemon then writes back.
+        if (own !== undefined && news.type === 'snapshot') release = this.#holdAgain(own, release)
+        yield news
+      }
+    } finally {
+      release()
+    }
+  }
+
+  async publishReady(): Promise<void> {}
+
+  async close(): Promise<void> {}
+
+  /** Returns the function that releases the lock now held. */
+  #holdAgain(own: Lease, release: () => void): () => void {
+    try {
+      const releaseNew = this.#holders.hold(own)
+      release()
+      return releaseNew
+    } catch (error) {
+      this.#options.log.debug('holder-unlocked', `cannot show that this node runs: ${inOneLine(error)}`)
+      return release
+    }
+  }
+
+  #watchFiles(signal: AbortSignal): AsyncIterable<LeaseNews> {
     const { clock } = this.#options
     // The wall time of the next change that no hint reports. What could not be read is tried again soon.
     let dueMs = 0
@@ -118,10 +169,6 @@ export class FileStore implements LeaseStore {
     const source = this.#polled(() => Math.max(POLL_MS, Math.min(dueMs - clock.wallMs(), IDLE_POLL_MS)))
     return watchSnapshots(source, snapshot, signal)
   }
-
-  async publishReady(): Promise<void> {}
-
-  async close(): Promise<void> {}
 
   /** `watchedReadMs` returns the time until the next read for a directory that reports all of its changes. */
   #polled(watchedReadMs: () => number): PolledSource {
@@ -164,9 +211,12 @@ export class FileStore implements LeaseStore {
     const options = { mode: 0o644, durable: true }
     for (const change of changes) {
       const path = `${this.#directory}/subnets/${change.key}`
-      if (change.type === 'put')
-        writeFileAtomically(path, this.#files.format(change.lease, this.#options.hostName), options)
-      else rmSync(path, { force: true })
+      if (change.type === 'put') {
+        writeFileAtomically(path, this.#files.format(change.lease, this.#options), options)
+      } else {
+        rmSync(path, { force: true })
+        this.#holders.remove(change.key)
+      }
     }
   }
 

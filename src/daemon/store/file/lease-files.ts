@@ -5,10 +5,11 @@ import { readdirSync, readFileSync, statSync } from 'node:fs'
 import type { Prefix } from '../../../../dataplane/index.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { fileProblem, readRegularFile } from '../../../base/own-file.ts'
-import { parseSubnetKey } from '../../../model/lease/flannel-json.ts'
-import { identityOf, type Lease } from '../../../model/lease/lease.ts'
+import { formatSubnetKey, parseSubnetKey } from '../../../model/lease/flannel-json.ts'
+import { type Holder, holdingKey } from '../../../model/lease/holder.ts'
+import { identityInWords, type Lease, leaseKey, nameOf } from '../../../model/lease/lease.ts'
 import { type BootExpiry, formatLeaseFile, parseLeaseFile } from '../../../model/lease/lease-file.ts'
-import type { HostNames, UnreadableEntry } from '../../../model/lease/lease-store.ts'
+import type { HostNames, StoreOptions, UnreadableEntry } from '../../../model/lease/lease-store.ts'
 
 interface KnownFile {
   /** Changes whenever the file is written or replaced. */
@@ -16,6 +17,7 @@ interface KnownFile {
   readonly lease: Lease | null
   readonly boot: BootExpiry | null
   readonly hostName?: string
+  readonly machine?: string
   /** Why its present content is not a lease; `null` if it is a lease. */
   readonly problem: string | null
 }
@@ -36,17 +38,31 @@ export class LeaseFiles {
   get hostNames(): HostNames {
     this.#hostNames ??= new Map(
       [...this.#known.values()].flatMap(({ lease, hostName }) =>
-        lease === null || hostName === undefined ? [] : [[identityOf(lease.attributes), hostName] as const],
+        lease === null || hostName === undefined
+          ? []
+          : [[holdingKey(nameOf(lease), identityInWords(lease.attributes)), hostName] as const],
       ),
     )
     return this.#hostNames
   }
 
+  /** What the file of a lease says about its holder, as of the last `read`. */
+  holderOf(lease: Lease): Holder | null {
+    const { hostName = null, machine } = this.#known.get(formatSubnetKey(leaseKey(lease))) ?? {}
+    if (machine === undefined) return null
+    return { address: identityInWords(lease.attributes), name: hostName, machine, isInvited: false, isAsked: false }
+  }
+
   /** The text of a lease's file. */
-  format(lease: Lease, hostName: string | null = null): string {
-    if (lease.expiresAtMs === null) return formatLeaseFile(lease, null, hostName)
+  format(lease: Lease, { hostName, machine }: Pick<StoreOptions, 'hostName' | 'machine'>): string {
+    if (lease.expiresAtMs === null) return formatLeaseFile(lease, null, hostName, machine)
     const lifetimeMs = lease.expiresAtMs - this.#clock.wallMs()
-    return formatLeaseFile(lease, { bootId: this.#bootId, atBootMs: this.#clock.bootMs() + lifetimeMs }, hostName)
+    return formatLeaseFile(
+      lease,
+      { bootId: this.#bootId, atBootMs: this.#clock.bootMs() + lifetimeMs },
+      hostName,
+      machine,
+    )
   }
 
   /**

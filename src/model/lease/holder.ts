@@ -1,0 +1,59 @@
+// What a node publishes about itself beside its lease, whose value stays flannel's (docs/formats.md).
+import { isHostName } from '../../base/host-name.ts'
+import { parseJsonObject } from '../../base/json-object.ts'
+import { identityInWords, identityOf, type Lease, nameOf } from './lease.ts'
+import type { HostNames } from './lease-store.ts'
+
+const HOLDER_VERSION = 1
+
+export interface Holder {
+  /** The address of the lease. A record with another address is left from an earlier holder of the subnet. */
+  readonly address: string
+  readonly name: string | null
+  /** See `readMachineId`. `null` if the host has none. */
+  readonly machine: string | null
+  /** True if the lease is the reservation of an invitation, which no other host may take. */
+  readonly isInvited: boolean
+  /** True from the question of a starting daemon whether the holder runs, until the holder answers. */
+  readonly isAsked: boolean
+}
+
+export function formatHolder({ address, name, machine, isInvited, isAsked }: Holder): string {
+  // JSON leaves out the fields that are undefined.
+  return JSON.stringify({
+    Version: HOLDER_VERSION,
+    Name: name ?? undefined,
+    Address: address,
+    Machine: machine ?? undefined,
+    Invited: isInvited || undefined,
+    Asked: isAsked || undefined,
+  })
+}
+
+/** Returns `null` for other text, and for another version. Unknown fields are ignored. */
+export function parseHolder(text: string): Holder | null {
+  const { Version, Name, Address, Machine, Invited, Asked } = parseJsonObject(text) ?? {}
+  if (Version !== HOLDER_VERSION || typeof Address !== 'string') return null
+  return {
+    address: Address,
+    name: typeof Name === 'string' && isHostName(Name) ? Name : null,
+    machine: typeof Machine === 'string' ? Machine : null,
+    isInvited: Invited === true,
+    isAsked: Asked === true,
+  }
+}
+
+/** Returns true only if both machines are known. */
+export function areOtherMachines(a: string | null | undefined, b: string | null | undefined): boolean {
+  return typeof a === 'string' && typeof b === 'string' && a !== b
+}
+
+/** The key in `HostNames` of the host that holds `subnet` at `address`. */
+export function holdingKey(subnet: string, address: string): string {
+  return `${subnet} ${address}`
+}
+
+export function hostNameOf(lease: Lease, names: HostNames | undefined): string | undefined {
+  const { attributes } = lease
+  return names?.get(holdingKey(nameOf(lease), identityInWords(attributes))) ?? names?.get(identityOf(attributes))
+}

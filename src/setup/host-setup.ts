@@ -255,5 +255,7 @@ export async function serviceFailure(
   report: Report,
 ): Promise<FlanneletteError> {
   for (const line of await services.lastLines(name)) report.note(`${name}: ${maskSecrets(line)}`)
+  const cause = await services.endCause?.(name)
+  if (cause) return setupError(`${services.label(name)} has failed: ${cause.why}`, cause.remedy)
   return setupError(`${services.label(name)} has failed`, 'its log above says why')
 }

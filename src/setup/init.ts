@@ -1,9 +1,11 @@
 // `flannelette init`: makes this host the first node of a network, with an etcd on this host or one of the operator.
+
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { formatAddress, formatPrefix } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { readRegularFile } from '../base/own-file.ts'
+import { shellCommand } from '../base/shell-command.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import { readStoredConfig } from '../daemon/preflight.ts'
 import { attempt, run } from '../host/command.ts'
@@ -54,7 +56,7 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
       const provision = (signal: AbortSignal) =>
         provisionStore({ directory: STORE_DIRECTORY, networkConfig: wanted, signal })
       const store = await setup.awaiting(STORE_SERVICE, provision, () => 'it does not answer')
-      refuseOtherConfig(store.networkConfig, request, 'leave it out, or start anew: flannelette leave --delete-store')
+      refuseOtherConfig(store.networkConfig, request, 'leave it out: the addresses of containers depend on it')
       setup.useStore(store.access)
       if (!isNew) await setup.check(store.networkConfig)
       return { ...(await setup.startNode()), join: { address: store.address, token: store.token, port } }
@@ -145,12 +147,13 @@ async function newConfig({ network, backend = 'vxlan' }: InitRequest, isNew: boo
 function refuseOtherConfig(rawConfig: string, { network, backend }: InitRequest, remedy: string): void {
   const { ipv4, backendType } = parseNetworkConfig(rawConfig)
   const stored = ipv4 === null ? 'no IPv4' : formatPrefix(ipv4.network)
-  const differs = (flag: string, given: string | undefined, has: string) => {
+  const differs = (flag: string, given: string | undefined, has: string, advice = remedy) => {
     if (given !== undefined && given !== has)
-      throw setupError(`the network exists with ${has}, not ${flag} ${given}`, remedy)
+      throw setupError(`the network exists with ${has}, not ${flag} ${given}`, advice)
   }
   differs('--network', network, stored)
-  differs('--backend', backend, backendType)
+  const change = shellCommand('flannelette', 'network', 'set', `Backend.Type=${backend}`)
+  differs('--backend', backend, backendType, `leave it out; to change the backend of all nodes, then run: ${change}`)
 }
 
 interface StorePlan {

@@ -45,7 +45,8 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
     await record?.undo('all', async (change) => (change.kind === 'store' ? undefined : undoChange(change, context)))
     if (deletesStore) await undoChange({ kind: 'store', target: STORE_DIRECTORY }, context)
     else if (hasStore(STORE_DIRECTORY)) {
-      request.report.note(`kept the store in ${STORE_DIRECTORY}: init uses it again, leave --delete-store deletes it`)
+      // The removal of the package runs this command too, so the advice must work without flannelette.
+      request.report.note(`kept the store for a later init; to delete it with its secrets: rm -r ${STORE_DIRECTORY}`)
     }
     return 'left'
   })

@@ -1,4 +1,5 @@
 // The two programs of a host that `init` or `join` has set up, and the interface of what runs them.
+import type { EndCause } from './unit-result.ts'
 
 export const NODE_SERVICE = 'flannelette'
 /** Debian's etcd-server has `etcd.service`, with other ports and data. */
@@ -29,6 +30,8 @@ export interface ServiceManager {
   hasFailed(name: string): Promise<boolean>
   /** Resolves with the last lines that the program has logged since `start`, unless the operator has seen them. */
   lastLines(name: string): Promise<string[]>
+  /** Resolves with why the manager or the kernel has ended the program since `start`; `null` if neither has. */
+  endCause?(name: string): Promise<EndCause | null>
 }
 
 export const MAX_LOG_LINES = 8

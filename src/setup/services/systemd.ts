@@ -1,7 +1,9 @@
 // Runs the services of a host as units of systemd.
+
 import { existsSync } from 'node:fs'
 import { attempt, isInstalled, run } from '../../host/command.ts'
 import { MAX_LOG_LINES, type Service, type ServiceManager } from './service.ts'
+import { type EndCause, endCauseIn } from './unit-result.ts'
 
 /** The test of sd_booted(3). */
 export function hasSystemd(): boolean {
@@ -66,6 +68,14 @@ export class Systemd implements ServiceManager {
     const selection = [`--unit=${this.label(name)}`, `--since=@${this.#since}`, `--lines=${MAX_LOG_LINES}`]
     const { stdout } = await attempt(['journalctl', ...selection, '--output=cat', '--quiet', '--no-pager'])
     return stdout.split('\n').filter(Boolean)
+  }
+
+  /** A restart resets the property `Result`, and the journal may lag behind it, so both are read. */
+  async endCause(name: string): Promise<EndCause | null> {
+    const current = await this.#property(name, 'Result')
+    const selection = [`--unit=${this.label(name)}`, `--since=@${this.#since}`, '--output-fields=UNIT_RESULT']
+    const { stdout } = await attempt(['journalctl', ...selection, '--output=cat', '--quiet', '--no-pager'])
+    return endCauseIn([...stdout.split('\n'), current])
   }
 
   /** Fails for a unit that is not loaded, which has no failure to forget. */

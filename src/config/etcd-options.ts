@@ -20,6 +20,8 @@ export interface EtcdOptions {
   readonly username: string | null
   /** Never part of a message. */
   readonly password: string | null
+  /** Present if this is the store that `init` runs: the role of the node, from which remedies follow. */
+  readonly setupRole?: 'first' | 'joined'
 }
 
 /**

@@ -225,9 +225,13 @@ export class Operations {
 
   #status(report = this.#health.report()): DaemonStatus {
     this.#lastStatus = {
-      ...statusOf(report, { clock: this.#options.clock, watch: this.#watch, health: this.#health }),
+      ...statusOf(report, {
+        clock: this.#options.clock,
+        watch: this.#watch,
+        health: this.#health,
+        setupRole: this.#setupRole,
+      }),
       launch: this.#launch,
-      ...(this.#setupRole !== null && { setupRole: this.#setupRole }),
     }
     return this.#lastStatus
   }

@@ -1,6 +1,7 @@
 // The status of a node, and status.json in the state directory, which `flannelette lab status` reads. The file is checked once
 // a second after a change, less often where that takes long, and rewritten when the status changed. On an idle node the checks
 // wait for a signal. Fields are added, never renamed; `version` is incremented by incompatible changes.
+
 import { formatAddress, formatMac, formatPrefix } from '../../../dataplane/index.ts'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import type { ChangeSignal } from '../../base/change-signal.ts'
@@ -17,6 +18,7 @@ import { stateOf } from '../../model/status/node-state.ts'
 import { noticesOf } from '../../model/status/notices.ts'
 import { peerConditions } from '../../model/status/peer-paths.ts'
 import { PeerWatch } from '../../model/status/peer-watch.ts'
+import type { SetupRole } from '../../model/status/setup-role.ts'
 import { unreadableLeases } from '../../model/status/unreadable-leases.ts'
 import { type LocalNode, type LocalTunnel, localNetworks, networkFor } from '../backend/node.ts'
 import type { NodeReport, StoreReport } from '../node/node-report.ts'
@@ -46,9 +48,13 @@ export interface StatusTools {
   /** Compares traffic with that of the previous status. */
   readonly watch?: PeerWatch
   readonly health?: HealthWatch
+  readonly setupRole?: SetupRole | null
 }
 
-export function statusOf(report: NodeReport, { clock, watch = new PeerWatch(), health }: StatusTools): DaemonStatus {
+export function statusOf(
+  report: NodeReport,
+  { clock, watch = new PeerWatch(), health, setupRole }: StatusTools,
+): DaemonStatus {
   const { backend, node, peers, store, conditions } = report
   const counters = node === null ? {} : backend.counters()
   const status: DaemonStatus = {
@@ -98,7 +104,7 @@ export function statusOf(report: NodeReport, { clock, watch = new PeerWatch(), h
     counters,
   }
   const all = [...conditions, ...peerConditions(backend.paths), ...noticesOf(status)]
-  return { ...status, ...conditionStatuses(all) }
+  return { ...status, ...(setupRole && { setupRole }), ...conditionStatuses(all, setupRole ?? undefined) }
 }
 
 function ownLeaseStatus(

@@ -1,4 +1,5 @@
 // Conditions as entries of the status document: code and data for programs, text for operators; bounded in number.
+
 import {
   aboutOf,
   type Condition,
@@ -9,6 +10,7 @@ import {
   remedyOf,
   severityOf,
 } from './conditions.ts'
+import type { SetupRole } from './setup-role.ts'
 
 /** A daemon of a later version may use codes that this program does not know. */
 export interface ConditionStatus {
@@ -27,7 +29,10 @@ export const MOST_CONDITIONS = 100
 const RANK: Readonly<Record<ConditionSeverity, number>> = { 'not-ready': 3, degraded: 2, notice: 1, normal: 0 }
 
 /** Lists each condition once, by descending severity; `normal` ones are left out. */
-export function conditionStatuses(all: readonly Condition[]): {
+export function conditionStatuses(
+  all: readonly Condition[],
+  role?: SetupRole,
+): {
   readonly conditions: readonly ConditionStatus[]
   readonly moreConditions: number
 } {
@@ -43,7 +48,7 @@ export function conditionStatuses(all: readonly Condition[]): {
       about: aboutOf(one),
       subject,
       message: messageOf(one),
-      remedy: remedyOf(one),
+      remedy: remedyOf(one, role),
       data: { ...data },
     }
   })

@@ -13,6 +13,7 @@ import { POD_CONDITIONS } from './conditions/pods.ts'
 import { ROUTE_CONDITIONS } from './conditions/routes.ts'
 import { STORE_CONDITIONS } from './conditions/store.ts'
 import { WIREGUARD_CONDITIONS } from './conditions/wireguard.ts'
+import type { SetupRole } from './setup-role.ts'
 
 export type { HostUnreadable } from './conditions/host.ts'
 export type { ConditionAbout, ConditionLines, ConditionSeverity }
@@ -57,8 +58,11 @@ export function messageOf({ code, subject, data }: Condition): string {
   return (CONDITIONS[code] as Kind<unknown>).message(data, subject)
 }
 
-export function remedyOf({ code, subject, data }: Condition): string | null {
-  return (CONDITIONS[code] as Kind<unknown>).remedy?.(data, subject) ?? null
+/** @param role given if `init` or `join` has made the node */
+export function remedyOf({ code, subject, data }: Condition, role?: SetupRole): string | null {
+  const { remedy, setupRemedy } = CONDITIONS[code] as Kind<unknown>
+  if (role !== undefined && setupRemedy !== undefined) return setupRemedy(role)
+  return remedy?.(data, subject) ?? null
 }
 
 export function logLinesOf(one: Condition): ConditionLines | null {

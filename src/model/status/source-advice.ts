@@ -3,13 +3,20 @@
 import { shellCommand } from '../../base/shell-command.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { DaemonStatus } from './daemon-status.ts'
+import { PEER_PUBLIC_IP } from './setup-remedies.ts'
+import type { SetupRole } from './setup-role.ts'
 
 type Rejection = Pick<DaemonStatus['offenders'][number], 'outerSource' | 'innerSource' | 'reason'>
 
 const WITHOUT_CHECK =
   'if a port forwarder or NAT in front of this node replaces the source of all peers, as with rootless containers, run this node with --source-check off: then every host that reaches its UDP port can send packets to pods'
 
-export function sourceAdvice({ outerSource, innerSource, reason }: Rejection, peers: DaemonStatus['peers']): string {
+/** @param role given if `init` or `join` has made this node */
+export function sourceAdvice(
+  { outerSource, innerSource, reason }: Rejection,
+  peers: DaemonStatus['peers'],
+  role?: SetupRole,
+): string {
   const owner = peers.find(({ subnet, ipv6Subnet, publicIp, publicIpv6 }) =>
     [subnet, ipv6Subnet, publicIp, publicIpv6].some((one) => one && covers(one, innerSource)),
   )
@@ -20,6 +27,7 @@ export function sourceAdvice({ outerSource, innerSource, reason }: Rejection, pe
     const allow = `${shellCommand('--source-allow', `${innerSource}/${innerSource.includes(':') ? 128 : 32}`)} (or their CIDR)`
     return `if ${outerSource} has this address too, or forwards packets of other hosts, run this node with ${allow}; a route to them through that peer admits them as well`
   }
+  if (role !== undefined) return unknownPeerAdvice(outerSource, owner?.publicIp, role)
   const isIpv6 = outerSource.includes(':')
   const flag = isIpv6 ? '--public-ipv6' : '--public-ip'
   if (owner === undefined) {
@@ -32,4 +40,20 @@ export function sourceAdvice({ outerSource, innerSource, reason }: Rejection, pe
     `else check there with ${shellCommand('flannelette', 'why', innerSource, 'POD_IP')}`,
     `correct the NAT rule or route, or start the peer with ${shellCommand(flag, outerSource, '--iface', own)}`,
   ].join('; ')
+}
+
+/**
+ * In a network of `init` the usual cause is a node that has moved while this one could not reach the store. A flag would pin
+ * the old address, or open the tunnel to every host.
+ * @param leased the address in the lease of the inner source; absent without such a lease
+ */
+function unknownPeerAdvice(outerSource: string, leased: string | undefined, role: SetupRole): string {
+  if (leased === undefined) {
+    return `flannelette nodes lists the nodes; if ${outerSource} was removed, run flannelette leave there; otherwise block it`
+  }
+  const follow =
+    role === 'joined'
+      ? `if the first host has moved from ${leased} to ${outerSource}, run here: ${shellCommand('flannelette', 'join', outerSource)}`
+      : `if ${leased} has moved to ${outerSource}, flannelette status there says why its lease has not followed`
+  return `${follow}; if NAT gives that node the address ${outerSource}: ${PEER_PUBLIC_IP}`
 }

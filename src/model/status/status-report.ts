@@ -62,7 +62,7 @@ function warningsOf(status: DaemonStatus): string[] {
       return pendingSentences(group).map((sentence) => withRemedy(sentence, group.remedy))
     }),
     ...status.peers.flatMap(pathWarnings),
-    ...derived.map((one) => withRemedy(messageOf(one), remedyOf(one))),
+    ...derived.map((one) => withRemedy(messageOf(one), remedyOf(one, status.setupRole))),
   ]
 }
 

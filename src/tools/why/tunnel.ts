@@ -243,7 +243,8 @@ function adviceFor({ stack, engine, simulation, inner, outer, vtep }: Drop): Pic
       const missing = missingLease(stack, inner.source)
       const kernel = "the kernel's VTEP checks no sources, and would accept the packet"
       const rejection = { outerSource: outer!.source, innerSource: inner.source, reason: simulation.dropped }
-      const remedy = missing?.remedy ?? sourceAdvice(rejection, stack.view?.status?.peers ?? [])
+      const remedy =
+        missing?.remedy ?? sourceAdvice(rejection, stack.view?.status?.peers ?? [], stack.view?.status?.setupRole)
       return { remedy, notes: [...(missing?.notes ?? lastChange(stack, inner.source)), kernel] }
     }
     default:

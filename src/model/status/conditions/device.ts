@@ -1,4 +1,5 @@
 // Conditions of the device, the engine and the underlay.
+import { repeatedSetup } from '../setup-remedies.ts'
 import { type ConditionLines, deleteUnneededRoute, kind, type NoData } from './kind.ts'
 
 const awaitAddress = () => 'the daemon resumes when the address returns or another becomes usable: ip address show'
@@ -87,6 +88,7 @@ export const DEVICE_CONDITIONS = {
     example: [UNDERLAY.address, { flag: '--public-ip' }],
     message: ({ flag }, address) => `${address} is pinned by ${flag}: the daemon does not switch to another address`,
     remedy: ({ flag }) => `restart the daemon with another ${flag}`,
+    setupRemedy: (role) => `name the new address: ${repeatedSetup(role, '--public-ip ADDRESS')}, or --iface NAME`,
     log: (_data, _subject, message) => ({ begins: ['underlay-fixed', message], ends: null }),
   }),
   'underlay-vrf-changed': kind({

@@ -1,6 +1,8 @@
 // The form of a row in the table of conditions, and what several rows share.
+
 import type { LogLevel } from '../../../base/log-line.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
+import type { SetupRole } from '../setup-role.ts'
 
 /**
  * `not-ready`: packets of pods do not go where they should. `degraded`: packets are forwarded, but the node needs
@@ -47,6 +49,8 @@ export interface Kind<Data> {
   readonly message: (data: Data, subject: string) => string
   /** What to do or to type, as a clause; absent where the message says it, or nothing is to be done. */
   readonly remedy?: (data: Data, subject: string) => string | null
+  /** Replaces `remedy` on a node that `init` or `join` has made. */
+  readonly setupRemedy?: (role: SetupRole) => string
   /** Absent if the code that raises the condition logs it, or if it follows from other conditions. */
   readonly log?: (data: NoInfer<Data>, subject: string, message: string) => ConditionLines
 }

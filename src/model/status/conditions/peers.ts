@@ -2,6 +2,7 @@
 
 import { shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
+import { REMOVE_NODE } from '../setup-remedies.ts'
 import { type ConditionLines, deleteLease, deleteUnneededRoute, kind, type NoData, type Route } from './kind.ts'
 
 const retried = () => 'the daemon tries again by itself; its log shows each change'
@@ -151,6 +152,7 @@ export const PEER_CONDITIONS = {
     example: [SUBNET, { gateway: '10.244.2.0', holder: '10.244.2.0/23' }],
     message: ({ gateway, holder }) => `its gateway address ${gateway} is also used by ${holder}`,
     remedy: deleteLease,
+    setupRemedy: () => REMOVE_NODE,
     log: pendingPeer,
   }),
   'extension-command-running': kind({

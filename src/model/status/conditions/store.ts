@@ -1,5 +1,7 @@
 // Conditions of the store and the leases.
+
 import { withRemedy } from '../../../base/errors.ts'
+import { REMOVE_NODE } from '../setup-remedies.ts'
 import { type ConditionLines, deleteLease, type Failed, kind, type NoData } from './kind.ts'
 
 const NO_ETCD = {
@@ -103,6 +105,7 @@ export const STORE_CONDITIONS = {
     example: ['10.244.1.0/24', { rival: '192.0.2.3' }],
     message: ({ rival }, subnet) => `${rival} claims addresses of ${subnet}, the subnet of this node`,
     remedy: deleteLease,
+    setupRemedy: () => REMOVE_NODE,
   }),
   'leases-conflict': kind({
     severity: 'notice',
@@ -114,6 +117,7 @@ export const STORE_CONDITIONS = {
     message: ({ count, example }) =>
       count === 1 ? `leases conflict: ${example}` : `${count} pairs of leases conflict, such as ${example}`,
     remedy: deleteLease,
+    setupRemedy: () => REMOVE_NODE,
   }),
   'leases-unreadable': kind({
     severity: 'notice',

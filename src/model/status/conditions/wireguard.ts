@@ -1,5 +1,7 @@
 // Conditions of the backend `wireguard`.
+
 import { pluralize } from '../../../base/text.ts'
+import { PEER_PUBLIC_IP } from '../setup-remedies.ts'
 import { type ConditionLines, type Failed, kind } from './kind.ts'
 
 const SUBNET = '10.244.2.0/24'
@@ -48,6 +50,7 @@ export const WIREGUARD_CONDITIONS = {
     example: [SUBNET, { cause: 'its lease has no public IPv6 address' }],
     message: ({ cause }) => `${cause}, and no handshake of the peer has arrived`,
     remedy: () => 'give that node an address that this one reaches, with --iface, --public-ip or --public-ipv6',
+    setupRemedy: () => `give that node an address that this one reaches: ${PEER_PUBLIC_IP}`,
     log: pendingPeer,
   }),
 }

@@ -12,6 +12,8 @@ import { commandsOf } from '../../../model/status/launch.ts'
 import { localStoreNote } from '../../../model/status/local-store.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
+import { PEER_PUBLIC_IP, REMOVE_NODE } from '../../../model/status/setup-remedies.ts'
+import type { SetupRole } from '../../../model/status/setup-role.ts'
 import { sourceAdvice } from '../../../model/status/source-advice.ts'
 import { endInWords, isForwarding, stateInWords } from '../../../model/status/status-line.ts'
 import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
@@ -281,8 +283,8 @@ function shortened(found: readonly Finding[]): readonly Finding[] {
   return [...found.slice(0, MOST_SHOWN), warning(`and ${rest} more of this kind`, 'flannelette status -o wide')]
 }
 
-function warningOf(one: Condition): Finding {
-  return warning(messageOf(one), remedyOf(one) ?? '')
+function warningOf(one: Condition, role?: SetupRole): Finding {
+  return warning(messageOf(one), remedyOf(one, role) ?? '')
 }
 
 function peers({ view }: Facts): Finding[] {
@@ -293,10 +295,11 @@ function peers({ view }: Facts): Finding[] {
     const owner = publicIp === '0.0.0.0' ? 'with its owner' : `on ${publicIp}`
     const message = `peer ${holderName(peer)} (${subnet}) is not used: ${reason}: ${detail}`
     if (reason === 'own-key') return warning(message, SHARED_KEY_REMEDY)
+    if (status.setupRole !== undefined) return warning(message, `run flannelette doctor ${owner}; ${REMOVE_NODE}`)
     return warning(message, `correct it ${owner}, or delete its ${storeTermsOf(peer).entry}`)
   })
   const conflicts = status.conflicts.map((example) =>
-    warningOf(condition('leases-conflict', '', { count: 1, example })),
+    warningOf(condition('leases-conflict', '', { count: 1, example }), status.setupRole),
   )
   const pending = condition('peers-pending', '', { count: status.pendingPeers })
   const otherVnis = status.peers.flatMap((peer) => vniNotice(peer, status) ?? [])
@@ -313,7 +316,7 @@ function peers({ view }: Facts): Finding[] {
 
 function rejectedSources({ view }: Facts): Finding[] {
   if (view.status === null || !view.alive) return []
-  const { offenders: list, dataplane, peers } = view.status
+  const { offenders: list, dataplane, peers, setupRole } = view.status
   if (dataplane === 'kernel') {
     const isIpip = view.status.node?.port === 0
     const message = `the kernel dataplane checks no source: any host that reaches ${isIpip ? 'it by IP protocol 4' : 'its UDP port'} can send packets to pods`
@@ -322,7 +325,7 @@ function rejectedSources({ view }: Facts): Finding[] {
   if (list.length === 0) return [ok('the source check has rejected no packets recently')]
   return list.slice(0, 3).map(({ outerSource, innerSource, reason, packets, lastSeen }) => {
     const message = `${pluralize(packets, 'packet')} from ${outerSource} (inner source ${innerSource}) ${packets === 1 ? 'was' : 'were'} rejected: ${reason}, last ${lastSeen}`
-    return warning(message, sourceAdvice({ outerSource, innerSource, reason }, peers))
+    return warning(message, sourceAdvice({ outerSource, innerSource, reason }, peers, setupRole))
   })
 }
 
@@ -338,7 +341,10 @@ function duplicateIdentity(facts: Facts): Finding[] {
   // WireGuard knows its peers by their keys, so several may be behind one address.
   const addresses = status.wireguard ? [] : all.map(({ publicIp, subnet }) => [publicIp, subnet] as const)
   const sameAddress = duplicates(addresses).map(([address, subnets]) => {
-    const remedy = `delete the one that ${address} does not use; two nodes behind one address need --public-ip each`
+    const remedy =
+      status.setupRole === undefined
+        ? `delete the one that ${address} does not use; two nodes behind one address need --public-ip each`
+        : `${REMOVE_NODE}; a second node behind one NAT needs another address: ${PEER_PUBLIC_IP}`
     return error(`the public address ${address} has the leases ${subnets.join(' and ')}`, remedy)
   })
   const found = [...sameMac, ...sameAddress, ...macTaken(facts)]

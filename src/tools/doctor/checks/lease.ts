@@ -3,12 +3,14 @@
 import { containsPrefix, formatPrefix, samePrefix } from '../../../../dataplane/index.ts'
 import { nameOperand, pathOperand, shellCommand } from '../../../base/shell-command.ts'
 import { formatSpan, sanitize } from '../../../base/text.ts'
+import { DEFAULT_ENVIRONMENT_FILE } from '../../../config/flag-table.ts'
 import { optionOf } from '../../../model/instances/daemon-arguments.ts'
 import { parseDotenv, parseSubnetFile } from '../../../model/state/subnet-file.ts'
 import { messageOf } from '../../../model/status/conditions.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
 import type { LeaseStatus } from '../../../model/status/lease-status.ts'
+import { repeatedSetup } from '../../../model/status/setup-remedies.ts'
 import { outageInWords } from '../../../model/status/status-line.ts'
 import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
 import { unreadableCondition } from '../../../model/status/unreadable-leases.ts'
@@ -69,17 +71,22 @@ function lease(facts: Facts): Finding[] {
   return [...found, judgeExpiry(own, facts.now)]
 }
 
-function judgePublicIp(facts: Facts, { node, dataplane }: DaemonStatus, lease: LeaseStatus): Finding[] {
+function judgePublicIp(facts: Facts, { node, dataplane, setupRole }: DaemonStatus, lease: LeaseStatus): Finding[] {
   const { publicIp } = lease
   const terms = storeTermsOf(lease)
   if (node === null || publicIp === node.underlayAddress || !facts.links.readable) return []
   if (!hasAddress(facts, publicIp)) {
     const message = `peers send to ${publicIp}, which is not an address of this host (the socket has ${node.underlayAddress})`
-    return [note(message, `this is correct behind NAT; otherwise ${terms.unsetPublicIp}`)]
+    const correction =
+      setupRole === undefined
+        ? terms.unsetPublicIp
+        : `remove FLANNELETTE_PUBLIC_IP from ${DEFAULT_ENVIRONMENT_FILE}, then: ${repeatedSetup(setupRole)}`
+    return [note(message, `this is correct behind NAT; otherwise ${correction}`)]
   }
   // The kernel's VTEP receives on all addresses.
   if (dataplane !== 'userspace') return []
   const message = `peers send to ${publicIp}, an address of this host, but the socket has ${node.underlayAddress}`
+  if (setupRole !== undefined) return [error(message, repeatedSetup(setupRole, shellCommand('--iface', publicIp)))]
   return [error(message, `select that address with ${terms.selectAddress(publicIp)}, and restart the daemon`)]
 }
 
@@ -171,11 +178,11 @@ function judgeSubnetFile({ view, subnetFilePath: path }: Facts, text: string): F
 function unreadableLeases({ view }: Facts): Finding[] {
   const { status } = view
   if (status?.unreadableLeases === undefined || !view.alive) return []
-  const { unreadableLeases: summary, store } = status
+  const { unreadableLeases: summary } = status
   const found = unreadableCondition(summary)
   if (found === null) return [ok('all leases in the store can be read')]
   const message = `${messageOf(found)}; its node is unreachable, unless its lease was read before`
-  return [warning(message, inspectionAdvice(store, summary.examples[0]!.key))]
+  return [warning(message, inspectionAdvice(status, summary.examples[0]!.key))]
 }
 
 /**
@@ -185,7 +192,8 @@ function unreadableLeases({ view }: Facts): Finding[] {
 const PLAIN_KEY = /^[\w./:&-]+$/
 
 /** `-w fields` escapes characters that a terminal would interpret, as cat -v does. */
-function inspectionAdvice({ name, client = 'etcdctl' }: DaemonStatus['store'], key: string): string {
+function inspectionAdvice({ store, setupRole }: DaemonStatus, key: string): string {
+  const { name, client = 'etcdctl' } = store
   const isPlain = PLAIN_KEY.test(key)
   if (client === 'kubectl') {
     return `look at it: ${shellCommand('kubectl', 'describe', isPlain ? key : 'nodes')}; the daemon of a Node writes its annotations again`
@@ -193,6 +201,17 @@ function inspectionAdvice({ name, client = 'etcdctl' }: DaemonStatus['store'], k
   const owner = 'restart the daemon that owns the lease, or delete the lease if no node owns it'
   if (name.startsWith('file:'))
     return `look at it${isPlain ? `: ${shellCommand('cat', '-v', pathOperand(key))}` : ' with cat -v'}; ${owner}`
+  if (setupRole === 'first' || setupRole === 'joined') {
+    // The password of a node is not one that its operator knows, and an invited node may delete nothing.
+    const get = shellCommand(
+      'etcdctl',
+      'get',
+      '-w',
+      'fields',
+      ...(isPlain ? nameOperand(key) : ['--prefix', 'PREFIX/subnets/']),
+    )
+    return `look at it on the first host: . /var/lib/flannelette-etcd/etcdctl.env && ${get}; the daemon that owns the lease writes it again after a restart`
+  }
   // The daemon has printed `client` as a command.
   const etcdctl = (...words: string[]) => `${client} ${shellCommand(...words)}`
   if (!isPlain) return `look at it: ${etcdctl('get', '-w', 'fields', '--prefix', 'PREFIX/subnets/')}; ${owner}`

@@ -1,4 +1,5 @@
 // Checks of the interface below the tunnel: sizes, offloads, the UDP port, and filters on the host.
+
 import { formatAddress } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
@@ -8,6 +9,8 @@ import { chooseUnderlay } from '../../../host/underlay/choice.ts'
 import { isLoopback, isPort } from '../../../host/underlay/topology.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
+import { repeatedSetup } from '../../../model/status/setup-remedies.ts'
+import type { SetupRole } from '../../../model/status/setup-role.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import { type Check, type Facts, type PortSocket, readableLinks, tunnelPort } from '../facts.ts'
 import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
@@ -33,7 +36,7 @@ type Node = NonNullable<DaemonStatus['node']>
 function underlayInterface({ view, links, routes, start }: Facts): Finding[] {
   if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
   const node = view.status?.node ?? null
-  if (node !== null) return [judgeUnderlayInterface(node, links.value)]
+  if (node !== null) return [judgeUnderlayInterface(node, links.value, view.status?.setupRole)]
   const chosen = start?.underlay
   if (chosen)
     return [ok(`the underlay would be ${chosen.interface} (${chosen.addresses.join(', ')}, by ${chosen.how})`)]
@@ -54,11 +57,13 @@ function likelyUnderlay(links: readonly LinkInfo[], routes: Facts['routes']['ipv
   }
 }
 
-function judgeUnderlayInterface(node: Node, links: readonly LinkInfo[]): Finding {
+function judgeUnderlayInterface(node: Node, links: readonly LinkInfo[], role: SetupRole | undefined): Finding {
   const { underlayInterface: name, underlayAddress, ipv6Device } = node
   const link = links.find(({ ifname }) => ifname === name)
   if (link === undefined) {
-    return error(`the underlay interface ${name} is gone`, 'restore it, or restart with another --iface')
+    const another =
+      role === undefined ? 'restart with another --iface' : `choose another: ${repeatedSetup(role, '--iface NAME')}`
+    return error(`the underlay interface ${name} is gone`, `restore it, or ${another}`)
   }
   if (!link.flags.includes('UP'))
     return error(

@@ -1,0 +1,43 @@
+// Remedies for a node that `init` or `join` has made. Its operator has set no flag of the store, and the node's login may
+// change little in etcd, so these remedies name commands of flannelette.
+import type { SetupRole } from './setup-role.ts'
+
+/** Why the store that `init` runs does not serve a node. */
+export type StoreFault = 'unreachable' | 'login' | 'certificate' | 'no-leader' | 'full'
+
+const STORE_STATUS = 'systemctl status flannelette-etcd'
+const REPEAT_INIT = 'flannelette init restores what is missing'
+const NO_LEADER = `start more than half of the members, which flannelette nodes lists: ${STORE_STATUS} on each`
+const FULL =
+  'on the first host load /var/lib/flannelette-etcd/etcdctl.env, compact and defragment the store, then: etcdctl alarm disarm'
+
+export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record<StoreFault, string>>>> = {
+  first: {
+    unreachable: `check the store of this host: ${STORE_STATUS}; ${REPEAT_INIT}`,
+    login: REPEAT_INIT,
+    certificate: `check the clock of this host; ${REPEAT_INIT}`,
+    'no-leader': NO_LEADER,
+    full: FULL,
+  },
+  joined: {
+    unreachable: `if the first host has a new address, run flannelette join ADDRESS with it; else check there: ${STORE_STATUS}`,
+    login:
+      'the login of this host has ended: run flannelette invite NAME on the first host, and here the command that it prints; or flannelette leave',
+    certificate:
+      'check the clock of this host; if the first host has a new address, run flannelette join ADDRESS with it',
+    'no-leader': NO_LEADER,
+    full: FULL,
+  },
+}
+
+export const REMOVE_NODE =
+  'flannelette nodes shows which node does not answer; if it is gone for good, free its lease on the first host: flannelette remove-node NAME'
+
+/** Returns the command that changes an option of the node, and keeps its subnet. */
+export function repeatedSetup(role: SetupRole, flag = ''): string {
+  const command = { first: 'init', joined: 'join', external: 'init --etcd-endpoints URLS' }[role]
+  return `flannelette ${command} ${flag}`.trimEnd()
+}
+
+/** For another node, whose role is not known. */
+export const PEER_PUBLIC_IP = 'flannelette join --public-ip ADDRESS there, on the first host with init in place of join'

@@ -16,6 +16,7 @@ import { OwnInstance } from '../model/instances/own-instance.ts'
 import { REGISTRY_DIRECTORY, sweepRegistry } from '../model/instances/registry.ts'
 import { type LeaseStore, withDeadline } from '../model/lease/lease-store.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
+import { knownMembers } from '../model/state/store-members.ts'
 import { LAB_HOST_VARIABLE } from '../model/status/launch.ts'
 import { withAutoWorkers } from './auto-workers.ts'
 import type { ProcessContext } from './create-agent.ts'
@@ -175,7 +176,7 @@ export async function openStore(options: RunOptions, log: Log, clock: Clock): Pr
   if (store === 'etcd') {
     // Its client is large: other daemons do not load it.
     const { openEtcdStore } = await import('./store/etcd/etcd-store.ts')
-    return openEtcdStore(etcd, tools)
+    return openEtcdStore(etcd, tools, knownMembers(options.stateDirectory))
   }
   if (kubernetes !== null) {
     const { openKubernetesStore } = await import('./store/kubernetes/kubernetes-store.ts')

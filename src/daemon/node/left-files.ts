@@ -14,7 +14,13 @@ import type { StaleEntries } from '../../host/stale-entries.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import { publicKeyOf } from '../../model/lease/wireguard-lease.ts'
 import { CHANGE_FILE } from '../../model/state/change-record.ts'
-import { API_SOCKET, CLOUD_ROUTE_FILE, STATUS_FILE, WEB_URL_FILE } from '../../model/state/file-names.ts'
+import {
+  API_SOCKET,
+  CLOUD_ROUTE_FILE,
+  STATUS_FILE,
+  STORE_MEMBERS_FILE,
+  WEB_URL_FILE,
+} from '../../model/state/file-names.ts'
 import { publishedFiles } from '../../model/state/published-subnet.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { readSubnetFile } from '../../model/state/subnet-file.ts'
@@ -56,7 +62,7 @@ export interface LeftFile {
 
 /** Files of a state directory that only a running daemon needs. */
 const RUNTIME_FILES = [CLOUD_ROUTE_FILE, WEB_URL_FILE, STATUS_FILE, API_SOCKET, 'lock']
-const PERSISTED_FILES = ['mac', 'mac-v6', 'lease.json', 'leases.json', CHANGE_FILE, JOURNAL_FILE]
+const PERSISTED_FILES = ['mac', 'mac-v6', 'lease.json', 'leases.json', STORE_MEMBERS_FILE, CHANGE_FILE, JOURNAL_FILE]
 
 /** Returns the files that exist, in the order of their removal. Changes nothing. */
 export async function findLeftFiles(paths: NodePaths, host: HostEvidence): Promise<LeftFile[]> {

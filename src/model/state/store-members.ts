@@ -7,6 +7,7 @@ import { parseJsonObject } from '../../base/json-object.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { parseEndpoints } from '../../config/etcd-options.ts'
 import { STORE_MEMBERS_FILE } from './file-names.ts'
+import { readSetupRole } from './setup-record.ts'
 
 /** A member's ID follows, as etcdctl writes it. */
 export const MEMBER_KEY_PREFIX = '/flannelette/members/'
@@ -87,6 +88,12 @@ export class KnownMembers {
       return ''
     }
   }
+}
+
+/** Returns `undefined` unless the node with this state directory uses the store of `init`. */
+export function knownMembers(stateDirectory: string): KnownMembers | undefined {
+  const role = readSetupRole(stateDirectory)
+  return role === 'first' || role === 'joined' ? new KnownMembers(stateDirectory) : undefined
 }
 
 /** Returns the address or name in a URL, without brackets. */

@@ -27,6 +27,9 @@ import { type EtcdFailure, failureOf, storeError } from './failure.ts'
 export class EtcdConnection implements EtcdCalls {
   readonly #options: EtcdOptions
   readonly #log: Log
+  readonly #listEndpoints: () => readonly string[]
+  /** The list as it was at the last connect. */
+  #endpoints: readonly string[]
   /** The endpoints that have answered a call. */
   readonly #answered = new Set<string>()
   readonly #closing = new AbortController()
@@ -34,8 +37,13 @@ export class EtcdConnection implements EtcdCalls {
   #link: EtcdClient | null = null
   #withAuth = true
 
-  /** @throws FlanneletteError `usage` when a TLS file cannot be read */
-  constructor(options: EtcdOptions, log: Log) {
+  /**
+   * @param listEndpoints called before each connect, for a cluster whose members change
+   * @throws FlanneletteError `usage` when a TLS file cannot be read
+   */
+  constructor(options: EtcdOptions, log: Log, listEndpoints = () => options.endpoints) {
+    this.#listEndpoints = listEndpoints
+    this.#endpoints = listEndpoints()
     this.#options = options
     this.#log = log
     if (options.endpoints[0]?.startsWith('https:')) readTlsMaterial(options)
@@ -126,7 +134,7 @@ export class EtcdConnection implements EtcdCalls {
   async #call<T>(perform: (client: Etcd3) => Promise<T>): Promise<T> {
     const failures: EtcdFailure[] = []
     // A single endpoint is tried twice: its connection may have died unnoticed.
-    let left = Math.max(2, this.#options.endpoints.length)
+    let left = Math.max(2, this.#endpoints.length)
     for (;;) {
       const link = await this.#current()
       try {
@@ -159,12 +167,13 @@ export class EtcdConnection implements EtcdCalls {
   async #current(): Promise<EtcdClient> {
     const { EtcdClient } = await import('./client.ts')
     if (this.#closing.signal.aborted) throw new FlanneletteError('interrupted', 'the connection to etcd is closed')
+    if (this.#link === null) this.#endpoints = this.#listEndpoints()
     this.#link ??= new EtcdClient(this.#endpoint, this.#withAuth ? this.#options : { ...this.#options, username: null })
     return this.#link
   }
 
   get #endpoint(): string {
-    return this.#options.endpoints[this.#index % this.#options.endpoints.length]!
+    return this.#endpoints[this.#index % this.#endpoints.length]!
   }
 
   /** The next call uses another endpoint, and in any case another connection. */

@@ -23,6 +23,7 @@ import type {
   LeaseStore,
   StoreOptions,
 } from '../../../model/lease/lease-store.ts'
+import type { KnownMembers } from '../../../model/state/store-members.ts'
 import {
   type ChangeAnswer,
   type EtcdCalls,
@@ -35,6 +36,7 @@ import {
 import { EtcdConnection } from './connection.ts'
 import { LeaseKeys, LeaseTable } from './lease-table.ts'
 import { LeaseWatch } from './lease-watch.ts'
+import { learningMembers } from './member-list.ts'
 import { NameKeys } from './name-keys.ts'
 import { WatchSession } from './watch-session.ts'
 
@@ -60,9 +62,13 @@ interface Written {
   readonly answer: ChangeAnswer
 }
 
-/** @throws FlanneletteError `usage` when a TLS file cannot be read */
-export function openEtcdStore(etcd: EtcdOptions, options: StoreOptions): LeaseStore {
-  return new EtcdStore(etcd, new EtcdConnection(etcd, options.log), options)
+/**
+ * @param members the members of a store of `init`, which the node uses besides its endpoints
+ * @throws FlanneletteError `usage` when a TLS file cannot be read
+ */
+export function openEtcdStore(etcd: EtcdOptions, options: StoreOptions, members?: KnownMembers): LeaseStore {
+  const listEndpoints = () => members?.endpoints(etcd.endpoints) ?? etcd.endpoints
+  return new EtcdStore(etcd, new EtcdConnection(etcd, options.log, listEndpoints), options, members)
 }
 
 /** `etcd:http://10.0.0.1:2379,http://10.0.0.2:2379/coreos.com/network`, in whatever order the endpoints are given. */
@@ -81,15 +87,17 @@ export class EtcdStore implements LeaseStore {
   readonly #configKey: KeyRange
   readonly #calls: EtcdCalls
   readonly #options: StoreOptions
+  readonly #members: KnownMembers | undefined
   readonly #keys: LeaseKeys
   readonly #names: NameKeys
   /** The etcd lease of the last write of this process: it outlives a key that another program deletes. */
   #lastLeaseId: string | null = null
 
-  constructor(etcd: EtcdOptions, calls: EtcdCalls, options: StoreOptions) {
+  constructor(etcd: EtcdOptions, calls: EtcdCalls, options: StoreOptions, members?: KnownMembers) {
     const { endpoints, prefix } = etcd
     this.name = storeName(endpoints, prefix)
-    this.locations = endpoints.map((endpoint) => storeName([endpoint], prefix))
+    this.#members = members
+    this.locations = [...endpoints, ...(members?.read().former ?? [])].map((endpoint) => storeName([endpoint], prefix))
     this.client = etcdctlCommand(etcd)
     this.#etcd = etcd
     this.#configKey = { from: inBytes(keyUnder(prefix, 'config')), to: null }
@@ -178,7 +186,8 @@ export class EtcdStore implements LeaseStore {
 
   watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews> {
     const { clock, random, hostName } = this.#options
-    const news = new LeaseWatch({ calls: this.#calls, keys: this.#keys, clock, random }).run(signal)
+    const leases = new LeaseWatch({ calls: this.#calls, keys: this.#keys, clock, random }).run(signal)
+    const news = this.#members ? learningMembers(leases, this.#calls, this.#members, this.#options) : leases
     return hostName === undefined ? news : this.#names.following(news, own)
   }
 

@@ -1,10 +1,12 @@
 // `flannelette join`: makes this host a node of the network that `init` has started.
+
 import { usageError } from '../../base/errors.ts'
 import { joinNetwork } from '../../setup/join.ts'
 import { readToken } from '../../setup/store/token.ts'
 import { CliCommand } from '../usage/command.ts'
 import type { Writers } from '../usage/result.ts'
 import { addNewNodeFlags, finishSetup, type NewNodeFlags, setupRequestOf } from './new-node.ts'
+import { tunnelEnding } from './tunnel-ending.ts'
 
 interface Flags extends NewNodeFlags {
   readonly token?: string
@@ -29,7 +31,12 @@ export function joinCommand(writers: Writers): CliCommand {
       const server = address === undefined ? null : { address, token: readToken(flags, process.env) }
       delete process.env.FLANNELETTE_TOKEN
       const request = setupRequestOf(flags, writers)
-      await finishSetup(await joinNetwork(request, server), request, writers, { command: 'join', form: flags.output })
+      const node = await joinNetwork(request, server)
+      await finishSetup(node, request, writers, {
+        command: 'join',
+        form: flags.output,
+        ...(await tunnelEnding(node, request)),
+      })
     },
   )
 }

@@ -61,14 +61,17 @@ interface Ending {
   /** Further fields of the result, and further text. */
   readonly data?: Readonly<Record<string, unknown>>
   readonly text?: string
+  /** True if no packet passes the tunnel, although the daemon is ready. */
+  readonly isCutOff?: boolean
 }
 
 /** Prints the result. In the foreground it then runs the services until they are stopped. */
 export async function finishSetup(node: ReadyNode, { report, signal }: Request, { out }: Writers, ending: Ending) {
-  const { command, form, data, text = '' } = ending
+  const { command, form, data, text = '', isCutOff = false } = ending
   const { changes, warnings } = report
   const result = { ...summaryOf(node), changes, warnings, ...data }
-  const state = `is ready: it has ${result.subnet} of ${result.network} (${result.backend}), at ${result.publicIp}.`
+  const verdict = isCutOff ? 'runs, but no packet passes its tunnel' : 'is ready'
+  const state = `${verdict}: it has ${result.subnet} of ${result.network} (${result.backend}), at ${result.publicIp}.`
   const sentence =
     changes.length > 0 ? `This node ${state}` : `Nothing was changed. This node exists already and ${state}`
   out(resultText(form, result, paragraph(sentence, terminalOf(process.stdout)) + text))

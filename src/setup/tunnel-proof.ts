@@ -1,0 +1,123 @@
+// Proves after `join` that a packet passes through the tunnel. A node is ready without that: it has only talked to the store.
+import { containsAddress, parseIpAddress, parseIpPrefix } from '../../dataplane/index.ts'
+import { inOneLine, withRemedy } from '../base/errors.ts'
+import { shellCommand } from '../base/shell-command.ts'
+import { type RouteInfo, showJson } from '../host/ip.ts'
+import { tunnelTransport } from '../host/tunnel-transport.ts'
+import type { DaemonStatus, PeerStatus } from '../model/status/daemon-status.ts'
+import { addressAndName } from '../model/status/node-names.ts'
+import type { NodeView } from '../tools/doctor/node-view.ts'
+import { type Path, type PathOrigin, pathsTo } from '../tools/doctor/path.ts'
+import { checkPaths } from '../tools/doctor/ping/check-paths.ts'
+import type { StepResult } from '../tools/doctor/ping/outcome.ts'
+import { networkProbes, type Probes, readPathOrigin } from '../tools/doctor/ping/probes.ts'
+
+export interface TunnelProof {
+  /** `unproven`: the backend has no tunnel, or the probe could not be sent. */
+  readonly outcome: 'passes' | 'fails' | 'no-peer' | 'unproven'
+  /** The peer that has answered, else the first one that was tried. */
+  readonly peer: string | null
+  /** With its remedy; `null` if a packet passes or there is no peer. */
+  readonly cause: string | null
+}
+
+/** Peers that are probed at the same time. One that is switched off must not look like a fault of this host. */
+const MAX_PEERS = 3
+/** Each unanswered round takes a second. The peer must first read the new lease, and WireGuard repeats a lost handshake after 5 s. */
+const MAX_ROUNDS = 12
+
+/** Addresses that NAT usually hides: RFC 1918 and RFC 6598. */
+const HIDDEN_PREFIXES = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10'].map(
+  (text) => parseIpPrefix(text)!,
+)
+
+export interface ProofTools {
+  readonly local: PathOrigin
+  readonly probes: Probes
+  /** Resolves with the router by which this host reaches an address; `null` on the same link. */
+  readonly gatewayTo: (address: string) => Promise<string | null>
+  readonly signal: AbortSignal
+}
+
+/** Never rejects: the host has joined, whatever the probe finds. */
+export async function proveTunnel(
+  status: DaemonStatus,
+  stateDirectory: string,
+  signal: AbortSignal,
+): Promise<TunnelProof> {
+  const view = { stateDirectory, status, statusProblem: null, alive: true, peers: status.peers }
+  try {
+    const local = await readPathOrigin(status)
+    if (local === null || status.node?.device === '')
+      return { outcome: 'unproven', peer: null, cause: 'the backend has no tunnel' }
+    return await probePeers(view, { local, probes: networkProbes(view), gatewayTo, signal })
+  } catch (error) {
+    return { outcome: 'unproven', peer: null, cause: inOneLine(error) }
+  }
+}
+
+export async function probePeers(
+  view: NodeView & { readonly status: DaemonStatus },
+  tools: ProofTools,
+): Promise<TunnelProof> {
+  const { peers, store } = view.status
+  // A host of the store has just answered, so it is up.
+  const runsStore = ({ publicIp }: PeerStatus) => Number(store.name.includes(`/${publicIp}:`))
+  const chosen = peers.toSorted((first, second) => runsStore(second) - runsStore(first)).slice(0, MAX_PEERS)
+  const [first] = chosen
+  if (first === undefined) return { outcome: 'no-peer', peer: null, cause: null }
+  for (let round = 0; round < MAX_ROUNDS; round++) {
+    const answers = await Promise.all(chosen.map((peer) => isAnswering(peer, tools)))
+    const answering = chosen.find((_, index) => answers[index])
+    if (answering !== undefined) return { outcome: 'passes', peer: addressAndName(answering), cause: null }
+    tools.signal.throwIfAborted()
+  }
+  const cause = await findCause(first, view, tools)
+  return { outcome: cause === null ? 'passes' : 'fails', peer: addressAndName(first), cause }
+}
+
+/** Resolves with whether the peer answers in every family. */
+async function isAnswering(peer: PeerStatus, { local, probes, signal }: ProofTools): Promise<boolean> {
+  const ask = ({ answeringIp }: Path) => probes.echo(answeringIp, { count: 1, signal })
+  const results = await Promise.all(pathsTo(peer, local).map(ask))
+  return results.every(({ received }) => received > 0)
+}
+
+/** Takes the steps of `flannelette ping` up to the first that fails; resolves with `null` if the tunnel works now. */
+async function findCause(peer: PeerStatus, view: NodeView, tools: ProofTools): Promise<string | null> {
+  const { local, probes, signal } = tools
+  let failed: StepResult | undefined
+  for await (const step of checkPaths({ kind: 'peer', lease: peer }, view, { count: 2, local, probes, signal })) {
+    if (step.name === 'sizes') break
+    if (step.verdict === 'bad') failed ??= step
+  }
+  if (failed === undefined) return null
+  const isExplained = failed.name !== 'vtep' || failed.obstacle !== undefined || failed.next?.startsWith('on this host')
+  if (isExplained || local.isWireguard) return withRemedy(failed.text, failed.next)
+  return silenceCause(peer, view, tools)
+}
+
+/** The peer's host is up and no rule of this host is in the way. NAT and a firewall look the same from here. */
+async function silenceCause({ publicIp }: PeerStatus, { status }: NodeView, tools: ProofTools): Promise<string> {
+  const transport = tunnelTransport(tools.local.port).name
+  const firewall = `a firewall on that host or on the way drops ${transport}; run there: flannelette doctor`
+  const gateway = await tools.gatewayTo(publicIp)
+  const own = status?.lease?.publicIp ?? ''
+  if (gateway === null) return firewall
+  if (own !== status?.node?.underlayAddress)
+    return `NAT does not forward ${transport} from ${own} to this host, or ${firewall}`
+  const nat =
+    `this host is behind NAT at or beyond ${gateway}, so that peers cannot send to its address ${own}; ` +
+    `run on the first host: ${shellCommand('flannelette', 'network', 'set', 'Backend.Type=wireguard')}; ` +
+    `or forward ${transport} to this host, and repeat join with the --public-ip of the NAT`
+  return isHidden(own) ? `probably ${nat}. Without NAT, ${firewall}` : `${firewall}; or ${nat}`
+}
+
+function isHidden(address: string): boolean {
+  return HIDDEN_PREFIXES.some((prefix) => containsAddress(prefix, parseIpAddress(address) ?? 0))
+}
+
+async function gatewayTo(address: string): Promise<string | null> {
+  const [route] = await showJson<RouteInfo>('ip', ['route', 'get', address])
+  return route?.gateway ?? null
+}

@@ -1,0 +1,54 @@
+// The probe after `join`: whom it asks, and the cause that it names.
+import { expect, test } from 'vitest'
+import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
+import { probePeers } from '../../../src/setup/tunnel-proof.ts'
+import { LOCAL, type Network, probesOf } from '../../support/commands/described-network.ts'
+import { peer, status } from '../../support/commands/doctor-facts.ts'
+
+const HOST_ONLY = { answers: ['192.0.2.2'] }
+
+function proof(network: Network, { own = '192.0.2.1', gateway = null as string | null, peers = [peer(2)] } = {}) {
+  const usual = status()
+  const node = { ...usual.node!, underlayAddress: own }
+  const joined: DaemonStatus = { ...usual, node, lease: { ...usual.lease!, publicIp: own }, peers }
+  const view = { stateDirectory: '/state', status: joined, statusProblem: null, alive: true, peers }
+  const { signal } = new AbortController()
+  return probePeers(view, { local: LOCAL, probes: probesOf(network), gatewayTo: async () => gateway, signal })
+}
+
+test('one peer that answers is enough, and without a peer there is nothing to prove', async () => {
+  const oneIsOff = await proof({ answers: ['10.244.3.0'] }, { peers: [peer(2), peer(3)] })
+  expect(oneIsOff).toEqual({ outcome: 'passes', peer: '192.0.2.3', cause: null })
+  expect((await proof(HOST_ONLY, { peers: [] })).outcome).toBe('no-peer')
+})
+
+test.each([
+  [
+    'a private address behind a router',
+    '192.168.1.5',
+    '192.168.1.1',
+    /^probably this host is behind NAT.*Backend\.Type=wireguard/,
+  ],
+  [
+    'a public address behind a router',
+    '203.0.113.5',
+    '203.0.113.1',
+    /^a firewall .* UDP port 8472.*; or this host is behind NAT/,
+  ],
+  ['the same link', '192.168.1.5', null, /^a firewall .* UDP port 8472; run there: flannelette doctor$/],
+])('the cause of a silent tunnel with %s', async (_, own, gateway, cause) => {
+  expect(await proof(HOST_ONLY, { own, gateway })).toMatchObject({
+    outcome: 'fails',
+    cause: expect.stringMatching(cause),
+  })
+})
+
+test.each<[string, Network, RegExp]>([
+  ['a rule of this host', { ...HOST_ONLY, rules: ['*filter', ':INPUT DROP [0:0]', 'COMMIT'] }, /on this host/],
+  ['a peer without a daemon', { ...HOST_ONLY, refused: true }, /no program listens there/],
+  ['a peer that is off', { answers: [] }, /check that 192\.0\.2\.2 is up/],
+])('%s is named in place of NAT', async (_, network, named) => {
+  const { cause } = await proof(network, { own: '192.168.1.5', gateway: '192.168.1.1' })
+  expect(cause).toMatch(named)
+  expect(cause).not.toContain('NAT')
+})

@@ -57,6 +57,9 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<PodmanSet
   const changes: string[] = []
   const before = present && describeNetwork(present)
   const wanted = describeShare(share.subnets, share.mtuBytes)
+  // Containers that keep the network from getting a new MTU still need its rules after a boot.
+  const hasOtherMtu = before !== wanted && holdsAlready(rulesFile(host.stateDirectory), rules)
+  if (hasOtherMtu) await run(['nft', '-f', '-'], { input: rules })
   if (before !== null && before !== wanted)
     changes.push(await removeNetwork(`has ${before}, and this node needs ${wanted}`))
   const file = rulesFile(host.stateDirectory)

@@ -10,7 +10,7 @@ const COMMAND_STARTS = [
   "nft '?(?:add|insert|delete|list|monitor) ",
   '(?:etcdctl|systemctl|modprobe|apt-get) ',
   'uci (?:set|add_list|commit) |ufw (?:route|prepend|allow) ',
-  'flannelette (?:run|status|ping|trace|doctor|why|history|explain|cleanup|config|lab)\\b',
+  'flannelette (?:run|status|ping|trace|doctor|why|history|explain|cleanup|config|network|lab)\\b',
 ]
 /** The escaped quote stands between the two quoted parts of a word such as `'it'\''s'`. */
 const QUOTED = `\\\\'|'[^']*'|"[^"]*"`

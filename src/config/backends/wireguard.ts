@@ -22,6 +22,9 @@ const DEFAULT_PORTS = { ipv4: 51820, ipv6: 51821 } as const
 /** WireGuard keeps the interval in 16 bits. */
 const MAX_KEEPALIVE_SECONDS = 65535
 
+/** What `init` and `network set` write: the interval that wg(8) recommends for a peer behind NAT. */
+export const DEFAULT_KEEPALIVE_SECONDS = 25
+
 /** 32 zero bytes, which WireGuard takes for "no key". */
 export const ZERO_KEY = `${'A'.repeat(43)}=`
 

@@ -27,6 +27,8 @@ export interface SessionStatus {
   readonly publicKey: string
   /** Address and port that the device sends to: those of the lease, or the source of the peer's last message. */
   readonly endpoint: string | null
+  /** Where the peer was last heard from, if that is not the endpoint of its lease. It stays while the peer is silent. */
+  readonly heardFrom?: string
   /** ISO 8601; `null` for never. */
   readonly lastHandshake: string | null
   /** Bytes of WireGuard's messages, with handshakes and keepalives. */

@@ -8,7 +8,7 @@ import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import type { SessionStatus } from '../../model/status/wireguard-status.ts'
 import type { PeerView } from './node-view.ts'
 import { encapsulationOf } from './tunnel-kind.ts'
-import { endpointOf, sessionOn } from './wireguard-session.ts'
+import { endpointOf, natEndpointOf, sessionOn } from './wireguard-session.ts'
 
 /** This node's side of a tunnel. */
 export interface TunnelDevice {
@@ -62,6 +62,8 @@ export interface Path {
   readonly publicIp: string
   /** True if that address belongs to a NAT, which passes only the tunnel's own datagrams. Default: false. */
   readonly isBehindNat?: boolean
+  /** Where the peer was last heard from, if that is an address of a NAT. */
+  readonly natEndpoint?: string | undefined
   /** Present with WireGuard, once the device has the peer. */
   readonly session?: SessionStatus
   /** The address that answers along this path: the VTEP, or the host itself. */
@@ -173,7 +175,8 @@ function sessionOf(peer: PeerView, { device }: TunnelDevice): Partial<Path> {
   const session = sessionOn(peer, device)
   const endpoint = endpointOf(peer, session)
   if (session === undefined || endpoint === null) return {}
-  return { session, publicIp: endpoint.address, port: endpoint.port, isBehindNat: endpoint.isBehindNat }
+  const { address: publicIp, port, isBehindNat } = endpoint
+  return { session, publicIp, port, isBehindNat, natEndpoint: natEndpointOf(peer, session) }
 }
 
 /** How packets reach a subnet of a peer, according to the daemon. */

@@ -1,6 +1,9 @@
 // What the session of a WireGuard device with a peer says about the path to it, for `doctor`, `ping` and `why`.
+
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import { DEFAULT_KEEPALIVE_SECONDS } from '../../config/backends/wireguard.ts'
+import { withNetworkSet } from '../../config/network-set-advice.ts'
 import type { SessionStatus } from '../../model/status/wireguard-status.ts'
 import type { PeerView } from './node-view.ts'
 
@@ -24,14 +27,35 @@ export function endpointOf({ publicIp, publicIpv6 }: PeerView, session?: Session
   return { address, port: Number(port), isBehindNat: address !== publicIp && address !== publicIpv6 }
 }
 
-/** WireGuard answers no message that it cannot verify, so these causes look the same from here. The likeliest is first. */
-export function silenceCauses(port: number): string[] {
-  return [
+/** Returns the endpoint from which the peer was last heard, if its lease does not have that address; else `undefined`. */
+export function natEndpointOf(peer: PeerView, session?: SessionStatus): string | undefined {
+  if (session === undefined) return undefined
+  const endpoint = session.heardFrom ?? session.endpoint
+  return endpoint !== null && endpointOf(peer, { ...session, endpoint })?.isBehindNat ? endpoint : undefined
+}
+
+export const KEEPALIVE_ADVICE = withNetworkSet(
+  `set Backend.PersistentKeepaliveInterval to ${DEFAULT_KEEPALIVE_SECONDS}`,
+  `Backend.PersistentKeepaliveInterval=${DEFAULT_KEEPALIVE_SECONDS}`,
+)
+
+export function natCause(natEndpoint: string): string {
+  const evidence = `it was heard from ${natEndpoint}, which is not the address of its lease`
+  return `the peer is behind NAT, which forgets it when it is idle (${evidence}): ${KEEPALIVE_ADVICE}`
+}
+
+/**
+ * WireGuard answers no message that it cannot verify, so these causes look the same from here. The likeliest is first.
+ * @param natEndpoint the result of {@link natEndpointOf}
+ */
+export function silenceCauses(port: number, natEndpoint?: string): string[] {
+  const causes = [
     `a firewall on the path: ${shellCommand('tcpdump', '-ni', 'any', 'udp', 'port', port)} there shows nothing`,
     'one node does not have the present key of the other: both must reach the store; compare flannelette status -o json',
     'the nodes have started with different values of Backend.PSK: restart the daemon that reports config-changed',
-    'the peer is behind NAT and has not sent first: set Backend.PersistentKeepaliveInterval to 25',
   ]
+  if (natEndpoint !== undefined) return [natCause(natEndpoint), ...causes]
+  return [...causes, `the peer is behind NAT and has not sent first: ${KEEPALIVE_ADVICE}`]
 }
 
 /** Returns a clause on the last handshake, with its time. */

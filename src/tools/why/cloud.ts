@@ -1,4 +1,5 @@
 // What a node with `aws-vpc` or `gce` knows against a packet that it gives to the cloud. Only the daemon reads the cloud.
+import { withNetworkSet } from '../../config/network-set-advice.ts'
 import type { PeerView } from '../doctor/node-view.ts'
 import type { Course } from './course.ts'
 import { isInOwnSubnet } from './leases.ts'
@@ -15,7 +16,7 @@ export function checkCloudRoutes(course: Course, { stack, packet }: Departure, h
   const advice = (remedy?: string | null) => (remedy ? { remedy } : {})
   if (holder !== undefined && packet.family === 'ipv6') {
     record.mayStop('the daemons write no IPv6 routes into the cloud', {
-      remedy: 'add them, or use Backend.Type "vxlan"',
+      remedy: withNetworkSet('add them, or use Backend.Type "vxlan"', 'Backend.Type=vxlan'),
     })
     return
   }

@@ -11,6 +11,7 @@ import type { WireguardStatus } from '../../model/status/wireguard-status.ts'
 import {
   endpointOf,
   handshakeInWords,
+  natEndpointOf,
   type PeerEndpoint,
   sessionOn,
   silenceCauses,
@@ -119,7 +120,8 @@ async function findPeer(course: Course, { stack, link }: Departure, address: str
   }
   record.pass(`${address} is among the allowed IPs of the peer at ${session.endpoint}`)
   if (isSilent(peer)) {
-    const details = { notes: silenceCauses(endpoint.port), remedy: shellCommand('flannelette', 'ping', peer.publicIp) }
+    const notes = silenceCauses(endpoint.port, natEndpointOf(peer, session))
+    const details = { notes, remedy: shellCommand('flannelette', 'ping', peer.publicIp) }
     course.at(stack.name, 'handshake').mayStop(`the peer does not answer: ${handshakeInWords(session)}`, details)
   }
   // WireGuard's socket has no address: the route to the endpoint chooses the source.

@@ -22,6 +22,8 @@ interface KnownPeer {
   /** What the device was last brought to. */
   readonly wanted: WantedPeer
   readonly history: SessionHistory
+  /** The source of the peer's last message, if that is not the endpoint of its lease. */
+  readonly heardFrom: string | null
 }
 
 export class PeerTable {
@@ -57,9 +59,11 @@ export class PeerTable {
     for (const [publicKey, wanted] of peers) {
       const peer = present.get(publicKey)
       if (peer === undefined) continue
-      const history = this.#known.get(publicKey)?.history
+      const before = this.#known.get(publicKey)
+      const heardFrom = sourceOf(peer, wanted, before)
+      const history = before?.history
       history?.update(peer, now)
-      known.set(publicKey, { wanted, history: history ?? new SessionHistory(peer, now) })
+      known.set(publicKey, { wanted, history: history ?? new SessionHistory(peer, now), heardFrom })
       if (peer.endpoint !== null) continue
       const data = { cause: wanted.obstacle }
       pending.push(...wanted.subnets.map((subnet) => condition('wireguard-endpoint-missing', subnet, data)))
@@ -77,7 +81,8 @@ export class PeerTable {
     const { publicKey } = known.wanted
     const lastHandshake = isoOrNull(handshakeWallMs || null)
     const status = { device: this.#device, publicKey, endpoint, lastHandshake, sentBytes, receivedBytes }
-    return { status, state: known.history.state }
+    const { heardFrom } = known
+    return { status: heardFrom === null ? status : { ...status, heardFrom }, state: known.history.state }
   }
 
   #changesOf(wanted: WantedPeer, peer: DevicePeer | undefined, contactsAll: boolean): PeerSettings[] {
@@ -108,4 +113,11 @@ export class PeerTable {
     const isLost = isSilent(history) && !history.hasSession && peer.handshakeWallMs === history.peer.handshakeWallMs
     return isLost ? endpoint : null
   }
+}
+
+/** The endpoint of a silent peer goes back to that of its lease, which says nothing about where the peer was heard from. */
+function sourceOf(peer: DevicePeer, { endpoint }: WantedPeer, before: KnownPeer | undefined): string | null {
+  if (peer.handshakeWallMs > 0 && peer.endpoint !== endpoint) return peer.endpoint
+  if (before === undefined || before.wanted.endpoint !== endpoint) return null
+  return peer.receivedBytes > before.history.peer.receivedBytes ? null : before.heardFrom
 }

@@ -1,6 +1,8 @@
 // Conditions of the backends `aws-vpc` and `gce`: of the node's route in the cloud, and of calls to the cloud's API.
+
 import { withRemedy } from '../../../base/errors.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
+import { withNetworkSet } from '../../../config/network-set-advice.ts'
 import { type Caused, type Failed, type Kind, kind, type NoData } from './kind.ts'
 
 const SUBNET = '10.244.1.0/24'
@@ -96,7 +98,10 @@ export const CLOUD_CONDITIONS = {
     example: [TABLE, { cause: 'RouteLimitExceeded: The maximum number of routes has been reached' }],
     message: ({ cause }, table) => `the quota of routes is reached in ${table} (${cause})`,
     remedy: () =>
-      'ask the cloud for a higher quota, or move the cluster to Backend.Type "vxlan", which needs no routes',
+      withNetworkSet(
+        'ask the cloud for a higher quota, or move the cluster to Backend.Type "vxlan", which needs no routes',
+        'Backend.Type=vxlan',
+      ),
   }),
   'cloud-call-refused': logged<Caused>('cloud-call-refused', (call) => `${call} is no longer refused`, {
     severity: 'degraded',
@@ -129,7 +134,11 @@ export const CLOUD_CONDITIONS = {
     severity: 'degraded',
     example: [TABLE, {}],
     message: (_, table) => `the VPC of this node has no route table ${table}`,
-    remedy: () => 'correct Backend.RouteTableID in the network config, and restart the daemon',
+    remedy: () =>
+      withNetworkSet(
+        'correct Backend.RouteTableID in the network config, and restart the daemon',
+        'Backend.RouteTableID=ID',
+      ),
   }),
   'cloud-throttled': logged<NoData>('cloud-throttled', (service) => `${service} no longer throttles`, {
     severity: 'notice',

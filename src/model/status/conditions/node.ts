@@ -35,7 +35,8 @@ export const NODE_CONDITIONS = {
     about: 'node',
     example: ['node', { cause: 'UDP 192.0.2.1:4789 is in use by another program or by a kernel vxlan device' }],
     message: ({ cause }) => `a change has failed, and the node uses the settings that last worked: ${cause}`,
-    remedy: () => 'undo the change, or remove the cause and restart the daemon (in a rollout: delete the new pod)',
+    remedy: () =>
+      'undo the change (with etcd: flannelette network undo), or remove the cause and restart the daemon (in a rollout: delete the new pod)',
   }),
   'workers-restarted': kind({
     severity: 'notice',

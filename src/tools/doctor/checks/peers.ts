@@ -1,6 +1,7 @@
 // The checks of the answers to `doctor --peers`: one finding for each problem, however many peers have it.
 
 import { shellCommand } from '../../../base/shell-command.ts'
+import { withNetworkSet } from '../../../config/network-set-advice.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
@@ -8,7 +9,7 @@ import { error, type Finding, note, oneForAllPeers, type PeerFinding, warning } 
 import type { PathOrigin, TunnelDevice } from '../path.ts'
 import type { MatrixRow, TunnelRow } from '../ping/peer-matrix.ts'
 import { DIRECTION_ADVICE, holeAdvice, sizeRange } from '../ping/sizes.ts'
-import { silenceCauses } from '../wireguard-session.ts'
+import { natCause, silenceCauses } from '../wireguard-session.ts'
 
 export const PEER_CHECKS: readonly Check[] = [
   { id: 'peer-matrix', judge: peerMatrix },
@@ -71,14 +72,21 @@ function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin): F
     ]
   }
   if (isGone(row)) {
-    const remedy = `check that it is up: ${shellCommand('flannelette', 'ping', publicIp)}`
+    const isDown = `check that it is up: ${shellCommand('flannelette', 'ping', publicIp)}`
+    const remedy = row.natEndpoint === undefined ? isDown : `${natCause(row.natEndpoint)}; otherwise ${isDown}`
     return [{ ...error(`${name} answers neither ICMP nor through the tunnel`, remedy), causes: PATH_CHECKS }]
   }
   if (row.vtepMs === null) {
     const port = tunnel.port ?? local.port
     const finding = silentTunnel('error', `${name} answers ICMP, but not through the tunnel`, port, publicIp)
     if (!local.isWireguard) return [finding]
-    return [{ ...finding, remedy: shellCommand('flannelette', 'ping', publicIp), guesses: silenceCauses(port) }]
+    return [
+      {
+        ...finding,
+        remedy: shellCommand('flannelette', 'ping', publicIp),
+        guesses: silenceCauses(port, row.natEndpoint),
+      },
+    ]
   }
   if (!row.whole) return [judgeSmallPath(row, name, tunnel, local)]
   if (!row.fragmented) {
@@ -114,7 +122,10 @@ export function silentTunnel(severity: 'error' | 'warning', message: string, por
   const guesses = [
     `a firewall on the path: ${shellCommand('tcpdump', '-ni', 'any', ...tunnelTransport(port).capture)} there shows nothing`,
     port === 0
-      ? 'a cloud or a NAT that passes only TCP, UDP and ICMP: use the backend vxlan there'
+      ? withNetworkSet(
+          'a cloud or a NAT that passes only TCP, UDP and ICMP: use the backend vxlan there',
+          'Backend.Type=vxlan',
+        )
       : `a hypervisor that takes UDP ${port}: only plain bytes arrive (echo x | ${shellCommand('nc', '-u', peer, port)})`,
     'NAT: flannelette why POD_IP PEER_POD_IP on both nodes',
   ]

@@ -2,6 +2,7 @@
 
 import { shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
+import { withNetworkSet } from '../../../config/network-set-advice.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { WireguardDeviceStatus } from '../../../model/status/wireguard-status.ts'
 import { PATH_CHECKS } from '../explain.ts'
@@ -9,7 +10,7 @@ import { type Check, type Facts, type PortSocket, readableLinks } from '../facts
 import { error, type Finding, note, ok, oneForAllPeers, type PeerFinding, unreadable, warning } from '../finding.ts'
 import type { PeerView } from '../node-view.ts'
 import { tunnelPorts } from '../tunnel-kind.ts'
-import { endpointOf, handshakeInWords, silenceCauses } from '../wireguard-session.ts'
+import { endpointOf, handshakeInWords, KEEPALIVE_ADVICE, natEndpointOf, silenceCauses } from '../wireguard-session.ts'
 
 const needsTunnel = ['wireguard'] as const
 
@@ -93,7 +94,8 @@ function holdersOf({ holders }: PortSocket): string {
 }
 
 function otherPort(port: number): string {
-  return `choose another Backend.ListenPort or ListenPortV6, or find the holder: ${shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)}; wg show`
+  const holder = `find the holder: ${shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)}; wg show`
+  return withNetworkSet(`${holder}; or choose another Backend.ListenPort or ListenPortV6`, 'Backend.ListenPort=PORT')
 }
 
 function handshakes({ view: { status, peers, alive } }: Facts): Finding[] {
@@ -117,10 +119,18 @@ function judgeSessions(peer: PeerView, keepaliveSeconds: number): PeerFinding[] 
   if (isSilent(peer)) {
     const message = `${name} does not answer at ${session.endpoint}: ${handshakeInWords(session)}`
     const finding = warning(message, `flannelette doctor on ${peer.publicIp} checks its firewall and its device`)
-    return [{ key: 'silent', peer: peer.publicIp, finding: { ...finding, guesses: silenceCauses(endpoint.port) } }]
+    const natEndpoint = natEndpointOf(peer, session)
+    const guesses = silenceCauses(endpoint.port, natEndpoint)
+    return [
+      {
+        key: natEndpoint === undefined ? 'silent' : 'silent behind NAT',
+        peer: peer.publicIp,
+        finding: { ...finding, guesses },
+      },
+    ]
   }
   if (!endpoint.isBehindNat || keepaliveSeconds > 0) return []
   const message = `${name} sends from ${session.endpoint}, as from behind NAT, which forgets an idle peer`
-  const finding = note(message, 'set Backend.PersistentKeepaliveInterval to 25, and restart the daemons')
+  const finding = note(message, KEEPALIVE_ADVICE)
   return [{ key: 'nat', peer: peer.publicIp, finding }]
 }

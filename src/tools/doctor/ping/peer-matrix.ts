@@ -23,6 +23,8 @@ export interface TunnelRow {
   readonly fragmented: boolean
   /** The largest size that passes if the full size does not; absent if it does, or if no packet passes the tunnel. */
   readonly sizes?: LargestPacket
+  /** Where a peer of WireGuard was last heard from, if that is an address of a NAT. */
+  readonly natEndpoint?: string
 }
 
 export interface MatrixRow extends TunnelRow {
@@ -70,6 +72,7 @@ async function askTunnel(path: Path, ask: Ask, probes: Probes): Promise<TunnelRo
     underlayMs: underlay.echoes.averageMs,
     vtepMs: tunnel.averageMs,
     whole: passes,
+    ...(path.natEndpoint !== undefined && { natEndpoint: path.natEndpoint }),
     ...(sizes === null || passes ? {} : { sizes }),
     fragmented: fragments !== null && fragments.received > 0,
   }

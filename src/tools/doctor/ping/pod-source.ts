@@ -1,7 +1,9 @@
 // Finds an underlay that passes only a host's own source address, as clouds and many hypervisors do. Along a direct
 // route the hosts then reach each other, and their pods do not. The probes go to the peer's subnet, because this host
 // would masquerade a packet from a pod's address to the peer's own.
+
 import { formatAddress } from '../../../../dataplane/index.ts'
+import { withNetworkSet } from '../../../config/network-set-advice.ts'
 import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import type { NodeView } from '../node-view.ts'
 import { type Path, type PathOrigin, probedPaths, subnetOf } from '../path.ts'
@@ -86,10 +88,11 @@ export function droppedSourceText({ path, source }: PodSourceProbe): string {
 /** Names the filter, and its two cures. */
 export function sourceFilterAdvice({ tunnel }: Path): string {
   const useTunnel = tunnel.device === '' ? 'set Backend.Type to "vxlan"' : 'turn Backend.DirectRouting off'
+  const assignment = tunnel.device === '' ? 'Backend.Type=vxlan' : 'Backend.DirectRouting=false'
   return (
     "the underlay may pass only a host's own source address, as clouds and hypervisors do: " +
     'turn that filter off for all nodes (AWS: the source/destination check; GCE: set canIpForward; OpenStack: port security), ' +
-    `or ${useTunnel} and restart all daemons`
+    withNetworkSet(`or ${useTunnel} and restart all daemons`, assignment)
   )
 }
 

@@ -3,6 +3,7 @@
 // virtual links (veth, bridges) pass such a batch whatever the size of its segments.
 
 import { shellCommand } from '../../../base/shell-command.ts'
+import { withNetworkSet } from '../../../config/network-set-advice.ts'
 import { leastUnderlayBytes, type Path, type PathOrigin, type TunnelDevice } from '../path.ts'
 import { type Outcome, outcome } from './outcome.ts'
 
@@ -92,7 +93,11 @@ export function judgeTunnelSizes(
         : ''
     const text = `${holeText(inTunnel, expected)}; expected ${expected} (${needed})${safe}`
     if (tooLarge) {
-      return outcome('bad', text, `set Backend.MTU to ${whole} or leave it out, then restart the daemons`)
+      return outcome(
+        'bad',
+        text,
+        withNetworkSet(`set Backend.MTU to ${whole} or leave it out, then restart the daemons`, 'Backend.MTU='),
+      )
     }
     if (local.outerDf === 'set' && largest > 0 && largest === inTunnel.namedBytes) {
       const next = smallPathAdvice(tunnel, local, largest + overheadBytes)
@@ -109,7 +114,7 @@ export function judgeTunnelSizes(
   const text = `${expected} passes, ${limit}; underlay ${underlay === null ? 'not proven' : `passes ${path ?? 'nothing large'}`}`
   if (tooLarge) {
     const next = `each packet of ${expected} is fragmented into two: set Backend.MTU to ${whole} or leave it out`
-    return outcome('warning', text, next)
+    return outcome('warning', text, withNetworkSet(next, 'Backend.MTU='))
   }
   if (isPathSmaller) {
     const where = tunnel.underlayFamily === 'ipv6' ? 'before they leave' : 'on the path'
@@ -155,8 +160,12 @@ export function mtuSetting({ isPlainUdp }: Pick<PathOrigin, 'isPlainUdp'>): stri
 /** The remedy if larger packets are lost silently. `largest`: the largest pod packet that passes, in bytes. */
 export function holeAdvice(tunnel: TunnelDevice, local: PathOrigin, largest: number): string {
   const passes = largest + tunnel.overheadBytes
-  const set = passes < leastUnderlayBytes(local) ? '' : `, or else set ${mtuSetting(local)} to ${passes} on all nodes`
-  return `the underlay seems to pass ${passes}: find what drops larger ${local.isIpip ? 'packets' : 'UDP'}${set}${icmpAdvice(tunnel, local)}`
+  const find = `the underlay seems to pass ${passes}: find what drops larger ${local.isIpip ? 'packets' : 'UDP'}`
+  if (passes < leastUnderlayBytes(local)) return find + icmpAdvice(tunnel, local)
+  return (
+    withMtuCommand(`${find}, or else set ${mtuSetting(local)} to ${passes} on all nodes`, local, passes) +
+    icmpAdvice(tunnel, local)
+  )
 }
 
 /** `limit`: the largest packet that the underlay passes, in bytes. */
@@ -164,7 +173,12 @@ function smallPathAdvice({ overheadBytes }: TunnelDevice, local: PathOrigin, lim
   const least = leastUnderlayBytes(local)
   const takes = `the path passes ${limit} of ${local.underlayMtuBytes} bytes`
   if (limit < least) return `${takes}, and packets of pods need ${least} there: raise the MTU of the path`
-  return `${takes}: set ${mtuSetting(local)} to ${limit} (overlay ${limit - overheadBytes}) on all nodes, or raise the MTU of the path`
+  const set = `set ${mtuSetting(local)} to ${limit} (overlay ${limit - overheadBytes}) on all nodes`
+  return withMtuCommand(`${takes}: ${set}, or raise the MTU of the path`, local, limit)
+}
+
+function withMtuCommand(advice: string, { isPlainUdp }: PathOrigin, underlayBytes: number): string {
+  return isPlainUdp ? advice : withNetworkSet(advice, `Backend.MTU=${underlayBytes}`)
 }
 
 /**

@@ -10,7 +10,7 @@ import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import type { Finding } from '../finding.ts'
 import { firewallObstacles, routeObstacles } from '../obstacles.ts'
 import type { Path, StepKind } from '../path.ts'
-import { handshakeInWords, silenceCauses } from '../wireguard-session.ts'
+import { handshakeInWords, natCause, silenceCauses } from '../wireguard-session.ts'
 import { answered, type Outcome, outcome, silent } from './outcome.ts'
 import { askOnce, type PingRun } from './ping-run.ts'
 import { askPodSide } from './pod-side.ts'
@@ -36,7 +36,8 @@ async function underlayStep(path: Path, run: PingRun): Promise<Outcome> {
   const icmp = publicIp.includes(':') ? 'icmp6' : 'icmp'
   const filter = `host ${publicIp} and (${icmp} or ${tunnelTransport(port).capture.join(' ')})`
   const capture = shellCommand('tcpdump', '-ni', await egressDevice(path, run), filter)
-  const advice = judged.next ?? `neither ICMP nor the tunnel answers: check that ${publicIp} is up; ${capture}`
+  const isDown = judged.next ?? `neither ICMP nor the tunnel answers: check that ${publicIp} is up; ${capture}`
+  const advice = path.natEndpoint === undefined ? isDown : `${natCause(path.natEndpoint)}; otherwise ${isDown}`
   const [obstacle] = await obstaclesOn(path, run, ({ kind }) => kind === 'tunnel')
   return { ...judged, verdict: 'bad', next: withObstacle(obstacle, advice) }
 }
@@ -121,7 +122,7 @@ async function tracedDrop(path: Path, { probes, signal }: PingRun): Promise<stri
 async function silentTunnelAdvice(path: Path, run: PingRun, isUnderlayBad: boolean): Promise<string> {
   const { beside, publicIp, port, tunnel, session } = path
   if (session !== undefined && path.steps.includes('underlay') && !isUnderlayBad) {
-    return `${handshakeInWords(session)}; possible causes: ${silenceCauses(port).join('; or ')}`
+    return `${handshakeInWords(session)}; possible causes: ${silenceCauses(port, path.natEndpoint).join('; or ')}`
   }
   if (beside === null) {
     if (isUnderlayBad) return 'see the underlay first'

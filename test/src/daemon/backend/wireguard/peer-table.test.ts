@@ -117,3 +117,14 @@ test('a peer without a usable address is pending until its handshake arrives', (
   edit({ endpoint: LEARNT, handshakeWallMs: 1000 })
   expect([check(leases), table.pending]).toEqual([NOTHING, []])
 })
+
+test('the status keeps where a peer was heard from until it is heard from the address of its lease', () => {
+  const { table, check, edit } = behindNat()
+  const heardFrom = () => table.sessionOf('10.244.2.0/24')?.status.heardFrom
+  edit({ endpoint: '192.0.2.2:51820' })
+  check([PEER], { second: 400 })
+  expect(heardFrom()).toBe(LEARNT)
+  edit({ receivedBytes: 100_000 })
+  check([PEER], { second: 401 })
+  expect(heardFrom()).toBeUndefined()
+})

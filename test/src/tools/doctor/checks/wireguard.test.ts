@@ -7,6 +7,7 @@ import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
 import { pathOriginOf, pathsTo } from '../../../../../src/tools/doctor/path.ts'
 import { findTarget } from '../../../../../src/tools/doctor/ping/target.ts'
+import { stepOf, stepsTo } from '../../../../support/commands/described-network.ts'
 import {
   findingsOf,
   iptables,
@@ -94,6 +95,17 @@ test('a peer behind NAT is probed and found at its endpoint, and may share its a
     { publicIp: '198.51.100.7', port: 40000, isBehindNat: true, tunnel: { overheadBytes: 80 } },
   ])
   expect(findTarget('198.51.100.7', facts.view)).toEqual({ kind: 'peer', lease: behind })
+})
+
+test.each([
+  ['its endpoint', { endpoint: '198.51.100.7:40000' }],
+  ['where it was last heard from', { heardFrom: '198.51.100.7:40000' }],
+])('NAT is the first cause for a silent peer, if its lease has another address than %s', async (_, session) => {
+  const facts = wireguardHost({ peers: [wireguardPeer(2, session, { state: 'no-answer' })] })
+  const nat = /^the peer is behind NAT.*198\.51\.100\.7:40000.*network set Backend\.PersistentKeepaliveInterval=25/
+  expect(findingsOf('wireguard-handshakes', facts)[0]?.guesses?.[0]).toMatch(nat)
+  const steps = await stepsTo('10.244.2.0/24', facts.view, pathOriginOf(facts.view.status, null), { answers: [] })
+  expect(stepOf(steps, 'underlay').next).toMatch(nat)
 })
 
 type Flags = Partial<NonNullable<StartFacts['wireguard']>>

@@ -125,7 +125,7 @@ describe('ping', () => {
       { limits: small },
       'bad',
       'over IPv6: 1330 passes, 1331 to 1430 are lost; expected 1430 (1500 − 70)',
-      `passes 1400 of 1500 bytes: set Backend.MTU to 1400 (overlay 1330) on all nodes, or raise the MTU of the path; or ${allowIcmp}`,
+      `passes 1400 of 1500 bytes: set Backend.MTU to 1400 (overlay 1330) on all nodes, or raise the MTU of the path; with etcd: flannelette network set Backend.MTU=1400; or ${allowIcmp}`,
     ],
     [
       'a hole, the underlay not proven',
@@ -133,7 +133,7 @@ describe('ping', () => {
       { limits: small, ...without(IPV6.host) },
       'bad',
       'over IPv6: 1330 passes, 1331 to 1430 are lost; expected 1430 (1500 − 70)',
-      `pass 1400: find what drops larger UDP, or else set Backend.MTU to 1400 on all nodes; or ${allowIcmp}`,
+      `pass 1400: find what drops larger UDP, or else set Backend.MTU to 1400 on all nodes; with etcd: flannelette network set Backend.MTU=1400; or ${allowIcmp}`,
     ],
     [
       'a path that is too small for IPv6 of pods',

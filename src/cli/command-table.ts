@@ -18,6 +18,7 @@ const TO_RUN: Commands = {
   leave: async (output) => (await import('./setup/leave.ts')).leaveCommand(output),
   token: async (output) => (await import('./token.ts')).tokenCommand(output),
   'add-member': async (output) => (await import('./add-member.ts')).addMemberCommand(output),
+  network: async (output) => (await import('./network/network.ts')).networkCommand(output),
   run: async (_, exit) =>
     (await import('./run.ts')).runCommand(runNode, exit).version(packageVersion(), '--version', 'print the version'),
   config: async (output, exit) => (await import('./config.ts')).configCommand(output.out, exit),

@@ -33,7 +33,7 @@ export interface Setting extends Omit<Context, 'store'> {
   /** True if this supervised daemon has made another one end. After a failure the supervisors then decide who goes back. */
   readonly isReplacement: () => boolean
   /** Tries a network config beside the running node. */
-  readonly checkStart: (rawConfig: string) => Promise<void>
+  readonly checkStart: (rawConfig: string) => Promise<unknown>
 }
 
 export interface Daemon extends Setting, Context {

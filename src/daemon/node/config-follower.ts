@@ -19,7 +19,7 @@ interface ConfigFollowerOptions {
   readonly clock: Clock
   readonly log: Log
   /** Tries what a start with this config needs, and leaves the running node alone. Rejects with the obstacle. */
-  readonly checkStart: (rawConfig: string) => Promise<void>
+  readonly checkStart: (rawConfig: string) => Promise<unknown>
 }
 
 export class ConfigFollower {

@@ -16,9 +16,11 @@ export interface Holder {
   readonly isInvited: boolean
   /** True from the question of a starting daemon whether the holder runs, until the holder answers. */
   readonly isAsked: boolean
+  /** Present if the daemon applies a changed network config by itself. */
+  readonly appliesConfig?: true
 }
 
-export function formatHolder({ address, name, machine, isInvited, isAsked }: Holder): string {
+export function formatHolder({ address, name, machine, isInvited, isAsked, appliesConfig }: Holder): string {
   // JSON leaves out the fields that are undefined.
   return JSON.stringify({
     Version: HOLDER_VERSION,
@@ -27,12 +29,13 @@ export function formatHolder({ address, name, machine, isInvited, isAsked }: Hol
     Machine: machine ?? undefined,
     Invited: isInvited || undefined,
     Asked: isAsked || undefined,
+    AppliesConfig: appliesConfig,
   })
 }
 
 /** Returns `null` for other text, and for another version. Unknown fields are ignored. */
 export function parseHolder(text: string): Holder | null {
-  const { Version, Name, Address, Machine, Invited, Asked } = parseJsonObject(text) ?? {}
+  const { Version, Name, Address, Machine, Invited, Asked, AppliesConfig } = parseJsonObject(text) ?? {}
   if (Version !== HOLDER_VERSION || typeof Address !== 'string') return null
   return {
     address: Address,
@@ -40,6 +43,7 @@ export function parseHolder(text: string): Holder | null {
     machine: typeof Machine === 'string' ? Machine : null,
     isInvited: Invited === true,
     isAsked: Asked === true,
+    ...(AppliesConfig === true && { appliesConfig: true }),
   }
 }
 

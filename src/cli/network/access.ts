@@ -1,0 +1,72 @@
+// Finds the etcd that `flannelette network` works on: that of the flags, else that of the node of this host.
+import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { silentLog } from '../../base/log.ts'
+import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
+import { DEFAULT_ENVIRONMENT_FILE } from '../../config/flag-table.ts'
+import type { GivenFlags } from '../../config/flag-values.ts'
+import type { RunOptions } from '../../config/options.ts'
+import { checkChangeOnHost } from '../../daemon/check-change.ts'
+import { EtcdConnection } from '../../daemon/store/etcd/connection.ts'
+import { readSetupRole } from '../../model/state/setup-record.ts'
+import type { ChangeRequest } from '../../setup/network/change.ts'
+import { StoredConfig } from '../../setup/network/stored-config.ts'
+import { storeAccess } from '../../setup/store/store-access.ts'
+import { startRequestOf } from '../start-flags.ts'
+
+type Network = Omit<ChangeRequest, 'agrees'>
+
+/** Opens the connection for `use`, and closes it afterwards. @throws FlanneletteError `usage`, `not-permitted`, and of the store */
+export async function withNetwork<Result>(
+  given: GivenFlags,
+  purpose: 'read' | 'write',
+  use: (network: Network) => Promise<Result>,
+): Promise<Result> {
+  const namesEtcd = given.has('etcd-endpoints')
+  const [unused] = namesEtcd ? [] : given.keys()
+  if (unused !== undefined) {
+    throw usageError(`--${unused} has no effect without --etcd-endpoints`, 'add that flag, or leave this one out')
+  }
+  const options = optionsOf(given)
+  if (options.store !== 'etcd') {
+    const place = options.kubernetes === null ? 'the file config in that directory' : 'net-conf.json in its ConfigMap'
+    throw usageError(`this node has the store ${options.store}, not etcd`, `its network config is ${place}`)
+  }
+  const role = namesEtcd ? null : readSetupRole(options.stateDirectory)
+  if (purpose === 'write' && role === 'joined') {
+    const remedy = 'run this command on the first host'
+    throw new FlanneletteError('store-refused', 'a host that has joined may not change the network config', { remedy })
+  }
+  const etcd = namesEtcd ? options.etcd : storeAccess(options).etcd
+  const connection = new EtcdConnection(etcd, silentLog)
+  const checkOnHost = role === null ? null : (rawConfig: string) => checkChangeOnHost(rawConfig, options)
+  try {
+    return await use({ stored: new StoredConfig(connection, etcd.prefix), checkOnHost })
+  } catch (error) {
+    throw purpose === 'write' ? withRightsNeeded(error, etcd) : error
+  } finally {
+    connection.close()
+  }
+}
+
+/** Without flags these are the options of the unit. */
+function optionsOf(given: GivenFlags): RunOptions {
+  try {
+    return startRequestOf(given, DEFAULT_ENVIRONMENT_FILE, process.env).options
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code !== 'EACCES') throw cause
+    const remedy = 'run it as root, or name an etcd with --etcd-endpoints'
+    throw new FlanneletteError('not-permitted', `cannot read ${DEFAULT_ENVIRONMENT_FILE} as this user`, {
+      remedy,
+      cause,
+    })
+  }
+}
+
+/** The remedy of the store names the rights of a daemon. */
+function withRightsNeeded(error: unknown, { prefix }: EtcdOptions): unknown {
+  if (!(error instanceof FlanneletteError) || error.code !== 'store-refused') return error
+  if (!error.message.includes('permission denied')) return error
+  const keys = `${keyUnder(prefix, 'config')} and ${keyUnder(prefix, 'config-undo')}`
+  const remedy = `give --etcd-endpoints and the --etcd-username of a user who may read the leases, and read and write ${keys}`
+  return new FlanneletteError(error.code, error.message, { remedy, cause: error })
+}

@@ -1,0 +1,132 @@
+// `flannelette network set` and `undo`: check a new network config, say what it means, and write it.
+import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
+import { checkNetworkConfig } from '../../config/check-network-config.ts'
+import { type ConfigChange, configChanges } from '../../config/config-changes.ts'
+import { decodeBackend } from '../../config/decode-backend.ts'
+import { parseNetworkConfig } from '../../config/network-config.ts'
+import type { HostChoice } from '../../model/status/start-facts.ts'
+import { setupError } from '../record.ts'
+import { type Assignment, editConfig } from './edit-config.ts'
+import { type DecodedConfig, effectsOf } from './effects.ts'
+import type { LastChange, ReadConfig, StoredConfig } from './stored-config.ts'
+import { refuseStranding } from './stranded-leases.ts'
+
+/** The MTU for which effects are given on a host that is no node. */
+const ETHERNET_MTU_BYTES = 1500
+
+export interface ChangePlan {
+  readonly changes: readonly ConfigChange[]
+  readonly effects: readonly string[]
+  /** The nodes that keep the old config until their daemon is restarted. */
+  readonly restartNeeded: readonly string[]
+  /** True if containers lose addresses, which needs the operator's consent. */
+  readonly removesSubnets: boolean
+}
+
+export interface ChangeRequest {
+  readonly stored: StoredConfig
+  /** Tries a config on this host; `null` if the host is no node of the network. */
+  readonly checkOnHost: ((rawConfig: string) => Promise<HostChoice>) | null
+  /** Shows the plan, and resolves with whether it is to be written. */
+  readonly agrees: (plan: ChangePlan) => Promise<boolean>
+}
+
+export interface ChangeResult extends ChangePlan {
+  readonly outcome: 'changed' | 'unchanged' | 'declined'
+  /** The text that etcd holds now. */
+  readonly rawConfig: string
+}
+
+const NO_CHANGE: ChangePlan = { changes: [], effects: [], restartNeeded: [], removesSubnets: false }
+
+/** Writes nothing when it fails. @throws FlanneletteError `usage`, `config-invalid`, `setup-failed`, and of the store */
+export async function setKeys(assignments: readonly Assignment[], request: ChangeRequest): Promise<ChangeResult> {
+  const read = await request.stored.read()
+  return change(read, editConfig(read.text, assignments), 'set', request)
+}
+
+/** Takes the last `network set` back, once. @throws FlanneletteError as {@link setKeys} */
+export async function undoLastChange(request: ChangeRequest): Promise<ChangeResult> {
+  const read = await request.stored.read()
+  const last = await request.stored.readLastChange()
+  if (last !== null && !isInForce(last, read.text) && configChanges(read.text, last.before).length > 0) {
+    throw setupError(
+      'another program has changed the network config after the last network set, and an undo would discard that',
+      'read it with flannelette network show, and change keys with flannelette network set',
+    )
+  }
+  return change(read, last?.before ?? read.text, 'undo', request)
+}
+
+export function isInForce({ after }: LastChange, rawConfig: string): boolean {
+  return configChanges(after, rawConfig).length === 0
+}
+
+async function change(
+  read: ReadConfig,
+  text: string,
+  kind: 'set' | 'undo',
+  request: ChangeRequest,
+): Promise<ChangeResult> {
+  const { stored, agrees } = request
+  const changes = configChanges(read.text, text)
+  if (changes.length === 0) return { ...NO_CHANGE, outcome: 'unchanged', rawConfig: read.text }
+  const after = decodeNew(text)
+  const before = checkNetworkConfig(read.text).derived === null ? null : decode(read.text)
+  const ranges = { before: before?.config ?? null, after: after.config, mayDropIpv6: kind === 'undo' }
+  const leases = await stored.readLeases()
+  refuseStranding(leases, ranges)
+  const { interfaceBytes, warnings } = await tryOnHost(text, kind, request)
+  const plan: ChangePlan = {
+    changes,
+    effects: [
+      ...(before === null ? [] : effectsOf(before, after, interfaceBytes)),
+      ...newNotices(read.text, text),
+      ...warnings,
+    ],
+    restartNeeded: await stored.readNodesToRestart(leases),
+    removesSubnets: after.config.ipv6 === null && leases.some(({ tunnels }) => tunnels.length > 1),
+  }
+  if (!(await agrees(plan))) return { ...plan, outcome: 'declined', rawConfig: read.text }
+  // A host may have joined while the operator read the plan.
+  refuseStranding(await stored.readLeases(), ranges)
+  await stored.replace(read, text, kind)
+  return { ...plan, outcome: 'changed', rawConfig: text }
+}
+
+function decode(rawConfig: string): DecodedConfig {
+  const config = parseNetworkConfig(rawConfig)
+  return { config, backend: decodeBackend(config) }
+}
+
+/** The errors have no line and column, because the operator has not written that text. */
+function decodeNew(rawConfig: string): DecodedConfig {
+  const errors = checkNetworkConfig(rawConfig).findings.filter(({ severity }) => severity === 'error')
+  if (errors.length === 0) return decode(rawConfig)
+  const message = `no node would start with the new config: ${errors.map((error) => error.message).join('; ')}`
+  throw usageError(message, errors.find(({ remedy }) => remedy !== '')?.remedy ?? '')
+}
+
+/** Returns the warnings of `config check` that the old config did not have. */
+function newNotices(before: string, after: string): string[] {
+  const messagesOf = (rawConfig: string) => checkNetworkConfig(rawConfig).findings.map(({ message }) => `${message}.`)
+  const known = messagesOf(before)
+  return messagesOf(after).filter((message) => !known.includes(message))
+}
+
+/** An obstacle on this host does not stop an undo, which the other nodes may need. */
+async function tryOnHost(rawConfig: string, kind: 'set' | 'undo', { checkOnHost }: ChangeRequest) {
+  try {
+    return { interfaceBytes: (await checkOnHost?.(rawConfig))?.underlayMtu ?? ETHERNET_MTU_BYTES, warnings: [] }
+  } catch (cause) {
+    if (!(cause instanceof FlanneletteError)) throw cause
+    if (kind === 'undo') {
+      return {
+        interfaceBytes: ETHERNET_MTU_BYTES,
+        warnings: [`This host cannot use that config: ${inOneLine(cause)}.`],
+      }
+    }
+    const message = `this host cannot use the new config: ${cause.message}`
+    throw new FlanneletteError(cause.code, message, { remedy: cause.remedy, cause })
+  }
+}

@@ -1,0 +1,155 @@
+// Applies the words KEY=VALUE of `network set` to the text of a network config. Keys that no word names stay as they are.
+import { usageError } from '../../base/errors.ts'
+import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
+import { nearest } from '../../base/text.ts'
+import { DEFAULT_KEEPALIVE_SECONDS } from '../../config/backends/wireguard.ts'
+import { BACKEND_DECODERS } from '../../config/decode-backend.ts'
+import type { FieldKind, FieldKinds } from '../../config/json-fields.ts'
+import { NETWORK_KEYS } from '../../config/network-config.ts'
+import { setupError } from '../record.ts'
+
+export interface Assignment {
+  /** True for a key of `Backend`. */
+  readonly isOfBackend: boolean
+  /** Without `Backend.`, in the operator's spelling. */
+  readonly name: string
+  /** Empty to remove the key. */
+  readonly text: string
+}
+
+type Fields = Record<string, unknown>
+
+/** Shorter than a PSK, which ends in `=` and so looks like a key without a value. */
+const ASSIGNMENT = /^(backend\.)?([a-z][a-z0-9]{0,31})=(.*)$/is
+
+const { Backend: _backend, ...TOP_KEYS } = NETWORK_KEYS
+
+/** An error does not quote the word, which may be a secret. @throws FlanneletteError `usage` */
+export function parseAssignments(words: readonly string[]): Assignment[] {
+  const assignments = words.map((word, index) => {
+    const [, backend, name, text = ''] = ASSIGNMENT.exec(word) ?? []
+    if (name !== undefined) return { isOfBackend: backend !== undefined, name, text }
+    throw usageError(`argument ${index + 1} is not KEY=VALUE`, 'write it without blanks, such as Backend.MTU=1400')
+  })
+  const keys = assignments.map((assignment) => keyOf(assignment).toLowerCase())
+  const repeated = assignments.find((_, index) => keys.indexOf(keys[index]!) !== index)
+  if (repeated !== undefined) throw usageError(`${keyOf(repeated)} is given twice`, 'give it once')
+  return assignments
+}
+
+export function isPsk({ isOfBackend, name }: Assignment): boolean {
+  return isOfBackend && name.toLowerCase() === 'psk'
+}
+
+/**
+ * Returns the new text, which is not checked yet; the same text if no value changes.
+ * @throws FlanneletteError `usage` for a key without effect, `setup-failed` for a config that is not JSON
+ */
+export function editConfig(rawConfig: string, assignments: readonly Assignment[]): string {
+  const config: Fields | null = parseJsonObject(rawConfig)
+  if (config === null) {
+    throw setupError('the network config in etcd is not a JSON object', 'write a whole config with etcdctl put')
+  }
+  const before = JSON.stringify(config)
+  const ofBackend = assignments.filter(({ isOfBackend }) => isOfBackend)
+  for (const assignment of assignments) {
+    if (!assignment.isOfBackend) assign(config, assignment, TOP_KEYS, 'the network config')
+  }
+  if (ofBackend.length > 0) editBackend(config, ofBackend)
+  if (JSON.stringify(config) === before) return rawConfig
+  addKeepalive(config, ofBackend)
+  return JSON.stringify(config)
+}
+
+function editBackend(config: Fields, assignments: readonly Assignment[]): void {
+  const stored = read(config, 'Backend')
+  // flannel's default for a config without a Backend.
+  const backend: Fields = isJsonObject(stored) ? { ...stored } : { Type: 'udp' }
+  const isType = ({ name }: Assignment) => name.toLowerCase() === 'type'
+  const type = assignments.find(isType)?.text.toLowerCase() ?? typeOf(backend)
+  const keys = Object.entries(BACKEND_DECODERS).find(([known]) => known === type)?.[1].keys
+  if (keys === undefined) {
+    throw usageError('Backend.Type names no backend', `use one of ${Object.keys(BACKEND_DECODERS).join(', ')}`)
+  }
+  if (type !== typeOf(backend)) changeType(backend, type, keys, read(config, 'EnableIPv6') === true)
+  for (const assignment of assignments) {
+    if (!isType(assignment)) assign(backend, assignment, keys, `the backend ${type}`)
+  }
+  write(config, 'Backend', backend)
+}
+
+/** Drops the keys that the new backend does not read. A network whose hosts need no IPv6 addresses remains one. */
+function changeType(backend: Fields, type: string, keys: FieldKinds, hasIpv6: boolean): void {
+  const isOverIpv4 = hasIpv6 && (read(backend, 'IPv6OverIPv4') === true || read(backend, 'Mode') === 'ipv4')
+  for (const name of Object.keys(backend)) {
+    if (spellingIn(keys, name) === undefined) delete backend[name]
+  }
+  write(backend, 'Type', type)
+  if (isOverIpv4) Object.assign(backend, keysOverIpv4(type))
+}
+
+/** Returns the keys with which a backend carries the IPv6 of pods between the IPv4 addresses of hosts; `null` if it cannot. */
+export function keysOverIpv4(type: string): Fields | null {
+  if (type === 'vxlan') return { IPv6OverIPv4: true }
+  return type === 'wireguard' ? { Mode: 'ipv4' } : null
+}
+
+function addKeepalive(config: Fields, assignments: readonly Assignment[]): void {
+  const key = 'PersistentKeepaliveInterval'
+  const backend = read(config, 'Backend')
+  if (!isJsonObject(backend) || typeOf(backend) !== 'wireguard') return
+  const isChosen = read(backend, key) !== undefined || assignments.some(({ name }) => isSameName(name, key))
+  if (!isChosen) write(config, 'Backend', { ...backend, [key]: DEFAULT_KEEPALIVE_SECONDS })
+}
+
+function assign(fields: Fields, assignment: Assignment, keys: FieldKinds, owner: string): void {
+  const { name, text } = assignment
+  const known = spellingIn(keys, name)
+  if (text === '' && (known ?? spellingIn(fields, name)) !== undefined) write(fields, name, undefined)
+  else if (known !== undefined) write(fields, known, parseValue(text, keys[known]!))
+  else throw usageError(`${owner} has no key ${name}`, keyAdvice(assignment, keys))
+}
+
+function keyAdvice({ isOfBackend, name }: Assignment, keys: FieldKinds): string {
+  const isBackendKey = Object.values(BACKEND_DECODERS).some((decoder) => spellingIn(decoder.keys, name) !== undefined)
+  if (!isOfBackend && isBackendKey) return `did you mean Backend.${name}?`
+  const close = nearest(name, Object.keys(keys))
+  return close === null ? `its keys are ${Object.keys(keys).join(', ')}` : `did you mean ${close}?`
+}
+
+/** A text that is not of its kind stays a string, so that the check of the config says what the key needs. */
+function parseValue(text: string, kind: FieldKind): unknown {
+  if (kind === 'boolean' && /^(true|false)$/i.test(text)) return text.toLowerCase() === 'true'
+  if ((kind === 'integer' || kind === 'unsigned') && /^-?\d{1,15}$/.test(text)) return Number(text)
+  return kind === 'any' && text.includes(',') ? text.split(',') : text
+}
+
+function keyOf({ isOfBackend, name }: Assignment): string {
+  return isOfBackend ? `Backend.${name}` : name
+}
+
+function typeOf(backend: Readonly<Fields>): string {
+  return String(read(backend, 'Type')).toLowerCase()
+}
+
+function isSameName(first: string, second: string): boolean {
+  return first.toLowerCase() === second.toLowerCase()
+}
+
+/** Keys match in any case, and the last one counts, as in flannel. */
+function spellingIn(fields: object, name: string): string | undefined {
+  return Object.keys(fields).findLast((key) => isSameName(key, name))
+}
+
+function read(fields: Readonly<Fields>, name: string): unknown {
+  return fields[spellingIn(fields, name) ?? name]
+}
+
+/** Keeps place and spelling of a key that exists. `undefined` removes it. */
+function write(fields: Fields, name: string, value: unknown): void {
+  const kept = value === undefined ? null : (spellingIn(fields, name) ?? name)
+  for (const key of Object.keys(fields)) {
+    if (key !== kept && isSameName(key, name)) delete fields[key]
+  }
+  if (kept !== null) fields[kept] = value
+}

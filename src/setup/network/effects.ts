@@ -1,0 +1,97 @@
+// What pods and hosts will notice of a change of the network config, in sentences for the operator.
+import { isDeepStrictEqual } from 'node:util'
+import { formatPrefix, samePrefix } from '../../../dataplane/index.ts'
+import type { BackendConfig } from '../../config/backend-config.ts'
+import { chooseMtu } from '../../config/mtu.ts'
+import type { NetworkConfig } from '../../config/network-config.ts'
+
+export interface DecodedConfig {
+  readonly config: NetworkConfig
+  readonly backend: BackendConfig
+}
+
+/** @param interfaceBytes the MTU of the underlay interface for which the MTU of pods is given */
+export function effectsOf(before: DecodedConfig, after: DecodedConfig, interfaceBytes: number): string[] {
+  return [
+    gapEffect(before.backend, after.backend),
+    ...mtuEffects(before.backend, after.backend, interfaceBytes),
+    ...addressEffects(before.config, after.config),
+    ...hostEffects(before.backend, after.backend),
+  ]
+}
+
+/** What two nodes must agree on to exchange packets. */
+function agreementOf({ leaseType, encapsulation, vni, port, groupPolicy = false, wireguard }: BackendConfig) {
+  return { leaseType, encapsulation, vni, port, groupPolicy, presharedKey: wireguard?.presharedKey }
+}
+
+function gapEffect(before: BackendConfig, after: BackendConfig): string {
+  const gap = isDeepStrictEqual(agreementOf(before), agreementOf(after))
+    ? 'Each node may lose packets for a few seconds while it applies the change.'
+    : 'Pods on two nodes do not reach each other from when the first applies the change until the second has.'
+  return `Containers keep their addresses. ${gap}`
+}
+
+function mtuEffects(before: BackendConfig, after: BackendConfig, interfaceBytes: number): string[] {
+  const podMtu = ({ encapsulation, mtuBytes, underlay }: BackendConfig) =>
+    chooseMtu(encapsulation, interfaceBytes, mtuBytes, underlay === 'ipv6')
+  const old = podMtu(before).overlayBytes
+  const { overlayBytes, warning } = podMtu(after)
+  if (overlayBytes === old) return []
+  const tooLarge =
+    overlayBytes < old ? ': their host fragments larger packets, or refuses them by ICMP, which TCP follows' : ''
+  return [
+    `On an interface with an MTU of ${interfaceBytes}, new containers get an MTU of ${overlayBytes} in place of ${old}. ` +
+      `Running containers keep theirs until they are created again${tooLarge}. ` +
+      'Docker takes the new MTU at its next start, and Podman when flannelette podman-network is repeated.',
+    ...(warning === null ? [] : [`${warning}.`]),
+  ]
+}
+
+function addressEffects(before: NetworkConfig, after: NetworkConfig): string[] {
+  const effects: string[] = []
+  if (before.ipv6 === null && after.ipv6 !== null) {
+    effects.push(
+      'Only new containers get IPv6 addresses. Repeat init or join on each host to switch IPv6 forwarding on.',
+    )
+  }
+  if (before.ipv6 !== null && after.ipv6 === null) {
+    effects.push(
+      'The nodes give up their IPv6 subnets, and the IPv6 addresses of containers no longer reach other nodes.',
+    )
+  }
+  for (const family of ['ipv4', 'ipv6'] as const) {
+    const [old, network] = [before[family]?.network, after[family]?.network]
+    if (old === undefined || network === undefined || samePrefix(old, network)) continue
+    const route = `Running containers keep their route to ${formatPrefix(old)}`
+    effects.push(`${route}, and need a default route for the rest of ${formatPrefix(network)}.`)
+  }
+  return effects
+}
+
+function hostEffects(before: BackendConfig, after: BackendConfig): string[] {
+  const effects: string[] = []
+  const isNewType = before.leaseType !== after.leaseType || before.encapsulation !== after.encapsulation
+  const newPorts = [after.port, after.ipv6Port].filter((port) => port && ![before.port, before.ipv6Port].includes(port))
+  if (newPorts.length > 0) effects.push(`Firewalls on and between the hosts must pass UDP ${newPorts.join(' and ')}.`)
+  if (isNewType && after.encapsulation === 'ipip')
+    effects.push('Firewalls on and between the hosts must pass IP protocol 4.')
+  if (isNewType && after.wireguard !== undefined) {
+    effects.push("Each host needs the kernel's WireGuard with the program wg, or wireguard-go.")
+  }
+  if (isNewType && before.wireguard !== undefined) {
+    effects.push('Packets between hosts are no longer encrypted, and hosts behind NAT are no longer reached.')
+  }
+  if (isNewType && after.plain !== undefined) {
+    const need =
+      after.plain.type === 'host-gw' ? 'all hosts must be on one link' : 'see docs/backends.md for what it needs'
+    effects.push(`The backend ${after.plain.type} has no tunnel: ${need}.`)
+  }
+  if (needsIpv6Hosts(after) && !needsIpv6Hosts(before))
+    effects.push('Each host needs an IPv6 address that the others reach.')
+  return effects
+}
+
+function needsIpv6Hosts({ underlay, sharedDevice }: BackendConfig): boolean {
+  return underlay !== 'ipv4' && sharedDevice !== 'ipv4'
+}

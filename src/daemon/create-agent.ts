@@ -7,6 +7,7 @@ import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
 import type { RunOptions } from '../config/options.ts'
 import { keyFileOf } from '../config/wireguard-options.ts'
+import { answersPing } from '../host/address-in-use.ts'
 import { readLink } from '../host/ip.ts'
 import { ipipObstacle } from '../host/ipip-support.ts'
 import { isRoute, isRouting, type sharedMonitor } from '../host/route-monitor.ts'
@@ -91,6 +92,7 @@ export function createAgent(context: Context, configFollower?: ConfigFollower): 
     random: Math.random,
     selectUnderlay: (request) => selectUnderlay(options, request),
     underlayWatch: { watch: (kick) => watch(kick, (line) => !isRoute(line)), readLink },
+    answersPing,
     claimIdentity: (publicIp) => instance.claimIdentity({ publicIp: formatAddress(publicIp), store: store.name }),
     publicAddresses: [options.publicIp, options.publicIpv6].filter((address) => address !== undefined),
     tunnelFlags: options.tunnelFlags,

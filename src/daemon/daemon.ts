@@ -11,6 +11,7 @@ import type { Log } from '../base/log.ts'
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import { packageVersion } from '../base/version.ts'
 import type { RunOptions } from '../config/options.ts'
+import { readMachineId } from '../host/machine-id.ts'
 import { sharedMonitor } from '../host/route-monitor.ts'
 import { OwnInstance } from '../model/instances/own-instance.ts'
 import { REGISTRY_DIRECTORY, sweepRegistry } from '../model/instances/registry.ts'
@@ -172,7 +173,8 @@ export async function openStore(options: RunOptions, log: Log, clock: Clock): Pr
   const { store, etcd, kubernetes } = options
   // The hosts of a lab share the hostname of their machine.
   const hostName = options.hostName ?? process.env[LAB_HOST_VARIABLE]?.split('/')[1] ?? hostname()
-  const tools = { clock, log, random: Math.random, hostName: isHostName(hostName) ? hostName : null }
+  const machine = readMachineId()
+  const tools = { clock, log, random: Math.random, hostName: isHostName(hostName) ? hostName : null, machine }
   if (store === 'etcd') {
     // Its client is large: other daemons do not load it.
     const { openEtcdStore } = await import('./store/etcd/etcd-store.ts')

@@ -1,17 +1,21 @@
 // Removes the node of this host: its lease from the store, then what `flannelette cleanup --state` removes.
 import { formatAddress } from '../../dataplane/index.ts'
+import { systemClock } from '../base/clock.ts'
 import { inOneLine } from '../base/errors.ts'
 import { silentLog } from '../base/log.ts'
 import { removeOwnFile } from '../base/own-file.ts'
 import type { RunOptions } from '../config/options.ts'
 import { planCleanup, runCleanup } from '../daemon/node/cleanup.ts'
+import { continuesLease, whyNotOwn } from '../daemon/node/lease-claim.ts'
 import { withStore } from '../daemon/with-store.ts'
+import { answersPing } from '../host/address-in-use.ts'
 import { type LinkInfo, showJson } from '../host/ip.ts'
 import { endProcesses, identify, sharesNetwork } from '../host/process.ts'
 import { instanceOf } from '../model/instances/registry.ts'
-import { holderOf, identityOf, type Lease, sameHolder, subnetsInWords } from '../model/lease/lease.ts'
-import type { LeaseStore } from '../model/lease/lease-store.ts'
-import { StateDirectory } from '../model/state/state-directory.ts'
+import { areOtherMachines } from '../model/lease/holder.ts'
+import { holderOf, identityOf, type Lease, sameHolder, sameSubnet, subnetsInWords } from '../model/lease/lease.ts'
+import { ANSWER_LIMIT_MS, type LeaseStore } from '../model/lease/lease-store.ts'
+import { type PersistedLease, StateDirectory } from '../model/state/state-directory.ts'
 import { removeEmptyBuiltIns } from './netfilter.ts'
 import type { Report } from './report.ts'
 import { keyFileIn } from './wireguard-key.ts'
@@ -34,7 +38,7 @@ export async function otherNodes(options: RunOptions): Promise<string[]> {
   }
   const leases = await withStore(options, firstSnapshot, STORE_LIMIT_MS).catch(() => state.readLeases())
   done.abort()
-  return leases.filter((lease) => own === undefined || !sameHolder(lease, own)).map(holderOf)
+  return leases.filter((lease) => own === undefined || !sameSubnet(lease, own)).map(holderOf)
 }
 
 interface NodeRemoval {
@@ -49,7 +53,7 @@ export async function removeNode(options: RunOptions, { netfilter, deletesStore 
   const successor = identify((await instanceOf(stateDirectory))?.pid ?? 0)
   if (successor !== null && sharesNetwork(successor.pid)) await endProcesses([successor], STOP_LIMIT_MS)
   // A host must be able to leave a network whose store is gone for ever.
-  await releaseLease(options, report.changed).catch((error: Error) => {
+  await releaseLease(options, report).catch((error: Error) => {
     if (!deletesStore) report.warn(`the lease stays until it expires, within 24 hours: ${error.message}`)
   })
   // `cleanup` takes a key for ours only if the lease announces it, which it does not after a change of the backend.
@@ -70,21 +74,29 @@ export async function removeNode(options: RunOptions, { netfilter, deletesStore 
   if (netfilter !== null) await removeEmptyBuiltIns(netfilter)
 }
 
-async function releaseLease(options: RunOptions, changed: Report['changed']): Promise<void> {
+async function releaseLease(options: RunOptions, { changed, warn }: Report): Promise<void> {
   const persisted = new StateDirectory(options.stateDirectory, silentLog).readLease()
-  if (persisted === null) return
+  if (persisted === null || persisted.isLost) return
   const own = persisted.lease
-  // The copy of a disk has the lease of the original until its own daemon has started.
-  const address = formatAddress(persisted.underlayAddress ?? identityOf(own.attributes))
-  const links = await showJson<LinkInfo>('ip', ['address', 'show'])
-  if (!links.some(({ addr_info = [] }) => addr_info.some(({ local }) => local === address))) {
-    throw new Error(`${subnetsInWords(own)} is leased to ${address}, which is no address of this host`)
-  }
+  const isAtAddress = await hasAddressOfLease(persisted)
   const release = async (store: LeaseStore): Promise<void> => {
     const stored = await store.read(own)
-    if (stored === null || !sameHolder(stored, own)) return
+    if (stored === null || !(sameHolder(stored, own) || continuesLease(stored, persisted))) return
+    // The copy of a disk has the lease of the original until its own daemon has started.
+    const isCertain =
+      isAtAddress && sameHolder(stored, own) && !areOtherMachines(persisted.machine, store.host?.machine)
+    const inquiry = { store, clock: systemClock(), log: silentLog, answersPing, signal: new AbortController().signal }
+    const why = isCertain ? null : await whyNotOwn(stored, persisted, inquiry)
+    if (why !== null)
+      return warn(`the lease of ${subnetsInWords(own)} stays, because it is that of another host: ${why}`)
     await store.release(stored)
     changed(`released the lease of ${subnetsInWords(own)}`)
   }
-  await withStore(options, release, STORE_LIMIT_MS)
+  await withStore(options, release, isAtAddress ? STORE_LIMIT_MS : STORE_LIMIT_MS + ANSWER_LIMIT_MS)
+}
+
+async function hasAddressOfLease({ lease, underlayAddress }: PersistedLease): Promise<boolean> {
+  const address = formatAddress(underlayAddress ?? identityOf(lease.attributes))
+  const links = await showJson<LinkInfo>('ip', ['address', 'show'])
+  return links.some(({ addr_info = [] }) => addr_info.some(({ local }) => local === address))
 }

@@ -229,16 +229,19 @@ export class NodeAgent {
   }
 
   /** Steps 8 and 9. */
-  async #join(plan: StartPlan, forwarder: Forwarder, { lease, isConfirmed }: ObtainedLease): Promise<void> {
+  async #join(plan: StartPlan, forwarder: Forwarder, obtained: ObtainedLease): Promise<void> {
+    const { lease, isConfirmed, claim } = obtained
     const { hostWork, state } = this.#options
     const { signal } = this.#stopping
     const { node } = forwarder
-    const joined = this.#assemble(plan, forwarder, lease, isConfirmed)
+    const joined = this.#assemble(plan, forwarder, obtained)
     this.#phase = joined
     if (signal.aborted) return this.stop('keep')
     const forward = async () => {
       const needsTable = !isConfirmed && forwarder.peers.generation === 0
-      if (needsTable) await forwarder.offer(readPersistedLeases(state, lease), lease, 'persisted leases')
+      // A host that may be a clone sends nothing: peers of WireGuard would follow it, and lose the original.
+      const readLeases = () => (claim === undefined ? readPersistedLeases(state, lease) : [])
+      if (needsTable) await forwarder.offer(readLeases(), lease, 'persisted leases')
       joined.manager.start()
       if (isConfirmed) await this.#firstSnapshot
     }
@@ -252,7 +255,7 @@ export class NodeAgent {
     joined.changes.follow()
   }
 
-  #assemble(plan: StartPlan, forwarder: Forwarder, lease: Lease, isConfirmed: boolean): Joined {
+  #assemble(plan: StartPlan, forwarder: Forwarder, { lease, isConfirmed, claim }: ObtainedLease): Joined {
     const options = this.#options
     const { store, clock, log, state, renewMarginMs } = options
     let isFirstSnapshot = true
@@ -261,11 +264,12 @@ export class NodeAgent {
       clock,
       log,
       renewMarginMs,
+      claim,
       onLeases: (leases) => {
         void this.#onLeases(joined, leases, isFirstSnapshot)
         isFirstSnapshot = false
       },
-      onOwnLease: () => state.writeLease(persistedOf(joined)),
+      onOwnLease: () => state.writeLease(persistedOf(joined, this.#options)),
       onStore: (isReachable, error) => {
         this.#store.onWatch(isReachable, error)
         // A start with the persisted config says at once what is wrong with the stored one.
@@ -298,7 +302,7 @@ export class NodeAgent {
     const { log, hostWork } = this.#options
     const ended = this.#end('lost')
     log.error('lease-lost', inOneLine(error))
-    giveUpSubnet(persistedOf(joined), this.#options)
+    giveUpSubnet(persistedOf(joined, this.#options), this.#options)
     await ended
     const stopped = Promise.all([joined.forwarder.backend.stop('keep'), hostWork.stop('keep'), this.#persisted.close()])
     await stopped.catch((failure: unknown) => log.error('stop-failed', inOneLine(failure)))
@@ -307,7 +311,7 @@ export class NodeAgent {
 
   #persist(joined: Joined): void {
     const { state } = this.#options
-    state.writeLease(persistedOf(joined))
+    state.writeLease(persistedOf(joined, this.#options))
     for (const { mac, underlayAddress } of joined.forwarder.node.tunnels) {
       if (mac !== 0) state.writeMac(mac, familyOf(underlayAddress))
     }
@@ -370,7 +374,8 @@ export class NodeAgent {
   }
 }
 
-function persistedOf({ plan, forwarder, manager }: Joined): PersistedLease {
+function persistedOf({ plan, forwarder, manager }: Joined, { store }: AgentOptions): PersistedLease {
   const { underlayAddress } = forwarder.node.tunnels[0]
-  return { lease: manager.lease, config: plan.rawConfig, annotated: plan.annotated, underlayAddress }
+  const machine = store.host?.machine ?? undefined
+  return { lease: manager.lease, config: plan.rawConfig, annotated: plan.annotated, underlayAddress, machine }
 }

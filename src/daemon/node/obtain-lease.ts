@@ -4,14 +4,18 @@ import { Backoff } from '../../base/backoff.ts'
 import { delay } from '../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { fitsNetwork } from '../../model/lease/allocate.ts'
-import { identityOf, type Lease, leaseKey, subnetsInWords } from '../../model/lease/lease.ts'
+import { makeLease } from '../../model/lease/flannel-json.ts'
+import { areOtherMachines } from '../../model/lease/holder.ts'
+import { identityOf, type Lease, leaseKey, sameHolder, subnetsInWords } from '../../model/lease/lease.ts'
 import { type LeaseStore, type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
 import { fromWritten } from '../../model/state/state-directory.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { confirmLease, RestartNeededError } from './inherited-node.ts'
+import { claimAfterOutage, prepareClaim } from './lease-claim.ts'
 import { FallbackLease } from './lost-subnet.ts'
+import { addsRoutes } from './own-addresses.ts'
 import { OwnAttributes, type PreparedBackend } from './own-attributes.ts'
-import { listLeases, previousLeaseTest } from './previous-lease.ts'
+import { listLeases } from './previous-lease.ts'
 import { isOutage, outageDelayMs, START_RETRIES } from './start-config.ts'
 import type { StartPlan } from './start-plan.ts'
 
@@ -21,6 +25,11 @@ export interface ObtainedLease {
   readonly isNew: boolean
   /** False when the lease comes from the state directory. */
   readonly isConfirmed: boolean
+  /**
+   * Set if the host has another address than the lease had, and the store could not be asked whether the host is a clone. The
+   * node must have no peers until this call has succeeded. See `LeaseManagerOptions.claim`.
+   */
+  readonly claim?: (lease: Lease) => Promise<Lease>
 }
 
 export interface LeaseSearch {
@@ -41,9 +50,10 @@ export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
   const own = new OwnAttributes(plan, search.prepared, options)
   if (inherited !== undefined) {
     if (own.hasOtherKey(fromWritten(inherited.lease))) throw new RestartNeededError('the WireGuard key has changed')
-    return { ...(await confirmLease(inherited, store, clock)), isNew: false }
+    const { lease, isConfirmed } = await confirmLease(inherited, store, clock)
+    return isConfirmed ? { lease, isNew: false, isConfirmed } : unconfirmed(lease, search)
   }
-  const usable = usableLease(plan, store)
+  const usable = usableLease(plan, store) ?? movedLease(plan, store)
   // Peers would not know a new key, so such a start waits for the store as a first start does.
   const isRekeyed = usable !== null && own.hasOtherKey(usable)
   const fallback = new FallbackLease(isRekeyed ? null : usable, plan.persisted, options, search.onLost)
@@ -66,7 +76,24 @@ export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
   // The attempt may have replaced the key.
   if (lease === null || own.hasOtherKey(lease)) throw outage
   log.warn('degraded-start', `starting from the persisted lease ${subnetsInWords(lease)}: ${inOneLine(outage)}`)
-  return { lease, isNew: false, isConfirmed: false }
+  return unconfirmed(lease, search)
+}
+
+function unconfirmed(lease: Lease, { plan: { persisted }, options, signal }: LeaseSearch): ObtainedLease {
+  const obtained = { lease, isNew: false, isConfirmed: false }
+  if (persisted === null || options.store.assignsSubnets || sameHolder(lease, persisted.lease)) return obtained
+  return { ...obtained, claim: (moved) => claimAfterOutage(moved, persisted, { ...options, signal }) }
+}
+
+/**
+ * The persisted lease with the address of this start, if this host may be its holder. The backends of the clouds and `extension`
+ * act on more than this host, so a node with one of them waits for the store.
+ */
+function movedLease({ persisted, addresses, config, backend }: StartPlan, store: LeaseStore): Lease | null {
+  if (persisted === null || persisted.isLost || store.assignsSubnets || !addsRoutes(backend)) return null
+  const { lease, machine } = persisted
+  if (areOtherMachines(machine, store.host?.machine) || !fitsNetwork(config, lease)) return null
+  return makeLease(leaseKey(lease), { ...lease.attributes, ...addresses }, lease.expiresAtMs, lease.revision)
 }
 
 /** The persisted lease, if this node may start from it. */
@@ -84,15 +111,11 @@ export function usableLease({ persisted, addresses, config }: StartPlan, store: 
 async function acquire(search: LeaseSearch, own: OwnAttributes, fallback: FallbackLease) {
   const { options, plan, signal, onStore } = search
   const { store, clock, log } = options
-  const persisted = plan.persisted === null ? [] : leaseKey(plan.persisted.lease)
   let isNew = true
   let listed: readonly Lease[] = []
-  const previousSubnets = [...persisted, ...plan.published]
   const request = {
     network: plan.config,
     publicIp: identityOf(plan.addresses),
-    previousSubnets,
-    isPrevious: previousLeaseTest(previousSubnets, plan, options),
     onTaken: fallback.onTaken,
     attributes: (existing: Lease | null, leases = listed) => {
       isNew = existing === null
@@ -104,7 +127,8 @@ async function acquire(search: LeaseSearch, own: OwnAttributes, fallback: Fallba
     try {
       // Such a store reads only the own lease to acquire it.
       if (store.assignsSubnets && own.mayBeCopied) listed = await listLeases(options)
-      const lease = await withDeadline(clock, store.acquire(request), store.name)
+      const claim = await prepareClaim(plan, options, signal)
+      const lease = await withDeadline(clock, store.acquire({ ...request, ...claim }), store.name)
       onStore(true, null)
       return { lease, isNew }
     } catch (error) {

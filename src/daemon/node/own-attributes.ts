@@ -8,7 +8,7 @@ import {
   identityOf,
   type Lease,
   type LeaseAttributes,
-  sameHolder,
+  sameSubnet,
   tunnelFor,
 } from '../../model/lease/lease.ts'
 import { publicKeyOf, wireguardData } from '../../model/lease/wireguard-lease.ts'
@@ -52,9 +52,9 @@ export class OwnAttributes {
   /** `existing`: the lease of this node among `leases`, those of the store. */
   choose(existing: Lease | null, leases: readonly Lease[]): LeaseAttributes {
     const { addresses, backend, node, assignment } = this.#plan
-    const holder = assignment?.nodeName ?? identityOf(addresses)
+    // An address does not show the holder: a host that is switched off may have had the address of this one.
     const isOwn = (lease: Lease) =>
-      (lease.nodeName ?? identityOf(lease.attributes)) === holder || (existing !== null && sameHolder(lease, existing))
+      assignment === null ? existing !== null && sameSubnet(lease, existing) : lease.nodeName === assignment.nodeName
     const others = leases.filter((lease) => !isOwn(lease))
     if (backend.wireguard !== undefined) this.#replaceSharedKey(others)
     const data: { ipv4?: unknown; ipv6?: unknown } = {}
@@ -74,7 +74,7 @@ export class OwnAttributes {
     const rival = others.find((lease) => publicKeyOf(lease) === this.#leaseData)
     if (rival === undefined || this.#backend?.replaceKey === undefined) return
     this.#leaseData = this.#backend.replaceKey()
-    const cause = 'this host is a copy of that node, or had its address'
+    const cause = 'this host is a copy of that node'
     this.#options.log.warn(
       'wireguard-key-replaced',
       `made a new WireGuard key: the lease of ${holderOf(rival)} has the stored one; ${cause}`,

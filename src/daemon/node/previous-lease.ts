@@ -1,5 +1,5 @@
-// The lease that this node had before its start. Its public address is the node's identity, which the choice of the underlay
-// keeps: with another address the node may get another subnet, and its pods would be cut off.
+// The lease that this node had before its start. The choice of the underlay keeps its public address where it can, because
+// peers send there, and a move needs the store (lease-claim.ts).
 import { type Prefix, samePrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { inOneLine } from '../../base/errors.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'

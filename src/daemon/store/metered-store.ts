@@ -53,6 +53,10 @@ export class MeteredStore implements LeaseStore {
     return [...this.#counts].map(([operation, count]) => ({ operation, ...count }))
   }
 
+  get host(): LeaseStore['host'] {
+    return this.#store.host
+  }
+
   get hostNames(): LeaseStore['hostNames'] {
     return this.#store.hostNames
   }

@@ -11,6 +11,8 @@
 // 2. Watch. Each snapshot is first searched for the own lease, then reported. After an outage the own key is read
 //    first. If that read fails, the next tick handles the snapshot again: a quiet store sends no further one.
 //
+// A node that has started at a new address without the store first claims its lease. Until then it writes nothing else, and
+// reports no leases.
 // own-lease.ts defines the states of the own lease, the transitions, and the meaning of the content of the own key. A
 // key that another program overwrites is written again at most twice in half a minute.
 // A loss is final: `onLost` is called once and the manager stops. An unreachable store is not a loss: the lease is
@@ -41,6 +43,11 @@ export interface LeaseManagerOptions {
   readonly log: Log
   /** Time before its expiry at which a lease is renewed, in milliseconds. */
   readonly renewMarginMs: number
+  /**
+   * Writes a lease that the store still has with the previous address of this host. Default: the address is the same.
+   * @throws FlanneletteError `lease-conflict` if the lease belongs to another host
+   */
+  readonly claim?: ((lease: Lease) => Promise<Lease>) | undefined
   /** Called with every validated snapshot, own lease included. */
   onLeases(leases: readonly Lease[]): void
   /** Called when the own lease was renewed, rewritten or taken over: revision and expiry are new. */
@@ -88,6 +95,7 @@ export class LeaseManager {
   /** The latest snapshot of a watch that still runs, until it is reported. */
   #unreported: Snapshot | null = null
   #lastRenewalWallMs: number | null = null
+  #pendingClaim: LeaseManagerOptions['claim']
   #timer: Timer | null = null
   #endPause: (() => void) | null = null
 
@@ -97,6 +105,7 @@ export class LeaseManager {
    */
   constructor(lease: Lease, confirmed: boolean, options: LeaseManagerOptions) {
     this.#options = options
+    this.#pendingClaim = options.claim
     this.#unreadable = new UnreadableLog(options.log, options.clock)
     this.#lastTickBootMs = options.clock.bootMs()
     const { renewAtMs, expiresAtMs } = this.#schedule(lease)
@@ -135,6 +144,7 @@ export class LeaseManager {
    */
   rewrite(attributes: LeaseAttributes): Promise<void> {
     return this.#queue.run(async () => {
+      await this.#claim()
       if (this.#done || sameAttributes(this.lease.attributes, attributes)) return
       const { expiresAtMs, revision } = this.lease
       const changed = makeLease(leaseKey(this.lease), attributes, expiresAtMs, revision)
@@ -197,12 +207,28 @@ export class LeaseManager {
   }
 
   async #tick(now: number, wasSuspended: boolean): Promise<void> {
+    await this.#claim()
     if (wasSuspended) await this.#readAgain()
     if (!this.#done && now >= this.#own.renewAtMs) await this.#renew()
     if (!this.#done && this.#unreported !== null) await this.#receive(this.#unreported)
   }
 
+  /** Does nothing once the claim has succeeded. @throws FlanneletteError of the store */
+  async #claim(): Promise<void> {
+    const claim = this.#pendingClaim
+    if (claim === undefined || this.#done) return
+    this.#apply({ type: 'write-sent', attributes: null, renewal: true })
+    try {
+      this.#confirm(await claim(this.lease))
+      this.#pendingClaim = undefined
+    } catch (error) {
+      if (!(error instanceof FlanneletteError) || error.code !== 'lease-conflict') throw error
+      this.#lose(error)
+    }
+  }
+
   async #readAgain(): Promise<void> {
+    if (this.#pendingClaim !== undefined) return
     const { log, store } = this.#options
     log.warn('woke-up', 'the machine or this process was suspended: reading the own lease again')
     await this.#validate(await this.#call(store.read(this.lease)), null)
@@ -277,6 +303,8 @@ export class LeaseManager {
   async #receive(snapshot: Snapshot): Promise<void> {
     const { leases, revision, unreadable, restored, assigned, outage } = snapshot
     const { store, log } = this.#options
+    if (this.#pendingClaim !== undefined) await this.#claim()
+    if (this.#done) return
     this.#unreadable.replace(unreadable)
     if (restored !== undefined) {
       log.warn('store-restored', `the store was restored or replaced (${restored}): read all leases again`)
@@ -300,7 +328,9 @@ export class LeaseManager {
     if (this.#done || this.#unreported !== snapshot) return
     this.#unreported = null
     this.#reportStore(outage ?? null)
-    this.#options.onLeases(leases)
+    // The own lease from before a move would look like that of a rival.
+    const isBeforeMove = isOutdated && inSnapshot !== null && !sameHolder(inSnapshot, this.lease)
+    this.#options.onLeases(isBeforeMove ? leases.map((lease) => (lease === inSnapshot ? this.lease : lease)) : leases)
   }
 
   #reportStore(error: FlanneletteError | null): void {
@@ -337,7 +367,7 @@ export class LeaseManager {
 
   /** A successor that failed may have renewed the lease: that counts as an unanswered write of this node. */
   async #reclaim(): Promise<void> {
-    if (this.#done) return
+    if (this.#done || this.#pendingClaim !== undefined) return
     this.#apply({ type: 'write-sent', attributes: null, renewal: false })
     const seen = await this.#call(this.#options.store.read(this.lease))
     // The failed successor did not write the lease. Confirm it now, so that a later write counts as that of another

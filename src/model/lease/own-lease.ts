@@ -32,6 +32,7 @@ import {
   nameOf,
   sameHolder,
 } from './lease.ts'
+import { publicKeyOf } from './wireguard-lease.ts'
 
 /** Writes sent since the store last confirmed the lease; none of them was answered. */
 interface Unanswered {
@@ -160,14 +161,19 @@ export function provenLoss(leases: readonly Lease[], own: OwnLease, isAssigned: 
   return rival !== undefined && holders.every(isOfOtherNode) ? ownerChanged(own.lease, rival) : null
 }
 
-/** A node keeps its MAC when its address changes, and its address when it gets a new MAC. */
+/** Returns whether both leases have one VTEP MAC or one WireGuard key. */
+export function sameTunnelEnd(a: Lease, b: Lease): boolean {
+  const mac = a.tunnels[0].vtepMac
+  const key = publicKeyOf(a)
+  return (mac !== null && mac === b.tunnels[0].vtepMac) || (key !== null && key === publicKeyOf(b))
+}
+
+/** A node keeps its MAC or key when its address changes, and its address when it gets a new one. */
 function isEarlierLease(seen: Lease, own: Lease, isReturning: boolean): boolean {
   if (!hasKey(seen, leaseKey(own))) return false
-  const [{ vtepMac }] = own.tunnels
-  const hasOwnMac = vtepMac !== null && vtepMac === seen.tunnels[0].vtepMac
   const hasOwnAddress = identityOf(seen.attributes) === identityOf(own.attributes)
   // Our MAC with another address at a later revision is a host with a copy of our state, which has taken the lease along.
-  return seen.revision <= own.revision ? hasOwnMac || hasOwnAddress : hasOwnAddress && isReturning
+  return seen.revision <= own.revision ? sameTunnelEnd(own, seen) || hasOwnAddress : hasOwnAddress && isReturning
 }
 
 function ownerChanged(own: Lease, seen: Lease): FlanneletteError {

@@ -40,6 +40,8 @@ export interface PersistedLease {
   readonly annotated?: AnnotatedAddresses
   /** The address from which the node sent; behind NAT the lease has another. Default: it is not known. */
   readonly underlayAddress?: UnderlayAddress
+  /** The machine on which the node ran, see `readMachineId`. Default: it is not known. */
+  readonly machine?: string | undefined
   /** True if another host has taken the subnet: no start forwards by this lease. Default: false. */
   readonly isLost?: boolean
 }
@@ -137,11 +139,12 @@ export class StateDirectory {
   readLease(): PersistedLease | null {
     if (this.#isNewer('lease.json')) return null
     return this.#read('lease.json', (text) => {
-      const { Store, Config, Lease, Annotated, Underlay, Lost } = JSON.parse(text) as StateFile & {
+      const { Store, Config, Lease, Annotated, Underlay, Machine, Lost } = JSON.parse(text) as StateFile & {
         Config: unknown
         Lease: WrittenLease
         Annotated?: WrittenAddresses
         Underlay?: unknown
+        Machine?: unknown
         Lost?: unknown
       }
       if (typeof Config !== 'string') throw new Error('it has no Config')
@@ -153,6 +156,7 @@ export class StateDirectory {
           lease: fromWritten(Lease),
           ...(Annotated && { annotated: readAddresses(Annotated) }),
           ...(underlayAddress !== null && { underlayAddress }),
+          ...(typeof Machine === 'string' && { machine: Machine }),
           ...(Lost === true && { isLost: true }),
         }
       }
@@ -162,7 +166,7 @@ export class StateDirectory {
     })
   }
 
-  writeLease({ lease, config, annotated, underlayAddress, isLost }: PersistedLease): void {
+  writeLease({ lease, config, annotated, underlayAddress, machine, isLost }: PersistedLease): void {
     if (this.#isNewer('lease.json')) return
     // JSON leaves out the fields that are undefined.
     const content = {
@@ -172,6 +176,7 @@ export class StateDirectory {
       Lease: toWritten(lease),
       Annotated: annotated && writtenAddresses(annotated),
       Underlay: underlayAddress === undefined ? undefined : formatAddress(underlayAddress),
+      Machine: machine,
       Lost: isLost || undefined,
     }
     // The network config may have a secret, such as the PSK of WireGuard.

@@ -107,6 +107,10 @@ export class EtcdStore implements LeaseStore {
     this.#names = new NameKeys(prefix, calls, options)
   }
 
+  get host(): LeaseStore['host'] {
+    return { name: this.#options.hostName ?? null, machine: this.#options.machine ?? null }
+  }
+
   get hostNames(): LeaseStore['hostNames'] {
     return this.#names.names
   }

@@ -23,7 +23,7 @@ import { readNetworkConfigFile } from '../../../config/config-file.ts'
 import { Allocations, type LeaseChange } from '../../../model/lease/allocations.ts'
 import { leaseFor } from '../../../model/lease/diff.ts'
 import type { Holder } from '../../../model/lease/holder.ts'
-import type { Lease } from '../../../model/lease/lease.ts'
+import { type Lease, sameHolder } from '../../../model/lease/lease.ts'
 import { LARGEST_REVISION } from '../../../model/lease/lease-file.ts'
 import type {
   AcquireRequest,
@@ -66,6 +66,10 @@ export class FileStore implements LeaseStore {
     this.#options = options
     this.#files = new LeaseFiles(`${directory}/subnets`, options.clock)
     this.#holders = new HolderLocks(directory)
+  }
+
+  get host(): LeaseStore['host'] {
+    return { name: this.#options.hostName ?? null, machine: this.#options.machine ?? null }
   }
 
   get hostNames(): LeaseStore['hostNames'] {
@@ -127,15 +131,14 @@ export class FileStore implements LeaseStore {
   }
 
   async *watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews> {
-    let release = () => {}
+    let release: (() => void) | null = null
     try {
       for await (const news of this.#watchFiles(signal)) {
-        // The lock is taken again, because its file is removed with a lease that the daemon then writes back.
-        if (own !== undefined && news.type === 'snapshot') release = this.#holdAgain(own, release)
+        if (own !== undefined && news.type === 'snapshot') release = this.#hold(own, news.leases, release)
         yield news
       }
     } finally {
-      release()
+      release?.()
     }
   }
 
@@ -143,11 +146,17 @@ export class FileStore implements LeaseStore {
 
   async close(): Promise<void> {}
 
-  /** Returns the function that releases the lock now held. */
-  #holdAgain(own: Lease, release: () => void): () => void {
+  /**
+   * Takes the holder's lock at each snapshot, because its file is removed with a lease that the daemon then writes back. Returns
+   * the function that releases the lock now held.
+   */
+  #hold(own: Lease, leases: readonly Lease[], release: (() => void) | null): (() => void) | null {
+    const stored = leaseFor(leases, own)
+    // A node that has started at a new address without the store is not the holder yet.
+    if (stored === null || (release === null && !sameHolder(stored, own))) return release
     try {
       const releaseNew = this.#holders.hold(own)
-      release()
+      release?.()
       return releaseNew
     } catch (error) {
       this.#options.log.debug('holder-unlocked', `cannot show that this node runs: ${inOneLine(error)}`)

@@ -186,8 +186,8 @@ describe('a start while the store is unreachable', () => {
     expect(await second.agent.lost).toMatchObject({ code: 'lease-conflict' })
   })
 
-  test('is refused when the persisted lease was for another address', async () => {
-    const { host } = await stopped()
+  test('is refused at another address with a backend that acts on more than this host', async () => {
+    const { host } = await stopped({}, CONFIG.replace('vxlan', 'alloc'))
     host.shared.setOutage('switched off')
     const moved: UnderlayInterface = { ...ETH0, addresses: [parseIpv4('192.0.2.77')!] }
     await expect(started(host, { selectUnderlay: async () => moved })).rejects.toMatchObject({

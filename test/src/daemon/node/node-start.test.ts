@@ -185,9 +185,9 @@ describe('identity', () => {
     expect(host.shared.leases()[0]!.tunnels[0].vtepMac).toBe(0x0a_00_00_00_00_01)
   })
 
-  test('a start of a copied host, which has another address, has its own MAC; a start under the previous address has the previous one', async () => {
+  test('a start of a copied host, which has another address, has its own MAC, and keeps it', async () => {
     const host = makeHost()
-    const addresses = ['192.0.2.1', '192.0.2.50', '192.0.2.1'].map((text) => parseIpv4(text)!)
+    const addresses = ['192.0.2.1', '192.0.2.50', '192.0.2.50'].map((text) => parseIpv4(text)!)
     const macs: (number | null)[] = []
     for (const publicIp of addresses) {
       const { agent, backend } = await started(host, {
@@ -199,7 +199,7 @@ describe('identity', () => {
       await agent.stop('keep')
     }
     expect(macs[1]).not.toBe(macs[0])
-    expect(macs[2]).toBe(macs[0])
+    expect(macs[2]).toBe(macs[1])
     const inStore = host.shared.leases().map(({ tunnels }) => tunnels[0].vtepMac)
     expect(new Set(inStore).size).toBe(2)
   })

@@ -1,0 +1,179 @@
+// Which lease of the store belongs to a host whose address has changed. A host that has moved and a clone of its disk have
+// the same state directory, so that directory proves nothing. The lease stays with its holder if the holder is another
+// machine, or is running. Otherwise this host is the holder (docs/design/host.md#moved-host-or-clone).
+import { formatAddress, type Prefix, samePrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { sameAttributes } from '../../model/lease/diff.ts'
+import { areOtherMachines, type Holder } from '../../model/lease/holder.ts'
+import { identityInWords, identityOf, type Lease, leaseKey, subnetsInWords } from '../../model/lease/lease.ts'
+import { type AcquireRequest, withDeadline } from '../../model/lease/lease-store.ts'
+import { sameTunnelEnd } from '../../model/lease/own-lease.ts'
+import type { PersistedLease } from '../../model/state/state-directory.ts'
+import type { AgentOptions } from './agent-options.ts'
+import { giveUpSubnet } from './lost-subnet.ts'
+import { previousLeaseTest } from './previous-lease.ts'
+import type { StartPlan } from './start-plan.ts'
+
+/** The means by which a host finds out whether a lease is its own. */
+export interface Inquiry extends Pick<AgentOptions, 'store' | 'clock' | 'log' | 'answersPing'> {
+  readonly signal: AbortSignal
+}
+
+export type LeaseClaim = Pick<AcquireRequest, 'previousSubnets' | 'isPrevious' | 'isForeign' | 'reserved'>
+
+/**
+ * Resolves with the part of a request that says which leases are this node's.
+ * @throws FlanneletteError of the store; `lease-conflict` for a clone that cannot become another node
+ */
+export async function prepareClaim(plan: StartPlan, options: AgentOptions, signal: AbortSignal): Promise<LeaseClaim> {
+  const { store, clock, log } = options
+  const { persisted } = plan
+  const inquiry = { ...options, signal }
+  const previousSubnets = [...(persisted === null ? [] : leaseKey(persisted.lease)), ...plan.published]
+  const isOnThisHost = previousLeaseTest(previousSubnets, plan, options)
+  if (store.assignsSubnets) return { previousSubnets, isPrevious: isOnThisHost }
+  const claim = {
+    previousSubnets,
+    isPrevious: isOnThisHost,
+    isForeign: foreignLeaseTest(previousSubnets, plan, options),
+  }
+
+  const reserved = await withDeadline(clock, store.readReservation?.() ?? Promise.resolve(null), store.name)
+  if (reserved !== null) {
+    if (!isOnThisHost(reserved)) await requireOwnReservation(reserved, plan, options, inquiry)
+    await refuseSharedAddress(reserved, plan, options, inquiry)
+    return { ...claim, reserved }
+  }
+  if (persisted === null || !(hasMoved(plan) || hasOtherUnderlay(plan, options))) return claim
+  const stored = await withDeadline(clock, store.read(persisted.lease), store.name)
+  if (stored === null) return claim
+  await refuseSharedAddress(stored, plan, options, inquiry)
+  if (hasAddressOfPlan(stored, plan) || isOnThisHost(stored) || !continuesLease(stored, persisted)) return claim
+  const why = await whyNotOwn(stored, persisted, inquiry)
+  if (why !== null) {
+    log.warn('clone-detected', `this host has the state of another node, and becomes a new node: ${why}`)
+    return claim
+  }
+  log.info('lease-moved', `taking the lease ${subnetsInWords(stored)} along from ${identityInWords(stored.attributes)}`)
+  // A later write of that lease shows that its holder runs after all.
+  const isExamined = (lease: Lease) =>
+    lease.revision === stored.revision && sameAttributes(lease.attributes, stored.attributes)
+  return { ...claim, isPrevious: (lease) => isExamined(lease) || isOnThisHost(lease) }
+}
+
+/**
+ * For a node that has started at a new address without the store: writes `moved`, its lease with that address.
+ * @throws FlanneletteError of the store; `lease-conflict` if the lease is another host's
+ */
+export async function claimAfterOutage(moved: Lease, persisted: PersistedLease, inquiry: Inquiry): Promise<Lease> {
+  const { store, clock, log } = inquiry
+  const stored = await withDeadline(clock, store.read(moved), store.name)
+  if (stored === null) return withDeadline(clock, store.renew(moved), store.name)
+  // The answer to an earlier attempt was lost.
+  if (sameAttributes(stored.attributes, moved.attributes)) return stored
+  const why = continuesLease(stored, persisted)
+    ? await whyNotOwn(stored, persisted, inquiry)
+    : `${identityInWords(stored.attributes)} has taken it`
+  if (why !== null) {
+    const message = `the lease ${subnetsInWords(moved)} does not belong to this host: ${why}`
+    throw new FlanneletteError('lease-conflict', message, { remedy: 'start again to get another subnet' })
+  }
+  log.info('lease-moved', `taking the lease ${subnetsInWords(stored)} along from ${identityInWords(stored.attributes)}`)
+  const { revision, expiresAtMs } = stored
+  return withDeadline(clock, store.renew({ ...moved, revision, expiresAtMs }), store.name)
+}
+
+/** Returns whether `stored`, the lease of the persisted subnet, was written from this state directory or a copy of it. */
+export function continuesLease(stored: Lease, { lease, isLost }: PersistedLease): boolean {
+  return !isLost && (sameAttributes(stored.attributes, lease.attributes) || sameTunnelEnd(stored, lease))
+}
+
+/**
+ * Resolves with the evidence that a lease at another address belongs to another host, as a clause; `null` without any.
+ * @throws FlanneletteError of the store
+ */
+export async function whyNotOwn(
+  stored: Lease,
+  persisted: PersistedLease | null,
+  inquiry: Inquiry,
+): Promise<string | null> {
+  const { store, clock, answersPing } = inquiry
+  const address = identityOf(stored.attributes)
+  const holder = await withDeadline(clock, store.readHolder?.(stored) ?? Promise.resolve(null), store.name)
+  if (areOtherMachines(holder?.machine ?? persisted?.machine, store.host?.machine)) {
+    return `the holder at ${formatAddress(address)} is another machine`
+  }
+  const state = await askHolder(stored, inquiry)
+  if (state === 'running') return `the holder at ${formatAddress(address)} is running`
+  if (state === 'silent') return null
+  const isAnswered = (await answersPing?.(address)) ?? true
+  return isAnswered ? `the holder cannot be asked, and its address ${formatAddress(address)} is in use` : null
+}
+
+async function askHolder(stored: Lease, { store, clock, log, signal }: Inquiry) {
+  if (store.askHolder === undefined) return 'unknown'
+  log.info('holder-asked', `asking whether another host runs with the lease ${subnetsInWords(stored)}`)
+  const state = await withDeadline(clock, store.askHolder(stored, signal), store.name)
+  // A question that was cut short must not count as an answer.
+  if (signal.aborted) throw new FlanneletteError('interrupted', 'the daemon was stopped')
+  return state
+}
+
+/** An invited host has one subnet, so its clone cannot become another node. */
+async function requireOwnReservation(reserved: Lease, plan: StartPlan, options: AgentOptions, inquiry: Inquiry) {
+  const isVacant = identityOf(reserved.attributes) === 0
+  if (isVacant || hasAddressOfPlan(reserved, plan)) return
+  const why = plan.persisted?.isLost
+    ? `the host at ${identityInWords(reserved.attributes)} has it`
+    : await whyNotOwn(reserved, plan.persisted, inquiry)
+  if (why === null) return
+  giveUpSubnet(plan.persisted, options)
+  const message = `this host has the invitation of another host, and does not take its lease ${subnetsInWords(reserved)}: ${why}`
+  const remedy =
+    'run flannelette leave here, and join with a new token from flannelette invite NAME on the first host; ' +
+    'if this host replaces that one, run flannelette remove-node NAME there first'
+  throw new FlanneletteError('lease-conflict', message, { remedy })
+}
+
+/** A clone has the `--public-ip` of its original, which would take a write of the lease for its loss. */
+async function refuseSharedAddress(stored: Lease, plan: StartPlan, options: AgentOptions, inquiry: Inquiry) {
+  if (!hasAddressOfPlan(stored, plan) || hasMoved(plan) || !hasOtherUnderlay(plan, options)) return
+  if ((await askHolder(stored, inquiry)) !== 'running') return
+  giveUpSubnet(plan.persisted, options)
+  const address = identityInWords(stored.attributes)
+  const message = `another host runs with the public address ${address} and the lease ${subnetsInWords(stored)}`
+  const remedy = 'this host is a copy of it: give it another address, and correct or remove --public-ip'
+  throw new FlanneletteError('lease-conflict', message, { remedy })
+}
+
+/** See `AcquireRequest.isForeign`. */
+function foreignLeaseTest(subnets: readonly Prefix[], plan: StartPlan, { store }: AgentOptions) {
+  const hasLease = plan.persisted !== null && !plan.persisted.isLost
+  return (lease: Lease, holder: Holder | null): boolean => {
+    if (holder?.isInvited && !hasLease) return true
+    if (subnets.some((subnet) => samePrefix(subnet, lease.tunnels[0].subnet))) return false
+    // flannel's reservations are made for an address.
+    const isReservation = lease.expiresAtMs === null
+    if (holder === null) return hasMoved(plan) && !isReservation
+    if (hasLease) return true
+    // A host that has lost its state directory is known by its machine and its name.
+    const { machine, name = holder.name } = store.host ?? {}
+    return !isReservation && (areOtherMachines(holder.machine, machine) || holder.name !== name)
+  }
+}
+
+function hasAddressOfPlan({ attributes }: Lease, { addresses }: StartPlan): boolean {
+  return identityOf(attributes) === identityOf(addresses)
+}
+
+/** Returns whether the persisted lease has another public address than this start. */
+function hasMoved(plan: StartPlan): boolean {
+  return plan.persisted !== null && !hasAddressOfPlan(plan.persisted.lease, plan)
+}
+
+/** Returns whether the previous run was on another machine, or sent from an address that this host lacks. */
+function hasOtherUnderlay({ persisted, underlay }: StartPlan, { store }: AgentOptions): boolean {
+  if (areOtherMachines(persisted?.machine, store.host?.machine)) return true
+  const addresses: readonly UnderlayAddress[] = underlay.hostAddresses ?? underlay.addresses
+  return persisted?.underlayAddress !== undefined && !addresses.includes(persisted.underlayAddress)
+}

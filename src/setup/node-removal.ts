@@ -4,6 +4,7 @@ import { systemClock } from '../base/clock.ts'
 import { inOneLine } from '../base/errors.ts'
 import { silentLog } from '../base/log.ts'
 import { removeOwnFile } from '../base/own-file.ts'
+import { parseInvitedUser } from '../config/invited-user.ts'
 import type { RunOptions } from '../config/options.ts'
 import { planCleanup, runCleanup } from '../daemon/node/cleanup.ts'
 import { continuesLease, whyNotOwn } from '../daemon/node/lease-claim.ts'
@@ -13,8 +14,10 @@ import { type LinkInfo, showJson } from '../host/ip.ts'
 import { endProcesses, identify, sharesNetwork } from '../host/process.ts'
 import { instanceOf } from '../model/instances/registry.ts'
 import { areOtherMachines } from '../model/lease/holder.ts'
+import { InvitationEndedError } from '../model/lease/invitation-ended.ts'
 import { holderOf, identityOf, type Lease, sameHolder, sameSubnet, subnetsInWords } from '../model/lease/lease.ts'
 import { ANSWER_LIMIT_MS, type LeaseStore } from '../model/lease/lease-store.ts'
+import { isVacant } from '../model/lease/vacant-lease.ts'
 import { type PersistedLease, StateDirectory } from '../model/state/state-directory.ts'
 import { removeEmptyBuiltIns } from './netfilter.ts'
 import type { Report } from './report.ts'
@@ -38,7 +41,7 @@ export async function otherNodes(options: RunOptions): Promise<string[]> {
   }
   const leases = await withStore(options, firstSnapshot, STORE_LIMIT_MS).catch(() => state.readLeases())
   done.abort()
-  return leases.filter((lease) => own === undefined || !sameSubnet(lease, own)).map(holderOf)
+  return leases.filter((lease) => !isVacant(lease) && (own === undefined || !sameSubnet(lease, own))).map(holderOf)
 }
 
 interface NodeRemoval {
@@ -54,7 +57,10 @@ export async function removeNode(options: RunOptions, { netfilter, deletesStore 
   if (successor !== null && sharesNetwork(successor.pid)) await endProcesses([successor], STOP_LIMIT_MS)
   // A host must be able to leave a network whose store is gone for ever.
   await releaseLease(options, report).catch((error: Error) => {
-    if (!deletesStore) report.warn(`the lease stays until it expires, within 24 hours: ${error.message}`)
+    if (deletesStore || error instanceof InvitationEndedError) return
+    const end =
+      parseInvitedUser(options.etcd.username) === null ? 'it expires, within 24 hours' : 'remove-node frees it'
+    report.warn(`the lease stays until ${end}: ${error.message}`)
   })
   // `cleanup` takes a key for ours only if the lease announces it, which it does not after a change of the backend.
   if (options.wireguard.keyFile === keyFileIn(stateDirectory)) removeOwnFile(options.wireguard.keyFile)

@@ -1,6 +1,7 @@
 // Whether the store answers, and why not: for the report, the conditions and the log of a node.
 import { type FlanneletteError, inOneLine } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
+import { InvitationEndedError } from '../../model/lease/invitation-ended.ts'
 import type { LeaseStore, OnStore } from '../../model/lease/lease-store.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
 import { localStoreNote } from '../../model/status/local-store.ts'
@@ -43,6 +44,7 @@ export class StoreContact {
     const data = { cause, remedy: this.#error?.remedy || null }
     if (!hasLease) return cause === '' ? [] : [condition('store-waiting', name, data)]
     if (isReachable) return []
+    if (this.#error instanceof InvitationEndedError) return [condition('node-removed', this.#error.hostName, {})]
     return [
       this.#error?.code === 'store-refused'
         ? condition('store-refused', name, data)

@@ -32,6 +32,7 @@ import {
   nameOf,
   sameHolder,
 } from './lease.ts'
+import { isVacant } from './vacant-lease.ts'
 import { publicKeyOf } from './wireguard-lease.ts'
 
 /** Writes sent since the store last confirmed the lease; none of them was answered. */
@@ -138,6 +139,8 @@ export function judgeOwnKey(
   const attempted = unanswered?.attributes ?? null
   if (attempted !== null && sameAttributes(seen.attributes, attempted)) return 'ours'
   if (isAssigned) return isEqual ? 'ours' : 'overwritten'
+  // The store was restored from a backup that was taken between `invite` and `join`.
+  if (isVacant(seen) && lease.expiresAtMs === null) return 'outdated'
   if (!isEqual && isEarlierLease(seen, lease, isReturning || kind === 'unconfirmed')) return 'outdated'
   if (identityOf(seen.attributes) !== identityOf(lease.attributes)) return ownerChanged(lease, seen)
   const isReserved = seen.expiresAtMs === null || lease.expiresAtMs === null

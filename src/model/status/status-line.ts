@@ -6,7 +6,8 @@ import { isSilent } from './peer-watch.ts'
 
 /** Describes a store that cannot be used; the daemon's reason contains the address of the store. */
 export function outageInWords({ store: { name, why }, conditions = [] }: DaemonStatus): string {
-  const state = conditions.some(({ code }) => code === 'store-refused') ? 'not accessible' : 'unreachable'
+  const isRefused = conditions.some(({ code }) => code === 'store-refused' || code === 'node-removed')
+  const state = isRefused ? 'not accessible' : 'unreachable'
   return `${state}: ${why || name}`
 }
 

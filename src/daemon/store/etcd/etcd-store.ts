@@ -9,6 +9,7 @@ import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { nameOperand } from '../../../base/shell-command.ts'
 import { shellWord } from '../../../base/text.ts'
 import { type EtcdOptions, etcdctlCommand, keyUnder, migrateCommandLine } from '../../../config/etcd-options.ts'
+import { type Invitee, parseInvitedUser } from '../../../config/invited-user.ts'
 import { chooseSubnets, reportTakenSubnets, type SubnetChoice } from '../../../model/lease/allocate.ts'
 import { LEASE_TTL_MS, LeaseConflictError } from '../../../model/lease/allocations.ts'
 import { collide } from '../../../model/lease/diff.ts'
@@ -38,6 +39,7 @@ import { LeaseKeys, LeaseTable } from './lease-table.ts'
 import { LeaseWatch } from './lease-watch.ts'
 import { learningMembers } from './member-list.ts'
 import { NameKeys } from './name-keys.ts'
+import { findReservation, vacated } from './reservation.ts'
 import { WatchSession } from './watch-session.ts'
 
 /** Number of lost races after which acquiring fails, as with flannel. */
@@ -90,6 +92,8 @@ export class EtcdStore implements LeaseStore {
   readonly #members: KnownMembers | undefined
   readonly #keys: LeaseKeys
   readonly #names: NameKeys
+  /** `null` unless the user is that of an invited host. */
+  readonly #invitee: Invitee | null
   /** The etcd lease of the last write of this process: it outlives a key that another program deletes. */
   #lastLeaseId: string | null = null
 
@@ -104,7 +108,8 @@ export class EtcdStore implements LeaseStore {
     this.#calls = calls
     this.#options = options
     this.#keys = new LeaseKeys(inBytes(prefix), options.clock)
-    this.#names = new NameKeys(prefix, calls, options)
+    this.#invitee = parseInvitedUser(etcd.username)
+    this.#names = new NameKeys(prefix, calls, options, this.#invitee !== null)
   }
 
   get host(): LeaseStore['host'] {
@@ -147,6 +152,12 @@ export class EtcdStore implements LeaseStore {
     }
   }
 
+  async readReservation(): Promise<Lease | null> {
+    if (this.#invitee === null) return null
+    const table = await this.#list()
+    return findReservation(this.#invitee, table.leases)
+  }
+
   async acquire(request: AcquireRequest): Promise<Lease> {
     for (let attempt = 1; attempt <= RACE_RETRIES; attempt++) {
       const table = await this.#list()
@@ -173,6 +184,10 @@ export class EtcdStore implements LeaseStore {
   }
 
   async release(lease: Lease): Promise<void> {
+    if (this.#invitee !== null) {
+      await this.#write(vacated(lease), { when: [this.#unchanged(lease)] })
+      return
+    }
     const key = this.#keyOf(lease)
     const change = { when: [this.#unchanged(lease)], deletes: [key], readOtherwise: { from: key, to: null } }
     await this.#revokeUnused(await this.#names.commit(change, lease))

@@ -39,6 +39,14 @@ export const STORE_CONDITIONS = {
     message: ({ cause }) => `${cause}, forwarding continues with the last table`,
     remedy: ({ remedy }) => remedy,
   }),
+  'node-removed': kind<NoData>({
+    severity: 'not-ready',
+    about: 'lease',
+    example: ['db1', {}],
+    message: (_, name) =>
+      `this host (${name}) was removed from the network, or the store was restored from a backup without its invitation`,
+    remedy: () => 'run flannelette leave; or run flannelette invite NAME on the first host, and join again',
+  }),
   'config-changed': kind({
     severity: 'notice',
     about: 'store',

@@ -1,7 +1,8 @@
 // The states of the own lease, and what a lease that stands at the own key means.
 import { describe, expect, test } from 'vitest'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
-import type { Lease } from '../../../../src/model/lease/lease.ts'
+import { makeLease } from '../../../../src/model/lease/flannel-json.ts'
+import { type Lease, leaseKey } from '../../../../src/model/lease/lease.ts'
 import {
   judgeOwnKey,
   leaseState,
@@ -9,6 +10,7 @@ import {
   type OwnLease,
   type OwnLeaseEvent,
 } from '../../../../src/model/lease/own-lease.ts'
+import { VACANT_ATTRIBUTES } from '../../../../src/model/lease/vacant-lease.ts'
 import { alteredLease, peerLease, withSubnets } from '../../../support/host/peer-lease.ts'
 
 const OWN: Lease = { ...peerLease('10.244.1.0/24', '192.0.2.1', '02:00:00:00:00:01'), expiresAtMs: 1000, revision: 5 }
@@ -119,4 +121,10 @@ describe('a lease at the own key', () => {
   ])('%s is a loss, also after a write without an answer', (_, seen, message) => {
     expect(verdict({ ...seen, revision: 9 }, { unanswered: RENEWAL })).toMatch(message)
   })
+})
+
+test('an invited host writes its lease again over the vacant one of a restored store, and another node does not', () => {
+  const vacant = makeLease(leaseKey(OWN), VACANT_ATTRIBUTES, null, 2)
+  expect(judgeOwnKey(vacant, { ...HELD, lease: { ...OWN, expiresAtMs: null } })).toBe('outdated')
+  expect(judgeOwnKey(vacant, HELD)).toBeInstanceOf(FlanneletteError)
 })

@@ -1,5 +1,6 @@
-// `flannelette token`: prints the command with which a host joins, and replaces its token.
-
+// `flannelette token`: prints the command with which a host joins, and replaces or disables the shared token.
+import { Option } from 'commander'
+import { FlanneletteError, usageError } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { STORE_DIRECTORY } from '../setup/store/layout.ts'
 import { CliCommand } from './usage/command.ts'
@@ -9,13 +10,23 @@ interface Flags {
   readonly output: OutputForm
   readonly replace?: true
   readonly quiet?: true
+  readonly disable?: true
+  readonly force?: true
+  readonly yes?: true
 }
 
 export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliCommand {
+  const disable = new Option(
+    '--disable',
+    'end the token and the login that its nodes share; `invite` admits hosts then',
+  )
   return new CliCommand('token')
     .description('print the command with which another host joins the network of this host')
     .option('--replace', 'make a new token; the old one admits no further host, and nodes that have joined continue')
     .option('-q, --quiet', 'print only the token, for `join --token-file`')
+    .addOption(disable.conflicts(['replace', 'quiet']))
+    .option('--force', 'with --disable: also if nodes without an invitation lose their access to the store')
+    .option('-y, --yes', 'do not ask')
     .outputForms()
     .note('Run it as root on the host on which `flannelette init` created the network.')
     .example('flannelette token', 'print the join command again')
@@ -24,9 +35,15 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
       'flannelette token -q | ssh root@192.0.2.11 flannelette join 192.0.2.10 --token-file -',
       'join a host without showing the token',
     )
-    .exitCodes({ failed: 'etcd does not answer', notPermitted: 'not run as root' })
+    .exitCodes({
+      failed: 'etcd does not answer, the token is disabled, or nodes still need it',
+      notPermitted: 'not run as root',
+    })
     .action(async (flags: Flags) => {
+      if (flags.disable) return (await import('./hosts/disable-token.ts')).disableToken(flags, output, directory)
+      if (flags.force) throw usageError('--force has no effect without --disable', 'leave it out')
       const { readJoinLine, replaceToken } = await import('../setup/store/provision.ts')
+      await refuseDisabled(directory)
       if (flags.replace) {
         await replaceToken(directory)
         output.err('replaced the token; nodes that have joined continue\n')
@@ -35,4 +52,14 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
       const text = flags.quiet ? token : shellCommand('flannelette', 'join', address, '--token', token)
       output.out(resultText(flags.output, { address, token }, `${text}\n`))
     })
+}
+
+async function refuseDisabled(directory: string): Promise<void> {
+  const { asRoot, rootOptions } = await import('../setup/store/provision.ts')
+  const { hasSharedLogin } = await import('../setup/store/accounts.ts')
+  const root = rootOptions(directory)
+  // The token can be printed while etcd is stopped.
+  if (await asRoot(root, hasSharedLogin).catch(() => true)) return
+  const remedy = 'make a token for one host: flannelette invite NAME'
+  throw new FlanneletteError('setup-failed', 'this network has no shared token', { remedy })
 }

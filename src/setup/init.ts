@@ -12,6 +12,7 @@ import { attempt, run } from '../host/command.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
 import { SECRET_MODE } from './files.ts'
 import { HostSetup, type ReadyNode, type SetupRequest } from './host-setup.ts'
+import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
 import type { NodeFlags } from './node-options.ts'
 import { choosePodNetwork, readUsedPrefixes } from './pod-network.ts'
 import { refuseBusyPorts } from './preflight.ts'
@@ -22,7 +23,7 @@ import { putConfigIfAbsent } from './store/access.ts'
 import { DEFAULT_STORE_PORT, hasStore, readStoreRecord, STORE_DIRECTORY, storePorts } from './store/layout.ts'
 import { findEtcd, prepareStore } from './store/prepare.ts'
 import { provisionStore } from './store/provision.ts'
-import { preferOnlyInterface, readInterfaces } from './underlay.ts'
+import { preferOnlyInterface, readInterfaces, readIpv6Addresses } from './underlay.ts'
 
 /** What is not given is chosen for a new network, and taken as it is from an existing one. */
 interface InitRequest extends SetupRequest {
@@ -30,11 +31,13 @@ interface InitRequest extends SetupRequest {
   readonly network: string | undefined
   readonly backend: string | undefined
   readonly storePort: number | undefined
+  /** True if the network must have no shared token. */
+  readonly isInviteOnly?: boolean
 }
 
 export interface FirstNode extends ReadyNode {
-  /** `null` with an etcd of the operator. */
-  readonly join: { readonly address: string; readonly token: string; readonly port: number } | null
+  /** `null` with an etcd of the operator. The token is `null` if only invitations admit hosts. */
+  readonly join: { readonly address: string; readonly token: string | null; readonly port: number } | null
 }
 
 /** Debian's etcd-server creates this user. */
@@ -53,13 +56,15 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
       const wanted = await newConfig(request, isNew)
       if (isNew) await setup.check(wanted)
       await startStore(setup, request, { etcd, addresses, port, isNew })
+      const invitedLogin = () => firstNodeInvitation(STORE_DIRECTORY, setup.options.run)
       const provision = (signal: AbortSignal) =>
-        provisionStore({ directory: STORE_DIRECTORY, networkConfig: wanted, signal })
+        provisionStore({ directory: STORE_DIRECTORY, networkConfig: wanted, invitedLogin, signal })
       const store = await setup.awaiting(STORE_SERVICE, provision, () => 'it does not answer')
       refuseOtherConfig(store.networkConfig, request, 'leave it out: the addresses of containers depend on it')
+      const token = await sharedTokenOf(store, STORE_DIRECTORY, request.isInviteOnly === true)
       setup.useStore(store.access)
       if (!isNew) await setup.check(store.networkConfig)
-      return { ...(await setup.startNode()), join: { address: store.address, token: store.token, port } }
+      return { ...(await setup.startNode()), join: { address: store.address, token, port } }
     })
   })
 }
@@ -135,7 +140,7 @@ async function storeAddresses({ options, isRepeated }: HostSetup, { report, flag
     report.note(`using ${underlay.name} of the default route; --iface selects another interface: ${listed}`)
   }
   const own = [publicIp ?? underlay.addresses[0], ...underlay.addresses].map(formatAddress)
-  return [...new Set([...own, ...ofHost])]
+  return [...new Set([...own, ...ofHost, ...(await readIpv6Addresses(underlay.name))])]
 }
 
 /** @param isNew false if the store has its config, unless an earlier `init` was killed before it wrote one */
@@ -163,10 +168,11 @@ interface StorePlan {
   readonly isNew: boolean
 }
 
-async function startStore(setup: HostSetup, { signal, report }: InitRequest, { isNew, ...plan }: StorePlan) {
+async function startStore(setup: HostSetup, request: InitRequest, { isNew, ...plan }: StorePlan) {
+  const { signal, report, isInviteOnly = false } = request
   if (isNew) setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
   const hasMoved = !isNew && readStoreRecord(STORE_DIRECTORY).address !== plan.addresses[0]
-  const { argv, memberDirectory } = await prepareStore({ directory: STORE_DIRECTORY, ...plan, signal })
+  const { argv, memberDirectory } = await prepareStore({ directory: STORE_DIRECTORY, ...plan, isInviteOnly, signal })
   if (isNew) report.changed(`created the store in ${STORE_DIRECTORY}`)
   else if (!setup.isRepeated) report.note(`using the store in ${STORE_DIRECTORY}, with its network and its token`)
   if (hasMoved) report.changed(`gave the store the address ${plan.addresses[0]}; repeat join on the other hosts`)

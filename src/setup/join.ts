@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { usageError } from '../base/errors.ts'
 import { readOwnFile } from '../base/own-file.ts'
 import { CA_FILE, HostSetup, type ReadyNode, type SetupRequest } from './host-setup.ts'
+import { refuseOtherSubnet } from './hosts/own-login.ts'
 import { exclusively, setupError } from './record.ts'
 import { verifyJoin } from './store/join.ts'
 import { preferInterfaceTo } from './underlay.ts'
@@ -23,6 +24,7 @@ export function joinNetwork(
       if (setup.isRepeated && existsSync(CA_FILE) && readOwnFile(CA_FILE) !== access.caPem) {
         throw setupError('this host has joined another network', 'run flannelette leave first')
       }
+      if (setup.isRepeated) refuseOtherSubnet(access.username, setup.options.run.stateDirectory)
       if (!setup.isRepeated) await preferInterfaceTo(access.endpoints[0]!, setup.options)
       await setup.check(access.networkConfig)
       setup.useStore(access)

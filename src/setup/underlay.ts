@@ -19,6 +19,12 @@ export async function readInterfaces(): Promise<{ name: string; addresses: strin
     .filter(({ addresses }) => addresses.length > 0)
 }
 
+/** Resolves with the IPv6 addresses under which other hosts can reach an interface. */
+export async function readIpv6Addresses(name: string): Promise<string[]> {
+  const links = await showJson<LinkInfo>('ip', ['-6', 'address', 'show', 'dev', name, 'scope', 'global'])
+  return links.flatMap(({ addr_info = [] }) => addr_info.flatMap(({ local }) => local ?? []))
+}
+
 export async function preferOnlyInterface(options: NodeOptions): Promise<void> {
   if (options.namesUnderlay || (await showJson('ip', ['-4', 'route', 'show', 'default'])).length > 0) return
   const [only, ...others] = await readInterfaces()

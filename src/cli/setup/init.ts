@@ -19,6 +19,7 @@ interface Flags extends NewNodeFlags {
   readonly network?: string
   readonly backend?: string
   readonly storePort?: number
+  readonly inviteOnly?: boolean
 }
 
 /** The backends that need no further keys in the network config. */
@@ -41,6 +42,7 @@ export function initCommand(writers: Writers): CliCommand {
       `TCP port of the new etcd, which also uses the next (default: ${DEFAULT_STORE_PORT})`,
       parsePort,
     )
+    .option('--invite-only', 'make no shared token: each host needs a token of `flannelette invite`')
   addRunFlags(addNewNodeFlags(command, 'that of the default route'), ETCD_FLAGS)
   // The default of `run` would read as if `init` used an etcd on port 2379.
   command.options.find(({ long }) => long === '--etcd-endpoints')?.default(undefined)
@@ -49,19 +51,22 @@ export function initCommand(writers: Writers): CliCommand {
     const etcd = etcdFlagsOf(command, flags)
     // Keeps a password on the command line out of the process list.
     process.title = 'flannelette init'
-    const request = { ...setupRequestOf(flags, writers), network, backend, storePort }
+    const request = {
+      ...setupRequestOf(flags, writers),
+      network,
+      backend,
+      storePort,
+      isInviteOnly: flags.inviteOnly === true,
+    }
     const node = await (etcd === null ? initWithOwnStore(request) : initWithEtcd(request, etcd))
-    const line =
-      node.join === null
-        ? initLine(etcd ?? {})
-        : shellCommand('flannelette', 'join', node.join.address, '--token', node.join.token)
+    const line = node.join === null ? initLine(etcd ?? {}) : joinLine(node.join)
     const data = { join: { ...node.join, command: line } }
     await finishSetup(node, request, writers, { command: 'init', form, data, text: invitation(node, line) })
   })
 }
 
 /** Returns `null` without `--etcd-endpoints`. Variables complete the flags, as for `run`. */
-function etcdFlagsOf(command: CliCommand, { storePort }: Flags): NodeFlags | null {
+function etcdFlagsOf(command: CliCommand, { storePort, inviteOnly }: Flags): NodeFlags | null {
   const given = new Map([...givenFlags(command)].filter(([name]) => ETCD_FLAGS.includes(name)))
   if (!given.has('etcd-endpoints')) {
     const [unused] = given.keys()
@@ -69,11 +74,17 @@ function etcdFlagsOf(command: CliCommand, { storePort }: Flags): NodeFlags | nul
     throw usageError(`--${unused} has no effect without --etcd-endpoints`, 'add that flag, or leave this one out')
   }
   if (storePort !== undefined) throw usageError('--store-port has no effect with --etcd-endpoints', 'leave it out')
+  if (inviteOnly) throw usageError('--invite-only has no effect with --etcd-endpoints', 'leave it out')
   const values = new FlagValues(given, process.env)
   const set = values.settings.filter(({ flag, origin }) => ETCD_FLAGS.includes(flag.name) && origin !== 'default')
   return Object.fromEntries(
     set.map(({ flag }) => [flag.name, values.text(flag.name)]).filter(([, text]) => text !== ''),
   )
+}
+
+/** Without a shared token, the command that prints the line for one host. */
+function joinLine({ address, token }: NonNullable<FirstNode['join']>): string {
+  return token === null ? 'flannelette invite NAME' : shellCommand('flannelette', 'join', address, '--token', token)
 }
 
 /** The operator fills in the password. */
@@ -87,7 +98,8 @@ function invitation({ join, status: { node } }: FirstNode, line: string): string
   const terminal = terminalOf(process.stdout)
   const ports = [...(join === null ? [] : [`TCP port ${join.port}`]), ...(node?.port ? [`UDP port ${node.port}`] : [])]
   const reach = ports.length === 0 ? '' : `, which must reach ${ports.join(' and ')} of this one`
-  return `${paragraph(`Run this as root on each other host${reach}:`, terminal)}\n  ${line}\n\n`
+  const where = join?.token === null ? 'here for' : 'as root on'
+  return `${paragraph(`Run this ${where} each other host${reach}:`, terminal)}\n  ${line}\n\n`
 }
 
 function parseNetwork(text: string): string {

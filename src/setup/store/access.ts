@@ -4,7 +4,7 @@ import { delay, systemClock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
-import { inBytes } from '../../daemon/store/etcd/calls.ts'
+import { type EtcdCalls, inBytes } from '../../daemon/store/etcd/calls.ts'
 import { EtcdConnection } from '../../daemon/store/etcd/connection.ts'
 import { type EtcdFailure, failureOf, storeError } from '../../daemon/store/etcd/failure.ts'
 import type { ClientIdentity } from './client-identity.ts'
@@ -18,6 +18,8 @@ export interface NodeAccess extends ClientIdentity {
   readonly username: string
   readonly password: string
 }
+
+export type Login = Pick<NodeAccess, 'username' | 'password'>
 
 /** flanneld's default, so that it needs no flag for it. */
 export const NETWORK_PREFIX = '/coreos.com/network'
@@ -54,6 +56,16 @@ export async function withEtcd<T>(options: EtcdOptions, perform: (etcd: Etcd3) =
     }
   }
   throw storeError(failures, lastError)
+}
+
+/** Makes the calls of the daemon's store, which work on text. @throws FlanneletteError `store-refused`, `store-unreadable` */
+export async function withCalls<T>(options: EtcdOptions, perform: (calls: EtcdCalls) => Promise<T>): Promise<T> {
+  const connection = new EtcdConnection(options, silentLog)
+  try {
+    return await perform(connection)
+  } finally {
+    connection.close()
+  }
 }
 
 /** Repeats a call while its error is retryable, for `limitMs` at most. @throws the last error; `interrupted` */

@@ -3,14 +3,16 @@ import { isIP } from 'node:net'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { maskSecrets } from '../../base/secrets.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { formatSpan, sanitize } from '../../base/text.ts'
 import { keyUnder, parseEndpoints } from '../../config/etcd-options.ts'
-import { clientOptions, NETWORK_PREFIX, type NodeAccess, otherEndpoints, withEtcd } from './access.ts'
+import { invitedUser } from '../../config/invited-user.ts'
+import { clientOptions, type Login, NETWORK_PREFIX, type NodeAccess, otherEndpoints, withEtcd } from './access.ts'
 import { readNodePassword, STORE_USERS } from './accounts.ts'
 import { clientIdentity } from './client-identity.ts'
 import { DEFAULT_STORE_PORT, httpsUrl } from './layout.ts'
 import { contactPinned } from './pinned-server.ts'
-import { parseToken } from './token.ts'
+import { type JoinToken, parseToken } from './token.ts'
 
 export interface JoinRequest {
   /** `HOST` or `HOST:PORT`; an IPv6 address with a port has brackets. */
@@ -30,21 +32,12 @@ const MAX_CLOCK_OFFSET_MS = 15 * 60_000
 export async function verifyJoin(request: JoinRequest): Promise<NodeAccess & { networkConfig: string }> {
   const endpoint = joinEndpoint(request.address)
   const server = new URL(endpoint).host
-  const { pin, seed, secret } = parseToken(request.token)
-  const identity = clientIdentity(seed)
-  const { caPem, wallMs } = await contactPinned(endpoint, pin, identity, request.signal)
+  const token = parseToken(request.token)
+  const identity = clientIdentity(token.seed)
+  const { caPem, wallMs } = await contactPinned(endpoint, token.pin, identity, request.signal)
   if (wallMs !== null) refuseClockOffset(server, (request.clock ?? systemClock()).wallMs(), wallMs)
   const trust = { endpoints: [endpoint], caPem, ...identity }
-  const password = await withEtcd(
-    clientOptions({ ...trust, username: STORE_USERS.join, password: secret }),
-    readNodePassword,
-  ).catch((error: unknown) => {
-    if (!isWrongPassword(error)) throw error
-    const message = `the store at ${server} is that of the token, but the token was replaced`
-    const remedy = 'use the one that `flannelette token` prints on the first host'
-    throw new FlanneletteError('store-refused', message, { remedy })
-  })
-  const access = { ...trust, username: STORE_USERS.node, password }
+  const access = { ...trust, ...(await logIn(trust, token, server)) }
   return withEtcd(clientOptions(access), async (etcd) => {
     const [config] = (await etcd.kv.range({ key: Buffer.from(keyUnder(NETWORK_PREFIX, 'config')) })).kvs
     if (config === undefined) {
@@ -53,6 +46,26 @@ export async function verifyJoin(request: JoinRequest): Promise<NodeAccess & { n
     }
     return { ...access, endpoints: [endpoint, ...(await otherEndpoints(etcd))], networkConfig: config.value.toString() }
   })
+}
+
+/** Resolves with the login of the node: that of the invitation, or the shared one, for which the token is traded. */
+async function logIn(trust: Omit<NodeAccess, keyof Login>, token: JoinToken, server: string): Promise<Login> {
+  const { invitee, secret } = token
+  const login = { username: invitee === undefined ? STORE_USERS.join : invitedUser(invitee), password: secret }
+  try {
+    return await withEtcd(clientOptions({ ...trust, ...login }), async (etcd) =>
+      invitee === undefined ? { username: STORE_USERS.node, password: await readNodePassword(etcd) } : login,
+    )
+  } catch (error) {
+    if (!isWrongPassword(error)) throw error
+    const known = `the store at ${server} is that of the token`
+    if (invitee === undefined) {
+      const remedy = 'use the one that `flannelette token` prints on the first host, or an invitation if it is disabled'
+      throw new FlanneletteError('store-refused', `${known}, but the token was replaced`, { remedy })
+    }
+    const remedy = `on the first host: ${shellCommand('flannelette', 'invite', invitee.name)}`
+    throw new FlanneletteError('store-refused', `${known}, but the invitation was withdrawn`, { remedy })
+  }
 }
 
 /** @throws FlanneletteError `usage` */

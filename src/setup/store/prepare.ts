@@ -35,6 +35,8 @@ export interface StorePlan {
   readonly addresses: readonly string[]
   /** The port for clients. An existing store keeps its port. */
   readonly port: number
+  /** True if a new store gets no shared login. */
+  readonly isInviteOnly?: boolean
   readonly signal?: AbortSignal | undefined
 }
 
@@ -129,7 +131,10 @@ function etcdctlVariables(directory: string, { port, rootPassword }: StoreRecord
 }
 
 /** Runs etcd once to create the accounts. The data get their final name only with authentication on. */
-async function createData({ directory, etcd, signal }: StorePlan, record: StoreRecord): Promise<void> {
+async function createData(
+  { directory, etcd, signal, isInviteOnly = false }: StorePlan,
+  record: StoreRecord,
+): Promise<void> {
   const paths = storePaths(directory)
   const work = `${paths.member}/first-start`
   const options = clientOptions({
@@ -146,7 +151,7 @@ async function createData({ directory, etcd, signal }: StorePlan, record: StoreR
         throw server.failure() ?? error
       }),
     )
-    await withEtcd(options, (client) => createAccounts(client, record))
+    await withEtcd(options, (client) => createAccounts(client, record, isInviteOnly))
     await server.stop()
     writeStoreRecord(directory, record)
     renameSync(`${work}/data`, paths.data)

@@ -5,7 +5,15 @@ import { holdFileLock } from '../../base/file-lock.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { withPort } from '../../base/text.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
-import { clientOptions, type NodeAccess, otherEndpoints, putConfigIfAbsent, retrying, withEtcd } from './access.ts'
+import {
+  clientOptions,
+  type Login,
+  type NodeAccess,
+  otherEndpoints,
+  putConfigIfAbsent,
+  retrying,
+  withEtcd,
+} from './access.ts'
 import { readNodePassword, STORE_USERS } from './accounts.ts'
 import { clientIdentity } from './client-identity.ts'
 import { DEFAULT_STORE_PORT, httpsUrl, readStoreRecord, storePaths, writeStoreRecord } from './layout.ts'
@@ -27,6 +35,8 @@ const LOCK_WAIT_MS = 20_000
 export async function provisionStore(request: {
   readonly directory: string
   readonly networkConfig: string
+  /** Resolves with the login of this host's node; with `null` if that is the shared one. */
+  readonly invitedLogin?: () => Promise<Login | null>
   readonly signal?: AbortSignal | undefined
 }): Promise<JoinLine & { access: NodeAccess; networkConfig: string }> {
   const { directory, signal } = request
@@ -37,15 +47,16 @@ export async function provisionStore(request: {
       await upgradeStore(etcd)
     }),
   )
+  const networkConfig = await putConfigIfAbsent(root, request.networkConfig)
+  const invited = await request.invitedLogin?.()
   const access = await retrying(ETCD_START_MS, signal, () =>
     withEtcd(root, async (etcd) => ({
-      password: await readNodePassword(etcd),
-      username: STORE_USERS.node,
+      ...(invited ?? { username: STORE_USERS.node, password: await readNodePassword(etcd) }),
       endpoints: [...root.endpoints, ...(await otherEndpoints(etcd))],
       ...tlsTexts(directory),
     })),
   )
-  return { ...readJoinLine(directory), access, networkConfig: await putConfigIfAbsent(root, request.networkConfig) }
+  return { ...readJoinLine(directory), access, networkConfig }
 }
 
 /** etcd takes the URL for other members from its configuration only once, and the host may have moved since. */
@@ -67,14 +78,22 @@ export function readJoinLine(directory: string): JoinLine {
 /** Gives the user `join` a new password. etcd gets it first: after any failure a repetition brings both in line. */
 export async function replaceToken(directory: string): Promise<void> {
   const root = rootOptions(directory)
-  const release = await holdFileLock(`${directory}/token.lock`, LOCK_WAIT_MS)
-  if (release === null) {
-    throw new FlanneletteError('device-busy', 'another command is replacing the token', { remedy: 'wait for its end' })
-  }
-  try {
+  await withAccountsLock(directory, async () => {
     const password = newPassword()
     await asRoot(root, ({ auth }) => auth.userChangePassword({ name: STORE_USERS.join, password }))
     writeStoreRecord(directory, { ...readStoreRecord(directory), joinPassword: password })
+  })
+}
+
+/** Runs `work` as the only command that changes users of the store. @throws FlanneletteError `device-busy` */
+export async function withAccountsLock<T>(directory: string, work: () => Promise<T>): Promise<T> {
+  const release = await holdFileLock(`${directory}/token.lock`, LOCK_WAIT_MS)
+  if (release === null) {
+    const message = 'another command is changing the token or an invitation'
+    throw new FlanneletteError('device-busy', message, { remedy: 'wait for its end' })
+  }
+  try {
+    return await work()
   } finally {
     release()
   }

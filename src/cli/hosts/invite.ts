@@ -1,0 +1,57 @@
+// `flannelette invite`: prints the command with which one host joins under its own login.
+import { InvalidArgumentError } from 'commander'
+import { formatPrefix, type Prefix, parseIpPrefix } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { STORE_DIRECTORY } from '../../setup/store/layout.ts'
+import { formatToken, parseToken } from '../../setup/store/token.ts'
+import { printedProgress } from '../setup/progress.ts'
+import { CliCommand } from '../usage/command.ts'
+import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
+
+interface Flags {
+  readonly output: OutputForm
+  readonly subnet?: readonly Prefix[]
+  readonly quiet?: true
+}
+
+export function inviteCommand({ out, err }: Writers, directory = STORE_DIRECTORY): CliCommand {
+  return new CliCommand('invite')
+    .description('print the command with which one host joins with a login of its own')
+    .argument('<name>', 'name of the host; a node that has this name keeps its subnet')
+    .option('--subnet <cidr>', 'the subnet that the host has already; with IPv6 both, joined by a comma', parseSubnets)
+    .option('-q, --quiet', 'print only the token, for `join --token-file`')
+    .outputForms()
+    .note('Run it as root on the first host. A repetition prints the same token, which is valid until `remove-node`.')
+    .example('flannelette invite db1', 'print the join command for the host db1')
+    .example(
+      'flannelette invite db1 -q | ssh root@192.0.2.11 flannelette join 192.0.2.10 --token-file -',
+      'join a host without showing the token',
+    )
+    .exitCodes({ failed: 'etcd does not answer, or no subnet is free', notPermitted: 'not run as root' })
+    .action(async (name: string, flags: Flags) => {
+      const { inviteHost } = await import('../../setup/hosts/invite.ts')
+      const { nodeInWords } = await import('../../setup/hosts/node-list.ts')
+      const { readJoinLine } = await import('../../setup/store/provision.ts')
+      const { invitation, password, node, isNew } = await inviteHost({ directory, name, subnets: flags.subnet ?? [] })
+      const [subnet, ipv6Subnet = null] = invitation.subnets.map(formatPrefix)
+      const report = printedProgress(err)
+      if (isNew) report.changed(`invited ${invitation.name}, with the subnet ${subnet}`)
+      if (node?.admitted === 'shared-token') {
+        report.note(
+          `${nodeInWords(node)} uses the shared login until it joins with this token; it keeps its containers`,
+        )
+      }
+      const { address, token: shared } = readJoinLine(directory)
+      const token = formatToken({ ...parseToken(shared), secret: password, invitee: invitation })
+      const text = flags.quiet ? token : shellCommand('flannelette', 'join', address, '--token', token)
+      out(resultText(flags.output, { name: invitation.name, address, token, subnet, ipv6Subnet }, `${text}\n`))
+    })
+}
+
+function parseSubnets(text: string): Prefix[] {
+  const subnets = text.split(',').map(parseIpPrefix)
+  const families = subnets.map((subnet) => subnet && familyOf(subnet.address)).join()
+  if (families === 'ipv4' || families === 'ipv4,ipv6') return subnets.filter((subnet) => subnet !== null)
+  throw new InvalidArgumentError('It must be a subnet, such as 10.244.3.0/24 or 10.244.3.0/24,fd00:10:244:3::/64.')
+}

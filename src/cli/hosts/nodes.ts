@@ -1,0 +1,58 @@
+// `flannelette nodes`: lists the nodes of the network.
+import { type Column, table } from '../../base/table.ts'
+import { terminalOf } from '../../base/terminal.ts'
+import type { NodeRow } from '../../setup/hosts/node-table.ts'
+import { printedProgress } from '../setup/progress.ts'
+import { CliCommand } from '../usage/command.ts'
+import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
+import { addNetworkFlags, networkOfCommand } from './network-flags.ts'
+
+const HEADING: readonly Column[] = ['NAME', 'ADDRESS', 'SUBNET', 'ANSWERS', 'ADMITTED BY', 'MEMBER']
+
+export function nodesCommand({ out, err }: Writers, networkOf = networkOfCommand): CliCommand {
+  const command = new CliCommand('nodes')
+    .description('list the nodes of the network: address, subnet, whether each answers, and how it was admitted')
+    .example('flannelette nodes', 'list the nodes of the network of this host')
+    .example('flannelette nodes --etcd-endpoints http://192.0.2.10:2379 -o json', 'list those of any etcd')
+    .exitCodes({
+      ok: 'listed, also if nodes do not answer',
+      failed: 'the store does not answer',
+      notPermitted: 'not run as root',
+    })
+    .outputForms()
+  return addNetworkFlags(command).action(async ({ output }: { readonly output: OutputForm }) => {
+    const { readNodeTable } = await import('../../setup/hosts/node-table.ts')
+    const report = printedProgress(err)
+    const nodes = await readNodeTable(await networkOf(command), report)
+    const text = table(HEADING, nodes.map(cellsOf), terminalOf(process.stdout))
+    out(resultText(output, { nodes, warnings: report.warnings }, text))
+  })
+}
+
+function cellsOf(node: NodeRow): string[] {
+  const subnets = new Set([node.subnet, node.ipv6Subnet ?? node.subnet])
+  return [
+    node.name ?? '-',
+    node.address ?? '-',
+    [...subnets].join(','),
+    answerText(node),
+    admissionText(node),
+    yesOrNo(node.isMember),
+  ]
+}
+
+function answerText({ isThisHost, answers, hostAnswers }: NodeRow): string {
+  if (isThisHost) return 'this host'
+  return answers === false && hostAnswers === true ? 'host only' : yesOrNo(answers)
+}
+
+function admissionText({ admitted, hasInvitation }: NodeRow): string {
+  if (admitted === 'shared-token') return hasInvitation ? 'shared token (invited)' : 'shared token'
+  if (admitted === 'invitation-unused') return 'invitation (unused)'
+  return admitted ?? '-'
+}
+
+function yesOrNo(value: boolean | null): string {
+  if (value === null) return '-'
+  return value ? 'yes' : 'no'
+}

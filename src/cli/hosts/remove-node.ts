@@ -1,0 +1,63 @@
+// `flannelette remove-node`: frees the lease of another node, and ends its invitation.
+import { EXIT } from '../../base/errors.ts'
+import { terminalOf } from '../../base/terminal.ts'
+import { sanitize } from '../../base/text.ts'
+import { paragraph } from '../../base/wrap.ts'
+import type { Admission } from '../../setup/hosts/node-list.ts'
+import type { Removal } from '../../setup/hosts/remove-node.ts'
+import { printedProgress } from '../setup/progress.ts'
+import { CliCommand } from '../usage/command.ts'
+import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
+import { agreement } from './agreement.ts'
+import { addNetworkFlags, networkOfCommand } from './network-flags.ts'
+
+interface Flags {
+  readonly yes?: boolean
+  readonly output: OutputForm
+}
+
+const TO_EXPEL = 'To keep it out, invite all other nodes, run flannelette token --disable --force, and remove it again.'
+
+/** `exit` receives the code. */
+export function removeNodeCommand(
+  { out, err }: Writers,
+  exit: (code: number) => void,
+  networkOf = networkOfCommand,
+): CliCommand {
+  const command = new CliCommand('remove-node')
+    .description('free the lease of another node, and end its invitation')
+    .argument('<node>', 'name, address or subnet, as `nodes` shows them')
+    .note('Only an invited host is kept out. Any other host keeps its login, and its daemon writes the lease again.')
+    .example('flannelette remove-node db1', 'on the first host: expel an invited host')
+    .example('flannelette remove-node 10.244.7.0/24 --yes', 'free the subnet of a host that no longer exists')
+    .exitCodes({
+      ok: 'done, also when no node has that name',
+      failed: 'refused, the store does not answer, or the node has written its lease again',
+      notPermitted: 'not run as root',
+    })
+    .option('-y, --yes', 'do not ask')
+    .outputForms()
+  return addNetworkFlags(command).action(async (word: string, { yes, output }: Flags) => {
+    const { removeOtherNode } = await import('../../setup/hosts/remove-node.ts')
+    const report = printedProgress(err)
+    const network = await networkOf(command)
+    const { outcome, node } = await removeOtherNode({ network, word, agrees: agreement('remove-node', yes), report })
+    const sentence = outcomeText(outcome, sanitize(word, 300), node?.admitted ?? null)
+    const result = { outcome, node: word, changes: report.changes, warnings: report.warnings }
+    out(resultText(output, result, paragraph(sentence, terminalOf(process.stdout))))
+    if (outcome === 'returned') exit(EXIT.failed)
+  })
+}
+
+function outcomeText(outcome: Removal['outcome'], word: string, admitted: Admission | null): string {
+  if (outcome === 'declined') return 'Nothing was changed.'
+  if (outcome === 'nothing-to-do') return `Nothing was changed: no node has the name, address or subnet "${word}".`
+  if (outcome === 'returned') {
+    const returned = `${word} is a node again: its daemon runs, and has written its lease.`
+    if (admitted === null) return `${returned} Stop that daemon first.`
+    return `${returned} Run flannelette leave on it. ${TO_EXPEL}`
+  }
+  if (admitted === null) return `${word} is removed. It returns if its daemon reaches the store again.`
+  if (admitted === 'shared-token') return `${word} is removed. It can return as long as the shared login exists.`
+  return `${word} is removed, and its token is no longer valid.`
+}

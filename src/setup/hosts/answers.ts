@@ -1,0 +1,56 @@
+// Finds out which of many addresses answer an ICMP echo request. All are asked at once, so the time does not grow with the
+// number of silent ones.
+import { setTimeout as pause } from 'node:timers/promises'
+import type { UnderlayAddress } from '../../../dataplane/index.ts'
+import { type EchoSocket, openEchoSocket } from '../../../dataplane/internal.ts'
+import { familyOf, type IpFamily } from '../../base/ip-family.ts'
+
+const ROUNDS = 3
+const ROUND_MS = 600
+const POLL_MS = 20
+/**
+ * A request that waits for ARP counts against the send buffer of its socket, which holds about 250. With one socket for all,
+ * silent hosts would keep the kernel from sending to the others.
+ */
+const MAX_ADDRESSES_PER_SOCKET = 50
+
+interface Batch {
+  readonly socket: EchoSocket
+  readonly addresses: readonly UnderlayAddress[]
+}
+
+/** Resolves with whether each address has answered. One that cannot be asked, as without CAP_NET_RAW, is absent. */
+export async function askAddresses(addresses: readonly UnderlayAddress[]): Promise<Map<UnderlayAddress, boolean>> {
+  const batches = [...(await openBatches('ipv4', addresses)), ...(await openBatches('ipv6', addresses))]
+  const silent = new Set(batches.flatMap((batch) => batch.addresses))
+  const asked = [...silent]
+  try {
+    for (let round = 0; round < ROUNDS && silent.size > 0; round++) await askOnce(batches, silent)
+  } finally {
+    for (const { socket } of batches) socket.close()
+  }
+  return new Map(asked.map((address) => [address, !silent.has(address)]))
+}
+
+/** Removes the addresses that answer from `silent`. */
+async function askOnce(batches: readonly Batch[], silent: Set<UnderlayAddress>): Promise<void> {
+  for (const { socket, addresses } of batches) {
+    for (const address of addresses) if (silent.has(address)) socket.send(address)
+  }
+  const endMs = performance.now() + ROUND_MS
+  while (silent.size > 0 && performance.now() < endMs) {
+    await pause(POLL_MS)
+    for (const sender of batches.flatMap(({ socket }) => socket.replies())) silent.delete(sender)
+  }
+}
+
+async function openBatches(family: IpFamily, all: readonly UnderlayAddress[]): Promise<Batch[]> {
+  const addresses = [...new Set(all)].filter((address) => familyOf(address) === family)
+  const batches: Batch[] = []
+  for (let start = 0; start < addresses.length; start += MAX_ADDRESSES_PER_SOCKET) {
+    const socket = await openEchoSocket(family)
+    if (typeof socket === 'number') break
+    batches.push({ socket, addresses: addresses.slice(start, start + MAX_ADDRESSES_PER_SOCKET) })
+  }
+  return batches
+}

@@ -1,0 +1,101 @@
+// `flannelette nodes`: what the store says about each node, and whether the node answers.
+import { parseIpAddress, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { parseNetworkConfig } from '../../config/network-config.ts'
+import { withStore } from '../../daemon/with-store.ts'
+import { identityOf, type Lease } from '../../model/lease/lease.ts'
+import { isVacant } from '../../model/lease/vacant-lease.ts'
+import { leaseStatus } from '../../model/status/lease-status.ts'
+import type { Report } from '../report.ts'
+import { withEtcd } from '../store/access.ts'
+import { readMembers } from '../store/members.ts'
+import { askAddresses } from './answers.ts'
+import {
+  type Admission,
+  isOwnNode,
+  type ListedNode,
+  type Network,
+  nodeAddress,
+  readNodes,
+  readOwnLease,
+} from './node-list.ts'
+
+export interface NodeRow {
+  readonly name: string | null
+  /** `null` for an unused invitation. */
+  readonly address: string | null
+  readonly subnet: string
+  readonly ipv6Subnet: string | null
+  /** Whether it answers through the tunnel; where this host has none, at its address. `null` if it was not asked. */
+  readonly answers: boolean | null
+  readonly hostAnswers: boolean | null
+  readonly admitted: Admission | null
+  readonly hasInvitation: boolean
+  /** `null` if the store has no members, or does not list them. */
+  readonly isMember: boolean | null
+  readonly isThisHost: boolean
+}
+
+/** The backends whose nodes have the first address of their subnet on a device. */
+const TUNNEL_BACKENDS = ['vxlan', 'wireguard', 'ipip', 'udp']
+
+/** @throws FlanneletteError of the store */
+export async function readNodeTable(network: Network, report: Report): Promise<NodeRow[]> {
+  const nodes = await readNodes(network)
+  const members = await readMemberHosts(network, report)
+  const own = readOwnLease(network.options.stateDirectory)
+  const leases = nodes.map(({ lease }) => lease).filter((lease) => !isVacant(lease))
+  const hasTunnel = own !== null && (await usesTunnel(own, network))
+  const hostOf = (lease: Lease): UnderlayAddress => identityOf(lease.attributes)
+  const targetOf = (lease: Lease) => (hasTunnel ? lease.tunnels[0].subnet.address : hostOf(lease))
+  const answers = await askAddresses(leases.flatMap((lease) => [targetOf(lease), hostOf(lease)]))
+  if (leases.length > 0 && answers.size === 0) report.warn('no node was asked, because that needs root or CAP_NET_RAW')
+  return nodes.map((node) => {
+    const { lease, name, admitted, invitation } = node
+    const { subnet, ipv6Subnet } = leaseStatus(lease)
+    const answerAt = (address: UnderlayAddress) => (isVacant(lease) ? null : (answers.get(address) ?? null))
+    return {
+      name,
+      address: nodeAddress(node),
+      subnet,
+      ipv6Subnet,
+      answers: answerAt(targetOf(lease)),
+      hostAnswers: answerAt(hostOf(lease)),
+      admitted,
+      hasInvitation: invitation !== null,
+      isMember: members === null ? null : isAmong(node, members),
+      isThisHost: isOwnNode(node, own),
+    }
+  })
+}
+
+/** The leases of `udp` and `alloc` have no type, so there the config decides. */
+async function usesTunnel({ attributes }: Lease, { options }: Network): Promise<boolean> {
+  if (attributes.backendType !== '') return TUNNEL_BACKENDS.includes(attributes.backendType)
+  const config = parseNetworkConfig(await withStore(options, (store) => store.readNetworkConfig()))
+  return TUNNEL_BACKENDS.includes(config.backendType)
+}
+
+function isAmong({ lease, name }: ListedNode, hosts: readonly string[]): boolean {
+  const { publicIp, publicIpv6 } = lease.attributes
+  const isNode = (host: string) => {
+    const address = parseIpAddress(host)
+    return address === null ? host === name?.toLowerCase() : address === publicIp || address === publicIpv6
+  }
+  return !isVacant(lease) && hosts.some(isNode)
+}
+
+/** Resolves with the addresses or names of etcd's members. */
+async function readMemberHosts({ options, isMadeByInit }: Network, report: Report): Promise<string[] | null> {
+  if (options.store !== 'etcd') return null
+  try {
+    return await withEtcd(options.etcd, async (etcd) => {
+      if (isMadeByInit) return (await readMembers(etcd)).map(({ address }) => address)
+      const { members } = await etcd.cluster.memberList({})
+      const urls = members.flatMap(({ clientURLs, peerURLs }) => [...clientURLs, ...peerURLs])
+      return urls.map((url) => new URL(url).hostname.replace(/^\[|\]$/g, ''))
+    })
+  } catch (error) {
+    report.warn(`the members of the store are not known: ${(error as Error).message}`)
+    return null
+  }
+}

@@ -1,0 +1,38 @@
+// The change of this host's node to an invitation, which keeps its subnet and its containers.
+import { formatPrefix, samePrefix } from '../../../dataplane/index.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { parseInvitedUser } from '../../config/invited-user.ts'
+import { subnetTexts } from '../../model/lease/lease.ts'
+import { HostSetup, type SetupRequest } from '../host-setup.ts'
+import { exclusively, setupError } from '../record.ts'
+import { Systemd } from '../services/systemd.ts'
+import type { Login } from '../store/access.ts'
+import { readOwnLease } from './node-list.ts'
+
+/** @throws FlanneletteError `setup-failed` if the user is that of an invitation that would strand the containers of this host */
+export function refuseOtherSubnet(username: string, stateDirectory: string): void {
+  const invitee = parseInvitedUser(username)
+  const own = readOwnLease(stateDirectory)
+  if (invitee === null || own === null || samePrefix(own.tunnels[0].subnet, invitee.subnet)) return
+  const subnets = subnetTexts(own).join(',')
+  const message = `this host has the subnet ${subnets}, and the invitation is for ${formatPrefix(invitee.subnet)}`
+  const invite = shellCommand('flannelette', 'invite', 'NAME', '--subnet', subnets)
+  throw setupError(message, `to keep the subnet, run on the first host: ${invite}; or run flannelette leave first`)
+}
+
+/** Gives the node of the first host another login, and restarts its daemon. A failure leaves the node as it was. */
+export function changeFirstNodeLogin({ username, password }: Login, request: SetupRequest): Promise<void> {
+  return exclusively(async () => {
+    const setup = new HostSetup('first', request)
+    await setup.run(async () => {
+      setup.options.set({ 'etcd-username': username, 'etcd-password': password })
+      if (setup.services instanceof Systemd) {
+        await setup.startNode()
+      } else if (setup.options.save(setup.record)) {
+        request.report.warn(
+          'the daemon of this host uses its invitation after a restart: Ctrl-C, then flannelette init',
+        )
+      }
+    })
+  })
+}

@@ -1,0 +1,165 @@
+// `flannelette remove-node`: frees the lease of another node. For an invited host it also ends the login.
+import { setTimeout as pause } from 'node:timers/promises'
+import { formatPrefix } from '../../../dataplane/index.ts'
+import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { nameOperand, shellCommand } from '../../base/shell-command.ts'
+import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
+import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
+import { withStore } from '../../daemon/with-store.ts'
+import { identityInWords, type Lease, sameHolder, subnetsInWords } from '../../model/lease/lease.ts'
+import { setupError } from '../record.ts'
+import type { Report } from '../report.ts'
+import { withCalls, withEtcd } from '../store/access.ts'
+import { deleteAccount } from '../store/accounts.ts'
+import { type Invitation, invitationKeys } from '../store/invitations.ts'
+import { decimalId, publishMembers, readMembers } from '../store/members.ts'
+import { asRoot, withAccountsLock } from '../store/provision.ts'
+import {
+  findNode,
+  isOwnNode,
+  type ListedNode,
+  type Network,
+  nodeAddress,
+  nodeInWords,
+  readNodes,
+  readOwnLease,
+} from './node-list.ts'
+import { endOpenWatches } from './store-restart.ts'
+
+export interface RemovalRequest {
+  readonly network: Network
+  /** A name, an address or a subnet. */
+  readonly word: string
+  readonly agrees: (question: string) => Promise<boolean>
+  readonly report: Report
+}
+
+export interface Removal {
+  /** `returned`: the daemon of the host has written its lease again. */
+  readonly outcome: 'removed' | 'returned' | 'declined' | 'nothing-to-do'
+  readonly node: ListedNode | null
+}
+
+/** A daemon that reaches the store writes a deleted lease again at once; one that reads a directory, within a second. */
+const RETURN_WAIT_MS = 3000
+const RETURN_POLL_MS = 200
+
+const ON_FIRST_HOST = 'run this command on the first host'
+
+/** @throws FlanneletteError `usage`, `setup-failed`, `lease-conflict`, and those of the store */
+export async function removeOtherNode({ network, word, agrees, report }: RemovalRequest): Promise<Removal> {
+  const nodes = await readNodes(network)
+  const node = findNode(word, nodes)
+  if (node === null) return { outcome: 'nothing-to-do', node }
+  refuseRemoval(node, network)
+  const member = await findMember(node, nodes, network)
+  if (!(await agrees(question(node, member !== null)))) return { outcome: 'declined', node }
+  if (member !== null) {
+    await removeMember(network.options.etcd, member.id)
+    report.changed(`removed the member ${member.address} of the store`)
+    report.warn(
+      'that host has a copy of the store and the key of a member: if you do not trust it, create a new network',
+    )
+  }
+  const { directory } = network
+  const { invitation } = node
+  if (invitation !== null && directory !== null) {
+    await withAccountsLock(directory, () =>
+      withdraw(invitation, nodeAddress(node), directory, network.options.etcd, report),
+    )
+  } else {
+    await deleteLease(node.lease, network)
+    report.changed(`freed ${subnetsInWords(node.lease)}`)
+  }
+  const hasOtherLogin = node.admitted === null || node.admitted === 'shared-token'
+  const hasReturned = hasOtherLogin && (await awaitReturn(node.lease, network))
+  return { outcome: hasReturned ? 'returned' : 'removed', node }
+}
+
+function refuseRemoval(node: ListedNode, { options, directory }: Network): void {
+  const { nodeName } = node.lease
+  if (nodeName !== undefined) {
+    const remedy = `delete the Node: ${shellCommand('kubectl', 'delete', 'node', ...nameOperand(nodeName))}`
+    throw usageError(`Kubernetes assigns ${subnetsInWords(node.lease)} as long as the Node ${nodeName} exists`, remedy)
+  }
+  if (isOwnNode(node, readOwnLease(options.stateDirectory))) {
+    throw usageError(`${nodeInWords(node)} is this host`, 'use flannelette leave')
+  }
+  if (directory !== null) return
+  if (node.invitation !== null) throw setupError(`${nodeInWords(node)} has an invitation`, ON_FIRST_HOST)
+  if (parseInvitedUser(options.etcd.username) !== null) {
+    throw setupError('an invited host can change no other lease', ON_FIRST_HOST)
+  }
+}
+
+/** A node writes its own address, so a member is taken for that node's only if no other lease has the address. */
+async function findMember(node: ListedNode, nodes: readonly ListedNode[], network: Network) {
+  const address = nodeAddress(node)
+  if (!network.isMadeByInit || nodes.some((other) => other !== node && nodeAddress(other) === address)) return null
+  const members = await withEtcd(network.options.etcd, readMembers)
+  const member = members.find((candidate) => candidate.address === address)
+  if (member === undefined) return null
+  if (member.isFirst) throw setupError(`${nodeInWords(node)} is the first host`, 'run flannelette leave there')
+  if (network.directory === null) throw setupError(`${nodeInWords(node)} is a member of the store`, ON_FIRST_HOST)
+  return member
+}
+
+async function removeMember(root: EtcdOptions, id: string): Promise<void> {
+  await asRoot(root, async (etcd) => {
+    await etcd.cluster.memberRemove({ ID: decimalId(id) })
+    await publishMembers(etcd)
+  })
+}
+
+function question(node: ListedNode, isMember: boolean): string {
+  const member = isMember ? ' It is a member of the store, which is removed too.' : ''
+  const effect =
+    node.invitation === null
+      ? 'If its daemon runs and can log in, it writes its lease again.'
+      : 'Its invitation ends, and its containers are cut off.'
+  return `This will remove ${nodeInWords(node)}.${member} ${effect} Go on?`
+}
+
+/** The user goes first, so that the host cannot write its lease again. The record goes last, so that a repetition finds it. */
+async function withdraw(
+  invitation: Invitation,
+  address: string | null,
+  directory: string,
+  root: EtcdOptions,
+  report: Report,
+): Promise<void> {
+  const keys = invitationKeys(invitation)
+  const deleteKeys = (...deletes: string[]) =>
+    withCalls(root, (calls) => calls.commit({ when: [], deletes, readOtherwise: { from: keys.record, to: null } }))
+  await asRoot(root, (etcd) => deleteAccount(etcd, invitedUser(invitation)))
+  report.changed(`ended the login of ${invitation.name}`)
+  // A node that has had the shared login has also written its name at its address.
+  const nameAtAddress = address === null ? [] : [keyUnder(root.prefix, `names/${address}`)]
+  await deleteKeys(keys.lease, keys.name, ...nameAtAddress)
+  report.changed(`freed ${invitation.subnets.map(formatPrefix).join(' and ')}`)
+  await endOpenWatches(directory, report)
+  await deleteKeys(keys.record)
+}
+
+/** Deletes the lease only as it was listed: another node may have taken the subnet while the operator was asked. */
+async function deleteLease(lease: Lease, { options }: Network): Promise<void> {
+  const stored = await withStore(options, async (store) => {
+    await store.release(lease)
+    return store.read(lease)
+  })
+  if (stored === null || sameHolder(stored, lease)) return
+  const message = `${subnetsInWords(lease)} belongs to ${identityInWords(stored.attributes)} now, and was left alone`
+  throw new FlanneletteError('lease-conflict', message, { remedy: 'see flannelette nodes' })
+}
+
+function awaitReturn(lease: Lease, { options }: Network): Promise<boolean> {
+  return withStore(options, async (store) => {
+    const endMs = performance.now() + RETURN_WAIT_MS
+    while (performance.now() < endMs) {
+      const stored = await store.read(lease)
+      if (stored !== null) return sameHolder(stored, lease)
+      await pause(RETURN_POLL_MS)
+    }
+    return false
+  })
+}

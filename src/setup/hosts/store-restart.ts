@@ -1,0 +1,34 @@
+// Restarts the etcd of the first host. etcd checks the rights of a watch only when it is opened, and has no call that ends the
+// watch of another client. So a deleted user reads on until its connection breaks.
+import { run } from '../../host/command.ts'
+import type { Report } from '../report.ts'
+import { STORE_SERVICE } from '../services/service.ts'
+import { Systemd } from '../services/systemd.ts'
+import { retrying } from '../store/access.ts'
+import { STORE_DIRECTORY } from '../store/layout.ts'
+import { ETCD_START_MS } from '../store/prepare.ts'
+import { asRoot, rootOptions } from '../store/provision.ts'
+
+/** Longer than the 90 s after which systemd kills a service that does not stop. */
+const RESTART_LIMIT_MS = 120_000
+
+/** Ends the watches that deleted users have opened, and says where that is left to the operator. */
+export async function endOpenWatches(directory: string, report: Report): Promise<void> {
+  const { members } = await asRoot(rootOptions(directory), ({ cluster }) => cluster.memberList({}))
+  const until = 'a watch that the removed login has opened receives changes until'
+  if (await restartStore(directory)) report.changed(`restarted ${STORE_SERVICE}, which has ended all open watches`)
+  else report.warn(`${until} etcd is restarted; in the foreground: Ctrl-C, then flannelette init`)
+  if (members.length === 1) return
+  const restart = `systemctl restart ${STORE_SERVICE}`
+  report.warn(`at a further member, ${until} that member is restarted; on each, one after the other: ${restart}`)
+}
+
+/** Resolves with false if systemd does not run this store; else when the store answers again. */
+async function restartStore(directory: string): Promise<boolean> {
+  const systemd = new Systemd()
+  if (directory !== STORE_DIRECTORY || !(await systemd.isRunning(STORE_SERVICE))) return false
+  await run(['systemctl', 'restart', systemd.label(STORE_SERVICE)], { timeoutMs: RESTART_LIMIT_MS })
+  const root = rootOptions(directory)
+  await retrying(ETCD_START_MS, undefined, () => asRoot(root, ({ kv }) => kv.range({ key: Buffer.from('/') })))
+  return true
+}

@@ -340,12 +340,16 @@ function duplicateIdentity(facts: Facts): Finding[] {
   })
   // WireGuard knows its peers by their keys, so several may be behind one address.
   const addresses = status.wireguard ? [] : all.map(({ publicIp, subnet }) => [publicIp, subnet] as const)
+  const ifMoved = 'if a host that is switched off had this address, start it, and its lease gets its new address'
   const sameAddress = duplicates(addresses).map(([address, subnets]) => {
     const remedy =
       status.setupRole === undefined
         ? `delete the one that ${address} does not use; two nodes behind one address need --public-ip each`
         : `${REMOVE_NODE}; a second node behind one NAT needs another address: ${PEER_PUBLIC_IP}`
-    return error(`the public address ${address} has the leases ${subnets.join(' and ')}`, remedy)
+    return error(
+      `the public address ${address} has the leases ${subnets.join(' and ')}`,
+      `${ifMoved}; otherwise ${remedy}`,
+    )
   })
   const found = [...sameMac, ...sameAddress, ...macTaken(facts)]
   return found.length > 0 || status.wireguard ? found : [ok('VTEP MACs and public addresses are unique')]

@@ -71,7 +71,15 @@ const ACTIONS: Record<EventKind, (scene: Scene) => Promise<unknown>> = {
     host.deleteState()
     host.service.start()
   },
-  'new-address': ({ host }) => host.changeAddress(),
+  async 'new-address'({ host, network, event, wait, inDaemonLane }) {
+    if (event.variant % 2 === 0) return host.changeAddress()
+    await inDaemonLane(async () => {
+      await host.powerOff(network.device)
+      await host.changeAddress()
+      await wait()
+      host.service.start()
+    })
+  },
   'deleted-device': ({ host, network }) => host.deleteDevice(network.device),
   'deleted-routes': ({ host }) => host.deleteRoutes(),
   'deleted-rules': ({ host }) => host.exec('nft', 'flush ruleset'),

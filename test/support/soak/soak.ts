@@ -125,6 +125,7 @@ class Soak {
     await awaitNoProblem(this.#note, async () => {
       seen = await observe(this.#network, absence)
       this.#refuseCrashes()
+      this.#refuseFalseClones()
       const growth = this.#growth.problems(seen)
       return [...holderProblems(seen), ...healthProblems(seen), ...settlingProblems(seen), ...growth]
     })
@@ -142,6 +143,14 @@ class Soak {
     for (const host of this.#network.hosts) {
       const crash = host.service.crashes[0] ?? logOf(host).find((line) => /^\s+at .*:\d+/.test(line))
       if (crash !== undefined) throw new Error(`a daemon of ${host.name} has crashed: ${crash.trim()}`)
+    }
+  }
+
+  /** No host of a soak is a clone. One that takes itself for a clone works with another subnet, so no other check fails. */
+  #refuseFalseClones(): void {
+    for (const host of this.#network.hosts) {
+      const line = logOf(host).find((text) => text.includes('has the state of another node'))
+      if (line !== undefined) throw new Error(`${host.name} has taken itself for a clone: ${line}`)
     }
   }
 }

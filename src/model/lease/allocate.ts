@@ -1,5 +1,6 @@
 // Chooses the subnets of a node: a pure function of the ranges, the existing leases and random numbers. All stores that
 // allocate subnets themselves use it, so that all of them choose in the same way.
+
 import {
   containsAddress,
   containsPrefix,
@@ -15,6 +16,7 @@ import {
 import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
+import { withNetworkSet } from '../../config/network-set-advice.ts'
 import type { SubnetRange } from '../../config/subnet-range.ts'
 import { collide } from './diff.ts'
 import type { Holder } from './holder.ts'
@@ -202,6 +204,6 @@ function outOfSubnets(range: FamilyRange, leases: readonly Lease[], blockedCount
   const unreadable = blockedCount === 0 ? '' : `, ${blockedCount} more that cannot be read`
   const message = `out of subnets: all /${subnetLength} of ${bounds} are taken (${leases.length} leases${unreadable}, ${soonest})`
   const network = familyOf(subnetMin) === 'ipv4' ? 'Network' : 'IPv6Network'
-  const remedy = `remove leases of dead nodes, or enlarge ${network}`
+  const remedy = withNetworkSet(`remove leases of dead nodes, or enlarge ${network}`, `${network}=CIDR`)
   return new FlanneletteError('out-of-subnets', message, { remedy, retryable: true })
 }

@@ -1,4 +1,5 @@
 // Conditions of the device, the engine and the underlay.
+import { withNetworkSet } from '../../../config/network-set-advice.ts'
 import { repeatedSetup } from '../setup-remedies.ts'
 import { type ConditionLines, deleteUnneededRoute, kind, type NoData } from './kind.ts'
 
@@ -45,7 +46,8 @@ export const DEVICE_CONDITIONS = {
     about: 'device',
     example: ['fd00:10:244::/48', {}],
     message: (_, network) => `packets to other nodes in ${network} are not tunnelled: "udp" carries IPv4 only`,
-    remedy: () => 'use Backend.Type "vxlan", or route this network outside the overlay',
+    remedy: () =>
+      withNetworkSet('route this network outside the overlay, or use Backend.Type "vxlan"', 'Backend.Type=vxlan'),
   }),
   'engine-stopped': kind<NoData>({
     severity: 'not-ready',

@@ -2,6 +2,7 @@
 
 import { shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
+import { withNetworkSet } from '../../../config/network-set-advice.ts'
 import { REMOVE_NODE } from '../setup-remedies.ts'
 import { type ConditionLines, deleteLease, deleteUnneededRoute, kind, type NoData, type Route } from './kind.ts'
 
@@ -119,7 +120,10 @@ export const PEER_CONDITIONS = {
     example: [SUBNET, { gateway: '192.0.2.2', device: 'eth0', cause: 'Nexthop has invalid gateway.' }],
     message: ({ gateway, device, cause }) => `${gateway} is not on the link of ${device} (${cause})`,
     remedy: ({ gateway }) =>
-      `check the route: ${shellCommand('ip', 'route', 'get', gateway)}; peers behind a router need Backend.Type "vxlan", optionally with DirectRouting`,
+      withNetworkSet(
+        `check the route: ${shellCommand('ip', 'route', 'get', gateway)}; peers behind a router need Backend.Type "vxlan", optionally with DirectRouting`,
+        'Backend.Type=vxlan',
+      ),
     log: pendingPeer,
   }),
   'peer-refused-by-kernel': kind({

@@ -4,6 +4,7 @@ import { formatAddress } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
+import { withNetworkSet } from '../../../config/network-set-advice.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
 import { isLoopback, isPort } from '../../../host/underlay/topology.ts'
@@ -106,7 +107,12 @@ function mtu(facts: Facts): Finding[] {
   const sum = `underlay ${underlay} − overhead ${overhead}`
   if (underlay !== undefined && node.mtu + overhead > underlay) {
     const message = `overlay MTU ${node.mtu} is more than ${sum} = ${underlay - overhead}: large packets are fragmented or lost`
-    found.push(error(message, `set Backend.MTU to ${underlay} or leave it out, then restart the daemons`))
+    found.push(
+      error(
+        message,
+        withNetworkSet(`set Backend.MTU to ${underlay} or leave it out, then restart the daemons`, 'Backend.MTU='),
+      ),
+    )
   } else if (underlay !== undefined && node.mtu + overhead < underlay) {
     found.push(note(`overlay MTU ${node.mtu} is less than ${sum} = ${underlay - overhead}`))
   }
@@ -214,7 +220,7 @@ function portOwner(facts: Facts): Finding[] {
   const others = sockets.filter((one) => one.holders.length > 0 && !isOurs(one))
   if (others.length > 0) {
     const message = `UDP port ${port} is also held by ${others.map(holdersOf).join(', ')}: packets go to one of them`
-    return [error(message, 'stop it, or choose another Backend.Port')]
+    return [error(message, withNetworkSet('stop it, or choose another Backend.Port', 'Backend.Port=PORT'))]
   }
   if (sockets.some(isOurs)) return [ok(`UDP port ${port} is the daemon's`)]
   if (sockets.length === 0) {

@@ -170,11 +170,18 @@ async function requireStore(store: LeaseStore, clock: Clock): Promise<void> {
 
 /** @throws FlanneletteError `usage` for a store that this version does not know */
 export async function openStore(options: RunOptions, log: Log, clock: Clock): Promise<LeaseStore> {
-  const { store, etcd, kubernetes } = options
+  const { store, etcd, kubernetes, appliesConfig } = options
   // The hosts of a lab share the hostname of their machine.
   const hostName = options.hostName ?? process.env[LAB_HOST_VARIABLE]?.split('/')[1] ?? hostname()
   const machine = readMachineId()
-  const tools = { clock, log, random: Math.random, hostName: isHostName(hostName) ? hostName : null, machine }
+  const tools = {
+    clock,
+    log,
+    random: Math.random,
+    appliesConfig,
+    hostName: isHostName(hostName) ? hostName : null,
+    machine,
+  }
   if (store === 'etcd') {
     // Its client is large: other daemons do not load it.
     const { openEtcdStore } = await import('./store/etcd/etcd-store.ts')

@@ -31,6 +31,8 @@ export interface StoreOptions {
   readonly hostName?: string | null
   /** The machine to publish with the name, see `readMachineId`. Default: none. */
   readonly machine?: string | null
+  /** True to publish that this daemon applies a changed network config by itself. Default: false. */
+  readonly appliesConfig?: boolean
 }
 
 export interface AcquireRequest {

@@ -138,8 +138,15 @@ export class NameKeys {
   }
 
   #ownHolder(address: string): Holder {
-    const { hostName = null, machine = null } = this.#options
-    return { address, name: hostName, machine, isInvited: this.#isInvited, isAsked: false }
+    const { hostName = null, machine = null, appliesConfig } = this.#options
+    return {
+      address,
+      name: hostName,
+      machine,
+      isInvited: this.#isInvited,
+      isAsked: false,
+      ...(appliesConfig && { appliesConfig }),
+    }
   }
 
   #withNames(change: Change, own: Lease): Change {

@@ -13,6 +13,8 @@ import { selectUnderlay } from '../host/underlay/select.ts'
 import { SECRET_MODE } from './files.ts'
 import { HostSetup, type ReadyNode, type SetupRequest } from './host-setup.ts'
 import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
+import { keysOverIpv4 } from './network/edit-config.ts'
+import { hasIpv6Underlay, newConfigText } from './network/new-config.ts'
 import type { NodeFlags } from './node-options.ts'
 import { choosePodNetwork, readUsedPrefixes } from './pod-network.ts'
 import { refuseBusyPorts } from './preflight.ts'
@@ -29,6 +31,8 @@ import { preferOnlyInterface, readInterfaces, readIpv6Addresses } from './underl
 interface InitRequest extends SetupRequest {
   /** An IPv4 prefix in its usual form. */
   readonly network: string | undefined
+  /** An IPv6 prefix in its usual form. */
+  readonly ipv6Network: string | undefined
   readonly backend: string | undefined
   readonly storePort: number | undefined
   /** True if the network must have no shared token. */
@@ -53,7 +57,7 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
       if (!(await setup.services.isRunning(STORE_SERVICE))) await refuseBusyPorts(storePorts(port))
       await preferOnlyInterface(setup.options)
       const addresses = await storeAddresses(setup, request)
-      const wanted = await newConfig(request, isNew)
+      const wanted = await newConfig(setup, request, isNew)
       if (isNew) await setup.check(wanted)
       await startStore(setup, request, { etcd, addresses, port, isNew })
       const invitedLogin = () => firstNodeInvitation(STORE_DIRECTORY, setup.options.run)
@@ -83,7 +87,7 @@ export function initWithEtcd(request: InitRequest, etcd: NodeFlags): Promise<Fir
       }
       await preferOnlyInterface(options)
       const stored = await readStoredConfig(options.run).catch(nullIfMissing)
-      const wanted = stored ?? (await newConfig(request, true))
+      const wanted = stored ?? (await newConfig(setup, request, true))
       await setup.check(wanted)
       const inForce = stored ?? (await putConfigIfAbsent(options.run.etcd, wanted))
       if (stored === null) request.report.note('wrote the network config to etcd, where it stays')
@@ -144,19 +148,28 @@ async function storeAddresses({ options, isRepeated }: HostSetup, { report, flag
 }
 
 /** @param isNew false if the store has its config, unless an earlier `init` was killed before it wrote one */
-async function newConfig({ network, backend = 'vxlan' }: InitRequest, isNew: boolean): Promise<string> {
+async function newConfig({ options }: HostSetup, request: InitRequest, isNew: boolean): Promise<string> {
+  const { network, ipv6Network, backend = 'vxlan', report } = request
   const chosen = network ?? choosePodNetwork(isNew ? await readUsedPrefixes() : [])
-  return JSON.stringify({ Network: chosen, Backend: { Type: backend } })
+  const hasIpv6Hosts = ipv6Network === undefined || !isNew || (await hasIpv6Underlay(options.run))
+  if (!hasIpv6Hosts && keysOverIpv4(backend) !== null) {
+    report.note('the interface has no IPv6 address, so the tunnel over IPv4 carries both families')
+  }
+  return newConfigText({ network: chosen, backend, ipv6Network, hasIpv6Hosts })
 }
 
-function refuseOtherConfig(rawConfig: string, { network, backend }: InitRequest, remedy: string): void {
-  const { ipv4, backendType } = parseNetworkConfig(rawConfig)
+function refuseOtherConfig(rawConfig: string, { network, ipv6Network, backend }: InitRequest, remedy: string): void {
+  const { ipv4, ipv6, backendType } = parseNetworkConfig(rawConfig)
   const stored = ipv4 === null ? 'no IPv4' : formatPrefix(ipv4.network)
   const differs = (flag: string, given: string | undefined, has: string, advice = remedy) => {
     if (given !== undefined && given !== has)
       throw setupError(`the network exists with ${has}, not ${flag} ${given}`, advice)
   }
   differs('--network', network, stored)
+  const addIpv6 = shellCommand('flannelette', 'network', 'set', 'EnableIPv6=true', `IPv6Network=${ipv6Network}`)
+  if (ipv6 === null)
+    differs('--ipv6-network', ipv6Network, 'no IPv6', `leave it out; to add IPv6, then run: ${addIpv6}`)
+  else differs('--ipv6-network', ipv6Network, formatPrefix(ipv6.network))
   const change = shellCommand('flannelette', 'network', 'set', `Backend.Type=${backend}`)
   differs('--backend', backend, backendType, `leave it out; to change the backend of all nodes, then run: ${change}`)
 }

@@ -1,6 +1,6 @@
 // `flannelette init`: starts a network on this host, and prints the command for the other hosts.
 import { InvalidArgumentError, Option } from 'commander'
-import { formatPrefix, parsePrefix } from '../../../dataplane/index.ts'
+import { formatPrefix, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { terminalOf } from '../../base/terminal.ts'
@@ -17,6 +17,7 @@ import { addNewNodeFlags, finishSetup, type NewNodeFlags, setupRequestOf } from 
 
 interface Flags extends NewNodeFlags {
   readonly network?: string
+  readonly ipv6Network?: string
   readonly backend?: string
   readonly storePort?: number
   readonly inviteOnly?: boolean
@@ -36,6 +37,7 @@ export function initCommand(writers: Writers): CliCommand {
     .example('flannelette init --backend wireguard --iface eth1', 'encrypt the traffic between the hosts')
     .example('flannelette init --etcd-endpoints http://192.0.2.10:2379', 'use your etcd; the same on every host')
     .option('--network <cidr>', 'IPv4 pod network (default: a /16 that overlaps nothing on this host)', parseNetwork)
+    .option('--ipv6-network <cidr>', 'IPv6 pod network, beside that of IPv4 (default: no IPv6)', parseIpv6Network)
     .addOption(new Option('--backend <type>', 'backend, by default vxlan; wireguard encrypts').choices(BACKENDS))
     .option(
       '--store-port <port>',
@@ -47,13 +49,14 @@ export function initCommand(writers: Writers): CliCommand {
   // The default of `run` would read as if `init` used an etcd on port 2379.
   command.options.find(({ long }) => long === '--etcd-endpoints')?.default(undefined)
   return command.action(async (flags: Flags) => {
-    const { network, backend, storePort, output: form } = flags
+    const { network, ipv6Network, backend, storePort, output: form } = flags
     const etcd = etcdFlagsOf(command, flags)
     // Keeps a password on the command line out of the process list.
     process.title = 'flannelette init'
     const request = {
       ...setupRequestOf(flags, writers),
       network,
+      ipv6Network,
       backend,
       storePort,
       isInviteOnly: flags.inviteOnly === true,
@@ -105,6 +108,12 @@ function invitation({ join, status: { node } }: FirstNode, line: string): string
 function parseNetwork(text: string): string {
   const prefix = parsePrefix(text)
   if (prefix === null) throw new InvalidArgumentError('It must be an IPv4 prefix, such as 10.244.0.0/16.')
+  return formatPrefix(prefix)
+}
+
+function parseIpv6Network(text: string): string {
+  const prefix = parseIpv6Prefix(text)
+  if (prefix === null) throw new InvalidArgumentError('It must be an IPv6 prefix, such as fd00:10:244::/48.')
   return formatPrefix(prefix)
 }
 

@@ -62,11 +62,10 @@ function optionsOf(given: GivenFlags): RunOptions {
   }
 }
 
-/** The remedy of the store names the rights of a daemon. */
+/** The remedy of the store is that for a daemon, which needs other rights. */
 function withRightsNeeded(error: unknown, { prefix }: EtcdOptions): unknown {
   if (!(error instanceof FlanneletteError) || error.code !== 'store-refused') return error
-  if (!error.message.includes('permission denied')) return error
   const keys = `${keyUnder(prefix, 'config')} and ${keyUnder(prefix, 'config-undo')}`
-  const remedy = `give --etcd-endpoints and the --etcd-username of a user who may read the leases, and read and write ${keys}`
+  const remedy = `${error.remedy}; this command needs a user who may also read and write ${keys}`
   return new FlanneletteError(error.code, error.message, { remedy, cause: error })
 }

@@ -4,7 +4,7 @@ import { terminalOf } from '../../base/terminal.ts'
 import { readStandardInput } from '../../base/text-input.ts'
 import { configChanges } from '../../config/config-changes.ts'
 import type { ChangePlan, ChangeRequest, ChangeResult } from '../../setup/network/change.ts'
-import { type Assignment, isPsk, parseAssignments } from '../../setup/network/edit-config.ts'
+import { isPsk, type KeyAssignment, parseAssignments } from '../../setup/network/edit-config.ts'
 import { ETCD_FLAGS } from '../../setup/node-options.ts'
 import { confirm } from '../confirm.ts'
 import { addRunFlags, givenFlags } from '../run.ts'
@@ -100,7 +100,7 @@ function addChangeFlags(command: CliCommand): CliCommand {
   return addRunFlags(command, ETCD_FLAGS)
 }
 
-function withSecret(assignment: Assignment, { err }: Writers): Assignment {
+function withSecret(assignment: KeyAssignment, { err }: Writers): KeyAssignment {
   if (!isPsk(assignment) || assignment.text === '') return assignment
   if (assignment.text !== '-') {
     err("warning: the shell's history and the log of sudo keep a PSK on the command line; Backend.PSK=- avoids that\n")

@@ -6,7 +6,7 @@ import { decodeBackend } from '../../config/decode-backend.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import type { HostChoice } from '../../model/status/start-facts.ts'
 import { setupError } from '../record.ts'
-import { type Assignment, editConfig } from './edit-config.ts'
+import { editConfig, type KeyAssignment } from './edit-config.ts'
 import { type DecodedConfig, effectsOf } from './effects.ts'
 import type { LastChange, ReadConfig, StoredConfig } from './stored-config.ts'
 import { refuseStranding } from './stranded-leases.ts'
@@ -40,7 +40,7 @@ export interface ChangeResult extends ChangePlan {
 const NO_CHANGE: ChangePlan = { changes: [], effects: [], restartNeeded: [], removesSubnets: false }
 
 /** Writes nothing when it fails. @throws FlanneletteError `usage`, `config-invalid`, `setup-failed`, and of the store */
-export async function setKeys(assignments: readonly Assignment[], request: ChangeRequest): Promise<ChangeResult> {
+export async function setKeys(assignments: readonly KeyAssignment[], request: ChangeRequest): Promise<ChangeResult> {
   const read = await request.stored.read()
   return change(read, editConfig(read.text, assignments), 'set', request)
 }

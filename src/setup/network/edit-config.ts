@@ -8,7 +8,7 @@ import type { FieldKind, FieldKinds } from '../../config/json-fields.ts'
 import { NETWORK_KEYS } from '../../config/network-config.ts'
 import { setupError } from '../record.ts'
 
-export interface Assignment {
+export interface KeyAssignment {
   /** True for a key of `Backend`. */
   readonly isOfBackend: boolean
   /** Without `Backend.`, in the operator's spelling. */
@@ -25,7 +25,7 @@ const ASSIGNMENT = /^(backend\.)?([a-z][a-z0-9]{0,31})=(.*)$/is
 const { Backend: _backend, ...TOP_KEYS } = NETWORK_KEYS
 
 /** An error does not quote the word, which may be a secret. @throws FlanneletteError `usage` */
-export function parseAssignments(words: readonly string[]): Assignment[] {
+export function parseAssignments(words: readonly string[]): KeyAssignment[] {
   const assignments = words.map((word, index) => {
     const [, backend, name, text = ''] = ASSIGNMENT.exec(word) ?? []
     if (name !== undefined) return { isOfBackend: backend !== undefined, name, text }
@@ -37,7 +37,7 @@ export function parseAssignments(words: readonly string[]): Assignment[] {
   return assignments
 }
 
-export function isPsk({ isOfBackend, name }: Assignment): boolean {
+export function isPsk({ isOfBackend, name }: KeyAssignment): boolean {
   return isOfBackend && name.toLowerCase() === 'psk'
 }
 
@@ -45,7 +45,7 @@ export function isPsk({ isOfBackend, name }: Assignment): boolean {
  * Returns the new text, which is not checked yet; the same text if no value changes.
  * @throws FlanneletteError `usage` for a key without effect, `setup-failed` for a config that is not JSON
  */
-export function editConfig(rawConfig: string, assignments: readonly Assignment[]): string {
+export function editConfig(rawConfig: string, assignments: readonly KeyAssignment[]): string {
   const config: Fields | null = parseJsonObject(rawConfig)
   if (config === null) {
     throw setupError('the network config in etcd is not a JSON object', 'write a whole config with etcdctl put')
@@ -61,11 +61,11 @@ export function editConfig(rawConfig: string, assignments: readonly Assignment[]
   return JSON.stringify(config)
 }
 
-function editBackend(config: Fields, assignments: readonly Assignment[]): void {
+function editBackend(config: Fields, assignments: readonly KeyAssignment[]): void {
   const stored = read(config, 'Backend')
   // flannel's default for a config without a Backend.
   const backend: Fields = isJsonObject(stored) ? { ...stored } : { Type: 'udp' }
-  const isType = ({ name }: Assignment) => name.toLowerCase() === 'type'
+  const isType = ({ name }: KeyAssignment) => name.toLowerCase() === 'type'
   const type = assignments.find(isType)?.text.toLowerCase() ?? typeOf(backend)
   const keys = Object.entries(BACKEND_DECODERS).find(([known]) => known === type)?.[1].keys
   if (keys === undefined) {
@@ -94,7 +94,7 @@ export function keysOverIpv4(type: string): Fields | null {
   return type === 'wireguard' ? { Mode: 'ipv4' } : null
 }
 
-function addKeepalive(config: Fields, assignments: readonly Assignment[]): void {
+function addKeepalive(config: Fields, assignments: readonly KeyAssignment[]): void {
   const key = 'PersistentKeepaliveInterval'
   const backend = read(config, 'Backend')
   if (!isJsonObject(backend) || typeOf(backend) !== 'wireguard') return
@@ -102,7 +102,7 @@ function addKeepalive(config: Fields, assignments: readonly Assignment[]): void 
   if (!isChosen) write(config, 'Backend', { ...backend, [key]: DEFAULT_KEEPALIVE_SECONDS })
 }
 
-function assign(fields: Fields, assignment: Assignment, keys: FieldKinds, owner: string): void {
+function assign(fields: Fields, assignment: KeyAssignment, keys: FieldKinds, owner: string): void {
   const { name, text } = assignment
   const known = spellingIn(keys, name)
   if (text === '' && (known ?? spellingIn(fields, name)) !== undefined) write(fields, name, undefined)
@@ -110,7 +110,7 @@ function assign(fields: Fields, assignment: Assignment, keys: FieldKinds, owner:
   else throw usageError(`${owner} has no key ${name}`, keyAdvice(assignment, keys))
 }
 
-function keyAdvice({ isOfBackend, name }: Assignment, keys: FieldKinds): string {
+function keyAdvice({ isOfBackend, name }: KeyAssignment, keys: FieldKinds): string {
   const isBackendKey = Object.values(BACKEND_DECODERS).some((decoder) => spellingIn(decoder.keys, name) !== undefined)
   if (!isOfBackend && isBackendKey) return `did you mean Backend.${name}?`
   const close = nearest(name, Object.keys(keys))
@@ -124,7 +124,7 @@ function parseValue(text: string, kind: FieldKind): unknown {
   return kind === 'any' && text.includes(',') ? text.split(',') : text
 }
 
-function keyOf({ isOfBackend, name }: Assignment): string {
+function keyOf({ isOfBackend, name }: KeyAssignment): string {
   return isOfBackend ? `Backend.${name}` : name
 }
 

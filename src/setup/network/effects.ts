@@ -61,7 +61,8 @@ function addressEffects(before: NetworkConfig, after: NetworkConfig): string[] {
     )
   }
   for (const family of ['ipv4', 'ipv6'] as const) {
-    const [old, network] = [before[family]?.network, after[family]?.network]
+    const old = before[family]?.network
+    const network = after[family]?.network
     if (old === undefined || network === undefined || samePrefix(old, network)) continue
     const route = `Running containers keep their route to ${formatPrefix(old)}`
     effects.push(`${route}, and need a default route for the rest of ${formatPrefix(network)}.`)

@@ -136,7 +136,9 @@ test('a node keeps the WireGuard key that it had in /run, also over a boot witho
 
 /** 192.0.2.1, and 192.168.1.2 behind a router that masquerades. */
 async function hostsWithNat(): Promise<[PrivateHost, PrivateHost]> {
-  const [outside, router, inside] = [ownNamespace(), ownNamespace(), ownNamespace()]
+  const outside = ownNamespace()
+  const router = ownNamespace()
+  const inside = ownNamespace()
   for (const [host, device, net] of [
     [outside, 'wan', ['192.0.2.1', '192.0.2.254']],
     [inside, 'lan', ['192.168.1.2', '192.168.1.1']],

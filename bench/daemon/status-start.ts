@@ -12,7 +12,7 @@ import { LAB_NAME, ROUNDS, summary } from './rounds.ts'
 const STARTS = 10
 
 /** Returns the user and system time of the ended children of this process: cutime and cstime of proc(5). */
-function childTicks(): number {
+export function childTicks(): number {
   const fields = readFileSync('/proc/self/stat', 'utf8').replace(/.*\) /s, '').split(' ')
   return Number(fields[13]) + Number(fields[14])
 }

@@ -17,6 +17,7 @@ import { DEFAULT_STORE_PORT, storePaths } from '../../src/setup/store/layout.ts'
 import { findEtcd, prepareStore } from '../../src/setup/store/prepare.ts'
 import { provisionStore } from '../../src/setup/store/provision.ts'
 import { ROUNDS, summary } from '../daemon/rounds.ts'
+import { childTicks } from '../daemon/status-start.ts'
 
 const SILENT = 200
 const ANSWERING = 50
@@ -81,8 +82,10 @@ async function measure(): Promise<void> {
   try {
     const { access } = await provisionStore({ directory, networkConfig: CONFIG })
     await addNodes(access)
+    const ticksBefore = childTicks()
     const seconds = Array.from({ length: ROUNDS }, () => secondsOfListing(directory, access))
     console.log(`seconds of nodes, with ${ANSWERING} answering and ${SILENT} silent nodes: ${summary(seconds)}`)
+    console.log(`CPU seconds of one run: ${((childTicks() - ticksBefore) / 100 / ROUNDS).toFixed(2)}`)
   } finally {
     etcd.kill('SIGKILL')
     await ended

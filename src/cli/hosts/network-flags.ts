@@ -1,6 +1,7 @@
 // The network that `nodes` and `remove-node` work on: that of their flags, else that of the daemon of this host.
 import { readFileSync } from 'node:fs'
 import { hostname } from 'node:os'
+import { resolve } from 'node:path'
 import { FlanneletteError } from '../../base/errors.ts'
 import { DEFAULT_ENVIRONMENT_FILE, DEFAULT_STATE_DIRECTORY, FLAGS } from '../../config/flag-table.ts'
 import { FlagValues, fromGoFlags } from '../../config/flag-values.ts'
@@ -29,7 +30,7 @@ export function addNetworkFlags(command: CliCommand): CliCommand {
 export async function networkOfCommand(command: CliCommand): Promise<Network> {
   // Keeps a password on the command line out of the process list.
   process.title = `flannelette ${command.name()}`
-  const stateDirectory = await chooseStateDirectory(command.getOptionValue('stateDir') as string | undefined)
+  const stateDirectory = resolve(await chooseStateDirectory(command.getOptionValue('stateDir') as string | undefined))
   const given = new Map([...givenFlags(command)].filter(([name]) => STORE_FLAGS.includes(name)))
   const role = given.size > 0 ? null : readSetupRole(stateDirectory)
   const found = given.size > 0 ? runOptions(new FlagValues(given, process.env)) : await optionsOfNode(stateDirectory)

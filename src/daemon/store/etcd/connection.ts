@@ -5,6 +5,8 @@ import type { Etcd3, IKeyValue, IRangeRequest, ITxnRequest, IWatchResponse } fro
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
+import { parseInvitedUser } from '../../../config/invited-user.ts'
+import { InvitationEndedError } from '../../../model/lease/invitation-ended.ts'
 import {
   type Change,
   type ChangeAnswer,
@@ -150,9 +152,16 @@ export class EtcdConnection implements EtcdCalls {
         if (failure.kind === 'auth-disabled' && this.#withAuth) this.#disableAuth()
         // Authentication is off for a while in a cluster that is set up again.
         else if (failure.kind === 'refused' && !this.#withAuth && left > 0) this.#withAuth = true
-        else if (!failure.tryNext || left <= 0) throw storeError(failures, error)
+        else if (!failure.tryNext || left <= 0) throw this.#removal(error) ?? storeError(failures, error)
       }
     }
+  }
+
+  /** The password of an invitation never changes, so a failed login means that its user is gone. */
+  #removal(error: unknown): InvitationEndedError | null {
+    const invitee = parseInvitedUser(this.#options.username)
+    if (invitee === null || !/authentication failed/.test(String(error))) return null
+    return new InvitationEndedError(invitee.name, error)
   }
 
   async #callOnce<T>(perform: (client: Etcd3) => Promise<T>): Promise<T> {

@@ -30,8 +30,8 @@ export function inviteCommand({ out, err }: Writers, directory = STORE_DIRECTORY
     )
     .exitCodes({ failed: 'etcd does not answer, or no subnet is free', notPermitted: 'not run as root' })
     .action(async (name: string, flags: Flags) => {
-      const { inviteHost } = await import('../../setup/hosts/invite.ts')
-      const { nodeInWords } = await import('../../setup/hosts/node-list.ts')
+      const { inviteHost } = await import('../../setup/store/invite.ts')
+      const { nodeInWords } = await import('../../setup/store/node-list.ts')
       const { readJoinLine } = await import('../../setup/store/provision.ts')
       const { invitation, password, node, isNew } = await inviteHost({ directory, name, subnets: flags.subnet ?? [] })
       const [subnet, ipv6Subnet = null] = invitation.subnets.map(formatPrefix)

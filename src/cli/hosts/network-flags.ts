@@ -9,8 +9,8 @@ import { type RunOptions, runOptions } from '../../config/options.ts'
 import { wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { instanceOf } from '../../model/instances/registry.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
-import type { Network } from '../../setup/hosts/node-list.ts'
 import { STORE_DIRECTORY } from '../../setup/store/layout.ts'
+import type { NetworkHandle } from '../../setup/store/node-list.ts'
 import { chooseStateDirectory } from '../option-values.ts'
 import { addRunFlags, givenFlags } from '../run.ts'
 import { startRequestOf } from '../start-flags.ts'
@@ -27,7 +27,7 @@ export function addNetworkFlags(command: CliCommand): CliCommand {
 }
 
 /** @throws FlanneletteError `usage`, `not-permitted` */
-export async function networkOfCommand(command: CliCommand): Promise<Network> {
+export async function networkOfCommand(command: CliCommand): Promise<NetworkHandle> {
   // Keeps a password on the command line out of the process list.
   process.title = `flannelette ${command.name()}`
   const stateDirectory = resolve(await chooseStateDirectory(command.getOptionValue('stateDir') as string | undefined))

@@ -8,16 +8,16 @@ import { leaseStatus } from '../../model/status/lease-status.ts'
 import type { Report } from '../report.ts'
 import { withEtcd } from '../store/access.ts'
 import { readMembers } from '../store/members.ts'
-import { askAddresses } from './answers.ts'
 import {
   type Admission,
   isOwnNode,
   type ListedNode,
-  type Network,
+  type NetworkHandle,
   nodeAddress,
   readNodes,
   readOwnLease,
-} from './node-list.ts'
+} from '../store/node-list.ts'
+import { askAddresses } from './answers.ts'
 
 export interface NodeRow {
   readonly name: string | null
@@ -39,7 +39,7 @@ export interface NodeRow {
 const TUNNEL_BACKENDS = ['vxlan', 'wireguard', 'ipip', 'udp']
 
 /** @throws FlanneletteError of the store */
-export async function readNodeTable(network: Network, report: Report): Promise<NodeRow[]> {
+export async function readNodeTable(network: NetworkHandle, report: Report): Promise<NodeRow[]> {
   const nodes = await readNodes(network)
   const members = await readMemberHosts(network, report)
   const own = readOwnLease(network.options.stateDirectory)
@@ -69,7 +69,7 @@ export async function readNodeTable(network: Network, report: Report): Promise<N
 }
 
 /** The leases of `udp` and `alloc` have no type, so there the config decides. */
-async function usesTunnel({ attributes }: Lease, { options }: Network): Promise<boolean> {
+async function usesTunnel({ attributes }: Lease, { options }: NetworkHandle): Promise<boolean> {
   if (attributes.backendType !== '') return TUNNEL_BACKENDS.includes(attributes.backendType)
   const config = parseNetworkConfig(await withStore(options, (store) => store.readNetworkConfig()))
   return TUNNEL_BACKENDS.includes(config.backendType)
@@ -85,7 +85,7 @@ function isAmong({ lease, name }: ListedNode, hosts: readonly string[]): boolean
 }
 
 /** Resolves with the addresses or names of etcd's members. */
-async function readMemberHosts({ options, isMadeByInit }: Network, report: Report): Promise<string[] | null> {
+async function readMemberHosts({ options, isMadeByInit }: NetworkHandle, report: Report): Promise<string[] | null> {
   if (options.store !== 'etcd') return null
   try {
     return await withEtcd(options.etcd, async (etcd) => {

@@ -13,21 +13,21 @@ import { withCalls, withEtcd } from '../store/access.ts'
 import { deleteAccount } from '../store/accounts.ts'
 import { type Invitation, invitationKeys } from '../store/invitations.ts'
 import { decimalId, publishMembers, readMembers } from '../store/members.ts'
-import { asRoot, withAccountsLock } from '../store/provision.ts'
 import {
   findNode,
   isOwnNode,
   type ListedNode,
-  type Network,
+  type NetworkHandle,
   nodeAddress,
   nodeInWords,
   readNodes,
   readOwnLease,
-} from './node-list.ts'
+} from '../store/node-list.ts'
+import { asRoot, withAccountsLock } from '../store/provision.ts'
 import { endOpenWatches } from './store-restart.ts'
 
 export interface RemovalRequest {
-  readonly network: Network
+  readonly network: NetworkHandle
   /** A name, an address or a subnet. */
   readonly word: string
   readonly agrees: (question: string) => Promise<boolean>
@@ -76,7 +76,7 @@ export async function removeOtherNode({ network, word, agrees, report }: Removal
   return { outcome: hasReturned ? 'returned' : 'removed', node }
 }
 
-function refuseRemoval(node: ListedNode, { options, directory }: Network): void {
+function refuseRemoval(node: ListedNode, { options, directory }: NetworkHandle): void {
   const { nodeName } = node.lease
   if (nodeName !== undefined) {
     const remedy = `delete the Node: ${shellCommand('kubectl', 'delete', 'node', ...nameOperand(nodeName))}`
@@ -93,7 +93,7 @@ function refuseRemoval(node: ListedNode, { options, directory }: Network): void 
 }
 
 /** A node writes its own address, so a member is taken for that node's only if no other lease has the address. */
-async function findMember(node: ListedNode, nodes: readonly ListedNode[], network: Network) {
+async function findMember(node: ListedNode, nodes: readonly ListedNode[], network: NetworkHandle) {
   const address = nodeAddress(node)
   if (!network.isMadeByInit || nodes.some((other) => other !== node && nodeAddress(other) === address)) return null
   const members = await withEtcd(network.options.etcd, readMembers)
@@ -142,7 +142,7 @@ async function withdraw(
 }
 
 /** Deletes the lease only as it was listed: another node may have taken the subnet while the operator was asked. */
-async function deleteLease(lease: Lease, { options }: Network): Promise<void> {
+async function deleteLease(lease: Lease, { options }: NetworkHandle): Promise<void> {
   const stored = await withStore(options, async (store) => {
     await store.release(lease)
     return store.read(lease)
@@ -152,7 +152,7 @@ async function deleteLease(lease: Lease, { options }: Network): Promise<void> {
   throw new FlanneletteError('lease-conflict', message, { remedy: 'see flannelette nodes' })
 }
 
-function awaitReturn(lease: Lease, { options }: Network): Promise<boolean> {
+function awaitReturn(lease: Lease, { options }: NetworkHandle): Promise<boolean> {
   return withStore(options, async (store) => {
     const endMs = performance.now() + RETURN_WAIT_MS
     while (performance.now() < endMs) {

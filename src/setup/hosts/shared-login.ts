@@ -10,8 +10,7 @@ import { setupError } from '../record.ts'
 import type { Report } from '../report.ts'
 import type { Login } from '../store/access.ts'
 import { deleteNodePassword, deleteSharedUsers, hasNodePassword, hasSharedLogin } from '../store/accounts.ts'
-import { asRoot, type JoinLine, rootOptions } from '../store/provision.ts'
-import { inviteHost } from './invite.ts'
+import { inviteHost } from '../store/invite.ts'
 import {
   isOwnNode,
   type ListedNode,
@@ -19,7 +18,8 @@ import {
   nodeInWords,
   nodeWithSubnet,
   readOwnLease,
-} from './node-list.ts'
+} from '../store/node-list.ts'
+import { asRoot, type JoinLine, rootOptions } from '../store/provision.ts'
 import { endOpenWatches } from './store-restart.ts'
 
 const MAX_NAMED_NODES = 3

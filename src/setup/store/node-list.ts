@@ -18,7 +18,7 @@ import { hasKey, identityInWords, type Lease, leaseKey, nameOf, sameSubnet } fro
 import type { LeaseStore } from '../../model/lease/lease-store.ts'
 import { isVacant, VACANT_ATTRIBUTES } from '../../model/lease/vacant-lease.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
-import { type Invitation, readInvitations } from '../store/invitations.ts'
+import { type Invitation, readInvitations } from './invitations.ts'
 
 /** `invitation-unused`: the host has not joined yet, or has left. */
 export type Admission = 'invitation' | 'invitation-unused' | 'shared-token'
@@ -34,7 +34,7 @@ export interface ListedNode {
 }
 
 /** The network of a command, and its access to the store. */
-export interface Network {
+export interface NetworkHandle {
   /** On the first host with the login of root. */
   readonly options: RunOptions
   readonly isMadeByInit: boolean
@@ -46,7 +46,7 @@ export interface Network {
 const MAX_LISTED = 8
 
 /** @throws FlanneletteError of the store */
-export function readNodes({ options, isMadeByInit }: Network): Promise<ListedNode[]> {
+export function readNodes({ options, isMadeByInit }: NetworkHandle): Promise<ListedNode[]> {
   if (isMadeByInit) return listAdmittedNodes(options.etcd)
   return withStore(options, async (store) => {
     const named = await readNamedLeases(store)

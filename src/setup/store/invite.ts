@@ -14,8 +14,8 @@ import { allocate, fitsRange } from '../../model/lease/allocate.ts'
 import { formatLeaseValue, formatSubnetKey } from '../../model/lease/flannel-json.ts'
 import { type LeaseKey, leaseKey } from '../../model/lease/lease.ts'
 import { VACANT_ATTRIBUTES } from '../../model/lease/vacant-lease.ts'
-import { NETWORK_PREFIX, withCalls } from '../store/access.ts'
-import { deleteAccount, hasUser } from '../store/accounts.ts'
+import { NETWORK_PREFIX, withCalls } from './access.ts'
+import { deleteAccount, hasUser } from './accounts.ts'
 import {
   createInvitedUser,
   formatInvitation,
@@ -23,11 +23,11 @@ import {
   invitationKeys,
   invitationPassword,
   newInvitation,
-} from '../store/invitations.ts'
-import { asRoot, rootOptions, withAccountsLock } from '../store/provision.ts'
-import { newPassword } from '../store/token.ts'
-import { upgradeStore } from '../store/upgrade.ts'
+} from './invitations.ts'
 import { findNode, type ListedNode, listAdmittedNodes, nodeInWords, nodeWithSubnet } from './node-list.ts'
+import { asRoot, rootOptions, withAccountsLock } from './provision.ts'
+import { newPassword } from './token.ts'
+import { upgradeStore } from './upgrade.ts'
 
 export interface InviteRequest {
   /** The directory of the store on this host. */

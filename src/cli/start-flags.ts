@@ -1,12 +1,12 @@
 // The flags with which the daemon of this host would start, for `doctor --preflight`: those on doctor's command line, else
 // those in the environment file of the systemd unit. Variables count as they do for `run`.
 import { usageError } from '../base/errors.ts'
-import { readRegularFile } from '../base/own-file.ts'
+import { splitArguments } from '../config/environment-file.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../config/flag-table.ts'
 import { type Environment, FlagValues, fromGoFlags, type GivenFlags } from '../config/flag-values.ts'
 import { runOptions } from '../config/options.ts'
 import type { StartRequest } from '../daemon/preflight.ts'
-import { parseDotenv } from '../model/state/subnet-file.ts'
+import { parseUnitEnvironment, readUnitEnvironment } from '../host/unit-environment.ts'
 import type { UnitStart } from '../setup/node-options.ts'
 import { addRunFlags, givenFlags } from './run.ts'
 import { CliCommand } from './usage/command.ts'
@@ -34,29 +34,24 @@ export function startRequestOf(given: GivenFlags, file: string, environment: Env
 
 /** Returns the start of the unit with this text in its environment file. @throws FlanneletteError `usage` */
 export function unitStartOf(text: string): UnitStart {
-  const parsed = parseDotenv(text)
+  const parsed = parseUnitEnvironment(text).variables
   const words = flagWords(parsed)
   const variables = Object.fromEntries(parsed)
   return { words, variables, values: new FlagValues(parseFlags(words, DEFAULT_ENVIRONMENT_FILE), variables) }
 }
 
 function flagWords(variables: ReadonlyMap<string, string>): string[] {
-  return FLAG_VARIABLES.flatMap((name) => wordsIn(variables.get(name) ?? ''))
+  return FLAG_VARIABLES.flatMap((name) => splitArguments(variables.get(name) ?? ''))
 }
 
 /** A missing file sets nothing, as for the unit. */
 function readVariables(file: string): Map<string, string> {
   try {
-    return parseDotenv(readRegularFile(file))
+    return readUnitEnvironment(file).variables
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT' && file === DEFAULT_ENVIRONMENT_FILE) return new Map()
     throw error
   }
-}
-
-/** Splits as systemd splits `$VARIABLE` in a command line: at blanks outside quotes. */
-function wordsIn(text: string): string[] {
-  return (text.match(/(?:'[^']*'|"[^"]*"|\S)+/g) ?? []).map((word) => word.replace(/'([^']*)'|"([^"]*)"/g, '$1$2'))
 }
 
 function parseFlags(words: readonly string[], file: string): GivenFlags {

@@ -5,8 +5,8 @@ import { hasControls } from '../base/text.ts'
 import { DEFAULT_ENVIRONMENT_FILE, FLAGS, flagOf, variablesOf } from '../config/flag-table.ts'
 import type { FlagValues } from '../config/flag-values.ts'
 import { type RunOptions, runOptions } from '../config/options.ts'
-import { parseDotenv } from '../model/state/subnet-file.ts'
-import { putBlock, readAroundBlock } from './files.ts'
+import { parseUnitEnvironment } from '../host/unit-environment.ts'
+import { putBlock, readAroundBlock } from './options-block.ts'
 import { type SetupRecord, setupError } from './record.ts'
 
 /** Values of flags of `run`, by the names of the flags. */
@@ -28,23 +28,24 @@ const UNDERLAY_FLAG = /^(iface|public-ip$)/
 export class NodeOptions {
   readonly #path: string
   readonly #read: ReadUnitStart
-  readonly #outside: string
+  /** Returns the text of the file with these lines in the block. */
+  readonly #textWith: (lines: string) => string
   /** What the operator has set outside the block. */
   readonly #operator: FlagValues
   #lines: string
 
   constructor(read: ReadUnitStart, path = DEFAULT_ENVIRONMENT_FILE) {
-    const { outside, block } = readAroundBlock(path)
+    const { outside, block, textWith } = readAroundBlock(path)
     this.#path = path
     this.#read = read
-    this.#outside = outside
+    this.#textWith = textWith
     this.#operator = read(outside).values
     this.#lines = block ?? ''
   }
 
   /** The start with the options as they are now, saved or not. */
   get start(): UnitStart {
-    return this.#read(`${this.#outside}\n${this.#lines}`)
+    return this.#read(this.#textWith(this.#lines))
   }
 
   get run(): RunOptions {
@@ -66,7 +67,7 @@ export class NodeOptions {
 
   /** Adds or replaces options. @throws FlanneletteError `setup-failed` if the operator has set another value, `usage` */
   set(flags: NodeFlags): void {
-    const variables = parseDotenv(this.#lines)
+    const variables = parseUnitEnvironment(this.#lines).variables
     for (const [name, value] of Object.entries(flags)) {
       if (hasControls(value) || value.includes("'")) {
         throw usageError(`the value of --${name} contains an apostrophe or a control character`, 'use another value')
@@ -85,8 +86,17 @@ export class NodeOptions {
     if (!setFlags(this.start.values).includes(name)) this.set({ [name]: value })
   }
 
-  /** Returns false if the file has these options already. */
+  /** Returns false if the file has these options already. @throws FlanneletteError `setup-failed` if systemd would miss them */
   save(record: SetupRecord): boolean {
+    const { variables, problems } = parseUnitEnvironment(this.#textWith(this.#lines))
+    const isMissed = [...parseUnitEnvironment(this.#lines).variables.keys()].some((name) => !variables.has(name))
+    if (isMissed) {
+      const lines = problems.map(({ line, message }) => `; line ${line} ${message}`).join('')
+      throw setupError(
+        `systemd would not read the options in ${this.#path}${lines}`,
+        'check its quotes and its encoding',
+      )
+    }
     return putBlock(record, this.#path, this.#lines)
   }
 }

@@ -23,8 +23,16 @@ export type HostChange = { readonly target: string } & (
   | { readonly kind: 'directory' | 'store' | 'enabled' | 'started' }
   /** `previous` has the bytes as Latin-1; `null` if there was no file. */
   | { readonly kind: 'file'; readonly previous: { readonly text: string; readonly mode: number } | null }
-  /** Lines in a file of the operator. `previous` is `null` without such lines, `mode` without the file. */
-  | { readonly kind: 'block'; readonly previous: string | null; readonly mode: number | null }
+  /**
+   * Lines in a file of the operator. `previous` is `null` without such lines, `mode` without the file. `isRepeated`: an
+   * earlier change has written such lines too.
+   */
+  | {
+      readonly kind: 'block'
+      readonly previous: string | null
+      readonly mode: number | null
+      readonly isRepeated?: true
+    }
   /** Values by their paths below /proc/sys, in the order in which they are restored. */
   | { readonly kind: 'setting'; readonly previous: Readonly<Record<string, string>> }
   /** Lease, devices, routes, rules and state of the daemon. `netfilter`: the tables and chains from before its start. */

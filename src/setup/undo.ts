@@ -2,10 +2,11 @@
 import { existsSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { removeEmptyDirectory } from '../base/directories.ts'
-import { restoreBlock, restoreFile } from './files.ts'
+import { restoreFile } from './files.ts'
 import { restoreSettings } from './forwarding.ts'
 import { NodeOptions, type ReadUnitStart } from './node-options.ts'
 import { removeNode } from './node-removal.ts'
+import { restoreBlock } from './options-block.ts'
 import type { HostChange } from './record.ts'
 import type { Report } from './report.ts'
 import type { ServiceManager } from './services/service.ts'
@@ -39,7 +40,7 @@ export async function undoChange(change: HostChange, context: UndoContext): Prom
       await restoreSettings(change)
       return report.changed(`restored ${target}`)
     case 'block':
-      restoreBlock(change)
+      for (const sentence of restoreBlock(change)) report.warn(sentence)
       return report.changed(`${existsSync(target) ? 'restored' : 'removed'} ${target}`)
     case 'file':
       restoreFile(change)

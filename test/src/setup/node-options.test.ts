@@ -34,3 +34,17 @@ test('a value that the daemon would not get is refused', () => {
     expect(() => options.set({ 'etcd-password': value })).toThrow('apostrophe or a control character')
   }
 })
+
+test('options that an open quote would hide from systemd are not saved', () => {
+  const { path, options } = optionsIn('A="1\n')
+  options.set({ 'etcd-password': 'hunter2' })
+  const save = () => options.save(new SetupRecord({ role: 'first', manager: 'systemd' }, `${path}.json`))
+  expect(save).toThrow('line 1 opens a quote')
+})
+
+test('the options are those that systemd passes', () => {
+  const { options } = optionsIn(
+    'FLANNELETTE_OPTS=--iface eth1 \\\n  --ip-masq\nFLANNELETTE_ETCD_PASSWORD="pa$word"\nexport FLANNELETTE_ETCD_USERNAME=me\n',
+  )
+  expect(options.run).toMatchObject({ ifaces: ['eth1'], ipMasq: true, etcd: { password: 'pa$word', username: null } })
+})

@@ -1,0 +1,34 @@
+// The syntax of systemd's environment files.
+import { expect, test } from 'vitest'
+import { parseEnvironmentFile, splitArguments } from '../../../src/config/environment-file.ts'
+import { ARGUMENTS_OF_A, CONTINUED_COMMENT, VALUES_OF_A } from '../../support/package/environment-files.ts'
+
+const parse = (text: string) => parseEnvironmentFile(text, () => false)
+
+test.each(VALUES_OF_A)('the file %j gives %j', (text, value) => {
+  expect(parse(text).variables.get('A') ?? null).toBe(value)
+})
+
+test.each(ARGUMENTS_OF_A)('the value %j gives the arguments %j', (value, words) => {
+  expect(splitArguments(value)).toEqual(words)
+})
+
+test('a backslash continues a comment only for an older systemd', () => {
+  expect(parse(CONTINUED_COMMENT)).toEqual({ variables: new Map([['A', '1']]), problems: [] })
+  expect(parseEnvironmentFile(CONTINUED_COMMENT, () => true)).toMatchObject({
+    variables: new Map(),
+    problems: [{ line: 1 }],
+  })
+})
+
+test.each([
+  ['export A=hunter2', '"export"'],
+  ['hunter2', 'no "="'],
+  ['1A=hunter2', 'name is invalid'],
+  ['A="hunter2', 'opens a quote'],
+  ['A=hunter2\ufffd', 'the whole file'],
+])('the line %j is named by its number, and not quoted', (line, words) => {
+  const { problems } = parse(`# comment\nB="1\n2"\n\n${line}\n`)
+  expect(problems).toMatchObject([{ line: 5, message: expect.stringContaining(words) }])
+  expect(JSON.stringify(problems)).not.toContain('hunter2')
+})

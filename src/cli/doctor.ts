@@ -7,7 +7,10 @@ import type { GivenFlags } from '../config/flag-values.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
 import { selectDaemon } from '../model/instances/registry.ts'
+import { readSetupRole } from '../model/state/setup-record.ts'
 import type { StartFacts } from '../model/status/start-facts.ts'
+import { storePorts } from '../setup/store/layout.ts'
+import { readMemberPort } from '../setup/store-ports.ts'
 import { writeBundle } from '../tools/doctor/bundle.ts'
 import { examine } from '../tools/doctor/checks/all.ts'
 import { gatherFacts } from '../tools/doctor/gather.ts'
@@ -119,8 +122,13 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
   const labHost = currentLabHost()
   const selected = flags.stateDir === undefined && labHost === null ? await selectDaemon() : null
   if (selected !== null && selected.notice !== '') process.stderr.write(`${selected.notice}\n`)
+  const stateDirectory =
+    flags.stateDir ?? labHost?.stateDirectory ?? selected?.stateDirectory ?? DEFAULT_STATE_DIRECTORY
+  const memberPort = readSetupRole(stateDirectory) === null ? null : readMemberPort()
   const facts = await gatherFacts({
-    stateDirectory: flags.stateDir ?? labHost?.stateDirectory ?? selected?.stateDirectory ?? DEFAULT_STATE_DIRECTORY,
+    stateDirectory,
+    storePorts: memberPort === null ? undefined : storePorts(memberPort),
+    optionsFile: given.size > 0 ? undefined : (flags.environmentFile ?? DEFAULT_ENVIRONMENT_FILE),
     subnetFile: flags.subnetFile ?? labHost?.subnetFile ?? selected?.subnetFile ?? DEFAULT_SUBNET_FILE,
     cniDirectory: flags.cniDir,
     askEveryPeer: flags.peers,

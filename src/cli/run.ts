@@ -3,6 +3,7 @@ import { Option } from 'commander'
 import { FLAG_GROUPS, FLAGS, type Flag } from '../config/flag-table.ts'
 import { type Environment, FlagValues, type GivenFlags } from '../config/flag-values.ts'
 import { type RunOptions, runOptions } from '../config/options.ts'
+import { withSetupRole } from '../model/state/setup-record.ts'
 import { surviveLostOutput } from './interruption.ts'
 import { CliCommand } from './usage/command.ts'
 
@@ -40,7 +41,7 @@ export function runCommand(
   return addRunFlags(command).action(async () => {
     const options = runOptions(new FlagValues(givenFlags(command), environment))
     surviveLostOutput()
-    exit(await run(options))
+    exit(await run(withSetupRole(options)))
   })
 }
 

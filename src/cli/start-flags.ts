@@ -1,5 +1,6 @@
 // The flags with which the daemon of this host would start, for `doctor --preflight`: those on doctor's command line, else
 // those in the environment file of the systemd unit. Variables count as they do for `run`.
+
 import { usageError } from '../base/errors.ts'
 import { splitArguments } from '../config/environment-file.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../config/flag-table.ts'
@@ -7,6 +8,7 @@ import { type Environment, FlagValues, fromGoFlags, type GivenFlags } from '../c
 import { runOptions } from '../config/options.ts'
 import type { StartRequest } from '../daemon/preflight.ts'
 import { parseUnitEnvironment, readUnitEnvironment } from '../host/unit-environment.ts'
+import { withSetupRole } from '../model/state/setup-record.ts'
 import type { UnitStart } from '../setup/node-options.ts'
 import { addRunFlags, givenFlags } from './run.ts'
 import { CliCommand } from './usage/command.ts'
@@ -19,7 +21,7 @@ export function startRequestOf(given: GivenFlags, file: string, environment: Env
   const variables = given.size > 0 ? new Map<string, string>() : readVariables(file)
   const flags = given.size > 0 ? given : parseFlags(flagWords(variables), file)
   const values = new FlagValues(flags, { ...environment, ...Object.fromEntries(variables) })
-  const options = runOptions(values)
+  const options = given.size > 0 ? runOptions(values) : withSetupRole(runOptions(values))
   // The unit does not see the variables of this shell, so the verdict names those on which it depends.
   const ofShell = values.settings
     .filter(({ origin, source }) => origin === 'environment' && !variables.has(source))

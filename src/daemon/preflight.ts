@@ -33,9 +33,11 @@ export async function readStartFacts(request: StartRequest, isRunning: boolean):
   const namesInterface = options.ifaces.length + options.ifaceRegexes.length > 0 || options.ifaceCanReach !== undefined
   let network: StartFacts['network'] = null
   let underlay: HostChoice | null = null
+  let appendsForwardRules = options.iptablesForwardRules && isInstalled('iptables')
   try {
     const rawConfig = request.rawConfig ?? (await readStoredConfig(options))
     const config = parseNetworkConfig(rawConfig)
+    if (config.enableNftables) appendsForwardRules = false
     const families = IP_FAMILIES.filter((family) => config[family] !== null)
     const { encapsulation, port, ipv6Port } = decodeBackend(config)
     network = { encapsulation, port, families, ...(ipv6Port === undefined ? {} : { ipv6Port }) }
@@ -47,7 +49,7 @@ export async function readStartFacts(request: StartRequest, isRunning: boolean):
   const { program } = options.wireguard
   const dataplane = options.isDataplaneSet ? options.dataplane : 'auto'
   const wireguard = { dataplane, program, hasProgram: isInstalled(program), hasWg: isInstalled('wg') }
-  return { origin, obstacles, network, underlay, namesInterface, wireguard }
+  return { origin, obstacles, network, underlay, namesInterface, wireguard, appendsForwardRules }
 }
 
 /** @throws FlanneletteError of the store */

@@ -178,6 +178,7 @@ function fromPod(
     destination,
     sourcePort: LOCAL_PORTS[0],
     destinationPort: POD_PORT,
+    hasSamplePorts: true,
     inputDevice: bridge ?? DEFAULT_BRIDGE,
     outputDevice,
     hasReversePath: true,
@@ -192,6 +193,7 @@ export function flowsBetween(packet: DescribedPacket, network: string): Flow[] {
     state: 'new',
     sourcePort: LOCAL_PORTS[0],
     destinationPort: POD_PORT,
+    hasSamplePorts: true,
   } as const
   return [packet, ...variantsOf(first), ...variantsOf(reversed(first))].map((one) => ({
     kind: 'pods',
@@ -316,7 +318,9 @@ export function misroutingOf(flow: Flow): Misrouting | null {
   const { hops, rule, reverse } = routing
   const what = describePacket(packet)
   const ip = packet.family === 'ipv6' ? ['ip', '-6'] : ['ip']
-  const query = [...ip, 'route', 'get', ...queryWords(routing.query)]
+  const withoutPorts = { ...routing.query.packet, sourcePort: undefined, destinationPort: undefined }
+  const shown = packet.hasSamplePorts ? withoutPorts : routing.query.packet
+  const query = [...ip, 'route', 'get', ...queryWords({ ...routing.query, packet: shown })]
   const ask = shellCommand(...query)
   if (routing.isMarkUnknown) {
     const cause = `the route of ${what} is not known: it depends on a mark that the firewall may set`

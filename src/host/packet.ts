@@ -19,6 +19,8 @@ export interface DescribedPacket {
   readonly destination?: string | undefined
   readonly sourcePort?: number | undefined
   readonly destinationPort?: number | undefined
+  /** True if the ports only stand for any ports, so that no message shows them. */
+  readonly hasSamplePorts?: true
   /** Name of the device on which it arrives; ignored for `output`. */
   readonly inputDevice?: string | undefined
   /** Name of the device by which it leaves; ignored for `input`. */
@@ -42,8 +44,11 @@ interface OriginalDestination {
 
 /** A packet that a node must pass to work. */
 export interface NeededPacket {
-  /** `outside`: from a pod to an address outside the pod network. `neighbours`: between a pod and its bridge. */
-  readonly kind: 'tunnel' | 'pods' | 'outside' | 'neighbours'
+  /**
+   * `outside`: from a pod to an address outside the pod network. `neighbours`: between a pod and its bridge.
+   * `store`: from another host to the etcd of this one.
+   */
+  readonly kind: 'tunnel' | 'pods' | 'outside' | 'neighbours' | 'store'
   /** Public address of the peer; absent where the flow stands for any peer. */
   readonly peer?: string | undefined
   /** The pod network, text form; absent for a tunnel, or if it is not known. */
@@ -62,6 +67,6 @@ export function describePacket(packet: DescribedPacket): string {
     ...(state === 'established' ? ['reply'] : []),
     ...(source === undefined ? [] : ['from', source]),
     ...(destination === undefined ? [] : ['to', destination]),
-    ...(destinationPort === undefined ? [] : ['port', destinationPort]),
+    ...(destinationPort === undefined || packet.hasSamplePorts ? [] : ['port', destinationPort]),
   ].join(' ')
 }

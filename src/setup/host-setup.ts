@@ -1,4 +1,5 @@
 // One run of `init` or `join`: the steps that both have, and the undoing of the run if it fails or is interrupted.
+
 import { dirname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError, inOneLine, usageError } from '../base/errors.ts'
@@ -25,6 +26,8 @@ import { NODE_SERVICE, type Service, type ServiceManager } from './services/serv
 import { hasSystemd, Systemd } from './services/systemd.ts'
 import { nodeUnit, UNIT_DIRECTORY } from './services/units.ts'
 import type { NodeAccess } from './store/access.ts'
+import { DEFAULT_STORE_PORT } from './store/layout.ts'
+import { readMemberPort } from './store-ports.ts'
 import { undoChange } from './undo.ts'
 import { keepKeyOnDisk } from './wireguard-key.ts'
 
@@ -44,6 +47,8 @@ export interface SetupRequest {
   /** The flags of the underlay that the operator has given. */
   readonly flags: NodeFlags
   readonly foreground: boolean
+  /** The port that `init` is to give a new store. */
+  readonly storePort?: number | undefined
   /** Longest wait for each service, milliseconds. */
   readonly timeoutMs: number
   readonly ignoredChecks: readonly string[]
@@ -124,7 +129,10 @@ export class HostSetup {
   async check(rawConfig: string): Promise<void> {
     const { ignoredChecks: ignored, report, signal } = this.#request
     this.#rawConfig = rawConfig
-    if (!this.isRepeated) await checkHost({ options: this.options.run, rawConfig, ignored, warn: report.warn })
+    const newPort = this.record.kind.role === 'first' ? (this.#request.storePort ?? DEFAULT_STORE_PORT) : null
+    const storePort = readMemberPort() ?? newPort
+    if (!this.isRepeated)
+      await checkHost({ options: this.options.run, rawConfig, storePort, ignored, warn: report.warn })
     signal.throwIfAborted()
   }
 

@@ -1,11 +1,13 @@
 // What must be true of a host before it becomes a node: no other node is or was there, the ports are free, and doctor's
 // checks of a start pass. Changes nothing.
+
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { formatPrefix } from '../../dataplane/index.ts'
 import { FlanneletteError, withRemedy } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
+import { DEFAULT_ENVIRONMENT_FILE } from '../config/flag-table.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import type { RunOptions } from '../config/options.ts'
 import { planCleanup } from '../daemon/node/cleanup.ts'
@@ -19,6 +21,7 @@ import { onceForwarding } from './forwarding.ts'
 import { findOverlap, readUsedPrefixes } from './pod-network.ts'
 import { setupError } from './record.ts'
 import { NODE_SERVICE, type ServiceManager } from './services/service.ts'
+import { storePorts } from './store/layout.ts'
 
 const MIGRATE = 'to replace flanneld and keep its network, see docs/migrating-from-flannel.md'
 
@@ -66,13 +69,15 @@ interface HostCheck {
   readonly options: RunOptions
   /** The network config, which the store need not have yet. */
   readonly rawConfig: string
+  /** The port of the store for clients; `null` if this host runs no member. */
+  readonly storePort: number | null
   /** Checks of doctor whose errors count as warnings. */
   readonly ignored: readonly string[]
   readonly warn: (sentence: string) => void
 }
 
 /** Judges the host as it will be with forwarding on. @throws FlanneletteError `setup-failed` for the first error */
-export async function checkHost({ options, rawConfig, ignored, warn }: HostCheck): Promise<void> {
+export async function checkHost({ options, rawConfig, storePort, ignored, warn }: HostCheck): Promise<void> {
   const start = await readStartFacts({ options, origin: 'these options', rawConfig }, false)
   const [obstacle] = start.obstacles
   if (obstacle !== undefined) throw setupError(obstacle.message, obstacle.remedy)
@@ -82,6 +87,8 @@ export async function checkHost({ options, rawConfig, ignored, warn }: HostCheck
     cniDirectory: DEFAULT_CNI_DIRECTORY,
     askEveryPeer: false,
     preflight: true,
+    storePorts: storePort === null ? undefined : storePorts(storePort),
+    optionsFile: DEFAULT_ENVIRONMENT_FILE,
     readNextStart: async () => start,
   })
   const findings = examine({ ...facts, settings: onceForwarding(facts.settings) }, { preflight: true })

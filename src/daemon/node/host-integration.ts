@@ -1,11 +1,13 @@
 // The firewall rules and the blackhole route of a node: written once the lease is known, and checked every few seconds, since
 // other processes flush rules that they did not write. The checks of what the daemon leaves alone on its host start here too.
+
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { FlanneletteError, inOneLine, withRemedy } from '../../base/errors.ts'
 import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { RunOptions } from '../../config/options.ts'
+import { ContainerRules } from '../../host/firewall/container-rules.ts'
 import { FirewallRules, usableMode } from '../../host/firewall/firewall-rules.ts'
 import { bridgeNetfilterProblem, droppingRules } from '../../host/firewall/host-problems.ts'
 import type { FamilyNetworks, FirewallMode } from '../../host/firewall/rules.ts'
@@ -35,6 +37,8 @@ import { type PolicyRoutingOptions, PolicyRoutingWatch, podsIn } from './policy-
 type RuleFlag = 'ipMasq' | 'ipMasqExclude' | 'ipMasqFullyRandom' | 'iptablesForwardRules' | 'iptablesResyncSeconds'
 
 export interface HostIntegrationOptions extends Pick<RunOptions, RuleFlag | 'blackholeRoute'>, PolicyRoutingOptions {
+  /** Holds the rules of containers. Default: none are kept. */
+  readonly stateDirectory?: string
   /** This daemon in the registry of the host's daemons. */
   readonly instance: Pick<OwnInstance, 'number' | 'others' | 'isRegistered'>
   /** Starts a watch that calls `kick` when a link or an address has changed. Default: only the interval causes checks. */
@@ -65,10 +69,12 @@ export class HostIntegration implements HostWork {
   #areRoutesClean = false
   #conditions: readonly Condition[] = []
   readonly #conditionLog: ConditionLog
+  readonly #containerRules: ContainerRules | null
 
   constructor(options: HostIntegrationOptions) {
     this.#options = options
     this.#conditionLog = new ConditionLog(options.log)
+    this.#containerRules = options.stateDirectory === undefined ? null : new ContainerRules(options.stateDirectory)
   }
 
   /** Resolves once rules and route are in place, or the reason is logged; later checks try again. */
@@ -162,7 +168,11 @@ export class HostIntegration implements HostWork {
   }
 
   async #check(rules: FirewallRules): Promise<CheckResult> {
-    this.#conditions = [...(await this.#checkRules(rules)), ...(await this.#checkRoutes())]
+    this.#conditions = [
+      ...(await this.#checkRules(rules)),
+      ...(await this.#checkContainerRules()),
+      ...(await this.#checkRoutes()),
+    ]
     this.#conditionLog.replace(this.#conditions)
     return 'in-sync'
   }
@@ -181,6 +191,19 @@ export class HostIntegration implements HostWork {
       const data = { cause: error.message, remedy: remedyIn(error) }
       return condition(ipMasq ? 'masquerade-missing' : 'forward-rules-missing', program, data)
     })
+  }
+
+  async #checkContainerRules(): Promise<readonly Condition[]> {
+    try {
+      const faults = (await this.#containerRules?.sync()) ?? []
+      if (faults.length > 0)
+        this.#options.log.info('container-rules-written', 'restored the rules of containers', {
+          faults: faults.join('; '),
+        })
+      return []
+    } catch (error) {
+      return [condition('check-failed', 'the rules of containers', { cause: inOneLine(error) })]
+    }
   }
 
   async #checkRoutes(): Promise<readonly Condition[]> {

@@ -1,8 +1,10 @@
 // Whether `init` or `join` has made a node, and in which role. The answer comes from the record that these commands keep,
 // so it needs no flag, and holds for a host that an earlier version has set up.
+
 import { resolve } from 'node:path'
 import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
 import { readOwnFile } from '../../base/own-file.ts'
+import type { RunOptions } from '../../config/options.ts'
 import { SETUP_ROLES, type SetupRole } from '../status/setup-role.ts'
 
 export const SETUP_DIRECTORY = '/etc/flannelette'
@@ -21,6 +23,13 @@ export function readSetupRole(stateDirectory: string, path = SETUP_RECORD_FILE):
     resolve(change.target) === resolve(stateDirectory)
   if (!Array.isArray(changes) || !changes.some(isThisNode)) return null
   return SETUP_ROLES.find((known) => known === role) ?? null
+}
+
+/** Marks the store as that of `init`, so that its errors name the commands of such a network. */
+export function withSetupRole(options: RunOptions): RunOptions {
+  const setupRole = readSetupRole(options.stateDirectory)
+  if (setupRole === null || setupRole === 'external') return options
+  return { ...options, etcd: { ...options.etcd, setupRole } }
 }
 
 function readRecordText(path: string): string {

@@ -37,6 +37,8 @@ export interface StartFacts {
   }
   /** `null` if the start would not get that far. */
   readonly underlay: HostChoice | null
+  /** True if the daemon would add its forward rules to the chain FORWARD of iptables; absent if that is not known. */
+  readonly appendsForwardRules?: boolean
   /** True if a flag selects the underlay interface. */
   readonly namesInterface: boolean
 }

@@ -3,6 +3,7 @@
 
 import type { Prefix } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
+import type { LineProblem } from '../../config/environment-file.ts'
 import type { Encapsulation } from '../../config/mtu.ts'
 import type { CpuLimit } from '../../host/cpu-limits.ts'
 import type { HostFlows } from '../../host/flows.ts'
@@ -113,6 +114,10 @@ export interface Facts {
   readonly peerSteps?: readonly PeerStep[]
   /** What the next start would meet; absent without `--preflight`, or when the running daemon is judged. */
   readonly start?: StartFacts
+  /** The TCP ports of the store's member on this host; absent without one. */
+  readonly storePorts?: readonly [client: number, peer: number]
+  /** The environment file of the unit; absent or `null` if there is none that doctor may read. */
+  readonly optionsFile?: { readonly path: string; readonly problems: readonly LineProblem[] } | null
   /** By check: why facts that only this check needs could not be read. */
   readonly failures?: ReadonlyMap<string, string>
   /** The pod networks of the other daemons of this host. */

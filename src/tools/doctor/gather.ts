@@ -15,6 +15,7 @@ import { cpuLimitReader } from '../../host/cpu-limits.ts'
 import { readFeatures } from '../../host/interface.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
 import { mayConfigureNetwork, mayOpenRawSockets, sharesNetwork } from '../../host/process.ts'
+import { readUnitEnvironment } from '../../host/unit-environment.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { inUseBy, listInstances } from '../../model/instances/registry.ts'
 import { readSubnetText } from '../../model/state/subnet-file.ts'
@@ -39,6 +40,9 @@ interface GatherOptions {
   readonly askEveryPeer: boolean
   /** True if the host is judged for the next start: no packet is sent, and the status of an ended daemon is ignored. */
   readonly preflight?: boolean
+  readonly storePorts?: Facts['storePorts']
+  /** The environment file of the unit; absent where no unit starts the daemon. */
+  readonly optionsFile?: string | undefined
   /** For `preflight`: reads what the next start would meet; `null` if the flags of a running daemon count. */
   readonly readNextStart?: (isRunning: boolean) => Promise<StartFacts | null>
 }
@@ -101,8 +105,17 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     ),
     cniConfigs: await readFor('cni-order', 'CNI configs', async () => readCniConfigs(options.cniDirectory)),
     reservations: await attemptRead(async () => readReservations(options.cniDirectory)),
+    ...(options.storePorts && { storePorts: options.storePorts }),
+    optionsFile: await readOptionsFile(options, view),
     failures,
   }
+}
+
+/** The file concerns a daemon of systemd, and the next start. Most users may not read it, which is no finding. */
+async function readOptionsFile({ optionsFile: path, preflight }: GatherOptions, { status }: NodeView) {
+  if (path === undefined || !(preflight || status?.launch?.by === 'systemd')) return null
+  const reading = await attemptRead(async () => readUnitEnvironment(path))
+  return reading.readable ? { path, problems: reading.value.problems } : null
 }
 
 /** Returns a function that reads the facts of one check; if that fails it records why, and resolves with `null`. */

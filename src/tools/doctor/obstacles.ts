@@ -23,8 +23,9 @@ function findingOf({ kind, cause, command, advice, flows: [flow] }: Obstacle): F
   if (kind === 'fault') return error(cause, command ?? advice)
   if (kind === 'intended') return note(cause, advice)
   if (kind === 'unread') return unreadable(`firewall: ${cause}`)
+  const client = flow!.kind === 'store' ? 'another host' : 'a pod'
   const test =
-    flow!.kind === 'tunnel' ? shellCommand('flannelette', 'ping', flow!.peer ?? 'NODE') : 'a connection from a pod'
+    flow!.kind === 'tunnel' ? shellCommand('flannelette', 'ping', flow!.peer ?? 'NODE') : `a connection from ${client}`
   return warning(
     cause,
     `test it with ${test}, or ${command === null ? advice : `accept these packets first: ${command}`}`,

@@ -1,6 +1,8 @@
 // Classifies an error of etcd, gRPC or TLS for operators: which endpoint failed, why, and the remedy.
+
 import { FlanneletteError } from '../../../base/errors.ts'
 import { type EtcdOptions, etcdctlCommand, keyUnder } from '../../../config/etcd-options.ts'
+import { STORE_REMEDIES, type StoreFault } from '../../../model/status/setup-remedies.ts'
 
 /** `unreachable`: another endpoint, or this endpoint later, may answer. `refused`: the operator has to change a setting. */
 export interface EtcdFailure {
@@ -24,10 +26,14 @@ export function failureOf(error: unknown, endpoint: string, options: EtcdOptions
   const base = { endpoint, why: details, remedy: 'check that etcd runs there, and --etcd-endpoints' }
   if (/required revision has been compacted/.test(text)) return { ...base, kind: 'compacted', tryNext: false }
   if (/authentication is not enabled/.test(text)) return { ...base, kind: 'auth-disabled', tryNext: false }
-  return (
-    loginFailure(text, base, options) ??
-    tlsFailure(text, base) ?? { ...base, ...connectionFailure(status, text, base, options, hasAnswered) }
-  )
+  const withRemedyFor = (fault: StoreFault, failure: EtcdFailure): EtcdFailure =>
+    options.setupRole === undefined ? failure : { ...failure, remedy: STORE_REMEDIES[options.setupRole][fault] }
+  const login = loginFailure(text, base, options)
+  if (login !== null) return withRemedyFor('login', login)
+  const tls = tlsFailure(text, base)
+  if (tls !== null) return withRemedyFor('certificate', tls)
+  const { fault = 'unreachable', ...connection } = connectionFailure(status, text, base, options, hasAnswered)
+  return withRemedyFor(fault, { ...base, ...connection })
 }
 
 type Base = Pick<EtcdFailure, 'endpoint' | 'why' | 'remedy'>
@@ -65,7 +71,7 @@ function connectionFailure(
   base: Base,
   options: EtcdOptions,
   hasAnswered: boolean,
-): Omit<EtcdFailure, 'endpoint'> {
+): Omit<EtcdFailure, 'endpoint'> & { readonly fault?: StoreFault } {
   const unreachable = { kind: 'unreachable', tryNext: true, remedy: base.remedy } as const
   if (/ECONNREFUSED/.test(text)) return { ...unreachable, why: 'connection refused' }
   if (/ENOTFOUND|EAI_AGAIN|Name resolution failed/.test(text)) {
@@ -74,11 +80,12 @@ function connectionFailure(
   if (/EHOSTUNREACH|ENETUNREACH/.test(text)) return { ...unreachable, why: 'no route to it' }
   if (status === 'DEADLINE_EXCEEDED') return { ...unreachable, why: 'no answer in time' }
   if (/no leader|request timed out|leader changed/.test(text)) {
-    return { ...unreachable, why: 'its cluster has no leader', remedy: 'check that most members of the cluster run' }
+    const remedy = 'check that most members of the cluster run'
+    return { ...unreachable, fault: 'no-leader', why: 'its cluster has no leader', remedy }
   }
   if (/database space exceeded/.test(text)) {
     const remedy = `compact and defragment it, then: ${etcdctlCommand(options, 'alarm', 'disarm')}`
-    return { ...unreachable, tryNext: false, why: 'its database is full', remedy }
+    return { ...unreachable, fault: 'full', tryNext: false, why: 'its database is full', remedy }
   }
   // grpc-js has no last error for a connection that the other end closed before it sent anything.
   if (

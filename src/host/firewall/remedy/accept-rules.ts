@@ -3,7 +3,7 @@
 
 import { shellCommand } from '../../../base/shell-command.ts'
 import { shellWord } from '../../../base/text.ts'
-import { tunnelTransport } from '../../tunnel-transport.ts'
+import { type TunnelTransport, tunnelTransport } from '../../tunnel-transport.ts'
 import { NETFILTER_NAMES } from '../rules.ts'
 import { NEIGHBOUR_TYPES } from '../verdict/fields.ts'
 import type { BaseChain, ChainName } from '../verdict/ruleset.ts'
@@ -46,13 +46,18 @@ export function isNftLiteral({ table, chain }: ChainName): boolean {
 }
 
 function isDistinct({ kind, sources }: Passage, hook: string): boolean {
-  if (kind === 'tunnel' || kind === 'neighbours' || hook === 'forward') return true
+  if (kind === 'tunnel' || kind === 'store' || kind === 'neighbours' || hook === 'forward') return true
   return kind === 'pods' && sources.length > 0 && !WITHOUT_INPUT_DEVICE.includes(hook)
 }
 
 /** The kernel allows names that the firewall programs read as a wildcard or as the end of a string. */
 export function hasLiteralDevices({ inputDevice = '', outputDevice = '' }: Passage): boolean {
   return !/["\\+*]/.test(inputDevice + outputDevice)
+}
+
+function portMatch({ kind }: Passage, port: number): Pick<TunnelTransport, 'iptables' | 'nft'> {
+  if (kind !== 'store') return tunnelTransport(port)
+  return { iptables: ['-p', 'tcp', '--dport', String(port)], nft: `tcp dport ${port}` }
 }
 
 function iptablesCommands(passage: Passage, position: RulePosition): string[] {
@@ -70,7 +75,7 @@ function iptablesRule(passage: Passage, { name, hook, rules, index }: RulePositi
     ...option('-o', outputDevice),
     ...option('-s', sources.join()),
     ...option('-d', destinations.join()),
-    ...(port === undefined ? [] : tunnelTransport(port).iptables),
+    ...(port === undefined ? [] : portMatch(passage, port).iptables),
     ...(isReply ? ['-m', 'conntrack', '--ctstate', 'RELATED,ESTABLISHED'] : []),
     ...matches,
     ...['-j', 'ACCEPT'],
@@ -99,7 +104,7 @@ function nftCommand(passage: Passage, { name, hook, rules, index }: RulePosition
     ...device(isBridge ? 'meta obrname' : 'oifname', outputDevice),
     ...addresses('saddr', sources),
     ...addresses('daddr', destinations),
-    ...(port === undefined ? [] : [tunnelTransport(port).nft]),
+    ...(port === undefined ? [] : [portMatch(passage, port).nft]),
     ...(passage.kind === 'neighbours' ? [`icmpv6 type { ${Object.keys(NEIGHBOUR_TYPES).join(', ')} }`] : []),
     ...(isReply ? ['ct state established,related'] : []),
     'accept',

@@ -9,7 +9,7 @@ import { fieldsOf } from '../verdict/fields.ts'
 import type { RuleName } from '../verdict/ruleset.ts'
 import { acceptCommands, hasLiteralDevices, type RulePosition } from './accept-rules.ts'
 import { guardedContainer, type Owner } from './owners.ts'
-import type { Passage } from './passage.ts'
+import { type Passage, portProtocol } from './passage.ts'
 
 /** A rule that stops passages. */
 export interface Blockage {
@@ -57,7 +57,9 @@ function fw4Commands({ passages }: Blockage): string[] {
         ...(direction === 'output' ? [] : ['src=*']),
         ...(direction === 'input' ? [] : ['dest=*']),
         ...(device === undefined ? [] : [`device=${device}`, ...(isOutgoing ? ['direction=out'] : [])]),
-        ...(port ? ['proto=udp', `dest_port=${port}`] : [`proto=${port === 0 ? ipv4.PROTOCOL_IPIP : 'all'}`]),
+        ...(port
+          ? [`proto=${portProtocol(passage)}`, `dest_port=${port}`]
+          : [`proto=${port === 0 ? ipv4.PROTOCOL_IPIP : 'all'}`]),
         'target=ACCEPT',
       ]
       const lists = [...sources.map((one) => `src_ip=${one}`), ...destinations.map((one) => `dest_ip=${one}`)]
@@ -75,11 +77,11 @@ function firewalldCommands({ passages, rule }: Blockage): string[] | null {
   const permanent = (...words: string[]) => shellCommand('firewall-cmd', '--permanent', ...words)
   if (passages.every(({ direction }) => direction === 'input')) {
     const zone = /^(?:filter_)?IN_(?!policy_)(.+?)(?:_(?:pre|deny|post))?$/.exec(rule.chain)?.[1]
-    const match = (port?: number) =>
-      port === 0 ? `protocol value=${ipv4.PROTOCOL_IPIP}` : `port port=${port} protocol=udp`
-    const rules = passages.flatMap(({ family, sources, port }) =>
+    const match = (kind: Passage['kind'], port?: number) =>
+      port === 0 ? `protocol value=${ipv4.PROTOCOL_IPIP}` : `port port=${port} protocol=${portProtocol({ kind })}`
+    const rules = passages.flatMap(({ kind, family, sources, port }) =>
       (sources.length === 0 ? [''] : sources.map((source) => ` source address=${source}`)).map(
-        (source) => `--add-rich-rule=rule priority=-1 family=${family}${source} ${match(port)} accept`,
+        (source) => `--add-rich-rule=rule priority=-1 family=${family}${source} ${match(kind, port)} accept`,
       ),
     )
     const words = [...(zone === undefined ? [] : [`--zone=${zone}`]), ...rules]
@@ -105,14 +107,14 @@ function ufwCommands({ passages, rule }: Blockage): string[] | null {
   const orAny = (addresses: readonly string[]) => (addresses.length === 0 ? ['any'] : addresses)
   return passages
     .filter(({ isReply }) => !isReply)
-    .flatMap(({ direction, inputDevice, outputDevice, sources, destinations, port }) => {
+    .flatMap(({ kind, direction, inputDevice, outputDevice, sources, destinations, port }) => {
       const start = [
         ...(direction === 'forward' ? ['ufw', 'route'] : ['ufw']),
         ...(rule.chain.includes('-user-') ? ['prepend', 'allow'] : ['allow']),
         ...(inputDevice === undefined ? [] : ['in', 'on', inputDevice]),
         ...(outputDevice === undefined ? (direction === 'output' ? ['out'] : []) : ['out', 'on', outputDevice]),
       ]
-      const toPort = port === undefined ? [] : ['port', String(port), 'proto', 'udp']
+      const toPort = port === undefined ? [] : ['port', String(port), 'proto', portProtocol({ kind })]
       return orAny(sources).flatMap((from) =>
         orAny(destinations).map((to) => shellCommand(...start, 'from', from, 'to', to, ...toPort)),
       )

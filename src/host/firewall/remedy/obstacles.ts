@@ -73,9 +73,14 @@ interface Opening {
   readonly covered: Set<string>
 }
 
+/** Returns whether the flow is one between hosts. The node needs exactly its addresses and its port. */
+function isBetweenHosts({ kind }: NeededPacket): boolean {
+  return kind === 'tunnel' || kind === 'store'
+}
+
 /** The rule for a tunnel names the peers; the rule for pods covers the whole network. */
 function coverageKey(flow: NeededPacket): string {
-  return `${passageKey(flow)} ${flow.kind} ${flow.kind === 'tunnel' ? flow.peer : ''}`
+  return `${passageKey(flow)} ${flow.kind} ${isBetweenHosts(flow) ? flow.peer : ''}`
 }
 
 class Search {
@@ -127,7 +132,7 @@ class Search {
     const chain = this.#ruleset.chains.find(({ name }) => name === place?.chain)
     const owner = ownerOf(rule, chain)
     const isSelective = () =>
-      flow.kind !== 'tunnel' &&
+      !isBetweenHosts(flow) &&
       rule.position !== null &&
       guardedContainer(rule) === null &&
       similarPackets(flow.packet).every((packet) => !mayStop(rule, ruleset, packet, skipped))
@@ -199,7 +204,7 @@ function explanationOf(
   const what = `${describePacket(flow.packet)} ${isCertain ? `is ${verdict.kind}` : 'may be stopped'} by ${describeRule(rule)}`
   if (owner?.purpose !== undefined) {
     const { meaning, advice, isPolicy } = owner.purpose
-    const isIntended = flow.kind !== 'tunnel' && (!isCertain || isPolicy || isSelective())
+    const isIntended = !isBetweenHosts(flow) && (!isCertain || isPolicy || isSelective())
     return {
       kind: isIntended ? 'intended' : kindOf(verdict),
       cause: `${what}, a rule of ${owner.name}, which ${meaning}`,
@@ -230,6 +235,7 @@ function causeOf({ packet }: NeededPacket, { kind, rule }: Stopping, owner: Owne
 function adviceOf(owner: Owner | undefined, { kind, network = 'the pod network', packet }: NeededPacket): string {
   const packets = {
     tunnel: `${tunnelTransport(packet.destinationPort ?? 0).name} between the nodes`,
+    store: `TCP port ${packet.destinationPort} from the other hosts`,
     pods: `packets within ${network} between ${packet.inputDevice} and ${packet.outputDevice}`,
     neighbours: `the ICMPv6 types 135 and 136 on ${packet.inputDevice ?? packet.outputDevice}`,
     outside: `connections from ${network} on ${packet.inputDevice} to ${packet.outputDevice}`,

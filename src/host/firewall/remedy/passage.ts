@@ -13,7 +13,7 @@ export interface Passage {
   /** Addresses or prefixes, text form. */
   readonly sources: readonly string[]
   readonly destinations: readonly string[]
-  /** Present for a tunnel: its UDP port, or 0 for IP in IP. */
+  /** Present for a tunnel: its UDP port, or 0 for IP in IP. For the store: its TCP port. */
   readonly port?: number | undefined
   /** True for only the packets of connections that exist. */
   readonly isReply?: true
@@ -21,6 +21,11 @@ export interface Passage {
 
 /** Most peers that a command lists; more are covered by prefixes. */
 const MOST_LISTED = 16
+
+/** Returns the protocol of a passage's port. */
+export function portProtocol({ kind }: Pick<Passage, 'kind'>): 'tcp' | 'udp' {
+  return kind === 'store' ? 'tcp' : 'udp'
+}
 
 /** Returns a text that is equal for flows that take the same passage. */
 export function passageKey({ packet: { family, direction, inputDevice, outputDevice } }: NeededPacket): string {
@@ -35,7 +40,7 @@ export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
     const inputDevice = direction === 'output' ? undefined : packet.inputDevice
     const outputDevice = direction === 'input' ? undefined : packet.outputDevice
     const path = { kind, family, direction, inputDevice, outputDevice }
-    if (kind === 'tunnel') {
+    if (kind === 'tunnel' || kind === 'store') {
       const addresses = (end: 'source' | 'destination') =>
         covering(same.flatMap((flow) => flow.packet[end] ?? flow.underlayNetwork ?? []))
       return [

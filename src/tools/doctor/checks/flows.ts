@@ -3,7 +3,7 @@
 import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { findMasquerading } from '../../../host/firewall/remedy/masquerading.ts'
-import { describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
+import { type BaseChain, describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
 import {
   type Flow,
@@ -22,6 +22,9 @@ import { podsOfBridges, tunnelFlowsOf } from '../node-flows.ts'
 import { firewallObstacles, onePerCause, routeObstacles } from '../obstacles.ts'
 import { tunnelKindOf, tunnelPorts } from '../tunnel-kind.ts'
 
+/** The first of the kernel's default ip_local_port_range. */
+const CLIENT_SOURCE_PORT = 32768
+
 export function firewallPort(facts: Facts): Finding[] {
   const [first, ...more] = tunnelPorts(facts)
   const packets = [tunnelTransport(first).shortName, ...more].join(' and ')
@@ -30,8 +33,47 @@ export function firewallPort(facts: Facts): Finding[] {
   })
 }
 
+/** Hosts reach a member of the store from the addresses from which they send through the tunnel. */
+export function storePortsOpen(facts: Facts): Finding[] {
+  if (facts.storePorts === undefined) return []
+  const [clientPort, peerPort] = facts.storePorts
+  const arriving = flowsOfTunnel(facts).filter(({ packet }) => packet.direction === 'input')
+  const obstaclesAt = (destinationPort: number, ruleset: HostRuleset, effect: string): Finding[] => {
+    const flows = arriving.map((flow): Flow => {
+      const packet = { ...flow.packet, protocol: 'tcp', sourcePort: CLIENT_SOURCE_PORT, destinationPort } as const
+      return { ...flow, kind: 'store', packet }
+    })
+    return firewallObstacles(flows, ruleset).map((found) => ({ ...found, message: `${effect}: ${found.message}` }))
+  }
+  // A store of one member works without the second port, so the running first host only gets a note of it.
+  const isAloneLikely = facts.view.status?.setupRole === 'first'
+  return judgeFirewall(facts, `the firewall accepts TCP ${clientPort} and ${peerPort} for the store`, (ruleset) => [
+    ...obstaclesAt(clientPort, ruleset, 'other hosts need the store'),
+    ...obstaclesAt(peerPort, ruleset, 'further members of the store need this port').map((found) =>
+      isAloneLikely ? note(found.message, found.remedy) : found,
+    ),
+  ])
+}
+
+/**
+ * The daemon appends its forward rules to the chain FORWARD of iptables. They accept the packets of pods in front of the
+ * policy that Docker and ufw set, so that policy is no obstacle of a start.
+ */
+function withRulesToCome(ruleset: HostRuleset, { view, start, installed }: Facts): HostRuleset {
+  const willAppendRules = start?.appendsForwardRules ?? installed.iptables
+  if (view.status?.node != null || !willAppendRules) return ruleset
+  const chains = ruleset.chains.map((base): BaseChain => {
+    const { program, table, chain } = base.name
+    return /^ip6?tables$/.test(program) && table === 'filter' && chain === 'FORWARD'
+      ? { ...base, policy: 'accept' }
+      : base
+  })
+  return { ...ruleset, chains }
+}
+
 export function forwardPolicy(facts: Facts): Finding[] {
-  return judgeFirewall(facts, 'the firewall forwards TCP, UDP and ICMP between pods', (ruleset) => {
+  return judgeFirewall(facts, 'the firewall forwards TCP, UDP and ICMP between pods', (present) => {
+    const ruleset = withRulesToCome(present, facts)
     return [...firewallObstacles(flowsOfPods(facts), ruleset), ...neighbourObstacles(facts, ruleset)]
   })
 }

@@ -18,11 +18,15 @@ import { type Check, type Facts, readableLinks } from '../facts.ts'
 import { carriedNetworks } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { subnetOf } from '../path.ts'
+import { storePortsOpen } from './flows.ts'
+import { optionsFile } from './options-file.ts'
 import { nextStart } from './start.ts'
 
 export const LEASE_CHECKS: readonly Check[] = [
   { id: 'start', preflight: 'only', judge: nextStart },
+  { id: 'options-file', preflight: true, judge: optionsFile },
   { id: 'store', judge: store },
+  { id: 'store-ports', preflight: true, judge: storePortsOpen },
   { id: 'lease', judge: lease },
   { id: 'unreadable-leases', judge: unreadableLeases },
   { id: 'subnet-file', judge: subnetFile },

@@ -20,11 +20,13 @@ test('finds nothing on a healthy host, and looks at everything', () => {
   const silent = IDS.filter((id) => !findings.some(({ check }) => check === id))
   const ofWireguard = ['wireguard-program', 'wireguard-ports', 'wireguard-handshakes']
   const ofTunnels = [...ofWireguard, 'ipip-module', 'raw-sockets', 'ipip-devices']
-  // The others run only with --preflight, --ip-masq or --peers.
+  // The others run only with --preflight, --ip-masq or --peers, or on a host with a unit or a store.
   // `checksums` speaks only of damage.
   expect(silent).toEqual([
     'checksums',
     'start',
+    'options-file',
+    'store-ports',
     'source-filter',
     'cloud-routes',
     ...ofTunnels,

@@ -175,3 +175,54 @@ testCheck('route-lookup', [
   ['a detour that was not probed', { ...routing('tunnel', VPN), largePackets: null }, 'warning', 'not to eth0'],
   ['no route to a peer', routing('tunnel', {}), 'error', 'has no route'],
 ])
+
+const UFW = [':INPUT DROP', ':FORWARD DROP', ':ufw-before-input -', '-A INPUT -j ufw-before-input']
+const STORE = { storePorts: [2479, 2480] } as const
+
+test('a closed port of the store is found before the first start, with the rule that opens it', () => {
+  const found = findingsOf('store-ports', neverRun({ ...iptables(...UFW), ...STORE }))
+  expect(found).toMatchObject([
+    { severity: 'warning', remedy: expect.stringMatching(/^ufw allow .* port 2479 proto tcp$/) },
+    { severity: 'warning', remedy: expect.stringMatching(/^ufw allow .* port 2480 proto tcp$/) },
+  ])
+})
+
+testCheck('store-ports', [
+  [
+    'open',
+    { ...iptables('-A INPUT -p tcp -m tcp --dport 2479:2480 -j ACCEPT', REJECT), ...STORE },
+    'ok',
+    'TCP 2479 and 2480',
+  ],
+  [
+    'only the tunnel is open',
+    { ...iptables(OPEN, REJECT), ...STORE },
+    'error',
+    'TCP from 192.0.2.2 to 192.0.2.1 port 2479',
+  ],
+  [
+    'a rule for this port',
+    { ...iptables('-A INPUT -p tcp -m tcp --dport 2479 -j DROP'), ...STORE },
+    'error',
+    'port 2479',
+  ],
+])
+
+test('the rule for the store names TCP', () => {
+  const [found] = findingsOf('store-ports', healthy({ ...iptables(OPEN, REJECT), ...STORE }))
+  expect(found?.remedy).toMatch(/^iptables -I INPUT 2 .* -p tcp --dport 2479 -j ACCEPT$/)
+})
+
+test("a policy that the daemon's rules will precede is no finding before the first start", () => {
+  const severities = (facts: Parameters<typeof neverRun>[0]) =>
+    findingsOf('forward-policy', neverRun(facts)).map(({ severity }) => severity)
+  expect(severities(iptables(...UFW))).toEqual(['ok'])
+  expect(severities(iptables('-A FORWARD -j REJECT'))).toEqual(['warning'])
+  expect(severities({ ...iptables(...UFW), installed: { ip: true, iptables: false, nft: true } })).toEqual(['warning'])
+})
+
+test('no finding shows the ports that stand for those of pods', () => {
+  const found = findingsOf('forward-policy', healthy(iptables('-A FORWARD -j REJECT')))
+  expect(found).toMatchObject([{ severity: 'error' }])
+  expect(JSON.stringify(found)).not.toMatch(/7777|32768/)
+})

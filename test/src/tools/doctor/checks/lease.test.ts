@@ -112,3 +112,16 @@ test.each([
   expect(finding?.remedy).toContain(command)
   expect(finding?.remedy).not.toContain('reboot')
 })
+
+const OPTIONS_FILE = '/etc/default/flannelette'
+const EXPORT = { line: 3, message: 'is ignored by systemd', remedy: 'remove that word' }
+
+testCheck('options-file', [
+  ['no problem', { optionsFile: { path: OPTIONS_FILE, problems: [] } }, 'ok', 'reads every line'],
+  [
+    'an ignored line',
+    { optionsFile: { path: OPTIONS_FILE, problems: [EXPORT] } },
+    'warning',
+    `line 3 of ${OPTIONS_FILE}`,
+  ],
+])

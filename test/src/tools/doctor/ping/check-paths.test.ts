@@ -71,7 +71,7 @@ describe('ping', () => {
   test.each([
     ['the tunnel is blocked', into('flannel.1'), 'firewall or a hypervisor'],
     ['a route bypasses it', into('eth0'), 'goes to eth0, not to flannel.1; correct the route'],
-    ['there is no route', null, 'to 10.244.2.2 port 7777 has no route'],
+    ['there is no route', null, 'to 10.244.2.2 has no route'],
   ])('fails at the VTEP if %s', async (_, hop, next) => {
     const steps = await ping({ answers: ALL.slice(0, 1), limits: LIMITS, hopTo: () => hop })
     expect(verdictsOf(steps)).toBe('good good bad skipped skipped')

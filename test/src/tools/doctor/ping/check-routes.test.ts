@@ -131,7 +131,7 @@ describe('without a tunnel', () => {
     [{ device: 'eth0', gateway: '192.0.2.9' }, 'goes to 192.0.2.9 on eth0, not to 192.0.2.2 on eth0'],
   ])('the wrong next hop %o is found before the daemon notices it', async (hop, text) => {
     const { steps, verdicts } = await ping({ hop })
-    expect([verdicts[2], steps[2]?.text]).toEqual(['route bad', `TCP to 10.244.2.2 port 7777 ${text}`])
+    expect([verdicts[2], steps[2]?.text]).toEqual(['route bad', `TCP to 10.244.2.2 ${text}`])
   })
 
   test.each([

@@ -1,0 +1,53 @@
+// On a node of `init` or `join`, remedies name the commands of such a network, and no flag or line of etcdctl that harms.
+import { expect, test } from 'vitest'
+import type { EtcdOptions } from '../../../../src/config/etcd-options.ts'
+import { failureOf } from '../../../../src/daemon/store/etcd/failure.ts'
+import { conditionStatuses } from '../../../../src/model/status/condition-status.ts'
+import { condition } from '../../../../src/model/status/conditions.ts'
+import { findingsOf, peer, withStatus } from '../../../support/commands/doctor-facts.ts'
+
+const ENDPOINT = 'https://192.0.2.1:2479'
+const ETCD: EtcdOptions = {
+  endpoints: [ENDPOINT],
+  prefix: '/coreos.com/network',
+  keyFile: null,
+  certFile: null,
+  caFile: null,
+  username: 'node',
+  password: 'hunter2',
+}
+
+test.each([
+  ['joined', 'connect EHOSTUNREACH', 'flannelette join ADDRESS'],
+  ['joined', 'connect ECONNREFUSED', 'flannelette join ADDRESS'],
+  ['joined', 'Hostname/IP does not match', 'flannelette join ADDRESS'],
+  ['joined', 'etcdserver: authentication failed', 'flannelette invite NAME'],
+  ['joined', 'etcdserver: permission denied', 'flannelette invite NAME'],
+  ['joined', 'etcdserver: no leader', 'flannelette nodes'],
+  ['first', 'connect ECONNREFUSED', 'systemctl status flannelette-etcd'],
+  ['first', 'etcdserver: authentication failed', 'flannelette init'],
+  ['first', 'mvcc: database space exceeded', 'etcdctl.env'],
+] as const)('a node in the role %s answers "%s" with %s', (setupRole, text, command) => {
+  const { remedy } = failureOf(new Error(text), ENDPOINT, { ...ETCD, setupRole })
+  expect(remedy).toContain(command)
+  expect(remedy).not.toMatch(/--etcd-|--user/)
+  expect(failureOf(new Error(text), ENDPOINT, ETCD).remedy).not.toContain(command)
+})
+
+test('conflicting leases are removed by remove-node only on such a node', () => {
+  const conflict = [condition('own-lease-conflict', '10.244.1.0/24', { rival: '192.0.2.3' })]
+  expect(conditionStatuses(conflict, 'joined').conditions[0]?.remedy).toContain('flannelette remove-node NAME')
+  expect(conditionStatuses(conflict).conditions[0]?.remedy).toContain('delete the lease')
+})
+
+test.each([
+  ['joined', '10.244.2.7', 'run here: flannelette join 192.0.2.77'],
+  ['first', '10.244.2.7', 'flannelette status there'],
+  ['joined', '10.244.99.7', 'flannelette leave there'],
+] as const)('in the role %s, packets of %s from a new address lead to "%s"', (setupRole, innerSource, advice) => {
+  const lastSeen = '2026-03-01T12:00:00Z'
+  const offenders = [{ outerSource: '192.0.2.77', innerSource, reason: 'unknown-peer', packets: 3, lastSeen }]
+  const [finding] = findingsOf('offenders', withStatus({ setupRole, offenders, peers: [peer(2)] }))
+  expect(finding?.remedy).toContain(advice)
+  expect(finding?.remedy).not.toMatch(/--source-check|--iface/)
+})

@@ -80,6 +80,13 @@ export class CleanMachine {
     await this.#powerOn(newNamespace())
   }
 
+  /** Ends all processes at once, for good. */
+  async cutPower(): Promise<void> {
+    process.kill(this.#init!, 'SIGKILL')
+    this.#init = null
+    await vi.waitUntil(() => this.#processesOfInit().length === 0, LIMIT_MS)
+  }
+
   async #powerOn(namespace: string): Promise<void> {
     this.#script.stdin!.write(`${namespace}\n`)
     const booted = () => {

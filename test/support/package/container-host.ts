@@ -38,18 +38,18 @@ export class Switch {
     this.#ip('address add 192.0.2.254/24 dev lan')
   }
 
-  /** Returns a new namespace with the address 192.0.2.NUMBER, which replaces the last one of that number. */
-  connect(number: number): string {
+  /** Returns a new namespace on the port with this number, which replaces the last one there. */
+  connect(number: number, address = `192.0.2.${number}`): string {
     const namespace = ownNamespace()
     const port = `port${number}`
-    if (this.#ports.has(port)) this.#ip(`link delete ${port}`)
+    this.disconnect(number)
     this.#ports.add(port)
     this.#ip(
       `link add ${port} master lan up type veth peer name eth0 address 02:00:00:00:00:0${number} netns ${namespace}`,
     )
     const steps = [
       'echo 0 >/proc/sys/net/ipv4/ip_forward',
-      `ip address add 192.0.2.${number}/24 dev eth0`,
+      `ip address add ${address}/24 dev eth0`,
       'ip link set eth0 up',
       'ip route add default via 192.0.2.254',
     ]
@@ -57,9 +57,13 @@ export class Switch {
     return namespace
   }
 
+  disconnect(number: number): void {
+    if (this.#ports.delete(`port${number}`)) this.#ip(`link delete port${number}`)
+  }
+
   /** Boots a host to its default target. Commands run in `shared`. */
-  async boot(number: number, root: string, shared: string): Promise<CleanMachine> {
-    const machine = await CleanMachine.boot(this.connect(number), shared, { root, target: 'default.target' })
+  async boot(number: number, root: string, shared: string, address?: string): Promise<CleanMachine> {
+    const machine = await CleanMachine.boot(this.connect(number, address), shared, { root, target: 'default.target' })
     await machine.run(`echo host${number} >/etc/hostname; hostname host${number}\n${PREPARE}`)
     return machine
   }

@@ -1,0 +1,257 @@
+// The life of a network by the commands of docs/running-a-network.md, on Debian with systemd and Podman. After every step
+// the container of each host has its first address, and answers those of all others. Members of a store need one version of
+// etcd, so three hosts have one Debian, and the invited host has the other.
+import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, expect, test } from 'vitest'
+import { LAST_RELEASE, requireBuild } from '../../support/compat/releases.ts'
+import { TaskPage } from '../../support/docs/task-page.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { PODMAN_ROOTS, Switch } from '../../support/package/container-host.ts'
+import { expectAllAnswer, NetworkHost, UNTIL } from '../../support/package/network-host.ts'
+import { packageObstacle, packDeb } from '../../support/package/release.ts'
+import { ROOT } from '../../support/rules/source-tree.ts'
+
+const JOIN_LINE = /flannelette join \S+ --token \S+/
+const INSTALL_HEAD = 'dpkg -i --force-confold /mnt/head.deb'
+
+interface ListedNode {
+  readonly name: string
+  readonly address: string
+  readonly answers: boolean | null
+  readonly admitted: string | null
+  readonly isMember: boolean
+}
+
+const packages = mkdtempSync(join(tmpdir(), 'flannelette-test-'))
+afterAll(() => rmSync(packages, { recursive: true }))
+const packed = new Map<string, Promise<string>>()
+
+/** Packs each build once for all tests. */
+async function providePackage(build: string, target: string): Promise<void> {
+  if (!packed.has(build)) packed.set(build, packDeb(build, join(packages, String(packed.size))))
+  copyFileSync(await packed.get(build)!, target)
+}
+
+async function nodesSeenBy(host: NetworkHost): Promise<ListedNode[]> {
+  const { nodes } = JSON.parse(await host.run('flannelette nodes -o json')) as { nodes: ListedNode[] }
+  return nodes.sort((a, b) => a.name.localeCompare(b.name))
+}
+
+async function warningsOf(host: NetworkHost): Promise<string> {
+  return (await host.status()).warnings.join('\n')
+}
+
+async function expectReady(hosts: readonly NetworkHost[]): Promise<void> {
+  for (const host of hosts) {
+    const stateOf = async () => (await host.status()).status.state
+    await expect.poll(stateOf, { ...UNTIL, message: host.name }).toBe('ready')
+  }
+}
+
+/** Puts the command that was printed in place of the page's example. */
+function withJoinLine(commands: string, printed: string): string {
+  expect(commands).toMatch(JOIN_LINE)
+  return commands.replace(JOIN_LINE, () => JOIN_LINE.exec(printed)![0])
+}
+
+class Life {
+  readonly #page = new TaskPage('docs/running-a-network.md')
+  /** The hosts whose containers must answer. */
+  #nodes: NetworkHost[]
+  readonly #first: NetworkHost
+  readonly #second: NetworkHost
+  readonly #third: NetworkHost
+
+  constructor(first: NetworkHost, second: NetworkHost, third: NetworkHost) {
+    this.#first = first
+    this.#second = second
+    this.#third = third
+    this.#nodes = [first, second, third]
+  }
+
+  get unusedSteps(): string[] {
+    return this.#page.unused
+  }
+
+  /** Runs a step, and checks the containers. A failure prints the status and the journal of each host. */
+  async step(name: string, perform: () => Promise<unknown>): Promise<void> {
+    console.log(`${new Date().toISOString()} ${name}`)
+    try {
+      await perform()
+      await expectAllAnswer(this.#nodes)
+    } catch (cause) {
+      for (const host of this.#nodes) console.log(await host.diagnosis())
+      throw new Error(`the step "${name}" has failed`, { cause })
+    }
+  }
+
+  async start(install: string): Promise<void> {
+    const commands = (number: number) => this.#page.commands('Start a network', number)
+    await this.#onAll((host) => host.run(install))
+    const printed = await this.#first.run(commands(2))
+    await Promise.all([this.#second, this.#third].map((host) => host.run(withJoinLine(commands(3), printed))))
+    await this.#onAll(async (host) => host.startWeb(await host.run(commands(4))))
+  }
+
+  async upgrade(): Promise<void> {
+    await this.#onAll((host) => host.run(INSTALL_HEAD))
+    await expectReady(this.#nodes)
+  }
+
+  async list(): Promise<void> {
+    const listed = await this.#second.run(this.#page.commands('List the hosts', 1))
+    for (const { name } of this.#nodes) expect(listed).toContain(name)
+    await this.#second.run(this.#page.commands('List the hosts', 2))
+    expect((await this.#first.status()).status.setupRole).toBe('first')
+  }
+
+  async flushFirewall(): Promise<void> {
+    await this.#second.run('nft flush ruleset')
+    await expect.poll(() => this.#second.run('nft list ruleset'), UNTIL).toContain('chain keep-source')
+    await this.#second.run('podman network reload --all')
+  }
+
+  async moveNode(): Promise<void> {
+    await this.#second.reboot('192.0.2.11')
+    await this.#second.run(this.#page.commands('When a node gets a new address', 1))
+  }
+
+  /** The first host gets the address that the second one has had. */
+  async moveFirstHost(): Promise<void> {
+    await this.#first.reboot('192.0.2.20')
+    await expectReady([this.#first])
+    await expect.poll(() => this.#first.run('flannelette token'), UNTIL).toContain('join 192.0.2.20')
+    for (const host of [this.#second, this.#third]) {
+      await expect.poll(() => warningsOf(host), UNTIL).toContain('flannelette join ADDRESS')
+      await host.run(this.#page.commands('When the first host gets a new address', 1))
+    }
+    await expectReady(this.#nodes)
+  }
+
+  async encrypt(isUpgraded: boolean): Promise<void> {
+    const commands = (number: number) => this.#page.commands('Change the network config', number)
+    expect(await this.#first.run(commands(2))).toContain('vxlan')
+    await this.#first.agree(commands(3))
+    // The other two have repeated `join` for the new address of the first host.
+    if (isUpgraded) await this.#first.run(commands(4).replace('join', 'init'))
+    for (const host of this.#nodes) {
+      const backendOf = async () => (await host.status()).status.lease?.backendType
+      await expect.poll(backendOf, { ...UNTIL, message: host.name }).toBe('wireguard')
+    }
+    await this.#third.run(commands(4))
+  }
+
+  async rebootWithoutStore(): Promise<void> {
+    await this.#first.run('systemctl stop flannelette-etcd')
+    await this.#third.reboot()
+    await expectAllAnswer(this.#nodes)
+    expect((await this.#third.status()).status.store.reachable).toBe(false)
+    await this.#first.run('systemctl start flannelette-etcd')
+    await expectReady(this.#nodes)
+  }
+
+  async addMembers(): Promise<void> {
+    for (const number of [1, 2]) await this.#first.run(this.#page.commands('Back up the store', number))
+    for (const host of [this.#second, this.#third]) {
+      const commands = (number: number) =>
+        this.#page.commands('Give the store three members', number).replace('192.0.2.11', host.address)
+      await this.#first.run(`${commands(1)}\n${commands(2)}`)
+      await host.run(commands(3))
+    }
+    const membersOf = async () => (await nodesSeenBy(this.#third)).map(({ isMember }) => isMember)
+    await expect.poll(membersOf, UNTIL).toEqual([true, true, true])
+  }
+
+  async loseFirstHost(): Promise<void> {
+    await this.#first.lose()
+    this.#nodes = [this.#second, this.#third]
+    await expectAllAnswer(this.#nodes)
+    for (const number of [1, 2]) await this.#second.agree(this.#page.commands('Replace a lost first host', number))
+    await expectReady(this.#nodes)
+    expect(await nodesSeenBy(this.#third)).toMatchObject([
+      { name: 'host2', answers: true, isMember: true },
+      { name: 'host3', answers: true, isMember: true },
+    ])
+  }
+
+  async invite(guest: NetworkHost): Promise<void> {
+    this.#nodes = [...this.#nodes, guest]
+    await guest.run(INSTALL_HEAD)
+    const printed = await this.#second.run(this.#page.commands('Invite a host', 1))
+    await guest.run(withJoinLine(this.#page.commands('Invite a host', 2), printed))
+    await guest.startWeb(await guest.run(this.#page.commands('Start a network', 4)))
+    expect((await nodesSeenBy(this.#second))[0]).toMatchObject({ name: guest.name, admitted: 'invitation' })
+  }
+
+  async expel(guest: NetworkHost): Promise<void> {
+    await this.#second.agree(this.#page.commands('Remove a host', 1))
+    const others = this.#nodes.filter((host) => host !== guest)
+    await expect.poll(() => guest.answering(this.#nodes), UNTIL).toEqual([guest.name])
+    await expect.poll(() => warningsOf(guest), UNTIL).toContain('flannelette leave')
+    expect((await nodesSeenBy(this.#second)).map(({ name }) => name)).toEqual(others.map(({ name }) => name))
+    await this.leave(guest, 1)
+  }
+
+  /** @param number the step of the page */
+  async leave(host: NetworkHost, number: number): Promise<void> {
+    await host.run('podman rm --force --time 0 web')
+    await host.agree(this.#page.commands('Leave', number))
+    const traces = await host.run(`
+      ls -d /etc/flannelette /var/lib/flannelette-etcd /etc/systemd/system/flannelette* 2>/dev/null || true
+      grep ^FLANNELETTE_ /etc/default/flannelette || true
+      pgrep -x 'etcd|node|wireguard-go' || true`)
+    expect(traces).toBe('')
+    this.#nodes = this.#nodes.filter((node) => node !== host)
+    await expectReady(this.#nodes)
+  }
+
+  async #onAll(perform: (host: NetworkHost) => Promise<unknown>): Promise<void> {
+    await Promise.all(this.#nodes.map(perform))
+  }
+}
+
+test.for([
+  { origin: 'this build', debian: 13, other: 12 },
+  { origin: LAST_RELEASE.version, debian: 12, other: 13 },
+] as const)(
+  'a network that $origin has made on Debian $debian keeps its containers for life',
+  { timeout: 1_200_000 },
+  async ({ origin, debian, other }, context) => {
+    const obstacle = packageObstacle(...Object.values(PODMAN_ROOTS))
+    if (obstacle !== null) context.skip(obstacle)
+    const release = origin === LAST_RELEASE.version ? requireBuild(LAST_RELEASE, context) : null
+    const shared = temporaryDirectory()
+    const lan = new Switch()
+    const boot = (name: string, port: number, address: string, root: string = PODMAN_ROOTS[debian]) =>
+      NetworkHost.boot({ name, port, address, root }, lan, shared)
+    const [first, second, third, guest] = await Promise.all([
+      boot('host1', 1, '192.0.2.10'),
+      boot('host2', 2, '192.0.2.20'),
+      boot('host3', 3, '192.0.2.12'),
+      boot('db1', 4, '192.0.2.13', PODMAN_ROOTS[other]),
+      providePackage(ROOT, join(shared, 'head.deb')),
+      release === null ? null : providePackage(release, join(shared, 'release.deb')),
+    ])
+    const life = new Life(first, second, third)
+
+    await life.step('init and two joins', () =>
+      life.start(release === null ? INSTALL_HEAD : 'dpkg -i /mnt/release.deb'),
+    )
+    if (release !== null) await life.step('the upgrade', () => life.upgrade())
+    await life.step('the list of the hosts', () => life.list())
+    await life.step('a firewall that flushes all rules', () => life.flushFirewall())
+    await life.step('a new address for a node', () => life.moveNode())
+    await life.step('a new address for the first host', () => life.moveFirstHost())
+    await life.step('the change to wireguard', () => life.encrypt(release !== null))
+    await life.step('a reboot without the store', () => life.rebootWithoutStore())
+    await life.step('three members', () => life.addMembers())
+    await life.step('the loss of the first host', () => life.loseFirstHost())
+    await life.step('an invited host', () => life.invite(guest))
+    await life.step('an expelled host', () => life.expel(guest))
+    await life.step('a member leaves', () => life.leave(third, 1))
+    await life.step('the last host leaves', () => life.leave(second, 2))
+    expect(life.unusedSteps).toEqual([])
+  },
+)

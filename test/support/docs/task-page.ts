@@ -1,0 +1,32 @@
+// The commands in the numbered steps of a page, for a test that follows the page.
+import { textOf } from '../rules/source-tree.ts'
+import { codeBlocks } from './code-blocks.ts'
+
+export class TaskPage {
+  /** The commands of each step that has some, by `TITLE NUMBER`. */
+  readonly #steps = new Map<string, string>()
+  readonly #used = new Set<string>()
+
+  constructor(path: string) {
+    for (const section of textOf(path).split(/^## /m).slice(1)) {
+      const [title] = section.split('\n')
+      for (const step of section.split(/^(?=\d+\. )/m).slice(1)) {
+        const [commands] = codeBlocks(step.replace(/^ {3}/gm, ''), 'sh')
+        if (commands !== undefined) this.#steps.set(`${title} ${Number.parseInt(step, 10)}`, commands.trim())
+      }
+    }
+  }
+
+  /** The steps whose commands were not asked for. */
+  get unused(): string[] {
+    return [...this.#steps.keys()].filter((step) => !this.#used.has(step))
+  }
+
+  commands(title: string, number: number): string {
+    const step = `${title} ${number}`
+    const commands = this.#steps.get(step)
+    if (commands === undefined) throw new Error(`the page has no commands in the step "${step}"`)
+    this.#used.add(step)
+    return commands
+  }
+}

@@ -1,10 +1,11 @@
 // The Podman network with the upper half of the node's subnet. Only options that Podman 4.3 has are used.
+
 import { existsSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
 import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { sanitize } from '../../base/text.ts'
 import { attempt, commandFailure, isInstalled, MissingProgramError, run } from '../../host/command.ts'
+import { containerRulesFile, findLostTables } from '../../host/firewall/container-rules.ts'
 import type { SubnetEnv } from '../delegate-config.ts'
 import { NO_PODMAN_RULES, podmanRules } from './podman-rules.ts'
 import { installPodmanUnit, isDaemonService, removePodmanUnit } from './podman-unit.ts'
@@ -31,11 +32,6 @@ interface PodmanSetup {
   readonly isPersistent: boolean
 }
 
-/** The file of the rules is also the record that this host has the network, so it is written before the network. */
-function rulesFile(stateDirectory: string): string {
-  return join(stateDirectory, 'podman.nft')
-}
-
 /** Brings network, rules and unit to the state that subnet.env calls for. @throws FlanneletteError */
 export async function setUpPodmanNetwork(host: ContainerHost): Promise<PodmanSetup> {
   const share = readShare(host.subnetFile, 'upper')
@@ -57,13 +53,14 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<PodmanSet
   const changes: string[] = []
   const before = present && describeNetwork(present)
   const wanted = describeShare(share.subnets, share.mtuBytes)
-  // Containers that keep the network from getting a new MTU still need its rules after a boot.
-  const hasOtherMtu = before !== wanted && holdsAlready(rulesFile(host.stateDirectory), rules)
-  if (hasOtherMtu) await run(['nft', '-f', '-'], { input: rules })
+  // The file of the rules is also the record that this host has the network, so it is written before the network.
+  const file = containerRulesFile(host.stateDirectory)
+  const hasRulesFile = holdsAlready(file, rules)
+  // This comes first: containers that keep the network from getting a new MTU still need its rules after a boot.
+  if (hasRulesFile) changes.push(...(await restoreRules(rules)))
   if (before !== null && before !== wanted)
     changes.push(await removeNetwork(`has ${before}, and this node needs ${wanted}`))
-  const file = rulesFile(host.stateDirectory)
-  if (!holdsAlready(file, rules)) {
+  if (!hasRulesFile) {
     writeFileAtomically(file, rules, { mode: 0o644, durable: true })
     changes.push(`wrote ${file}: packets to other pods keep their source address`)
   }
@@ -87,9 +84,16 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<PodmanSet
   return { share, changes, isPersistent }
 }
 
+/** Resolves with a change for each table that the kernel had lost. */
+async function restoreRules(rules: string): Promise<string[]> {
+  const faults = await findLostTables(rules)
+  if (faults.length > 0) await run(['nft', '-f', '-'], { input: rules })
+  return faults.map((fault) => `loaded the rules again: ${fault}`)
+}
+
 /** Returns whether the network was set up for this node. Asks no program: a call of Podman creates its directories. */
 export function hasPodmanNetwork(stateDirectory: string): boolean {
-  return existsSync(rulesFile(stateDirectory))
+  return existsSync(containerRulesFile(stateDirectory))
 }
 
 /** Resolves with the changes. @throws FlanneletteError `device-busy` before any change */
@@ -97,9 +101,15 @@ export async function removePodmanNetwork(stateDirectory: string): Promise<strin
   if (!hasPodmanNetwork(stateDirectory)) return []
   const changes = (await hasOwnNetwork()) ? [await removeNetwork('cannot be removed')] : []
   changes.push(...(await removePodmanUnit()))
+  await removeRules()
+  rmSync(containerRulesFile(stateDirectory))
+  // The daemon restores the rules for as long as the file exists.
+  await removeRules()
+  return [...changes, `removed ${containerRulesFile(stateDirectory)} and its rules`]
+}
+
+async function removeRules(): Promise<void> {
   if (isInstalled('nft')) await run(['nft', '-f', '-'], { input: NO_PODMAN_RULES })
-  rmSync(rulesFile(stateDirectory))
-  return [...changes, `removed ${rulesFile(stateDirectory)} and its rules`]
 }
 
 /** Stopped containers count: they could not start again. @throws FlanneletteError `device-busy` */

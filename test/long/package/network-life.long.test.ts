@@ -110,7 +110,10 @@ class Life {
   async flushFirewall(): Promise<void> {
     await this.#second.run('nft flush ruleset')
     await expect.poll(() => this.#second.run('nft list ruleset'), UNTIL).toContain('chain keep-source')
-    await this.#second.run('podman network reload --all')
+    // The command repairs them too, and says so. It runs while no daemon can be faster.
+    const repair = 'systemctl stop flannelette; nft flush ruleset; flannelette podman-network 2>&1'
+    expect(await this.#second.run(repair)).toContain('table ip podman-flannelette is missing')
+    await this.#second.run('systemctl start flannelette; podman network reload --all')
   }
 
   async moveNode(): Promise<void> {

@@ -6,7 +6,7 @@
 // lease and reads again. A write that succeeds revokes the etcd lease that the key had before.
 import { delay } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
-import { nameOperand } from '../../../base/shell-command.ts'
+import { nameOperand, shellCommand } from '../../../base/shell-command.ts'
 import { shellWord } from '../../../base/text.ts'
 import { type EtcdOptions, etcdctlCommand, keyUnder, migrateCommandLine } from '../../../config/etcd-options.ts'
 import { type Invitee, parseInvitedUser } from '../../../config/invited-user.ts'
@@ -241,6 +241,12 @@ export class EtcdStore implements LeaseStore {
       throw new FlanneletteError('config-missing', found, { remedy, retryable: true })
     }
     const message = `there is no network config at ${key}, by etcd's API v3${await this.#similarKey()}`
+    if (this.#etcd.setupRole !== undefined) {
+      // A node may not write the key, and the example below would be another network.
+      const restore = `. /var/lib/flannelette-etcd/etcdctl.env && ${shellCommand('etcdctl', 'put', key, 'TEXT')}`
+      const remedy = `on the first host: ${restore}; "Config" in lease.json of any node has the text`
+      throw new FlanneletteError('config-missing', message, { remedy, retryable: true })
+    }
     const example = `{"Network": "10.244.0.0/16", "Backend": {"Type": "vxlan"}}`
     const put = etcdctlCommand(this.#etcd, 'put', ...nameOperand(key), example)
     const remedy = `write one, for example: ETCDCTL_API=3 ${put}`

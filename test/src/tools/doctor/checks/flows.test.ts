@@ -70,7 +70,7 @@ testCheck('forward-policy', [
   ['TCP only', forwarding('-p tcp'), 'error', /^UDP /],
   ['no replies to UDP', iptables('-A FORWARD -p udp -m conntrack ! --ctstate NEW -j DROP'), 'error', /^UDP reply /],
   ['no replies', forwarding('-m conntrack --ctstate NEW'), 'error', /^TCP reply /],
-  ['before the first start', neverRun(iptables(':FORWARD DROP')), 'warning', 'policy drop'],
+  ['before the first start', neverRun(iptables('-A FORWARD -j DROP')), 'warning', '-j DROP'],
 ])
 
 const nat = (...rules: string[]) =>

@@ -14,6 +14,7 @@ import { vxlanData } from '../../src/model/lease/flannel-json.ts'
 import type { NodeRow } from '../../src/setup/hosts/node-table.ts'
 import { clientOptions, type NodeAccess } from '../../src/setup/store/access.ts'
 import { DEFAULT_STORE_PORT, storePaths } from '../../src/setup/store/layout.ts'
+import { etcdArguments } from '../../src/setup/store/member-config.ts'
 import { findEtcd, prepareStore } from '../../src/setup/store/prepare.ts'
 import { provisionStore } from '../../src/setup/store/provision.ts'
 import { ROUNDS, summary } from '../daemon/rounds.ts'
@@ -71,13 +72,14 @@ function secondsOfListing(directory: string, { endpoints, username, password }: 
 async function measure(): Promise<void> {
   buildNetwork()
   const directory = mkdtempSync(`${tmpdir()}/flannelette-bench-`)
-  const { argv } = await prepareStore({
+  await prepareStore({
     directory,
     etcd: findEtcd(),
     addresses: ['127.0.0.1'],
     port: DEFAULT_STORE_PORT,
   })
-  const etcd = spawn(argv[0]!, argv.slice(1), { stdio: 'ignore' })
+  const [program, ...args] = etcdArguments(findEtcd(), storePaths(directory).config)
+  const etcd = spawn(program, args, { stdio: 'ignore' })
   const ended = once(etcd, 'close')
   try {
     const { access } = await provisionStore({ directory, networkConfig: CONFIG })

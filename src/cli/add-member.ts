@@ -1,8 +1,9 @@
 // `flannelette add-member`: adds a member to the etcd of `init`.
-import { resolve } from 'node:path'
+import { isIP } from 'node:net'
+import { basename, resolve } from 'node:path'
 import { shellCommand } from '../base/shell-command.ts'
 import { shellWord } from '../base/text.ts'
-import { STORE_DIRECTORY, storePaths } from '../setup/store/layout.ts'
+import { STORE_DIRECTORY } from '../setup/store/layout.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 
@@ -13,7 +14,7 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
     .argument('<directory>', 'a new directory for its key, certificate and configuration')
     .outputForms()
     .note(
-      'Run it as root on the first host. The member does not vote until you promote it. Two members survive no failure: add two.',
+      'Run it as root on the first host. The member votes after `join --member` on its host. Two members survive no failure: add two.',
     )
     .example('flannelette add-member 192.0.2.11 second', 'add a second member')
     .example('flannelette add-member 192.0.2.12 third --json', 'add a third, and print its ID for a script')
@@ -24,8 +25,9 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
       const id = await addMember({ directory, home: STORE_DIRECTORY, address, target })
       const lines = [
         `added ${address} as the learner ${id}`,
-        `Copy ${shellWord(target)} to that host as ${STORE_DIRECTORY}, and start etcd there. Then, on this host:`,
-        `  ${shellCommand('.', storePaths(directory).etcdctlVariables)} && ${shellCommand('etcdctl', 'member', 'promote', id)}`,
+        'Move the folder to that host, which must have joined and needs etcd. Then make it a member there:',
+        `  ${shellCommand('scp', '-rp', target, `root@${isIP(address) === 6 ? `[${address}]` : address}:`)} && ${shellCommand('rm', '-r', target)}`,
+        `  ${shellCommand('ssh', `root@${address}`, 'flannelette', 'join', '--member', shellWord(basename(target)))}`,
       ]
       output.out(resultText(flags.output, { id, address, directory: target }, `${lines.join('\n')}\n`))
     })

@@ -55,6 +55,7 @@ const TO_LEARN: Commands = {
 /** Other programs call these commands, and the help leaves them out. */
 const HIDDEN: Commands = {
   'install-cni-config': async (output) => (await import('./install-cni-config.ts')).installCniConfigCommand(output),
+  'keep-store': async (output) => (await import('./setup/keep-store.ts')).keepStoreCommand(output),
   __complete: async (output) => (await import('./completion/commands.ts')).candidatesCommand(output),
   extcap: async (output, exit) => (await import('./trace/extcap.ts')).extcapCommand(output, exit),
   'man-pages': async () => (await import('./usage/man-pages.ts')).manPagesCommand(),

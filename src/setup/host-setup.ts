@@ -67,9 +67,9 @@ export class HostSetup {
   readonly record: SetupRecord
   readonly services: ServiceManager
   readonly options: NodeOptions
+  readonly request: SetupRequest
   /** True if an earlier command has got as far as the start of the node. */
   readonly isRepeated: boolean
-  readonly #request: SetupRequest
   /** The services that this run has started. */
   readonly #started: string[] = []
   #wasRestarted = false
@@ -85,7 +85,7 @@ export class HostSetup {
     if (kind.manager === 'systemd' && manager === 'foreground') {
       throw usageError('the node of this host is a service of systemd', 'run flannelette leave first')
     }
-    this.#request = request
+    this.request = request
     this.isRepeated = this.record.has('node')
     this.services = kind.manager === 'systemd' ? new Systemd() : new Foreground()
     this.options = new NodeOptions(request.readUnitStart)
@@ -95,7 +95,7 @@ export class HostSetup {
 
   /** Runs the steps of a command. If they fail, undoes what they have changed. */
   async run<T>(steps: () => Promise<T>): Promise<T> {
-    const { signal } = this.#request
+    const { signal } = this.request
     try {
       // A unit may start at the next boot although this command runs in the foreground.
       if (!this.isRepeated) await refuseOtherNode(this.options.run, new Systemd())
@@ -112,11 +112,11 @@ export class HostSetup {
   }
 
   async #undo(cause: unknown): Promise<void> {
-    const { report } = this.#request
+    const { report } = this.request
     if (!this.record.hasNewChanges) return
     report.note('undoing these changes')
     try {
-      await this.record.undo('new', (change) => undoChange(change, { ...this.#request, services: this.services }))
+      await this.record.undo('new', (change) => undoChange(change, { ...this.request, services: this.services }))
       if (this.#wasRestarted) await this.#restartNode()
     } catch (error) {
       report.warn(inOneLine(cause))
@@ -127,9 +127,9 @@ export class HostSetup {
 
   /** Runs the preflight checks, unless the host is a node already. */
   async check(rawConfig: string): Promise<void> {
-    const { ignoredChecks: ignored, report, signal } = this.#request
+    const { ignoredChecks: ignored, report, signal } = this.request
     this.#rawConfig = rawConfig
-    const newPort = this.record.kind.role === 'first' ? (this.#request.storePort ?? DEFAULT_STORE_PORT) : null
+    const newPort = this.record.kind.role === 'first' ? (this.request.storePort ?? DEFAULT_STORE_PORT) : null
     const storePort = readMemberPort() ?? newPort
     if (!this.isRepeated)
       await checkHost({ options: this.options.run, rawConfig, storePort, ignored, warn: report.warn })
@@ -138,7 +138,7 @@ export class HostSetup {
 
   putFile(path: string, text: string, mode?: number): boolean {
     const isChanged = putFile(this.record, path, text, mode)
-    if (isChanged) this.#request.report.changed(`wrote ${path}`)
+    if (isChanged) this.request.report.changed(`wrote ${path}`)
     return isChanged
   }
 
@@ -160,7 +160,7 @@ export class HostSetup {
   /** Starts a service unless it runs. With systemd it also starts at each boot; `unit` is called if systemd has none. */
   async start(service: Service, unit: () => string): Promise<void> {
     const { services, record } = this
-    const { report, signal } = this.#request
+    const { report, signal } = this.request
     const { name } = service
     signal.throwIfAborted()
     if (services instanceof Systemd) {
@@ -184,7 +184,7 @@ export class HostSetup {
   /** Enables forwarding, saves the options, starts the daemon, and waits until it is ready. */
   async startNode(): Promise<ReadyNode> {
     const { record, options, services } = this
-    const { report } = this.#request
+    const { report } = this.request
     if (!this.isRepeated) options.setDefault('ip-masq', 'true')
     options.setDefault('apply-config', 'true')
     keepKeyOnDisk(options, (path, text, mode) => this.putFile(path, text, mode))
@@ -211,7 +211,7 @@ export class HostSetup {
 
   async #restartNode(): Promise<void> {
     const { services } = this
-    const { report } = this.#request
+    const { report } = this.request
     if (!(services instanceof Systemd)) return report.warn('the running daemon keeps its options until its next start')
     this.#wasRestarted = true
     await services.stop(NODE_SERVICE)
@@ -238,14 +238,14 @@ export class HostSetup {
    * @param state returns what the service was last seen to do
    */
   async awaiting<T>(name: string, wait: (signal: AbortSignal) => Promise<T>, state: () => string): Promise<T> {
-    const { signal, timeoutMs } = this.#request
+    const { signal, timeoutMs } = this.request
     const done = new AbortController()
     const ending = AbortSignal.any([signal, done.signal])
     const watch = async (): Promise<never> => {
       for (const end = performance.now() + timeoutMs; ; await pause(POLL_MS, undefined, { signal: ending })) {
         for (const started of this.#started) {
           if (await this.services.hasFailed(started))
-            throw await serviceFailure(started, this.services, this.#request.report)
+            throw await serviceFailure(started, this.services, this.request.report)
         }
         if (performance.now() < end) continue
         const message = `${this.services.label(name)} is not ready after ${formatSpan(timeoutMs)}: ${state()}`

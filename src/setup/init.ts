@@ -8,7 +8,6 @@ import { readRegularFile } from '../base/own-file.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import { readStoredConfig } from '../daemon/preflight.ts'
-import { attempt, run } from '../host/command.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
 import { SECRET_MODE } from './files.ts'
 import { HostSetup, type ReadyNode, type SetupRequest } from './host-setup.ts'
@@ -19,12 +18,13 @@ import type { NodeFlags } from './node-options.ts'
 import { choosePodNetwork, readUsedPrefixes } from './pod-network.ts'
 import { refuseBusyPorts } from './preflight.ts'
 import { exclusively, SETUP_DIRECTORY, setupError } from './record.ts'
-import { type Service, STORE_SERVICE } from './services/service.ts'
-import { isHiddenFromUnit, storeUnit } from './services/units.ts'
+import { STORE_SERVICE } from './services/service.ts'
+import { isHiddenFromUnit } from './services/units.ts'
 import { putConfigIfAbsent } from './store/access.ts'
 import { DEFAULT_STORE_PORT, hasStore, readStoreRecord, STORE_DIRECTORY, storePorts } from './store/layout.ts'
 import { findEtcd, prepareStore } from './store/prepare.ts'
 import { provisionStore } from './store/provision.ts'
+import { startStoreServices } from './store-services.ts'
 import { preferOnlyInterface, readInterfaces, readIpv6Addresses } from './underlay.ts'
 
 /** What is not given is chosen for a new network, and taken as it is from an existing one. */
@@ -43,9 +43,6 @@ export interface FirstNode extends ReadyNode {
   /** `null` with an etcd of the operator. The token is `null` if only invitations admit hosts. */
   readonly join: { readonly address: string; readonly token: string | null; readonly port: number } | null
 }
-
-/** Debian's etcd-server creates this user. */
-const STORE_USER = 'etcd'
 
 export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
   return exclusively(async () => {
@@ -185,18 +182,13 @@ async function startStore(setup: HostSetup, request: InitRequest, { isNew, ...pl
   const { signal, report, isInviteOnly = false } = request
   if (isNew) setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
   const hasMoved = !isNew && readStoreRecord(STORE_DIRECTORY).address !== plan.addresses[0]
-  const { argv, memberDirectory } = await prepareStore({ directory: STORE_DIRECTORY, ...plan, isInviteOnly, signal })
+  await prepareStore({ directory: STORE_DIRECTORY, ...plan, isInviteOnly, signal })
   if (isNew) report.changed(`created the store in ${STORE_DIRECTORY}`)
   else if (!setup.isRepeated) report.note(`using the store in ${STORE_DIRECTORY}, with its network and its token`)
-  if (hasMoved) report.changed(`gave the store the address ${plan.addresses[0]}; repeat join on the other hosts`)
-  const user = await storeUser()
-  if (user !== null) await run(['chown', '-R', `${user.uid}:${user.gid}`, memberDirectory])
-  const service: Service = { name: STORE_SERVICE, argv, variables: {}, user }
-  await setup.start(service, () => storeUnit(service, memberDirectory))
-}
-
-async function storeUser(): Promise<Service['user']> {
-  const { exitCode, stdout } = await attempt(['getent', 'passwd', STORE_USER])
-  const [, , uid, gid] = stdout.split(':')
-  return exitCode === 0 ? { name: STORE_USER, uid: Number(uid), gid: Number(gid) } : null
+  if (hasMoved) {
+    const address = plan.addresses[0]!
+    const join = shellCommand('flannelette', 'join', address)
+    report.changed(`gave the store the address ${address}; on hosts that do not follow: ${join}`)
+  }
+  await startStoreServices(setup, plan.etcd)
 }

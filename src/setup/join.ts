@@ -4,31 +4,51 @@ import { usageError } from '../base/errors.ts'
 import { readOwnFile } from '../base/own-file.ts'
 import { CA_FILE, HostSetup, type ReadyNode, type SetupRequest } from './host-setup.ts'
 import { refuseOtherSubnet } from './hosts/own-login.ts'
+import { becomeMember, resumeMember } from './member.ts'
+import { useStoreAt } from './new-address.ts'
 import { exclusively, setupError } from './record.ts'
 import { verifyJoin } from './store/join.ts'
 import { preferInterfaceTo } from './underlay.ts'
 
-/** @param server `null` starts the node of a host that has joined, for which the store need not answer */
+/**
+ * @param server `null` starts the node of a host that has joined, for which the store need not answer. Without a token it
+ * gives such a host the new address of its store.
+ * @param memberFolder makes the host a member of the store too
+ */
 export function joinNetwork(
   request: SetupRequest,
-  server: { address: string; token: string } | null,
+  server: { address: string; token: string | null } | null,
+  memberFolder?: string,
 ): Promise<ReadyNode> {
   return exclusively(async () => {
     const setup = new HostSetup('joined', request)
+    if (server?.token === null && !setup.isRepeated) {
+      const remedy = 'give --token, --token-file or FLANNELETTE_TOKEN; `flannelette token` on the first host prints it'
+      throw usageError('no token is given', remedy)
+    }
     if (server === null && !setup.isRepeated) {
       throw usageError('join needs the address of the first host', 'flannelette token prints the whole command there')
     }
     return setup.run(async () => {
-      if (server === null) return setup.startNode()
-      const access = await verifyJoin({ ...server, signal: request.signal })
-      if (setup.isRepeated && existsSync(CA_FILE) && readOwnFile(CA_FILE) !== access.caPem) {
-        throw setupError('this host has joined another network', 'run flannelette leave first')
-      }
-      if (setup.isRepeated) refuseOtherSubnet(access.username, setup.options.run.stateDirectory)
-      if (!setup.isRepeated) await preferInterfaceTo(access.endpoints[0]!, setup.options)
-      await setup.check(access.networkConfig)
-      setup.useStore(access)
-      return setup.startNode()
+      if (setup.isRepeated) await resumeMember(setup)
+      if (server?.token) await useToken(setup, { ...server, token: server.token })
+      else if (server !== null) await useStoreAt(setup, server.address)
+      if (memberFolder === undefined) return setup.startNode()
+      // A member is never undone, and only a node can take it out again. A node that runs is not touched before a refusal.
+      const newNode = setup.isRepeated ? null : await setup.startNode()
+      await becomeMember(setup, memberFolder)
+      return newNode ?? setup.startNode()
     })
   })
+}
+
+async function useToken(setup: HostSetup, server: { address: string; token: string }): Promise<void> {
+  const access = await verifyJoin({ ...server, signal: setup.request.signal })
+  if (setup.isRepeated && existsSync(CA_FILE) && readOwnFile(CA_FILE) !== access.caPem) {
+    throw setupError('this host has joined another network', 'run flannelette leave first')
+  }
+  if (setup.isRepeated) refuseOtherSubnet(access.username, setup.options.run.stateDirectory)
+  if (!setup.isRepeated) await preferInterfaceTo(access.endpoints[0]!, setup.options)
+  await setup.check(access.networkConfig)
+  setup.useStore(access)
 }

@@ -1,20 +1,24 @@
-// `flannelette leave`: undoes what `init` or `join` has recorded. The store's data goes only on request.
+// `flannelette leave`: undoes what `init` or `join` has recorded. A further member leaves the store first, and its
+// data go. The data of the first host go only on request.
 import { pluralize } from '../base/text.ts'
 import { refuseContainersInUse, removeContainerNetworks } from '../cni/containers/removal.ts'
+import { withdrawMember } from './member.ts'
 import { NodeOptions, type ReadUnitStart } from './node-options.ts'
 import { otherNodes } from './node-removal.ts'
 import { exclusively, SetupRecord, setupError } from './record.ts'
 import type { Report } from './report.ts'
 import { Foreground } from './services/foreground.ts'
 import { Systemd } from './services/systemd.ts'
+import { isFurtherMember } from './store/further-member.ts'
 import { hasStore, STORE_DIRECTORY } from './store/layout.ts'
+import { recordMember } from './store-services.ts'
 import { undoChange } from './undo.ts'
 
 const MAX_NAMED_NODES = 3
 
 interface LeaveRequest {
   readonly deletesStore: boolean
-  /** True if the first host leaves although other nodes use its store. */
+  /** True if the first host leaves although other nodes use its store, or a member although the store does not answer. */
   readonly isForced: boolean
   /** Asks the operator. */
   readonly agrees: (question: string) => Promise<boolean>
@@ -27,7 +31,13 @@ type LeaveOutcome = 'left' | 'declined' | 'nothing-to-do'
 export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
   return exclusively(async () => {
     const record = SetupRecord.read()
-    const deletesStore = request.deletesStore && (hasStore(STORE_DIRECTORY) || record?.has('store') === true)
+    const isMember = record?.kind.role === 'joined' && isFurtherMember(STORE_DIRECTORY)
+    const hasOwnStore = hasStore(STORE_DIRECTORY) || record?.has('store') === true
+    const deletesStore = request.deletesStore && hasOwnStore && !isMember
+    if (record === null && isFurtherMember(STORE_DIRECTORY)) {
+      const message = 'this host runs a member of a store, and only a node can reach the store to take it out'
+      throw setupError(message, 'run flannelette join with a token, then flannelette leave')
+    }
     if (record === null && !deletesStore) return 'nothing-to-do'
     // Options that cannot be read end the command here, before its first change.
     const options = record?.has('node') ? new NodeOptions(request.readUnitStart).run : null
@@ -36,13 +46,21 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
     if (options !== null) await refuseContainersInUse(options.stateDirectory)
     const parts = [
       ...(record === null ? [] : ['cut the containers of this host off the network']),
+      ...(isMember ? ['remove this host from the members of the store, with its copy of the data'] : []),
       ...(deletesStore ? ['delete the store with all leases and its CA'] : []),
     ]
     if (!(await request.agrees(`This will ${parts.join(', and ')}. Go on?`))) return 'declined'
+    if (isMember) recordMember(record)
+    if (isMember || (deletesStore && hasStore(STORE_DIRECTORY)))
+      await withdrawMember(options, request.isForced, request.report)
     for (const line of options === null ? [] : await removeContainerNetworks(options)) request.report.changed(line)
     const services = record?.kind.manager === 'systemd' ? new Systemd() : new Foreground()
     const context = { ...request, deletesStore, services }
-    await record?.undo('all', async (change) => (change.kind === 'store' ? undefined : undoChange(change, context)))
+    await record?.undo('all', async (change) => {
+      // The record outlives the data of a member, so that the next `leave` finds what a killed one has left.
+      if (change.kind !== 'store' || (record.kind.role === 'joined' && !hasStore(STORE_DIRECTORY)))
+        await undoChange(change, context)
+    })
     if (deletesStore) await undoChange({ kind: 'store', target: STORE_DIRECTORY }, context)
     else if (hasStore(STORE_DIRECTORY)) {
       // The removal of the package runs this command too, so the advice must work without flannelette.

@@ -27,6 +27,13 @@ replace_daemon() { # previous version
   fi
 }
 
+# A host with a member of the store of `init` runs its keeper, also if an earlier version has set it up.
+replace_keeper() {
+  has_systemd && [ -f /etc/flannelette/setup.json ] && [ -d /var/lib/flannelette-etcd ] || return 0
+  "$prefix/bin/flannelette" keep-store --upgrade ||
+    echo 'flannelette: the store will not follow a new address of this host; repeat flannelette init or join' >&2
+}
+
 stop_service() {
   if has_systemd; then
     systemctl stop flannelette
@@ -77,6 +84,7 @@ clean_host() {
 case $1 in
   installed)
     replace_daemon "${2:-}"
+    replace_keeper
     [ -n "${2:-}" ] || echo "flannelette: start a network with flannelette init, or see $prefix/share/doc/flannelette/docs/install.md"
     ;;
   removing)

@@ -1,5 +1,6 @@
 // `flannelette join`: makes this host a node of the network that `init` has started.
 
+import { resolve } from 'node:path'
 import { usageError } from '../../base/errors.ts'
 import { joinNetwork } from '../../setup/join.ts'
 import { readToken } from '../../setup/store/token.ts'
@@ -11,6 +12,7 @@ import { tunnelEnding } from './tunnel-ending.ts'
 interface Flags extends NewNodeFlags {
   readonly token?: string
   readonly tokenFile?: string
+  readonly member?: string
 }
 
 export function joinCommand(writers: Writers): CliCommand {
@@ -18,9 +20,14 @@ export function joinCommand(writers: Writers): CliCommand {
     .description('make this host a node of the network that init has started on another host')
     .argument('[address]', 'the first host, as init prints it; without it, start the node of a host that has joined')
     .example('flannelette join 192.0.2.10 --token TOKEN', 'join with the line that init has printed')
-    .example('flannelette join 192.0.2.10 --token-file token.txt', "keep the token out of the shell's history")
+    .example('flannelette join 192.0.2.20', 'tell a host that has joined the new address of the first host')
+    .example('flannelette join --member second', 'run a member of the store from the folder of add-member')
     .option('--token <token>', 'token of the network (default: the variable FLANNELETTE_TOKEN)')
     .option('--token-file <file>', 'file with the token, - for standard input')
+    .option(
+      '--member <directory>',
+      'also run the member of the store in this folder of add-member, and remove the folder',
+    )
   return addNewNodeFlags(command, 'that of the route to the first host').action(
     async (address: string | undefined, flags: Flags) => {
       // Keeps the token out of the process list.
@@ -28,10 +35,12 @@ export function joinCommand(writers: Writers): CliCommand {
       if (address === undefined && (flags.token ?? flags.tokenFile) !== undefined) {
         throw usageError('join has a token, but no address', 'flannelette token on the first host prints the command')
       }
-      const server = address === undefined ? null : { address, token: readToken(flags, process.env) }
+      const hasToken = (flags.token ?? flags.tokenFile) !== undefined || Boolean(process.env.FLANNELETTE_TOKEN)
+      const server = address === undefined ? null : { address, token: hasToken ? readToken(flags, process.env) : null }
+      const memberFolder = flags.member === undefined ? undefined : resolve(flags.member)
       delete process.env.FLANNELETTE_TOKEN
       const request = setupRequestOf(flags, writers)
-      const node = await joinNetwork(request, server)
+      const node = await joinNetwork(request, server, memberFolder)
       await finishSetup(node, request, writers, {
         command: 'join',
         form: flags.output,

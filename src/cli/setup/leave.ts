@@ -26,24 +26,27 @@ export function leaveCommand({ out, err }: Writers): CliCommand {
     .example('flannelette leave', "leave the network; on the first host the store's data stays")
     .example('flannelette leave --yes --delete-store', 'on the first host, after all others: end the network')
     .exitCodes({
-      ok: 'done, also when nothing was set up or the store is away',
-      failed: 'containers or other nodes need this host; or a step failed, at which the next leave goes on',
+      ok: 'done, also when nothing was set up',
+      failed: 'containers, other nodes or the store need this host; or a step failed, at which the next leave goes on',
       notPermitted: 'not run as root',
     })
     .option('-y, --yes', 'do not ask')
-    .option('--force', 'on the first host: stop the store although other nodes use it')
+    .option(
+      '--force',
+      'stop the store of the first host although other nodes use it; delete a member although the store is away',
+    )
     .option('--delete-store', "on the first host: also delete the store's data, CA and token")
     .outputForms()
     .action(async ({ yes = false, force = false, deleteStore = false, output }: Flags) => {
       const report = printedProgress(err)
-      const agrees = async (question: string) => yes || ask(question)
+      const agrees = async (question: string) => yes || ask('leave', question)
       const request = { deletesStore: deleteStore, isForced: force, agrees, report, readUnitStart: unitStartOf }
       const outcome = await leaveNetwork(request)
       out(resultText(output, { outcome, changes: report.changes, warnings: report.warnings }, OUTCOMES[outcome]))
     })
 }
 
-function ask(question: string): Promise<boolean> {
+export function ask(command: string, question: string): Promise<boolean> {
   if (process.stdin.isTTY) return confirm(question)
-  throw usageError('leave asks before it changes anything, and there is no terminal', 'use --yes')
+  throw usageError(`${command} asks before it changes anything, and there is no terminal`, 'use --yes')
 }

@@ -73,6 +73,12 @@ export class KnownMembers {
     return true
   }
 
+  /** Call it before the node's options get other endpoints. A daemon that runs takes them at its next connect. */
+  replaceEndpoints(previous: readonly string[], current: readonly string[]): void {
+    if (previous.join() !== current.join())
+      this.write({ members: current, former: [...previous, ...this.read().former] })
+  }
+
   /** Returns the endpoints to try in turn. A configured address that is no member's any more comes last. */
   endpoints(configured: readonly string[]): string[] {
     const { members } = this.read()

@@ -9,7 +9,7 @@ import { kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
 import { withoutFlagVariables } from '../../config/flag-values.ts'
 import { endingWithParent } from '../../host/command.ts'
 import { endProcesses, identify, isAlive, type ProcessIdentity } from '../../host/process.ts'
-import { MAX_LOG_LINES, NODE_SERVICE, type Service, type ServiceManager } from './service.ts'
+import { MAX_LOG_LINES, NODE_SERVICE, type Service, type ServiceManager, STORE_SERVICE } from './service.ts'
 
 /** As `TimeoutStopSec` of the unit. */
 const STOP_LIMIT_MS = 10_000
@@ -17,15 +17,24 @@ const STOP_LIMIT_MS = 10_000
 const processFile = (name: string): string => `/run/${name}.foreground`
 
 interface Child {
+  readonly service: Service
   /** Resolves when the process has ended and its output is read. */
   readonly ended: Promise<void>
   readonly lines: string[]
+  hasEnded: boolean
   hasFailed: boolean
 }
+
+/** Work of this process that runs until its signal. */
+type Task = (signal: AbortSignal) => Promise<void>
 
 export class Foreground implements ServiceManager {
   /** In the order of their starts. */
   readonly #children = new Map<string, Child>()
+  /** By the names of the children that they accompany. */
+  readonly #tasks = new Map<string, Task>()
+  /** Settles when the last restart has ended. */
+  #restarted: Promise<void> = Promise.resolve()
 
   /** False if another process runs the services. */
   get hasChildren(): boolean {
@@ -44,7 +53,9 @@ export class Foreground implements ServiceManager {
     return processOf(name) !== null
   }
 
-  async start({ name, argv: [program = '', ...rest], variables, user }: Service): Promise<void> {
+  async start(service: Service): Promise<void> {
+    const { name, argv, variables, user } = service
+    const [program = '', ...rest] = argv
     const [file, ...args] = endingWithParent([program, ...rest])
     // A unit sees no variable of this shell either, such as the token, or one of etcd that contradicts its config.
     const inherited = Object.entries(withoutFlagVariables(process.env)).filter(([key]) => !/^(ETCD|NOTIFY)_/.test(key))
@@ -56,7 +67,7 @@ export class Foreground implements ServiceManager {
       stdio: ['ignore', 'ignore', name === NODE_SERVICE ? 'inherit' : 'pipe'],
       ...(user === null ? {} : { uid: user.uid, gid: user.gid }),
     })
-    this.#children.set(name, follow(spawned))
+    this.#children.set(name, follow(service, spawned))
     const identity = spawned.pid === undefined ? null : identify(spawned.pid)
     if (identity === null) return
     writeFileAtomically(processFile(name), `${JSON.stringify(identity)}\n`, { mode: 0o644, durable: false })
@@ -66,6 +77,21 @@ export class Foreground implements ServiceManager {
     const identity = processOf(name)
     if (identity !== null) await endProcesses([identity], STOP_LIMIT_MS)
     removeOwnFile(processFile(name))
+  }
+
+  /** A child that has ended stays so: another command has stopped it. */
+  restart(name: string): Promise<void> {
+    const child = this.#children.get(name)
+    if (child === undefined || child.hasEnded) return Promise.resolve()
+    this.#restarted = this.stop(name)
+      .then(() => child.ended)
+      .then(() => this.start(child.service))
+    return this.#restarted
+  }
+
+  /** Makes `runToEnd` run a task for as long as the service is a child of this process. */
+  accompany(name: string, task: Task): void {
+    if (this.#children.has(name)) this.#tasks.set(name, task)
   }
 
   async hasFailed(name: string): Promise<boolean> {
@@ -81,18 +107,36 @@ export class Foreground implements ServiceManager {
    * Resolves with the name of the service that has failed, else `null`.
    */
   async runToEnd(signal: AbortSignal): Promise<string | null> {
-    const children = [...this.#children]
-    const failed = await new Promise<string | null>((resolve) => {
-      addAbortListener(signal, () => resolve(null))
-      const ends = children.map(([name, child]) => child.ended.then(() => child.hasFailed && resolve(name)))
-      void Promise.all(ends).then(() => resolve(null))
+    const aborted = new Promise<void>((resolve) => addAbortListener(signal, () => resolve()))
+    const tasks = [...this.#tasks].map(([name, task]) => {
+      const controller = new AbortController()
+      return { name, controller, ended: task(controller.signal) }
     })
-    for (const [name] of children.reverse()) await this.stop(name)
-    return failed
+    let failed: Child | undefined
+    for (;;) {
+      await this.#restarted
+      const children = [...this.#children.values()]
+      const running = children.filter(({ hasEnded }) => !hasEnded)
+      failed = children.find(({ hasFailed }) => hasFailed)
+      if (signal.aborted || failed !== undefined || running.length === 0) break
+      for (const { name, controller } of tasks) {
+        if (this.#children.get(name)?.hasEnded) controller.abort()
+      }
+      await Promise.race([aborted, ...running.map(({ ended }) => ended)])
+    }
+    for (const { controller } of tasks) controller.abort()
+    await Promise.all(tasks.map(({ ended }) => ended))
+    // The daemon ends before its store. A service whose child has ended may run under another command now.
+    for (const name of [NODE_SERVICE, STORE_SERVICE]) {
+      const child = this.#children.get(name)
+      const isOfAnotherCommand = child?.hasEnded && processOf(name) !== null
+      if (child !== undefined && !isOfAnotherCommand) await this.stop(name)
+    }
+    return failed?.service.name ?? null
   }
 }
 
-function follow(spawned: ChildProcess): Child {
+function follow(service: Service, spawned: ChildProcess): Child {
   const lines: string[] = []
   const keep = (line: string) => lines.splice(0, lines.push(line) - MAX_LOG_LINES)
   if (spawned.stderr !== null) createInterface({ input: spawned.stderr }).on('line', keep)
@@ -101,10 +145,11 @@ function follow(spawned: ChildProcess): Child {
     spawned.on('close', (code, signal) => {
       // etcd answers SIGTERM by a clean stop, and then ends by that signal.
       child.hasFailed = code !== 0 && signal !== 'SIGTERM'
+      child.hasEnded = true
       resolve()
     })
   })
-  const child: Child = { ended, lines, hasFailed: false }
+  const child: Child = { service, ended, lines, hasEnded: false, hasFailed: false }
   return child
 }
 

@@ -1,9 +1,10 @@
-// The two programs of a host that `init` or `join` has set up, and the interface of what runs them.
+// The programs of a host that `init` or `join` has set up, and the interface of what runs them.
 import type { EndCause } from './unit-result.ts'
 
 export const NODE_SERVICE = 'flannelette'
 /** Debian's etcd-server has `etcd.service`, with other ports and data. */
 export const STORE_SERVICE = 'flannelette-etcd'
+export const KEEPER_SERVICE = 'flannelette-etcd-keeper'
 
 export interface Service {
   readonly name: string

@@ -59,6 +59,11 @@ export class Systemd implements ServiceManager {
     await this.#forgetFailure(name)
   }
 
+  /** A service that the operator has stopped stays so. */
+  async restartIfRunning(name: string): Promise<void> {
+    await run(['systemctl', 'try-restart', this.label(name)], { timeoutMs: STOP_LIMIT_MS })
+  }
+
   async hasFailed(name: string): Promise<boolean> {
     const [result, restarts] = await Promise.all([this.#property(name, 'Result'), this.#property(name, 'NRestarts')])
     return result !== 'success' || Number(restarts) > 0

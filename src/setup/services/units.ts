@@ -1,13 +1,22 @@
-// The units that `init` and `join` write: that of the network's etcd, and that of the daemon where no package has brought it.
+// The units that `init` and `join` write: those of the network's etcd and its keeper, and that of the daemon where no package has brought it.
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { FlanneletteError } from '../../base/errors.ts'
 import { readRegularFile } from '../../base/own-file.ts'
-import { NODE_SERVICE, type Service } from './service.ts'
+import { NODE_SERVICE, type Service, STORE_SERVICE } from './service.ts'
 
 export const UNIT_DIRECTORY = '/etc/systemd/system'
 
 const HEADER = '# Written by `flannelette init` or `join`, removed by `leave`. Change it with `systemctl edit`.\n'
+
+export function unitPath(name: string): string {
+  return `${UNIT_DIRECTORY}/${name}.service`
+}
+
+/** Returns whether `init` or `join` has written the text of a unit. */
+export function isOwnUnit(text: string): boolean {
+  return text.startsWith(HEADER)
+}
 
 /** Quotes a word of a command line, systemd.service(5). */
 function unitWord(word: string): string {
@@ -41,6 +50,35 @@ ReadWritePaths=${directory}
 ProtectHome=yes
 PrivateTmp=yes
 PrivateDevices=yes
+ProtectControlGroups=yes
+RestrictSUIDSGID=yes
+RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK
+
+[Install]
+WantedBy=multi-user.target
+`
+}
+
+/** The keeper is root, because it reads the key of the CA, writes files of etcd's user, and restarts etcd. */
+export function keeperUnit({ argv }: Service): string {
+  return `${HEADER}[Unit]
+Description=Keeps the etcd of the flannelette network at the address of this host
+After=${STORE_SERVICE}.service
+StartLimitIntervalSec=0
+
+[Service]
+Type=exec
+ExecStart=${argv.map(unitWord).join(' ')}
+Restart=on-failure
+RestartSec=5
+# After a rollback, flannelette does not know the command.
+RestartPreventExitStatus=2
+UMask=0077
+
+CapabilityBoundingSet=CAP_CHOWN CAP_DAC_OVERRIDE
+NoNewPrivileges=yes
+ProtectSystem=full
+ProtectHome=read-only
 ProtectControlGroups=yes
 RestrictSUIDSGID=yes
 RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK

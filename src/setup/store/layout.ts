@@ -1,5 +1,6 @@
 // The directory of the etcd that `init` runs. etcd reads and writes only `member/`; the rest is root's.
-import { existsSync } from 'node:fs'
+import { existsSync, lchownSync, statSync } from 'node:fs'
+import { basename, dirname } from 'node:path'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
@@ -44,6 +45,7 @@ export function storePaths(directory: string) {
     etcdctlVariables: `${directory}/etcdctl.env`,
     member,
     config: `${member}/etcd.yaml`,
+    aloneConfig: `${member}/etcd-alone.yaml`,
     memberCa: `${member}/ca.pem`,
     clientCertificate: `${member}/client.pem`,
     memberChain: `${member}/server.pem`,
@@ -57,9 +59,11 @@ export function hasStore(directory: string): boolean {
   return existsSync(storePaths(directory).record)
 }
 
-/** Writes a file that only its owner can read, and that survives a power cut. */
-export function writePrivateFile(path: string, content: string): void {
+/** Writes a file that only its owner can read, and that survives a power cut. In `member/` that is the user of etcd. */
+export function writePrivateFile(path: string, content: string | Uint8Array): void {
   writeFileAtomically(path, content, { mode: 0o600, durable: true })
+  const { uid, gid } = statSync(dirname(path))
+  if (basename(dirname(path)) === 'member' && uid !== process.geteuid?.()) lchownSync(path, uid, gid)
 }
 
 export function writeStoreRecord(directory: string, record: StoreRecord): void {
@@ -72,7 +76,12 @@ export function writeStoreRecord(directory: string, record: StoreRecord): void {
 /** @throws FlanneletteError `usage` without a store, `not-permitted`, `store-unreadable` */
 export function readStoreRecord(directory: string): StoreRecord {
   const path = storePaths(directory).record
-  const { version, address, port, clientSeed, rootPassword, joinPassword } = parseJsonObject(recordText(path)) ?? {}
+  return parseStoreRecord(recordText(path), path)
+}
+
+/** @param path names the text in messages @throws FlanneletteError `store-unreadable` */
+export function parseStoreRecord(text: string, path: string): StoreRecord {
+  const { version, address, port, clientSeed, rootPassword, joinPassword } = parseJsonObject(text) ?? {}
   if (typeof version === 'number' && version > RECORD_VERSION) {
     const message = `${path} has version ${version}, and this flannelette reads version ${RECORD_VERSION}`
     throw new FlanneletteError('store-unreadable', message, { remedy: 'install the newer flannelette again' })

@@ -1,4 +1,8 @@
 // The configuration file of a member, for etcd 3.4 and later. With a file etcd ignores the `ETCD_*` variables of the host.
+import { FlanneletteError } from '../../base/errors.ts'
+import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+import { hostIn } from '../../model/state/store-members.ts'
 import { httpsUrl, storePaths, storePorts } from './layout.ts'
 
 export interface Member {
@@ -30,6 +34,39 @@ export function etcdArguments(etcd: string, configFile: string): [string, ...str
 
 export function peerUrl({ address, port }: Pick<Member, 'address' | 'port'>): string {
   return httpsUrl(address, storePorts(port)[1])
+}
+
+/** Returns the URL for clients that belongs to a URL for peers. */
+export function clientUrlFor(peer: string): string {
+  return httpsUrl(hostIn(peer), Number(new URL(peer).port) - 1)
+}
+
+export function clientUrlsOfOthers({ others = [] }: Member): string[] {
+  return others.map((other) => clientUrlFor(other.slice(other.indexOf('=') + 1)))
+}
+
+/** Reads the file that `memberConfig` has written. @throws FlanneletteError `store-unreadable`, Error of open(2) */
+export function readMemberConfig(directory: string): Member {
+  const [own = '', ...others] = String(readSetting(directory, 'initial-cluster')).split(',')
+  const urls = [own, ...others].map((entry) => entry.slice(entry.indexOf('=') + 1))
+  if (!urls.every((url) => /^https:\/\/.+:\d+$/.test(url) && URL.canParse(url))) {
+    const remedy = 'on the first host repeat flannelette init; a further member needs a new folder of add-member'
+    throw new FlanneletteError('store-unreadable', `${storePaths(directory).config} is damaged`, { remedy })
+  }
+  const { port } = new URL(clientUrlFor(urls[0]!))
+  return { directory, address: hostIn(urls[0]!), port: Number(port), others }
+}
+
+/** Returns true for the file of version 0.3.0, with which the holder of the client certificate can choose its user. */
+export function takesCertificateAsLogin(directory: string): boolean {
+  const security = readSetting(directory, 'client-transport-security')
+  return isJsonObject(security) && security['client-cert-auth'] === true
+}
+
+function readSetting(directory: string, name: string): unknown {
+  const lines = readOwnFile(storePaths(directory).config).split('\n')
+  const value = lines.find((line) => line.startsWith(`${name}: `))?.slice(name.length + 2)
+  return parseJsonObject(`{"value":${value}}`)?.value
 }
 
 /** Returns the file of a member in service. */
@@ -83,5 +120,5 @@ function settings(member: Member, listenAddress: string) {
 /** A value in JSON is also one in YAML. */
 function yamlText(values: Readonly<Record<string, unknown>>): string {
   const lines = Object.entries(values).map(([name, value]) => `${name}: ${JSON.stringify(value)}\n`)
-  return `# Written by flannelette; \`flannelette init\` replaces this file.\n${lines.join('')}`
+  return `# Written by flannelette; \`flannelette init\` and a new address replace this file.\n${lines.join('')}`
 }

@@ -8,7 +8,7 @@ import {
   type MemberEntry,
   parseMemberEntry,
 } from '../../model/state/store-members.ts'
-import { httpsUrl } from './layout.ts'
+import { clientUrlFor } from './member-config.ts'
 
 /** Every role of a node may read them. */
 export const MEMBER_KEYS: KeyRange = keysUnder(MEMBER_KEY_PREFIX)
@@ -34,8 +34,8 @@ export function memberUser(keyId: string): string {
 }
 
 /** etcd changes a member's own list of client URLs only at its start, and has none before the first. */
-export function clientUrlOf({ peerURLs: [peer = ''] }: IMember): string {
-  return httpsUrl(hostIn(peer), Number(new URL(peer).port) - 1)
+function clientUrlOf({ peerURLs: [peer = ''] }: IMember): string {
+  return clientUrlFor(peer)
 }
 
 export async function readMembers(etcd: Etcd3): Promise<PublishedMember[]> {
@@ -52,15 +52,19 @@ export async function otherEndpoints(etcd: Etcd3): Promise<string[]> {
   return others.map(({ url }) => url).sort()
 }
 
-async function listMemberKeys({ kv }: Etcd3): Promise<{ members: PublishedMember[]; answering: string }> {
+type StoredMember = PublishedMember & { readonly revision: string }
+
+async function listMemberKeys({ kv }: Etcd3): Promise<{ members: StoredMember[]; answering: string }> {
   const { header, kvs } = await kv.range({
     key: Buffer.from(MEMBER_KEYS.from),
     range_end: Buffer.from(MEMBER_KEYS.to!),
   })
-  const members = kvs.flatMap(({ key, value }) => {
+  const members = kvs.flatMap(({ key, value, mod_revision: revision }) => {
     const id = key.toString().slice(MEMBER_KEY_PREFIX.length)
     const entry = parseMemberEntry(value.toString())
-    return entry === null || !/^[0-9a-f]{1,16}$/.test(id) ? [] : [{ ...entry, id, address: hostIn(entry.url) }]
+    return entry === null || !/^[0-9a-f]{1,16}$/.test(id)
+      ? []
+      : [{ ...entry, id, revision, address: hostIn(entry.url) }]
   })
   return { members, answering: hexId(header.member_id) }
 }
@@ -86,7 +90,7 @@ export async function publishMembers(
   facts: Readonly<Record<string, Partial<MemberEntry>>> = {},
 ): Promise<PublishedMember[]> {
   // This read waits until the member has applied all changes, which its list of members does not.
-  const published = await readMembers(etcd)
+  const { members: published } = await listMemberKeys(etcd)
   const { members } = await etcd.cluster.memberList({})
   const current: PublishedMember[] = []
   for (const member of members) {
@@ -96,7 +100,7 @@ export async function publishMembers(
     const entry = { keyId: null, isFirst: false, ...previous, ...facts[id], url, isLearner: member.isLearner }
     const value = formatMemberEntry(entry)
     if (previous === undefined || formatMemberEntry(previous) !== value) {
-      await etcd.kv.put({ key: Buffer.from(MEMBER_KEY_PREFIX + id), value: Buffer.from(value) })
+      await replaceEntry(etcd, id, previous?.revision ?? '0', value)
     }
     current.push({ ...entry, id, address: hostIn(url) })
   }
@@ -106,6 +110,18 @@ export async function publishMembers(
     if (keyId !== null) await deleteMemberUser(etcd, keyId)
   }
   return current
+}
+
+/**
+ * The keepers and the commands of several hosts write these keys. A key that has changed since it was read is newer, and a key
+ * that this version cannot read is a newer version's: both stay.
+ */
+async function replaceEntry({ kv }: Etcd3, id: string, revision: string, value: string): Promise<void> {
+  const key = Buffer.from(MEMBER_KEY_PREFIX + id)
+  await kv.txn({
+    compare: [{ key, target: 'Mod', result: 'Equal', mod_revision: revision }],
+    success: [{ request_put: { key, value: Buffer.from(value) } }],
+  })
 }
 
 export async function deleteMemberUser({ auth }: Etcd3, keyId: string): Promise<void> {

@@ -1,6 +1,6 @@
 // Creates the files of the store, so that its etcd requires a login from its first start in service.
 import { spawn } from 'node:child_process'
-import { chmodSync, existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
+import { chmodSync, existsSync, mkdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import { makeDirectory } from '../../base/directories.ts'
@@ -12,15 +12,15 @@ import { sanitize, shellWord } from '../../base/text.ts'
 import { endingWithParent, isInstalled, MissingProgramError } from '../../host/command.ts'
 import { clientOptions, retrying, withEtcd } from './access.ts'
 import { createAccounts, STORE_USERS } from './accounts.ts'
-import { certifyMember, createCa, isCertifiable } from './certificates.ts'
+import { certifyMember, createCa, isCertifiable, LOOPBACK_NAMES } from './certificates.ts'
 import { clientIdentity } from './client-identity.ts'
+import { readEtcdVersion } from './etcd-version.ts'
 import {
   hasStore,
   httpsUrl,
   readStoreRecord,
   type StoreRecord,
   storePaths,
-  storePorts,
   writePrivateFile,
   writeStoreRecord,
 } from './layout.ts'
@@ -38,14 +38,6 @@ export interface StorePlan {
   /** True if a new store gets no shared login. */
   readonly isInviteOnly?: boolean
   readonly signal?: AbortSignal | undefined
-}
-
-export interface PreparedStore {
-  /** Runs etcd; contains no secret. */
-  readonly argv: string[]
-  /** All that etcd reads and writes. The caller gives it to the user that runs etcd. */
-  readonly memberDirectory: string
-  readonly ports: number[]
 }
 
 /** Milliseconds in which a new etcd must answer, also on an SD card. */
@@ -72,11 +64,12 @@ export function findEtcd(): string {
  * Creates the store, or brings certificate and configuration of an existing one up to date with the addresses.
  * @throws FlanneletteError `host-command`, `store-unreadable`, `file-foreign`, `usage`, `interrupted`
  */
-export async function prepareStore(plan: StorePlan): Promise<PreparedStore> {
+export async function prepareStore(plan: StorePlan): Promise<void> {
   const { directory, addresses } = plan
   const paths = storePaths(directory)
   const existing = hasStore(directory) ? readStoreRecord(directory) : null
   refuseIncomplete(directory, existing !== null)
+  if (existing === null) await readEtcdVersion(plan.etcd)
   const record: StoreRecord = {
     ...(existing ?? {
       port: plan.port,
@@ -90,7 +83,7 @@ export async function prepareStore(plan: StorePlan): Promise<PreparedStore> {
   chmodSync(directory, 0o711)
   mkdirSync(paths.member, { recursive: true, mode: 0o700 })
   if (existing === null) await createCa(directory)
-  const ownNames = ['127.0.0.1', '::1', 'localhost', hostname()].filter(isCertifiable)
+  const ownNames = [...LOOPBACK_NAMES, hostname()].filter(isCertifiable)
   await certifyMember(directory, directory, [...addresses, ...ownNames])
   const { certPem, keyPem } = clientIdentity(record.clientSeed)
   writePrivateFile(paths.clientCertificate, certPem)
@@ -99,8 +92,6 @@ export async function prepareStore(plan: StorePlan): Promise<PreparedStore> {
   writePrivateFile(paths.etcdctlVariables, etcdctlVariables(directory, record))
   if (existing === null) await createData(plan, record)
   else writeStoreRecord(directory, record)
-  const argv = etcdArguments(plan.etcd, paths.config)
-  return { argv, memberDirectory: paths.member, ports: storePorts(record.port) }
 }
 
 /** New data would cut off the nodes of the old, and a new CA the other members. */
@@ -112,7 +103,7 @@ function refuseIncomplete(directory: string, hasRecord: boolean): void {
   const [present, absent] = hasRecord ? [record, data] : [data, record]
   const remedy = hasRecord
     ? `restore ${directory} from a backup, or move it away to create a new network`
-    : `on a further member of a store use \`flannelette join\`; else restore ${directory} from a backup, or move it away`
+    : `on a further member of a store use \`flannelette join\` or \`init --restore\`; else restore ${directory} from a backup, or move it away`
   throw new FlanneletteError('store-unreadable', `${present} exists without ${absent}`, { remedy })
 }
 
@@ -161,9 +152,12 @@ async function createData(
   }
 }
 
-function startEtcd(argv: readonly [string, ...string[]]) {
+/** Runs etcd as a child of this process. @param member a directory whose owner runs it. Default: this user */
+export function startEtcd(argv: readonly [string, ...string[]], member?: string) {
+  const owner = member === undefined ? null : statSync(member)
+  const user = owner === null ? {} : { uid: owner.uid, gid: owner.gid }
   const [program, ...args] = endingWithParent(argv)
-  const child = spawn(program, args, { env: { PATH: process.env.PATH }, stdio: ['ignore', 'ignore', 'pipe'] })
+  const child = spawn(program, args, { env: { PATH: process.env.PATH }, stdio: ['ignore', 'ignore', 'pipe'], ...user })
   let log = ''
   let hasEnded = false
   child.stderr.setEncoding('utf8').on('data', (text: string) => {

@@ -1,5 +1,4 @@
 // What the first host does as etcd's user `root`: it writes the network config, and prints and replaces the token.
-import type { Etcd3 } from 'etcd3'
 import { FlanneletteError } from '../../base/errors.ts'
 import { holdFileLock } from '../../base/file-lock.ts'
 import { readOwnFile } from '../../base/own-file.ts'
@@ -16,8 +15,8 @@ import {
 } from './access.ts'
 import { readNodePassword, STORE_USERS } from './accounts.ts'
 import { clientIdentity } from './client-identity.ts'
+import { actAsFirstMember } from './first-member.ts'
 import { DEFAULT_STORE_PORT, httpsUrl, readStoreRecord, storePaths, writeStoreRecord } from './layout.ts'
-import { peerUrl } from './member-config.ts'
 import { ETCD_START_MS } from './prepare.ts'
 import { formatToken, newPassword, pinOf } from './token.ts'
 import { upgradeStore } from './upgrade.ts'
@@ -43,8 +42,8 @@ export async function provisionStore(request: {
   const root = rootOptions(directory)
   await retrying(ETCD_START_MS, signal, () =>
     asRoot(root, async (etcd) => {
-      await updatePeerUrl(etcd, peerUrl(readStoreRecord(directory)))
       await upgradeStore(etcd)
+      await actAsFirstMember(etcd, directory)
     }),
   )
   const networkConfig = await putConfigIfAbsent(root, request.networkConfig)
@@ -57,13 +56,6 @@ export async function provisionStore(request: {
     })),
   )
   return { ...readJoinLine(directory), access, networkConfig }
-}
-
-/** etcd takes the URL for other members from its configuration only once, and the host may have moved since. */
-async function updatePeerUrl({ cluster }: Etcd3, url: string): Promise<void> {
-  const { header, members } = await cluster.memberList({})
-  const own = members.find(({ ID }) => ID === header.member_id)
-  if (own !== undefined && !own.peerURLs.includes(url)) await cluster.memberUpdate({ ID: own.ID, peerURLs: [url] })
 }
 
 /** Needs no running etcd. @throws FlanneletteError `usage` without a store, `not-permitted` */

@@ -59,7 +59,7 @@ test('a node reads the config and writes leases, the token only admits, and a st
       const { code, text } = shellLine(
         `etcdctl --endpoints ${access.endpoints[0]} ${tlsFlagsOf(directory)} ${user} ${call}`,
       )
-      if (code !== 0) expect(text).toMatch(/permission denied|user name not found/)
+      if (code !== 0) expect(text).toMatch(/permission denied|user name is empty/)
       return code === 0
     })
   expect(allowedFor(`--user node:${access.password}`)).toEqual(calls.slice(0, 4))

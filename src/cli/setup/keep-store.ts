@@ -1,0 +1,20 @@
+// `flannelette keep-store`: the program of flannelette-etcd-keeper.service. The package calls it with `--upgrade`.
+import { STORE_SERVICE } from '../../setup/services/service.ts'
+import { Systemd } from '../../setup/services/systemd.ts'
+import { runKeeper, upgradeKeeper } from '../../setup/store-services.ts'
+import { interruption } from '../interruption.ts'
+import { unitStartOf } from '../start-flags.ts'
+import { CliCommand } from '../usage/command.ts'
+import type { Writers } from '../usage/result.ts'
+
+export function keepStoreCommand({ err }: Writers): CliCommand {
+  return new CliCommand('keep-store')
+    .description("keep this host's member of the store at the address of the host")
+    .option('--upgrade', 'install or restart the service that does so, if this host has a member')
+    .example('flannelette keep-store --upgrade', 'after an upgrade without the scripts of a package')
+    .action(async ({ upgrade }: { upgrade?: true }) => {
+      if (upgrade) return upgradeKeeper()
+      const restartEtcd = () => new Systemd().restartIfRunning(STORE_SERVICE)
+      await runKeeper(unitStartOf, { restartEtcd, log: (sentence) => err(`${sentence}\n`), signal: interruption() })
+    })
+}

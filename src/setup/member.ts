@@ -1,0 +1,156 @@
+// The parts of `join` and `leave` for a host that runs a further member of the store.
+import { existsSync } from 'node:fs'
+import { formatAddress } from '../../dataplane/index.ts'
+import { removeEmptyDirectory } from '../base/directories.ts'
+import { inOneLine } from '../base/errors.ts'
+import { shellCommand } from '../base/shell-command.ts'
+import type { EtcdOptions } from '../config/etcd-options.ts'
+import type { RunOptions } from '../config/options.ts'
+import { KnownMembers } from '../model/state/store-members.ts'
+import type { HostSetup } from './host-setup.ts'
+import { refuseBusyPorts } from './preflight.ts'
+import { setupError } from './record.ts'
+import type { Report } from './report.ts'
+import { STORE_SERVICE } from './services/service.ts'
+import { retrying, withEtcd } from './store/access.ts'
+import {
+  checkMember,
+  installMember,
+  isFurtherMember,
+  type ListedMember,
+  leaveStore,
+  readMemberFolder,
+  removeMemberFiles,
+  unknownMember,
+} from './store/further-member.ts'
+import { hasStore, STORE_DIRECTORY, storePaths, storePorts } from './store/layout.ts'
+import { keyIdOf, memberOptions, readMemberCertificate } from './store/member-login.ts'
+import { readMembers } from './store/members.ts'
+import { promoteMember } from './store/membership.ts'
+import { findEtcd } from './store/prepare.ts'
+import { rootOptions } from './store/provision.ts'
+import { isOwnAddress, nodeEtcd, recordMember, startStoreServices } from './store-services.ts'
+
+/** Starts the member of a host that has one. The store need not answer. */
+export async function resumeMember(setup: HostSetup): Promise<void> {
+  recordMember(setup.record)
+  if (setup.record.has('store') && isFurtherMember(STORE_DIRECTORY)) await startStoreServices(setup, findEtcd())
+}
+
+/** Runs the member of a folder of `add-member` on this host, makes it vote, and removes the folder. */
+export async function becomeMember(setup: HostSetup, folder: string): Promise<void> {
+  const { report } = setup.request
+  const etcd = findEtcd()
+  const isNew = !isFurtherMember(STORE_DIRECTORY)
+  // A repetition finds the folder in its place.
+  const source = isNew || existsSync(folder) ? folder : STORE_DIRECTORY
+  const node = nodeEtcd(setup.options.run)
+  const written = readMemberFolder(source, node)
+  if (existsSync(STORE_DIRECTORY) && (isNew || keyIdIn(source) !== keyIdIn(STORE_DIRECTORY))) {
+    const remedy = isNew ? 'move it away' : 'to replace that member, run flannelette leave first'
+    throw setupError(`${STORE_DIRECTORY} has another member or store`, remedy)
+  }
+  const login = memberOptions(source, node)
+  const member = await checkMember(written, login, etcd)
+  if (isNew) {
+    await refuseNewMember(member, setup.options.run)
+    setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
+    installMember(folder, STORE_DIRECTORY, member)
+    report.changed(`created the member in ${STORE_DIRECTORY}`)
+  } else if (!setup.record.has('store')) {
+    setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
+    setup.record.commit()
+  }
+  await startStoreServices(setup, etcd)
+  if (member.isLearner) await promote(setup, login, member)
+  // From here on the store counts on this member, so no failure may undo it.
+  setup.record.commit()
+  if (source !== STORE_DIRECTORY) {
+    removeMemberFiles(source)
+    for (const directory of [storePaths(source).member, source]) removeEmptyDirectory(directory)
+    report.changed(`removed the copy in ${source}`)
+  }
+  await warnOfTwoMembers(login, report)
+}
+
+function keyIdIn(directory: string): string {
+  return keyIdOf(readMemberCertificate(directory))
+}
+
+async function refuseNewMember(member: ListedMember, { publicIp }: RunOptions): Promise<void> {
+  const { address, hasStarted, port } = member
+  if (!isOwnAddress(address) && (publicIp === undefined || formatAddress(publicIp) !== address)) {
+    const message = `the folder is for the host with the address ${address}, which this host does not have`
+    throw setupError(message, 'copy it to that host, or repeat flannelette add-member with an address of this one')
+  }
+  if (hasStarted) throw unknownMember(member)
+  await refuseBusyPorts(storePorts(port))
+}
+
+async function promote(setup: HostSetup, login: EtcdOptions, { id, address }: ListedMember): Promise<void> {
+  const { report, timeoutMs } = setup.request
+  let state = 'it has not caught up with the store'
+  const attempt = () =>
+    promoteMember(login, id).catch((error: unknown) => {
+      state = inOneLine(error)
+      throw error
+    })
+  try {
+    await setup.awaiting(
+      STORE_SERVICE,
+      (signal) => retrying(timeoutMs, signal, attempt),
+      () => state,
+    )
+  } catch (error) {
+    // The promotion may have happened without an answer. A member that votes must leave before its data go.
+    await leaveStore(STORE_DIRECTORY, login).then(
+      () =>
+        report.note(
+          `to try again, repeat on the first host: ${shellCommand('flannelette', 'add-member', address, 'NEW-FOLDER')}`,
+        ),
+      () => {
+        setup.record.commit()
+        report.warn(
+          'the member stays, because the store does not answer; repeat this command, or run flannelette leave',
+        )
+      },
+    )
+    throw error
+  }
+  report.changed(`made ${address} a voting member of the store`)
+}
+
+async function warnOfTwoMembers(login: EtcdOptions, report: Report): Promise<void> {
+  // The member is in place, so a store that is busy with its new member costs only this hint.
+  const members = await withEtcd(login, readMembers).catch(() => [])
+  if (members.filter(({ isLearner }) => !isLearner).length !== 2) return
+  report.warn('the store has two members, and stops when either is lost; add a third')
+}
+
+/**
+ * Takes the member of this host out of the store, before `leave` deletes its data.
+ * @param node `null` on a host without a node
+ * @throws FlanneletteError `setup-failed` if that fails, unless `isForced`
+ */
+export async function withdrawMember(node: RunOptions | null, isForced: boolean, report: Report): Promise<void> {
+  const isFirst = hasStore(STORE_DIRECTORY)
+  try {
+    if (await leaveStore(STORE_DIRECTORY, loginToLeave(node)))
+      report.changed('removed this host from the members of the store')
+  } catch (error) {
+    // The only member need not run to be deleted.
+    if (isFirst && (node === null || new KnownMembers(node.stateDirectory).read().members.length < 2)) return
+    const message = `this host stays a member of the store: ${(error as Error).message}`
+    if (isForced && isFirst) return report.warn(`${message}; flannelette init --restore on a member removes it`)
+    if (isForced) return report.warn(`${message}; remove it on the first host with flannelette remove-node`)
+    const remedy =
+      'start the other members and upgrade the first host, or add --force, which may cost the store its quorum'
+    throw setupError(message, remedy)
+  }
+}
+
+function loginToLeave(node: RunOptions | null): EtcdOptions {
+  if (hasStore(STORE_DIRECTORY)) return rootOptions(STORE_DIRECTORY)
+  if (node === null) throw new Error('only a host that has joined can reach it')
+  return memberOptions(STORE_DIRECTORY, nodeEtcd(node))
+}

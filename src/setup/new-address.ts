@@ -1,0 +1,25 @@
+// `flannelette join ADDRESS` without a token: tells a host that has joined where its store is now.
+import { formatAddress } from '../../dataplane/index.ts'
+import { FlanneletteError } from '../base/errors.ts'
+import { hostIn } from '../model/state/store-members.ts'
+import type { HostSetup } from './host-setup.ts'
+import { withEtcd } from './store/access.ts'
+import { joinEndpoint } from './store/join.ts'
+import { otherEndpoints } from './store/members.ts'
+
+/** The node's CA verifies the server before the node's password is sent. @throws FlanneletteError `usage`, `store-*` */
+export async function useStoreAt({ options }: HostSetup, address: string): Promise<void> {
+  const endpoint = joinEndpoint(address)
+  const { etcd, ifaceCanReach } = options.run
+  const others = await withEtcd({ ...etcd, endpoints: [endpoint] }, otherEndpoints).catch((cause: unknown) => {
+    if (!(cause instanceof FlanneletteError)) throw cause
+    const remedy = /authentication failed/.test(String(cause.cause))
+      ? 'this host has lost its login; join with a new token'
+      : 'give the address that flannelette token prints on the first host'
+    throw new FlanneletteError(cause.code, cause.message, { remedy, cause })
+  })
+  options.set({ 'etcd-endpoints': [endpoint, ...others].join(',') })
+  // `join` has chosen the interface by the route to the previous address, which may be gone.
+  const leadsToStore = ifaceCanReach !== undefined && etcd.endpoints.map(hostIn).includes(formatAddress(ifaceCanReach))
+  if (leadsToStore && /^[\d.]+$/.test(hostIn(endpoint))) options.set({ 'iface-can-reach': hostIn(endpoint) })
+}

@@ -1,0 +1,123 @@
+// Starts the two services of a host with a member of the store: etcd, and its keeper.
+import { existsSync } from 'node:fs'
+import { isIP } from 'node:net'
+import { networkInterfaces } from 'node:os'
+import { formatAddress } from '../../dataplane/index.ts'
+import { readOwnFile } from '../base/own-file.ts'
+import { mainProgram } from '../base/own-program.ts'
+import type { RunOptions } from '../config/options.ts'
+import { attempt, run } from '../host/command.ts'
+import { selectUnderlay } from '../host/underlay/select.ts'
+import { KnownMembers } from '../model/state/store-members.ts'
+import { putFile } from './files.ts'
+import type { HostSetup } from './host-setup.ts'
+import { NodeOptions, type ReadUnitStart } from './node-options.ts'
+import { exclusively, SetupRecord } from './record.ts'
+import { Foreground } from './services/foreground.ts'
+import { KEEPER_SERVICE, type Service, STORE_SERVICE } from './services/service.ts'
+import { hasSystemd, Systemd } from './services/systemd.ts'
+import { isOwnUnit, keeperUnit, storeUnit, unitPath } from './services/units.ts'
+import { isFurtherMember } from './store/further-member.ts'
+import { type KeeperHost, keepMember } from './store/keeper.ts'
+import { hasStore, STORE_DIRECTORY, storePaths } from './store/layout.ts'
+import { etcdArguments } from './store/member-config.ts'
+
+/** Debian's etcd-server creates this user. */
+const STORE_USER = 'etcd'
+
+/** @param etcd the path of the program */
+export async function startStoreServices(setup: HostSetup, etcd: string): Promise<void> {
+  const { member, config } = storePaths(STORE_DIRECTORY)
+  const user = await storeUser()
+  if (user !== null) await run(['chown', '-R', `${user.uid}:${user.gid}`, member])
+  const service: Service = { name: STORE_SERVICE, argv: etcdArguments(etcd, config), variables: {}, user }
+  await setup.start(service, () => storeUnit(service, member))
+  const { services, request } = setup
+  if (services instanceof Foreground) {
+    const restartEtcd = () => services.restart(STORE_SERVICE)
+    const log = request.report.note
+    services.accompany(STORE_SERVICE, (signal) => runKeeper(request.readUnitStart, { restartEtcd, log, signal }))
+  } else {
+    await setup.start(keeperService(), () => keeperUnit(keeperService()))
+  }
+}
+
+function keeperService(): Service {
+  return { name: KEEPER_SERVICE, argv: [process.execPath, mainProgram(), 'keep-store'], variables: {}, user: null }
+}
+
+async function storeUser(): Promise<Service['user']> {
+  const { exitCode, stdout } = await attempt(['getent', 'passwd', STORE_USER])
+  const [, , uid, gid] = stdout.split(':')
+  return exitCode === 0 ? { name: STORE_USER, uid: Number(uid), gid: Number(gid) } : null
+}
+
+/** Keeps the member of this host until the signal. */
+export function runKeeper(
+  readUnitStart: ReadUnitStart,
+  parts: Pick<KeeperHost, 'restartEtcd' | 'log' | 'signal'>,
+): Promise<void> {
+  const options = (): RunOptions => new NodeOptions(readUnitStart).run
+  return keepMember({
+    ...parts,
+    directory: STORE_DIRECTORY,
+    exclusively,
+    wantedAddress: (present) => wantedAddress(present, options),
+    nodeEtcd: () => nodeEtcd(options()),
+  })
+}
+
+/** Returns the options of the node's client, with the endpoints of all members that it knows. */
+export function nodeEtcd({ etcd, stateDirectory }: RunOptions): RunOptions['etcd'] {
+  return { ...etcd, endpoints: new KnownMembers(stateDirectory).endpoints(etcd.endpoints) }
+}
+
+/** Returns whether an interface with a carrier has the address. A name is the operator's to keep right. */
+export function isOwnAddress(address: string): boolean {
+  if (isIP(address) === 0) return true
+  return Object.values(networkInterfaces()).some((entries) => entries?.some((entry) => entry.address === address))
+}
+
+/** A member keeps its address while the host has it, and else takes that of the node. */
+async function wantedAddress(present: string, readOptions: () => RunOptions): Promise<string> {
+  if (isOwnAddress(present)) return present
+  const options = readOptions()
+  if (options.publicIp !== undefined) return formatAddress(options.publicIp)
+  const families = isIP(present) === 4 ? 'ipv4' : 'ipv6'
+  const underlay = await selectUnderlay(options, { families, podPrefixes: [], previous: [] })
+  return formatAddress(underlay.addresses[0])
+}
+
+/** Records a further member that was set up by hand, as version 0.3.0 required, so that `leave` ends it. */
+export function recordMember(record: SetupRecord): void {
+  if (!isFurtherMember(STORE_DIRECTORY) || record.has('store')) return
+  const unit = unitPath(STORE_SERVICE)
+  if (!existsSync(unit)) return
+  record.add({ kind: 'store', target: STORE_DIRECTORY })
+  if (isOwnUnit(readOwnFile(unit))) record.add({ kind: 'file', target: unit, previous: null })
+  record.add({ kind: 'enabled', target: STORE_SERVICE })
+  record.add({ kind: 'started', target: STORE_SERVICE })
+  record.commit()
+}
+
+/** For the package: runs the installed version's keeper on a host with a member, also if an earlier version has set it up. */
+export function upgradeKeeper(): Promise<void> {
+  return exclusively(async () => {
+    const record = SetupRecord.read()
+    if (record?.kind.manager !== 'systemd' || !hasSystemd()) return
+    if (!(record.kind.role === 'first' ? hasStore(STORE_DIRECTORY) : isFurtherMember(STORE_DIRECTORY))) return
+    recordMember(record)
+    const systemd = new Systemd()
+    if (!(await systemd.knows(KEEPER_SERVICE))) {
+      putFile(record, unitPath(KEEPER_SERVICE), keeperUnit(keeperService()))
+      record.add({ kind: 'enabled', target: KEEPER_SERVICE })
+      record.add({ kind: 'started', target: KEEPER_SERVICE })
+      record.commit()
+      await systemd.reload()
+      await systemd.enable(KEEPER_SERVICE)
+    }
+    if (!(await systemd.isEnabled(KEEPER_SERVICE))) return
+    await systemd.stop(KEEPER_SERVICE)
+    await systemd.start({ name: KEEPER_SERVICE })
+  })
+}

@@ -1,0 +1,121 @@
+// The steps by which the folder of `add-member` becomes a voting member, and by which a member leaves the store.
+import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
+import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { readTlsMaterial } from '../../daemon/store/etcd/credentials.ts'
+import { certificatesIn } from '../../daemon/store/tls-trust.ts'
+import { setupError } from '../record.ts'
+import { withEtcd } from './access.ts'
+import { readEtcdVersion, refuseOtherVersion } from './etcd-version.ts'
+import { hasStore, httpsUrl, storePaths, writePrivateFile } from './layout.ts'
+import { type Member, memberConfig, peerUrl, readMemberConfig } from './member-config.ts'
+import { keyIdOf, memberOptions, readMemberCertificate } from './member-login.ts'
+import { hexId, publishMembers } from './members.ts'
+import { removeMember } from './membership.ts'
+
+const COPIED_FILES = ['memberCa', 'memberKey', 'memberChain', 'clientCertificate'] as const
+
+/** Returns whether the directory has a member without the secrets of the first host. */
+export function isFurtherMember(directory: string): boolean {
+  return existsSync(storePaths(directory).config) && !hasStore(directory)
+}
+
+/** @throws FlanneletteError `usage` unless `add-member` of the node's network has written the folder */
+export function readMemberFolder(folder: string, node: EtcdOptions): Member {
+  const paths = storePaths(folder)
+  if (!isFurtherMember(folder) || !COPIED_FILES.every((name) => existsSync(paths[name]))) {
+    const remedy = 'copy the whole folder that flannelette add-member has written on the first host'
+    throw usageError(`${folder} is not the folder of a member`, remedy)
+  }
+  const [ca] = certificatesIn(readOwnFile(paths.memberCa, 'certificate'))
+  if (ca !== undefined && certificatesIn(readTlsMaterial(node).ca ?? '').includes(ca)) return readMemberConfig(folder)
+  throw usageError(`${folder} belongs to another network`, 'run flannelette add-member on the first host of this one')
+}
+
+export interface ListedMember extends Member {
+  readonly id: string
+  readonly isLearner: boolean
+  /** A member that has started once cannot start again without its data. */
+  readonly hasStarted: boolean
+}
+
+/**
+ * Finds the member of a folder in the store, and checks that this host's etcd can run it. Changes nothing.
+ * @throws FlanneletteError `setup-failed`, `store-unreadable`
+ */
+export async function checkMember(member: Member, login: EtcdOptions, etcd: string): Promise<ListedMember> {
+  const { members } = await withEtcd(login, ({ cluster }) => cluster.memberList({})).catch((error: unknown) => {
+    throw isRefusal(error) ? unknownMember(member) : error
+  })
+  const own = members.find(({ peerURLs }) => peerURLs.includes(peerUrl(member)))
+  if (own === undefined) throw unknownMember(member)
+  const others = members.filter((other) => other !== own)
+  const statuses = await Promise.allSettled(
+    others.map(({ clientURLs }) => withEtcd({ ...login, endpoints: clientURLs }, (at) => at.maintenance.status())),
+  )
+  const versions = statuses.flatMap((status) => (status.status === 'fulfilled' ? [status.value.version] : []))
+  refuseOtherVersion(await readEtcdVersion(etcd), versions)
+  return {
+    ...member,
+    // The members may have changed since `add-member`, and etcd refuses to start with another list.
+    others: others.map(({ name, peerURLs }) => `${name}=${peerURLs[0]}`),
+    id: hexId(own.ID),
+    isLearner: own.isLearner,
+    hasStarted: own.name !== '',
+  }
+}
+
+export function unknownMember({ address }: Member): FlanneletteError {
+  const again = shellCommand('flannelette', 'add-member', address, 'NEW-FOLDER')
+  return setupError('the store does not accept this folder any more', `write a new one on the first host: ${again}`)
+}
+
+/** Creates `directory`, which appears whole or not at all. */
+export function installMember(folder: string, directory: string, member: Member): void {
+  const work = `${directory}.installing`
+  rmSync(work, { recursive: true, force: true })
+  mkdirSync(work, { mode: 0o711 })
+  mkdirSync(storePaths(work).member, { mode: 0o700 })
+  for (const name of COPIED_FILES) {
+    writePrivateFile(storePaths(work)[name], readOwnFile(storePaths(folder)[name], 'certificate'))
+  }
+  writePrivateFile(storePaths(work).config, memberConfig({ ...member, directory }))
+  renameSync(work, directory)
+}
+
+/** Removes the files that `add-member` has written. Anything else in the folder stays. */
+export function removeMemberFiles(folder: string): void {
+  for (const name of [...COPIED_FILES, 'config'] as const) rmSync(storePaths(folder)[name], { force: true })
+}
+
+/**
+ * Takes the member in `directory` out of the store. Resolves with false if it is not in it, or is the only one.
+ * @param login that of the member, or of root
+ * @throws FlanneletteError `store-unreadable`, `store-refused`
+ */
+export async function leaveStore(directory: string, login: EtcdOptions): Promise<boolean> {
+  const keyId = keyIdOf(readMemberCertificate(directory))
+  const members = await withEtcd(login, publishMembers).catch(async (error: unknown) => {
+    if (isRefusal(error) && !(await isInService(directory, login))) return []
+    throw error
+  })
+  const own = members.find((member) => member.keyId === keyId)
+  if (own === undefined || members.every((member) => member === own || member.isLearner)) return false
+  await removeMember(login, own.id).catch((error: unknown) => {
+    // The first host deletes the user of a member as soon as that is removed.
+    if (!isRefusal(error)) throw error
+  })
+  return true
+}
+
+/** A removed member has lost its user, and its etcd has ended. One of version 0.3.0 may not have a user yet, and runs. */
+function isInService(directory: string, login: EtcdOptions): Promise<boolean> {
+  const endpoints = [httpsUrl('127.0.0.1', readMemberConfig(directory).port)]
+  return withEtcd({ ...memberOptions(directory, login), endpoints }, async () => true).catch(isRefusal)
+}
+
+function isRefusal(error: unknown): boolean {
+  return error instanceof FlanneletteError && /authentication failed/.test(String(error.cause))
+}

@@ -1,0 +1,73 @@
+// Changes of etcd's list of members. Each takes a login with the role `root`, and can be repeated.
+import type { Etcd3, IMember } from 'etcd3'
+import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { retrying, withEtcd } from './access.ts'
+import { decimalId, hexId, publishMembers, readMembers } from './members.ts'
+
+/** etcd refuses a change of its members until all have been connected for 5 s, and an election may come on top. */
+export const SETTLE_MS = 20_000
+
+/** Makes a learner vote. @throws FlanneletteError `store-unreadable`, which is retryable, until it has caught up */
+export async function promoteMember(login: EtcdOptions, id: string): Promise<void> {
+  const voters = (await withEtcd(login, readMembers)).filter(({ isLearner }) => !isLearner)
+  const endpoints = [...new Set([...voters.map(({ url }) => url), ...login.endpoints])]
+  await withEtcd({ ...login, endpoints }, async (etcd) => {
+    // Before etcd 3.5.28 a follower passes the call on without the login. After this error the next endpoint is tried.
+    if (!(await isLeader(etcd))) throw new Error('it is not the leader')
+    const member = await listedMember(etcd, id)
+    if (member?.isLearner) await etcd.cluster.memberPromote({ ID: member.ID })
+    await publishMembers(etcd)
+  })
+}
+
+/** Removes a member with its key and its user. The member may be that of this host. */
+export async function removeMember(login: EtcdOptions, id: string): Promise<void> {
+  const members = await withEtcd(login, publishMembers)
+  const leaving = members.find((member) => member.id === id)
+  if (leaving === undefined) return
+  const staying = members.filter((member) => member !== leaving && !member.isLearner)
+  await withEtcd({ ...login, endpoints: [leaving.url] }, async (etcd) => {
+    if (staying[0] === undefined || !(await isLeader(etcd))) return
+    await etcd.maintenance.moveLeader({ targetID: decimalId(staying[0].id) })
+  }).catch(() => {
+    // A member that is lost has no leadership to hand over. If a leader is removed, the others elect a new one.
+  })
+  const others = { ...login, endpoints: staying.map(({ url }) => url) }
+  await retrying(SETTLE_MS, undefined, () =>
+    withEtcd(others, async (etcd) => {
+      const member = await listedMember(etcd, id)
+      if (member !== undefined) await etcd.cluster.memberRemove({ ID: member.ID })
+      await publishMembers(etcd)
+    }),
+  )
+}
+
+/** etcd takes a member's URL for its peers from the configuration only once, and the host may have moved since. */
+export async function updatePeerUrl(etcd: Etcd3, id: string, url: string): Promise<void> {
+  const member = await listedMember(etcd, id)
+  if (member === undefined || member.peerURLs.includes(url)) return
+  await etcd.cluster.memberUpdate({ ID: member.ID, peerURLs: [url] })
+}
+
+export async function listedMember({ cluster }: Etcd3, id: string): Promise<IMember | undefined> {
+  return (await cluster.memberList({})).members.find(({ ID }) => hexId(ID) === id)
+}
+
+/** Returns the ID of the member that answers. */
+export async function answeringId({ cluster }: Etcd3): Promise<string> {
+  return hexId((await cluster.memberList({})).header.member_id)
+}
+
+/** Resolves with whether a member with a quorum accepts the login at one of the endpoints. */
+export function answers(login: EtcdOptions, endpoints: readonly string[]): Promise<boolean> {
+  if (endpoints.length === 0) return Promise.resolve(false)
+  return withEtcd({ ...login, endpoints }, readMembers).then(
+    () => true,
+    () => false,
+  )
+}
+
+async function isLeader({ maintenance }: Etcd3): Promise<boolean> {
+  const { header, leader } = await maintenance.status()
+  return leader === header.member_id
+}

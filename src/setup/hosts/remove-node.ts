@@ -12,7 +12,8 @@ import type { Report } from '../report.ts'
 import { withCalls, withEtcd } from '../store/access.ts'
 import { deleteAccount } from '../store/accounts.ts'
 import { type Invitation, invitationKeys } from '../store/invitations.ts'
-import { decimalId, publishMembers, readMembers } from '../store/members.ts'
+import { readMembers } from '../store/members.ts'
+import { removeMember } from '../store/membership.ts'
 import {
   findNode,
   isOwnNode,
@@ -102,13 +103,6 @@ async function findMember(node: ListedNode, nodes: readonly ListedNode[], networ
   if (member.isFirst) throw setupError(`${nodeInWords(node)} is the first host`, 'run flannelette leave there')
   if (network.directory === null) throw setupError(`${nodeInWords(node)} is a member of the store`, ON_FIRST_HOST)
   return member
-}
-
-async function removeMember(root: EtcdOptions, id: string): Promise<void> {
-  await asRoot(root, async (etcd) => {
-    await etcd.cluster.memberRemove({ ID: decimalId(id) })
-    await publishMembers(etcd)
-  })
 }
 
 function question(node: ListedNode, isMember: boolean): string {

@@ -39,6 +39,7 @@ export const INPUT_LIMITS = {
   cniInput: ofBytes('the input of the CNI plugin', 4 * MIB, 'check the network configuration of the container runtime'),
   cniData: ofBytes('a file of the CNI data directory', 4 * MIB, 'remove the file'),
   stateFile: ofBytes('a state file', 64 * MIB, 'remove the file if no other program needs it'),
+  backup: ofBytes('a backup of the store, unpacked', 256 * MIB, 'shrink the store with etcdctl defrag'),
   traceLine: ofBytes('a line of a trace file', 4 * MIB),
   pastedText: ofBytes('input that is neither pcap nor pcapng', MIB, 'convert it with editcap or text2pcap'),
   benchResult: ofBytes('a bench result', 4 * MIB),

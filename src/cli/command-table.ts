@@ -22,6 +22,7 @@ const TO_RUN: Commands = {
   'remove-node': async (output, exit) => (await import('./hosts/remove-node.ts')).removeNodeCommand(output, exit),
   'add-member': async (output) => (await import('./add-member.ts')).addMemberCommand(output),
   network: async (output) => (await import('./network/network.ts')).networkCommand(output),
+  backup: async (output) => (await import('./backup.ts')).backupCommand(output),
   run: async (_, exit) =>
     (await import('./run.ts')).runCommand(runNode, exit).version(packageVersion(), '--version', 'print the version'),
   config: async (output, exit) => (await import('./config.ts')).configCommand(output.out, exit),

@@ -58,7 +58,7 @@ export interface SetupKind {
 }
 
 export class SetupRecord {
-  readonly kind: SetupKind
+  #kind: SetupKind
   readonly #path: string
   #changes: HostChange[]
   /** The number of changes that earlier commands have made. */
@@ -66,7 +66,7 @@ export class SetupRecord {
 
   /** Writes nothing before the first change. */
   constructor(kind: SetupKind, path = SETUP_RECORD_FILE, changes: readonly HostChange[] = []) {
-    this.kind = kind
+    this.#kind = kind
     this.#path = path
     this.#changes = [...changes]
     this.#earlier = changes.length
@@ -89,6 +89,10 @@ export class SetupRecord {
     return new SetupRecord({ role: knownRole, manager: knownManager }, path, changes)
   }
 
+  get kind(): SetupKind {
+    return this.#kind
+  }
+
   /** True if the running command has added a change. */
   get hasNewChanges(): boolean {
     return this.#changes.length > this.#earlier
@@ -101,6 +105,12 @@ export class SetupRecord {
   /** Call it before the change is made. */
   add(change: HostChange): void {
     this.#store([...this.#changes, change])
+  }
+
+  /** No failure undoes this. A daemon that runs keeps the previous role until its next start. */
+  changeRole(role: SetupRole): void {
+    this.#kind = { ...this.#kind, role }
+    this.#store(this.#changes)
   }
 
   /** Ends a command that has succeeded. Of several changes of one target the first has the state to restore. */

@@ -8,11 +8,13 @@ import { paragraph } from '../../base/wrap.ts'
 import { FlagValues } from '../../config/flag-values.ts'
 import { type FirstNode, initWithEtcd, initWithOwnStore } from '../../setup/init.ts'
 import { ETCD_FLAGS, type NodeFlags } from '../../setup/node-options.ts'
+import { restoreFirstHost } from '../../setup/restore-first.ts'
 import { DEFAULT_STORE_PORT } from '../../setup/store/layout.ts'
 import { wholeNumber } from '../option-values.ts'
 import { addRunFlags, givenFlags } from '../run.ts'
 import { CliCommand } from '../usage/command.ts'
 import type { Writers } from '../usage/result.ts'
+import { ask } from './leave.ts'
 import { addNewNodeFlags, finishSetup, type NewNodeFlags, setupRequestOf } from './new-node.ts'
 
 interface Flags extends NewNodeFlags {
@@ -20,11 +22,15 @@ interface Flags extends NewNodeFlags {
   readonly ipv6Network?: string
   readonly backend?: string
   readonly storePort?: number
+  readonly restore?: string
+  readonly yes?: boolean
   readonly inviteOnly?: boolean
 }
 
 /** The backends that need no further keys in the network config. */
 const BACKENDS = ['vxlan', 'wireguard', 'host-gw', 'udp', 'ipip']
+
+const SETTINGS_OF_A_BACKUP = ['network', 'ipv6Network', 'backend', 'storePort', 'inviteOnly', 'etcdEndpoints']
 
 /** etcd runs without capabilities, and uses the next port too. */
 const STORE_PORTS = { min: 1024, max: 65_534 }
@@ -34,8 +40,8 @@ export function initCommand(writers: Writers): CliCommand {
     .description('make this host the first node of a new network, and print the command for the other hosts')
     .note('It needs the program etcd (apt-get install etcd-server), unless --etcd-endpoints names an existing cluster.')
     .example('flannelette init', 'start a network with an etcd on this host')
-    .example('flannelette init --backend wireguard --iface eth1', 'encrypt the traffic between the hosts')
     .example('flannelette init --etcd-endpoints http://192.0.2.10:2379', 'use your etcd; the same on every host')
+    .example('flannelette init --restore network.backup', 'take the place of a first host that is lost')
     .option('--network <cidr>', 'IPv4 pod network (default: a /16 that overlaps nothing on this host)', parseNetwork)
     .option('--ipv6-network <cidr>', 'IPv6 pod network, beside that of IPv4 (default: no IPv6)', parseIpv6Network)
     .addOption(new Option('--backend <type>', 'backend, by default vxlan; wireguard encrypts').choices(BACKENDS))
@@ -45,6 +51,13 @@ export function initCommand(writers: Writers): CliCommand {
       parsePort,
     )
     .option('--invite-only', 'make no shared token: each host needs a token of `flannelette invite`')
+    .addOption(
+      new Option(
+        '--restore <file>',
+        'become the first host of the network in this file of `flannelette backup`',
+      ).conflicts(SETTINGS_OF_A_BACKUP),
+    )
+    .option('-y, --yes', 'with --restore: do not ask before members are removed')
   addRunFlags(addNewNodeFlags(command, 'that of the default route'), ETCD_FLAGS)
   // The default of `run` would read as if `init` used an etcd on port 2379.
   command.options.find(({ long }) => long === '--etcd-endpoints')?.default(undefined)
@@ -61,6 +74,8 @@ export function initCommand(writers: Writers): CliCommand {
       storePort,
       isInviteOnly: flags.inviteOnly === true,
     }
+    const agrees = async (question: string) => flags.yes === true || ask('init --restore', question)
+    if (flags.restore !== undefined) await restoreFirstHost(request, flags.restore, agrees)
     const node = await (etcd === null ? initWithOwnStore(request) : initWithEtcd(request, etcd))
     const line = node.join === null ? initLine(etcd ?? {}) : joinLine(node.join)
     const data = { join: { ...node.join, command: line } }

@@ -1,0 +1,111 @@
+// The life of a store with real commands, etcds and daemons, on hosts without systemd.
+import { expect, onTestFinished, test } from 'vitest'
+import { STORE_DIRECTORY } from '../../../src/setup/store/layout.ts'
+import { ip, ownNamespace } from '../../support/host/own-namespace.ts'
+import { PrivateHost } from '../../support/host/private-host.ts'
+import { expectPing, joinLineIn, OPTIONS_FILE, statusOf } from '../../support/host/setup-steps.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+
+const PATIENCE = { timeout: 120_000, interval: 1000 }
+const ETCDCTL = `. ${STORE_DIRECTORY}/etcdctl.env && etcdctl --command-timeout 20s --dial-timeout 20s`
+
+/** Hosts with 192.0.2.1 and the following addresses, on one bridge. */
+async function hostsOnBridge(count: number): Promise<PrivateHost[]> {
+  const bridge = ownNamespace()
+  ip('-n', bridge, 'link', 'add', 'lan', 'up', 'type', 'bridge')
+  const hosts: PrivateHost[] = []
+  for (let last = 1; last <= count; last++) {
+    const namespace = ownNamespace()
+    const peer = ['peer', 'name', 'eth0', 'netns', namespace]
+    ip('-n', bridge, 'link', 'add', `port${last}`, 'up', 'master', 'lan', 'type', 'veth', ...peer)
+    ip('-n', namespace, 'address', 'add', `192.0.2.${last}/24`, 'dev', 'eth0')
+    for (const name of ['lo', 'eth0']) ip('-n', namespace, 'link', 'set', name, 'up')
+    await expect.poll(() => ip('-n', namespace, 'link', 'show', 'eth0')).toContain('state UP')
+    hosts.push(await PrivateHost.inNamespace(namespace))
+  }
+  return hosts
+}
+
+async function move(host: PrivateHost, address: string): Promise<void> {
+  await host.sh(`ip -4 address flush dev eth0; ip address add ${address}/24 dev eth0`)
+}
+
+/** Resolves with the addresses in each member's name and URLs, and whether it is a learner. */
+async function membersAt(first: PrivateHost): Promise<string[]> {
+  const list = await first.sh(`${ETCDCTL} member list 2>&1 || true`)
+  const lines = list.trim().split('\n')
+  return lines.map((line) => [...new Set(line.match(/192\.0\.2\.\d+|true$/g))].join(' ')).sort()
+}
+
+async function knownTo(host: PrivateHost): Promise<string[]> {
+  return JSON.parse(await host.sh('cat /var/lib/flannelette/store-members.json || echo {}')).Members ?? []
+}
+
+const urls = (...lasts: number[]): string[] => lasts.map((last) => `https://192.0.2.${last}:2479`)
+
+async function expectSuccess(host: PrivateHost, line: string): Promise<string> {
+  const { exitCode, stdout, stderr } = await host.command(line)
+  expect(exitCode, stderr).toBe(0)
+  return stdout + stderr
+}
+
+test('a store follows its hosts, grows to three members, outlives the first, and shrinks', {
+  timeout: 560_000,
+}, async () => {
+  const [first, second, third] = (await hostsOnBridge(3)) as [PrivateHost, PrivateHost, PrivateHost]
+  const files = temporaryDirectory()
+  const init = await first.startNode('init')
+  const logs = [init]
+  onTestFinished(({ task }) => {
+    if (task.result?.state === 'fail') for (const { output } of logs) console.error(output.stderr.slice(-2500))
+  })
+  const line = joinLineIn(init.output.stdout)
+  const beforeJoin = await third.state()
+  logs.push(await second.startNode(line))
+  const { subnet } = (await statusOf(second)).lease
+
+  await move(first, '192.0.2.11')
+  await expect.poll(() => membersAt(first), PATIENCE).toEqual(['192.0.2.11'])
+  expect(await expectSuccess(first, 'token')).toContain('join 192.0.2.11 --token')
+  expect((await third.command('join 192.0.2.11')).stderr).toContain('no token is given')
+  await expectSuccess(second, 'join 192.0.2.11')
+  expect(await second.sh(`cat ${OPTIONS_FILE}`)).not.toMatch(/192\.0\.2\.1\b/)
+  await expect.poll(async () => (await statusOf(second)).peers[0]?.publicIp, PATIENCE).toBe('192.0.2.11')
+  await expectPing(second, first)
+
+  await expectSuccess(first, `add-member 192.0.2.2 ${files}/second`)
+  const secondMember = await second.startNode(`join --member ${files}/second`)
+  logs.push(secondMember)
+  expect(secondMember.output.stderr).toMatch(/voting member.*has two members/s)
+  await expectSuccess(first, `add-member 192.0.2.3 ${files}/third`)
+  expect((await second.command(`join --member ${files}/third`)).stderr).toContain('has another member')
+  logs.push(await third.startNode(`${line.replace('192.0.2.1', '192.0.2.11')} --member ${files}/third`))
+  expect(await first.sh(`ls ${files}`)).toBe('')
+  expect(await membersAt(first)).toEqual(['192.0.2.11', '192.0.2.2', '192.0.2.3'])
+
+  await move(first, '192.0.2.21')
+  await expect.poll(() => membersAt(first), PATIENCE).toEqual(['192.0.2.2', '192.0.2.21', '192.0.2.3'])
+  await move(third, '192.0.2.23')
+  await expect.poll(() => membersAt(first), PATIENCE).toEqual(['192.0.2.2', '192.0.2.21', '192.0.2.23'])
+  await expect.poll(() => knownTo(second), PATIENCE).toEqual(urls(21, 23, 2))
+
+  const backup = `${files}/network.backup`
+  await expectSuccess(first, `backup ${backup}`)
+  await expectSuccess(first, 'token --replace')
+  expect((await second.command(`init --restore ${backup} --yes`)).stderr).toContain('the first host still answers')
+  await init.interrupt()
+  expect((await second.command(`init --restore ${backup}`)).stderr).toContain('no terminal; use --yes')
+  const taken = await expectSuccess(second, `init --restore ${backup} --yes`)
+  expect(taken).toMatch(/removed the member 192\.0\.2\.21.*replaced the token.*join 192\.0\.2\.2 --token/s)
+  expect(taken).not.toContain(line.split(' ').at(-1))
+  expect(await membersAt(second)).toEqual(['192.0.2.2', '192.0.2.23'])
+  expect((await statusOf(second)).lease.subnet).toBe(subnet)
+  await expectPing(third, second)
+
+  expect(await expectSuccess(third, 'leave --yes')).toMatch(/removed this host from the members.*released the lease/s)
+  await logs.at(-1)!.ended
+  await move(third, '192.0.2.3')
+  expect(await third.state()).toBe(beforeJoin)
+  expect(await membersAt(second)).toEqual(['192.0.2.2'])
+  expect(await second.sh(`${ETCDCTL} user list`)).not.toContain('member-')
+})

@@ -2,6 +2,7 @@
 
 import { dirname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { isDirectory } from '../base/directories.ts'
 import { FlanneletteError, inOneLine, usageError } from '../base/errors.ts'
 import { silentLog } from '../base/log.ts'
 import { mainProgram } from '../base/own-program.ts'
@@ -12,6 +13,7 @@ import { parseNetworkConfig } from '../config/network-config.ts'
 import { REGISTRY_DIRECTORY } from '../model/instances/registry.ts'
 import { findStatus } from '../model/instances/status-source.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
+import { KnownMembers } from '../model/state/store-members.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { isForwarding, statusLine } from '../model/status/status-line.ts'
 import { putFile, recordDirectories, SECRET_MODE } from './files.ts'
@@ -144,8 +146,8 @@ export class HostSetup {
 
   /** Makes the store of `init` that of the node. */
   useStore({ endpoints, caPem, certPem, keyPem, username, password }: NodeAccess): void {
+    this.useEndpoints(endpoints)
     this.options.set({
-      'etcd-endpoints': endpoints.join(','),
       'etcd-cafile': CA_FILE,
       'etcd-certfile': CERTIFICATE_FILE,
       'etcd-keyfile': KEY_FILE,
@@ -155,6 +157,15 @@ export class HostSetup {
     this.putFile(CA_FILE, caPem)
     this.putFile(CERTIFICATE_FILE, certPem)
     this.putFile(KEY_FILE, keyPem, SECRET_MODE)
+  }
+
+  /** Gives the node verified endpoints of its store. It keeps its state, which names the previous ones. */
+  useEndpoints(endpoints: readonly string[]): void {
+    if (this.isRepeated) {
+      const { etcd, stateDirectory } = this.options.run
+      if (isDirectory(stateDirectory)) new KnownMembers(stateDirectory).replaceEndpoints(etcd.endpoints, endpoints)
+    }
+    this.options.set({ 'etcd-endpoints': endpoints.join(',') })
   }
 
   /** Starts a service unless it runs. With systemd it also starts at each boot; `unit` is called if systemd has none. */

@@ -8,7 +8,8 @@ import { joinEndpoint } from './store/join.ts'
 import { otherEndpoints } from './store/members.ts'
 
 /** The node's CA verifies the server before the node's password is sent. @throws FlanneletteError `usage`, `store-*` */
-export async function useStoreAt({ options }: HostSetup, address: string): Promise<void> {
+export async function useStoreAt(setup: HostSetup, address: string): Promise<void> {
+  const { options } = setup
   const endpoint = joinEndpoint(address)
   const { etcd, ifaceCanReach } = options.run
   const others = await withEtcd({ ...etcd, endpoints: [endpoint] }, otherEndpoints).catch((cause: unknown) => {
@@ -18,7 +19,7 @@ export async function useStoreAt({ options }: HostSetup, address: string): Promi
       : 'give the address that flannelette token prints on the first host'
     throw new FlanneletteError(cause.code, cause.message, { remedy, cause })
   })
-  options.set({ 'etcd-endpoints': [endpoint, ...others].join(',') })
+  setup.useEndpoints([endpoint, ...others])
   // `join` has chosen the interface by the route to the previous address, which may be gone.
   const leadsToStore = ifaceCanReach !== undefined && etcd.endpoints.map(hostIn).includes(formatAddress(ifaceCanReach))
   if (leadsToStore && /^[\d.]+$/.test(hostIn(endpoint))) options.set({ 'iface-can-reach': hostIn(endpoint) })

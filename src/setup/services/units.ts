@@ -40,6 +40,8 @@ User=${user?.name ?? 'root'}
 ExecStart=${argv.map(unitWord).join(' ')}
 Restart=on-failure
 RestartSec=2
+# etcd 3.4 may not end after its removal from the store. A kill loses no write that etcd has confirmed.
+TimeoutStopSec=15
 LimitNOFILE=65536
 UMask=0077
 

@@ -13,9 +13,11 @@ function hasSystemd(): boolean {
   return existsSync('/run/systemd/system')
 }
 
-/** Resolves with whether systemd runs the daemon, and so can run the unit after it. */
+/** Resolves with whether systemd runs the daemon, now or at the next boot, and so can run the unit after it. */
 export async function isDaemonService(): Promise<boolean> {
-  return hasSystemd() && (await attempt(['systemctl', 'is-active', '--quiet', 'flannelette.service'])).exitCode === 0
+  if (!hasSystemd()) return false
+  if ((await attempt(['systemctl', 'is-active', '--quiet', 'flannelette.service'])).exitCode === 0) return true
+  return (await attempt(['systemctl', 'is-enabled', 'flannelette.service'])).stdout.trim() === 'enabled'
 }
 
 /** Resolves with the changes. @throws FlanneletteError `host-command`; Error of the file system */

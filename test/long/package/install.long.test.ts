@@ -36,9 +36,9 @@ const release = mkdtempSync(join(tmpdir(), 'flannelette-release-'))
 
 const obstacle = () => packageObstacle(CLEAN_ROOT)
 
-beforeAll(() => {
+beforeAll(async () => {
   if (obstacle() !== null) return
-  packInto(release)
+  await packInto(release)
   execFileSync('bash', ['-ec', `sha256sum -c SHA256SUMS ${MAKE_NEWER}`], { cwd: release })
 }, 900_000)
 

@@ -1,10 +1,9 @@
 // The life of a network by the commands of docs/running-a-network.md, on Debian with systemd and Podman. After every step
 // the container of each host has its first address, and answers those of all others. Members of a store need one version of
 // etcd, so three hosts have one Debian, and the invited host has the other.
-import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { LAST_RELEASE, requireBuild } from '../../support/compat/releases.ts'
 import { TaskPage } from '../../support/docs/task-page.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
@@ -24,14 +23,8 @@ interface ListedNode {
   readonly isMember: boolean
 }
 
-const packages = mkdtempSync(join(tmpdir(), 'flannelette-test-'))
-afterAll(() => rmSync(packages, { recursive: true }))
-const packed = new Map<string, Promise<string>>()
-
-/** Packs each build once for all tests. */
 async function providePackage(build: string, target: string): Promise<void> {
-  if (!packed.has(build)) packed.set(build, packDeb(build, join(packages, String(packed.size))))
-  copyFileSync(await packed.get(build)!, target)
+  copyFileSync(await packDeb(build), target)
 }
 
 async function nodesSeenBy(host: NetworkHost): Promise<ListedNode[]> {
@@ -44,10 +37,7 @@ async function warningsOf(host: NetworkHost): Promise<string> {
 }
 
 async function expectReady(hosts: readonly NetworkHost[]): Promise<void> {
-  for (const host of hosts) {
-    const stateOf = async () => (await host.status()).status.state
-    await expect.poll(stateOf, { ...UNTIL, message: host.name }).toBe('ready')
-  }
+  for (const host of hosts) await host.run('flannelette status --wait --for healthy --timeout 2m')
 }
 
 /** Puts the command that was printed in place of the page's example. */
@@ -91,12 +81,16 @@ class Life {
     const commands = (number: number) => this.#page.commands('Start a network', number)
     await this.#onAll((host) => host.run(install))
     const printed = await this.#first.run(commands(2))
-    await Promise.all([this.#second, this.#third].map((host) => host.run(withJoinLine(commands(3), printed))))
+    const joinLine = withJoinLine(commands(3), printed)
+    await this.#resolveFirstHost()
+    await Promise.all([this.#second.run(joinLine), this.#third.run(joinLine.replace(this.#first.address, 'host1'))])
     await this.#onAll(async (host) => host.startWeb(await host.run(commands(4))))
   }
 
   async upgrade(): Promise<void> {
     await this.#onAll((host) => host.run(INSTALL_HEAD))
+    const settings = () => this.#first.run('grep ^client-transport /var/lib/flannelette-etcd/member/etcd.yaml')
+    await expect.poll(settings, UNTIL).toContain('"client-cert-auth":false')
     await expectReady(this.#nodes)
   }
 
@@ -112,7 +106,9 @@ class Life {
     await expect.poll(() => this.#second.run('nft list ruleset'), UNTIL).toContain('chain keep-source')
     // The command repairs them too, and says so. It runs while no daemon can be faster.
     const repair = 'systemctl stop flannelette; nft flush ruleset; flannelette podman-network 2>&1'
-    expect(await this.#second.run(repair)).toContain('table ip podman-flannelette is missing')
+    const printed = await this.#second.run(repair)
+    expect(printed).toContain('table ip podman-flannelette is missing')
+    expect(printed).not.toContain('after each boot')
     await this.#second.run('systemctl start flannelette; podman network reload --all')
   }
 
@@ -121,29 +117,33 @@ class Life {
     await this.#second.run(this.#page.commands('When a node gets a new address', 1))
   }
 
-  /** The first host gets the address that the second one has had. */
+  /** The first host gets the address that the second one has had. The third one has joined by name, and follows. */
   async moveFirstHost(): Promise<void> {
     await this.#first.reboot('192.0.2.20')
+    await this.#resolveFirstHost()
     await expectReady([this.#first])
     await expect.poll(() => this.#first.run('flannelette token'), UNTIL).toContain('join 192.0.2.20')
-    for (const host of [this.#second, this.#third]) {
-      await expect.poll(() => warningsOf(host), UNTIL).toContain('flannelette join ADDRESS')
-      await host.run(this.#page.commands('When the first host gets a new address', 1))
-    }
+    await expect.poll(() => warningsOf(this.#second), UNTIL).toContain('flannelette join ADDRESS')
+    await this.#second.run(this.#page.commands('When the first host gets a new address', 1))
     await expectReady(this.#nodes)
   }
 
   async encrypt(isUpgraded: boolean): Promise<void> {
     const commands = (number: number) => this.#page.commands('Change the network config', number)
     expect(await this.#first.run(commands(2))).toContain('vxlan')
-    await this.#first.agree(commands(3))
-    // The other two have repeated `join` for the new address of the first host.
-    if (isUpgraded) await this.#first.run(commands(4).replace('join', 'init'))
-    for (const host of this.#nodes) {
-      const backendOf = async () => (await host.status()).status.lease?.backendType
-      await expect.poll(backendOf, { ...UNTIL, message: host.name }).toBe('wireguard')
-    }
-    await this.#third.run(commands(4))
+    const printed = await this.#first.agree(commands(3))
+    // The second host has repeated `join` for the new address of the first.
+    expect(printed).toContain(isUpgraded ? 'Restart the daemon of 2 nodes' : 'Every node applies the change')
+    if (isUpgraded)
+      await Promise.all([this.#first.run(commands(4).replace('join', 'init')), this.#third.run(commands(4))])
+    await this.#expectBackend('wireguard', 'flannel-wg')
+    await this.#second.run(commands(4))
+  }
+
+  /** The change was made on the host that is lost. */
+  async undoChange(): Promise<void> {
+    await this.#second.agree(this.#page.commands('Change the network config', 6))
+    await this.#expectBackend('vxlan', 'flannel.1')
   }
 
   async rebootWithoutStore(): Promise<void> {
@@ -163,6 +163,8 @@ class Life {
       await this.#first.run(`${commands(1)}\n${commands(2)}`)
       await host.run(commands(3))
     }
+    const stopLimit = 'systemctl show --property TimeoutStopUSec --value flannelette-etcd'
+    expect(await this.#third.run(stopLimit)).toBe('15s')
     const membersOf = async () => (await nodesSeenBy(this.#third)).map(({ isMember }) => isMember)
     await expect.poll(membersOf, UNTIL).toEqual([true, true, true])
   }
@@ -190,9 +192,11 @@ class Life {
 
   async expel(guest: NetworkHost): Promise<void> {
     await this.#second.agree(this.#page.commands('Remove a host', 1))
+    await this.#third.run(this.#page.commands('Remove a host', 2))
     const others = this.#nodes.filter((host) => host !== guest)
     await expect.poll(() => guest.answering(this.#nodes), UNTIL).toEqual([guest.name])
     await expect.poll(() => warningsOf(guest), UNTIL).toContain('flannelette leave')
+    await expectReady(others)
     expect((await nodesSeenBy(this.#second)).map(({ name }) => name)).toEqual(others.map(({ name }) => name))
     await this.leave(guest, 1)
   }
@@ -200,14 +204,29 @@ class Life {
   /** @param number the step of the page */
   async leave(host: NetworkHost, number: number): Promise<void> {
     await host.run('podman rm --force --time 0 web')
+    expect(await host.programs()).not.toBe('')
     await host.agree(this.#page.commands('Leave', number))
+    expect(await host.programs()).toBe('')
     const traces = await host.run(`
       ls -d /etc/flannelette /var/lib/flannelette-etcd /etc/systemd/system/flannelette* 2>/dev/null || true
-      grep ^FLANNELETTE_ /etc/default/flannelette || true
-      pgrep -x 'etcd|node|wireguard-go' || true`)
+      grep ^FLANNELETTE_ /etc/default/flannelette || true`)
     expect(traces).toBe('')
     this.#nodes = this.#nodes.filter((node) => node !== host)
     await expectReady(this.#nodes)
+  }
+
+  /** The third host's /etc/hosts stands for DNS. */
+  async #resolveFirstHost(): Promise<void> {
+    await this.#third.run(`printf '127.0.0.1 localhost\\n${this.#first.address} host1\\n' >/etc/hosts`)
+  }
+
+  /** A look at the devices costs less than a status. */
+  async #expectBackend(type: string, device: string): Promise<void> {
+    for (const host of this.#nodes) {
+      const until = { ...UNTIL, message: host.name }
+      await expect.poll(() => host.run('ip -brief link show up'), until).toContain(device)
+      await expect.poll(async () => (await host.status()).status.lease?.backendType, until).toBe(type)
+    }
   }
 
   async #onAll(perform: (host: NetworkHost) => Promise<unknown>): Promise<void> {
@@ -253,6 +272,7 @@ test.for([
     await life.step('the loss of the first host', () => life.loseFirstHost())
     await life.step('an invited host', () => life.invite(guest))
     await life.step('an expelled host', () => life.expel(guest))
+    await life.step('the undo of the change', () => life.undoChange())
     await life.step('a member leaves', () => life.leave(third, 1))
     await life.step('the last host leaves', () => life.leave(second, 2))
     expect(life.unusedSteps).toEqual([])

@@ -91,7 +91,7 @@ test('containers of two hosts see each other, also after reboots, until the host
   const obstacle = packageObstacle(...Object.values(PODMAN_ROOTS))
   if (obstacle !== null) context.skip(obstacle)
   const release = temporaryDirectory()
-  packInto(release)
+  await packInto(release)
   const lan = new Switch()
   const hosts = await Promise.all([lan.boot(1, PODMAN_ROOTS[12], release), lan.boot(2, PODMAN_ROOTS[13], release)])
   const [first, second] = hosts

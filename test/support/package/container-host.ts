@@ -10,7 +10,7 @@ export const PODMAN_ROOTS = {
 
 /**
  * What Podman needs inside another container, and BusyBox under the name that it has in a registry. Podman 4 chooses its
- * network backend in its first command, and takes CNI if it has an image then.
+ * network backend in its first command, and takes CNI if it has an image then. The image's /page fills several packets.
  */
 const PREPARE = `
 cat >/etc/containers/containers.conf <<END
@@ -24,6 +24,7 @@ END
 podman network ls
 mkdir -p /tmp/image/bin
 cp /bin/busybox /tmp/image/bin
+seq 5000 >/tmp/image/page
 for applet in httpd wget cat; do ln -s busybox /tmp/image/bin/$applet; done
 tar -c -C /tmp/image . | podman import --quiet --change 'ENV PATH=/bin' - docker.io/library/busybox
 systemctl enable podman-restart.service`

@@ -56,7 +56,7 @@ export class NetworkHost {
     await host.run(
       `
       echo ${name} >/etc/hostname; hostname ${name}
-      systemctl disable --now etcd
+      systemctl stop etcd; rm /etc/systemd/system/multi-user.target.wants/etcd.service
       mv wireguard-go /usr/bin
       ${shellCommand('echo', SCP)} >/usr/bin/scp; chmod +x /usr/bin/scp`.replace(/^ +/gm, ''),
     )
@@ -82,6 +82,11 @@ export class NetworkHost {
     return JSON.parse(await this.run('flannelette status -o json || true'))
   }
 
+  /** Resolves with the command lines of the daemon, of etcd, of its keeper and of wireguard-go. */
+  programs(): Promise<string> {
+    return this.run("pgrep --list-full --full '^(\\S*/)?(etcd|node|flannelette|wireguard-go)( |$)' || true")
+  }
+
   /** Starts the container with a fixed address, which `podman-network` has printed in `printed`. */
   async startWeb(printed: string): Promise<void> {
     this.webAddress = /addresses from (\S+) on/.exec(printed)![1]!
@@ -89,11 +94,16 @@ export class NetworkHost {
     await this.run(`podman run ${options} docker.io/library/busybox httpd -f`)
   }
 
-  /** Resolves with the names of the hosts whose containers answer this one's. One call of Podman serves all requests. */
+  /** Resolves with the names of the hosts whose containers answer this one's. Each must deliver full packets too. */
   async answering(servers: readonly NetworkHost[]): Promise<string[]> {
     const fetch = ({ webAddress }: NetworkHost) =>
-      `nsenter --target $pid --net timeout 2 busybox wget -qO- http://${webAddress}/etc/hostname | xargs &`
-    const script = ["pid=$(podman inspect --format '{{.State.Pid}}' web)", ...servers.map(fetch), 'wait']
+      `(get ${webAddress}/page >/dev/null && get ${webAddress}/etc/hostname | xargs) &`
+    const script = [
+      'pid=$(pgrep --oldest --exact httpd)',
+      'get() { nsenter --target $pid --net timeout 2 busybox wget -qO- "http://$1"; }',
+      ...servers.map(fetch),
+      'wait',
+    ]
     return (await this.run(script.join('\n'))).split(/\s+/).filter(Boolean).sort()
   }
 

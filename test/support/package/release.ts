@@ -1,9 +1,14 @@
-// The packages of `npm run dist`, built once for a file of tests.
-import { execFileSync } from 'node:child_process'
-import { existsSync, readdirSync } from 'node:fs'
+// The packages of `npm run dist`, built once for all files of a run.
+import { cpSync, existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { run } from '../../../src/host/command.ts'
 import { ROOT } from '../rules/source-tree.ts'
+
+/** Each run of the tests has its own /run. */
+const PACKAGES_OF_RUN = '/run/flannelette-test-packages'
+
+/** Arguments: root of a build, directory. dist.sh writes the checksums last. */
+const PACK_ONCE = '[ -s "$2/SHA256SUMS" ] || bash "$1/src/build/package/dist.sh" --out "$2"'
 
 /** Returns why the packages cannot be tried in these roots; `null` if they can. */
 export function packageObstacle(...roots: string[]): string | null {
@@ -14,13 +19,23 @@ export function packageObstacle(...roots: string[]): string | null {
     : null
 }
 
-/** Leaves out the build of `npm run dist`, which would replace files that other tests run. */
-export function packInto(directory: string): void {
-  execFileSync('bash', ['src/build/package/dist.sh', '--out', directory], { cwd: ROOT })
+/** Copies all packages of this build into the directory. */
+export async function packInto(directory: string): Promise<void> {
+  cpSync(await packagesOf(ROOT), directory, { recursive: true })
 }
 
-/** Packs the build in `root`, which may be that of a release, while the test goes on. Resolves with the path of the .deb. */
-export async function packDeb(root: string, directory: string): Promise<string> {
-  await run(['bash', join(root, 'src/build/package/dist.sh'), '--out', directory], { timeoutMs: 600_000 })
+/** Resolves with the path of the .deb of the build in `root`, which may be that of a release. */
+export async function packDeb(root: string): Promise<string> {
+  const directory = await packagesOf(root)
   return join(directory, readdirSync(directory).find((name) => name.endsWith('.deb'))!)
+}
+
+/**
+ * Leaves out the build of `npm run dist`, which would replace files that other tests run. A release never changes, so its
+ * packages stay beside its build.
+ */
+async function packagesOf(root: string): Promise<string> {
+  const directory = root === ROOT ? PACKAGES_OF_RUN : join(root, 'dist/release')
+  await run(['flock', `${directory}.lock`, 'sh', '-c', PACK_ONCE, 'pack', root, directory], { timeoutMs: 600_000 })
+  return directory
 }

@@ -51,7 +51,7 @@ const PROJECTS: Record<string, TestUserConfig> = {
   // More of those, for which the ten minutes of `npm test` have no room.
   slow: { ...NAMESPACES, include: [SLOW] },
   // A cluster with real kubelets for each file. Four at a time leave a daemon without the CPU for seconds.
-  cluster: { include: [CLUSTER], maxWorkers: 2, testTimeout: 900_000, hookTimeout: 900_000 },
+  cluster: { include: [CLUSTER], maxWorkers: 3, testTimeout: 900_000, hookTimeout: 900_000 },
   // A second kernel as a process, which is slow.
   uml: { ...POOL, include: [UML], testTimeout: 600_000, hookTimeout: 300_000 },
   // A real API server for each file.
@@ -74,17 +74,17 @@ const DEFAULTS = {
   setupFiles: [SETUP],
 }
 
-/** Files that take ten minutes or so. One that started late would run on alone at the end. */
-const LONGEST = /\/(reference-\w+|alerts|interop|explain-fuzz)\.long\.test\.ts$/
+/** Files that take several minutes. One that started late would run on alone at the end. */
+const LONGEST = /\/(network-life|install|two-hosts|soak|scale|rollout|rollout-migration)(\.long)?\.test\.ts$/
 
-/** Guests and short files come first, where most failures are. The scenarios fill the time of the longest files. */
-class FailuresEarly extends BaseSequencer {
+/** The longest files come first, then the guests. The short scenarios fill the time at the end. */
+class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification) => {
-      if (LONGEST.test(moduleId)) return 2
+      if (LONGEST.test(moduleId)) return 0
       const source = readFileSync(moduleId, 'utf8')
-      if (source.includes('support/uml/')) return 0
-      return source.includes('support/scenarios/') ? 3 : 1
+      if (source.includes('support/uml/')) return 1
+      return source.includes('support/scenarios/') ? 3 : 2
     }
     return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))
   }
@@ -92,7 +92,7 @@ class FailuresEarly extends BaseSequencer {
 
 export default defineConfig({
   test: {
-    sequence: { sequencer: FailuresEarly },
+    sequence: { sequencer: LongestFirst },
     projects: Object.entries(PROJECTS).map(([name, project], groupOrder) => ({
       test: { ...DEFAULTS, sequence: { groupOrder }, ...project, name },
     })),

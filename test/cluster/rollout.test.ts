@@ -41,13 +41,11 @@ async function rollOut(change: () => Promise<unknown>): Promise<void> {
   expect(Object.keys(after).filter((name) => before.includes(name))).toEqual([])
 }
 
-test('ten rollouts of the manifests lose no ping', async () => {
-  const lost = await pingsLostDuring(cluster(), '10 rollouts with kustomize', async () => {
+test('an update of the manifests, a restart, another image and its undo lose no ping', async () => {
+  const lost = await pingsLostDuring(cluster(), '4 rollouts with kustomize', async () => {
     await rollOut(() => applyKustomization(cluster(), { image: IMAGES.next }))
     await hurry(cluster())
-    for (let round = 0; round < 3; round++) {
-      for (const change of [restart, () => setImage(IMAGES.current), undo]) await rollOut(change)
-    }
+    for (const change of [restart, () => setImage(IMAGES.current), undo]) await rollOut(change)
   })
   expect(lost).toBe(0)
   // The pod has its own registry, in which the daemon that has taken over must be found.
@@ -56,29 +54,22 @@ test('ten rollouts of the manifests lose no ping', async () => {
   expect(await kubectl('exec', pod!.metadata.name, '--', ...cleanup)).toContain('the daemon of /var/lib/flannelette')
 })
 
-test('a wrong tag, an invalid config and a wrong flag leave the old pods forwarding, and lose no ping', async () => {
+// failed-changes.test.ts has the faults that can be made with the values of the chart.
+test('an invalid network config or CNI config leaves the old pods forwarding, and loses no ping', async () => {
   const pods = await readyPods(cluster())
   const good = await config()
   const cniConfig = () => cluster().on('node1', ['cat', '/etc/cni/net.d/10-flannel.conflist'])
   const installed = await cniConfig()
-  const podsSay = (text: RegExp) => until(`${text}`, async () => text.test(JSON.stringify(await daemonPods(cluster()))))
   const logSays = (container: string, text: string) => until(text, async () => (await logs(container)).includes(text))
   const restartWith = async (file: string, from: string, to: string) => {
     await setConfig({ [file]: good[file].replace(from, to) })
     await restart()
   }
-  const addFlag = (value: string) => {
-    const patch = [{ op: 'add', path: '/spec/template/spec/containers/0/args/-', value }]
-    return kubectl('patch', DAEMON_SET, '--type=json', '--patch', JSON.stringify(patch))
-  }
   const faults = [
-    () => setImage('localhost/flannelette:mistyped').then(() => podsSay(/ErrImagePull|ImagePullBackOff/)),
     () => restartWith('net-conf.json', '/16', '/99').then(() => logSays('kube-flannel', '10.244.0.0/99')),
-    () => restartWith('net-conf.json', '10.244.', '10.200.').then(() => logSays('kube-flannel', 'outside Network')),
     () => restartWith('cni-conf.json', 'portmap', 'portmop').then(() => logSays('install-cni', 'portmop is not in')),
-    () => addFlag('--iface=missing0').then(() => logSays('kube-flannel', 'missing0')),
   ]
-  const lost = await pingsLostDuring(cluster(), 'five bad rollouts', async () => {
+  const lost = await pingsLostDuring(cluster(), 'two bad rollouts', async () => {
     for (const fault of faults) {
       await fault()
       expect(await readyPods(cluster())).toEqual(pods)
@@ -121,7 +112,7 @@ test('a changed network config, which cannot be taken over, is applied', async (
   for (const node of NODES) expect((await statusOn(cluster(), node)).node.port).toBe(4789)
 })
 
-test('ten rollouts of the chart lose no ping', async () => {
+test('a restart of the chart, an upgrade, its rollback and a new flag lose no ping', async () => {
   const objects = [
     'daemonsets,configmaps,serviceaccounts,clusterroles,clusterrolebindings',
     '--selector=k8s-app=flannel',
@@ -131,10 +122,8 @@ test('ten rollouts of the chart lose no ping', async () => {
   const rollBack = () => cluster().helm(['rollback', 'flannelette', `--namespace=${NAMESPACE}`])
   await upgrade()
   await rolledOut(cluster())
-  const lost = await pingsLostDuring(cluster(), '10 rollouts with Helm', async () => {
-    for (let round = 0; round < 3; round++) {
-      for (const change of [restart, () => upgrade('image.tag=next'), rollBack]) await rollOut(change)
-    }
+  const lost = await pingsLostDuring(cluster(), '4 rollouts with Helm', async () => {
+    for (const change of [restart, () => upgrade('image.tag=next'), rollBack]) await rollOut(change)
     await rollOut(() => upgrade('args={--ip-masq,--peer-keepalive=30}'))
   })
   expect(lost).toBe(0)

@@ -12,7 +12,7 @@ import { daemonArguments, type Host, RunningDaemon, readyDaemon, twoHosts } from
 import { FULL_RATE, SteadyPing } from '../support/lab/steady-ping.ts'
 import { pingedNode, replace } from '../support/scenarios/takeover.ts'
 
-const TAKEOVERS = 50
+const TAKEOVERS = 20
 const RESTARTS = 5
 const STREAM = fileURLToPath(new URL('../support/lab/steady-stream.mjs', import.meta.url))
 

@@ -14,7 +14,17 @@ import { type BrowserTab, chromiumTab, firefoxTab } from '../../support/web/tabs
 const BROWSERS = { Chromium: chromiumTab, Firefox: firefoxTab }
 const PHONE = { width: 390, height: 844 }
 const LAPTOP = { width: 1280, height: 720 }
-const RUNS = (['en', 'zh'] as const).flatMap((language) => [PHONE, LAPTOP].map((size) => ({ language, ...size })))
+/** Every pair of browser, language and size occurs once. */
+const RUNS: Record<string, { language: 'en' | 'zh'; width: number; height: number }[]> = {
+  Chromium: [
+    { language: 'en', ...LAPTOP },
+    { language: 'zh', ...PHONE },
+  ],
+  Firefox: [
+    { language: 'en', ...PHONE },
+    { language: 'zh', ...LAPTOP },
+  ],
+}
 
 const { stops, values } = planTour()
 
@@ -55,7 +65,7 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
     expect([...tab.complaints, ...elsewhere.filter((url) => !url.startsWith('data:'))]).toEqual([])
   }
 
-  test.for(RUNS)('the tour leads into an exercise: $language, $width px', async ({ language, ...size }) => {
+  test.for(RUNS[browser]!)('the tour leads into an exercise: $language, $width px', async ({ language, ...size }) => {
     const { tour } = LANGUAGES[language].texts
     const name = (page: string) => `${language}-${size.width}-tour-${page}`
     await open(`lang=${language}`, size)
@@ -81,7 +91,7 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
     await inspect(name('exercise'))
   })
 
-  test.for([RUNS[1]!, RUNS[2]!])('the lease story: $language, $width px', async ({ language, ...size }) => {
+  test.for(RUNS[browser]!)('the lease story: $language, $width px', async ({ language, ...size }) => {
     await open(`lang=${language}&view=leases`, size)
     for (const [index, chapter] of CHAPTERS.entries()) {
       await expectText('.guide-turn option:checked').toContain(`${index + 1}/${CHAPTERS.length}`)

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { STORE_DIRECTORY } from '../../../src/setup/store/layout.ts'
 import { ip, ownNamespace } from '../../support/host/own-namespace.ts'
-import { PrivateHost } from '../../support/host/private-host.ts'
+import { PrivateHost, type Started } from '../../support/host/private-host.ts'
 import { expectPing, joinLineIn, OPTIONS_FILE, statusOf } from '../../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
@@ -49,6 +49,12 @@ async function expectSuccess(host: PrivateHost, line: string): Promise<string> {
   return stdout + stderr
 }
 
+function printOnFailure(commands: readonly Started[]): void {
+  onTestFinished(({ task }) => {
+    if (task.result?.state === 'fail') for (const { output } of commands) console.error(output.stderr.slice(-2500))
+  })
+}
+
 test('a store follows its hosts, grows to three members, outlives the first, and shrinks', {
   timeout: 560_000,
 }, async () => {
@@ -56,9 +62,7 @@ test('a store follows its hosts, grows to three members, outlives the first, and
   const files = temporaryDirectory()
   const init = await first.startNode('init')
   const logs = [init]
-  onTestFinished(({ task }) => {
-    if (task.result?.state === 'fail') for (const { output } of logs) console.error(output.stderr.slice(-2500))
-  })
+  printOnFailure(logs)
   const line = joinLineIn(init.output.stdout)
   const beforeJoin = await third.state()
   logs.push(await second.startNode(line))
@@ -96,7 +100,7 @@ test('a store follows its hosts, grows to three members, outlives the first, and
   await init.interrupt()
   expect((await second.command(`init --restore ${backup}`)).stderr).toContain('no terminal; use --yes')
   const taken = await expectSuccess(second, `init --restore ${backup} --yes`)
-  expect(taken).toMatch(/removed the member 192\.0\.2\.21.*replaced the token.*join 192\.0\.2\.2 --token/s)
+  expect(taken).toMatch(/join 192\.0\.2\.2 --token.*removed the member 192\.0\.2\.21.*replaced the token/s)
   expect(taken).not.toContain(line.split(' ').at(-1))
   expect(await membersAt(second)).toEqual(['192.0.2.2', '192.0.2.23'])
   expect((await statusOf(second)).lease.subnet).toBe(subnet)
@@ -108,4 +112,59 @@ test('a store follows its hosts, grows to three members, outlives the first, and
   expect(await third.state()).toBe(beforeJoin)
   expect(await membersAt(second)).toEqual(['192.0.2.2'])
   expect(await second.sh(`${ETCDCTL} user list`)).not.toContain('member-')
+})
+
+test('a store of invited hosts restarts at other addresses, expels a member, and comes back from its backup', {
+  timeout: 560_000,
+}, async () => {
+  const [first, second, third] = (await hostsOnBridge(3)) as [PrivateHost, PrivateHost, PrivateHost]
+  const files = temporaryDirectory()
+  const logs: Started[] = []
+  printOnFailure(logs)
+  const start = async (host: PrivateHost, line: string): Promise<Started> => {
+    logs.push(await host.startNode(line))
+    return logs.at(-1)!
+  }
+  const joinAsMember = async (host: PrivateHost, name: string, address: string): Promise<Started> => {
+    const line = joinLineIn(await expectSuccess(first, `invite ${name}`))
+    await expectSuccess(first, `add-member ${address} ${files}/${name}`)
+    return start(host, `${line} --member ${files}/${name}`)
+  }
+  const init = await start(first, 'init --invite-only')
+  const umask = process.umask(0o077)
+  const secondJoin = await joinAsMember(second, 'second', '192.0.2.2').finally(() => process.umask(umask))
+  const thirdJoin = await joinAsMember(third, 'third', '192.0.2.3')
+  expect(await expectSuccess(second, `join --member ${files}/second`)).toContain('Nothing was changed')
+  const { subnet } = (await statusOf(third)).lease
+
+  await thirdJoin.interrupt()
+  await move(third, '192.0.2.13')
+  const thirdAgain = await start(third, 'join')
+  await expect.poll(() => membersAt(first), PATIENCE).toEqual(['192.0.2.1', '192.0.2.13', '192.0.2.2'])
+  await init.interrupt()
+  await move(first, '192.0.2.11')
+  const initAgain = await start(first, 'init')
+  await expect.poll(() => membersAt(first), PATIENCE).toEqual(['192.0.2.11', '192.0.2.13', '192.0.2.2'])
+  await expectPing(third, first)
+
+  await expectSuccess(first, 'remove-node second --yes')
+  expect(await membersAt(first)).toEqual(['192.0.2.11', '192.0.2.13'])
+  expect((await first.sh(`${ETCDCTL} user list`)).match(/^member-/gm)).toHaveLength(1)
+  await expectSuccess(second, 'leave --yes')
+  await secondJoin.ended
+  expect(await second.sh('ls /var/lib')).toBe('')
+
+  const backup = `${files}/network.backup`
+  await expectSuccess(first, `backup ${backup}`)
+  await initAgain.interrupt()
+  expect((await third.command('leave --yes')).stderr).toContain('this host stays a member of the store')
+  await thirdAgain.interrupt()
+  expect((await start(second, `init --restore ${backup}`)).output.stdout).toContain('flannelette invite NAME')
+  expect(await membersAt(second)).toEqual(['192.0.2.2'])
+  expect(await second.sh(`${ETCDCTL} user list`)).not.toMatch(/^(member-|join$|node$)/m)
+  await start(third, 'join 192.0.2.2')
+  expect((await statusOf(third)).lease.subnet).toBe(subnet)
+  await expectPing(third, second)
+  await expectSuccess(third, 'leave --yes')
+  expect(await third.sh('ls /var/lib')).toBe('')
 })

@@ -36,7 +36,7 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
     const deletesStore = request.deletesStore && hasOwnStore && !isMember
     if (record === null && isFurtherMember(STORE_DIRECTORY)) {
       const message = 'this host runs a member of a store, and only a node can reach the store to take it out'
-      throw setupError(message, 'run flannelette join with a token, then flannelette leave')
+      request.report.warn(`${message}; run flannelette join with a token, then flannelette leave`)
     }
     if (record === null && !deletesStore) return 'nothing-to-do'
     // Options that cannot be read end the command here, before its first change.
@@ -50,9 +50,15 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
       ...(deletesStore ? ['delete the store with all leases and its CA'] : []),
     ]
     if (!(await request.agrees(`This will ${parts.join(', and ')}. Go on?`))) return 'declined'
-    if (isMember) recordMember(record)
-    if (isMember || (deletesStore && hasStore(STORE_DIRECTORY)))
+    if (isMember) {
       await withdrawMember(options, request.isForced, request.report)
+      recordMember(record)
+      // A member that was started by hand may have no unit.
+      if (!record.has('store')) record.add({ kind: 'store', target: STORE_DIRECTORY })
+    } else if (deletesStore && hasStore(STORE_DIRECTORY)) {
+      // A host that has joined may have kept the store of an earlier network.
+      await withdrawMember(record?.kind.role === 'first' ? options : null, request.isForced, request.report)
+    }
     for (const line of options === null ? [] : await removeContainerNetworks(options)) request.report.changed(line)
     const services = record?.kind.manager === 'systemd' ? new Systemd() : new Foreground()
     const context = { ...request, deletesStore, services }

@@ -12,11 +12,12 @@ import { refuseBusyPorts } from './preflight.ts'
 import { setupError } from './record.ts'
 import type { Report } from './report.ts'
 import { STORE_SERVICE } from './services/service.ts'
-import { retrying, withEtcd } from './store/access.ts'
+import { isWrongPassword, retrying, withEtcd } from './store/access.ts'
 import {
   checkMember,
   installMember,
   isFurtherMember,
+  isMemberFolder,
   type ListedMember,
   leaveStore,
   readMemberFolder,
@@ -42,8 +43,8 @@ export async function becomeMember(setup: HostSetup, folder: string): Promise<vo
   const { report } = setup.request
   const etcd = findEtcd()
   const isNew = !isFurtherMember(STORE_DIRECTORY)
-  // A repetition finds the folder in its place.
-  const source = isNew || existsSync(folder) ? folder : STORE_DIRECTORY
+  // A repetition finds the member in its place, and the folder removed.
+  const source = isNew || isMemberFolder(folder) ? folder : STORE_DIRECTORY
   const node = nodeEtcd(setup.options.run)
   const written = readMemberFolder(source, node)
   if (existsSync(STORE_DIRECTORY) && (isNew || keyIdIn(source) !== keyIdIn(STORE_DIRECTORY))) {
@@ -129,23 +130,23 @@ async function warnOfTwoMembers(login: EtcdOptions, report: Report): Promise<voi
 
 /**
  * Takes the member of this host out of the store, before `leave` deletes its data.
- * @param node `null` on a host without a node
+ * @param node `null` unless the host has a node of this store
  * @throws FlanneletteError `setup-failed` if that fails, unless `isForced`
  */
 export async function withdrawMember(node: RunOptions | null, isForced: boolean, report: Report): Promise<void> {
   const isFirst = hasStore(STORE_DIRECTORY)
   try {
-    if (await leaveStore(STORE_DIRECTORY, loginToLeave(node)))
-      report.changed('removed this host from the members of the store')
+    const wasMember = await leaveStore(STORE_DIRECTORY, loginToLeave(node))
+    if (wasMember) report.changed('removed this host from the members of the store')
   } catch (error) {
     // The only member need not run to be deleted.
     if (isFirst && (node === null || new KnownMembers(node.stateDirectory).read().members.length < 2)) return
     const message = `this host stays a member of the store: ${(error as Error).message}`
     if (isForced && isFirst) return report.warn(`${message}; flannelette init --restore on a member removes it`)
     if (isForced) return report.warn(`${message}; remove it on the first host with flannelette remove-node`)
-    const remedy =
-      'start the other members and upgrade the first host, or add --force, which may cost the store its quorum'
-    throw setupError(message, remedy)
+    // A member that was started by hand has no login until the first host has this version.
+    const cure = isWrongPassword(error) ? 'upgrade flannelette on the first host' : 'start the other members'
+    throw setupError(message, `${cure}, or add --force, which may cost the store its quorum`)
   }
 }
 

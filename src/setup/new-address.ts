@@ -3,7 +3,7 @@ import { formatAddress } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { hostIn } from '../model/state/store-members.ts'
 import type { HostSetup } from './host-setup.ts'
-import { withEtcd } from './store/access.ts'
+import { isWrongPassword, withEtcd } from './store/access.ts'
 import { joinEndpoint } from './store/join.ts'
 import { otherEndpoints } from './store/members.ts'
 
@@ -14,7 +14,7 @@ export async function useStoreAt(setup: HostSetup, address: string): Promise<voi
   const { etcd, ifaceCanReach } = options.run
   const others = await withEtcd({ ...etcd, endpoints: [endpoint] }, otherEndpoints).catch((cause: unknown) => {
     if (!(cause instanceof FlanneletteError)) throw cause
-    const remedy = /authentication failed/.test(String(cause.cause))
+    const remedy = isWrongPassword(cause)
       ? 'this host has lost its login; join with a new token'
       : 'give the address that flannelette token prints on the first host'
     throw new FlanneletteError(cause.code, cause.message, { remedy, cause })

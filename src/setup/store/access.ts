@@ -68,6 +68,11 @@ export async function withCalls<T>(options: EtcdOptions, perform: (calls: EtcdCa
   }
 }
 
+/** Reads the answer of etcd, which has one status code for this and for other invalid arguments. */
+export function isWrongPassword(error: unknown): boolean {
+  return error instanceof FlanneletteError && /authentication failed/.test(String(error.cause))
+}
+
 /** Repeats a call while its error is retryable, for `limitMs` at most. @throws the last error; `interrupted` */
 export async function retrying<T>(
   limitMs: number,

@@ -1,19 +1,22 @@
 // Adds a member to the store of `init`, and writes the files with which another host runs it.
-import { mkdirSync, rmSync } from 'node:fs'
+import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import type { Etcd3, IMember } from 'etcd3'
 import { usageError } from '../../base/errors.ts'
+import { kindAt } from '../../base/own-file.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { retrying } from './access.ts'
 import { certifyMember, LOOPBACK_NAMES } from './certificates.ts'
 import { clientIdentity } from './client-identity.ts'
-import { actAsFirstMember } from './first-member.ts'
+import { actAsFirstMember, readCertificateAt } from './first-member.ts'
 import { readStoreRecord, STORE_DIRECTORY, storePaths, writePrivateFile } from './layout.ts'
-import { memberConfig, peerUrl } from './member-config.ts'
+import { clientUrlFor, memberConfig, peerUrl, readMemberConfig } from './member-config.ts'
 import { createMemberUser, keyIdOf, readMemberCertificate } from './member-login.ts'
 import { deleteMemberUser, hexId, publishMembers } from './members.ts'
 import { SETTLE_MS } from './membership.ts'
 import { asRoot, rootOptions } from './provision.ts'
 import { upgradeStore } from './upgrade.ts'
+
+const PROMOTION = 'run flannelette join --member FOLDER there'
 
 export interface NewMember {
   /** The directory of the store on this host, and `home` that on the member's host. */
@@ -25,8 +28,8 @@ export interface NewMember {
 }
 
 /**
- * Adds a learner, which does not vote: the store keeps its quorum if the member never starts. A repetition for a learner
- * writes a new folder, and ends the login of the previous one.
+ * Adds a learner, which does not vote: the store keeps its quorum if the member never starts. A repetition completes the
+ * folder; with another folder it ends the login of the previous one.
  * Returns the member's ID as etcdctl writes it.
  * @throws FlanneletteError `usage`, `store-unreadable`, `store-refused`, `host-command`
  */
@@ -34,16 +37,17 @@ export async function addMember({ directory, home, address, target }: NewMember)
   const { port, clientSeed } = readStoreRecord(directory)
   const member = { directory: home, address, port }
   const url = peerUrl(member)
-  createTarget(target)
+  const isRepeated = isEarlierTarget(target, address)
+  if (!isRepeated) createTarget(target)
   try {
-    mkdirSync(storePaths(target).member, { mode: 0o700 })
+    if (!isRepeated) mkdirSync(storePaths(target).member, { mode: 0o700 })
     await certifyMember(directory, target, [address, ...LOOPBACK_NAMES])
     writePrivateFile(storePaths(target).clientCertificate, clientIdentity(clientSeed).certPem)
     const root = rootOptions(directory)
     const add = async (etcd: Etcd3) => {
       await upgradeStore(etcd)
       await actAsFirstMember(etcd, directory)
-      const listed = await addLearner(etcd, url)
+      const listed = await addLearner(etcd, url, directory)
       await admit(etcd, directory, hexId(listed.find(({ peerURLs }) => peerURLs.includes(url))!.ID), target)
       return listed
     }
@@ -53,9 +57,19 @@ export async function addMember({ directory, home, address, target }: NewMember)
     writePrivateFile(storePaths(target).config, memberConfig({ ...member, others }))
     return hexId(added.ID)
   } catch (error) {
-    rmSync(target, { recursive: true, force: true })
+    if (!isRepeated) rmSync(target, { recursive: true, force: true })
     throw error
   }
+}
+
+/** Returns whether this command has written the folder, or has begun to. No other user can have put it there to get the key. */
+function isEarlierTarget(target: string, address: string): boolean {
+  const { member, config, data } = storePaths(target)
+  const isOwnDirectory = (path: string) => kindAt(path) === 'directory' && lstatSync(path).uid === process.geteuid?.()
+  if (![target, member].every(isOwnDirectory) || readdirSync(target).length > 1 || existsSync(data)) return false
+  if (existsSync(config)) return readMemberConfig(target).address === address
+  const written = Object.values(storePaths(target))
+  return readdirSync(member).every((name) => written.includes(`${member}/${name}`) || name.endsWith('.tmp'))
 }
 
 function createTarget(target: string): void {
@@ -77,7 +91,7 @@ async function admit(etcd: Etcd3, directory: string, id: string, target: string)
 }
 
 /** Returns all members. A member has no name before its first start. */
-async function addLearner({ cluster }: Etcd3, url: string): Promise<IMember[]> {
+async function addLearner({ cluster }: Etcd3, url: string, directory: string): Promise<IMember[]> {
   const { members } = await cluster.memberList({})
   const known = members.find(({ peerURLs }) => peerURLs.includes(url))
   if (known?.name === '') return members
@@ -87,10 +101,15 @@ async function addLearner({ cluster }: Etcd3, url: string): Promise<IMember[]> {
   const learner = members.find(({ isLearner }) => isLearner)
   if (learner !== undefined && learner !== known) {
     const message = `etcd allows one learner at a time, and ${learner.peerURLs[0]} is one`
-    throw usageError(message, `run flannelette join --member there first, or give it up: ${removal(learner)}`)
+    throw usageError(message, `${PROMOTION}; or give it up: ${removal(learner)}`)
   }
-  // A learner that has started cannot start again without its data.
-  if (known !== undefined) await cluster.memberRemove({ ID: known.ID })
+  if (known !== undefined) {
+    if ((await readCertificateAt(clientUrlFor(url), directory)) !== null) {
+      throw usageError(`${url} is a member already, which does not vote yet`, PROMOTION)
+    }
+    // A learner that has started cannot start again without its data, which a failed `join` has deleted.
+    await cluster.memberRemove({ ID: known.ID })
+  }
   return (await cluster.memberAdd({ peerURLs: [url], isLearner: true })).members
 }
 

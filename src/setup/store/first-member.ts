@@ -40,7 +40,7 @@ export async function actAsFirstMember(etcd: Etcd3, directory: string): Promise<
 }
 
 /** Returns the verified certificate of a member; `null` while it does not run. */
-async function readCertificateAt(url: string, directory: string): Promise<X509Certificate | null> {
+export async function readCertificateAt(url: string, directory: string): Promise<X509Certificate | null> {
   const host = hostIn(url)
   const { certPem: cert, keyPem: key } = clientIdentity(readStoreRecord(directory).clientSeed)
   const trust = tlsTrust(host, readOwnFile(storePaths(directory).ca, 'certificate'))
@@ -50,7 +50,7 @@ async function readCertificateAt(url: string, directory: string): Promise<X509Ce
     await once(socket, 'secureConnect', { signal: AbortSignal.timeout(HANDSHAKE_MS) })
     return socket.getPeerX509Certificate() ?? null
   } catch {
-    // The keeper asks again at its next round.
+    // The cause makes no difference to a caller, and the keeper asks again at its next round.
     return null
   } finally {
     socket.destroy()

@@ -1,13 +1,13 @@
 // The steps by which the folder of `add-member` becomes a voting member, and by which a member leaves the store.
-import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
-import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { chmodSync, existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
+import { type FlanneletteError, usageError } from '../../base/errors.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { readTlsMaterial } from '../../daemon/store/etcd/credentials.ts'
 import { certificatesIn } from '../../daemon/store/tls-trust.ts'
 import { setupError } from '../record.ts'
-import { withEtcd } from './access.ts'
+import { isWrongPassword, withEtcd } from './access.ts'
 import { readEtcdVersion, refuseOtherVersion } from './etcd-version.ts'
 import { hasStore, httpsUrl, storePaths, writePrivateFile } from './layout.ts'
 import { type Member, memberConfig, peerUrl, readMemberConfig } from './member-config.ts'
@@ -15,17 +15,23 @@ import { keyIdOf, memberOptions, readMemberCertificate } from './member-login.ts
 import { hexId, publishMembers } from './members.ts'
 import { removeMember } from './membership.ts'
 
-const COPIED_FILES = ['memberCa', 'memberKey', 'memberChain', 'clientCertificate'] as const
+/** The key comes first, so that a removal that is killed leaves no secret. */
+const COPIED_FILES = ['memberKey', 'memberCa', 'memberChain', 'clientCertificate'] as const
 
 /** Returns whether the directory has a member without the secrets of the first host. */
 export function isFurtherMember(directory: string): boolean {
   return existsSync(storePaths(directory).config) && !hasStore(directory)
 }
 
+/** Returns whether a folder has all files that `add-member` writes. */
+export function isMemberFolder(folder: string): boolean {
+  return isFurtherMember(folder) && COPIED_FILES.every((name) => existsSync(storePaths(folder)[name]))
+}
+
 /** @throws FlanneletteError `usage` unless `add-member` of the node's network has written the folder */
 export function readMemberFolder(folder: string, node: EtcdOptions): Member {
   const paths = storePaths(folder)
-  if (!isFurtherMember(folder) || !COPIED_FILES.every((name) => existsSync(paths[name]))) {
+  if (!isMemberFolder(folder)) {
     const remedy = 'copy the whole folder that flannelette add-member has written on the first host'
     throw usageError(`${folder} is not the folder of a member`, remedy)
   }
@@ -47,7 +53,7 @@ export interface ListedMember extends Member {
  */
 export async function checkMember(member: Member, login: EtcdOptions, etcd: string): Promise<ListedMember> {
   const { members } = await withEtcd(login, ({ cluster }) => cluster.memberList({})).catch((error: unknown) => {
-    throw isRefusal(error) ? unknownMember(member) : error
+    throw isWrongPassword(error) ? unknownMember(member) : error
   })
   const own = members.find(({ peerURLs }) => peerURLs.includes(peerUrl(member)))
   if (own === undefined) throw unknownMember(member)
@@ -76,7 +82,9 @@ export function unknownMember({ address }: Member): FlanneletteError {
 export function installMember(folder: string, directory: string, member: Member): void {
   const work = `${directory}.installing`
   rmSync(work, { recursive: true, force: true })
-  mkdirSync(work, { mode: 0o711 })
+  mkdirSync(work)
+  // The user of etcd must reach its files, whatever the umask is.
+  chmodSync(work, 0o711)
   mkdirSync(storePaths(work).member, { mode: 0o700 })
   for (const name of COPIED_FILES) {
     writePrivateFile(storePaths(work)[name], readOwnFile(storePaths(folder)[name], 'certificate'))
@@ -98,14 +106,14 @@ export function removeMemberFiles(folder: string): void {
 export async function leaveStore(directory: string, login: EtcdOptions): Promise<boolean> {
   const keyId = keyIdOf(readMemberCertificate(directory))
   const members = await withEtcd(login, publishMembers).catch(async (error: unknown) => {
-    if (isRefusal(error) && !(await isInService(directory, login))) return []
+    if (isWrongPassword(error) && !(await isInService(directory, login))) return []
     throw error
   })
   const own = members.find((member) => member.keyId === keyId)
   if (own === undefined || members.every((member) => member === own || member.isLearner)) return false
   await removeMember(login, own.id).catch((error: unknown) => {
     // The first host deletes the user of a member as soon as that is removed.
-    if (!isRefusal(error)) throw error
+    if (!isWrongPassword(error)) throw error
   })
   return true
 }
@@ -113,9 +121,5 @@ export async function leaveStore(directory: string, login: EtcdOptions): Promise
 /** A removed member has lost its user, and its etcd has ended. One of version 0.3.0 may not have a user yet, and runs. */
 function isInService(directory: string, login: EtcdOptions): Promise<boolean> {
   const endpoints = [httpsUrl('127.0.0.1', readMemberConfig(directory).port)]
-  return withEtcd({ ...memberOptions(directory, login), endpoints }, async () => true).catch(isRefusal)
-}
-
-function isRefusal(error: unknown): boolean {
-  return error instanceof FlanneletteError && /authentication failed/.test(String(error.cause))
+  return withEtcd({ ...memberOptions(directory, login), endpoints }, async () => true).catch(isWrongPassword)
 }

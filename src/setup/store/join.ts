@@ -7,7 +7,15 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { formatSpan, sanitize } from '../../base/text.ts'
 import { keyUnder, parseEndpoints } from '../../config/etcd-options.ts'
 import { invitedUser } from '../../config/invited-user.ts'
-import { clientOptions, type Login, NETWORK_PREFIX, type NodeAccess, otherEndpoints, withEtcd } from './access.ts'
+import {
+  clientOptions,
+  isWrongPassword,
+  type Login,
+  NETWORK_PREFIX,
+  type NodeAccess,
+  otherEndpoints,
+  withEtcd,
+} from './access.ts'
 import { readNodePassword, STORE_USERS } from './accounts.ts'
 import { clientIdentity } from './client-identity.ts'
 import { DEFAULT_STORE_PORT, httpsUrl } from './layout.ts'
@@ -96,9 +104,4 @@ function refuseClockOffset(server: string, ownMs: number, serverMs: number): voi
   throw new FlanneletteError('clock-offset', message, {
     remedy: 'set the wrong one, for example: timedatectl set-ntp true',
   })
-}
-
-/** Reads the answer of etcd, which has one status code for this and for other invalid arguments. */
-function isWrongPassword(error: unknown): boolean {
-  return /authentication failed/.test(String((error as Error).cause))
 }

@@ -32,9 +32,10 @@ export async function removeMember(login: EtcdOptions, id: string): Promise<void
   }).catch(() => {
     // A member that is lost has no leadership to hand over. If a leader is removed, the others elect a new one.
   })
-  const others = { ...login, endpoints: staying.map(({ url }) => url) }
+  // A host behind NAT may not reach its own member at the published address.
+  const endpoints = [...new Set([...staying.map(({ url }) => url), ...login.endpoints])]
   await retrying(SETTLE_MS, undefined, () =>
-    withEtcd(others, async (etcd) => {
+    withEtcd({ ...login, endpoints }, async (etcd) => {
       const member = await listedMember(etcd, id)
       if (member !== undefined) await etcd.cluster.memberRemove({ ID: member.ID })
       await publishMembers(etcd)

@@ -1,11 +1,12 @@
 // Backup, restore and the logins of members, with real etcds. A further member runs in a namespace of its own.
-import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { clientOptions, retrying, withEtcd } from '../../../src/setup/store/access.ts'
 import { addMember } from '../../../src/setup/store/add-member.ts'
 import { readBackup, writeBackup } from '../../../src/setup/store/backup.ts'
 import { actAsFirstMember } from '../../../src/setup/store/first-member.ts'
 import { verifyJoin } from '../../../src/setup/store/join.ts'
+import { storePaths } from '../../../src/setup/store/layout.ts'
 import { memberOptions } from '../../../src/setup/store/member-login.ts'
 import { readMembers } from '../../../src/setup/store/members.ts'
 import { promoteMember } from '../../../src/setup/store/membership.ts'
@@ -71,6 +72,12 @@ test('a member of version 0.3.0 gains its login, and continues alone when the qu
   const home = `${files}/member`
   const id = await addMember({ directory, home, address: '198.18.9.1', target: home })
   const login = memberOptions(home, clientOptions(access))
+  const add = (address: string, target: string) => addMember({ directory, home, address, target })
+  // A command that is killed has written the configuration last.
+  rmSync(storePaths(home).config)
+  expect([await add('198.18.9.1', home), await add('198.18.9.1', home)]).toEqual([id, id])
+  expect(memberOptions(home, clientOptions(access))).toEqual(login)
+  for (const taken of [home, directory]) await expect(add('198.18.9.3', taken)).rejects.toThrow(/EEXIST/)
   // Version 0.3.0 has neither keys nor users for members, and no right to read such keys.
   const asOld = ['del --prefix /flannelette/members/', `user delete ${login.username}`]
   for (const words of [...asOld, 'role revoke-permission node --prefix /flannelette/members/']) {
@@ -85,6 +92,9 @@ test('a member of version 0.3.0 gains its login, and continues alone when the qu
       return (await readMembers(etcd)).every(({ keyId }) => keyId !== null)
     })
   await expect.poll(upgraded, { timeout: 60_000, interval: 500 }).toBe(true)
+  await expect.poll(() => etcdctlAsRoot(directory, 'member list').text, { timeout: 60_000 }).not.toContain('unstarted')
+  await expect(add('198.18.9.1', `${home}-again`)).rejects.toThrow(/is a member already, which does not vote/)
+  expect(existsSync(`${home}-again`)).toBe(false)
   await retrying(60_000, undefined, () => promoteMember(login, id))
   const members = await retrying(60_000, undefined, () => withEtcd(clientOptions(access), readMembers))
   expect(members.map(({ isLearner }) => isLearner)).toEqual([false, false])

@@ -1,16 +1,14 @@
 // Finds the etcd that `flannelette network` works on: that of the flags, else that of the node of this host.
 import { FlanneletteError, usageError } from '../../base/errors.ts'
-import { silentLog } from '../../base/log.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../config/flag-table.ts'
 import type { GivenFlags } from '../../config/flag-values.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { checkChangeOnHost } from '../../daemon/check-change.ts'
-import { EtcdConnection } from '../../daemon/store/etcd/connection.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
 import type { ChangeRequest } from '../../setup/network/change.ts'
-import { StoredConfig } from '../../setup/network/stored-config.ts'
 import { storeAccess } from '../../setup/store/store-access.ts'
+import { withStoredConfig } from '../../setup/store/stored-config.ts'
 import { startRequestOf } from '../start-flags.ts'
 
 type Network = Omit<ChangeRequest, 'agrees'>
@@ -37,14 +35,11 @@ export async function withNetwork<Result>(
     throw new FlanneletteError('store-refused', 'a host that has joined may not change the network config', { remedy })
   }
   const etcd = namesEtcd ? options.etcd : storeAccess(options).etcd
-  const connection = new EtcdConnection(etcd, silentLog)
   const checkOnHost = role === null ? null : (rawConfig: string) => checkChangeOnHost(rawConfig, options)
   try {
-    return await use({ stored: new StoredConfig(connection, etcd.prefix), checkOnHost })
+    return await withStoredConfig(etcd, (stored) => use({ stored, checkOnHost }))
   } catch (error) {
     throw purpose === 'write' ? withRightsNeeded(error, etcd) : error
-  } finally {
-    connection.close()
   }
 }
 

@@ -6,9 +6,9 @@ import { decodeBackend } from '../../config/decode-backend.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import type { HostChoice } from '../../model/status/start-facts.ts'
 import { setupError } from '../record.ts'
+import type { LastChange, ReadConfig, StoredConfig } from '../store/stored-config.ts'
 import { editConfig, type KeyAssignment } from './edit-config.ts'
 import { type DecodedConfig, effectsOf } from './effects.ts'
-import type { LastChange, ReadConfig, StoredConfig } from './stored-config.ts'
 import { refuseStranding } from './stranded-leases.ts'
 
 /** The MTU for which effects are given on a host that is no node. */

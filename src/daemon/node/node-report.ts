@@ -1,9 +1,9 @@
 // One snapshot of a node. The agent collects it; status, health, metrics and systemd render it.
 import { formatPrefix } from '../../../dataplane/index.ts'
 import type { History } from '../../model/api/history.ts'
+import type { HostNames } from '../../model/lease/holder.ts'
 import { type Lease, leaseKey, nameOf } from '../../model/lease/lease.ts'
 import type { LeaseReport } from '../../model/lease/lease-manager.ts'
-import type { HostNames } from '../../model/lease/lease-store.ts'
 import type { LeaseConflict, LeftOutPeer } from '../../model/lease/peer-selection.ts'
 import { TableHistory } from '../../model/lease/table-history.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'

@@ -1,8 +1,9 @@
 // What a node publishes about itself beside its lease, whose value stays flannel's (docs/formats.md).
+
+import type { UnderlayAddress } from '../../../dataplane/index.ts'
 import { isHostName } from '../../base/host-name.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { identityInWords, identityOf, type Lease, nameOf } from './lease.ts'
-import type { HostNames } from './lease-store.ts'
 
 const HOLDER_VERSION = 1
 
@@ -51,6 +52,12 @@ export function parseHolder(text: string): Holder | null {
 export function areOtherMachines(a: string | null | undefined, b: string | null | undefined): boolean {
   return typeof a === 'string' && typeof b === 'string' && a !== b
 }
+
+/**
+ * Names by `holdingKey`, and by address for hosts of version 0.3.0; `hostNameOf` looks a lease up. For operators only: two names
+ * may be equal.
+ */
+export type HostNames = ReadonlyMap<UnderlayAddress | string, string>
 
 /** The key in `HostNames` of the host that holds `subnet` at `address`. */
 export function holdingKey(subnet: string, address: string): string {

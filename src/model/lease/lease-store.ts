@@ -7,14 +7,8 @@ import { FlanneletteError } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import type { Assignment } from './assignment.ts'
-import type { Holder } from './holder.ts'
+import type { Holder, HostNames } from './holder.ts'
 import type { Lease, LeaseAttributes, LeaseKey } from './lease.ts'
-
-/**
- * Names by `holdingKey`, and by address for hosts of version 0.3.0; `hostNameOf` looks a lease up. For operators only: two names
- * may be equal.
- */
-export type HostNames = ReadonlyMap<UnderlayAddress | string, string>
 
 /** Whether the daemon that holds a lease runs. `unknown`: it cannot be asked, as flanneld and versions up to 0.3.0. */
 export type HolderState = 'running' | 'silent' | 'unknown'

@@ -1,9 +1,8 @@
 // A lease in the status document: text and ISO 8601 in place of numbers.
 import { formatIpv6, formatMac, formatPrefix } from '../../../dataplane/index.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
-import { hostNameOf } from '../lease/holder.ts'
+import { type HostNames, hostNameOf } from '../lease/holder.ts'
 import { identityInWords, type Lease, nameOf, tunnelFor } from '../lease/lease.ts'
-import type { HostNames } from '../lease/lease-store.ts'
 
 export interface LeaseStatus {
   /** The IPv4 subnet; for a lease without one, the IPv6 subnet. */

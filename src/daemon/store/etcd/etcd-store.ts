@@ -14,12 +14,11 @@ import { chooseSubnets, reportTakenSubnets, type SubnetChoice } from '../../../m
 import { LEASE_TTL_MS, LeaseConflictError } from '../../../model/lease/allocations.ts'
 import { collide } from '../../../model/lease/diff.ts'
 import { formatLeaseValue, makeLease } from '../../../model/lease/flannel-json.ts'
-import type { Holder } from '../../../model/lease/holder.ts'
+import type { Holder, HostNames } from '../../../model/lease/holder.ts'
 import { identityOf, type Lease, leaseKey, sameSubnet } from '../../../model/lease/lease.ts'
 import type {
   AcquireRequest,
   HolderState,
-  HostNames,
   LeaseNews,
   LeaseStore,
   StoreOptions,

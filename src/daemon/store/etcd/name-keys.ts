@@ -7,9 +7,9 @@ import { isHostName } from '../../../base/host-name.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'
 import { formatSubnetKey, parseSubnetKey } from '../../../model/lease/flannel-json.ts'
-import { formatHolder, type Holder, holdingKey, parseHolder } from '../../../model/lease/holder.ts'
+import { formatHolder, type Holder, type HostNames, holdingKey, parseHolder } from '../../../model/lease/holder.ts'
 import { identityInWords, type Lease, type LeaseKey, leaseKey } from '../../../model/lease/lease.ts'
-import type { HolderState, HostNames, LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
+import type { HolderState, LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
 import {
   type Change,
   type ChangeAnswer,

@@ -22,13 +22,12 @@ import { shellWord } from '../../../base/text.ts'
 import { readNetworkConfigFile } from '../../../config/config-file.ts'
 import { Allocations, type LeaseChange } from '../../../model/lease/allocations.ts'
 import { leaseFor } from '../../../model/lease/diff.ts'
-import type { Holder } from '../../../model/lease/holder.ts'
+import type { Holder, HostNames } from '../../../model/lease/holder.ts'
 import { type Lease, sameHolder } from '../../../model/lease/lease.ts'
 import { LARGEST_REVISION } from '../../../model/lease/lease-file.ts'
 import type {
   AcquireRequest,
   HolderState,
-  HostNames,
   LeaseNews,
   LeaseStore,
   StoreOptions,

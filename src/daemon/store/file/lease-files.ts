@@ -6,10 +6,10 @@ import type { Prefix } from '../../../../dataplane/index.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { fileProblem, readRegularFile } from '../../../base/own-file.ts'
 import { formatSubnetKey, parseSubnetKey } from '../../../model/lease/flannel-json.ts'
-import { type Holder, holdingKey } from '../../../model/lease/holder.ts'
+import { type Holder, type HostNames, holdingKey } from '../../../model/lease/holder.ts'
 import { identityInWords, type Lease, leaseKey, nameOf } from '../../../model/lease/lease.ts'
 import { type BootExpiry, formatLeaseFile, parseLeaseFile } from '../../../model/lease/lease-file.ts'
-import type { HostNames, StoreOptions, UnreadableEntry } from '../../../model/lease/lease-store.ts'
+import type { StoreOptions, UnreadableEntry } from '../../../model/lease/lease-store.ts'
 
 interface KnownFile {
   /** Changes whenever the file is written or replaced. */

@@ -94,7 +94,7 @@ function undoCommand(writers: Writers): CliCommand {
 function addChangeFlags(command: CliCommand): CliCommand {
   command
     .exitCodes({ ok: 'written, or nothing to change' })
-    .option('--dry-run', 'check and say what would change, but write nothing')
+    .option('-n, --dry-run', 'check and say what would change, but write nothing')
     .option('-y, --yes', 'do not ask on a terminal')
     .outputForms()
   return addRunFlags(command, ETCD_FLAGS)

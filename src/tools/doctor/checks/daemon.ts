@@ -295,7 +295,8 @@ function peers({ view }: Facts): Finding[] {
     const owner = publicIp === '0.0.0.0' ? 'with its owner' : `on ${publicIp}`
     const message = `peer ${holderName(peer)} (${subnet}) is not used: ${reason}: ${detail}`
     if (reason === 'own-key') return warning(message, SHARED_KEY_REMEDY)
-    if (status.setupRole !== undefined) return warning(message, `run flannelette doctor ${owner}; ${REMOVE_NODE}`)
+    if (status.setupRole !== undefined)
+      return warning(message, `correct it ${owner}, where doctor names the cause; ${REMOVE_NODE}`)
     return warning(message, `correct it ${owner}, or delete its ${storeTermsOf(peer).entry}`)
   })
   const conflicts = status.conflicts.map((example) =>

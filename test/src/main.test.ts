@@ -70,6 +70,7 @@ const DEFAULTS = {
   takeOver: false,
   detach: false,
   supervise: false,
+  appliesConfig: false,
   onExit: 'keep',
   logFormat: 'auto',
   verbose: false,
@@ -116,6 +117,7 @@ test('every flag that flannel does not have arrives', async () => {
     --driver=plain --udp-gso=on --tun-offload=off --on-exit=remove --log-format=json -v
     --metrics-address=:9401 --metrics-peers=off --api-socket=/run/x.sock --docker-opts-file=/o
     --wireguard-program=/opt/wg --wireguard-key-file=/k --wireguard-socket-dir=/w --cloud-resync=2m
+    --apply-config
   `)
   expect(options).toEqual({
     ...DEFAULTS,
@@ -124,6 +126,7 @@ test('every flag that flannel does not have arrives', async () => {
     stateDirectory: '/d',
     dockerOptsFile: '/o',
     cloudResyncSeconds: 120,
+    appliesConfig: true,
     wireguard: { program: '/opt/wg', keyFile: '/k', socketDirectory: '/w' },
     metricsAddress: { host: '127.0.0.1', port: 9401 },
     metricsPeers: false,

@@ -119,7 +119,7 @@ test('the store grows to three members, survives the first, and shrinks to one a
   const { endpoints } = (await store.provision()).access
   expect(endpoints.map((url) => new URL(url).hostname)).toEqual(['127.0.0.1', second.address, third.address])
   const stranger = shellLine(`etcdctl --endpoints ${endpoints[1]} ${tlsFlagsOf(directory)} get probe`)
-  expect(stranger.text).toContain('permission denied')
+  expect(stranger.text).toContain('user name is empty')
 
   const one = await join(second, 'db1')
   await one.ready(0)

@@ -66,8 +66,11 @@ test('no command is missing here', async () => {
   // test/netns/host/attach.test.ts has those of attach and detach, test/long/package/two-hosts.long.test.ts of podman-network.
   // test/long/setup/init-join-leave.long.test.ts has those of these three commands.
   // test/netns/store/own-store.test.ts has those of token, test/long/store/own-store.long.test.ts of add-member.
-  // test/netns/store/invitations.test.ts has those of the next three.
+  // test/netns/store/invitations.test.ts has those of invite, nodes and remove-node.
+  // test/long/package/network-life.long.test.ts runs backup, and test/netns/setup/network-change.slow.test.ts network.
   const lines = [
+    'backup',
+    'network',
     'invite',
     'nodes',
     'remove-node',

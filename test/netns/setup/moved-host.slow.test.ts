@@ -33,7 +33,9 @@ async function readStatus(host: PrivateHost): Promise<DaemonStatus> {
 
 test('a host keeps its lease at another address, and neither the start nor leave of a copy takes it', async () => {
   const connect = makeSwitch()
-  const [first, host, copy] = [await connect(1), await connect(2), await connect(3)]
+  const first = await connect(1)
+  const host = await connect(2)
+  const copy = await connect(3)
   const readKeys = () => first.sh('. /var/lib/flannelette-etcd/etcdctl.env; etcdctl get --prefix /coreos.com/network/')
   const init = await first.startNode('init')
   const joined = await host.startNode(/join \S+ --token \S+/.exec(init.output.stdout)![0])

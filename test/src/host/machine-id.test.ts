@@ -1,3 +1,4 @@
+// The ID by which a daemon tells its own machine from one with a copy of its disk.
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { expect, test } from 'vitest'

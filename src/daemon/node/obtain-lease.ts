@@ -1,8 +1,10 @@
 // The lease of a start: acquired from the store, inherited, or the persisted one while the store is unreachable.
+import { isDeepStrictEqual } from 'node:util'
 import { formatMac } from '../../../dataplane/index.ts'
 import { Backoff } from '../../base/backoff.ts'
 import { delay } from '../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
+import type { BackendConfig } from '../../config/backend-config.ts'
 import { fitsNetwork } from '../../model/lease/allocate.ts'
 import { makeLease } from '../../model/lease/flannel-json.ts'
 import { areOtherMachines } from '../../model/lease/holder.ts'
@@ -16,7 +18,7 @@ import { FallbackLease } from './lost-subnet.ts'
 import { addsRoutes } from './own-addresses.ts'
 import { OwnAttributes, type PreparedBackend } from './own-attributes.ts'
 import { listLeases } from './previous-lease.ts'
-import { isOutage, outageDelayMs, START_RETRIES } from './start-config.ts'
+import { isOutage, outageDelayMs, persistedConfig, START_RETRIES } from './start-config.ts'
 import type { StartPlan } from './start-plan.ts'
 
 export interface ObtainedLease {
@@ -53,7 +55,7 @@ export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
     const { lease, isConfirmed } = await confirmLease(inherited, store, clock)
     return isConfirmed ? { lease, isNew: false, isConfirmed } : unconfirmed(lease, search)
   }
-  const usable = usableLease(plan, store) ?? movedLease(plan, store)
+  const usable = hasOtherBackend(plan) ? null : (usableLease(plan, store) ?? movedLease(plan, store))
   // Peers would not know a new key, so such a start waits for the store as a first start does.
   const isRekeyed = usable !== null && own.hasOtherKey(usable)
   const fallback = new FallbackLease(isRekeyed ? null : usable, plan.persisted, options, search.onLost)
@@ -77,6 +79,26 @@ export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
   if (lease === null || own.hasOtherKey(lease)) throw outage
   log.warn('degraded-start', `starting from the persisted lease ${subnetsInWords(lease)}: ${inOneLine(outage)}`)
   return unconfirmed(lease, search)
+}
+
+/** Returns whether the persisted lease describes another tunnel than this start opens. Each renewal would publish it again. */
+function hasOtherBackend({ persisted, backend }: StartPlan): boolean {
+  const previous = persisted === null ? null : persistedConfig(persisted)
+  return previous === null || !isDeepStrictEqual(partInLease(previous.backend), partInLease(backend))
+}
+
+/** Returns the settings on which the value of a lease depends. */
+function partInLease({
+  leaseType,
+  encapsulation,
+  vni,
+  underlay,
+  sharedDevice,
+  wireguard,
+  port,
+  ipv6Port,
+}: BackendConfig) {
+  return { leaseType, encapsulation, vni, underlay, sharedDevice, ports: wireguard && [port, ipv6Port] }
 }
 
 function unconfirmed(lease: Lease, { plan: { persisted }, options, signal }: LeaseSearch): ObtainedLease {

@@ -162,6 +162,35 @@ describe.each(['vxlan', 'wireguard', 'host-gw'])('with %s', (backend) => {
   })
 })
 
+describe('a start that reads a new config, and then cannot write its lease', () => {
+  async function startAfterChange(backend: object, octet: number) {
+    const network = new Network('host-gw')
+    const { etcd, clock } = network
+    const { host } = await network.stopped('db1', 1)
+    etcd.put('/net/config', JSON.stringify({ ...JSON.parse(CONFIG), Backend: backend }))
+    const selectUnderlay: AgentOptions['selectUnderlay'] = (request) => {
+      etcd.away = true
+      clock.after(3 * ANSWER_LIMIT_MS, () => {
+        etcd.away = false
+      })
+      return at(octet).selectUnderlay!(request)
+    }
+    return { network, node: await network.boot(host, octet, { selectUnderlay }) }
+  }
+
+  test.each([1, 50])('waits for the store if its lease is of another backend, at 192.0.2.%i', async (octet) => {
+    const { network, node } = await startAfterChange({ Type: 'vxlan' }, octet)
+    await network.clock.advance(6 * ANSWER_LIMIT_MS)
+    expect(Object.values(await network.keys('subnets'))).toEqual([expect.stringContaining('"BackendType":"vxlan"')])
+    expect(node.status().state).toBe('ready')
+  })
+
+  test('starts from its lease if that fits the new config', async () => {
+    const { node } = await startAfterChange({ Type: 'host-gw', Unknown: 1 }, 1)
+    expect(node.status().state).toBe('degraded')
+  })
+})
+
 describe('a lease at the address of a start', () => {
   test('stays with a host that is switched off, if a new host gets its address', async () => {
     const network = new Network()

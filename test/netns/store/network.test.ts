@@ -1,0 +1,31 @@
+// `flannelette network` as a process, with an etcd of the operator.
+import { spawnSync } from 'node:child_process'
+import { expect, test } from 'vitest'
+import { EtcdServer } from '../../support/etcd/etcd-server.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
+
+const PSK = `${'q'.repeat(42)}A=`
+const CONFIG = '{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan"}}'
+
+test('a PSK from standard input reaches the etcd of the flags, and no output', { timeout: 120_000 }, async () => {
+  const server = await EtcdServer.inTest()
+  server.ctl('put', '/net/config', CONFIG)
+  const network = (line: string, input = '') => {
+    const [program, ...words] = [...flannelette(), 'network', ...line.split(' ')]
+    const flags = ['--etcd-endpoints', server.url, '--etcd-prefix', '/net']
+    const result = spawnSync(program!, [...words, ...flags], { input, encoding: 'utf8' })
+    expect(result.stdout + result.stderr).not.toContain('qqqq')
+    return result
+  }
+  const set = 'set Backend.Type=wireguard Backend.PSK=-'
+  expect(network(set)).toMatchObject({ status: 2, stderr: expect.stringContaining('standard input holds no PSK') })
+  expect(network(set, PSK.slice(3))).toMatchObject({ status: 2, stderr: expect.stringContaining('PSK') })
+  expect(server.value('/net/config')).toBe(CONFIG)
+
+  expect(network(set, `${PSK}\n`).stdout).toMatch(/Backend\.PSK: not set .*masked/)
+  expect(JSON.parse(server.value('/net/config')).Backend).toMatchObject({ Type: 'wireguard', PSK })
+  expect(network('show').stdout).toMatch(/Backend\.PSK .*undo would change.*Backend\.PSK/s)
+  expect(JSON.parse(network('show --json').stdout).undo).toContainEqual(expect.objectContaining({ key: 'Backend.PSK' }))
+  expect(JSON.parse(network('undo --json').stdout).outcome).toBe('changed')
+  expect(server.value('/net/config')).toBe(CONFIG)
+})

@@ -4,6 +4,7 @@
 //
 // An invitation is `FLT2_PIN_SEED_SECRET_USER_CHECK`. USER is the etcd user of that one host, and SECRET is its password.
 import { createHash, randomBytes, X509Certificate } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { readStandardInput, readTextFile } from '../../base/text-input.ts'
 import type { Environment } from '../../config/flag-values.ts'
@@ -87,7 +88,9 @@ export function readToken(
 }
 
 function fileText(path: string): string {
-  if (TOKEN_START.test(path)) throw usageError('--token-file is given a token, not a path', 'use --token')
+  if (TOKEN_START.test(path) && !existsSync(path)) {
+    throw usageError('--token-file is given a token, not a path', 'use --token')
+  }
   try {
     return path === '-' ? readStandardInput('secret') : readTextFile(path, 'secret')
   } catch (cause) {

@@ -62,6 +62,12 @@ test('flag and file count before the variable, and a file may come from any edit
   expect(readToken({}, { FLANNELETTE_TOKEN: TOKEN })).toBe(TOKEN)
 })
 
+test('the path of a token file may contain the start of a token', () => {
+  const tokenFile = `${temporaryDirectory()}/FLT1_prod.txt`
+  writeFileSync(tokenFile, TOKEN)
+  expect(readToken({ tokenFile }, {})).toBe(TOKEN)
+})
+
 test.each([
   [{}, /^no token is given; /],
   [{ token: TOKEN, tokenFile: '/t' }, /are both given/],

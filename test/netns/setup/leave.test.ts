@@ -16,7 +16,10 @@ test('leave does not release a lease that another host has taken', async () => {
   const [host, other] = twoHosts()
   await (await readyDaemon(host, 0)).end('SIGTERM')
   const leaseFile = `${host.store}/subnets/${readdirSync(`${host.store}/subnets`)[0]}`
-  const ofOther = readFileSync(leaseFile, 'utf8').replace(host.address, other.address)
+  // With this host's MAC the lease would be its own, written from another address.
+  const ofOther = readFileSync(leaseFile, 'utf8')
+    .replace(host.address, other.address)
+    .replace(/(?:[0-9a-f]{2}:){5}[0-9a-f]{2}/, '02:00:00:00:00:02')
   writeFileSync(leaseFile, ofOther)
 
   const leaving = await PrivateHost.inNamespace(host.namespace)

@@ -16,7 +16,7 @@ export async function twoPrivateHosts(): Promise<[PrivateHost, PrivateHost]> {
 }
 
 export function joinLineIn(stdout: string): string {
-  return /^ +flannelette (join \S+ --token \S+)$/m.exec(stdout)![1]!
+  return /^ *flannelette (join \S+ --token \S+)$/m.exec(stdout)![1]!
 }
 
 export async function statusOf(host: PrivateHost) {

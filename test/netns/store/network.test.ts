@@ -11,9 +11,9 @@ test('a PSK from standard input reaches the etcd of the flags, and no output', {
   const server = await EtcdServer.inTest()
   server.ctl('put', '/net/config', CONFIG)
   const network = (line: string, input = '') => {
-    const [program, ...words] = [...flannelette(), 'network', ...line.split(' ')]
+    const [program, ...words] = flannelette()
     const flags = ['--etcd-endpoints', server.url, '--etcd-prefix', '/net']
-    const result = spawnSync(program!, [...words, ...flags], { input, encoding: 'utf8' })
+    const result = spawnSync(program!, [...words, 'network', ...line.split(' '), ...flags], { input, encoding: 'utf8' })
     expect(result.stdout + result.stderr).not.toContain('qqqq')
     return result
   }

@@ -127,14 +127,17 @@ export class HostSetup {
     report.note('this host is as it was')
   }
 
-  /** Runs the preflight checks, unless the host is a node already. */
-  async check(rawConfig: string): Promise<void> {
+  /**
+   * Runs the preflight checks, unless the host is a node already.
+   * @param isStored false if no running store has the config yet
+   */
+  async check(rawConfig: string, isStored = true): Promise<void> {
     const { ignoredChecks: ignored, report, signal } = this.request
     this.#rawConfig = rawConfig
     const newPort = this.record.kind.role === 'first' ? (this.request.storePort ?? DEFAULT_STORE_PORT) : null
     const storePort = readMemberPort() ?? newPort
     if (!this.isRepeated)
-      await checkHost({ options: this.options.run, rawConfig, storePort, ignored, warn: report.warn })
+      await checkHost({ options: this.options.run, rawConfig, isStored, storePort, ignored, warn: report.warn })
     signal.throwIfAborted()
   }
 

@@ -27,7 +27,7 @@ import {
 import { hasStore, STORE_DIRECTORY, storePaths, storePorts } from './store/layout.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from './store/member-login.ts'
 import { readMembers } from './store/members.ts'
-import { promoteMember } from './store/membership.ts'
+import { promoteMember, warnOfTwoMembers } from './store/membership.ts'
 import { findEtcd } from './store/prepare.ts'
 import { rootOptions } from './store/provision.ts'
 import { isOwnAddress, nodeEtcd, recordMember, startStoreServices } from './store-services.ts'
@@ -71,7 +71,8 @@ export async function becomeMember(setup: HostSetup, folder: string): Promise<vo
     for (const directory of [storePaths(source).member, source]) removeEmptyDirectory(directory)
     report.changed(`removed the copy in ${source}`)
   }
-  await warnOfTwoMembers(login, report)
+  // The member is in place, so a store that is busy with its new member costs only this hint.
+  warnOfTwoMembers(await withEtcd(login, readMembers).catch(() => []), report)
 }
 
 function keyIdIn(directory: string): string {
@@ -121,13 +122,6 @@ async function promote(setup: HostSetup, login: EtcdOptions, { id, address }: Li
   report.changed(`made ${address} a voting member of the store`)
 }
 
-async function warnOfTwoMembers(login: EtcdOptions, report: Report): Promise<void> {
-  // The member is in place, so a store that is busy with its new member costs only this hint.
-  const members = await withEtcd(login, readMembers).catch(() => [])
-  if (members.filter(({ isLearner }) => !isLearner).length !== 2) return
-  report.warn('the store has two members, and stops when either is lost; add a third')
-}
-
 /**
  * Takes the member of this host out of the store, before `leave` deletes its data.
  * @param node `null` unless the host has a node of this store
@@ -136,8 +130,10 @@ async function warnOfTwoMembers(login: EtcdOptions, report: Report): Promise<voi
 export async function withdrawMember(node: RunOptions | null, isForced: boolean, report: Report): Promise<void> {
   const isFirst = hasStore(STORE_DIRECTORY)
   try {
-    const wasMember = await leaveStore(STORE_DIRECTORY, loginToLeave(node))
-    if (wasMember) report.changed('removed this host from the members of the store')
+    const staying = await leaveStore(STORE_DIRECTORY, loginToLeave(node))
+    if (staying === null) return
+    report.changed('removed this host from the members of the store')
+    warnOfTwoMembers(staying, report)
   } catch (error) {
     // The only member need not run to be deleted.
     if (isFirst && (node === null || new KnownMembers(node.stateDirectory).read().members.length < 2)) return

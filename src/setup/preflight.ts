@@ -7,10 +7,13 @@ import { createServer } from 'node:net'
 import { formatPrefix } from '../../dataplane/index.ts'
 import { FlanneletteError, withRemedy } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
+import { checkNetworkConfig } from '../config/check-network-config.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../config/flag-table.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import type { RunOptions } from '../config/options.ts'
+import { openStore } from '../daemon/daemon.ts'
 import { planCleanup } from '../daemon/node/cleanup.ts'
+import { checkOnHost } from '../daemon/node/host-check.ts'
 import { readStartFacts } from '../daemon/preflight.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
 import { findFlanneld } from '../host/ownership.ts'
@@ -18,6 +21,7 @@ import { instanceOf } from '../model/instances/registry.ts'
 import { examine } from '../tools/doctor/checks/all.ts'
 import { gatherFacts } from '../tools/doctor/gather.ts'
 import { onceForwarding } from './forwarding.ts'
+import { editConfig, keysOverIpv4, parseAssignments } from './network/edit-config.ts'
 import { findOverlap, readUsedPrefixes } from './pod-network.ts'
 import { setupError } from './record.ts'
 import { NODE_SERVICE, type ServiceManager } from './services/service.ts'
@@ -50,8 +54,11 @@ export async function refuseOtherNode(options: RunOptions, services: ServiceMana
   }
 }
 
-/** @throws FlanneletteError `port-busy` */
-export async function refuseBusyPorts(ports: readonly number[]): Promise<void> {
+/**
+ * @param isNewStore true if the operator can still choose the ports
+ * @throws FlanneletteError `port-busy`
+ */
+export async function refuseBusyPorts(ports: readonly number[], isNewStore = false): Promise<void> {
   for (const port of ports) {
     const server = createServer().listen(port)
     try {
@@ -59,7 +66,8 @@ export async function refuseBusyPorts(ports: readonly number[]): Promise<void> {
       await once(server.close(), 'close')
     } catch (cause) {
       const message = `the store cannot listen on TCP port ${port} (${(cause as NodeJS.ErrnoException).code})`
-      const remedy = `choose another with --store-port, or find the holder: ${shellCommand('ss', '-ltnp', 'sport', '=', `:${port}`)}`
+      const findHolder = `find the holder: ${shellCommand('ss', '-ltnp', 'sport', '=', `:${port}`)}`
+      const remedy = isNewStore ? `choose another with --store-port, or ${findHolder}` : findHolder
       throw new FlanneletteError('port-busy', message, { remedy, cause })
     }
   }
@@ -69,6 +77,8 @@ interface HostCheck {
   readonly options: RunOptions
   /** The network config, which the store need not have yet. */
   readonly rawConfig: string
+  /** True if a store that runs has that config, so that `network set` can change it. */
+  readonly isStored: boolean
   /** The port of the store for clients; `null` if this host runs no member. */
   readonly storePort: number | null
   /** Checks of doctor whose errors count as warnings. */
@@ -77,10 +87,14 @@ interface HostCheck {
 }
 
 /** Judges the host as it will be with forwarding on. @throws FlanneletteError `setup-failed` for the first error */
-export async function checkHost({ options, rawConfig, storePort, ignored, warn }: HostCheck): Promise<void> {
+export async function checkHost({ options, rawConfig, isStored, storePort, ignored, warn }: HostCheck): Promise<void> {
   const start = await readStartFacts({ options, origin: 'these options', rawConfig }, false)
   const [obstacle] = start.obstacles
-  if (obstacle !== undefined) throw setupError(obstacle.message, obstacle.remedy)
+  if (obstacle !== undefined) {
+    const change = isStored && start.underlay === null ? await changeToIpv4(options, rawConfig) : null
+    const alternative = change === null ? '' : `; or let the tunnel over IPv4 carry both families: ${change}`
+    throw setupError(obstacle.message, obstacle.remedy + alternative)
+  }
   const facts = await gatherFacts({
     stateDirectory: options.stateDirectory,
     subnetFile: options.subnetFile,
@@ -106,4 +120,19 @@ export async function checkHost({ options, rawConfig, storePort, ignored, warn }
   if (network !== undefined && overlap !== undefined) {
     warn(`the pod network ${formatPrefix(network)} overlaps ${overlap.user}: some addresses of one will be unreachable`)
   }
+}
+
+/** Resolves with the command after which the network needs no IPv6 address of this host; `null` unless that admits the host. */
+async function changeToIpv4(options: RunOptions, rawConfig: string): Promise<string | null> {
+  if (checkNetworkConfig(rawConfig).derived === null) return null
+  const { backendType, ipv6 } = parseNetworkConfig(rawConfig)
+  const keys = ipv6 === null ? null : keysOverIpv4(backendType)
+  if (keys === null) return null
+  const words = Object.entries(keys).map(([name, value]) => `Backend.${name}=${value}`)
+  const changed = editConfig(rawConfig, parseAssignments(words))
+  // Another obstacle remains if this check fails too, and the caller reports that.
+  return checkOnHost(changed, options, openStore).then(
+    () => shellCommand('flannelette', 'network', 'set', ...words),
+    () => null,
+  )
 }

@@ -1,24 +1,29 @@
 // `flannelette init --restore`: makes this host the first host of the network in a backup. The usual `init` follows.
 import { existsSync } from 'node:fs'
 import { readOwnFile } from '../base/own-file.ts'
-import { CA_FILE, type SetupRequest } from './host-setup.ts'
+import { selectUnderlay } from '../host/underlay/select.ts'
+import type { SetupRole } from '../model/status/setup-role.ts'
+import { CA_FILE, HostSetup, type SetupRequest } from './host-setup.ts'
 import { NodeOptions } from './node-options.ts'
+import { refuseBusyPorts } from './preflight.ts'
 import { exclusively, SetupRecord, setupError } from './record.ts'
 import { Foreground } from './services/foreground.ts'
 import { STORE_SERVICE } from './services/service.ts'
 import { Systemd } from './services/systemd.ts'
-import { readBackup } from './store/backup.ts'
-import { STORE_DIRECTORY } from './store/layout.ts'
+import { type Backup, readBackup } from './store/backup.ts'
+import { parseStoreRecord, STORE_DIRECTORY, storePorts } from './store/layout.ts'
 import { findEtcd } from './store/prepare.ts'
 import { restoreStore } from './store/restore.ts'
 import { nodeEtcd, recordMember } from './store-services.ts'
+import { preferOnlyInterface } from './underlay.ts'
 
 /** @param agrees asks the operator before a member is removed */
 export function restoreFirstHost(
-  { report, signal, readUnitStart }: SetupRequest,
+  request: SetupRequest,
   file: string,
   agrees: (question: string) => Promise<boolean>,
 ): Promise<void> {
+  const { report, signal, readUnitStart } = request
   return exclusively(async () => {
     const backup = readBackup(file)
     const etcd = findEtcd()
@@ -29,6 +34,7 @@ export function restoreFirstHost(
     }
     const services = record?.kind.manager === 'foreground' ? new Foreground() : new Systemd()
     const service = { isRunning: () => services.isRunning(STORE_SERVICE), stop: () => services.stop(STORE_SERVICE) }
+    await refuseUnfitHost(request, record?.kind.role ?? 'first', backup)
     const knownEndpoints = record?.has('node') ? nodeEtcd(new NodeOptions(readUnitStart).run).endpoints : []
     if (record !== null) recordMember(record)
     await restoreStore({ directory: STORE_DIRECTORY, backup, etcd, service, knownEndpoints, agrees, report, signal })
@@ -36,4 +42,27 @@ export function restoreFirstHost(
     record.changeRole('first')
     report.changed('made this host the first host of the network')
   })
+}
+
+/** Makes the checks of the `init` that follows, because nothing undoes a restore. Changes nothing. */
+async function refuseUnfitHost(request: SetupRequest, role: SetupRole, backup: Backup): Promise<void> {
+  const { port } = parseStoreRecord(backup.record, 'the backup')
+  const warnings: string[] = []
+  const report = { changed() {}, note() {}, warn: (sentence: string) => void warnings.push(sentence) }
+  const setup = new HostSetup(role, { ...request, storePort: port, report })
+  const { options, services } = setup
+  try {
+    await setup.run(async () => {
+      if (!(await services.isRunning(STORE_SERVICE))) await refuseBusyPorts(storePorts(port))
+      await preferOnlyInterface(options)
+      // A host that is a node already is not checked again, but its flags may be new.
+      const hasFlags = Object.keys(request.flags).length > 0
+      if (hasFlags) await selectUnderlay(options.run, { families: 'ipv4', podPrefixes: [], previous: [] })
+      if (backup.networkConfig !== null) await setup.check(backup.networkConfig, false)
+    })
+  } catch (error) {
+    // Without a refusal `init` gives these warnings.
+    for (const sentence of warnings) request.report.warn(sentence)
+    throw error
+  }
 }

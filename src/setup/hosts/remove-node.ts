@@ -13,7 +13,7 @@ import { withCalls, withEtcd } from '../store/access.ts'
 import { deleteAccount } from '../store/accounts.ts'
 import { type Invitation, invitationKeys } from '../store/invitations.ts'
 import { readMembers } from '../store/members.ts'
-import { removeMember } from '../store/membership.ts'
+import { removeMember, warnOfTwoMembers } from '../store/membership.ts'
 import {
   findNode,
   isOwnNode,
@@ -56,8 +56,9 @@ export async function removeOtherNode({ network, word, agrees, report }: Removal
   const member = await findMember(node, nodes, network)
   if (!(await agrees(question(node, member !== null)))) return { outcome: 'declined', node }
   if (member !== null) {
-    await removeMember(network.options.etcd, member.id)
+    const staying = await removeMember(network.options.etcd, member.id)
     report.changed(`removed the member ${member.address} of the store`)
+    warnOfTwoMembers(staying, report)
     report.warn(
       'that host has a copy of the store and the key of a member: if you do not trust it, create a new network',
     )

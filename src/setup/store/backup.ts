@@ -10,6 +10,7 @@ import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { INPUT_LIMITS, InputTooLargeError, refusePastLimit } from '../../base/input-limits.ts'
 import { type JsonObject, parseJsonObject } from '../../base/json-object.ts'
 import { fileProblem, readOwnBytes, readOwnFile } from '../../base/own-file.ts'
+import { keyUnder } from '../../config/etcd-options.ts'
 import { actAsFirstMember } from './first-member.ts'
 import { storePaths } from './layout.ts'
 import { readMembers } from './members.ts'
@@ -28,6 +29,8 @@ export interface Backup {
   readonly etcdVersion: string
   /** The URLs of the members. */
   readonly members: readonly string[]
+  /** By it a host is checked before the snapshot is restored. `null` if the store had none. */
+  readonly networkConfig: string | null
   /** In base64. */
   readonly snapshot: string
 }
@@ -49,7 +52,8 @@ export async function writeBackup(directory: string, file: string): Promise<numb
     await actAsFirstMember(etcd, directory)
     const members = (await readMembers(etcd)).map(({ url }) => url)
     const { version: etcdVersion } = await etcd.maintenance.status()
-    return { etcdVersion, members, snapshot: (await readSnapshot(etcd)).toString('base64') }
+    const networkConfig = await etcd.get(keyUnder(root.prefix, 'config')).string()
+    return { etcdVersion, members, networkConfig, snapshot: (await readSnapshot(etcd)).toString('base64') }
   })
   const secrets = { record: readOwnFile(paths.record, 'secret'), ca, caKey: readOwnFile(paths.caKey, 'certificate') }
   const text = JSON.stringify({ format: FORMAT, version: VERSION, ...secrets, ...ofEtcd })
@@ -65,7 +69,7 @@ export async function writeBackup(directory: string, file: string): Promise<numb
 
 /** @throws FlanneletteError `usage`, `input-too-large` */
 export function readBackup(file: string): Backup {
-  const { format, version, record, ca, caKey, etcdVersion, members, snapshot } = unpack(file) ?? {}
+  const { format, version, record, ca, caKey, etcdVersion, members, networkConfig, snapshot } = unpack(file) ?? {}
   if (format === FORMAT && typeof version === 'number' && version > VERSION) {
     const message = `${file} has version ${version}, and this flannelette reads version ${VERSION}`
     throw usageError(message, 'install the version of flannelette that wrote it')
@@ -73,7 +77,8 @@ export function readBackup(file: string): Backup {
   const hasSecrets = typeof record === 'string' && typeof ca === 'string' && typeof caKey === 'string'
   const hasData = typeof etcdVersion === 'string' && typeof snapshot === 'string' && Array.isArray(members)
   if (format === FORMAT && hasSecrets && hasData) {
-    return { record, ca, caKey, etcdVersion, members: members.map(String), snapshot }
+    const config = typeof networkConfig === 'string' ? networkConfig : null
+    return { record, ca, caKey, etcdVersion, members: members.map(String), networkConfig: config, snapshot }
   }
   const remedy = 'give a file that flannelette backup has written; unpack an archive of tar in /var/lib, and run init'
   throw usageError(`${file} is damaged, or is not a backup`, remedy)

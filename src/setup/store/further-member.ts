@@ -12,7 +12,7 @@ import { readEtcdVersion, refuseOtherVersion } from './etcd-version.ts'
 import { hasStore, httpsUrl, storePaths, writePrivateFile } from './layout.ts'
 import { type Member, memberConfig, peerUrl, readMemberConfig } from './member-config.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from './member-login.ts'
-import { hexId, publishMembers } from './members.ts'
+import { hexId, type PublishedMember, publishMembers } from './members.ts'
 import { removeMember } from './membership.ts'
 
 /** The key comes first, so that a removal that is killed leaves no secret. */
@@ -99,23 +99,24 @@ export function removeMemberFiles(folder: string): void {
 }
 
 /**
- * Takes the member in `directory` out of the store. Resolves with false if it is not in it, or is the only one.
+ * Takes the member in `directory` out of the store. Resolves with the members that stay; with `null` if it is not in the store,
+ * or is the only one.
  * @param login that of the member, or of root
  * @throws FlanneletteError `store-unreadable`, `store-refused`
  */
-export async function leaveStore(directory: string, login: EtcdOptions): Promise<boolean> {
+export async function leaveStore(directory: string, login: EtcdOptions): Promise<PublishedMember[] | null> {
   const keyId = keyIdOf(readMemberCertificate(directory))
   const members = await withEtcd(login, publishMembers).catch(async (error: unknown) => {
     if (isWrongPassword(error) && !(await isInService(directory, login))) return []
     throw error
   })
   const own = members.find((member) => member.keyId === keyId)
-  if (own === undefined || members.every((member) => member === own || member.isLearner)) return false
+  if (own === undefined || members.every((member) => member === own || member.isLearner)) return null
   await removeMember(login, own.id).catch((error: unknown) => {
     // The first host deletes the user of a member as soon as that is removed.
     if (!isWrongPassword(error)) throw error
   })
-  return true
+  return members.filter((member) => member !== own)
 }
 
 /** A removed member has lost its user, and its etcd has ended. One of version 0.3.0 may not have a user yet, and runs. */

@@ -1,8 +1,9 @@
 // Changes of etcd's list of members. Each takes a login with the role `root`, and can be repeated.
 import type { Etcd3, IMember } from 'etcd3'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
+import type { Report } from '../report.ts'
 import { retrying, withEtcd } from './access.ts'
-import { decimalId, hexId, publishMembers, readMembers } from './members.ts'
+import { decimalId, hexId, type PublishedMember, publishMembers, readMembers } from './members.ts'
 
 /** etcd refuses a change of its members until all have been connected for 5 s, and an election may come on top. */
 export const SETTLE_MS = 20_000
@@ -20,12 +21,12 @@ export async function promoteMember(login: EtcdOptions, id: string): Promise<voi
   })
 }
 
-/** Removes a member with its key and its user. The member may be that of this host. */
-export async function removeMember(login: EtcdOptions, id: string): Promise<void> {
+/** Removes a member with its key and its user. The member may be that of this host. Resolves with the voters that stay. */
+export async function removeMember(login: EtcdOptions, id: string): Promise<PublishedMember[]> {
   const members = await withEtcd(login, publishMembers)
   const leaving = members.find((member) => member.id === id)
-  if (leaving === undefined) return
   const staying = members.filter((member) => member !== leaving && !member.isLearner)
+  if (leaving === undefined) return staying
   await withEtcd({ ...login, endpoints: [leaving.url] }, async (etcd) => {
     if (staying[0] === undefined || !(await isLeader(etcd))) return
     await etcd.maintenance.moveLeader({ targetID: decimalId(staying[0].id) })
@@ -41,6 +42,13 @@ export async function removeMember(login: EtcdOptions, id: string): Promise<void
       await publishMembers(etcd)
     }),
   )
+  return staying
+}
+
+/** @param members those that the store has after a change */
+export function warnOfTwoMembers(members: readonly PublishedMember[], report: Report): void {
+  if (members.filter(({ isLearner }) => !isLearner).length !== 2) return
+  report.warn('the store has two members, and stops when either is lost; add a third')
 }
 
 /** etcd takes a member's URL for its peers from the configuration only once, and the host may have moved since. */

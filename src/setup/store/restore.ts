@@ -25,7 +25,7 @@ import {
 } from './layout.ts'
 import { etcdArguments, memberConfig, peerUrl, readMemberConfig } from './member-config.ts'
 import { publishMembers, readMembers } from './members.ts'
-import { answeringId, answers, removeMember } from './membership.ts'
+import { answeringId, answers, removeMember, warnOfTwoMembers } from './membership.ts'
 import { ETCD_START_MS, startEtcd } from './prepare.ts'
 import { replaceToken, rootOptions } from './provision.ts'
 import { newPassword } from './token.ts'
@@ -174,8 +174,9 @@ async function removeLostFirstMember(plan: RestorePlan, root: EtcdOptions): Prom
     throw setupError(`the first host still answers at ${lost.url}`, remedy)
   }
   await ask(plan, `This will remove the first host, ${lost.address}, from the store for good.`)
-  await removeMember(root, lost.id)
+  const staying = await removeMember(root, lost.id)
   plan.report.changed(`removed the member ${lost.address}`)
+  warnOfTwoMembers(staying, plan.report)
 }
 
 async function ask({ agrees }: RestorePlan, consequence: string): Promise<void> {

@@ -1,6 +1,7 @@
 // Backup, restore and the logins of members, with real etcds. A further member runs in a namespace of its own.
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
+import { backupCommand } from '../../../src/cli/backup.ts'
 import { clientOptions, retrying, withEtcd } from '../../../src/setup/store/access.ts'
 import { addMember } from '../../../src/setup/store/add-member.ts'
 import { readBackup, writeBackup } from '../../../src/setup/store/backup.ts'
@@ -15,6 +16,7 @@ import { asRoot, provisionStore, rootOptions } from '../../../src/setup/store/pr
 import { type RestorePlan, restoreStore } from '../../../src/setup/store/restore.ts'
 import { upgradeStore } from '../../../src/setup/store/upgrade.ts'
 import { CONFIG } from '../../support/etcd/etcd-network.ts'
+import { jsonOfCommand } from '../../support/etcd/first-host.ts'
 import { createOwnStore, etcdctlAsRoot, MemberProcess } from '../../support/etcd/own-store.ts'
 import { ip, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
@@ -41,7 +43,9 @@ test('a backup of a running store restores it on another host, but not beside th
   await expect(writeBackup(directory, `${files}/other`)).rejects.toThrow(/is not a backup of this network/)
   await writeBackup(directory, file)
   expect(etcdctlAsRoot(directory, 'put probe kept').code).toBe(0)
-  expect(await writeBackup(directory, file)).toBe(statSync(file).size)
+  const result = await jsonOfCommand((output) => backupCommand(output, directory), [file])
+  expect(result).toEqual({ version: 1, file, bytes: statSync(file).size, exitCode: 0 })
+  expect(readBackup(file).networkConfig).toBe(CONFIG)
   expect(statSync(file).mode & 0o777).toBe(0o600)
   writeFileSync(`${files}/cut`, readFileSync(file).subarray(0, -9))
   expect(() => readBackup(`${files}/cut`)).toThrow(/is damaged/)

@@ -43,7 +43,7 @@ function mtuEffects(before: BackendConfig, after: BackendConfig, interfaceBytes:
   return [
     `On an interface with an MTU of ${interfaceBytes}, new containers get an MTU of ${overlayBytes} in place of ${old}. ` +
       `Running containers keep theirs until they are created again${tooLarge}. ` +
-      'Docker takes the new MTU at its next start, and Podman when flannelette podman-network is repeated.',
+      'Docker takes the new MTU at its next start. Podman takes it when you remove all containers of its network, and repeat flannelette podman-network.',
     ...(warning === null ? [] : [`${warning}.`]),
   ]
 }

@@ -119,12 +119,7 @@ function mtu(facts: Facts): Finding[] {
   for (const { ifname, mtu: has } of podBridges(facts)) {
     if (has <= node.mtu) continue
     const message = `${ifname} has MTU ${has}, the overlay ${node.mtu}: packets of pods are refused or fragmented`
-    found.push(
-      warning(
-        message,
-        `${shellCommand('ip', 'link', 'set', ...linkOperand(ifname), 'mtu', node.mtu)} # new pods get FLANNEL_MTU of subnet.env`,
-      ),
-    )
+    found.push(warning(message, bridgeMtuRemedy(ifname, node.mtu)))
   }
   for (const { publicIp, pathMtu } of view.status?.peers ?? []) {
     if (pathMtu == null) continue
@@ -132,6 +127,17 @@ function mtu(facts: Facts): Finding[] {
     found.push(note(message))
   }
   return found.some(({ severity }) => severity !== 'note') ? found : [...found, ok(`MTU ${node.mtu} = ${sum}`)]
+}
+
+/** Podman names its bridges so, with netavark and with CNI. */
+const PODMAN_BRIDGE = /^(cni-)?podman\d+$/
+
+/** Podman keeps the MTU in its network, and gives it to each new container whatever the bridge has. */
+function bridgeMtuRemedy(bridge: string, mtuBytes: number): string {
+  if (PODMAN_BRIDGE.test(bridge)) {
+    return "remove the containers of Podman's network, run flannelette podman-network, and create them again"
+  }
+  return `${shellCommand('ip', 'link', 'set', ...linkOperand(bridge), 'mtu', mtuBytes)} # new pods get FLANNEL_MTU of subnet.env`
 }
 
 /** Reports MTU black holes. The remedy names the slower commands that measure the size that passes. */

@@ -56,6 +56,15 @@ testCheck('mtu', [
   ['less overhead', { ...withNode({ vni: 0, mtu: 1472 }), ...tun({ mtu: 1472 }) }, 'ok', /1500 − overhead 28/],
 ])
 
+test.each([
+  ['cni0', 'ip link set cni0 mtu 1450'],
+  ['podman1', 'run flannelette podman-network'],
+  ['cni-podman1', 'run flannelette podman-network'],
+])('the remedy for the larger MTU of the bridge %s is the one that its new containers follow', (name, remedy) => {
+  const [finding] = findingsOf('mtu', healthy(links(bridge(name, '10.244.1.129/25', 1500))))
+  expect(finding?.remedy).toContain(remedy)
+})
+
 testCheck('offloads', [
   ['LRO', offload('large-receive-offload', true), 'warning', /large-receive-offload/],
   ['no GRO', offload('generic-receive-offload', false), 'note', /one by one/],

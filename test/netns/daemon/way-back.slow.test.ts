@@ -10,8 +10,8 @@ import { signalAtLine } from '../../support/scenarios/self-signal.ts'
 async function supervisedNode() {
   const [host, peer] = twoHosts()
   const old = container(host, 'old')
-  const other = await readyDaemon(peer, 1)
   await old.ready()
+  const other = await readyDaemon(peer, 1)
   const reachesPeer = () => expect.poll(() => answered(host.namespace, other.overlayAddress), PATIENTLY).toBe(3)
   return { host, old, reachesPeer }
 }

@@ -128,9 +128,11 @@ test('a node keeps the WireGuard key that it had in /run, also over a boot witho
   const { overlayAddress } = (await statusOf(first)).node
   await init.interrupt()
   await second.sh('ip link delete flannel-wg; rm -r /run/flannel')
-  await second.startNode('join')
+  const rebooted = await second.startNode('join')
   expect(await statusOf(second)).toMatchObject({ state: 'degraded', wireguard: { publicKey: wireguard.publicKey } })
   await second.sh(`ping -c1 -w30 ${overlayAddress}`)
+  // A running daemon would make the device again, with a program that outlives it.
+  await rebooted.interrupt()
   for (const host of [first, second]) await host.sh('ip link delete flannel-wg')
 })
 

@@ -2,12 +2,10 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { expect } from 'vitest'
 import { activityOf } from '../../../src/host/process.ts'
-import { daemonArguments, type Host, RunningDaemon } from './daemon-under-test.ts'
+import { daemonArguments, type Host, RunningDaemon, withEmptyRegistry } from './daemon-under-test.ts'
 
 export const PATIENTLY = { timeout: 120_000 }
 const UNSHARE = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc']
-/** As in a pod, the registry of instances is the container's own. */
-const OWN_REGISTRY = 'mkdir -p /run/flannelette && mount -t tmpfs tmpfs /run/flannelette && exec "$@"'
 
 const childrenOf = (pid: number) => readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? []
 export const isZombie = (pid: number) => activityOf(pid)?.threadStates[0] === 'Z'
@@ -21,7 +19,8 @@ export function container(
 ) {
   const readyFile = `${host.stateDirectory}-${name}.ready`
   const argv = daemonArguments(host, ['--supervise', `--ready-file=${readyFile}`, ...flags])
-  const inside = ['sh', '-c', OWN_REGISTRY, 'sh', 'env', `POD_NAME=${name}`, ...argv.toSpliced(1, 0, ...nodeOptions)]
+  // As in a pod, the registry of instances is the container's own.
+  const inside = withEmptyRegistry(['env', `POD_NAME=${name}`, ...argv.toSpliced(1, 0, ...nodeOptions)])
   const outer = new RunningDaemon(host, [...UNSHARE, ...inside])
   const supervisor = () => Number(childrenOf(outer.pid)[0])
   const children = () => childrenOf(supervisor()).map(Number)

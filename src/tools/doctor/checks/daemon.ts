@@ -59,7 +59,7 @@ function daemon({ view }: Facts): Finding[] {
   if (view.answers === false) return [note(`the daemon (pid ${status.pid}) was ${status.state} at ${status.since}`)]
   if (status.state === 'ready') return [ok(`the daemon (pid ${status.pid}) is ready`)]
   const why = reasonsOf(status)
-  const remedy = `see the other findings, then its log: ${log}`
+  const remedy = [...ownRemedies(status), `see the other findings, then its log: ${log}`].join('; ')
   const causes = checksThatExplain(status)
   if (isForwarding(status)) return [{ ...warning(`the daemon is degraded${why}`, remedy), causes }]
   return [{ ...error(`the daemon is ${stateInWords(status)}${why}`, remedy), causes }]
@@ -97,6 +97,15 @@ const REPORTED_ELSEWHERE: Partial<Readonly<Record<ConditionCode, string>>> = {
   'store-unreachable': 'the store is unreachable',
   'host-unreadable': 'it cannot read its host',
   'cpu-throttled': 'a CPU limit throttles it',
+}
+
+/** Returns the remedies for the faults that only the daemon knows, and which no other finding has therefore. */
+function ownRemedies({ conditions = [] }: DaemonStatus): string[] {
+  const remedies = conditions
+    .filter(({ severity, about }) => severity !== 'notice' && !['peer', 'cloud', 'store'].includes(about))
+    .filter(({ code }) => !(code in FOUND_BY || code in REPORTED_ELSEWHERE || code === 'node-not-running'))
+    .flatMap(({ remedy }) => remedy || [])
+  return [...new Set(remedies)]
 }
 
 /** Returns the daemon's reasons for its state, as the end of a sentence. */
@@ -287,14 +296,18 @@ function warningOf(one: Condition, role?: SetupRole): Finding {
   return warning(messageOf(one), remedyOf(one, role) ?? '')
 }
 
+const OLD_CONFIG_REMEDY = 'this node does not use the network config of the store yet: follow that finding first'
+
 function peers({ view }: Facts): Finding[] {
   const { status } = view
   if (status === null || !view.alive) return []
+  const hasOldConfig = status.conditions?.some(({ code }) => code === 'config-changed')
   const leftOut = status.leftOut.map((peer) => {
     const { subnet, publicIp, reason, detail } = peer
     const owner = publicIp === '0.0.0.0' ? 'with its owner' : `on ${publicIp}`
     const message = `peer ${holderName(peer)} (${subnet}) is not used: ${reason}: ${detail}`
     if (reason === 'own-key') return warning(message, SHARED_KEY_REMEDY)
+    if (reason === 'incompatible-backend' && hasOldConfig) return warning(message, OLD_CONFIG_REMEDY)
     if (status.setupRole !== undefined)
       return warning(message, `correct it ${owner}, where doctor names the cause; ${REMOVE_NODE}`)
     return warning(message, `correct it ${owner}, or delete its ${storeTermsOf(peer).entry}`)

@@ -241,3 +241,19 @@ test('the remedy for a lease with the own WireGuard key deletes no lease: it may
   const finding = findingsOf('peers', healthy(withStatus({ leftOut }))).find(({ message }) => /own-key/.test(message))
   expect(finding?.remedy).toBe('remove the key file on the node that was set up later, and restart its daemon')
 })
+
+test('a node that has gone back is told how to end that, and does not blame the peers that have changed', () => {
+  const conditions = conditionStatuses([
+    condition('change-failed', 'node', { cause: 'the program `wireguard-go` is missing' }),
+    condition('config-changed', 'config', { changes: 'Backend.Type: vxlan → wireguard', remedy: 'restart the daemon' }),
+  ])
+  const changed = {
+    subnet: '10.244.2.0/24',
+    publicIp: '192.0.2.2',
+    reason: 'incompatible-backend',
+    detail: 'wireguard',
+  }
+  const facts = withStatus({ state: 'degraded', ...conditions, leftOut: [changed] })
+  expect(findingsOf('daemon', facts)[0]?.remedy).toMatch(/^undo the change .*flannelette network undo/)
+  expect(findingsOf('peers', facts)[0]?.remedy).toMatch(/^this node does not use the network config of the store/)
+})

@@ -108,13 +108,19 @@ function refuseContradictions(flags: Flags, given: GivenFlags): void {
 }
 
 /** Reads what the next start would meet; `null` for --host-only, and if a daemon runs and no flags replace its own. */
-async function readNextStart(flags: Flags, given: GivenFlags, isRunning: boolean): Promise<StartFacts | null> {
+async function readNextStart(flags: Flags, given: GivenFlags, daemon: number | null): Promise<StartFacts | null> {
   if (!flags.preflight || flags.hostOnly) return null
-  if (isRunning && given.size === 0 && flags.environmentFile === undefined) return null
+  if (daemon !== null && given.size === 0 && flags.environmentFile === undefined) return null
   const { options, origin } = startRequestOf(given, flags.environmentFile ?? DEFAULT_ENVIRONMENT_FILE, process.env)
   const { stateDir: stateDirectory = options.stateDirectory, subnetFile = options.subnetFile } = flags
   const { readStartFacts } = await import('../daemon/preflight.ts')
-  return readStartFacts({ options: { ...options, stateDirectory, subnetFile }, origin }, isRunning)
+  return readStartFacts({ options: { ...options, stateDirectory, subnetFile }, origin }, daemon)
+}
+
+/** The unit does not see the variables of this shell. */
+async function readUnitStart(daemon: number | null): Promise<StartFacts> {
+  const { readStartFacts } = await import('../daemon/preflight.ts')
+  return readStartFacts(startRequestOf(new Map(), DEFAULT_ENVIRONMENT_FILE, {}), daemon)
 }
 
 async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
@@ -133,7 +139,9 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
     cniDirectory: flags.cniDir,
     askEveryPeer: flags.peers,
     preflight,
-    readNextStart: (isRunning) => readNextStart(flags, given, isRunning),
+    readNextStart: (daemon) => readNextStart(flags, given, daemon),
+    // Another user may not read the keys that the flags name.
+    readUnitStart: process.geteuid?.() === 0 ? readUnitStart : undefined,
   })
   const report: DoctorReport = {
     at: new Date(facts.now).toISOString(),

@@ -10,7 +10,7 @@ import { withPort } from '../base/text.ts'
 import { decodeBackend } from '../config/decode-backend.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import type { RunOptions } from '../config/options.ts'
-import { isInstalled } from '../host/command.ts'
+import { attempt, isInstalled } from '../host/command.ts'
 import type { HostChoice, StartFacts } from '../model/status/start-facts.ts'
 import { openStore } from './daemon.ts'
 import { checkOnHost } from './node/host-check.ts'
@@ -26,10 +26,10 @@ export interface StartRequest {
   readonly rawConfig?: string
 }
 
-/** @param isRunning true if a daemon runs, which holds the ports and hands them to its successor */
-export async function readStartFacts(request: StartRequest, isRunning: boolean): Promise<StartFacts> {
+/** @param daemon the pid of a running daemon, which leaves its ports to its successor */
+export async function readStartFacts(request: StartRequest, daemon: number | null): Promise<StartFacts> {
   const { options, origin } = request
-  const obstacles = isRunning ? [] : await takenListeners(options)
+  const obstacles = await takenListeners(options, daemon)
   const namesInterface = options.ifaces.length + options.ifaceRegexes.length > 0 || options.ifaceCanReach !== undefined
   let network: StartFacts['network'] = null
   let underlay: HostChoice | null = null
@@ -61,7 +61,10 @@ export function readStoredConfig(options: RunOptions): Promise<string> {
 }
 
 /** Listens for a moment on each TCP address that the daemon would serve. */
-async function takenListeners({ healthzIp, healthzPort, metricsAddress, webListen }: RunOptions) {
+async function takenListeners(
+  { healthzIp, healthzPort, metricsAddress, webListen }: RunOptions,
+  daemon: number | null,
+) {
   const health = healthzPort === 0 ? null : { host: healthzIp, port: healthzPort }
   const obstacles: { message: string; remedy: string }[] = []
   for (const { host, port } of [...listenersOf(health, metricsAddress ?? null), ...(webListen ? [webListen] : [])]) {
@@ -70,7 +73,9 @@ async function takenListeners({ healthzIp, healthzPort, metricsAddress, webListe
       await once(server, 'listening')
       await once(server.close(), 'close')
     } catch (error) {
-      const message = `cannot listen on TCP ${withPort(host, port)} (${(error as NodeJS.ErrnoException).code})`
+      const { code } = error as NodeJS.ErrnoException
+      if (code === 'EADDRINUSE' && daemon !== null && !(await isHeldByOther(port, daemon))) continue
+      const message = `cannot listen on TCP ${withPort(host, port)} (${code})`
       obstacles.push({
         message,
         remedy: `choose another address, or find the holder: ${shellCommand('ss', '-ltnp', 'sport', '=', `:${port}`)}`,
@@ -78,4 +83,11 @@ async function takenListeners({ healthzIp, healthzPort, metricsAddress, webListe
     }
   }
   return obstacles
+}
+
+/** False also where the holders of the TCP port cannot be seen: without `ss`, or without root. */
+async function isHeldByOther(port: number, daemon: number): Promise<boolean> {
+  if (!isInstalled('ss')) return false
+  const { stdout } = await attempt(['ss', '-Hltnp', 'sport', '=', `:${port}`])
+  return stdout.includes('pid=') && !stdout.includes(`pid=${daemon},`)
 }

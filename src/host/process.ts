@@ -1,5 +1,6 @@
 // Processes as /proc shows them: identity, network namespace, and the right to change the network.
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { uptime } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../base/errors.ts'
 
@@ -29,6 +30,12 @@ export function identify(pid: number): ProcessIdentity | null {
   const fields = statFields(`/proc/${pid}`)
   if (fields === null || fields[0] === 'Z' || fields[0] === 'X') return null
   return { pid, startTicks: Number(fields[19]) }
+}
+
+/** Returns when a process started, in milliseconds since the epoch; `null` if it is gone. */
+export function startTimeOf(pid: number): number | null {
+  const identity = identify(pid)
+  return identity === null ? null : Date.now() - 1000 * (uptime() - identity.startTicks / TICKS_PER_SECOND)
 }
 
 /** Returns the user and system time of a thread of this process (fields 14 and 15); `null` if it is gone. */

@@ -88,7 +88,7 @@ interface HostCheck {
 
 /** Judges the host as it will be with forwarding on. @throws FlanneletteError `setup-failed` for the first error */
 export async function checkHost({ options, rawConfig, isStored, storePort, ignored, warn }: HostCheck): Promise<void> {
-  const start = await readStartFacts({ options, origin: 'these options', rawConfig }, false)
+  const start = await readStartFacts({ options, origin: 'these options', rawConfig }, null)
   const [obstacle] = start.obstacles
   if (obstacle !== undefined) {
     const change = isStored && start.underlay === null ? await changeToIpv4(options, rawConfig) : null

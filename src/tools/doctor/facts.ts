@@ -117,7 +117,12 @@ export interface Facts {
   /** The TCP ports of the store's member on this host; absent without one. */
   readonly storePorts?: readonly [client: number, peer: number]
   /** The environment file of the unit; absent or `null` if there is none that doctor may read. */
-  readonly optionsFile?: { readonly path: string; readonly problems: readonly LineProblem[] } | null
+  readonly optionsFile?: {
+    readonly path: string
+    readonly problems: readonly LineProblem[]
+    /** What a start with its flags would meet; absent if that was not tried. */
+    readonly obstacles?: StartFacts['obstacles']
+  } | null
   /** By check: why facts that only this check needs could not be read. */
   readonly failures?: ReadonlyMap<string, string>
   /** The pod networks of the other daemons of this host. */

@@ -15,7 +15,6 @@ import { cpuLimitReader } from '../../host/cpu-limits.ts'
 import { readFeatures } from '../../host/interface.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
 import { mayConfigureNetwork, mayOpenRawSockets, sharesNetwork } from '../../host/process.ts'
-import { readUnitEnvironment } from '../../host/unit-environment.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { inUseBy, listInstances } from '../../model/instances/registry.ts'
 import { readSubnetText } from '../../model/state/subnet-file.ts'
@@ -30,6 +29,7 @@ import { askPeers } from './ping/peer-matrix.ts'
 import { askPeerSteps, withFlows } from './ping/peer-steps.ts'
 import { probePodSources } from './ping/pod-source.ts'
 import { networkProbes, readPathOrigin } from './ping/probes.ts'
+import { readOptionsFile } from './read-options-file.ts'
 import { readReservations } from './read-reservations.ts'
 
 interface GatherOptions {
@@ -44,7 +44,9 @@ interface GatherOptions {
   /** The environment file of the unit; absent where no unit starts the daemon. */
   readonly optionsFile?: string | undefined
   /** For `preflight`: reads what the next start would meet; `null` if the flags of a running daemon count. */
-  readonly readNextStart?: (isRunning: boolean) => Promise<StartFacts | null>
+  readonly readNextStart?: (daemon: number | null) => Promise<StartFacts | null>
+  /** Reads what a start of the unit with `optionsFile` would meet. `daemon`: the pid of the running one. */
+  readonly readUnitStart?: ((daemon: number | null) => Promise<StartFacts>) | undefined
 }
 
 /** Output files of mk-docker-opts.sh and similar scripts. */
@@ -96,7 +98,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     ...(await readFor('source-filter', 'probes from addresses of pods', () => askFromPodAddress(view, largePackets))),
     peerMatrix: null,
     ...(probesAll ? await readFor('peer-matrix', 'probes of peers', () => askEveryPeer(view, network.hostFlows)) : {}),
-    ...(await readFor('start', 'the next start', () => readStart(options, view))),
+    ...(await readFor('start', 'the next start', () => readStart(options, pid))),
     foreignNetworks: (await readFor('bridge-address', 'other daemons', () => readForeignNetworks(pid))) ?? [],
     subnetFilePath: options.subnetFile,
     subnetFile: await attemptRead(async () => readOrNull(options.subnetFile)),
@@ -106,16 +108,19 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     cniConfigs: await readFor('cni-order', 'CNI configs', async () => readCniConfigs(options.cniDirectory)),
     reservations: await attemptRead(async () => readReservations(options.cniDirectory)),
     ...(options.storePorts && { storePorts: options.storePorts }),
-    optionsFile: await readOptionsFile(options, view),
+    optionsFile: await readUnitOptions(options, view, pid),
     failures,
   }
 }
 
 /** The file concerns a daemon of systemd, and the next start. Most users may not read it, which is no finding. */
-async function readOptionsFile({ optionsFile: path, preflight }: GatherOptions, { status }: NodeView) {
-  if (path === undefined || !(preflight || status?.launch?.by === 'systemd')) return null
-  const reading = await attemptRead(async () => readUnitEnvironment(path))
-  return reading.readable ? { path, problems: reading.value.problems } : null
+async function readUnitOptions(options: GatherOptions, { status }: NodeView, daemon: number | null) {
+  const { optionsFile: path, preflight, readUnitStart } = options
+  const unit = !preflight && status?.launch?.by === 'systemd' ? status.launch.unit : null
+  if (path === undefined || !(preflight || unit !== null)) return null
+  const readStart = readUnitStart && (() => readUnitStart(daemon))
+  const reading = await attemptRead(() => readOptionsFile({ path, unit, daemon, readStart }))
+  return reading.readable ? reading.value : null
 }
 
 /** Returns a function that reads the facts of one check; if that fails it records why, and resolves with `null`. */
@@ -128,8 +133,8 @@ function readerFor(failures: Map<string, string>) {
   }
 }
 
-async function readStart({ readNextStart }: GatherOptions, { alive }: NodeView): Promise<Pick<Facts, 'start'>> {
-  const start = (await readNextStart?.(alive)) ?? null
+async function readStart({ readNextStart }: GatherOptions, daemon: number | null): Promise<Pick<Facts, 'start'>> {
+  const start = (await readNextStart?.(daemon)) ?? null
   return start === null ? {} : { start }
 }
 

@@ -14,6 +14,7 @@ import {
   UNREADABLE,
   withLease,
   withNode,
+  withoutDaemon,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
 
@@ -115,6 +116,9 @@ test.each([
 
 const OPTIONS_FILE = '/etc/default/flannelette'
 const EXPORT = { line: 3, message: 'is ignored by systemd', remedy: 'remove that word' }
+const MISTYPED = {
+  optionsFile: { path: OPTIONS_FILE, problems: [], obstacles: [{ message: 'unknown option', remedy: 'correct it' }] },
+}
 
 testCheck('options-file', [
   ['no problem', { optionsFile: { path: OPTIONS_FILE, problems: [] } }, 'ok', 'reads every line'],
@@ -124,4 +128,12 @@ testCheck('options-file', [
     'warning',
     `line 3 of ${OPTIONS_FILE}`,
   ],
+  ['flags that wait for the next restart', MISTYPED, 'warning', /runs with earlier flags.*would not succeed: unknown/],
+  [
+    'flags are not blamed while the store is away',
+    withStatus({ store: { name: 'etcd', reachable: false, why: 'no route' } }, MISTYPED),
+    'ok',
+    'reads every line',
+  ],
+  ['flags that keep the daemon down', withoutDaemon(MISTYPED), 'error', /^a start .* would not succeed: unknown/],
 ])

@@ -58,7 +58,7 @@ export function initCommand(writers: Writers): CliCommand {
       ).conflicts(SETTINGS_OF_A_BACKUP),
     )
     .option('-y, --yes', 'with --restore: do not ask before members are removed')
-  addRunFlags(addNewNodeFlags(command, 'that of the default route'), ETCD_FLAGS)
+  addRunFlags(addNewNodeFlags(command, 'that of the default route', 'a restored store'), ETCD_FLAGS)
   // The default of `run` would read as if `init` used an etcd on port 2379.
   command.options.find(({ long }) => long === '--etcd-endpoints')?.default(undefined)
   return command.action(async (flags: Flags) => {

@@ -28,7 +28,7 @@ export function joinCommand(writers: Writers): CliCommand {
       '--member <directory>',
       'also run the member of the store in this folder of add-member, and remove the folder',
     )
-  return addNewNodeFlags(command, 'that of the route to the first host').action(
+  return addNewNodeFlags(command, 'that of the route to the first host', 'a member that may vote').action(
     async (address: string | undefined, flags: Flags) => {
       // Keeps the token out of the process list.
       process.title = 'flannelette join'

@@ -22,17 +22,21 @@ export interface NewNodeFlags {
 
 type Request = SetupRequest & { readonly report: Progress }
 
-/** @param defaultInterface the end of the help of `--iface` */
-export function addNewNodeFlags(command: CliCommand, defaultInterface: string): CliCommand {
+/**
+ * @param defaultInterface the end of the help of `--iface`
+ * @param lasting what the command does not undo after a failure
+ */
+export function addNewNodeFlags(command: CliCommand, defaultInterface: string, lasting: string): CliCommand {
+  const undone = `the host is as it was, but ${lasting} stays`
   const collect = (check: string, earlier: readonly string[] = []) => [...earlier, check]
   const timeout = new Option('--timeout <duration>', 'longest wait for a service to become ready')
   return command
     .exitCodes({
       ok: 'the node is ready; in the foreground: it was stopped',
-      failed: 'refused or failed; the host is as it was',
-      timeout: 'not ready within --timeout; the host is as it was',
+      failed: `refused or failed; ${undone}`,
+      timeout: `not ready within --timeout; ${undone}`,
       notPermitted: 'not run as root',
-      interrupted: 'interrupted; the host is as it was',
+      interrupted: `interrupted; ${undone}`,
     })
     .option('--iface <name|address>', `underlay interface (default: ${defaultInterface})`)
     .option('--public-ip <address>', 'IPv4 address that other hosts send to (default: that of the interface)')

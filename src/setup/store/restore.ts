@@ -23,6 +23,7 @@ import {
   writePrivateFile,
   writeStoreRecord,
 } from './layout.ts'
+import { refuseLearner } from './learner.ts'
 import { etcdArguments, memberConfig, peerUrl, readMemberConfig } from './member-config.ts'
 import { publishMembers, readMembers } from './members.ts'
 import { answeringId, answers, removeMember, warnOfTwoMembers } from './membership.ts'
@@ -138,6 +139,7 @@ async function takeFirstPlace(plan: RestorePlan): Promise<void> {
       await removeLostFirstMember(plan, root)
     } else {
       await refuseWorkingStore(plan)
+      await refuseLearner(directory)
       await ask(plan, 'The store has no quorum. This will remove all other members, which must never start again.')
       await server?.stop()
       await service.stop()

@@ -30,6 +30,7 @@ import { nodeUnit, UNIT_DIRECTORY } from './services/units.ts'
 import type { NodeAccess } from './store/access.ts'
 import { DEFAULT_STORE_PORT } from './store/layout.ts'
 import { readMemberPort } from './store-ports.ts'
+import { refuseUnusedInterface } from './underlay.ts'
 import { undoChange } from './undo.ts'
 import { keepKeyOnDisk } from './wireguard-key.ts'
 
@@ -101,6 +102,7 @@ export class HostSetup {
     try {
       // A unit may start at the next boot although this command runs in the foreground.
       if (!this.isRepeated) await refuseOtherNode(this.options.run, new Systemd())
+      else await refuseUnusedInterface(this.request.flags.iface, this.options)
       const result = await steps()
       signal.throwIfAborted()
       this.record.commit()

@@ -4,6 +4,7 @@ import { lookup } from 'node:dns/promises'
 import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
 import { DEVICE_ALIAS } from '../host/routes/route-entry.ts'
 import { usableAddresses } from '../host/underlay/addresses.ts'
+import { selectUnderlay } from '../host/underlay/select.ts'
 import { hasCarrier, isLoopback } from '../host/underlay/topology.ts'
 import type { NodeOptions } from './node-options.ts'
 
@@ -29,6 +30,17 @@ export async function preferOnlyInterface(options: NodeOptions): Promise<void> {
   if (options.namesUnderlay || (await showJson('ip', ['-4', 'route', 'show', 'default'])).length > 0) return
   const [only, ...others] = await readInterfaces()
   if (only !== undefined && others.length === 0) options.set({ iface: only.name })
+}
+
+/**
+ * `join` sets `--iface-can-reach`, by which the daemon would pass over a mistaken `--iface`, and start as before.
+ * @throws FlanneletteError `interface-unsuitable`
+ */
+export async function refuseUnusedInterface(iface: string | undefined, options: NodeOptions): Promise<void> {
+  if (iface === undefined || options.run.ifaceCanReach === undefined) return
+  const { ifaceCanReach, ...others } = options.run
+  const request = { families: 'ipv4', sufficient: 'ipv6', podPrefixes: [], previous: [] } as const
+  await selectUnderlay({ ...others, ifaces: [iface], ifaceRegexes: [] }, request)
 }
 
 /** @param endpoint URL of the store, which has just answered */

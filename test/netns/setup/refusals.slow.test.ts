@@ -20,4 +20,7 @@ test('a host without IPv6 is refused unchanged, and the command in the remedy ad
   await expectRefusal(second, join, new RegExp(`no usable IPv6 address.*${remedy}`, 's'))
   expect(await first.command(remedy)).toMatchObject({ exitCode: 0 })
   await second.startNode(join)
+
+  await expectRefusal(second, 'join --iface eth9', /eth9/)
+  expect(await second.command('join --iface eth0')).toMatchObject({ exitCode: 0 })
 })

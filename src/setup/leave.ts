@@ -8,13 +8,17 @@ import { otherNodes } from './node-removal.ts'
 import { exclusively, SetupRecord, setupError } from './record.ts'
 import type { Report } from './report.ts'
 import { Foreground } from './services/foreground.ts'
+import { STORE_SERVICE } from './services/service.ts'
 import { Systemd } from './services/systemd.ts'
+import { unitPath } from './services/units.ts'
 import { isFurtherMember } from './store/further-member.ts'
 import { hasStore, STORE_DIRECTORY } from './store/layout.ts'
 import { recordMember } from './store-services.ts'
 import { undoChange } from './undo.ts'
 
 const MAX_NAMED_NODES = 3
+/** What a further member needs to run without a node, as the record names it. */
+const MEMBER_TARGETS: readonly string[] = [STORE_DIRECTORY, STORE_SERVICE, unitPath(STORE_SERVICE)]
 
 interface LeaveRequest {
   readonly deletesStore: boolean
@@ -50,8 +54,8 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
       ...(deletesStore ? ['delete the store with all leases and its CA'] : []),
     ]
     if (!(await request.agrees(`This will ${parts.join(', and ')}. Go on?`))) return 'declined'
-    if (isMember) {
-      await withdrawMember(options, request.isForced, request.report)
+    const keepsMember = isMember && (await withdrawMember(options, request.isForced, request.report)) === 'keep'
+    if (isMember && !keepsMember) {
       recordMember(record)
       // A member that was started by hand may have no unit.
       if (!record.has('store')) record.add({ kind: 'store', target: STORE_DIRECTORY })
@@ -63,6 +67,7 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
     const services = record?.kind.manager === 'systemd' ? new Systemd() : new Foreground()
     const context = { ...request, deletesStore, services }
     await record?.undo('all', async (change) => {
+      if (keepsMember && MEMBER_TARGETS.includes(change.target)) return
       // The record outlives the data of a member, so that the next `leave` finds what a killed one has left.
       if (change.kind !== 'store' || (record.kind.role === 'joined' && !hasStore(STORE_DIRECTORY)))
         await undoChange(change, context)

@@ -19,6 +19,7 @@ import {
   isFurtherMember,
   isMemberFolder,
   type ListedMember,
+  lacksLogin,
   leaveStore,
   readMemberFolder,
   removeMemberFiles,
@@ -124,26 +125,40 @@ async function promote(setup: HostSetup, login: EtcdOptions, { id, address }: Li
 
 /**
  * Takes the member of this host out of the store, before `leave` deletes its data.
+ * Resolves with `keep` for a further member that cannot leave because its first host has version 0.3.0.
  * @param node `null` unless the host has a node of this store
  * @throws FlanneletteError `setup-failed` if that fails, unless `isForced`
  */
-export async function withdrawMember(node: RunOptions | null, isForced: boolean, report: Report): Promise<void> {
+export async function withdrawMember(
+  node: RunOptions | null,
+  isForced: boolean,
+  report: Report,
+): Promise<'delete' | 'keep'> {
   const isFirst = hasStore(STORE_DIRECTORY)
   try {
     const staying = await leaveStore(STORE_DIRECTORY, loginToLeave(node))
-    if (staying === null) return
+    if (staying === null) return 'delete'
     report.changed('removed this host from the members of the store')
     warnOfTwoMembers(staying, report)
   } catch (error) {
+    const known = node === null ? [] : new KnownMembers(node.stateDirectory).read().members
     // The only member need not run to be deleted.
-    if (isFirst && (node === null || new KnownMembers(node.stateDirectory).read().members.length < 2)) return
+    if (isFirst && known.length < 2) return 'delete'
     const message = `this host stays a member of the store: ${(error as Error).message}`
-    if (isForced && isFirst) return report.warn(`${message}; flannelette init --restore on a member removes it`)
-    if (isForced) return report.warn(`${message}; remove it on the first host with flannelette remove-node`)
-    // A member that was started by hand has no login until the first host has this version.
-    const cure = isWrongPassword(error) ? 'upgrade flannelette on the first host' : 'start the other members'
-    throw setupError(message, `${cure}, or add --force, which may cost the store its quorum`)
+    // A first host with version 0.3.0 gives a member no login, and publishes no members. Its store may need this vote.
+    const hasNoLogin = !isFirst && isWrongPassword(error) && (await lacksLogin(STORE_DIRECTORY, loginToLeave(node)))
+    if (hasNoLogin || (!isFirst && known.length === 0 && !isForced)) {
+      const cure =
+        'upgrade flannelette on the first host, then run flannelette join with a token and flannelette leave here'
+      report.warn(`${message}; its etcd and ${STORE_DIRECTORY} are kept; to remove them, ${cure}`)
+      return 'keep'
+    }
+    if (!isForced)
+      throw setupError(message, 'start the other members, or add --force, which may cost the store its quorum')
+    if (isFirst) report.warn(`${message}; flannelette init --restore on a member removes it`)
+    else report.warn(`${message}; remove it on the first host with flannelette remove-node`)
   }
+  return 'delete'
 }
 
 function loginToLeave(node: RunOptions | null): EtcdOptions {

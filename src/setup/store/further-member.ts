@@ -121,6 +121,15 @@ export async function leaveStore(directory: string, login: EtcdOptions): Promise
 
 /** A removed member has lost its user, and its etcd has ended. One of version 0.3.0 may not have a user yet, and runs. */
 function isInService(directory: string, login: EtcdOptions): Promise<boolean> {
+  return logInAtOwnMember(directory, login).then(() => true, isWrongPassword)
+}
+
+/** Resolves with whether the member runs, and its own store has no user for it. */
+export function lacksLogin(directory: string, login: EtcdOptions): Promise<boolean> {
+  return logInAtOwnMember(directory, login).then(() => false, isWrongPassword)
+}
+
+function logInAtOwnMember(directory: string, login: EtcdOptions): Promise<void> {
   const endpoints = [httpsUrl('127.0.0.1', readMemberConfig(directory).port)]
-  return withEtcd({ ...memberOptions(directory, login), endpoints }, async () => true).catch(isWrongPassword)
+  return withEtcd({ ...memberOptions(directory, login), endpoints }, async () => {})
 }

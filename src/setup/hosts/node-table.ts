@@ -84,14 +84,15 @@ function isAmong({ lease, name }: ListedNode, hosts: readonly string[]): boolean
   return !isVacant(lease) && hosts.some(isNode)
 }
 
-/** Resolves with the addresses or names of etcd's members. */
+/** Resolves with the addresses or names of etcd's voting members. A learner adds no safety, and may never have started. */
 async function readMemberHosts({ options, isMadeByInit }: NetworkHandle, report: Report): Promise<string[] | null> {
   if (options.store !== 'etcd') return null
+  const votes = ({ isLearner }: { isLearner: boolean }) => !isLearner
   try {
     return await withEtcd(options.etcd, async (etcd) => {
-      if (isMadeByInit) return (await readMembers(etcd)).map(({ address }) => address)
+      if (isMadeByInit) return (await readMembers(etcd)).filter(votes).map(({ address }) => address)
       const { members } = await etcd.cluster.memberList({})
-      const urls = members.flatMap(({ clientURLs, peerURLs }) => [...clientURLs, ...peerURLs])
+      const urls = members.filter(votes).flatMap(({ clientURLs, peerURLs }) => [...clientURLs, ...peerURLs])
       return urls.map((url) => new URL(url).hostname.replace(/^\[|\]$/g, ''))
     })
   } catch (error) {

@@ -9,6 +9,7 @@ import type { LeaseStore } from '../../../src/model/lease/lease-store.ts'
 import { selectPeers } from '../../../src/model/lease/peer-selection.ts'
 import { firstNodeInvitation } from '../../../src/setup/hosts/shared-login.ts'
 import { clientOptions, withEtcd } from '../../../src/setup/store/access.ts'
+import { addMember } from '../../../src/setup/store/add-member.ts'
 import { verifyJoin } from '../../../src/setup/store/join.ts'
 import { findEtcd, prepareStore } from '../../../src/setup/store/prepare.ts'
 import { provisionStore } from '../../../src/setup/store/provision.ts'
@@ -147,6 +148,18 @@ test('nodes change to invitations with their subnets, and then the shared login 
   await expect(changed.store.readReservation!()).rejects.toThrow(/has no reservation/)
   expect((await host.invite('web1')).token).toBe(invitation.token)
   expect(await changed.store.readReservation!()).not.toBeNull()
+})
+
+test('a node is not listed as a member while its etcd has not started', async () => {
+  const { directory, access } = await createOwnStore()
+  await joinAs(access, 'first', '127.0.0.1', '10.244.1.0/24')
+  await joinAs(access, 'second', '127.0.0.2', '10.244.2.0/24')
+  const target = `${temporaryDirectory()}/member`
+  await addMember({ directory, home: target, address: '127.0.0.2', target })
+  expect((await firstHost(directory).nodes()).nodes).toMatchObject([
+    { name: 'first', isMember: true },
+    { name: 'second', isMember: false },
+  ])
 })
 
 test('a store without a shared login admits its own node by an invitation, and takes no certificate as a login', async () => {

@@ -33,6 +33,7 @@ export interface StoreReport {
   readonly isReachable: boolean
   /** Why the store is unreachable, or what a start waits for although it answers; else empty. */
   readonly why: string
+  readonly learnedEndpoint?: string | undefined
   readonly hostNames?: HostNames | undefined
 }
 

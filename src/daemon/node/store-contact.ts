@@ -34,9 +34,9 @@ export class StoreContact {
   }
 
   report(): StoreReport {
-    const { name, client, hostNames } = this.#store
+    const { name, client, learnedEndpoint, hostNames } = this.#store
     const why = this.#error?.message ?? (this.#isReachable ? '' : 'not asked yet')
-    return { name, client, isReachable: this.#isReachable, why, hostNames }
+    return { name, client, isReachable: this.#isReachable, why, learnedEndpoint, hostNames }
   }
 
   conditions(hasLease: boolean): readonly Condition[] {

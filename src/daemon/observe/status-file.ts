@@ -75,6 +75,7 @@ export function statusOf(
       reachable: store.isReachable,
       why: store.why,
       ...(store.client === null ? {} : { client: store.client }),
+      ...(store.learnedEndpoint === undefined ? {} : { learnedEndpoint: store.learnedEndpoint }),
     },
     node: node === null ? null : nodeStatus(node),
     ...(backend.wireguard === undefined ? {} : { wireguard: backend.wireguard.status }),

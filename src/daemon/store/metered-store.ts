@@ -57,6 +57,10 @@ export class MeteredStore implements LeaseStore {
     return this.#store.host
   }
 
+  get learnedEndpoint(): string | undefined {
+    return this.#store.learnedEndpoint
+  }
+
   get hostNames(): LeaseStore['hostNames'] {
     return this.#store.hostNames
   }

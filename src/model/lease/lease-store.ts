@@ -107,6 +107,8 @@ export interface LeaseStore {
   readonly longestRetryMs?: number | undefined
   /** The names that the holders of the watched leases have published, as last read. Absent where leases have names. */
   readonly hostNames?: HostNames | undefined
+  /** The member that has answered last, if it is none of those in `name`. */
+  readonly learnedEndpoint?: string | undefined
   /** What this store publishes about this host. Absent where leases have names. */
   readonly host?: Pick<Holder, 'name' | 'machine'> | undefined
   /** Raw network config JSON. @throws FlanneletteError `config-missing` (retryable), `store-unreadable` (retryable) */

@@ -63,6 +63,8 @@ export interface DaemonStatus {
     readonly why: string
     /** `kubectl`, or `etcdctl` with the daemon's endpoints and TLS files; absent for other stores. */
     readonly client?: string
+    /** The member of etcd that has answered last, if the daemon has learned of it and its options do not name it. */
+    readonly learnedEndpoint?: string
   }
   readonly node: {
     readonly device: string

@@ -60,3 +60,8 @@ export function statusLine(status: DaemonStatus): string {
   const drops = dropped === null ? 'drops not counted' : `${pluralize(dropped, 'packet')} dropped`
   return `${stateInWords(status)}: ${lease.subnet}, ${known}, ${drops}${why}`
 }
+
+/** For a store that is reachable. Its name has the endpoints of the options, which may all be silent. */
+export function answerInWords({ name, learnedEndpoint }: DaemonStatus['store']): string {
+  return learnedEndpoint === undefined ? `${name} answers` : `${name} answers through its member ${learnedEndpoint}`
+}

@@ -9,7 +9,7 @@ import { droppedPackets } from './drop-counts.ts'
 import { localStoreNote } from './local-store.ts'
 import { nameOfNode } from './node-names.ts'
 import { isSilent, type PeerState } from './peer-watch.ts'
-import { endOf, outageInWords, stateInWords } from './status-line.ts'
+import { answerInWords, endOf, outageInWords, stateInWords } from './status-line.ts'
 import type { StatusReport } from './status-report.ts'
 import { sessionTotals } from './wireguard-status.ts'
 
@@ -81,7 +81,7 @@ function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): str
   if (status.wireguard?.publicKey) lines.push(['public key', status.wireguard.publicKey])
   // Before the node has a lease, a reachable store may lack the network config.
   const why = store.why === '' ? '' : `: ${store.why}`
-  lines.push(['store', store.reachable ? `${store.name} answers${why}` : outageInWords(status)])
+  lines.push(['store', store.reachable ? `${answerInWords(store)}${why}` : outageInWords(status)])
   lines.push([
     'table',
     `generation ${status.generation}, ${pluralize(status.peers.length, 'peer')}, ${status.pendingPeers} pending`,

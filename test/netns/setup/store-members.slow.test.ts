@@ -92,6 +92,9 @@ test('a store follows its hosts, grows to three members, outlives the first, and
   await move(third, '192.0.2.23')
   await expect.poll(() => membersAt(first), PATIENCE).toEqual(['192.0.2.2', '192.0.2.21', '192.0.2.23'])
   await expect.poll(() => knownTo(second), PATIENCE).toEqual(urls(21, 23, 2))
+  // Its options still name 192.0.2.11.
+  const statusText = async () => (await second.command('status', ['COLUMNS=300'])).stdout
+  await expect.poll(statusText, PATIENCE).toMatch(/answers through its member https:\/\/192\.0\.2\.2[13]?:/)
 
   const backup = `${files}/network.backup`
   await expectSuccess(first, `backup ${backup}`)

@@ -93,6 +93,8 @@ export interface WatchStream {
  * @throws FlanneletteError `store-unreadable`, `store-refused`; CompactedError
  */
 export interface EtcdCalls {
+  /** The endpoint that has answered the last call. */
+  readonly lastEndpoint?: string | undefined
   range(request: RangeRequest): Promise<RangeAnswer>
   commit(change: Change): Promise<ChangeAnswer>
   grant(ttlSeconds: number): Promise<GrantedLease>

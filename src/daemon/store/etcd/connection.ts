@@ -35,6 +35,7 @@ export class EtcdConnection implements EtcdCalls {
   /** The endpoints that have answered a call. */
   readonly #answered = new Set<string>()
   readonly #closing = new AbortController()
+  #lastEndpoint: string | undefined
   #index = 0
   #link: EtcdClient | null = null
   #withAuth = true
@@ -49,6 +50,10 @@ export class EtcdConnection implements EtcdCalls {
     this.#options = options
     this.#log = log
     if (options.endpoints[0]?.startsWith('https:')) readTlsMaterial(options)
+  }
+
+  get lastEndpoint(): string | undefined {
+    return this.#lastEndpoint
   }
 
   async range(request: RangeRequest): Promise<RangeAnswer> {
@@ -142,6 +147,7 @@ export class EtcdConnection implements EtcdCalls {
       try {
         const answer = await link.call(perform)
         this.#answered.add(link.endpoint)
+        this.#lastEndpoint = link.endpoint
         return answer
       } catch (error) {
         const failure = failureOf(error, link.endpoint, this.#options, this.#answered.has(link.endpoint))

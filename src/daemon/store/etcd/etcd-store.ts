@@ -115,6 +115,11 @@ export class EtcdStore implements LeaseStore {
     return { name: this.#options.hostName ?? null, machine: this.#options.machine ?? null }
   }
 
+  get learnedEndpoint(): string | undefined {
+    const endpoint = this.#calls.lastEndpoint
+    return endpoint === undefined || this.#etcd.endpoints.includes(endpoint) ? undefined : endpoint
+  }
+
   get hostNames(): LeaseStore['hostNames'] {
     return this.#names.names
   }

@@ -11,7 +11,7 @@ import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
 import type { LeaseStatus } from '../../../model/status/lease-status.ts'
 import { repeatedSetup } from '../../../model/status/setup-remedies.ts'
-import { outageInWords } from '../../../model/status/status-line.ts'
+import { answerInWords, outageInWords } from '../../../model/status/status-line.ts'
 import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
 import { unreadableCondition } from '../../../model/status/unreadable-leases.ts'
 import { type Check, type Facts, readableLinks } from '../facts.ts'
@@ -38,7 +38,7 @@ function store({ view }: Facts): Finding[] {
   const ofStore = conditions.filter(({ about }) => about === 'store')
   if (store.reachable) {
     return [
-      ok(`the store ${store.name} answers`),
+      ok(`the store ${answerInWords(store)}`),
       ...ofStore.map(({ message, remedy }) => warning(message, remedy ?? '')),
     ]
   }

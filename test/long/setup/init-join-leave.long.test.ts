@@ -110,6 +110,7 @@ test('init --etcd-endpoints starts a network in an existing etcd, and enters it 
   expect(await first.command('leave --yes')).toMatchObject({ exitCode: 0 })
   await init.ended
   expect(await first.state()).toBe(before)
-  // The config, and lease and name of the second host.
-  expect(etcd.ctl('get', '--prefix', '--keys-only', '/coreos.com/network').match(/^\S+/gm)).toHaveLength(3)
+  const key = (await statusOf(second)).lease.subnet.replace('/', '-')
+  const keys = etcd.ctl('get', '--prefix', '--keys-only', '/coreos.com/network').match(/(?<=network\/)\S+/g)
+  expect(keys).toEqual(['config', `names/${key}`, 'names/192.0.2.2', `subnets/${key}`])
 })

@@ -70,7 +70,9 @@ test('no command is missing here', async () => {
   // test/long/package/network-life.long.test.ts runs backup, and test/netns/setup/network-change.slow.test.ts network.
   const lines = [
     'backup',
-    'network',
+    'network show',
+    'network set',
+    'network undo',
     'invite',
     'nodes',
     'remove-node',

@@ -7,8 +7,9 @@ import type { RunOptions } from '../../config/options.ts'
 import { checkChangeOnHost } from '../../daemon/check-change.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
 import type { ChangeRequest } from '../../setup/network/change.ts'
+import { withCalls } from '../../setup/store/access.ts'
 import { storeAccess } from '../../setup/store/store-access.ts'
-import { withStoredConfig } from '../../setup/store/stored-config.ts'
+import { StoredConfig } from '../../setup/store/stored-config.ts'
 import { startRequestOf } from '../start-flags.ts'
 
 type Network = Omit<ChangeRequest, 'agrees'>
@@ -37,7 +38,7 @@ export async function withNetwork<Result>(
   const etcd = namesEtcd ? options.etcd : storeAccess(options).etcd
   const checkOnHost = role === null ? null : (rawConfig: string) => checkChangeOnHost(rawConfig, options)
   try {
-    return await withStoredConfig(etcd, (stored) => use({ stored, checkOnHost }))
+    return await withCalls(etcd, (calls) => use({ stored: new StoredConfig(calls, etcd.prefix), checkOnHost }))
   } catch (error) {
     throw purpose === 'write' ? withRightsNeeded(error, etcd) : error
   }

@@ -3,10 +3,8 @@
 import { systemClock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
-import { silentLog } from '../../base/log.ts'
-import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
+import { keyUnder } from '../../config/etcd-options.ts'
 import { type EtcdCalls, inBytes, type KeyRange, keysUnder } from '../../daemon/store/etcd/calls.ts'
-import { EtcdConnection } from '../../daemon/store/etcd/connection.ts'
 import { isRefusal } from '../../daemon/store/etcd/failure.ts'
 import { LeaseKeys, LeaseTable } from '../../daemon/store/etcd/lease-table.ts'
 import { holderKey } from '../../daemon/store/etcd/name-keys.ts'
@@ -28,19 +26,6 @@ export interface ReadConfig {
 export interface LastChange {
   readonly before: string
   readonly after: string
-}
-
-/** Opens a connection for `use`, and closes it afterwards. */
-export async function withStoredConfig<Result>(
-  etcd: EtcdOptions,
-  use: (stored: StoredConfig) => Promise<Result>,
-): Promise<Result> {
-  const connection = new EtcdConnection(etcd, silentLog)
-  try {
-    return await use(new StoredConfig(connection, etcd.prefix))
-  } finally {
-    connection.close()
-  }
 }
 
 export class StoredConfig {

@@ -10,6 +10,7 @@ const UML = 'test/uml/**/*.test.ts'
 const K8S = 'test/k8s/**/*.test.ts'
 const CLUSTER = 'test/cluster/**/*.test.ts'
 const MEASURED = 'test/measured/**/*.test.ts'
+const LOSSLESS = ['test/measured/takeover.test.ts', 'test/measured/large-swap.test.ts']
 const COMPAT = 'test/compat/**/*.test.ts'
 const FUZZ = 'test/fuzz/**/*.test.ts'
 const NOT_UNIT = [NETNS, UML, K8S, CLUSTER, COMPAT, MEASURED, FUZZ, ...LONG]
@@ -20,17 +21,22 @@ const ISOLATED = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .map((path) => `test/${path}`)
   .filter((path) => path.endsWith('.test.ts') && NEEDS_OWN_PROCESS.test(readFileSync(path, 'utf8')))
 
-/**
- * The slow projects share one pool of workers, so that no core waits for the last file of a project. Many of their files
- * wait for timers, so four share two cores. Each runs several daemons, and the start of one may take ten seconds.
- */
-const POOL = { maxWorkers: 4, expect: { poll: { timeout: 60_000 } }, sequence: { groupOrder: 100 } }
-
-/** Tests in network namespaces mostly wait, so three files share two cores. Their pool follows `measured`. */
-const NAMESPACES = { maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000, sequence: { groupOrder: 3 } }
-
 const SETUP = 'test/support/equal-bytes.ts'
 const UNIT_SETUP = [SETUP, 'test/support/seed-properties.ts']
+
+/**
+ * The slow projects share one pool of workers, so that no core waits for the last file of a project. Three files share two
+ * cores, and up to six while some of them wait for timers. Each runs several daemons, and the start of one may take ten seconds.
+ */
+const POOL = {
+  maxWorkers: 6,
+  setupFiles: [SETUP, 'test/support/wait-for-idle-cpu.ts'],
+  expect: { poll: { timeout: 60_000 } },
+  sequence: { groupOrder: 100 },
+}
+
+/** Tests in network namespaces mostly wait, so three files share two cores. Their pool follows `lossless`. */
+const NAMESPACES = { maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000, sequence: { groupOrder: 4 } }
 
 /** In the order in which they run. The time limits catch hangs: a busy machine alone never reaches them. */
 const PROJECTS: Record<string, TestUserConfig> = {
@@ -44,8 +50,10 @@ const PROJECTS: Record<string, TestUserConfig> = {
   },
   // Unit tests with a process for each file.
   isolated: { include: ISOLATED, exclude: NOT_UNIT, maxWorkers: 2, setupFiles: UNIT_SETUP },
-  // What a busy machine would disturb: counts of garbage collections, wake-ups and lost packets, and an emulated guest.
-  measured: { include: [MEASURED], maxWorkers: 1, testTimeout: 1_200_000, hookTimeout: 120_000 },
+  // Each needs a core for itself: counts of garbage collections and wake-ups, and an emulated guest.
+  measured: { include: [MEASURED], exclude: LOSSLESS, maxWorkers: 2, testTimeout: 1_200_000 },
+  // Each needs both cores, because it counts the packets that are lost under load.
+  lossless: { include: LOSSLESS, maxWorkers: 1, testTimeout: 1_200_000 },
   // Real devices and kernel peers in network namespaces.
   netns: { ...NAMESPACES, include: [NETNS], exclude: [SLOW, ...LONG] },
   // More of those, for which the ten minutes of `npm test` have no room.
@@ -75,7 +83,8 @@ const DEFAULTS = {
 }
 
 /** Files that take several minutes. One that started late would run on alone at the end. */
-const LONGEST = /\/(network-life|install|two-hosts|soak|scale|rollout|rollout-migration)(\.long)?\.test\.ts$/
+const LONGEST =
+  /\/(network-life|install|two-hosts|soak|scale|rollout|rollout-migration|wireguard-kernel|garbage)(\.long)?\.test\.ts$/
 
 /** The longest files come first, then the guests. The short scenarios fill the time at the end. */
 class LongestFirst extends BaseSequencer {

@@ -1,5 +1,5 @@
 // The kernel's WireGuard in a guest talks with wireguard-go of a node on this machine: set up by our daemon, and by flanneld.
-// The emulated processor needs the machine for itself: beside other tests, a start of Node takes it many minutes.
+// The emulated processor needs a core for itself: on a busy machine, a start of Node takes it many minutes.
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { isInstalled, run } from '../../src/host/command.ts'
 import { echo } from '../../src/host/echo.ts'

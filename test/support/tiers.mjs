@@ -19,7 +19,10 @@ export const TIERS = {
     minutes: 20,
   },
   // `npm run test:all`. The limit only catches a hang, and leaves room for a slow machine.
-  all: { projects: [...UNIT, 'measured', 'netns', 'slow', 'uml', 'k8s', 'cluster', 'compat', 'long'], minutes: 100 },
+  all: {
+    projects: [...UNIT, 'measured', 'lossless', 'netns', 'slow', 'uml', 'k8s', 'cluster', 'compat', 'long'],
+    minutes: 100,
+  },
   // `npm run test:fuzz`: the randomised tests of `npm test`, and their long forms.
   fuzz: { projects: [...UNIT, 'netns', 'fuzz'], minutes: 120, hasFreshSeed: true },
 }

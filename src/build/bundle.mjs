@@ -1,5 +1,5 @@
-// Last step of the build: replaces dist/src/main.js by a bundle of everything that it imports. Node needs about a
-// millisecond for each module, which is most of the time of a short command.
+// Last step of the build: replaces dist/src/main.js and the script of the workers by bundles of everything that they
+// import. Node needs about a millisecond for each module, which is most of the time of a short command.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -7,6 +7,7 @@ import { build } from 'rolldown'
 
 const MAIN = fileURLToPath(new URL('../../dist/src/main.js', import.meta.url))
 const DIRECTORY = dirname(MAIN)
+const WORKER = fileURLToPath(new URL('../../dist/dataplane/worker/worker-main.js', import.meta.url))
 const { dependencies, optionalDependencies } = JSON.parse(readFileSync(`${DIRECTORY}/../../package.json`, 'utf8'))
 /** npm installs and updates these. Of the Kubernetes client only what is used is bundled (docs/design/packaging.md). */
 const INSTALLED = Object.keys({ ...dependencies, ...optionalDependencies })
@@ -34,11 +35,11 @@ const GROUPS = [
 const packageOf = (specifier) => specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/')
 
 /** Keeps `import.meta.url` of each module, by which the program finds its worker script and package.json. */
-const keepModuleUrls = {
+const keepModuleUrls = (directory) => ({
   name: 'keep-module-urls',
   transform: (code, path) =>
-    code.replaceAll('import.meta.url', `new URL('${relative(DIRECTORY, path)}', import.meta.url).href`),
-}
+    code.replaceAll('import.meta.url', `new URL('${relative(directory, path)}', import.meta.url).href`),
+})
 
 /** Heads a chunk with the paths of our modules in it, by which a reader or a test sees what a process has loaded. */
 function listModules({ moduleIds }) {
@@ -51,7 +52,7 @@ const { output } = await build({
   platform: 'node',
   external: (name, importer) => !importer?.includes('/node_modules/') && INSTALLED.includes(packageOf(name)),
   treeshake: { moduleSideEffects: (path, isExternal) => !isExternal && MAY_HAVE_EFFECTS.test(path) },
-  plugins: [keepModuleUrls],
+  plugins: [keepModuleUrls(DIRECTORY)],
   output: {
     dir: DIRECTORY,
     chunkFileNames: 'main-[name].js',
@@ -69,6 +70,15 @@ const licenses = [...bundled].sort().map((directory) => {
   return `${name} ${version}: ${license}\n\n${file === undefined ? '' : readFileSync(`${directory}/${file}`, 'utf8')}`
 })
 writeFileSync(`${DIRECTORY}/BUNDLED-LICENSES`, licenses.join('\n\n'))
+
+// Each worker thread loads its script anew. The warm-up is a chunk of its own, which not every worker needs.
+await build({
+  input: WORKER,
+  platform: 'node',
+  external: INSTALLED,
+  plugins: [keepModuleUrls(dirname(WORKER))],
+  output: { dir: dirname(WORKER), chunkFileNames: 'worker-main-[name].js', minifyInternalExports: false },
+})
 
 // The CNI plugin is one file, which `flannelette install-cni` copies. CommonJS starts faster.
 await build({

@@ -17,11 +17,11 @@ import {
   TUN_NAME,
   toPod,
   UNDERLAY_PORT,
-  until,
 } from '../../support/engine/running-worker.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { ip as iproute } from '../../support/host/own-namespace.ts'
 import { skipWithoutRawSocket } from '../../support/host/raw-socket-here.ts'
+import { until } from '../../support/until.ts'
 import { seededRandom } from '../../support/wire/seeded-random.ts'
 import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 

@@ -4,16 +4,9 @@ import { expect, test } from 'vitest'
 import * as libc from '../../../dataplane/io/linux/libc.ts'
 import { entryFor } from '../../support/engine/engine-pair.ts'
 import { countingBytes, udpPacket } from '../../support/engine/packets.ts'
-import {
-  FAR_POD,
-  POD,
-  runningWorker,
-  slowLoopback,
-  THERE,
-  TUN_NAME,
-  until,
-} from '../../support/engine/running-worker.ts'
+import { FAR_POD, POD, runningWorker, slowLoopback, THERE, TUN_NAME } from '../../support/engine/running-worker.ts'
 import { ip as iproute } from '../../support/host/own-namespace.ts'
+import { until } from '../../support/until.ts'
 import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
 const SOL_SOCKET = 1

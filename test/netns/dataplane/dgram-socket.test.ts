@@ -11,9 +11,10 @@ import { openSenders, receiveOneByOne } from '../../../dataplane/io/linux/udp-op
 import { DgramSocket } from '../../../dataplane/io/node/dgram-socket.ts'
 import { Exchange, FAR, NEAR, UNDERLAY_PORT, underlaySocketCompliance } from '../../compliance/underlay-socket.ts'
 import { countingBytes } from '../../support/engine/packets.ts'
-import { slowLoopback, until } from '../../support/engine/running-worker.ts'
+import { slowLoopback } from '../../support/engine/running-worker.ts'
 import { Loopback } from '../../support/host/loopback-socket.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
+import { until } from '../../support/until.ts'
 
 const SOURCE_PORTS = 4
 const SOL_SOCKET = 1

@@ -16,10 +16,10 @@ import {
 import { UdpSocket } from '../../../dataplane/io/linux/udp-socket.ts'
 import { Exchange, FAR, NEAR, UNDERLAY_PORT, underlaySocketCompliance } from '../../compliance/underlay-socket.ts'
 import { countingBytes, ip } from '../../support/engine/packets.ts'
-import { until } from '../../support/engine/running-worker.ts'
 import { Loopback, type LoopbackOptions } from '../../support/host/loopback-socket.ts'
 import { closeAtEnd, inNetwork, NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { ownNamespace } from '../../support/host/own-namespace.ts'
+import { until } from '../../support/until.ts'
 
 const EBADF = 9
 

@@ -10,8 +10,9 @@ import type { RecordedStep } from '../../../dataplane/step.ts'
 import { entryFor } from '../../support/engine/engine-pair.ts'
 import { countingBytes, ip, udpPacket, viewOf } from '../../support/engine/packets.ts'
 import { followSteps } from '../../support/engine/recordings.ts'
-import { FAR_POD, HERE, POD, runningWorkers, THERE, UNDERLAY_PORT, until } from '../../support/engine/running-worker.ts'
+import { FAR_POD, HERE, POD, runningWorkers, THERE, UNDERLAY_PORT } from '../../support/engine/running-worker.ts'
 import { closeAtEnd, inNetwork, NamespaceSocket } from '../../support/host/namespace-socket.ts'
+import { until } from '../../support/until.ts'
 import { ENCAP_BYTES, vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
 const FLOWS = 24

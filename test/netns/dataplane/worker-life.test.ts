@@ -5,8 +5,9 @@ import { beforeEach, describe, expect, test } from 'vitest'
 import { entryFor } from '../../support/engine/engine-pair.ts'
 import { countingBytes } from '../../support/engine/packets.ts'
 import { followSteps, WHOLE_PACKETS } from '../../support/engine/recordings.ts'
-import { outgoing, runningWorker, THERE, toPod, until } from '../../support/engine/running-worker.ts'
+import { outgoing, runningWorker, THERE, toPod } from '../../support/engine/running-worker.ts'
 import { skipWithoutRawSocket } from '../../support/host/raw-socket-here.ts'
+import { until } from '../../support/until.ts'
 import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
 type Running = Awaited<ReturnType<typeof runningWorker>>

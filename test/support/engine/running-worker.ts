@@ -163,12 +163,3 @@ export function slowLoopback(namespace: string, limit = '8mb', rate = '8mbit'): 
   onTestFinished(() => void within('tc', 'qdisc', 'del', ...root))
   return (faster) => void shape('change', faster)
 }
-
-/** Polls until `condition` holds, once per turn of the event loop, for at most twenty seconds. */
-export async function until(condition: () => boolean): Promise<void> {
-  const deadline = performance.now() + 20_000
-  while (!condition()) {
-    if (performance.now() > deadline) throw new Error('the condition did not hold within twenty seconds')
-    await new Promise((resolve) => setTimeout(resolve, 2))
-  }
-}

@@ -1,7 +1,7 @@
 // A lab around the tests of a file or a describe, and what tests read of its hosts: status, counters, log, and the output
 // of programs. Statuses are written once a second, so what has just happened is waited for.
 import { readFileSync } from 'node:fs'
-import { afterAll, afterEach, beforeAll, expect, onTestFinished, vi } from 'vitest'
+import { afterAll, afterEach, beforeAll, expect, onTestFinished } from 'vitest'
 import { DROP_REASON_NAMES } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { signal, waitGone } from '../../../src/host/process.ts'
@@ -10,6 +10,7 @@ import { hostFiles, labFiles } from '../../../src/lab/lab-state.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { ip, linesOf } from '../host/own-namespace.ts'
+import { until } from '../until.ts'
 import { DAEMON_FLAGS, isAboutAddedFlag } from './daemon-under-test.ts'
 
 /** Longest wait for something that a daemon writes once a second. */
@@ -108,7 +109,11 @@ export function counter(lab: Lab, host: string, name: string): number {
 
 /** Waits until the daemon's status, rewritten once a second, satisfies `check` (which throws until then). */
 export async function eventually(check: () => void | Promise<void>, limitMs = STATUS_LIMIT_MS): Promise<void> {
-  await vi.waitFor(check, { timeout: limitMs, interval: 50 })
+  const passes = async () => {
+    await check()
+    return true
+  }
+  await until(passes, { limitMs, intervalMs: 50 })
 }
 
 /** Read minus passed on minus dropped, over both directions: zero. */

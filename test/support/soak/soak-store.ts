@@ -1,12 +1,12 @@
 // The store of a soak: three real etcd members on loopback, which hosts reach through a proxy on their underlay.
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
-import { setTimeout as delay } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
 import { run } from '../../../src/host/command.ts'
 import { type Place, PREFIX } from '../etcd/etcd-network.ts'
 import { type EtcdServer, startCluster } from '../etcd/etcd-server.ts'
 import { inNetwork } from '../host/namespace-socket.ts'
+import { until } from '../until.ts'
 import { MEMBER_COUNT } from './plan.ts'
 
 /** A daemon renews a minute before the expiry at the latest, so this lifetime means a renewal every 10 s. */
@@ -79,21 +79,17 @@ export class SoakStore {
   }
 
   /** Calls etcd's JSON gateway, which needs no process as etcdctl does. Tries the members in turn until one has a quorum. */
-  async #call(verb: string, request: object): Promise<RangeAnswer> {
-    const deadline = performance.now() + QUORUM_LIMIT_MS
-    for (let attempt = 0; ; attempt++) {
-      const { url } = this.members[attempt % MEMBER_COUNT]!
-      try {
-        const options = { method: 'POST', body: JSON.stringify(request), signal: AbortSignal.timeout(CALL_LIMIT_MS) }
-        const response = await fetch(`${url}/v3/kv/${verb}`, options)
-        const text = await response.text()
-        if (!response.ok) throw new Error(text)
-        return JSON.parse(text)
-      } catch (error) {
-        if (performance.now() > deadline) throw new Error(`etcd does not answer ${verb}: ${error}`)
-        await delay(500)
-      }
+  #call(verb: string, request: object): Promise<RangeAnswer> {
+    let attempts = 0
+    const askNextMember = async (): Promise<RangeAnswer> => {
+      const { url } = this.members[attempts++ % MEMBER_COUNT]!
+      const options = { method: 'POST', body: JSON.stringify(request), signal: AbortSignal.timeout(CALL_LIMIT_MS) }
+      const response = await fetch(`${url}/v3/kv/${verb}`, options)
+      const text = await response.text()
+      if (!response.ok) throw new Error(text)
+      return JSON.parse(text)
     }
+    return until(askNextMember, { what: `etcd's answer to ${verb}`, limitMs: QUORUM_LIMIT_MS, intervalMs: 500 })
   }
 }
 

@@ -6,7 +6,7 @@ import { EtcdConnection } from '../../../src/daemon/store/etcd/connection.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { execIn, ip, ownNamespace } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
-import { DAEMON_FLAGS, flannelette, type Host, RunningDaemon } from '../lab/daemon-under-test.ts'
+import { daemonArguments, type Host, RunningDaemon } from '../lab/daemon-under-test.ts'
 import { makePlainVtep, type PlainPeer, setPlainPeer } from '../lab/plain-vtep.ts'
 import { etcdOptionsFor } from './etcd-harness.ts'
 import { CLIENT_PORT, EtcdServer, startCluster } from './etcd-server.ts'
@@ -86,11 +86,7 @@ export function startOnEtcd(
   more: readonly string[] = [],
 ): RunningDaemon {
   const endpoints = ['--etcd-endpoints', servers.map(({ url }) => url).join(',')]
-  const files = ['--state-dir', host.stateDirectory, '--subnet-file', host.subnetFile]
-  return new RunningDaemon(
-    host,
-    flannelette('run', '--iface', 'eth0', ...endpoints, ...files, ...DAEMON_FLAGS, ...more),
-  )
+  return new RunningDaemon(host, daemonArguments(host, [...endpoints, ...more]))
 }
 
 export const KERNEL_OVERLAY = '10.244.77.0'

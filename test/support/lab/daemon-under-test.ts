@@ -81,11 +81,15 @@ export function nodeOfNetwork(host: Host, name: string, config: unknown): Host {
   return { ...secondDaemonOn(host, name), store }
 }
 
-/** The argument vector of a daemon on this host, with more arguments at the end. */
-export function daemonArguments(host: Host, more: readonly string[] = []): string[] {
+/** The argument vector of a daemon on this host, with more arguments at the end. These may name another interface, or an etcd. */
+export function daemonArguments(
+  host: Pick<Host, 'store' | 'stateDirectory' | 'subnetFile'>,
+  more: readonly string[] = [],
+): string[] {
+  const store = more.includes('--etcd-endpoints') ? [] : ['--store', `file:${host.store}`]
   const iface = more.includes('--iface') ? [] : ['--iface', 'eth0'] // each --iface adds a candidate
   const files = ['--state-dir', host.stateDirectory, '--subnet-file', host.subnetFile]
-  return flannelette('run', '--store', `file:${host.store}`, ...iface, ...files, ...DAEMON_FLAGS, ...more)
+  return flannelette('run', ...store, ...iface, ...files, ...DAEMON_FLAGS, ...more)
 }
 
 /** Prepares a host as the manual says: a node that does not forward is degraded. */

@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, expect, onTestFinished, vi } from 'vite
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { flannelValue, PREFIX, plainPeerOf } from '../etcd/etcd-network.ts'
 import { EtcdServer } from '../etcd/etcd-server.ts'
-import { CONFIG, flannelette } from '../lab/daemon-under-test.ts'
+import { CONFIG, daemonArguments } from '../lab/daemon-under-test.ts'
 import { makePlainVtep, setPlainPeer } from '../lab/plain-vtep.ts'
 import { expectDigests, TRANSFER_PROGRAM } from '../lab/transfer.ts'
 import {
@@ -89,9 +89,8 @@ export async function startDaemonIn(
   more: readonly string[] = [],
 ): Promise<RunningProgram> {
   await mustRunIn(guest, ['rm', '-f', STATUS])
-  const store = more.includes('--etcd-endpoints') ? [] : ['--store', `file:${STORE}`]
-  const files = ['--state-dir', STATE, '--subnet-file', SUBNET_FILE, '--log-format', 'json']
-  const daemon = guest.start(flannelette('run', '--iface', underlay, ...store, ...files, ...more))
+  const files = { store: STORE, stateDirectory: STATE, subnetFile: SUBNET_FILE }
+  const daemon = guest.start(daemonArguments(files, ['--iface', underlay, '--log-format', 'json', ...more]))
   const isReady = async () => {
     if (daemon.output.exitCode !== null) throw new Error(`the daemon ended: ${daemon.output.stderr}`)
     const status = await statusIn(guest)

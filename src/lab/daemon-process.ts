@@ -13,9 +13,9 @@ import { identify, isAlive, networkNamespaceOf, type ProcessIdentity } from '../
 import { namespacesDirectory } from '../host/user-namespace.ts'
 import { readStatusFile } from '../model/instances/status-source.ts'
 import { writeSubnetFile } from '../model/state/subnet-file.ts'
+import { traitsOf } from '../model/status/conditions.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { LAB_HOST_VARIABLE } from '../model/status/launch.ts'
-import { isOfHostSetup } from '../model/status/node-state.ts'
 import { LAB_BACKEND_ROWS } from './backends.ts'
 import { withLabEnvironment } from './cloud-endpoints.ts'
 import { hostFiles, type LabHost } from './lab-state.ts'
@@ -150,7 +150,7 @@ export async function waitReady(lab: string, host: LabHost, peers: number | null
 function hasStartedWell({ state, conditions = [] }: Pick<DaemonStatus, 'state' | 'conditions'>): boolean {
   if (state !== 'degraded') return state === 'ready'
   const faults = conditions.filter(({ severity }) => severity !== 'notice')
-  return faults.length > 0 && faults.every(isOfHostSetup)
+  return faults.length > 0 && faults.every(({ code }) => traitsOf(code).isOfHostSetup)
 }
 
 /** The last line of a daemon's log, as a sentence; empty without a log. */

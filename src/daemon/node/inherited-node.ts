@@ -7,8 +7,8 @@ import { isUnchanged } from '../../model/lease/diff.ts'
 import { type Lease, type PublicAddresses, subnetsInWords } from '../../model/lease/lease.ts'
 import { type LeaseStore, withDeadline } from '../../model/lease/lease-store.ts'
 import { fromWritten, toWritten, type WrittenLease } from '../../model/state/state-directory.ts'
-import { type Condition, messageOf } from '../../model/status/conditions.ts'
-import { isOfHostSetup, needsAttention } from '../../model/status/node-state.ts'
+import { type Condition, messageOf, traitsOf } from '../../model/status/conditions.ts'
+import { needsAttention } from '../../model/status/node-state.ts'
 import type { NodePlan } from '../backend/node.ts'
 import type { NodeReport } from './node-report.ts'
 
@@ -39,7 +39,7 @@ export interface InheritedNode {
  * from daemon to daemon.
  */
 function countsAgainstDaemon(fault: Condition): boolean {
-  return needsAttention(fault) && !isOfHostSetup(fault) && fault.code !== 'change-failed'
+  return needsAttention(fault) && !traitsOf(fault.code).isOfHostSetup && fault.code !== 'change-failed'
 }
 
 export function takeoverError(why: string, remedy = 'restart the daemon instead'): FlanneletteError {

@@ -2,18 +2,8 @@
 // set of them to a ConditionLog, which logs the differences from the previous set.
 import type { Log } from '../../base/log.ts'
 import type { LogLevel } from '../../base/log-line.ts'
-import { aboutOf, type Condition, type ConditionCode, type ConditionLines, logLinesOf } from './conditions.ts'
+import { aboutOf, type Condition, type ConditionLines, logLinesOf, traitsOf } from './conditions.ts'
 import { needsAttention } from './node-state.ts'
-
-/** Conditions that are computed on each read of the node's state; the reader logs them. */
-export const DERIVED_CONDITIONS: readonly ConditionCode[] = [
-  'cpu-throttled',
-  'event-loop-late',
-  'forwarding-off',
-  'lease-unconfirmed',
-  'underlay-gone',
-  'underlay-missing',
-]
 
 /** Most lines of one event for one new set; the rest is counted, so that thousands of peers do not fill a disk. */
 const MOST_LINES = 20
@@ -31,7 +21,7 @@ export class ConditionLog {
   /** By event and subject: a condition whose reason changes has not ended. */
   #known: ReadonlyMap<string, Logged> = new Map()
 
-  /** `derived`: logs the {@link DERIVED_CONDITIONS}; `raised`: logs all other conditions. */
+  /** `derived`: logs the conditions whose rows say `isDerived`; `raised`: logs all other conditions. */
   constructor(log: Log, kind: 'raised' | 'derived' = 'raised') {
     this.#log = log
     this.#isDerived = kind === 'derived'
@@ -46,7 +36,8 @@ export class ConditionLog {
     const now = new Map<string, Logged>()
     const pending = new Set(conditions.filter(needsAttention).map(({ subject }) => subject))
     for (const one of conditions) {
-      const lines = DERIVED_CONDITIONS.includes(one.code) === this.#isDerived ? logLinesOf(one) : null
+      const { isDerived = false } = traitsOf(one.code)
+      const lines = isDerived === this.#isDerived ? logLinesOf(one) : null
       if (lines?.isPending) pending.add(one.subject)
       if (lines !== null) now.set(`${lines.begins[0]} ${one.subject}`, { condition: one, lines })
     }

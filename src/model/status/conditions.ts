@@ -6,7 +6,7 @@ import { CLOUD_CONDITIONS } from './conditions/cloud.ts'
 import { CPU_CONDITIONS } from './conditions/cpu.ts'
 import { DEVICE_CONDITIONS } from './conditions/device.ts'
 import { HOST_CONDITIONS } from './conditions/host.ts'
-import type { ConditionAbout, ConditionLines, ConditionSeverity, Kind } from './conditions/kind.ts'
+import type { ConditionAbout, ConditionLines, ConditionSeverity, Kind, Traits } from './conditions/kind.ts'
 import { NODE_CONDITIONS } from './conditions/node.ts'
 import { PEER_CONDITIONS } from './conditions/peers.ts'
 import { POD_CONDITIONS } from './conditions/pods.ts'
@@ -67,6 +67,11 @@ export function remedyOf({ code, subject, data }: Condition, role?: SetupRole): 
 
 export function logLinesOf(one: Condition): ConditionLines | null {
   return (CONDITIONS[one.code] as Kind<unknown>).log?.(one.data, one.subject, messageOf(one)) ?? null
+}
+
+/** A code of a later version, which the status of another daemon may contain, has no traits. */
+export function traitsOf(code: ConditionCode): Traits {
+  return CONDITIONS[code] ?? {}
 }
 
 export function severityOf({ code }: Pick<Condition, 'code'>): ConditionSeverity {

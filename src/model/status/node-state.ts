@@ -1,6 +1,6 @@
 // The state of a node, derived from the stage of its life and from its conditions. Status, exit codes, probes and
 // metrics call these functions, so that they cannot disagree.
-import { aboutOf, type Condition, type ConditionAbout, severityOf } from './conditions.ts'
+import { aboutOf, type Condition, type ConditionAbout, severityOf, traitsOf } from './conditions.ts'
 
 /** Stage of a node's life, independent of its conditions. */
 export type NodeStage = 'starting' | 'running' | 'stopping' | 'lost'
@@ -19,11 +19,6 @@ export function needsAttention(one: Pick<Condition, 'code'>): boolean {
   return severity === 'not-ready' || severity === 'degraded'
 }
 
-/** Returns whether a condition is a setting of the host that holds whichever daemon runs: a new daemon is not to blame. */
-export function isOfHostSetup({ code }: Pick<Condition, 'code'>): boolean {
-  return ['forwarding-off', 'pod-bridge-stale', 'pod-bridge-unusable', 'cpu-throttled'].includes(code)
-}
-
 /** Returns whether packets of pods are forwarded as they should. */
 export function isReady(conditions: readonly Condition[]): boolean {
   return conditions.every((one) => severityOf(one) !== 'not-ready')
@@ -31,7 +26,7 @@ export function isReady(conditions: readonly Condition[]): boolean {
 
 /** Returns whether the process works: a restart would change nothing. */
 export function isNodeLive(conditions: readonly Condition[]): boolean {
-  return conditions.every(({ code }) => code !== 'event-loop-late' && code !== 'lease-lost')
+  return conditions.every(({ code }) => !traitsOf(code).failsLiveness)
 }
 
 /** The checks of health, in the order in which they are listed. */

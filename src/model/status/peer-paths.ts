@@ -2,7 +2,7 @@
 // reports, and their form in the status. backend.ts (`BackendReport.paths`) defines pending.
 import { memoizeByObject } from '../../base/memoize.ts'
 import { type Lease, subnetTexts } from '../lease/lease.ts'
-import { aboutOf, type Condition, type ConditionCode, messageOf, remedyOf } from './conditions.ts'
+import { aboutOf, type Condition, type ConditionCode, messageOf, remedyOf, traitsOf } from './conditions.ts'
 import type { PeerStatus, WayStatus } from './daemon-status.ts'
 import { needsAttention } from './node-state.ts'
 
@@ -65,10 +65,8 @@ export function reasonStatus(reason: Condition | null): ReasonStatus {
 
 /** Returns whether a path needs a warning: packets reach the peer, but not all, or not by the wanted path. */
 export function isWarned({ way, code }: Pick<WayStatus, 'way' | 'code'>): boolean {
-  return way !== 'none' && code != null && WARNED.includes(code)
+  return way !== 'none' && code != null && traitsOf(code).warnsOfPath === true
 }
-
-const WARNED: readonly ConditionCode[] = ['route-conflict-partial', 'direct-route-conflict', 'direct-route-refused']
 
 /** Subnets that are pending for one reason. */
 export interface PendingGroup {

@@ -1,12 +1,13 @@
 // The status of a node as one line, for `systemctl status`.
 import { pluralize } from '../../base/text.ts'
+import { traitsOf } from './conditions.ts'
 import type { DaemonStatus } from './daemon-status.ts'
 import { droppedPackets } from './drop-counts.ts'
 import { isSilent } from './peer-watch.ts'
 
 /** Describes a store that cannot be used; the daemon's reason contains the address of the store. */
 export function outageInWords({ store: { name, why }, conditions = [] }: DaemonStatus): string {
-  const isRefused = conditions.some(({ code }) => code === 'store-refused' || code === 'node-removed')
+  const isRefused = conditions.some(({ code }) => traitsOf(code).deniesStore)
   const state = isRefused ? 'not accessible' : 'unreachable'
   return `${state}: ${why || name}`
 }

@@ -1,16 +1,14 @@
 // The calls of one check of the cloud. A failure becomes a condition, and one that would meet every call ends the calls.
 import { inOneLine } from '../../../base/errors.ts'
-import { type Condition, type ConditionCode, condition } from '../../../model/status/conditions.ts'
+import { type Condition, condition, traitsOf } from '../../../model/status/conditions.ts'
 import { CloudError } from './cloud-client.ts'
-
-const STOPS_ALL: readonly ConditionCode[] = ['cloud-unreachable', 'cloud-throttled', 'cloud-credentials-unusable']
 
 export class CheckCalls {
   readonly failures: Condition[] = []
 
   /** Resolves with `null` if the call has failed or was not made. Never rejects. */
   async attempt<Result>(call: () => Promise<Result>): Promise<{ readonly result: Result } | null> {
-    if (this.failures.some(({ code }) => STOPS_ALL.includes(code))) return null
+    if (this.failures.some(({ code }) => traitsOf(code).failsAllCalls)) return null
     try {
       return { result: await call() }
     } catch (error) {

@@ -63,6 +63,7 @@ export const CLOUD_CONDITIONS = {
   }),
   'cloud-unreachable': logged<Failed>('cloud-unreachable', (service) => `${service} no longer fails`, {
     severity: 'degraded',
+    failsAllCalls: true,
     example: [
       'the EC2 API at https://ec2.eu-west-1.amazonaws.com',
       { cause: 'no answer within 20 s', remedy: 'check the route to it, its name and the firewall' },
@@ -75,6 +76,7 @@ export const CLOUD_CONDITIONS = {
     () => 'credentials are no longer refused',
     {
       severity: 'degraded',
+      failsAllCalls: true,
       example: [
         'credentials',
         { cause: 'the instance has no IAM role', remedy: 'attach an instance profile to the instance' },
@@ -142,6 +144,7 @@ export const CLOUD_CONDITIONS = {
   }),
   'cloud-throttled': logged<NoData>('cloud-throttled', (service) => `${service} no longer throttles`, {
     severity: 'notice',
+    failsAllCalls: true,
     example: ['the EC2 API at https://ec2.eu-west-1.amazonaws.com', {}],
     message: (_, service) => `${service} throttles calls: the daemon tries again later`,
     remedy: () => 'if this lasts, raise --cloud-resync on all nodes',

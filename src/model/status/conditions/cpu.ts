@@ -76,6 +76,10 @@ export const CPU_CONDITIONS = {
   'cpu-throttled': kind<Throttled>({
     severity: 'degraded',
     about: 'host',
+    isDerived: true,
+    isOfHostSetup: true,
+    foundBy: 'cpu-limit',
+    summary: 'a CPU limit throttles it',
     example: ['/system.slice/flannelette.service', { millicores: 100, percent: 80, startedBy: 'systemd' }],
     message: ({ millicores, percent }, cgroup) =>
       `packets are delayed: ${describeCpuLimit(cgroup, millicores)} stopped the daemon in up to ${percent} % of the scheduler's periods in the last minute`,

@@ -23,6 +23,7 @@ export const DEVICE_CONDITIONS = {
   'device-lost': kind<NoData>({
     severity: 'not-ready',
     about: 'device',
+    foundBy: 'overlay-device',
     example: ['flannel.1', {}],
     message: (_, device) => `the overlay device ${device} is gone`,
     remedy: () => 'the daemon recreates it within seconds; if not, its log has the cause',
@@ -30,6 +31,7 @@ export const DEVICE_CONDITIONS = {
   'device-incomplete': kind<NoData>({
     severity: 'not-ready',
     about: 'device',
+    foundBy: 'overlay-device',
     example: ['flannel.1', {}],
     message: (_, device) => `the overlay device ${device} is gone, down, or lacks its address or route`,
     remedy: () => 'the daemon repairs it within seconds; if not, its log has the cause',
@@ -37,6 +39,7 @@ export const DEVICE_CONDITIONS = {
   'network-route-conflict': kind({
     severity: 'not-ready',
     about: 'device',
+    foundBy: 'network-route',
     example: ['10.244.0.0/16', { route: '10.244.0.0/16 dev eth1' }],
     message: ({ route }, network) => `a conflicting route takes the packets to ${network}: ${route}`,
     remedy: deleteUnneededRoute,
@@ -71,6 +74,8 @@ export const DEVICE_CONDITIONS = {
   'underlay-gone': kind({
     severity: 'not-ready',
     about: 'device',
+    isDerived: true,
+    foundBy: 'underlay-interface',
     example: [UNDERLAY.address, UNDERLAY],
     message: ({ address, interface: name }) => `the underlay address ${address} is gone from ${name}`,
     remedy: awaitAddress,
@@ -79,6 +84,8 @@ export const DEVICE_CONDITIONS = {
   'underlay-missing': kind({
     severity: 'not-ready',
     about: 'underlay',
+    isDerived: true,
+    foundBy: 'underlay-interface',
     example: [UNDERLAY.address, UNDERLAY],
     message: ({ address, interface: name }) => `peers cannot send to this node: ${address} is gone from ${name}`,
     remedy: awaitAddress,

@@ -39,6 +39,7 @@ export const HOST_CONDITIONS = {
   'host-unreadable': kind<HostUnreadable>({
     severity: 'degraded',
     about: 'host',
+    summary: 'it cannot read its host',
     example: ["the kernel's routes", { what: 'routes', pid: 4242, ...NO_IP }],
     message: ({ cause }) =>
       `device and routes cannot be read, and changes by other processes are not repaired: ${cause}`,
@@ -86,6 +87,7 @@ export const HOST_CONDITIONS = {
   'policy-rule-conflict': kind<Failed>({
     severity: 'degraded',
     about: 'host',
+    foundBy: 'route-lookup',
     example: [
       'IPv4 rule 5270',
       {

@@ -40,7 +40,27 @@ export interface ConditionLines {
   readonly isPending?: true
 }
 
-export interface Kind<Data> {
+/** The properties that only some conditions have. */
+export interface Traits {
+  /** Computed on each read of the node's state; the reader logs it. */
+  readonly isDerived?: true
+  /** A setting of the host that holds whichever daemon runs: a new daemon is not to blame. */
+  readonly isOfHostSetup?: true
+  /** The process does not work, and needs a restart. */
+  readonly failsLiveness?: true
+  /** The store answers, but does not let this node in. */
+  readonly deniesStore?: true
+  /** Packets reach the peer, but not all of them, or not by the wanted path. */
+  readonly warnsOfPath?: true
+  /** Every other call to the cloud would fail in the same way. */
+  readonly failsAllCalls?: true
+  /** The check of `doctor` that finds the fault behind the condition. */
+  readonly foundBy?: string
+  /** A short phrase for the finding about the daemon, if another check of `doctor` reports the condition in full. */
+  readonly summary?: string
+}
+
+export interface Kind<Data> extends Traits {
   readonly severity: ConditionSeverity
   readonly about: ConditionAbout
   /** For docs/conditions.md and for tests of the whole table. */

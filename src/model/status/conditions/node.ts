@@ -6,6 +6,8 @@ export const NODE_CONDITIONS = {
   'event-loop-late': kind({
     severity: 'not-ready',
     about: 'event-loop',
+    isDerived: true,
+    failsLiveness: true,
     example: ['event loop', { lagMs: 6000 }],
     message: ({ lagMs }) => `the main thread stalled for ${lagMs} ms in the last 10 s`,
     remedy: () => 'check the host for CPU load and swapping; if it is idle, save the log and restart the daemon',
@@ -23,6 +25,7 @@ export const NODE_CONDITIONS = {
   'published-file-wrong': kind<{ readonly fault: string; readonly cause: string | null }>({
     severity: 'not-ready',
     about: 'node',
+    foundBy: 'subnet-file',
     example: ['/run/flannel/subnet.env', { fault: 'is missing', cause: null }],
     message: ({ fault }, path) => `${path} ${fault}`,
     remedy: ({ cause }) =>

@@ -48,6 +48,7 @@ export const PEER_CONDITIONS = {
   'peers-pending': kind({
     severity: 'degraded',
     about: 'peers',
+    foundBy: 'peer-routes',
     example: ['peers', { count: 3 }],
     message: ({ count }) => `${pluralize(count, 'peer')} ${count === 1 ? 'is' : 'are'} pending`,
     remedy: () => 'flannelette status lists each one with its reason',
@@ -75,6 +76,7 @@ export const PEER_CONDITIONS = {
   'route-conflict-partial': kind({
     severity: 'notice',
     about: 'peer',
+    warnsOfPath: true,
     example: [SUBNET, { route: '10.244.2.128/25 dev eth1 proto static', others: 2 }],
     message: ({ route, others }) => {
       const more = others === 0 ? '' : `, and ${pluralize(others, 'other')}`
@@ -92,6 +94,7 @@ export const PEER_CONDITIONS = {
   'direct-route-conflict': kind({
     severity: 'notice',
     about: 'peer',
+    warnsOfPath: true,
     example: [SUBNET, { route: ROUTE }],
     message: ({ route }) => `a conflicting route prevents direct routing: ${route}`,
     remedy: deleteUnneededRoute,
@@ -100,6 +103,7 @@ export const PEER_CONDITIONS = {
   'direct-route-refused': kind({
     severity: 'notice',
     about: 'peer',
+    warnsOfPath: true,
     example: [SUBNET, { cause: 'No buffer space available' }],
     message: ({ cause }) => `cannot add a direct route: ${cause}`,
     remedy: retried,

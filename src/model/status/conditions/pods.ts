@@ -19,6 +19,9 @@ export const POD_CONDITIONS = {
   'forwarding-off': kind({
     severity: 'degraded',
     about: 'host',
+    isDerived: true,
+    isOfHostSetup: true,
+    foundBy: 'ip-forward',
     example: ['net.ipv4.ip_forward', { family: 'IPv4' }],
     message: ({ family }, setting) => `${setting} is 0: ${family} packets of pods are not forwarded`,
     remedy: forwardingRemedy,
@@ -30,6 +33,8 @@ export const POD_CONDITIONS = {
   'pod-bridge-stale': kind<Failed>({
     severity: 'degraded',
     about: 'host',
+    isOfHostSetup: true,
+    foundBy: 'bridge-address',
     example: [
       'cni0',
       {
@@ -45,6 +50,8 @@ export const POD_CONDITIONS = {
   'pod-bridge-unusable': kind<Failed>({
     severity: 'degraded',
     about: 'host',
+    isOfHostSetup: true,
+    foundBy: 'bridge-address',
     example: [
       'cni0',
       { cause: 'cni0, the bridge of the pods, is down: its pods are cut off', remedy: 'ip link set cni0 up' },

@@ -25,6 +25,7 @@ export const STORE_CONDITIONS = {
   'store-unreachable': kind<Failed>({
     severity: 'degraded',
     about: 'store',
+    summary: 'the store is unreachable',
     example: ['etcd', NO_ETCD],
     message: ({ cause }) => `the store is unreachable, forwarding continues with the last table: ${cause}`,
     remedy: ({ remedy }) => `${remedy ?? 'start the store or restore the connection'}; the daemon reconnects by itself`,
@@ -32,6 +33,8 @@ export const STORE_CONDITIONS = {
   'store-refused': kind<Failed>({
     severity: 'degraded',
     about: 'store',
+    deniesStore: true,
+    summary: 'the store refuses access',
     example: [
       'etcd',
       { cause: 'etcd refuses access (authentication failed)', remedy: 'check --etcd-username and --etcd-password' },
@@ -42,6 +45,7 @@ export const STORE_CONDITIONS = {
   'node-removed': kind<NoData>({
     severity: 'not-ready',
     about: 'lease',
+    deniesStore: true,
     example: ['db1', {}],
     message: (_, name) =>
       `this host (${name}) was removed from the network, or the store was restored from a backup without its invitation`,
@@ -75,6 +79,7 @@ export const STORE_CONDITIONS = {
   'lease-unconfirmed': kind<NoData>({
     severity: 'degraded',
     about: 'lease',
+    isDerived: true,
     example: ['10.244.1.0/24', {}],
     message: () => 'the lease is not confirmed by the store',
     remedy: () => 'check access to the store; the daemon tries again every 30 s',
@@ -86,6 +91,7 @@ export const STORE_CONDITIONS = {
   'lease-unpublished': kind<Failed>({
     severity: 'not-ready',
     about: 'lease',
+    foundBy: 'lease',
     example: [
       '10.244.1.0/24',
       { cause: 'the Node node1 does not exist', remedy: 'compare NODE_NAME with kubectl get nodes' },
@@ -96,6 +102,7 @@ export const STORE_CONDITIONS = {
   'lease-expired': kind<NoData>({
     severity: 'not-ready',
     about: 'lease',
+    foundBy: 'lease',
     example: ['10.244.1.0/24', {}],
     message: (_, subnet) => `the lease ${subnet} has expired`,
     remedy: () => 'restore the connection to the store, then restart the daemon',
@@ -103,6 +110,7 @@ export const STORE_CONDITIONS = {
   'lease-lost': kind<NoData>({
     severity: 'not-ready',
     about: 'lease',
+    failsLiveness: true,
     example: ['10.244.1.0/24', {}],
     message: (_, subnet) => `the lease ${subnet} belongs to another node`,
     remedy: () => 'restart the daemon to acquire another subnet, then recreate the pods of this node',

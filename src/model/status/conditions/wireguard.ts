@@ -19,6 +19,7 @@ export const WIREGUARD_CONDITIONS = {
   'wireguard-failed': kind<Failed>({
     severity: 'not-ready',
     about: 'device',
+    foundBy: 'wireguard-program',
     example: ['flannel-wg', { cause: 'UDP port 51820 is in use by another program', remedy: null }],
     message: ({ cause }, device) => `the WireGuard device ${device} does not work: ${cause}`,
     remedy: ({ remedy }) => remedy ?? 'the daemon tries again by itself',

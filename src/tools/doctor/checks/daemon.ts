@@ -5,7 +5,7 @@ import { linkOperand, pathOperand, shellCommand } from '../../../base/shell-comm
 import { pluralize } from '../../../base/text.ts'
 import type { ConditionStatus } from '../../../model/status/condition-status.ts'
 import { SHARED_KEY_REMEDY } from '../../../model/status/conditions/wireguard.ts'
-import { type Condition, type ConditionCode, condition, messageOf, remedyOf } from '../../../model/status/conditions.ts'
+import { type Condition, condition, messageOf, remedyOf, traitsOf } from '../../../model/status/conditions.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../../model/status/drop-counts.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
@@ -65,45 +65,20 @@ function daemon({ view }: Facts): Finding[] {
   return [{ ...error(`the daemon is ${stateInWords(status)}${why}`, remedy), causes }]
 }
 
-/** The check that finds the fault behind a condition. */
-const FOUND_BY: Partial<Readonly<Record<ConditionCode, string>>> = {
-  'cpu-throttled': 'cpu-limit',
-  'forwarding-off': 'ip-forward',
-  'pod-bridge-stale': 'bridge-address',
-  'pod-bridge-unusable': 'bridge-address',
-  'policy-rule-conflict': 'route-lookup',
-  'underlay-gone': 'underlay-interface',
-  'underlay-missing': 'underlay-interface',
-  'device-lost': 'overlay-device',
-  'device-incomplete': 'overlay-device',
-  'network-route-conflict': 'network-route',
-  'published-file-wrong': 'subnet-file',
-  'lease-unpublished': 'lease',
-  'lease-expired': 'lease',
-  'peers-pending': 'peer-routes',
-  'wireguard-failed': 'wireguard-program',
-}
-
 /** Empty if only the daemon knows one of its faults: its finding must then be read. */
 function checksThatExplain({ conditions = [] }: DaemonStatus): string[] {
   const faults = conditions.filter(({ severity, about }) => severity !== 'notice' && about !== 'peer')
-  const checks = faults.flatMap(({ code, about }) => (about === 'cloud' ? 'cloud-routes' : (FOUND_BY[code] ?? [])))
+  const checks = faults.flatMap(({ code, about }) =>
+    about === 'cloud' ? 'cloud-routes' : (traitsOf(code).foundBy ?? []),
+  )
   return checks.length === faults.length ? checks : []
-}
-
-/** Conditions that another check reports in full, each as a short phrase. */
-const REPORTED_ELSEWHERE: Partial<Readonly<Record<ConditionCode, string>>> = {
-  'store-refused': 'the store refuses access',
-  'store-unreachable': 'the store is unreachable',
-  'host-unreadable': 'it cannot read its host',
-  'cpu-throttled': 'a CPU limit throttles it',
 }
 
 /** Returns the remedies for the faults that only the daemon knows, and which no other finding has therefore. */
 function ownRemedies({ conditions = [] }: DaemonStatus): string[] {
   const remedies = conditions
     .filter(({ severity, about }) => severity !== 'notice' && !['peer', 'cloud', 'store'].includes(about))
-    .filter(({ code }) => !(code in FOUND_BY || code in REPORTED_ELSEWHERE || code === 'node-not-running'))
+    .filter(({ code }) => code !== 'node-not-running' && !traitsOf(code).foundBy && !traitsOf(code).summary)
     .flatMap(({ remedy }) => remedy || [])
   return [...new Set(remedies)]
 }
@@ -119,7 +94,7 @@ function reasonsOf(status: DaemonStatus): string {
 function nodeReasons(conditions: readonly ConditionStatus[]): string[] {
   return conditions
     .filter(({ code, severity, about }) => severity !== 'notice' && about !== 'peer' && code !== 'node-not-running')
-    .map(({ code, message }) => REPORTED_ELSEWHERE[code] ?? message)
+    .map(({ code, message }) => traitsOf(code).summary ?? message)
 }
 
 /** A daemon of version 0.1.0 lists no conditions; its health contains sentences. */

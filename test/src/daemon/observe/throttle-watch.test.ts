@@ -2,9 +2,9 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { NodeReport } from '../../../../src/daemon/node/node-report.ts'
 import { ThrottleWatch } from '../../../../src/daemon/observe/throttle-watch.ts'
-import { remedyOf } from '../../../../src/model/status/conditions.ts'
+import { remedyOf, traitsOf } from '../../../../src/model/status/conditions.ts'
 import type { Launch } from '../../../../src/model/status/launch.ts'
-import { isOfHostSetup, isReady } from '../../../../src/model/status/node-state.ts'
+import { isReady } from '../../../../src/model/status/node-state.ts'
 import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 
 function limitedDaemon(startedBy: Launch['by'] = 'systemd', cgroup = '/system.slice/flannelette.service') {
@@ -34,7 +34,8 @@ test('earlier throttling, a single burst and rare throttling raise nothing', asy
 test('repeated throttling degrades a node that stays ready, and does not count against a new daemon', async () => {
   const found = await limitedDaemon().run(40, 0, 10)
   expect(found).toMatchObject([{ code: 'cpu-throttled', data: { millicores: 100, percent: 80 } }])
-  expect([isReady(found), found.every(isOfHostSetup)]).toEqual([true, true])
+  expect(isReady(found)).toBe(true)
+  expect(found.every(({ code }) => traitsOf(code).isOfHostSetup)).toBe(true)
 })
 
 test('the condition ends a minute after the last throttling', async () => {

@@ -1,7 +1,7 @@
 // A condition is logged when it begins and when it ends, and not in between.
 import { expect, test } from 'vitest'
-import { ConditionLog, DERIVED_CONDITIONS } from '../../../../src/model/status/condition-log.ts'
-import { condition } from '../../../../src/model/status/conditions.ts'
+import { ConditionLog } from '../../../../src/model/status/condition-log.ts'
+import { condition, traitsOf } from '../../../../src/model/status/conditions.ts'
 import { CONDITION_EXAMPLES } from '../../../support/docs/conditions-page.ts'
 import { RecordingLog } from '../../../support/host/recording-log.ts'
 
@@ -85,6 +85,6 @@ test.each(CONDITION_EXAMPLES)('$code is logged by at most one of the two logs', 
   const derived = linesOf('derived')
   for (const line of [...raised, ...derived]) expect(line).toMatch(/^(warn|error|info) [a-z-]+: [^\n]+$/)
   expect(raised.length).toBeLessThanOrEqual(2)
-  if (DERIVED_CONDITIONS.includes(one.code)) expect([raised, derived.length]).toEqual([[], 2])
+  if (traitsOf(one.code).isDerived) expect([raised, derived.length]).toEqual([[], 2])
   else expect(derived).toEqual([])
 })

@@ -1,6 +1,8 @@
 // The `Backend` object of the network config after decoding. decode-backend.ts reads it.
+
 import type { IpFamily } from '../base/ip-family.ts'
-import type { Encapsulation } from './mtu.ts'
+import type { BackendType } from './backend-rows.ts'
+import type { Encapsulation } from './encapsulations.ts'
 import type { ConfigNotice } from './network-config.ts'
 
 /** Address families of the underlay that carry tunnels. `dual`: one tunnel and one device per family. */
@@ -48,7 +50,11 @@ export interface WireguardConfig {
   readonly keepaliveSeconds: number
 }
 
+/** What the decoder of a backend returns. The other fields come from the backend's row. */
+export type BackendSettings = Omit<BackendConfig, 'type' | 'encapsulation' | 'leaseType'>
+
 export interface BackendConfig {
+  readonly type: BackendType
   readonly encapsulation: Encapsulation
   /** The type as leases name it: flannel's `udp` and `alloc` backends leave it empty. */
   readonly leaseType: string

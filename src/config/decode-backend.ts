@@ -1,6 +1,8 @@
 // Decodes the `Backend` object of the network config, with flannel's names and defaults: one row for each type that this
 // version runs.
-import type { BackendConfig } from './backend-config.ts'
+
+import type { BackendConfig, BackendSettings } from './backend-config.ts'
+import { BACKENDS, type BackendRow, type BackendType } from './backend-rows.ts'
 import { AWS_VPC_KEYS, awsVpcBackend, gceBackend } from './backends/cloud.ts'
 import { EXTENSION_KEYS, extensionBackend } from './backends/extension.ts'
 import { IPIP_KEYS, ipipBackend } from './backends/ipip.ts'
@@ -10,18 +12,18 @@ import { VXLAN_KEYS, vxlanBackend } from './backends/vxlan.ts'
 import { WIREGUARD_KEYS, wireguardBackend } from './backends/wireguard.ts'
 import { asConfigError } from './config-error.ts'
 import type { FieldKinds, JsonFields } from './json-fields.ts'
-import type { BackendType, NetworkConfig } from './network-config.ts'
-import { isRefused, type RefusedBackend, unsupported } from './refused-backends.ts'
+import type { NetworkConfig } from './network-config.ts'
+import { isRefused, unsupported } from './refused-backends.ts'
 
 interface BackendDecoder {
   /** The keys of `Backend` that this type reads. */
   readonly keys: FieldKinds
-  readonly decode: (config: NetworkConfig, fields: JsonFields) => BackendConfig
+  readonly decode: (config: NetworkConfig, fields: JsonFields, row: BackendRow) => BackendSettings
 }
 
 const NO_KEYS = { Type: 'string' } as const
 
-export const BACKEND_DECODERS: Readonly<Record<Exclude<BackendType, RefusedBackend>, BackendDecoder>> = {
+export const BACKEND_DECODERS: Readonly<Record<BackendType, BackendDecoder>> = {
   vxlan: { keys: VXLAN_KEYS, decode: vxlanBackend },
   udp: { keys: UDP_KEYS, decode: udpBackend },
   ipip: { keys: IPIP_KEYS, decode: ipipBackend },
@@ -38,8 +40,10 @@ export const BACKEND_DECODERS: Readonly<Record<Exclude<BackendType, RefusedBacke
  * value out of range, or an option that would silently lose packets here
  */
 export function decodeBackend(config: NetworkConfig): BackendConfig {
-  const { backendType, backend } = config
-  if (backend === null) return udpBackend(config)
-  if (isRefused(backendType)) throw unsupported(backendType)
-  return asConfigError(() => BACKEND_DECODERS[backendType].decode(config, backend), 'Backend')
+  const { backendType: type, backend } = config
+  if (isRefused(type)) throw unsupported(type)
+  const row = BACKENDS[type]
+  const decode = () => (backend === null ? udpBackend(config) : BACKEND_DECODERS[type].decode(config, backend, row))
+  const leaseType = row.isNamedInLeases ? type : ''
+  return { type, encapsulation: row.encapsulation, leaseType, ...asConfigError(decode, 'Backend') }
 }

@@ -1,14 +1,13 @@
 // Computes the MTU of the overlay. `MTU` in flannel's config is that of the underlay: the overhead of the encapsulation
 // is subtracted from it.
+
 import {
   IPV4_OVERHEAD_BYTES,
   IPV6_OVERHEAD_BYTES,
   LEAST_IPV4_MTU_BYTES,
   LEAST_IPV6_MTU_BYTES,
 } from '../../dataplane/index.ts'
-
-/** Encapsulation of packets; `none` adds nothing. */
-export type Encapsulation = keyof typeof IPV4_OVERHEAD_BYTES | 'wireguard' | 'none'
+import type { Encapsulation } from './encapsulations.ts'
 
 /** Outer IPv6 40, UDP 8, WireGuard's header 16 and tag 16. flannel subtracts as much over IPv4. */
 export const WIREGUARD_OVERHEAD_BYTES = 80

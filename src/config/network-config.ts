@@ -4,28 +4,15 @@
 import type { Ipv6Prefix } from '../../dataplane/index.ts'
 import { INPUT_LIMITS, InputTooLargeError } from '../base/input-limits.ts'
 import { sanitize } from '../base/text.ts'
+import { BACKEND_TYPES, type BackendType } from './backend-rows.ts'
 import { asConfigError, ConfigError, invalid } from './config-error.ts'
 import { type JsonNode, parseJson } from './json-document.ts'
 import { type FieldKinds, type FieldValues, JsonFields } from './json-fields.ts'
-import { isRefused } from './refused-backends.ts'
+import { REFUSED_BACKENDS, type RefusedBackend } from './refused-backends.ts'
 import { IPV4_RULES, IPV6_RULES, type SubnetRange, subnetRange } from './subnet-range.ts'
 
 /** Every backend that flannel has or had; spelling as in `Backend.Type`, which is matched regardless of case. */
-export const KNOWN_BACKENDS = [
-  'vxlan',
-  'host-gw',
-  'udp',
-  'wireguard',
-  'ipip',
-  'ipsec',
-  'extension',
-  'alloc',
-  'aws-vpc',
-  'gce',
-  'tencent-vpc',
-  'ali-vpc',
-] as const
-export type BackendType = (typeof KNOWN_BACKENDS)[number]
+export const KNOWN_BACKENDS: readonly (BackendType | RefusedBackend)[] = [...BACKEND_TYPES, ...REFUSED_BACKENDS]
 
 export const NETWORK_KEYS = {
   EnableIPv4: 'boolean',
@@ -48,7 +35,7 @@ export interface NetworkConfig {
   /** `null` without `EnableIPv6`. */
   readonly ipv6: SubnetRange<Ipv6Prefix> | null
   readonly enableNftables: boolean
-  readonly backendType: BackendType
+  readonly backendType: BackendType | RefusedBackend
   /** The raw `Backend` object for the backend's decoder; `null` when absent. */
   readonly backend: JsonFields | null
   readonly notices: readonly ConfigNotice[]
@@ -121,7 +108,7 @@ function readBackend(source: string, node: JsonNode | null) {
   const given = backend.get('Type', 'string') ?? ''
   const backendType = KNOWN_BACKENDS.find((known) => known === given.toLowerCase())
   if (backendType !== undefined) return { backendType, backend, notices: [] } as const
-  const remedy = `use one of ${KNOWN_BACKENDS.filter((type) => !isRefused(type)).join(', ')}`
+  const remedy = `use one of ${BACKEND_TYPES.join(', ')}`
   if (given === '') throw invalid('Backend', 'has no Type', remedy)
   throw invalid('Backend.Type', `"${sanitize(given)}" is unknown`, remedy)
 }

@@ -12,6 +12,8 @@ const REMEDIES = {
 
 export type RefusedBackend = keyof typeof REMEDIES
 
+export const REFUSED_BACKENDS = Object.keys(REMEDIES) as readonly RefusedBackend[]
+
 export function isRefused(type: string): type is RefusedBackend {
   return Object.hasOwn(REMEDIES, type)
 }

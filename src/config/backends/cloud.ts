@@ -1,6 +1,6 @@
 // Decodes the backends `aws-vpc` and `gce`, whose packets follow routes of the cloud's network.
 import { sanitize } from '../../base/text.ts'
-import type { BackendConfig, CloudBackend, PlainBackend } from '../backend-config.ts'
+import type { BackendSettings, CloudBackend, PlainBackend } from '../backend-config.ts'
 import { invalid } from '../config-error.ts'
 import type { FieldKinds, JsonFields } from '../json-fields.ts'
 import type { NetworkConfig } from '../network-config.ts'
@@ -13,23 +13,23 @@ export function isCloudBackend(plain: PlainBackend | undefined): plain is CloudB
   return plain?.type === 'aws-vpc' || plain?.type === 'gce'
 }
 
-export function awsVpcBackend(config: NetworkConfig, fields: JsonFields): BackendConfig {
+export function awsVpcBackend(config: NetworkConfig, fields: JsonFields): BackendSettings {
   return withCloudRoutes(config, { type: 'aws-vpc', routeTables: routeTablesOf(fields) })
 }
 
-export function gceBackend(config: NetworkConfig): BackendConfig {
+export function gceBackend(config: NetworkConfig): BackendSettings {
   return withCloudRoutes(config, { type: 'gce', routeTables: null })
 }
 
 /** As with flannel, the lease has the public IPv4 address and no type, and only the IPv4 subnet gets a route. */
-function withCloudRoutes(config: NetworkConfig, cloud: CloudBackend): BackendConfig {
+function withCloudRoutes(config: NetworkConfig, cloud: CloudBackend): BackendSettings {
   const why = `"${cloud.type}" writes IPv4 routes only`
   if (config.ipv4 === null) {
     throw invalid('EnableIPv6', `without IPv4 needs another Backend: ${why}`, 'use Backend.Type "vxlan"')
   }
   const message = `EnableIPv6 gives pods IPv6 addresses, but no routes between nodes: ${why}`
   const notices = config.ipv6 === null ? [] : [{ field: 'EnableIPv6', message }]
-  return { ...withoutTunnel(config, cloud, notices), leaseType: '', underlay: 'ipv4' }
+  return { ...withoutTunnel(config, cloud, notices), underlay: 'ipv4' }
 }
 
 /** flannel takes one ID or a list of them. */

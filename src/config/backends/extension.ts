@@ -1,5 +1,5 @@
 // Decodes the backend `extension`.
-import type { BackendConfig, ExtensionCommands } from '../backend-config.ts'
+import type { BackendSettings, ExtensionCommands } from '../backend-config.ts'
 import type { FieldKinds, JsonFields } from '../json-fields.ts'
 import type { NetworkConfig } from '../network-config.ts'
 import { noticeOn, withoutTunnel } from './settings.ts'
@@ -35,7 +35,7 @@ const SHELL_SYNTAX: readonly (readonly [RegExp, string])[] = [
 ]
 
 /** flannel starts no shell: it splits commands at white space and inserts variables. A notice names shell syntax. */
-export function extensionBackend(config: NetworkConfig, fields: JsonFields): BackendConfig {
+export function extensionBackend(config: NetworkConfig, fields: JsonFields): BackendSettings {
   const given = fields.all(EXTENSION_KEYS)
   const shell = given.Shell ?? false
   const commandOf = (key: (typeof COMMAND_KEYS)[keyof typeof COMMAND_KEYS]) => given[key]?.trim() || null

@@ -1,5 +1,5 @@
 // Decodes the backend `ipip`.
-import type { BackendConfig } from '../backend-config.ts'
+import type { BackendSettings } from '../backend-config.ts'
 import { invalid } from '../config-error.ts'
 import type { FieldKinds, JsonFields } from '../json-fields.ts'
 import { overheadBytes, smallestOverlayBytes } from '../mtu.ts'
@@ -9,7 +9,7 @@ import type { NetworkConfig } from '../network-config.ts'
 export const IPIP_KEYS = { Type: 'string', MTU: 'integer', DirectRouting: 'boolean' } as const satisfies FieldKinds
 
 /** IP in IP has no port and no VNI, so a host can be in one such network. */
-export function ipipBackend({ ipv6 }: NetworkConfig, fields: JsonFields): BackendConfig {
+export function ipipBackend({ ipv6 }: NetworkConfig, fields: JsonFields): BackendSettings {
   if (ipv6 !== null) {
     const remedy = 'set it to false, or use Backend.Type "vxlan"'
     throw invalid('EnableIPv6', 'needs another Backend: "ipip" carries IPv4 only', remedy)
@@ -21,8 +21,6 @@ export function ipipBackend({ ipv6 }: NetworkConfig, fields: JsonFields): Backen
     throw fields.refusal('MTU', `must be the underlay's MTU, ${least} to 65535, or left out`)
   }
   return {
-    encapsulation: 'ipip',
-    leaseType: 'ipip',
     underlay: 'ipv4',
     deviceName: 'flannel.ipip',
     ipv6DeviceName: null,

@@ -1,5 +1,5 @@
 // Settings that several backends decode alike.
-import type { BackendConfig, PlainBackend, UnderlayFamilies } from '../backend-config.ts'
+import type { BackendSettings, PlainBackend, UnderlayFamilies } from '../backend-config.ts'
 import type { JsonFields } from '../json-fields.ts'
 import type { ConfigNotice, NetworkConfig } from '../network-config.ts'
 
@@ -8,11 +8,9 @@ export function withoutTunnel(
   config: NetworkConfig,
   plain: PlainBackend,
   notices: readonly ConfigNotice[] = [],
-): BackendConfig {
+): BackendSettings {
   const isAlloc = plain.type === 'alloc'
   return {
-    encapsulation: 'none',
-    leaseType: isAlloc ? '' : plain.type,
     // A lease of `alloc` contains one address of its host; the other backends use both.
     underlay: isAlloc && config.ipv4 !== null ? 'ipv4' : underlayOf(config),
     deviceName: '',

@@ -1,5 +1,5 @@
 // Decodes the backend `udp`, which is also that of a config without `Backend`.
-import type { BackendConfig } from '../backend-config.ts'
+import type { BackendSettings } from '../backend-config.ts'
 import { asConfigError, invalid } from '../config-error.ts'
 import type { FieldKinds } from '../json-fields.ts'
 import type { NetworkConfig } from '../network-config.ts'
@@ -11,7 +11,7 @@ export const UDP_KEYS = { Type: 'string', Port: 'integer' } as const satisfies F
 const DEFAULT_UDP_PORT = 8285
 
 /** The plain UDP backend has a port and no other option. flannel has no `MTU` key for it. */
-export function udpBackend({ backend, ipv4, ipv6 }: NetworkConfig): BackendConfig {
+export function udpBackend({ backend, ipv4, ipv6 }: NetworkConfig): BackendSettings {
   const why = '"udp" carries IPv4 only'
   if (ipv4 === null) {
     const add = 'add for example "Backend": {"Type": "vxlan"}'
@@ -20,8 +20,6 @@ export function udpBackend({ backend, ipv4, ipv6 }: NetworkConfig): BackendConfi
   }
   const message = `EnableIPv6 gives pods IPv6 addresses, but no tunnel between nodes: ${why}`
   return {
-    encapsulation: 'udp',
-    leaseType: '',
     underlay: 'ipv4',
     deviceName: 'flannel0',
     ipv6DeviceName: null,

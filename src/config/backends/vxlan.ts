@@ -1,5 +1,7 @@
 // Decodes the backend `vxlan`, and names its devices.
-import type { BackendConfig, UnderlayFamilies } from '../backend-config.ts'
+
+import type { BackendSettings, UnderlayFamilies } from '../backend-config.ts'
+import type { BackendRow } from '../backend-rows.ts'
 import { invalid } from '../config-error.ts'
 import type { FieldKinds, JsonFields } from '../json-fields.ts'
 import { overheadBytes, smallestOverlayBytes } from '../mtu.ts'
@@ -22,18 +24,15 @@ export const VXLAN_KEYS = {
   [IPV6_KEY]: 'boolean',
 } as const satisfies FieldKinds
 
-/** flannel's (and Linux's) VXLAN port; IANA's 4789 is not the default. */
-const DEFAULT_VXLAN_PORT = 8472
-
-export function vxlanBackend(config: NetworkConfig, fields: JsonFields): BackendConfig {
+export function vxlanBackend(config: NetworkConfig, fields: JsonFields, row: BackendRow): BackendSettings {
   const given = fields.all(VXLAN_KEYS)
   const vni = given.VNI ?? 1
-  const port = configuredPort(fields, 'Port', DEFAULT_VXLAN_PORT)
+  const port = configuredPort(fields, 'Port', row.defaultPort!)
   if (vni < 1 || vni > 0xffffff) throw fields.refusal('VNI', 'must be 1 to 16777215')
   const hasIpv6 = config.ipv6 !== null
   const underlay = given[IPV6_KEY] === true ? overIpv4(config) : underlayOf(config)
   const mtuBytes = given.MTU || null
-  const least = smallestOverlayBytes(hasIpv6) + overheadBytes('vxlan', underlay !== 'ipv4')
+  const least = smallestOverlayBytes(hasIpv6) + overheadBytes(row.encapsulation, underlay !== 'ipv4')
   if (mtuBytes !== null && (mtuBytes < least || mtuBytes > 65535)) {
     const why = hasIpv6 ? ': IPv6 needs 1280 inside' : ''
     throw fields.refusal('MTU', `must be the underlay's MTU, ${least} to 65535, or left out${why}`)
@@ -49,8 +48,6 @@ export function vxlanBackend(config: NetworkConfig, fields: JsonFields): Backend
     )
   }
   return {
-    encapsulation: 'vxlan',
-    leaseType: 'vxlan',
     underlay,
     deviceName: underlay === 'ipv6' ? vxlanIpv6DeviceName(vni) : vxlanDeviceName(vni),
     ipv6DeviceName: underlay === 'dual' ? vxlanIpv6DeviceName(vni) : null,

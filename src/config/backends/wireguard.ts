@@ -1,6 +1,6 @@
 // Decodes the backend `wireguard`, and names its devices.
 import type { IpFamily } from '../../base/ip-family.ts'
-import type { BackendConfig, WireguardMode } from '../backend-config.ts'
+import type { BackendSettings, WireguardMode } from '../backend-config.ts'
 import type { FieldKinds, JsonFields } from '../json-fields.ts'
 import { smallestOverlayBytes, WIREGUARD_OVERHEAD_BYTES } from '../mtu.ts'
 import type { ConfigNotice, NetworkConfig } from '../network-config.ts'
@@ -35,7 +35,7 @@ export function parseWireguardKey(text: string): string | null {
   return /^[A-Za-z0-9+/]{43}=$/.test(key) ? btoa(atob(key)) : null
 }
 
-export function wireguardBackend(config: NetworkConfig, fields: JsonFields): BackendConfig {
+export function wireguardBackend(config: NetworkConfig, fields: JsonFields): BackendSettings {
   const given = fields.all(WIREGUARD_KEYS)
   const mode = modeOf(config, fields)
   const underlay = underlayOf(config)
@@ -60,8 +60,6 @@ export function wireguardBackend(config: NetworkConfig, fields: JsonFields): Bac
   }
   const sharedDevice: IpFamily = mode === 'ipv6' ? 'ipv6' : 'ipv4'
   return {
-    encapsulation: 'wireguard',
-    leaseType: 'wireguard',
     underlay,
     deviceName: isIpv6DeviceAlone ? WIREGUARD_DEVICES.ipv6 : WIREGUARD_DEVICES.ipv4,
     ipv6DeviceName: hasTwoDevices ? WIREGUARD_DEVICES.ipv6 : null,

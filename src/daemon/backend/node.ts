@@ -1,13 +1,16 @@
 // The node as its backend knows it: a plan before the lease is acquired, then the node with its lease. What differs per overlay
 // device or per address family is an entry of a list, IPv4 first. Addresses are unsigned numbers, those of IPv6 bigints.
+
 import type { Ipv4Prefix, Ipv6Prefix, Prefix, UnderlayAddress } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
 import type { PlainBackend } from '../../config/backend-config.ts'
-import type { Encapsulation } from '../../config/mtu.ts'
+import type { BackendType } from '../../config/backend-rows.ts'
+import type { Encapsulation } from '../../config/encapsulations.ts'
 import type { SubnetRange } from '../../config/subnet-range.ts'
 import type { PublicAddresses } from '../../model/lease/lease.ts'
 
 export interface NodePlan {
+  readonly backend: BackendType
   readonly encapsulation: Encapsulation
   /** 0 where the encapsulation has none. */
   readonly vni: number

@@ -39,6 +39,7 @@ export function planNode(
   const shared = underlay.addresses.find((address) => familyOf(address) === backend.sharedDevice)
   const addresses = shared === undefined ? underlay.addresses : ([shared] as const)
   return {
+    backend: backend.type,
     encapsulation: backend.encapsulation,
     vni: backend.vni,
     port: backend.port,

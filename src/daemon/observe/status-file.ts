@@ -220,6 +220,7 @@ function nodeStatus(node: LocalNode): DaemonStatus['node'] {
   const [first] = networks
   const ipv6 = networkFor(networks, 'ipv6')
   return {
+    backend: node.backend,
     device: tunnel.deviceName,
     vni: node.vni,
     port: node.port,

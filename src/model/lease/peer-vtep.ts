@@ -2,7 +2,7 @@
 // forwarding entries are derived from this reading of leases.
 import type { ForwardingEntry, Prefix, UnderlayAddress } from '../../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
-import type { Encapsulation } from '../../config/mtu.ts'
+import type { Encapsulation } from '../../config/encapsulations.ts'
 import { type Lease, type Tunnel, tunnelFor } from './lease.ts'
 
 /** The networks that a tunnel device of this node carries, by family. */

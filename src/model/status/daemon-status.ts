@@ -67,6 +67,8 @@ export interface DaemonStatus {
     readonly learnedEndpoint?: string
   }
   readonly node: {
+    /** `Backend.Type`; absent in the status of versions up to 0.3.0. Read it through `backendOf`. */
+    readonly backend?: string
     readonly device: string
     readonly vni: number
     readonly port: number

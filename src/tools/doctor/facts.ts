@@ -3,8 +3,8 @@
 
 import type { Prefix } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
+import type { Encapsulation } from '../../config/encapsulations.ts'
 import type { LineProblem } from '../../config/environment-file.ts'
-import type { Encapsulation } from '../../config/mtu.ts'
 import type { CpuLimit } from '../../host/cpu-limits.ts'
 import type { HostFlows } from '../../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'

@@ -1,5 +1,5 @@
 // Which tunnel a node has, and on which ports: from the status of its daemon, or from the network config of its next start.
-import type { Encapsulation } from '../../config/mtu.ts'
+import type { Encapsulation } from '../../config/encapsulations.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
 import type { NodeView } from './node-view.ts'

@@ -4,8 +4,7 @@ import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { parse } from 'yaml'
-import type { BackendType } from '../../../src/config/network-config.ts'
-import type { RefusedBackend } from '../../../src/config/refused-backends.ts'
+import type { BackendType } from '../../../src/config/backend-rows.ts'
 import { run } from '../../../src/host/command.ts'
 import { identify, isAlive } from '../../../src/host/process.ts'
 import { execIn, ip, linesOf } from '../../support/host/own-namespace.ts'
@@ -20,7 +19,7 @@ interface Variant {
 }
 
 /** The compiler asks for a row of each new backend. The clouds need a lab: see test/support/scenarios/node-life.ts. */
-const VARIANTS: Record<Exclude<BackendType, RefusedBackend | 'aws-vpc' | 'gce'>, readonly Variant[]> = {
+const VARIANTS: Record<Exclude<BackendType, 'aws-vpc' | 'gce'>, readonly Variant[]> = {
   vxlan: [
     { flags: ['--docker-opts-file=/run/flannel/docker', '--ip-blackhole-route'], keys: { DirectRouting: true } },
     { flags: ['--dataplane=kernel'], network: { EnableNFTables: true } },

@@ -17,6 +17,7 @@ const refusal = (decode: () => unknown) => refusalOf(decode, 'config-invalid')
 
 test('defaults are those of flannel on Linux', () => {
   expect(backendOf({ Type: 'vxlan' })).toEqual({
+    type: 'vxlan',
     encapsulation: 'vxlan',
     leaseType: 'vxlan',
     underlay: 'ipv4',
@@ -96,7 +97,7 @@ test('device names fit into what Linux allows, for every VNI', () => {
 })
 
 test('plain UDP has a port, the device flannel0 and no type in its leases', () => {
-  const devices = { underlay: 'ipv4', deviceName: 'flannel0', ipv6DeviceName: null }
+  const devices = { type: 'udp', underlay: 'ipv4', deviceName: 'flannel0', ipv6DeviceName: null }
   const expected = { encapsulation: 'udp', leaseType: '', ...devices, vni: 0, mtuBytes: null, notices: [] }
   expect(backendOf({ Type: 'udp' })).toEqual({ ...expected, port: 8285 })
   expect(backendOf({ Type: 'udp', Port: 9000 })).toEqual({ ...expected, port: 9000 })

@@ -13,7 +13,7 @@ export function networkOf(network: string, subnet: string): LocalNetwork {
 export const IPV4_NETWORK = networkOf('10.244.0.0/16', '10.244.1.0/24')
 export const IPV6_NETWORK = networkOf('fd00:10:244::/48', 'fd00:10:244:1::/64')
 
-const SHARED = { encapsulation: 'vxlan', vni: 1, port: 8472, underlayInterface: 'eth0' } as const
+const SHARED = { backend: 'vxlan', encapsulation: 'vxlan', vni: 1, port: 8472, underlayInterface: 'eth0' } as const
 const TUNNEL: LocalTunnel = {
   deviceName: 'flannel.1',
   underlayAddress: parseIpv4('192.0.2.1')!,

@@ -12,6 +12,7 @@ test('commands are read by flannel’s names; a missing or blank one is null', (
   expect(
     backendOf(config({ PreStartupCommand: ' make key ', subnetaddcommand: 'up', PostStartupCommand: ' ' })),
   ).toEqual({
+    type: 'extension',
     encapsulation: 'none',
     leaseType: 'extension',
     underlay: 'ipv4',

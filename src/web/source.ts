@@ -5,7 +5,7 @@ import type { WhyAnswer } from '../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables, WhyQuestion } from './cluster.ts'
 import type { Sample } from './traffic-rates.ts'
 import type { Network } from './way/network.ts'
-import type { Trip } from './way/stop.ts'
+import type { Trip } from './way/trip.ts'
 
 /** Each `watch…` returns the function that ends it. Promises reject with an Error whose message is shown. */
 export interface ClusterSource {

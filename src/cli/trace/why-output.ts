@@ -3,7 +3,7 @@
 import { markColumn, paint, type Terminal } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import type { Block, Page } from '../../tools/trace/html/page.ts'
-import { packetData } from '../../tools/why/course.ts'
+import { packetData } from '../../tools/why/packet.ts'
 import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
 import { conclusionOf, headingOf, WHY_WORDS } from '../../tools/why/wording.ts'
 

@@ -2,7 +2,8 @@
 
 import { shellCommand } from '../../base/shell-command.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import type { Course, ImaginedPacket } from '../../tools/why/course.ts'
+import type { Course } from '../../tools/why/course.ts'
+import type { ImaginedPacket } from '../../tools/why/packet.ts'
 import {
   GATEWAY_TARGET,
   VPC_RANGE,

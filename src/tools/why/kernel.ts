@@ -14,10 +14,11 @@ import {
   queryWords,
   type RouteDecision,
 } from '../../host/routes/route-lookup.ts'
-import { type Course, forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './course.ts'
+import type { Course } from './course.ts'
 import { masqueradingRule, passFirewall, recordVerdict, withSourceKept } from './firewall.ts'
 import { bridgeFaultFor, isInOwnSubnet, isInPodNetwork, missingLease } from './leases.ts'
 import { checkSameBridge, masquerade, restoreSource, translateDestination } from './nat.ts'
+import { forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './packet.ts'
 import type { Departure, Position } from './position.ts'
 import { linkNamed, linkWithAddress, routeDetails, type Stack, sysctlOf } from './stack.ts'
 

@@ -8,7 +8,8 @@ import type { LeaseStatus } from '../../model/status/lease-status.ts'
 import { addressAndName } from '../../model/status/node-names.ts'
 import type { PeerView } from '../doctor/node-view.ts'
 import { leaseSubnets, subnetOf } from '../doctor/path.ts'
-import { addressValue, type Decision } from './course.ts'
+import type { Decision } from './course.ts'
+import { addressValue } from './packet.ts'
 import type { Stack } from './stack.ts'
 
 function holds({ subnet, ipv6Subnet }: LeaseStatus, address: string): boolean {

@@ -8,9 +8,10 @@ import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset
 import type { LinkInfo } from '../../host/ip.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import type { Course, ImaginedPacket, RequestTranslation } from './course.ts'
+import type { Course, RequestTranslation } from './course.ts'
 import { listEndpoints } from './endpoints.ts'
 import { isInPodNetwork } from './leases.ts'
+import type { ImaginedPacket } from './packet.ts'
 import type { Departure, Position } from './position.ts'
 import { linkWithAddress, routeDetails, type Stack, sysctlOf } from './stack.ts'
 

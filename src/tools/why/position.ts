@@ -1,6 +1,7 @@
 // Where a packet is on its course.
 import type { LinkInfo } from '../../host/ip.ts'
-import type { Course, ImaginedPacket } from './course.ts'
+import type { Course } from './course.ts'
+import type { ImaginedPacket } from './packet.ts'
 import type { Stack } from './stack.ts'
 
 /** A packet in a stack, before it is routed. */

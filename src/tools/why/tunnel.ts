@@ -17,18 +17,11 @@ import { commandsOf } from '../../model/status/launch.ts'
 import { sourceAdvice } from '../../model/status/source-advice.ts'
 import { type EngineResult, simulate } from '../trace/simulate.ts'
 import { stepSentence } from '../trace/view/step-text.ts'
-import {
-  addressValue,
-  Course,
-  type Decision,
-  headerBytesOf,
-  type ImaginedPacket,
-  imaginedBytes,
-  replyTo,
-} from './course.ts'
+import { Course, type Decision } from './course.ts'
 import { DECIDED_BY, recordSteps } from './engine-steps.ts'
 import { checkDevice } from './kernel.ts'
 import { lastChange, missingLease } from './leases.ts'
+import { addressValue, headerBytesOf, type ImaginedPacket, imaginedBytes, replyTo } from './packet.ts'
 import type { Departure, Position } from './position.ts'
 import { checkGateway, routeAdvice } from './routes.ts'
 import { neighbourEntry, type Stack } from './stack.ts'

@@ -1,7 +1,10 @@
 // Follows an imagined packet and its reply from stack to stack, until they arrive, are stopped, or leave what can be read.
-import { Course, type Decision, type EndpointChoice, type ImaginedPacket, replyTo } from './course.ts'
+
+import { Course, type EndpointChoice } from './course.ts'
+import { judge, type Verdict } from './judge.ts'
 import { checkDevice, checkReceiver, passKernel } from './kernel.ts'
 import { enterOverlay } from './overlay.ts'
+import { type ImaginedPacket, replyTo } from './packet.ts'
 import { type Departure, isDeparture, type Position } from './position.ts'
 import { isOverlayDevice } from './tunnel.ts'
 
@@ -13,11 +16,7 @@ export interface Scope {
   cross(course: Course, departure: Departure): Promise<Position | null>
 }
 
-export interface WhyAnswer {
-  /** `not-here`: nothing that can be read stops the packets, but a part of their path cannot be read. */
-  readonly verdict: 'yes' | 'no' | 'unknown' | 'not-here'
-  /** The decision that stops a packet, else the first one that may. */
-  readonly obstacle: Decision | null
+export interface WhyAnswer extends Verdict {
   /** The reply is followed only if the request may arrive. */
   readonly legs: readonly WhyLeg[]
   /** Present if the request may get one of several destinations, as for a Service. */
@@ -61,14 +60,6 @@ function checkReplySource(course: Course, { stack, packet }: Position, { destina
   course.at(stack.name, 'deliver').stop(`the reply comes from ${packet.source}, not from ${destination}`, {
     remedy: 'masquerade the request where its destination is translated, so that the reply returns through that host',
   })
-}
-
-function judge(legs: readonly WhyLeg[]): Pick<WhyAnswer, 'verdict' | 'obstacle'> {
-  const first = (wanted: Decision['result']) =>
-    legs.flatMap(({ decisions }) => decisions).find(({ result }) => result === wanted)
-  const obstacle = first('stopped') ?? first('unknown') ?? null
-  if (obstacle !== null) return { verdict: obstacle.result === 'stopped' ? 'no' : 'unknown', obstacle }
-  return { verdict: first('out-of-sight') === undefined ? 'yes' : 'not-here', obstacle }
 }
 
 /** Returns the packet in the stack that has its destination address. `visited` holds its earlier positions. */

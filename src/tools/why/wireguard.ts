@@ -16,9 +16,10 @@ import {
   sessionOn,
   silenceCauses,
 } from '../doctor/wireguard-session.ts'
-import { type Course, headerBytesOf, type ImaginedPacket } from './course.ts'
+import type { Course } from './course.ts'
 import { checkDevice } from './kernel.ts'
 import { missingLease, peerHolding } from './leases.ts'
+import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import type { Departure, InTunnel, Position } from './position.ts'
 import { linkNamed, routeDetails, type Stack } from './stack.ts'
 

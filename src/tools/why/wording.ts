@@ -1,7 +1,8 @@
 // The sentences of an answer, shared by the terminal and the web page, which passes the words of its language.
 import { describePacket } from '../../host/packet.ts'
-import type { Decision, ImaginedPacket } from './course.ts'
+import type { Decision } from './course.ts'
 import { listEndpoints } from './endpoints.ts'
+import type { ImaginedPacket } from './packet.ts'
 import type { WhyAnswer, WhyLeg } from './walk.ts'
 
 export const WHY_WORDS = {

@@ -11,7 +11,7 @@ import { Sentence, useStopTitle } from '../page/map/stop-card.tsx'
 import { tripIn } from '../simulation/sample-trip.ts'
 import type { Setup } from '../simulation/scenario.ts'
 import { figuresOf } from '../way/figures.ts'
-import type { Trip } from '../way/stop.ts'
+import type { Trip } from '../way/trip.ts'
 import { FIRST_PING } from './session.ts'
 
 const BACKENDS = ['udp', 'vxlan', 'host-gw'] as const

@@ -4,9 +4,10 @@ import { type FdbInfo, ipFamilies, type LinkInfo, type NeighborInfo, type RouteI
 import { askEngines } from '../../model/api/daemon-tables.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { endpointOf, sessionOn } from '../../tools/doctor/wireguard-session.ts'
+import type { Device, DeviceTunnel, FdbRow, NeighbourRow, RouteRow } from '../../tools/why/way/tables.ts'
 import { engineRows } from '../cluster.ts'
 import { isInSubnet } from '../way/lookup.ts'
-import type { Device, DeviceTunnel, FdbRow, NeighbourRow, NetworkHost, NetworkStack, RouteRow } from '../way/network.ts'
+import type { NetworkHost, NetworkStack } from '../way/network.ts'
 import { distinct } from './host-rows.ts'
 
 type Rows = Pick<NetworkHost, 'routes' | 'neighbours' | 'fdb'>

@@ -26,7 +26,7 @@ import {
   limitRequestTime,
   refuseRequest,
 } from '../../daemon/observe/http-server.ts'
-import { packetData } from '../../tools/why/course.ts'
+import { packetData } from '../../tools/why/packet.ts'
 import { addressIn } from '../../tools/why/question.ts'
 import { encodeEvent } from '../events.ts'
 import type { ClusterReader } from './cluster-reader.ts'

@@ -1,7 +1,7 @@
 // What pods send and answer: ICMP echo, UDP echo (RFC 862), and a TCP handshake with at most one data segment. Nothing is
 // retransmitted, so that every loss stays visible.
 import { icmpv4, tcp } from '../../../dataplane/index.ts'
-import { headerBytesOf } from '../../tools/why/course.ts'
+import { headerBytesOf } from '../../tools/why/packet.ts'
 import type { PodMessage } from './pod-packets.ts'
 import type { Send } from './scenario.ts'
 

@@ -2,8 +2,9 @@
 import { containsAddress, formatIpv4, type PacketMemory, parseIpv4 } from '../../../dataplane/index.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
+import type { RouteRow } from '../../tools/why/way/tables.ts'
 import { kernelRoute } from '../way/lookup.ts'
-import type { Network, RouteRow } from '../way/network.ts'
+import type { Network } from '../way/network.ts'
 import {
   type ClusterState,
   destinationAddress,

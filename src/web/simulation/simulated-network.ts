@@ -8,8 +8,9 @@ import {
   prefixAround,
 } from '../../../dataplane/index.ts'
 import type { TracedNode } from '../../tools/trace/packet-trace.ts'
+import type { Device, NeighbourRow, RouteRow } from '../../tools/why/way/tables.ts'
 import { engineRows } from '../cluster.ts'
-import type { Device, NeighbourRow, NetworkHost, Pod, RouteRow, Router } from '../way/network.ts'
+import type { NetworkHost, Pod, Router } from '../way/network.ts'
 import { type HostState, LINKS, type MemberState, POD_NETWORK, routerOn } from './cluster-state.ts'
 import { HEALTHY_LINK } from './scenario.ts'
 

@@ -1,8 +1,9 @@
 // Answers `why` by experiment: the packets are sent through a copy of the cluster, and their traces become decisions.
 import { type DropReason, formatAddress, formatIpv4, type PacketMemory } from '../../../dataplane/index.ts'
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
-import { Course, headerBytesOf, type ImaginedPacket } from '../../tools/why/course.ts'
+import { Course } from '../../tools/why/course.ts'
 import { DECIDED_BY, recordSteps } from '../../tools/why/engine-steps.ts'
+import { headerBytesOf, type ImaginedPacket } from '../../tools/why/packet.ts'
 import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
 import type { Texts } from '../texts/languages.ts'
 import { settingTexts } from './action-text.ts'

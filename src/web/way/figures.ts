@@ -1,5 +1,6 @@
 // What a backend costs, for the comparison of backends: read off the way of a packet, so it agrees with the picture.
-import type { StopHeader, Trip } from './stop.ts'
+import type { StopHeader } from '../../tools/why/way/stop.ts'
+import type { Trip } from './trip.ts'
 
 export interface Figures {
   /** Of the request, as it leaves the sending host. */

@@ -2,8 +2,9 @@
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import type { Device, NeighbourRow, Network, NetworkHost, NetworkStack, Pod, RouteRow } from './network.ts'
-import type { Match } from './stop.ts'
+import type { Match } from '../../tools/why/way/stop.ts'
+import type { Device, NeighbourRow, RouteRow } from '../../tools/why/way/tables.ts'
+import type { Network, NetworkHost, NetworkStack, Pod } from './network.ts'
 
 /** Returns -1 unless the subnet holds the address. */
 function matchedBits(subnet: string, address: string): number {

@@ -1,7 +1,7 @@
 // Ends a way where `why` or the simulation stops the packet: they know of firewalls, MTUs and faults, which no table shows.
 import { DROP_REASON_NAMES } from '../../../dataplane/index.ts'
 import type { Decision as Finding } from '../../tools/why/course.ts'
-import type { Death, Decisions, Stop, StopPlace, Way } from './stop.ts'
+import type { Death, Decisions, Followed, Stop, StopPlace } from '../../tools/why/way/stop.ts'
 
 export type WayObstacle = Pick<Finding, 'where' | 'step' | 'text' | 'reason'> & Pick<Decisions['drop'], 'translations'>
 
@@ -22,7 +22,7 @@ const RECEIVER_STEPS = ['socket', 'checksum', 'deliver']
 const TUNNEL_STEPS = ['encap', 'fdb', 'decap']
 
 /** Corrects a way by the decisions of `why` about the same packet. */
-export function withFindings(way: Way, findings: readonly Finding[]): Way {
+export function withFindings<Way extends Followed>(way: Way, findings: readonly Finding[]): Way {
   // A finding that ends the course as `unknown` is one behind which `why` cannot follow.
   const at = findings.findIndex(
     ({ step, result }, index) =>
@@ -36,14 +36,14 @@ export function withFindings(way: Way, findings: readonly Finding[]): Way {
   return way.end === 'dropped' ? outOfSightFrom(way, way.stops.at(-1)!) : way
 }
 
-function outOfSightFrom(way: Way, stop: Stop): Way {
+function outOfSightFrom<Way extends Followed>(way: Way, stop: Stop): Way {
   const count = way.stops.indexOf(stop)
   if (count === 0 && stop.decision.kind === 'drop') return way
   return { ...way, stops: way.stops.slice(0, Math.max(1, count)), end: 'out-of-sight' }
 }
 
 /** `earlier`: what the packet has passed before the obstacle. */
-function stopAt(way: Way, obstacle: WayObstacle, earlier: readonly Finding[]): Stop {
+function stopAt(way: Followed, obstacle: WayObstacle, earlier: readonly Finding[]): Stop {
   const { where, step } = obstacle
   const isPastTunnel = earlier.some((one) => one.where === where && TUNNEL_STEPS.includes(one.step))
   const last = way.stops.at(-1)!
@@ -53,7 +53,11 @@ function stopAt(way: Way, obstacle: WayObstacle, earlier: readonly Finding[]): S
 }
 
 /** Returns the way up to the obstacle. */
-export function stoppedBy(way: Way, obstacle: WayObstacle, earlier: readonly Finding[] = []): Way {
+export function stoppedBy<Way extends Followed>(
+  way: Way,
+  obstacle: WayObstacle,
+  earlier: readonly Finding[] = [],
+): Way {
   const { text, translations } = obstacle
   const stop = stopAt(way, obstacle, earlier)
   const before = way.stops.slice(0, way.stops.indexOf(stop))
@@ -68,7 +72,7 @@ export function stoppedBy(way: Way, obstacle: WayObstacle, earlier: readonly Fin
   return { ...way, stops: [...before, dead], end: 'dropped' }
 }
 
-function stopOf({ stops }: Way, { where, step }: WayObstacle, isPastTunnel: boolean): Stop | undefined {
+function stopOf({ stops }: Followed, { where, step }: WayObstacle, isPastTunnel: boolean): Stop | undefined {
   const first = (among: readonly Stop[], ...places: StopPlace[]) =>
     places.map((place) => among.find((stop) => stop.place === place)).find(Boolean)
   if (where === 'link') return first(stops, 'underlay')

@@ -1,11 +1,9 @@
 // A packet on its way: its present headers, and the stops that it has passed.
 import type { RecordedStep } from '../../../dataplane/index.ts'
-import { shellCommand } from '../../base/shell-command.ts'
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
-import { ipOf, withTtlChanged } from './headers.ts'
-import { commandFor } from './lookup.ts'
+import { ipOf, withTtlChanged } from '../../tools/why/way/headers.ts'
+import type { Death, Match, Stop, StopDecision, StopHeader, StopPlace } from '../../tools/why/way/stop.ts'
 import type { Network, NetworkHost } from './network.ts'
-import type { Death, Match, Stop, StopDecision, StopHeader, StopPlace } from './stop.ts'
 
 /** Where a stop is, and what is known there. Without `device`, tcpdump cannot see the packet at this point. */
 export interface Spot {
@@ -65,9 +63,8 @@ export class Trail {
   }
 
   pass(spot: Spot, decision: StopDecision): void {
-    const { place, host, pod = null, device = null, match = null, trace = null, steps = [] } = spot
+    const { place, host, pod = null, device = null, match = null, trace = null } = spot
     const space = spaceOf(spot)
-    const capture = device === null ? null : shellCommand('tcpdump', '-eni', device)
     this.stops.push({
       place,
       host,
@@ -78,10 +75,7 @@ export class Trail {
       headers: this.link === null ? this.routed : [this.link, ...this.routed],
       decision,
       match,
-      command: match === null ? (capture ?? this.#commandWithoutRow(place, space)) : commandFor(match),
-      isObserved: trace !== null,
-      trace,
-      steps,
+      evidence: trace === null ? 'derived' : 'observed',
     })
   }
 
@@ -93,12 +87,6 @@ export class Trail {
   deliver(spot: Spot): 'delivered' {
     this.pass(spot, { kind: 'deliver', destination: this.destination })
     return 'delivered'
-  }
-
-  #commandWithoutRow(place: StopPlace, space: Stop['space']): string | null {
-    if (place === 'route') return ipOf(this.routed)?.layer === 'ipv6' ? 'ip -6 route' : 'ip route'
-    if (space === 'userspace') return this.network.backend === 'wireguard' ? 'wg show' : 'flannelette trace'
-    return place === 'arp' ? 'ip neigh' : place === 'fdb' ? 'bridge fdb' : null
   }
 }
 

@@ -1,19 +1,61 @@
 // The ways of packets through a network: of one that a member sends, of an answer of `why`, and of a recorded journey.
-import { formatAddress } from '../../../dataplane/index.ts'
+
+import { formatAddress, type RecordedStep, type StepKind } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
+import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
 import { summarizePacket } from '../../tools/trace/packet-summary.ts'
 import { behindTunnelHeader, type PacketTrace, tunnelTowards } from '../../tools/trace/packet-trace.ts'
 import type { Decision as Finding } from '../../tools/why/course.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
-import { imaginedHeaders, ipOf, recordedHeaders, withTtlChanged } from './headers.ts'
+import { imaginedHeaders, ipOf, recordedHeaders, withTtlChanged } from '../../tools/why/way/headers.ts'
+import type { Followed, Stop, StopHeader, StopPlace, WayEnd } from '../../tools/why/way/stop.ts'
 import { isInSubnet, memberIn, type NetworkMember } from './lookup.ts'
 import type { Network } from './network.ts'
 import { stoppedBy, withFindings } from './obstacle.ts'
-import type { StopHeader, Trip, Way, WayEnd } from './stop.ts'
 import { Trail } from './trail.ts'
 import { type TunnelEnd, tunnelEnds } from './tunnel.ts'
 import { fromPod, fromReceiver, fromUnknownPod, intoTunnel, route } from './walk.ts'
+
+/** Packets, and the tables that they met. */
+export interface Trip {
+  readonly network: Network
+  /** At least one, in the order of sending: a request and, if it arrived, its reply. */
+  readonly ways: readonly Way[]
+}
+
+export interface Way extends Followed {
+  readonly leg: 'request' | 'reply'
+  /** Names of pods or hosts; an address where there is no name. */
+  readonly from: string
+  readonly to: string
+  /** What engines recorded of the packet; `null` if none did. */
+  readonly journey: Journey | null
+}
+
+export function wayOf(network: Network, leg: Way['leg'], { stops, end }: Followed, journey: Journey | null): Way {
+  const [first] = stops
+  const { source = '', destination = '' } = ipOf(first!.headers.filter(({ part }) => part === 'packet')) ?? {}
+  const nameOf = (address: string) => {
+    const member = memberIn(network, address)
+    return (member?.pod ?? member?.host)?.name ?? address
+  }
+  return { leg, from: first!.pod ?? nameOf(source), to: nameOf(destination), stops, end, journey }
+}
+
+/** Returns the recorded steps that belong to a stop; none unless it was observed. */
+export function stepsAt(journey: Journey | null, stop: Stop): RecordedStep[] {
+  const direction = stop.side === 'out' ? 'outbound' : 'inbound'
+  const trace = journey?.traces.find((trace) => trace.node.name === stop.host && trace.direction === direction)
+  if (trace === undefined || stop.evidence !== 'observed') return []
+  const placeOf = (kind: StepKind): StopPlace => {
+    if (kind === 'tun-read' || (kind === 'tun-write' && direction === 'inbound' && trace.reason === null))
+      return 'tunnel'
+    const hasFdb = ENCAPSULATIONS[trace.node.encapsulation].nextHop === 'vtep-mac' && trace.reason === null
+    return hasFdb && (kind === 'encap' || kind === 'send') ? 'fdb' : 'engine'
+  }
+  return trace.steps.filter(({ step }) => placeOf(step.kind) === stop.place)
+}
 
 /** A pod or a host; on a single node also a pod of which only the address is known. */
 interface Sender extends NetworkMember {
@@ -38,13 +80,8 @@ function send(trail: Trail, { host, pod, isUnknownPod }: Sender): Walked {
   return { trail, end: isUnknownPod ? fromUnknownPod(trail, host) : route(trail, host, true) }
 }
 
-function wayOf({ trail: { network, stops, packet }, end }: Walked, leg: Way['leg'], journey: Journey | null): Way {
-  const { source = '', destination = '' } = ipOf(packet) ?? {}
-  const nameOf = (address: string) => {
-    const member = memberIn(network, address)
-    return (member?.pod ?? member?.host)?.name ?? address
-  }
-  return { leg, from: stops[0]!.pod ?? nameOf(source), to: nameOf(destination), stops, end, journey }
+function walkedWay({ trail: { network, stops }, end }: Walked, leg: Way['leg'], journey: Journey | null): Way {
+  return wayOf(network, leg, { stops, end }, journey)
 }
 
 interface SentPacket {
@@ -58,7 +95,7 @@ interface SentPacket {
 
 export function wayOfPacket(network: Network, { leg, sender, headers, journey }: SentPacket): Way {
   const trail = new Trail(network, headers, journey?.traces.slice(0, 2) ?? [])
-  return wayOf(send(trail, memberIn(network, sender)!), leg, journey)
+  return walkedWay(send(trail, memberIn(network, sender)!), leg, journey)
 }
 
 /** Returns the ways of the packets that `why` has imagined. @throws FlanneletteError `usage` if the sender is not known */
@@ -70,7 +107,7 @@ export function tripOfAnswer(network: Network, { legs }: WhyAnswer): Trip {
     const sender = senderOf(network, leg.packet.source)
     if (sender === undefined) break
     const walked = send(new Trail(network, imaginedHeaders(leg.packet), []), sender)
-    const way = withFindings(wayOf(walked, leg.name, null), leg.decisions.map(placed))
+    const way = withFindings(walkedWay(walked, leg.name, null), leg.decisions.map(placed))
     ways.push(way)
     if (way.end !== 'delivered') break
   }
@@ -113,10 +150,10 @@ export function tripOfJourney(network: Network, journey: Journey): Trip {
   }
   const whole = sender && send(new Trail(network, withTtlChanged(recorded, hops), traces), sender)
   const walked = whole === undefined || whole.trail.unusedTraces.has(first) ? fromEngine(first) : whole
-  const way = wayOf(walked, summarizePacket(first.inner)?.echo?.isReply ? 'reply' : 'request', journey)
+  const way = walkedWay(walked, summarizePacket(first.inner)?.echo?.isReply ? 'reply' : 'request', journey)
   if (second !== undefined && walked.trail.unusedTraces.has(second)) {
     const { trail, end } = fromEngine(second)
-    const sent = way.stops.slice(0, way.stops.findLastIndex(({ isObserved }) => isObserved) + 1)
+    const sent = way.stops.slice(0, way.stops.findLastIndex(({ evidence }) => evidence === 'observed') + 1)
     return { network, ways: [{ ...way, stops: [...sent, ...trail.stops], end }] }
   }
   const isLost = journey.verdict === 'lost' && second === undefined && way.stops.at(-1)!.place !== 'nic'

@@ -2,10 +2,18 @@
 import { formatAddress, formatMac, formatPrefix, type StepKind } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { type PacketTrace, stepsOfKind } from '../../tools/trace/packet-trace.ts'
-import { type Envelope, encapsulated, ethernetHeader, FIRST_TTL, ipOf, recordedVxlan } from './headers.ts'
+import {
+  type Envelope,
+  encapsulated,
+  ethernetHeader,
+  FIRST_TTL,
+  ipOf,
+  recordedVxlan,
+} from '../../tools/why/way/headers.ts'
+import type { Match, StopDecision, WayEnd } from '../../tools/why/way/stop.ts'
+import type { Device, DeviceTunnel, FdbRow, NeighbourRow, RouteRow } from '../../tools/why/way/tables.ts'
 import { addressesOf, deviceWithRole, longestMatch, neighbourRow } from './lookup.ts'
-import type { Device, DeviceTunnel, FdbRow, NeighbourRow, NetworkHost, RouteRow } from './network.ts'
-import type { Match, StopDecision, WayEnd } from './stop.ts'
+import type { NetworkHost } from './network.ts'
 import type { Spot, Trail } from './trail.ts'
 
 /** A tunnel device of a host. */

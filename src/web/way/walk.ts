@@ -2,7 +2,9 @@
 // stops, calls the next one, and returns how the way ends. Firewalls, NAT, policy rules and MTUs are
 // not in the tables: obstacle.ts adds what `why` or the simulation knows of them.
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
-import { ethernetHeader, ipOf } from './headers.ts'
+import { ethernetHeader, ipOf } from '../../tools/why/way/headers.ts'
+import type { Match, StopDecision, WayEnd } from '../../tools/why/way/stop.ts'
+import type { Device, RouteRow } from '../../tools/why/way/tables.ts'
 import {
   deviceNamed,
   deviceWithRole,
@@ -12,8 +14,7 @@ import {
   longestMatch,
   neighbourRow,
 } from './lookup.ts'
-import type { Device, NetworkHost, NetworkStack, Pod, RouteRow, Router } from './network.ts'
-import type { Match, StopDecision, WayEnd } from './stop.ts'
+import type { NetworkHost, NetworkStack, Pod, Router } from './network.ts'
 import type { Spot, Trail } from './trail.ts'
 import { asReceived, decapsulateAt, encapsulateAt, listeningEnd, type TunnelEnd } from './tunnel.ts'
 

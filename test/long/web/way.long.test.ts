@@ -7,12 +7,13 @@ import { Lab } from '../../../src/lab/lab.ts'
 import type { Fault } from '../../../src/lab/lab-state.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
 import type { WhyAnswer } from '../../../src/tools/why/walk.ts'
+import type { Stop } from '../../../src/tools/why/way/stop.ts'
 import { tripIn } from '../../../src/web/simulation/sample-trip.ts'
 import type { Setup } from '../../../src/web/simulation/scenario.ts'
 import type { RecentJourneys } from '../../../src/web/source.ts'
 import type { Network, NetworkStack } from '../../../src/web/way/network.ts'
-import type { Stop, Trip } from '../../../src/web/way/stop.ts'
-import { tripOfAnswer, tripOfJourney } from '../../../src/web/way/trip.ts'
+import type { Trip } from '../../../src/web/way/trip.ts'
+import { stepsAt, tripOfAnswer, tripOfJourney } from '../../../src/web/way/trip.ts'
 import { Capture } from '../../support/lab/capture.ts'
 import { downAtEnd, labUnderTest, withLongWaits } from '../../support/lab/lab-under-test.ts'
 import { capturedHeaders } from '../../support/web/captured-headers.ts'
@@ -93,7 +94,7 @@ function outline({ network, ways }: Trip): unknown {
   }
   const shown = ways.map(({ journey, stops, ...way }) => ({
     ...way,
-    stops: stops.map(({ isObserved, trace, steps, ...stop }) => stop),
+    stops: stops.map(({ evidence, ...stop }) => stop),
   }))
   const text = JSON.stringify(shown, (key, value) => (key === 'sourcePort' ? undefined : (names.get(value) ?? value)))
   // The lab names a port after its pod.
@@ -176,7 +177,9 @@ test.for(CASES)('$title: each stop has the headers that tcpdump captures there',
       const stops = ways.toSorted((a, b) => b.leg.localeCompare(a.leg)).flatMap((way) => way.stops)
       expect(Object.fromEntries(claimsOf(stops))).toEqual(seen)
       const recorded = journeys().flatMap(({ traces }) => traces.flatMap(({ steps }) => steps))
-      expect(stops.flatMap(({ steps }) => steps)).toHaveLength(recorded.length)
+      expect(ways.flatMap((way) => way.stops.flatMap((stop) => stepsAt(way.journey, stop)))).toHaveLength(
+        recorded.length,
+      )
       feed.close()
     }
   }

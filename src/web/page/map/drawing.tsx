@@ -1,8 +1,9 @@
 // The picture: hosts on their underlay, the store, and a packet with the trail of its way.
 import './drawing.css'
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
+import type { Stop } from '../../../tools/why/way/stop.ts'
 import type { Network } from '../../way/network.ts'
-import type { Stop, Way } from '../../way/stop.ts'
+import type { Way } from '../../way/trip.ts'
 import { useTexts } from '../language.tsx'
 import { Box, HostFrame, HostParts, Label, type Lighting, Wire } from './host-column.tsx'
 import { bottomOf, centreOf, type Layout, layoutOf, MIN_WIDTH, type Rect } from './layout.ts'

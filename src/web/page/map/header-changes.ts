@@ -1,5 +1,5 @@
 // What a stop did to the headers of a packet. Headers are added and removed in front, so they are compared from the end.
-import type { StopHeader } from '../../way/stop.ts'
+import type { StopHeader } from '../../../tools/why/way/stop.ts'
 
 export interface ShownHeader {
   readonly header: StopHeader

@@ -1,7 +1,7 @@
 // The headers of the packet at a stop, with their addresses. What the stop added or changed stands out.
 import { useMemo } from 'preact/hooks'
+import type { StopHeader } from '../../../tools/why/way/stop.ts'
 import type { Network } from '../../way/network.ts'
-import type { StopHeader } from '../../way/stop.ts'
 import { useTexts } from '../language.tsx'
 import { compareHeaders, hasNewMacs, LAYER_NAMES, type ShownHeader, ttlChange } from './header-changes.ts'
 

@@ -1,5 +1,5 @@
 // One host in the picture, and the shapes of which the picture is made.
-import type { StopPlace } from '../../way/stop.ts'
+import type { StopPlace } from '../../../tools/why/way/stop.ts'
 import { useTexts } from '../language.tsx'
 import {
   bottomOf,

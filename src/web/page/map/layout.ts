@@ -1,8 +1,9 @@
 // Where the parts of the map stand. A unit is a pixel at the normal text size; a host is a column, from its pods down to eth0.
-import { ipOf } from '../../way/headers.ts'
+import { ipOf } from '../../../tools/why/way/headers.ts'
+import type { Stop } from '../../../tools/why/way/stop.ts'
+import type { Device } from '../../../tools/why/way/tables.ts'
 import { addressesOf, isInSubnet } from '../../way/lookup.ts'
-import type { Device, Network, NetworkHost } from '../../way/network.ts'
-import type { Stop } from '../../way/stop.ts'
+import type { Network, NetworkHost } from '../../way/network.ts'
 
 export interface Rect {
   readonly x: number

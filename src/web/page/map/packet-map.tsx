@@ -4,7 +4,7 @@ import type { ComponentChildren } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { Journey } from '../../../tools/trace/journey/journey.ts'
 import type { Network } from '../../way/network.ts'
-import type { Way } from '../../way/stop.ts'
+import { stepsAt, type Way } from '../../way/trip.ts'
 import { Steps } from '../journey/steps.tsx'
 import { useTexts } from '../language.tsx'
 import { Drawing } from './drawing.tsx'
@@ -79,12 +79,12 @@ interface InsideProps {
 function Inside({ network, journey, stops, index }: InsideProps) {
   const { inside } = useTexts().map
   const names = useMemo(() => namesIn(network), [network])
-  const { steps } = stops[index]!
+  const steps = stepsAt(journey, stops[index]!)
   const telling = steps.find(({ step }) => step.kind === 'encap' || step.kind === 'decap' || step.kind === 'drop')
   const nearest =
     stops
       .slice(0, index)
-      .flatMap((stop) => stop.steps)
+      .flatMap((stop) => stepsAt(journey, stop))
       .at(-1) ?? journey.traces[0].steps[0]
   return (
     <>

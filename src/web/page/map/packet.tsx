@@ -1,6 +1,6 @@
 // The packet on the map: one coloured block for each header. It moves along its track, and then gains or loses blocks.
 import { useLayoutEffect, useRef } from 'preact/hooks'
-import type { Stop, StopHeader } from '../../way/stop.ts'
+import type { Stop, StopHeader } from '../../../tools/why/way/stop.ts'
 import { compareHeaders, hasNewMacs, type ShownHeader, ttlChange } from './header-changes.ts'
 import { isMotionWanted } from './player.tsx'
 import { distancesAlong, type Point, type Stretch } from './track.ts'

@@ -1,9 +1,12 @@
 // One stop in words: what decides there, what it changes, the row that matched, and the command that shows it.
+
+import { type Death, type Match, PATH_DEATHS, type Stop, type StopDecision } from '../../../tools/why/way/stop.ts'
 import { commandFor } from '../../way/lookup.ts'
 import type { Network } from '../../way/network.ts'
-import { type Death, type Match, PATH_DEATHS, type Stop, type StopDecision, type Way } from '../../way/stop.ts'
+import type { Way } from '../../way/trip.ts'
 import { useIsWhyOff } from '../hooks.ts'
 import { Prose, Reported, useLanguage, useTexts } from '../language.tsx'
+import { commandAt } from './commands.ts'
 import { compareHeaders, hasNewMacs, ttlChange } from './header-changes.ts'
 import { useHeaderName } from './headers.tsx'
 
@@ -38,8 +41,8 @@ export function StopCard({ network, way, index }: { network: Network; way: Way; 
         <Changes stop={stop} before={way.stops[index - 1]} />
       </div>
       {!(isWhyOff && isOnPath(stop.decision)) && <Terminal network={network} stop={stop} />}
-      <p class="map-origin" data-observed={stop.isObserved}>
-        {stop.isObserved ? map.observed : map.derived}
+      <p class="map-origin" data-observed={stop.evidence === 'observed'}>
+        {stop.evidence === 'observed' ? map.observed : map.derived}
       </p>
     </section>
   )
@@ -59,6 +62,7 @@ export function Sentence({ stop: { decision, space } }: { stop: Stop }) {
   const { map, engine } = useTexts()
   const language = useLanguage()
   const isWhyOff = useIsWhyOff()
+  if (decision.kind === 'unknown') return <Reported text={decision.translations?.[language] ?? decision.detail} />
   if (decision.kind !== 'drop') {
     const sentenceOf = map.decisions[decision.kind] as (values: StopDecision) => string
     return <Prose text={sentenceOf(decision)} />
@@ -118,7 +122,7 @@ function Terminal({ network, stop }: { network: Network; stop: Stop }) {
   const { map } = useTexts()
   const matches = tableAt(network, stop)
   const sample = stop.match ?? matches[0]
-  const command = sample ? commandFor(sample) : stop.command
+  const command = sample ? commandFor(sample) : commandAt(stop)
   const rows = [...new Set(matches.map(({ row }) => rowText(row)))]
   const lit = stop.match && rowText(stop.match.row)
   const first = Math.max(0, Math.min(rows.indexOf(lit ?? '') - 2, rows.length - MAX_ROWS))

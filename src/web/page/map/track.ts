@@ -1,5 +1,5 @@
 // The line that a packet follows on the map: where it rests at each stop, and the corners between two stops.
-import type { Stop } from '../../way/stop.ts'
+import type { Stop } from '../../../tools/why/way/stop.ts'
 import { bottomOf, centreOf, type HostArea, type Layout, levelOf, MARGIN, type Rect } from './layout.ts'
 
 export type Point = readonly [x: number, y: number]

@@ -1,10 +1,11 @@
 // The stops of the tour: what each shows before and after its prediction, and the values that its texts quote.
 import { memoizeLast } from '../../../base/memoize.ts'
+import type { StopDecision, StopPlace } from '../../../tools/why/way/stop.ts'
 import { tripIn } from '../../simulation/sample-trip.ts'
 import type { Setup } from '../../simulation/scenario.ts'
 import type { TourValues } from '../../texts/en/tour.ts'
 import { figuresOf } from '../../way/figures.ts'
-import type { StopDecision, StopPlace, Trip } from '../../way/stop.ts'
+import type { Trip } from '../../way/trip.ts'
 import type { Chapter } from './lease-story.ts'
 
 export const CHOICES = ['a', 'b', 'c'] as const

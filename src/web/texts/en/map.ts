@@ -1,8 +1,10 @@
 // The texts of the map: its parts, one sentence for each stop, and the comparison of backends.
 import { pluralize } from '../../../base/text.ts'
-import type { Decisions, PATH_DEATHS, StopPlace } from '../../way/stop.ts'
+import type { Decisions, PATH_DEATHS, StopPlace } from '../../../tools/why/way/stop.ts'
 
-type Sentences = { readonly [Kind in Exclude<keyof Decisions, 'drop'>]: (values: Decisions[Kind]) => string }
+type Sentences = {
+  readonly [Kind in Exclude<keyof Decisions, 'drop' | 'unknown'>]: (values: Decisions[Kind]) => string
+}
 
 const decisions: Sentences = {
   'pod-gateway': ({ destination, gateway }) =>
@@ -70,6 +72,12 @@ const decisions: Sentences = {
 const deaths: Readonly<Record<(typeof PATH_DEATHS)[number], string>> = {
   unroutable: 'no route leads to the destination',
   'no-neighbour': 'ARP finds no MAC for the next hop',
+  'wrong-mac': 'the frame is for another MAC',
+  'link-down': 'the link passes no frames',
+  'not-forwarding': 'forwarding is off',
+  'reverse-path': 'the route to the source does not leave by the device on which the packet has arrived',
+  'no-daemon': 'no engine runs behind the tunnel device',
+  refused: 'the packet arrives, but is not accepted',
   'no-fdb-entry': 'the FDB does not say on which host this MAC is',
   'no-peer': 'no WireGuard peer has the destination among its allowed IPs',
   ttl: 'the TTL has run out',

@@ -101,6 +101,12 @@ export const map: Translation<typeof english> = {
   deaths: {
     unroutable: '没有通往目的地址的路由',
     'no-neighbour': 'ARP 找不到下一跳的 MAC 地址',
+    'wrong-mac': '帧的目的 MAC 不是接收方的',
+    'link-down': '链路不通',
+    'not-forwarding': '转发已关闭',
+    'reverse-path': '通往源地址的路由不经过收到该包的设备',
+    'no-daemon': '隧道设备后面没有运行中的引擎',
+    refused: '包已到达，但未被接收',
     'no-fdb-entry': 'FDB 表里没有这个 MAC 所在的宿主机',
     'no-peer': '没有哪个 WireGuard 对端的 AllowedIPs 包含目的地址',
     ttl: 'TTL 已耗尽',

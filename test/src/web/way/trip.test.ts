@@ -1,15 +1,17 @@
 // The stops of simulated packets. test/long/web/way.long.test.ts compares them with a lab and with tcpdump.
+
 import { describe, expect, it } from 'vitest'
+import { ipOf, recordedHeaders } from '../../../../src/tools/why/way/headers.ts'
+import { commandAt } from '../../../../src/web/page/map/commands.ts'
 import { withFewerRows } from '../../../../src/web/server/host-network.ts'
 import { drawsOf } from '../../../../src/web/simulation/random.ts'
 import { tripIn } from '../../../../src/web/simulation/sample-trip.ts'
 import type { Action, Send, Setup } from '../../../../src/web/simulation/scenario.ts'
 import { Simulation } from '../../../../src/web/simulation/simulation.ts'
 import { figuresOf } from '../../../../src/web/way/figures.ts'
-import { ipOf, recordedHeaders } from '../../../../src/web/way/headers.ts'
 import type { Network, NetworkHost } from '../../../../src/web/way/network.ts'
-import type { Trip, Way } from '../../../../src/web/way/stop.ts'
-import { tripOfAnswer, tripOfJourney } from '../../../../src/web/way/trip.ts'
+import type { Trip, Way } from '../../../../src/web/way/trip.ts'
+import { stepsAt, tripOfAnswer, tripOfJourney } from '../../../../src/web/way/trip.ts'
 import { randomScenario } from '../../../support/simulation/random-scenario.ts'
 
 const PING: Send = { kind: 'send', protocol: 'icmp', from: 'pod1.1', to: 'pod2.1', sizeBytes: 84 }
@@ -62,9 +64,11 @@ describe('a healthy ping', () => {
 
   it('is observed only by engines, whose steps each belong to one stop', () => {
     const { stops, journey } = tripIn({ ...VXLAN, kernel: ['host2'] }, PING).ways[0]!
-    const observed = stops.filter(({ isObserved }) => isObserved).map(({ host, place }) => `${host} ${place}`)
+    const observed = stops
+      .filter(({ evidence }) => evidence === 'observed')
+      .map(({ host, place }) => `${host} ${place}`)
     expect(observed).toEqual(['host1 tunnel', 'host1 engine', 'host1 arp', 'host1 fdb'])
-    expect(stops.flatMap(({ steps }) => steps)).toEqual(journey!.traces.flatMap(({ steps }) => steps))
+    expect(stops.flatMap((stop) => stepsAt(journey, stop))).toEqual(journey!.traces.flatMap(({ steps }) => steps))
   })
 
   it('names the rows that decide, and the commands that list them', () => {
@@ -72,7 +76,7 @@ describe('a healthy ping', () => {
     const tables = network.hosts[0]!
     const deciding = ways[0]!.stops.filter(({ host, pod, match }) => host === 'host1' && pod === null && match !== null)
     const mac = network.hosts[1]!.devices.find(({ role }) => role === 'tunnel')!.mac
-    expect(deciding).toMatchObject([
+    expect(deciding.map((stop) => ({ ...stop, command: commandAt(stop) }))).toMatchObject([
       { command: 'ip route', match: { row: { subnet: '10.244.2.0/24', via: '10.244.2.0' } } },
       { command: 'ip neigh show dev flannel.1', match: { row: { address: '10.244.2.0', mac } } },
       { command: 'bridge fdb show dev flannel.1', match: { row: { mac, destination: '192.168.56.2' } } },

@@ -1,11 +1,13 @@
 // Packets as lists of headers: read from recorded bytes, made for an imagined packet, and added by a tunnel.
-import { describeLayers, TUNNEL_HEADERS, udp, wireguard } from '../../../dataplane/index.ts'
-import { familyOf } from '../../base/ip-family.ts'
-import { firstValue, summarizePacket } from '../../tools/trace/packet-summary.ts'
-import type { CapturedBytes } from '../../tools/trace/packet-trace.ts'
-import { headerBytesOf, type ImaginedPacket, IP_HEADER_BYTES } from '../../tools/why/course.ts'
-import type { DeviceTunnel } from './network.ts'
+
+import { describeLayers, TUNNEL_HEADERS, udp, wireguard } from '../../../../dataplane/index.ts'
+import { familyOf } from '../../../base/ip-family.ts'
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
+import { firstValue, summarizePacket } from '../../trace/packet-summary.ts'
+import type { CapturedBytes } from '../../trace/packet-trace.ts'
+import { headerBytesOf, type ImaginedPacket, IP_HEADER_BYTES } from '../packet.ts'
 import type { StopHeader } from './stop.ts'
+import type { DeviceTunnel } from './tables.ts'
 
 type IpHeader = Extract<StopHeader, { layer: 'ipv4' | 'ipv6' }>
 
@@ -39,6 +41,23 @@ export function ipOf(headers: readonly StopHeader[]): IpHeader | undefined {
 export function withTtlChanged(headers: readonly StopHeader[], change: number): StopHeader[] {
   const ip = ipOf(headers)
   return headers.map((header) => (header === ip && ip.ttl !== null ? { ...ip, ttl: ip.ttl + change } : header))
+}
+
+/** Gives the outermost packet the addresses, ports and length that NAT or fragmentation have left it with. */
+export function withFieldsOf(headers: readonly StopHeader[], packet: DescribedPacket): StopHeader[] {
+  const { source, destination, sourcePort, destinationPort, sizeBytes } = packet
+  const excessBytes = Math.max(0, lengthOf(headers) - sizeBytes)
+  return headers.map((header, index): StopHeader => {
+    if (header === ipOf(headers)) return { ...header, source, destination } as IpHeader
+    if (index === headers.length - 1 && header.bytes > excessBytes && !('sourcePort' in header)) {
+      return { ...header, bytes: header.bytes - excessBytes }
+    }
+    // `why` only assumes the source port of a tunnel.
+    const isTransport = index === 1 && header.part === 'packet' && 'sourcePort' in header
+    return isTransport
+      ? { ...header, sourcePort: sourcePort ?? null, destinationPort: destinationPort ?? null }
+      : header
+  })
 }
 
 function lengthOf(headers: readonly StopHeader[]): number {
@@ -110,37 +129,25 @@ export function recordedVxlan({ bytes }: CapturedBytes): Pick<Envelope, 'vni' | 
   }
 }
 
-/** Returns the packet as the underlay carries it. `mtuBytes` is that of the tunnel device. */
+/** Returns the packet as the underlay carries it. `mtuBytes` is that of the tunnel device, and limits WireGuard's padding. */
 export function encapsulated(
   packet: readonly StopHeader[],
   encapsulation: DeviceTunnel['encapsulation'],
   envelope: Envelope,
-  mtuBytes: number,
+  mtuBytes = Infinity,
 ): StopHeader[] {
-  const { sourcePort, destinationPort, vni } = envelope
+  const { source, destination, ttl, sourcePort, destinationPort, vni } = envelope
   const part = 'tunnel'
-  const ip = ipHeader(part, envelope.source, envelope.destination, envelope.ttl)
-  const datagram: StopHeader[] = [ip, { layer: 'udp', part, bytes: udp.HEADER_LEN, sourcePort, destinationPort }]
-  switch (encapsulation) {
-    case 'ipip':
-      return [ip, ...packet]
-    case 'udp':
-      return [...datagram, ...packet]
-    case 'vxlan': {
-      const vxlan: StopHeader = { layer: 'vxlan', part, bytes: TUNNEL_HEADERS.vxlan.headerBytes - ETHERNET_BYTES, vni }
-      return [...datagram, vxlan, ethernetHeader(part, envelope.sourceMac, envelope.destinationMac), ...packet]
-    }
-    case 'wireguard': {
-      const bytes = lengthOf(packet)
-      const padded = Math.min(
-        Math.ceil(bytes / WIREGUARD_BLOCK_BYTES) * WIREGUARD_BLOCK_BYTES,
-        Math.max(mtuBytes, bytes),
-      )
-      return [
-        ...datagram,
-        { layer: 'wireguard', part, bytes: WIREGUARD_BLOCK_BYTES },
-        { layer: 'encrypted', part: 'packet', bytes: padded + WIREGUARD_BLOCK_BYTES },
-      ]
-    }
-  }
+  const byLayer = {
+    udp: { layer: 'udp', part, bytes: udp.HEADER_LEN, sourcePort, destinationPort },
+    vxlan: { layer: 'vxlan', part, bytes: TUNNEL_HEADERS.vxlan.headerBytes - ETHERNET_BYTES, vni },
+    ethernet: ethernetHeader(part, envelope.sourceMac, envelope.destinationMac),
+    wireguard: { layer: 'wireguard', part, bytes: WIREGUARD_BLOCK_BYTES },
+  } as const
+  const { headers, nextHop } = ENCAPSULATIONS[encapsulation]
+  const outer = [ipHeader(part, source, destination, ttl), ...headers.map((layer) => byLayer[layer])]
+  if (nextHop !== 'key') return [...outer, ...packet]
+  const bytes = lengthOf(packet)
+  const padded = Math.min(Math.ceil(bytes / WIREGUARD_BLOCK_BYTES) * WIREGUARD_BLOCK_BYTES, Math.max(mtuBytes, bytes))
+  return [...outer, { layer: 'encrypted', part: 'packet', bytes: padded + WIREGUARD_BLOCK_BYTES }]
 }

@@ -1,29 +1,15 @@
 // The way of a packet as a list of stops. All of it is data: the sentences are in the tables of texts.
-import type { DropReason, RecordedStep } from '../../../dataplane/index.ts'
-import type { Journey } from '../../tools/trace/journey/journey.ts'
-import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
-import type { FdbRow, NeighbourRow, Network, RouteRow } from './network.ts'
+import type { DropReason } from '../../../../dataplane/index.ts'
+import type { FdbRow, NeighbourRow, RouteRow } from './tables.ts'
 
-/** Packets, and the tables that they met. */
-export interface Trip {
-  readonly network: Network
-  /** At least one, in the order of sending: a request and, if it arrived, its reply. */
-  readonly ways: readonly Way[]
-}
-
-export interface Way {
-  readonly leg: 'request' | 'reply'
-  /** Names of pods or hosts; an address where there is no name. */
-  readonly from: string
-  readonly to: string
+/** A packet that was followed as far as its way is known. */
+export interface Followed {
   /** At least one. */
   readonly stops: readonly Stop[]
   readonly end: WayEnd
-  /** What engines recorded of the packet; `null` if none did. */
-  readonly journey: Journey | null
 }
 
-/** `dropped`: at the last stop. `out-of-sight`: the page does not know what lies behind the last stop. */
+/** `dropped`: at the last stop. `out-of-sight`: what lies beyond the last stop is not known. */
 export type WayEnd = 'delivered' | 'dropped' | 'out-of-sight'
 
 /** The part of the map. `tunnel`: flannel.1, flannel0 and the like. `nic`: eth0 of a host. */
@@ -54,15 +40,13 @@ export interface Stop {
   /** The outermost first; their bytes add up to the length. At a table or in an engine: after its decision. */
   readonly headers: readonly StopHeader[]
   readonly decision: StopDecision
-  /** The row that matched: the very object in the tables of the pod, the host or the router. */
+  /** The row that matched. */
   readonly match: Match | null
-  /** Shows the row or the headers on a real host; at `pod` inside the pod. `null` if no command does. */
-  readonly command: string | null
-  /** True if an engine recorded the packet here. Otherwise the stop is derived from the tables. */
-  readonly isObserved: boolean
-  /** The trace of the engine that observed the stop, and those of its steps that belong here. */
-  readonly trace: PacketTrace | null
-  readonly steps: readonly RecordedStep[]
+  /**
+   * `observed`: an engine has recorded the packet here. `derived`: the present state of the hosts says so.
+   * `unknown`: that state does not say what happens here, so this is the last stop.
+   */
+  readonly evidence: 'observed' | 'derived' | 'unknown'
 }
 
 export type Match =
@@ -153,8 +137,17 @@ export interface Decisions {
   cloud: { address: string; subnet: string; peer: string }
   /** pod, or route for the host's own address. */
   deliver: { destination: string }
-  /** Any place. `detail` is English text of `why` or of the simulation, or empty; the simulation has it in each language. */
-  drop: { reason: Death; detail: string; translations?: Readonly<Record<string, string>> }
+  /** Any place. */
+  drop: { reason: Death } & Detail
+  /** Any place: the packet may be lost here, or cannot be followed. */
+  unknown: Detail
+}
+
+export interface Detail {
+  /** A sentence of `why` or of the simulation, in English; may be empty. */
+  readonly detail: string
+  /** The simulation has the sentence in each language. */
+  readonly translations?: Readonly<Record<string, string>>
 }
 
 export type StopDecision = { [K in keyof Decisions]: { readonly kind: K } & Readonly<Decisions[K]> }[keyof Decisions]
@@ -165,7 +158,16 @@ export const PATH_DEATHS = [
   'unroutable',
   /** No ARP entry, and nobody on the link has the address. */
   'no-neighbour',
+  /** The frame is for a MAC that its receiver does not have. */
+  'wrong-mac',
+  /** A device or the port of a bridge does not pass frames. */
+  'link-down',
+  'not-forwarding',
+  /** The route to the source does not leave by the device on which the packet has arrived (rp_filter). */
+  'reverse-path',
   'no-fdb-entry',
+  /** No engine runs behind a TUN. */
+  'no-daemon',
   /** No WireGuard peer has the destination among its allowed IPs. */
   'no-peer',
   /** The TTL runs out in a kernel, as it does in a routing loop. */
@@ -181,6 +183,8 @@ export const PATH_DEATHS = [
   'damaged',
   /** The receiver did not ask for this reply. */
   'unasked',
+  /** The packet arrives, but no socket listens, or the kernel does not answer. */
+  'refused',
   /** `why` names the cause in `detail`. */
   'other',
 ] as const

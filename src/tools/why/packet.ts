@@ -1,0 +1,58 @@
+// The packet that `why` follows. No such packet is sent.
+import { parseIpAddress, samplePacket } from '../../../dataplane/index.ts'
+import { FAMILY_NAMES } from '../../base/ip-family.ts'
+import type { DescribedPacket } from '../../host/packet.ts'
+
+export interface ImaginedPacket
+  extends Pick<DescribedPacket, 'family' | 'protocol' | 'state' | 'sourcePort' | 'destinationPort'> {
+  /** In the text form of `ip`. */
+  readonly source: string
+  readonly destination: string
+  /** Length of the IP packet; after fragmentation, that of the largest fragment. */
+  readonly sizeBytes: number
+  /** IPv4: DF is clear. IPv6: the sender fragments. */
+  readonly mayFragment: boolean
+  /** Kernels that have forwarded the packet so far. Default: 0. */
+  readonly hops?: number
+  /** True for a datagram of a tunnel, which is not followed through NAT: the peer's engine checks its addresses. */
+  readonly isOuter?: true
+}
+
+/** Returns the packet as the JSON of an answer has it. */
+export function packetData(packet: ImaginedPacket) {
+  return { ...packet, family: FAMILY_NAMES[packet.family] }
+}
+
+/** Returns the number of a valid address in text form. */
+export function addressValue(text: string): number | bigint {
+  return parseIpAddress(text)!
+}
+
+export function imaginedBytes(packet: ImaginedPacket): Uint8Array {
+  const addresses = { source: addressValue(packet.source), destination: addressValue(packet.destination) }
+  return samplePacket({ ...packet, ...addresses, isReply: packet.state === 'established' })
+}
+
+export function forwarded(packet: ImaginedPacket): ImaginedPacket {
+  return { ...packet, hops: (packet.hops ?? 0) + 1 }
+}
+
+export const IP_HEADER_BYTES = { ipv4: 20, ipv6: 40 } as const
+
+/** Returns the bytes of the IP and the transport header. */
+export function headerBytesOf({ family, protocol }: Pick<ImaginedPacket, 'family' | 'protocol'>): number {
+  return IP_HEADER_BYTES[family] + { tcp: 20, udp: 8, icmp: 8, ipip: 0 }[protocol]
+}
+
+/** Returns a reply of the same size. Linux lets echo replies be fragmented, whatever the request says. */
+export function replyTo(packet: ImaginedPacket): ImaginedPacket {
+  return {
+    ...packet,
+    state: 'established',
+    source: packet.destination,
+    destination: packet.source,
+    sourcePort: packet.destinationPort,
+    destinationPort: packet.sourcePort,
+    mayFragment: packet.mayFragment || packet.protocol === 'icmp',
+  }
+}

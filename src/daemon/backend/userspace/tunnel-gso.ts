@@ -1,27 +1,41 @@
-// Tunnel GSO that the operator has asked for with `--tunnel-gso`: the TAP exists as long as the daemon, and every reason
-// against its use is a warning. Without the flag, tunnel-gso-auto.ts decides.
+// Owns the TAP of tunnel GSO, and tells the workers whether to use it. With `--tunnel-gso` the TAP exists as long as the
+// daemon, and every reason against its use is a warning. Without the flag nothing is checked and no device exists until the
+// node sends bulk traffic, and the TAP is removed when that has ended. A reason against it is then no fault, and no timer runs
+// while no packet moves.
 import type { OperatorSettings } from '../../../../dataplane/index.ts'
-import { enabledFeature, type Feature, type SharedTap, unsupportedFeature } from '../../../../dataplane/linux.ts'
-import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
+import { disabledFeature, enabledFeature, type Feature, unsupportedFeature } from '../../../../dataplane/linux.ts'
+import { Backoff } from '../../../base/backoff.ts'
+import type { Timer } from '../../../base/clock.ts'
+import { type CheckResult, Reconciler, type Watch } from '../../../base/reconciler.ts'
 import { hostFailureOf } from '../../../host/command.ts'
-import { readRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
-import { readFeatures } from '../../../host/interface.ts'
 import type { Lease } from '../../../model/lease/lease.ts'
 import type { LocalVtep } from '../node.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
-import {
-  forwardingObstacle,
-  interfaceObstacle,
-  JUDGED_PEERS,
-  peerAddressesOf,
-  settingsObstacle,
-} from './tunnel-gso-obstacles.ts'
-import { TunnelGsoTap } from './tunnel-gso-tap.ts'
+import { peerAddressesOf, type TapPeers } from './tunnel-gso-obstacles.ts'
+import type { TunnelGsoTap } from './tunnel-gso-tap.ts'
 
-/** A check lists the whole firewall: it repeats soon only while there are super-packets. Milliseconds. */
-const BUSY_CHECK_MS = 5000
-const IDLE_CHECK_MS = 300_000
-const PROBE_MS = 1000
+/** Shortest time between two checks, which list the whole firewall; milliseconds. */
+const REST_MS = 5000
+/** Time after which a TAP is checked without traffic, and an automatic one is removed without bulk traffic; milliseconds. */
+const LINGER_MS = 300_000
+
+/** Times are milliseconds. */
+interface Pace {
+  /** Interval at which the counters and the host are sampled. */
+  readonly sampleMs: number
+  /** Time without a packet after which sampling ends. It exceeds the second after which workers report one. */
+  readonly silenceMs: number
+  /** Super-packets in one sample that are bulk traffic. */
+  readonly bulkSuperPackets: number
+  /** Age at which a check is repeated while the TAP is used: qdiscs and IPsec policies are not watched. */
+  readonly staleMs: number
+  /** Longest time for which bulk traffic causes no check, after an obstacle or while the host changes all the time. */
+  readonly holdOffMs: number
+}
+
+const REQUESTED: Pace = { sampleMs: 1000, silenceMs: Infinity, bulkSuperPackets: 1, staleMs: 0, holdOffMs: 0 }
+/** Bulk traffic is 2000 super-packets a second, which is up to 1 Gbit/s. */
+const AUTOMATIC: Pace = { sampleMs: 200, silenceMs: 2000, bulkSuperPackets: 400, staleMs: 30_000, holdOffMs: LINGER_MS }
 
 export interface TunnelGsoOptions extends Pick<RouteTools, 'clock' | 'watch'> {
   readonly settings: OperatorSettings
@@ -33,100 +47,155 @@ export interface TunnelGsoOptions extends Pick<RouteTools, 'clock' | 'watch'> {
   readonly onFeature: (feature: Feature) => void
 }
 
-/** Owns the TAP, and tells the workers whether to use it. */
-export interface TunnelGsoSupervisor {
+type Device = Pick<TunnelGsoTap, 'shared' | 'name' | 'enable' | 'remove' | 'close'>
+
+/** What a check has found. */
+export type TapVerdict =
+  | { readonly obstacle: string }
+  /** `holds` is cheap, and returns false once the firewall or the settings of the TAP have changed. */
+  | { readonly obstacle: null; readonly holds: () => boolean; readonly peers?: TapPeers }
+
+export class TunnelGsoSupervisor {
   /** For the workers. */
-  readonly tap: SharedTap
-  /** To be called when node or peers have changed. */
-  recheck(): Promise<void>
-  /** To be called when packets move after a second without one. */
-  wake?(): void
-  /** Removes the TAP; the workers must have ended. */
-  close(): Promise<void>
-}
-
-export class RequestedTunnelGso implements TunnelGsoSupervisor {
-  readonly tap: SharedTap
+  readonly tap: Device['shared']
   readonly #options: TunnelGsoOptions
-  readonly #device: TunnelGsoTap
+  readonly #isRequested: boolean
+  readonly #pace: Pace
+  readonly #device: Device
+  readonly #judge: () => Promise<TapVerdict>
   readonly #loop: Reconciler
+  readonly #watch: Watch
+  /** Delays the checks of a host that changes all the time. */
+  readonly #backoff: Backoff
+  #timer: Timer | null = null
+  #isClosed = false
+  /** `null` before a check, and after a change that the last check has not seen. */
+  #verdict: TapVerdict | null = null
+  /** The node and the peers for which the verdict holds. */
+  #paths = ''
   #why: string | null = null
-  /** The count at the last check. */
+  #packets = 0
   #superPackets = 0
-  /** Tells whether nf_tables has changed since the last check began. */
-  #hasNewRules = () => false
+  // Boot times, milliseconds.
+  #movedMs = 0
+  #bulkMs = Number.NEGATIVE_INFINITY
+  #checkedMs = 0
+  #staleMs = 0
 
-  /** Resolves with `null`, after `onFeature` has got the reason, if this daemon can never use tunnel GSO. */
-  static async open(options: TunnelGsoOptions): Promise<TunnelGsoSupervisor | null> {
-    const opened = settingsObstacle(options.settings, options.node()) ?? (await openWithDevice())
-    if (typeof opened !== 'string') return new RequestedTunnelGso(options, opened)
-    options.onFeature(unsupportedFeature('tunnel-gso', opened))
-    return null
-  }
-
-  private constructor(options: TunnelGsoOptions, device: TunnelGsoTap) {
+  /** `judge` creates the device unless it finds an obstacle first. */
+  constructor(options: TunnelGsoOptions, device: Device, judge: () => Promise<TapVerdict>) {
+    const { clock, watch } = options
     this.tap = device.shared
     this.#options = options
+    this.#isRequested = options.settings.tunnelGso
+    this.#pace = this.#isRequested ? REQUESTED : AUTOMATIC
+    this.#backoff = new Backoff({ firstMs: REST_MS, maxMs: this.#pace.holdOffMs })
     this.#device = device
-    this.#loop = new Reconciler({
-      clock: options.clock,
-      check: () => this.#check(),
-      probe: { everyMs: PROBE_MS, isIntact: () => this.#probe() },
-      intervalMs: IDLE_CHECK_MS,
-      restMs: BUSY_CHECK_MS,
+    this.#judge = judge
+    this.#loop = new Reconciler({ clock, check: () => this.#check(), intervalMs: Infinity, restMs: REST_MS })
+    this.#watch = watch(() => {
+      if (this.#verdict?.obstacle === null) this.#staleMs = 0
     })
+    if (this.#isRequested) this.wake()
   }
 
-  /** Checks soon. Only the first call waits: the TAP is not used before it. */
+  /** To be called when node or peers have changed. It waits only for the first check of a requested TAP. */
   async recheck(): Promise<void> {
-    if (this.#why === null) await this.#loop.run()
+    if (!this.#isRequested) this.#forgetIfPathsChanged()
+    else if (this.#why === null) await this.#loop.run()
     else this.#loop.kick()
   }
 
+  /** To be called when packets move after a second without one. */
+  wake(): void {
+    this.#movedMs = this.#options.clock.bootMs()
+    if (this.#timer === null && !this.#isClosed) this.#sample(false)
+  }
+
+  /** Removes the TAP; the workers must have ended. */
   async close(): Promise<void> {
+    this.#isClosed = true
+    this.#timer?.cancel()
+    this.#watch.stop()
     await this.#loop.stop()
     await this.#device.close()
   }
 
-  /** Returns whether no check is due. New rules may drop what the TAP forwards: the socket sends until they are judged. */
-  #probe(): boolean {
-    if (this.#hasNewRules()) this.#device.enable(false)
-    return this.#countSuperPackets() === this.#superPackets
+  /** `isTimed`: the last sample was taken `sampleMs` ago. */
+  #sample(isTimed: boolean): void {
+    const { clock, counters } = this.#options
+    const { sampleMs, silenceMs, bulkSuperPackets } = this.#pace
+    const nowMs = clock.bootMs()
+    const counts = counters()
+    const packets = (counts['outbound.packets.read'] ?? 0) + (counts['inbound.packets.read'] ?? 0)
+    const superPackets = counts['outbound.super-packets'] ?? 0
+    const newSuperPackets = superPackets - this.#superPackets
+    const isBulk = isTimed && newSuperPackets >= bulkSuperPackets
+    if (packets !== this.#packets) this.#movedMs = nowMs
+    if (isBulk) this.#bulkMs = nowMs
+    this.#packets = packets
+    this.#superPackets = superPackets
+
+    if (this.#verdict?.obstacle === null && !this.#verdict.holds()) this.#forget()
+    const verdict = this.#verdict
+    const isUsable = verdict?.obstacle === null
+    if (nowMs >= this.#staleMs && (isBulk || (isUsable && newSuperPackets > 0))) this.#loop.kick()
+    // Only samples notice a change of the host, so the TAP is not used without them.
+    const isSampling = nowMs - this.#movedMs < silenceMs
+    this.#device.enable(isUsable && isSampling, isUsable ? verdict.peers : undefined)
+    this.#timer = isSampling ? clock.after(sampleMs, () => this.#sample(true)) : null
   }
 
-  #countSuperPackets(): number {
-    return this.#options.counters()['outbound.super-packets'] ?? 0
+  /** The socket sends until the paths to new peers are judged. */
+  #forgetIfPathsChanged(): void {
+    if (this.#verdict?.obstacle === null && this.#paths !== this.#describePaths()) this.#forget()
+  }
+
+  #forget(): void {
+    this.#device.enable(false)
+    this.#verdict = null
+    this.#staleMs = this.#checkedMs + this.#backoff.next()
+  }
+
+  #describePaths(): string {
+    const node = this.#options.node()
+    return [node.underlayInterface, node.underlayAddress, ...peerAddressesOf(this.#options.peers(), node)].join()
   }
 
   async #check(): Promise<CheckResult> {
-    this.#superPackets = this.#countSuperPackets()
-    this.#hasNewRules = this.#device.watchRules()
-    const obstacle = await this.#findObstacle().catch((error) => hostFailureOf(error).cause)
-    this.#device.enable(obstacle === null)
-    const feature =
-      obstacle === null
-        ? enabledFeature('tunnel-gso', `super-packets leave through ${this.#device.name}`)
-        : unsupportedFeature('tunnel-gso', obstacle)
-    if (feature.why !== this.#why) this.#options.onFeature(feature)
-    this.#why = feature.why
+    const nowMs = this.#options.clock.bootMs()
+    const isWanted = this.#isRequested || nowMs - this.#bulkMs < LINGER_MS
+    const paths = this.#describePaths()
+    if (this.#verdict !== null && nowMs - this.#checkedMs >= this.#pace.staleMs) this.#backoff.reset()
+    this.#checkedMs = nowMs
+    this.#staleMs = nowMs + this.#pace.staleMs
+    const verdict = isWanted
+      ? await this.#judge().catch((error): TapVerdict => ({ obstacle: hostFailureOf(error).cause }))
+      : { obstacle: 'this node sends no bulk traffic' }
+    this.#verdict = verdict
+    this.#paths = paths
+    this.#report(verdict.obstacle)
+    if (this.#isRequested) {
+      this.#device.enable(verdict.obstacle === null)
+      return { retryInMs: LINGER_MS }
+    }
+    if (verdict.obstacle === null) {
+      this.#forgetIfPathsChanged() // peers may have changed meanwhile
+      return { retryInMs: LINGER_MS }
+    }
+    this.#staleMs = isWanted ? nowMs + this.#pace.holdOffMs : 0
+    // A device that cannot be removed is not used, and ends with the daemon.
+    await this.#device.remove().catch(() => {})
     return 'in-sync'
   }
 
-  async #findObstacle(): Promise<string | null> {
-    const node = this.#options.node()
-    const slower = interfaceObstacle(node.underlayInterface, await readFeatures(node.underlayInterface))
-    if (slower !== null) return slower
-    const name = await this.#device.repair()
-    const peers = peerAddressesOf(this.#options.peers().slice(0, JUDGED_PEERS), node)
-    return forwardingObstacle(name, node, peers, await readRuleset())
+  #report(obstacle: string | null): void {
+    const unusedFeature = this.#isRequested ? unsupportedFeature : disabledFeature
+    const feature =
+      obstacle === null
+        ? enabledFeature('tunnel-gso', `super-packets leave through ${this.#device.name}`)
+        : unusedFeature('tunnel-gso', obstacle)
+    if (feature.why !== this.#why) this.#options.onFeature(feature)
+    this.#why = feature.why
   }
-}
-
-/** Resolves with a TAP that is down, or with the reason for which there is no TAP. */
-async function openWithDevice(): Promise<TunnelGsoTap | string> {
-  const device = await TunnelGsoTap.open()
-  if (typeof device === 'string') return device
-  const failure = device.attach()
-  if (failure !== null) await device.close()
-  return failure ?? device
 }

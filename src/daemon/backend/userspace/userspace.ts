@@ -22,10 +22,10 @@ import { allCarried } from '../routes/peer-route-plan.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import type { TablePolicy } from '../routes/table-additions.ts'
 import { DeviceSupervisor } from './device-supervisor.ts'
+import { openTunnelGso } from './open-tunnel-gso.ts'
 import { findOwnVtep, refuseGroupPolicy, removeOwnVtep, transmitDropped } from './overlay-device.ts'
 import { TableSupervisor } from './table-supervisor.ts'
-import { RequestedTunnelGso, type TunnelGsoSupervisor } from './tunnel-gso.ts'
-import { AutomaticTunnelGso } from './tunnel-gso-auto.ts'
+import type { TunnelGsoSupervisor } from './tunnel-gso.ts'
 import {
   adoptSockets,
   closeSockets,
@@ -110,7 +110,7 @@ export class UserspaceBackend implements TunnelBackend {
       this.#loop?.kick()
     }
     const onChange = () => options.onChange?.()
-    const onActive = () => (this.#phase.name === 'started' ? this.#phase.tunnelGso?.wake?.() : undefined)
+    const onActive = () => (this.#phase.name === 'started' ? this.#phase.tunnelGso?.wake() : undefined)
     this.#workers = new WorkerSupervisor({ settings, clock, log, onStall, onDeviceFailed, onChange, onActive })
     this.#table = new TableSupervisor(tools, settings)
     this.#conflicts = new ConflictingRouteWatch({ table, log })
@@ -177,7 +177,7 @@ export class UserspaceBackend implements TunnelBackend {
 
   #openTunnelGso(started: Started): Promise<TunnelGsoSupervisor | null> {
     const { clock, watch } = this.#options.tools
-    return (this.#settings.tunnelGso ? RequestedTunnelGso : AutomaticTunnelGso).open({
+    return openTunnelGso({
       settings: this.#settings,
       clock,
       watch,

@@ -1,14 +1,17 @@
-// When tunnel GSO is chosen without a flag, on the virtual clock. Its checks of the host are tested in test/long/dataplane/.
-import { expect, test } from 'vitest'
+// When the TAP of tunnel GSO is used, on the virtual clock. Its checks of the host are tested in test/long/dataplane/.
+import { describe, expect, test } from 'vitest'
 import type { Feature } from '../../../../../dataplane/linux.ts'
-import type { TunnelGsoOptions } from '../../../../../src/daemon/backend/userspace/tunnel-gso.ts'
-import { AutomaticTunnelGso, type TapVerdict } from '../../../../../src/daemon/backend/userspace/tunnel-gso-auto.ts'
+import {
+  type TapVerdict,
+  type TunnelGsoOptions,
+  TunnelGsoSupervisor,
+} from '../../../../../src/daemon/backend/userspace/tunnel-gso.ts'
 import { VirtualClock } from '../../../../support/host/virtual-clock.ts'
 
 const BULK = 5000
 const LITTLE = 100
 
-function supervised() {
+function supervised({ isRequested = false } = {}) {
   const clock = new VirtualClock()
   const counts = { 'outbound.packets.read': 0, 'outbound.super-packets': 0 }
   const node = { underlayInterface: 'eth0', underlayAddress: 1 }
@@ -22,6 +25,7 @@ function supervised() {
   }
   const features: Feature[] = []
   const options = {
+    settings: { tunnelGso: isRequested },
     clock,
     watch: (kick: () => void) => {
       host.onRoutes = kick
@@ -45,7 +49,7 @@ function supervised() {
     host.hasTap = true
     return obstacle === null ? { obstacle, holds: () => host.rules === rules } : { obstacle }
   }
-  const supervisor = new AutomaticTunnelGso(options as unknown as TunnelGsoOptions, device, judge)
+  const supervisor = new TunnelGsoSupervisor(options as unknown as TunnelGsoOptions, device, judge)
   const send = async (superPacketsPerSecond: number, ms: number) => {
     supervisor.wake()
     for (let left = ms; left > 0; left -= 100) {
@@ -132,4 +136,49 @@ test('while it is used, the host is checked after a change of routes and twice a
   expect(host.checks).toBe(2)
   await send(LITTLE, 60_000)
   expect(host).toMatchObject({ checks: 4, isUsed: true })
+})
+
+describe('with --tunnel-gso', () => {
+  test('the TAP is used from the first peers on, and an idle node keeps it and checks every five minutes', async () => {
+    const { clock, host, supervisor } = supervised({ isRequested: true })
+    await supervisor.recheck()
+    expect(host).toMatchObject({ checks: 1, isUsed: true })
+    await clock.advance(601_000)
+    expect(host).toMatchObject({ checks: 3, hasTap: true, isUsed: true })
+    await supervisor.close()
+    expect(clock.timers).toBe(0)
+  })
+
+  test('an obstacle is a warning, leaves the TAP, and is checked every five seconds of traffic', async () => {
+    const { host, features, supervisor, send } = supervised({ isRequested: true })
+    host.obstacle = 'a rule stops its packets'
+    await supervisor.recheck()
+    await send(LITTLE, 11_000)
+    expect(host).toMatchObject({ checks: 3, hasTap: true, isUsed: false })
+    expect(features).toEqual([{ name: 'tunnel-gso', on: false, why: host.obstacle, downgrade: true }])
+    host.obstacle = null
+    await send(LITTLE, 5000)
+    expect(host.isUsed).toBe(true)
+  })
+
+  test('new rules end its use within a second, also on an idle node, until traffic has them judged', async () => {
+    const { clock, host, supervisor, send } = supervised({ isRequested: true })
+    await supervisor.recheck()
+    await clock.advance(10_000)
+    host.rules += 1
+    await clock.advance(1000)
+    expect(host).toMatchObject({ checks: 1, isUsed: false })
+    await send(LITTLE, 1500)
+    expect(host).toMatchObject({ checks: 2, isUsed: true })
+  })
+
+  test('a new path is judged soon, and the TAP is used meanwhile', async () => {
+    const { clock, node, host, supervisor } = supervised({ isRequested: true })
+    await supervisor.recheck()
+    node.underlayAddress = 2
+    await supervisor.recheck()
+    expect(host).toMatchObject({ checks: 1, isUsed: true })
+    await clock.advance(5000)
+    expect(host).toMatchObject({ checks: 2, isUsed: true })
+  })
 })

@@ -1,0 +1,70 @@
+// Opens the TAP of tunnel GSO, and chooses what the host must fulfil for its use: with `--tunnel-gso` that it forwards the
+// packets of the TAP, without the flag also that it treats them as those of the socket.
+import { release } from 'node:os'
+import { isKernelAtLeast, unsupportedFeature } from '../../../../dataplane/linux.ts'
+import { readRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
+import { readFeatures } from '../../../host/interface.ts'
+import { type TapVerdict, type TunnelGsoOptions, TunnelGsoSupervisor } from './tunnel-gso.ts'
+import {
+  forwardingObstacle,
+  gainingPeers,
+  hasLegacyTables,
+  hostDifference,
+  interfaceObstacle,
+  JUDGED_PEERS,
+  pathDifference,
+  peerAddressesOf,
+  settingsObstacle,
+} from './tunnel-gso-obstacles.ts'
+import { TunnelGsoTap } from './tunnel-gso-tap.ts'
+
+/** Resolves with `null` if this daemon can never use tunnel GSO. With `--tunnel-gso`, `onFeature` then gets the reason. */
+export async function openTunnelGso(options: TunnelGsoOptions): Promise<TunnelGsoSupervisor | null> {
+  const isRequested = options.settings.tunnelGso
+  if (!isRequested && !isKernelAtLeast(release(), [6, 17, 0])) return null
+  const tap = settingsObstacle(options.settings, options.node()) ?? (await openTap(isRequested))
+  if (typeof tap === 'string') {
+    if (isRequested) options.onFeature(unsupportedFeature('tunnel-gso', tap))
+    return null
+  }
+  const judge = isRequested ? judgeRequested : judgeAutomatic
+  return new TunnelGsoSupervisor(options, tap, () => judge(options, tap))
+}
+
+/** Resolves with a TAP whose device is down or does not exist yet, or with the reason for which there is no TAP. */
+async function openTap(createsDevice: boolean): Promise<TunnelGsoTap | string> {
+  const tap = await TunnelGsoTap.open()
+  if (typeof tap === 'string' || !createsDevice) return tap
+  const failure = tap.attach()
+  if (failure !== null) await tap.close()
+  return failure ?? tap
+}
+
+/** @throws FlanneletteError `host-command` */
+async function judgeRequested(options: TunnelGsoOptions, device: TunnelGsoTap): Promise<TapVerdict> {
+  const hasNewRules = device.watchRules()
+  const node = options.node()
+  const slower = interfaceObstacle(node.underlayInterface, await readFeatures(node.underlayInterface))
+  if (slower !== null) return { obstacle: slower }
+  const name = await device.repair()
+  const peers = peerAddressesOf(options.peers().slice(0, JUDGED_PEERS), node)
+  const obstacle = await forwardingObstacle(name, node, peers, await readRuleset())
+  return obstacle === null ? { obstacle, holds: () => !hasNewRules() } : { obstacle }
+}
+
+/** Judges all that can be judged without the device, before it is created. @throws FlanneletteError `host-command` */
+async function judgeAutomatic(options: TunnelGsoOptions, device: TunnelGsoTap): Promise<TapVerdict> {
+  const node = options.node()
+  const peers = peerAddressesOf(options.peers(), node)
+  const ofHost = await hostDifference(node.underlayInterface)
+  if (ofHost !== null) return { obstacle: ofHost }
+  const gaining = await gainingPeers(node, options.peers())
+  if (gaining === null) return { obstacle: `on ${node.underlayInterface} it is faster only towards kernel hosts` }
+  const hasNewRules = device.watchRules()
+  const ruleset = await readRuleset()
+  const obstacle =
+    (await pathDifference(node, peers, ruleset)) ??
+    (await forwardingObstacle(await device.repair(), node, peers, ruleset))
+  if (obstacle !== null) return { obstacle }
+  return { obstacle, peers: gaining, holds: () => !hasNewRules() && !hasLegacyTables() && device.hasSettings() }
+}

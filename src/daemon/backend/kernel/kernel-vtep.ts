@@ -5,8 +5,7 @@ import { type Clock, systemClock } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import { memoizeByObject, memoizeLast } from '../../../base/memoize.ts'
-import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../../../base/reconciler.ts'
-import { SerialQueue } from '../../../base/serial-queue.ts'
+import { type CheckResult, SAFETY_CHECK_MS } from '../../../base/reconciler.ts'
 import { carriesAddress } from '../../../host/interface.ts'
 import { batchEach } from '../../../host/ip.ts'
 import { deleteOurDevice } from '../../../host/ownership.ts'
@@ -20,6 +19,7 @@ import { pendingPaths } from '../../../model/status/peer-paths.ts'
 import type { BackendReport, TunnelBackend } from '../backend.ts'
 import { hostUnreadable, underlayGone } from '../host-conditions.ts'
 import type { LocalVtep, VtepPlan } from '../node.ts'
+import { ReconciledBackend } from '../reconciled-backend.ts'
 import { warnOfRemovedAddresses } from '../removed-addresses.ts'
 import { emptyReport } from '../report.ts'
 import { deviceCounters, kernelTables } from './kernel-tables.ts'
@@ -63,29 +63,24 @@ function deviceIncomplete(node: LocalVtep): Condition | null {
   return carriesAddress(node.networks[0]!.subnet.address, node.deviceName) ? null : incomplete(node)
 }
 
-/** What the start creates. */
 interface Running {
   readonly entries: VtepEntries
-  readonly loop: Reconciler
   node: LocalVtep
 }
 
-export class KernelVtep implements TunnelBackend {
+export class KernelVtep extends ReconciledBackend<LocalVtep, Running> implements TunnelBackend {
   readonly #options: KernelVtepOptions
   readonly #log: Log
   readonly #conditionLog: ConditionLog
   /** Whether the device is in the namespace of this process, where it can be read without a program. */
   readonly #readsDevice: boolean
-  #running: Running | null = null
-  #generation = 0
   #unreadable: Condition | null = null
   readonly #allPending = memoizeLast((rows: readonly PeerRow[], reason: Condition) => {
     return pendingPaths(subnetsOf(rows), reason)
   })
-  /** Serializes work on device and tables. */
-  readonly #queue = new SerialQueue()
 
   constructor(options: KernelVtepOptions) {
+    super()
     this.#options = options
     this.#log = options.log
     this.#conditionLog = new ConditionLog(options.log)
@@ -106,55 +101,36 @@ export class KernelVtep implements TunnelBackend {
     await this.#ensureDevice(node)
     const tables = kernelTables(node, { namespace })
     const entries = new VtepEntries({ log: this.#log, tables, device: node.deviceName })
-    const loop = new Reconciler({
-      clock,
-      queue: this.#queue,
-      check: () => this.#check(running),
-      intervalMs: RESYNC_MS,
-      restMs: REST_MS,
-      ...(this.#readsDevice ? { idleMs: SAFETY_CHECK_MS, watch: watchDevice(node.deviceName) } : {}),
-    })
-    const running: Running = { entries, loop, node }
-    this.#running = running
+    const watched = this.#readsDevice ? { idleMs: SAFETY_CHECK_MS, watch: watchDevice(node.deviceName) } : {}
+    this.startChecks({ entries, node }, { clock, intervalMs: RESYNC_MS, restMs: REST_MS, ...watched })
   }
 
-  async update(node: LocalVtep): Promise<void> {
-    const running = this.#running
-    if (running === null) throw new Error('the backend is not started')
-    await this.#queue.run(async () => {
-      const { underlayAddress, mtuBytes } = running.node
-      const isMoved = node.underlayAddress !== underlayAddress || lowerDevice(node) !== lowerDevice(running.node)
-      if (isMoved) await this.#changeUnderlay(node)
-      if (isMoved || node.mtuBytes !== mtuBytes) await this.#ensureDevice(node)
-      running.node = node
-      if (isMoved) running.entries.forget() // a device that was created again has lost them
-    })
-    await running.loop.run()
+  /** After a failure the previous node is in force. */
+  protected async move(running: Running, node: LocalVtep): Promise<void> {
+    const { underlayAddress, mtuBytes } = running.node
+    const isMoved = node.underlayAddress !== underlayAddress || lowerDevice(node) !== lowerDevice(running.node)
+    if (isMoved) await this.#changeUnderlay(node)
+    if (isMoved || node.mtuBytes !== mtuBytes) await this.#ensureDevice(node)
+    running.node = node
+    if (isMoved) running.entries.forget() // a device that was created again has lost them
   }
 
-  async setPeers(peers: readonly Lease[]): Promise<number> {
-    if (this.#running === null) throw new Error('the backend is not started')
-    const { entries, loop, node } = this.#running
+  override async setPeers(peers: readonly Lease[]): Promise<number> {
+    const { entries, node } = this.requireRunning()
     entries.want(desiredRows(peers, node))
-    this.#generation += 1
-    const generation = this.#generation
-    await loop.run()
-    return generation
+    return super.setPeers(peers)
   }
 
-  async stop(mode: 'keep' | 'remove'): Promise<void> {
+  protected async remove(): Promise<void> {
     const { namespace } = this.#options
-    await this.#running?.loop.stop()
-    await this.#queue.idle()
-    if (mode === 'keep' || this.#running === null) return
-    await deleteOurDevice(this.#running.node.deviceName, { namespace })
+    if (this.running !== null) await deleteOurDevice(this.running.node.deviceName, { namespace })
   }
 
   report(): BackendReport {
     const { why = null } = this.#options
     const report: BackendReport = { ...emptyReport('kernel'), why, driver: 'kernel', entropy: 'local port range' }
-    if (this.#running === null) return report
-    const { entries, node } = this.#running
+    if (this.running === null) return report
+    const { entries, node } = this.running
     const impairment = this.#readsDevice ? (underlayGone(node) ?? deviceIncomplete(node)) : null
     return {
       ...report,
@@ -165,7 +141,7 @@ export class KernelVtep implements TunnelBackend {
     }
   }
 
-  async #check({ entries, node }: Running): Promise<CheckResult> {
+  protected async check({ entries, node }: Running): Promise<CheckResult> {
     if (!this.#readsDevice || (await this.#repairDevice(node, entries))) return entries.pass()
     if (!entries.areSettled) await entries.pass()
     return { retryInMs: REST_MS }

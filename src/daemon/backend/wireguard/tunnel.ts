@@ -3,8 +3,7 @@
 import type { Clock } from '../../../base/clock.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
-import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
-import { SerialQueue } from '../../../base/serial-queue.ts'
+import type { CheckResult } from '../../../base/reconciler.ts'
 import type { WireguardConfig } from '../../../config/backend-config.ts'
 import { hostFailureOf } from '../../../host/command.ts'
 import { readLink } from '../../../host/ip.ts'
@@ -19,6 +18,7 @@ import type { BackendReport, PeerSession, TunnelBackend } from '../backend.ts'
 import { hostUnreadable, underlayGone } from '../host-conditions.ts'
 import { tryPort } from '../kernel/vtep-device.ts'
 import type { LocalVtep, VtepPlan } from '../node.ts'
+import { ReconciledBackend } from '../reconciled-backend.ts'
 import { emptyReport, mergeReports } from '../report.ts'
 import { ConflictingRouteWatch } from '../routes/conflicting-route-watch.ts'
 import { allCarried } from '../routes/peer-route-plan.ts'
@@ -47,19 +47,18 @@ export interface WireguardTunnelOptions {
   readonly tools: RouteTools
 }
 
-export class WireguardTunnel implements TunnelBackend {
+interface Running {
+  node: LocalVtep
+}
+
+export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> implements TunnelBackend {
   readonly #options: WireguardTunnelOptions
   readonly #table: PeerTable
   readonly #routeWatch: ConflictingRouteWatch
   readonly #conditionLog: ConditionLog
-  readonly #queue = new SerialQueue()
   readonly #wanted = memoizeLast(wantedPeers)
   readonly #allPending = memoizeLast(allCarried)
   readonly #pendingPaths = memoizeLast(pendingPaths)
-  #running: { readonly loop: Reconciler; node: LocalVtep } | null = null
-  /** `null` until the first set is known; the peers of an earlier run stay until then. */
-  #leases: readonly Lease[] | null = null
-  #generation = 0
   /** Why the last check failed. */
   #fault: Condition | null = null
   /** True until each peer was sent a message from the present underlay address. */
@@ -67,6 +66,7 @@ export class WireguardTunnel implements TunnelBackend {
   #restarts = 0
 
   constructor(options: WireguardTunnelOptions) {
+    super()
     this.#options = options
     this.#table = new PeerTable(options.name, options.config)
     this.#routeWatch = new ConflictingRouteWatch(options.tools)
@@ -93,43 +93,22 @@ export class WireguardTunnel implements TunnelBackend {
       // The program was that of an earlier run. The one that the flags name may be another.
       return this.start(node)
     }
-    const loop: Reconciler = new Reconciler({
-      ...CHECKS,
-      clock: tools.clock,
-      queue: this.#queue,
-      intervalMs: device.readIntervalMs,
-      // A repair that fails changes the link itself, and must not cut its back-off short.
-      watch: (kick) => tools.watch(kick, (line) => this.#fault === null && line.includes(name)),
-      check: () => this.#check(running.node),
-    })
-    const running = { loop, node }
-    this.#running = running
+    // A repair that fails changes the link itself, and must not cut its back-off short.
+    const watch = (kick: () => void) => tools.watch(kick, (line) => this.#fault === null && line.includes(name))
+    this.startChecks({ node }, { ...CHECKS, clock: tools.clock, intervalMs: device.readIntervalMs, watch })
   }
 
-  /** The device listens on all addresses of the host, so only peers have to learn a new one. */
-  async update(node: LocalVtep): Promise<void> {
-    const running = this.#running
-    if (running === null) return
-    await this.#queue.run(() => {
-      this.#contactsAll ||= node.underlayAddress !== running.node.underlayAddress
-      running.node = node
-      return configureDevice(node, QUEUE_PACKETS, this.#options.tools.log)
-    })
-    await running.loop.run()
+  /**
+   * The device listens on all addresses of the host, so only peers have to learn a new one. After a failure the next check
+   * configures the device for the new node.
+   */
+  protected async move(running: Running, node: LocalVtep): Promise<void> {
+    this.#contactsAll ||= node.underlayAddress !== running.node.underlayAddress
+    running.node = node
+    await configureDevice(node, QUEUE_PACKETS, this.#options.tools.log)
   }
 
-  async setPeers(peers: readonly Lease[]): Promise<number> {
-    if (this.#running === null) throw new Error('the backend is not started')
-    this.#leases = peers
-    this.#generation += 1
-    const generation = this.#generation
-    await this.#running.loop.run()
-    return generation
-  }
-
-  async stop(mode: 'keep' | 'remove'): Promise<void> {
-    await this.#running?.loop.stop()
-    if (mode === 'keep') return
+  protected async remove(): Promise<void> {
     const { name } = this.#options
     if ((await readLink(name))?.ifalias === DEVICE_ALIAS) await deleteDevice(name)
   }
@@ -137,16 +116,16 @@ export class WireguardTunnel implements TunnelBackend {
   report(): BackendReport {
     const { name, device, program } = this.#options
     const report = { ...emptyReport('wireguard'), driver: device.implementation }
-    if (this.#running === null) return report
-    const { node } = this.#running
+    if (this.running === null) return report
+    const { node } = this.running
     const gone = underlayGone(node)
     const obstacle = (this.#fault?.code === 'host-unreadable' ? null : this.#fault) ?? gone
     const restarted =
       this.#restarts === 0 ? null : condition('wireguard-restarted', name, { program, times: this.#restarts })
     const paths =
-      obstacle === null || this.#leases === null
+      obstacle === null || this.peers === null
         ? this.#pendingPaths(this.#table.pending)
-        : this.#allPending(this.#leases, node, obstacle)
+        : this.#allPending(this.peers, node, obstacle)
     const conditions = [this.#fault, gone, this.#routeWatch.unreadable, restarted].filter((one) => one !== null)
     const counters = () => ({ 'wireguard.restarts': this.#restarts })
     return mergeReports({ ...report, conditions, paths, counters }, { paths: this.#routeWatch.paths })
@@ -163,7 +142,7 @@ export class WireguardTunnel implements TunnelBackend {
     await this.#setKeyAndPort(node, state)
   }
 
-  async #check(node: LocalVtep): Promise<CheckResult> {
+  protected async check({ node }: Running): Promise<CheckResult> {
     const { name, device } = this.#options
     let hasChanged = false
     try {
@@ -174,7 +153,7 @@ export class WireguardTunnel implements TunnelBackend {
     } catch (error) {
       this.#fault = faultOf(name, error)
     }
-    const leases = this.#leases ?? []
+    const leases = this.peers ?? []
     const isPeer = (subnet: string) => leases.some((lease) => subnetTexts(lease).includes(subnet))
     this.#conditionLog.replace([...(this.#fault === null ? [] : [this.#fault]), ...this.#table.pending], isPeer)
     if (this.#fault !== null) return 'retry'
@@ -234,9 +213,9 @@ export class WireguardTunnel implements TunnelBackend {
 
   /** Resolves with whether the device was changed. */
   async #setPeers(node: LocalVtep, present: DeviceState['peers']): Promise<boolean> {
-    if (this.#leases === null) return false
+    if (this.peers === null) return false
     const { device, config, tools } = this.#options
-    const wanted = withUniqueKeys(this.#wanted(this.#leases, node, config.mode), present)
+    const wanted = withUniqueKeys(this.#wanted(this.peers, node, config.mode), present)
     const change = this.#table.plan(wanted, present, this.#contactsAll)
     const hasChanged = change.removed.length + change.changed.length > 0
     if (hasChanged) await device.apply(change)

@@ -63,6 +63,6 @@ export function statusLine(status: DaemonStatus): string {
 }
 
 /** For a store that is reachable. Its name has the endpoints of the options, which may all be silent. */
-export function answerInWords({ name, learnedEndpoint }: DaemonStatus['store']): string {
-  return learnedEndpoint === undefined ? `${name} answers` : `${name} answers through its member ${learnedEndpoint}`
+export function answerInWords({ name, learnedEndpoint }: DaemonStatus['store'], answers = 'answers'): string {
+  return `${name} ${answers}${learnedEndpoint === undefined ? '' : ` through its member ${learnedEndpoint}`}`
 }

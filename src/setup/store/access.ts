@@ -9,6 +9,7 @@ import { EtcdConnection } from '../../daemon/store/etcd/connection.ts'
 import { type EtcdFailure, failureOf, storeError } from '../../daemon/store/etcd/failure.ts'
 import type { ClientIdentity } from './client-identity.ts'
 
+export { isWrongPassword } from '../../daemon/store/etcd/failure.ts'
 export { otherEndpoints } from './members.ts'
 
 /** The values of a node's `--etcd-*` flags. The prefix is the default. */
@@ -66,11 +67,6 @@ export async function withCalls<T>(options: EtcdOptions, perform: (calls: EtcdCa
   } finally {
     connection.close()
   }
-}
-
-/** Reads the answer of etcd, which has one status code for this and for other invalid arguments. */
-export function isWrongPassword(error: unknown): boolean {
-  return error instanceof FlanneletteError && /authentication failed/.test(String(error.cause))
 }
 
 /** Repeats a call while its error is retryable, for `limitMs` at most. @throws the last error; `interrupted` */

@@ -24,7 +24,7 @@ import {
 } from './calls.ts'
 import type { EtcdClient } from './client.ts'
 import { readTlsMaterial } from './credentials.ts'
-import { type EtcdFailure, failureOf, storeError } from './failure.ts'
+import { type EtcdFailure, failureOf, isWrongPassword, storeError } from './failure.ts'
 
 export class EtcdConnection implements EtcdCalls {
   readonly #options: EtcdOptions
@@ -166,7 +166,7 @@ export class EtcdConnection implements EtcdCalls {
   /** The password of an invitation never changes, so a failed login means that its user is gone. */
   #removal(error: unknown): InvitationEndedError | null {
     const invitee = parseInvitedUser(this.#options.username)
-    if (invitee === null || !/authentication failed/.test(String(error))) return null
+    if (invitee === null || !isWrongPassword(error)) return null
     return new InvitationEndedError(invitee.name, error)
   }
 

@@ -128,6 +128,11 @@ export function storeError(failures: readonly EtcdFailure[], cause: unknown): Fl
   return new FlanneletteError('store-refused', message, { remedy: decisive.remedy, cause })
 }
 
+/** Reads the answer of etcd, which has one status code for this and for other invalid arguments. */
+export function isWrongPassword(error: unknown): boolean {
+  return /authentication failed/.test(String(error instanceof FlanneletteError ? error.cause : error))
+}
+
 /** Returns whether etcd has refused the login, or a key to the user's role. */
 export function isRefusal(error: unknown): boolean {
   return error instanceof FlanneletteError && error.code === 'store-refused'

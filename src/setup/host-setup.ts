@@ -52,6 +52,8 @@ export interface SetupRequest {
   readonly foreground: boolean
   /** The port that `init` is to give a new store. */
   readonly storePort?: number | undefined
+  /** True if the command restores the store before it makes the changes of a run. Nothing undoes a restore. */
+  readonly isAfterRestore?: boolean
   /** Longest wait for each service, milliseconds. */
   readonly timeoutMs: number
   readonly ignoredChecks: readonly string[]
@@ -116,7 +118,7 @@ export class HostSetup {
   }
 
   async #undo(cause: unknown): Promise<void> {
-    const { report } = this.request
+    const { report, isAfterRestore } = this.request
     if (!this.record.hasNewChanges) return
     report.note('undoing these changes')
     try {
@@ -126,7 +128,7 @@ export class HostSetup {
       report.warn(inOneLine(cause))
       throw setupError(`cannot undo all changes: ${inOneLine(error)}`, 'remove the cause, then run flannelette leave')
     }
-    report.note('this host is as it was')
+    report.note(isAfterRestore ? 'the restore stays; the changes after it are undone' : 'this host is as it was')
   }
 
   /**

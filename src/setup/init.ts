@@ -51,8 +51,7 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
       const etcd = findEtcd()
       const isNew = !hasStore(STORE_DIRECTORY)
       const port = isNew ? newStorePort(setup, request) : keptStorePort(request)
-      if (!(await setup.services.isRunning(STORE_SERVICE))) await refuseBusyPorts(storePorts(port), isNew)
-      await preferOnlyInterface(setup.options)
+      await prepareFirstHost(setup, port, isNew)
       const addresses = await storeAddresses(setup, request)
       const wanted = await newConfig(setup, request, isNew)
       if (isNew) await setup.check(wanted, false)
@@ -68,6 +67,12 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
       return { ...(await setup.startNode()), join: { address: store.address, token, port } }
     })
   })
+}
+
+/** Checks that the ports of the store are free, and chooses the interface. Changes nothing on the host. */
+export async function prepareFirstHost(setup: HostSetup, port: number, isNewStore: boolean): Promise<void> {
+  if (!(await setup.services.isRunning(STORE_SERVICE))) await refuseBusyPorts(storePorts(port), isNewStore)
+  await preferOnlyInterface(setup.options)
 }
 
 /** @param etcd the flags of `run` that lead to the operator's etcd */

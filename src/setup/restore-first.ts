@@ -4,18 +4,17 @@ import { readOwnFile } from '../base/own-file.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
 import type { SetupRole } from '../model/status/setup-role.ts'
 import { CA_FILE, HostSetup, type SetupRequest } from './host-setup.ts'
+import { prepareFirstHost } from './init.ts'
 import { NodeOptions } from './node-options.ts'
-import { refuseBusyPorts } from './preflight.ts'
 import { exclusively, SetupRecord, setupError } from './record.ts'
 import { Foreground } from './services/foreground.ts'
 import { STORE_SERVICE } from './services/service.ts'
 import { Systemd } from './services/systemd.ts'
 import { type Backup, readBackup } from './store/backup.ts'
-import { parseStoreRecord, STORE_DIRECTORY, storePorts } from './store/layout.ts'
+import { parseStoreRecord, STORE_DIRECTORY } from './store/layout.ts'
 import { findEtcd } from './store/prepare.ts'
 import { restoreStore } from './store/restore.ts'
 import { nodeEtcd, recordMember } from './store-services.ts'
-import { preferOnlyInterface } from './underlay.ts'
 
 /** @param agrees asks the operator before a member is removed */
 export function restoreFirstHost(
@@ -50,14 +49,12 @@ async function refuseUnfitHost(request: SetupRequest, role: SetupRole, backup: B
   const warnings: string[] = []
   const report = { changed() {}, note() {}, warn: (sentence: string) => void warnings.push(sentence) }
   const setup = new HostSetup(role, { ...request, storePort: port, report })
-  const { options, services } = setup
   try {
     await setup.run(async () => {
-      if (!(await services.isRunning(STORE_SERVICE))) await refuseBusyPorts(storePorts(port))
-      await preferOnlyInterface(options)
+      await prepareFirstHost(setup, port, false)
       // A host that is a node already is not checked again, but its flags may be new.
       const hasFlags = Object.keys(request.flags).length > 0
-      if (hasFlags) await selectUnderlay(options.run, { families: 'ipv4', podPrefixes: [], previous: [] })
+      if (hasFlags) await selectUnderlay(setup.options.run, { families: 'ipv4', podPrefixes: [], previous: [] })
       if (backup.networkConfig !== null) await setup.check(backup.networkConfig, false)
     })
   } catch (error) {

@@ -73,6 +73,7 @@ export function initCommand(writers: Writers): CliCommand {
       backend,
       storePort,
       isInviteOnly: flags.inviteOnly === true,
+      isAfterRestore: flags.restore !== undefined,
     }
     const agrees = async (question: string) => flags.yes === true || ask('init --restore', question)
     if (flags.restore !== undefined) await restoreFirstHost(request, flags.restore, agrees)

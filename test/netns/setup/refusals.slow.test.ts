@@ -15,7 +15,7 @@ test('a host without IPv6 is refused unchanged, and the command in the remedy ad
   await init.interrupt()
   await expectRefusal(second, `init --restore ${backup}`, /no usable IPv6 address/)
 
-  await first.startNode('init')
+  const initAgain = await first.startNode('init')
   const remedy = 'network set Backend.IPv6OverIPv4=true'
   await expectRefusal(second, join, new RegExp(`no usable IPv6 address.*${remedy}`, 's'))
   expect(await first.command(remedy)).toMatchObject({ exitCode: 0 })
@@ -23,4 +23,10 @@ test('a host without IPv6 is refused unchanged, and the command in the remedy ad
 
   await expectRefusal(second, 'join --iface eth9', /eth9/)
   expect(await second.command('join --iface eth0')).toMatchObject({ exitCode: 0 })
+
+  // A failure after a restore does not claim that nothing has changed.
+  await initAgain.interrupt()
+  const { stderr } = await first.command(`init --restore ${backup} --yes --timeout 1ms`)
+  expect(stderr).toMatch(/restored the store.*the restore stays/s)
+  expect(stderr).not.toContain('this host is as it was')
 })

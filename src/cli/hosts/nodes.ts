@@ -2,6 +2,7 @@
 import { type Column, table } from '../../base/table.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import type { NodeRow } from '../../setup/hosts/node-table.ts'
+import { explainNoNetwork } from '../no-network.ts'
 import { printedProgress } from '../setup/progress.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
@@ -23,7 +24,10 @@ export function nodesCommand({ out, err }: Writers, networkOf = networkOfCommand
   return addNetworkFlags(command).action(async ({ output }: { readonly output: OutputForm }) => {
     const { readNodeTable } = await import('../../setup/hosts/node-table.ts')
     const report = printedProgress(err)
-    const nodes = await readNodeTable(await networkOf(command), report)
+    const network = await networkOf(command)
+    const nodes = await readNodeTable(network, report).catch(async (error) => {
+      throw await explainNoNetwork(error, network.options)
+    })
     const text = table(HEADING, nodes.map(cellsOf), terminalOf(process.stdout))
     out(resultText(output, { nodes, warnings: report.warnings }, text))
   })

@@ -10,6 +10,7 @@ import type { ChangeRequest } from '../../setup/network/change.ts'
 import { withCalls } from '../../setup/store/access.ts'
 import { storeAccess } from '../../setup/store/store-access.ts'
 import { StoredConfig } from '../../setup/store/stored-config.ts'
+import { explainNoNetwork } from '../no-network.ts'
 import { startRequestOf } from '../start-flags.ts'
 
 type Network = Omit<ChangeRequest, 'agrees'>
@@ -40,7 +41,7 @@ export async function withNetwork<Result>(
   try {
     return await withCalls(etcd, (calls) => use({ stored: new StoredConfig(calls, etcd.prefix), checkOnHost }))
   } catch (error) {
-    throw purpose === 'write' ? withRightsNeeded(error, etcd) : error
+    throw await explainNoNetwork(purpose === 'write' ? withRightsNeeded(error, etcd) : error, options)
   }
 }
 

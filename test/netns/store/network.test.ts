@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { expect, test } from 'vitest'
 import { EtcdServer } from '../../support/etcd/etcd-server.ts'
-import { flannelette } from '../../support/lab/daemon-under-test.ts'
+import { flannelette, withEmptyRegistry } from '../../support/lab/daemon-under-test.ts'
 
 const PSK = `${'q'.repeat(42)}A=`
 const CONFIG = '{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan"}}'
@@ -29,3 +29,14 @@ test('a PSK from standard input reaches the etcd of the flags, and no output', {
   expect(JSON.parse(network('undo --json').stdout).outcome).toBe('changed')
   expect(server.value('/net/config')).toBe(CONFIG)
 })
+
+test.each(['nodes', 'network show'])(
+  '%s says that a host without a network is in none',
+  { timeout: 120_000 },
+  (line) => {
+    const [program, ...words] = ['unshare', '--net', ...withEmptyRegistry(flannelette(...line.split(' ')))]
+    const { status, stderr } = spawnSync(program!, words, { encoding: 'utf8' })
+    expect(status).toBe(1)
+    expect(stderr).toMatch(/this host is in no network.*127\.0\.0\.1:2379.*flannelette\s+join/s)
+  },
+)

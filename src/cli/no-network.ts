@@ -1,0 +1,15 @@
+// On a host that is in no network, a command that reads the store falls back to flanneld's default, an etcd on loopback.
+import { FlanneletteError } from '../base/errors.ts'
+import { DEFAULT_ETCD_ENDPOINTS } from '../config/flag-table.ts'
+import type { RunOptions } from '../config/options.ts'
+import { instanceOf } from '../model/instances/registry.ts'
+
+/** Returns the error to report for a failed call: if only the default named the silent etcd, that no network is set up. */
+export async function explainNoNetwork(error: unknown, { store, etcd, stateDirectory }: RunOptions): Promise<unknown> {
+  const isUnreachable = error instanceof FlanneletteError && error.code === 'store-unreadable'
+  const isDefault = store === 'etcd' && etcd.endpoints.join(',') === DEFAULT_ETCD_ENDPOINTS
+  if (!isUnreachable || !isDefault || (await instanceOf(stateDirectory)) !== undefined) return error
+  const message = `this host is in no network: no daemon runs, and the default ${error.message}`
+  const remedy = 'run flannelette init or flannelette join, or name an etcd with --etcd-endpoints'
+  return new FlanneletteError(error.code, message, { remedy, cause: error })
+}

@@ -5,7 +5,7 @@ import type { Ipv4Prefix, Ipv6Prefix, Prefix, UnderlayAddress } from '../../../d
 import type { IpFamily } from '../../base/ip-family.ts'
 import type { PlainBackend } from '../../config/backend-config.ts'
 import type { BackendType } from '../../config/backend-rows.ts'
-import type { Encapsulation } from '../../config/encapsulations.ts'
+import { ENCAPSULATIONS, type Encapsulation } from '../../config/encapsulations.ts'
 import type { SubnetRange } from '../../config/subnet-range.ts'
 import type { PublicAddresses } from '../../model/lease/lease.ts'
 
@@ -111,9 +111,14 @@ export function networkFor<Family extends IpFamily>(
 }
 
 /**
- * Whether the overlay device stays when the daemon ends. `flannel0` does not: flanneld would create `flannel1` beside it,
- * and the route into the stale device would take all packets.
+ * Whether the overlay device stays when the daemon ends. That of a tunnel which the kernel lacks does not: flanneld would
+ * create `flannel1` beside `flannel0`, and the route into the stale device would take all packets.
  */
 export function outlivesDaemon({ encapsulation }: Pick<NodePlan, 'encapsulation'>): boolean {
-  return encapsulation !== 'udp'
+  const { engine, linkKind } = ENCAPSULATIONS[encapsulation]
+  return engine === null || linkKind !== null
+}
+
+export function isOverIpv6({ underlayAddress }: Pick<PlannedTunnel, 'underlayAddress'>): boolean {
+  return typeof underlayAddress === 'bigint'
 }

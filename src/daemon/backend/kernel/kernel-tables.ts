@@ -2,6 +2,7 @@
 // can let commands fail.
 
 import { familyOf } from '../../../base/ip-family.ts'
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import type { InNamespace } from '../../../host/command.ts'
 import { deviceColumns } from '../../../host/interface.ts'
 import {
@@ -31,7 +32,7 @@ export interface KernelTables {
  */
 export function kernelTables(local: LocalVtep, where: InNamespace = {}): KernelTables {
   const { deviceName: device, networks } = local
-  const hasMacs = local.encapsulation === 'vxlan'
+  const hasMacs = ENCAPSULATIONS[local.encapsulation].nextHop === 'vtep-mac'
   const isOfNetworks = ({ dst, dev }: RouteInfo) => {
     const routeFamily = familyOf(dst)
     return dev === device || networks.some(({ family }) => family === routeFamily)

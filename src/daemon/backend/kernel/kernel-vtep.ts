@@ -1,11 +1,13 @@
 // The kernel's VTEP as a backend: the daemon creates `flannel.<VNI>` or `flannel.ipip` and its entries, and the kernel
 // forwards. This file keeps the device, vtep-entries.ts the entries of peers. Device, routes and entries that another process
 // changes are restored.
+
 import { type Clock, systemClock } from '../../../base/clock.ts'
-import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
+import { inOneLine } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import { memoizeByObject, memoizeLast } from '../../../base/memoize.ts'
 import { type CheckResult, SAFETY_CHECK_MS } from '../../../base/reconciler.ts'
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { carriesAddress } from '../../../host/interface.ts'
 import { batchEach } from '../../../host/ip.ts'
 import { deleteOurDevice } from '../../../host/ownership.ts'
@@ -23,9 +25,10 @@ import { ReconciledBackend } from '../reconciled-backend.ts'
 import { warnOfRemovedAddresses } from '../removed-addresses.ts'
 import { emptyReport } from '../report.ts'
 import { deviceCounters, kernelTables } from './kernel-tables.ts'
-import { ensureKernelDevice, lowerDevice, moveCommand, probeKernelDevice } from './vtep-device.ts'
+import { ensureKernelDevice, probeKernelDevice, requireKernelTunnel } from './vtep-device.ts'
 import { VtepEntries } from './vtep-entries.ts'
 import { desiredRows, type PeerRow, subnetsOf } from './vtep-plan.ts'
+import { lowerDevice } from './vxlan-device.ts'
 
 export interface KernelVtepOptions {
   readonly log: Log
@@ -41,14 +44,6 @@ export interface KernelVtepOptions {
 /** Longest and shortest time between two checks, milliseconds. A device that cannot be read is read again after REST_MS. */
 const RESYNC_MS = 30_000
 const REST_MS = 1000
-
-/** @throws FlanneletteError `config-invalid` */
-function requireKernelTunnel({ encapsulation }: VtepPlan): void {
-  if (encapsulation === 'vxlan' || encapsulation === 'ipip') return
-  throw new FlanneletteError('config-invalid', `the kernel has no tunnel for the ${encapsulation} backend`, {
-    remedy: 'use --dataplane userspace, or the vxlan backend',
-  })
-}
 
 /** Watches the device and all routes, which other processes may change. */
 function watchDevice(device: string) {
@@ -131,10 +126,12 @@ export class KernelVtep extends ReconciledBackend<LocalVtep, Running> implements
     const report: BackendReport = { ...emptyReport('kernel'), why, driver: 'kernel', entropy: 'local port range' }
     if (this.running === null) return report
     const { entries, node } = this.running
+    const { protocol, copiesDfAndTtl } = ENCAPSULATIONS[node.encapsulation]
     const impairment = this.#readsDevice ? (underlayGone(node) ?? deviceIncomplete(node)) : null
     return {
       ...report,
-      ...(node.encapsulation === 'ipip' ? ({ entropy: 'none', outerDf: 'set' } as const) : {}),
+      entropy: protocol === 'udp' ? report.entropy : 'none',
+      outerDf: copiesDfAndTtl ? 'set' : report.outerDf,
       conditions: [impairment, this.#unreadable, entries.unreadable].filter((one) => one !== null),
       paths: impairment === null ? entries.paths : this.#allPending(entries.rows, impairment),
       counters: () => (this.#readsDevice ? deviceCounters(node.deviceName) : {}),
@@ -176,7 +173,8 @@ export class KernelVtep extends ReconciledBackend<LocalVtep, Running> implements
   async #changeUnderlay(node: LocalVtep): Promise<void> {
     const { deviceName } = node
     const { namespace } = this.#options
-    const [failure] = await batchEach('ip', [moveCommand(node)], { namespace })
+    const command = `link set dev ${deviceName} ${requireKernelTunnel(node).moveArguments(node)}`
+    const [failure] = await batchEach('ip', [command], { namespace })
     if (failure !== undefined)
       this.#log.debug('device-move-refused', `creating ${deviceName} again: ${failure.message}`)
   }

@@ -2,10 +2,11 @@
 // computed by pure functions; ensureKernelDevice runs it.
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { formatAddress, formatMac } from '../../../../dataplane/index.ts'
+import { formatMac } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { IP_FAMILIES } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
+import { ENCAPSULATIONS, type Encapsulation } from '../../../config/encapsulations.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
 import type { InNamespace } from '../../../host/command.ts'
 import { batch, type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
@@ -24,68 +25,41 @@ import { isOurDevice } from '../../../host/ownership.ts'
 import { lostRoutesClause } from '../../../host/routes/host-routing.ts'
 import { DEVICE_ALIAS } from '../../../host/routes/route-entry.ts'
 import { kernelHasIpv6 } from '../../../host/sysctl.ts'
-import { type LocalVtep, networkFor, type VtepPlan } from '../node.ts'
-import { ipipArguments, ipipProperties } from './ipip-device.ts'
+import { isOverIpv6, type LocalVtep, networkFor, type VtepPlan } from '../node.ts'
+import { IPIP_LINK } from './ipip-device.ts'
+import type { LinkProperty, TunnelLink } from './tunnel-link.ts'
+import { VXLAN_LINK } from './vxlan-device.ts'
+
+/** WireGuard's device has a backend of its own. */
+const LINKS: Readonly<Record<Encapsulation, TunnelLink | null>> = {
+  vxlan: VXLAN_LINK,
+  ipip: IPIP_LINK,
+  udp: null,
+  wireguard: null,
+  none: null,
+}
+
+/** @throws FlanneletteError `config-invalid` */
+export function requireKernelTunnel({ encapsulation }: VtepPlan): TunnelLink {
+  const link = LINKS[encapsulation]
+  if (link !== null) return link
+  throw new FlanneletteError('config-invalid', `the kernel has no tunnel for the ${encapsulation} backend`, {
+    remedy: 'use --dataplane userspace, or the vxlan backend',
+  })
+}
 
 /**
- * Why an existing device cannot be used as it is; empty when it can. flannel compares the same properties, except learning
- * and checksum. A device of another kind differs in its kind only, because it has none of the other properties.
+ * Why an existing device cannot be used as it is; empty when it can. A device of another kind differs in its kind only,
+ * because it has none of the other properties.
  */
 export function deviceDifferences(link: LinkInfo, local: VtepPlan, udpChecksum: boolean): string[] {
-  const data = link.linkinfo?.info_data ?? {}
-  const differences: string[] = []
-  const compare = (what: string, actual: unknown, wanted: unknown) => {
-    if (actual !== wanted) differences.push(`${what} ${String(actual ?? 'none')}, wanted ${String(wanted)}`)
-  }
-  compare('kind', link.linkinfo?.info_kind, local.encapsulation)
-  if (differences.length > 0) return differences
-  if (local.encapsulation === 'ipip') {
-    for (const property of ipipProperties(link, local)) compare(...property)
-    return differences
-  }
-  compare('VNI', data.id, local.vni)
-  compare('port', data.port, local.port)
-  compare('local address', data.local ?? data.local6, formatAddress(local.underlayAddress))
-  compare('lower device', data.link ?? 'none', lowerDevice(local) ?? 'none')
-  compare('learning', data.learning, local.learning ?? false)
-  compare('group policy', data.gbp ?? false, local.groupPolicy ?? false)
-  if (isOverIpv6(local)) {
-    compare('zero checksums sent', data.udp_zero_csum6_tx, false)
-    compare('zero checksums accepted', data.udp_zero_csum6_rx, false)
-  } else {
-    compare('UDP checksum', data.udp_csum, udpChecksum)
-  }
-  compare('default destination', data.group ?? data.group6 ?? data.remote ?? data.remote6 ?? 'none', 'none')
-  compare('l2miss', data.l2miss ?? false, false)
-  return differences
+  const kind: LinkProperty = ['kind', link.linkinfo?.info_kind, ENCAPSULATIONS[local.encapsulation].linkKind]
+  const properties = differs(kind) ? [kind] : requireKernelTunnel(local).properties(link, local, udpChecksum)
+  return properties.filter(differs).map(([name, actual, wanted]) => `${name} ${actual ?? 'none'}, wanted ${wanted}`)
 }
 
-/** The interface to which the device is bound; `null` for an address of a loopback device, which uses every uplink. */
-export function lowerDevice({ underlayInterface, underlayLoopback }: VtepPlan): string | null {
-  return underlayLoopback === undefined ? underlayInterface : null
-}
-
-/** The command that gives an existing device the underlay of `local`. */
-export function moveCommand(local: VtepPlan): string {
-  const kind =
-    local.encapsulation === 'ipip' ? ipipArguments(local) : `type vxlan id ${local.vni} ${underlayArguments(local)}`
-  return `link set dev ${local.deviceName} ${kind}`
-}
-
-/** Options of `ip link` for the local address and the lower device. */
-function underlayArguments(local: VtepPlan): string {
-  const lower = lowerDevice(local)
-  return `local ${formatAddress(local.underlayAddress)}${lower === null ? '' : ` dev ${lower}`}`
-}
-
-function isOverIpv6({ underlayAddress }: Pick<VtepPlan, 'underlayAddress'>): boolean {
-  return typeof underlayAddress === 'bigint'
-}
-
-/** Options of `ip link` for the outer UDP checksum: over IPv6 it is always sent (RFC 8200 section 8.1). */
-function checksumOptions(local: VtepPlan, udpChecksum: boolean): string {
-  if (isOverIpv6(local)) return 'noudp6zerocsumtx noudp6zerocsumrx'
-  return udpChecksum ? 'udpcsum' : 'noudpcsum'
+function differs([, actual, wanted]: LinkProperty): boolean {
+  return actual !== wanted
 }
 
 /** Commands that create the device, or correct MAC, MTU and alias of `link`. */
@@ -94,25 +68,16 @@ export function planDevice(local: LocalVtep, link: LinkInfo | null, udpChecksum:
   const mac = formatMac(local.mac)
   const plan: string[] = []
   if (link === null) {
-    plan.push(`link add ${name} ${creationArguments(local, udpChecksum)}`, `link set dev ${name} alias ${DEVICE_ALIAS}`)
+    const creation = requireKernelTunnel(local).creationArguments(local, udpChecksum)
+    plan.push(`link add ${name} ${creation}`, `link set dev ${name} alias ${DEVICE_ALIAS}`)
   } else {
-    if (local.encapsulation === 'vxlan' && link.address !== mac) plan.push(`link set dev ${name} address ${mac}`)
+    const hasMac = ENCAPSULATIONS[local.encapsulation].nextHop === 'vtep-mac'
+    if (hasMac && link.address !== mac) plan.push(`link set dev ${name} address ${mac}`)
     if (link.mtu !== local.mtuBytes) plan.push(`link set dev ${name} mtu ${local.mtuBytes}`)
     if (link.ifalias !== DEVICE_ALIAS) plan.push(`link set dev ${name} alias ${DEVICE_ALIAS}`)
   }
   if (hasIpv6) plan.push(...planNoLinkLocal(name, link, local.mtuBytes))
   return plan
-}
-
-function creationArguments(local: LocalVtep, udpChecksum: boolean): string {
-  if (local.encapsulation === 'ipip') return `mtu ${local.mtuBytes} ${ipipArguments(local)}`
-  const flags = [
-    local.learning ? 'learning' : 'nolearning',
-    checksumOptions(local, udpChecksum),
-    ...(local.groupPolicy ? ['gbp'] : []),
-  ]
-  const kind = `type vxlan id ${local.vni} dstport ${local.port} ${underlayArguments(local)} ${flags.join(' ')}`
-  return `address ${formatMac(local.mac)} mtu ${local.mtuBytes} ${kind}`
 }
 
 /** Returns the commands that give the device one address of each family and set it up; none if it is so already. */
@@ -153,7 +118,7 @@ function globalIpv6Addresses(link: LinkInfo | null): string[] {
 export async function probeKernelDevice(local: VtepPlan, udpChecksum: boolean, where: InNamespace): Promise<void> {
   const link = await readLink(local.deviceName, where)
   requireUsable(link, local, udpChecksum)
-  if (local.port === 0) return
+  if (ENCAPSULATIONS[local.encapsulation].protocol !== 'udp') return
   const sharing = await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'vxlan'], where)
   if (where.namespace === undefined && sharing.length === 0) await tryPort(local)
 }
@@ -258,20 +223,14 @@ function requireUsable(link: LinkInfo | null, local: VtepPlan, udpChecksum: bool
 export function explainDeviceFailure(error: unknown, local: VtepPlan): unknown {
   if (!(error instanceof FlanneletteError)) return error
   if (/Address already in use/.test(error.message)) return portBusy(local, error)
-  if (local.encapsulation === 'ipip' && /File exists/.test(error.message)) {
-    const message = `another ipip device already has the local address ${formatAddress(local.underlayAddress)}`
-    const remedy = 'find it with: ip -d link show type ipip'
-    return new FlanneletteError('device-foreign', message, { remedy, cause: error })
-  }
+  const linkKind = ENCAPSULATIONS[local.encapsulation].linkKind ?? local.encapsulation
   if (/VXLAN device with the specified VNI already exists|File exists/.test(error.message)) {
-    return new FlanneletteError('device-foreign', `another VXLAN device already serves VNI ${local.vni}`, {
-      remedy: 'find it with: ip -d link show type vxlan',
-      cause: error,
-    })
+    const remedy = `find it with: ${shellCommand('ip', '-d', 'link', 'show', 'type', linkKind)}`
+    return new FlanneletteError('device-foreign', requireKernelTunnel(local).duplicate(local), { remedy, cause: error })
   }
   if (/Unknown device type|Operation not supported/i.test(error.message)) {
-    return new FlanneletteError('host-command', `this kernel has no ${local.encapsulation} device`, {
-      remedy: `load it with \`${shellCommand('modprobe', local.encapsulation)}\`, or use --dataplane userspace, which needs none`,
+    return new FlanneletteError('host-command', `this kernel has no ${linkKind} device`, {
+      remedy: `load it with \`${shellCommand('modprobe', linkKind)}\`, or use --dataplane userspace, which needs none`,
       cause: error,
     })
   }

@@ -1,6 +1,8 @@
 // The rows that the kernel's three tables need for a set of leases, and the commands that program them. Pure: snapshots in,
 // commands out; vtep-entries.ts runs them.
+
 import { formatAddress, formatMac, formatPrefix, type Prefix } from '../../../../dataplane/index.ts'
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import type { FdbInfo, NeighborInfo, RouteInfo } from '../../../host/ip.ts'
 import { neighborOwner } from '../../../host/ownership.ts'
 import { deleteRoute, isOurPeerRoute, ROUTE_PROTOCOL } from '../../../host/routes/route-entry.ts'
@@ -42,7 +44,7 @@ export function desiredRows(peers: readonly Lease[], local: OwnTunnel): PeerRow[
     const [first, ...more] = behind?.subnets.map(subnetRow) ?? []
     if (behind === null || first === undefined) return []
     const underlayAddress = formatAddress(behind.underlayAddress)
-    if (local.encapsulation === 'ipip') {
+    if (ENCAPSULATIONS[local.encapsulation].nextHop === 'public-address') {
       return [{ subnets: [{ ...first, gateway: underlayAddress }], mac: null, underlayAddress }]
     }
     return [{ subnets: [first, ...more], mac: formatMac(behind.mac), underlayAddress }]

@@ -10,6 +10,7 @@ import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
 import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { deviceColumns } from '../../../host/interface.ts'
 import { batch, type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
 import {
@@ -137,9 +138,10 @@ export async function findOwnVtep(
   { encapsulation, deviceName, port, underlayAddress, vni }: VtepPlan,
   replacesFlannel = false,
 ): Promise<boolean> {
-  if (encapsulation === 'ipip') {
+  const { protocol, linkKind } = ENCAPSULATIONS[encapsulation]
+  if (protocol !== 'udp') {
     const link = await readLink(deviceName)
-    return link?.linkinfo?.info_kind === 'ipip' && (isOurDevice(link) || replacesFlannel)
+    return link?.linkinfo?.info_kind === linkKind && (isOurDevice(link) || replacesFlannel)
   }
   const vteps = await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'vxlan'])
   const isOwn = (link: LinkInfo) => isOurDevice(link) || (replacesFlannel && link.linkinfo?.info_data?.id === vni)

@@ -8,7 +8,7 @@ import {
   type UnderlayAddress,
   USERSPACE_MAC_OCTET,
 } from '../../../../dataplane/index.ts'
-import { tunnelOf } from '../../../config/mtu.ts'
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { attempt } from '../../../host/command.ts'
 import { acceptDevicesCommand } from '../../../host/firewall/remedy/accept-rules.ts'
 import { describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
@@ -42,7 +42,7 @@ export function settingsObstacle(
 ): string | null {
   if (driver !== 'offload') return 'it needs --driver offload'
   if (!tunOffload) return 'it needs --tun-offload on'
-  if (tunnelOf(encapsulation) !== 'vxlan') return 'it needs the vxlan backend'
+  if (!ENCAPSULATIONS[encapsulation].headers.includes('vxlan')) return 'it needs the vxlan backend'
   // In both cases the sender must follow the path MTU, which only a socket does.
   if (outerDf === 'set') return 'it needs --outer-df clear'
   return typeof underlayAddress === 'bigint' ? `${deviceName} runs over IPv6, and only tunnels over IPv4 use it` : null

@@ -24,6 +24,7 @@ import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { localPortRange } from '../../../host/sysctl.ts'
 import type { VtepPlan } from '../node.ts'
 import { wantedQueues } from './device-queues.ts'
@@ -67,11 +68,11 @@ const LEAST_RECEIVE_BUFFER = 4 * 1024 * 1024
  * not-permitted
  */
 export async function openSockets(local: VtepPlan, settings: OperatorSettings, log: Log): Promise<UnderlaySockets> {
-  const { underlayAddress, port } = local
-  if (local.encapsulation === 'ipip') {
+  const { underlayAddress } = local
+  if (ENCAPSULATIONS[local.encapsulation].protocol !== 'udp') {
     const { receiving, paths, idleFd } = await openRawSockets(underlayAddress, settings)
     warnOfSmallBuffer(receiving[0]!, log)
-    return withPorts({ receiving, sendingFds: [], paths, idleFds: [idleFd] }, port, settings)
+    return withPorts({ receiving, sendingFds: [], paths, idleFds: [idleFd] }, local, settings)
   }
   if (settings.driver === 'raw') await refuseWithoutRawSocket()
   const ofPort = await openPort(local, settings)
@@ -84,7 +85,7 @@ export async function openSockets(local: VtepPlan, settings: OperatorSettings, l
   }
   const receiving = ofPort.slice(0, settings.workers)
   const moreReceivingFds = ofPort.slice(settings.workers).map(({ fd }) => fd)
-  return withPorts({ receiving, moreReceivingFds, sendingFds, paths }, port, settings)
+  return withPorts({ receiving, moreReceivingFds, sendingFds, paths }, local, settings)
 }
 
 /** Opens a socket for each flow queue, or else for each worker. */
@@ -106,20 +107,25 @@ function wantedSenders({ sourcePorts, driver }: OperatorSettings): number {
   return sourcePorts <= 1 || driver === 'raw' ? 0 : sourcePorts
 }
 
-function withPorts(sockets: OpenSockets, port: number, settings: OperatorSettings): UnderlaySockets {
+function withPorts(
+  sockets: OpenSockets,
+  { encapsulation, port }: VtepPlan,
+  settings: OperatorSettings,
+): UnderlaySockets {
   const usesRange = settings.driver === 'raw' && settings.sourcePorts > 1
   const rawPorts = usesRange ? localPortRange() : { firstPort: port, ports: 1 }
-  const missingPorts = port === 0 ? 0 : wantedSenders(settings) - sockets.sendingFds.length
+  const hasPorts = ENCAPSULATIONS[encapsulation].protocol === 'udp'
+  const missingPorts = hasPorts ? wantedSenders(settings) - sockets.sendingFds.length : 0
   return { ...sockets, rawPorts, missingPorts }
 }
 
 /** Uses the sockets of a predecessor; resolves with `null` without one. @throws FlanneletteError driver-unavailable */
 export async function adoptSockets(
-  { deviceName, port }: VtepPlan,
+  local: VtepPlan,
   settings: OperatorSettings,
   shared: SharedDescriptors,
 ): Promise<UnderlaySockets | null> {
-  const take = (role: keyof typeof ROLES) => shared.take(`${deviceName} ${role}`)
+  const take = (role: keyof typeof ROLES) => shared.take(`${local.deviceName} ${role}`)
   const receivingFds = take('receiving')
   if (receivingFds.length === 0) return null
   if (settings.driver === 'raw') await refuseWithoutRawSocket()
@@ -131,7 +137,7 @@ export async function adoptSockets(
     return { fragmentingFd, probeFd: probeFds[index]!, ...(dontFragmentFd === undefined ? {} : { dontFragmentFd }) }
   })
   const others = { moreReceivingFds: take('more-receiving'), sendingFds: take('sending'), idleFds: take('idle') }
-  return withPorts({ receiving, paths, ...others }, port, settings)
+  return withPorts({ receiving, paths, ...others }, local, settings)
 }
 
 /** Offers a successor the sockets that are open at that time. Those of the port that it does not take get no more packets. */

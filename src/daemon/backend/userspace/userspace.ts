@@ -1,12 +1,14 @@
 // The userspace dataplane as a backend: orders start, move and stop of a TUN (device-supervisor.ts), UDP sockets
 // (underlay-sockets.ts) and the workers between them (worker-supervisor.ts). What the kernel may refuse is tried before the host
 // is changed. Device, addresses and routes are checked whenever the host changes, as another process may have changed them.
+
 import type { OperatorSettings } from '../../../../dataplane/index.ts'
 import type { Log } from '../../../base/log.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../../../base/reconciler.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { SharedDescriptors } from '../../../base/shared-descriptors.ts'
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { removeOverlayLink } from '../../../host/overlay-link.ts'
 import { requireNetworkAdmin } from '../../../host/process.ts'
 import { refuseNetworkOverlap } from '../../../host/routes/network-overlap.ts'
@@ -309,7 +311,7 @@ export class UserspaceBackend implements TunnelBackend {
       dataplane: 'userspace',
       why: this.#options.why ?? null,
       driver,
-      outerDf: started?.node.encapsulation === 'ipip' ? 'set' : outerDf,
+      outerDf: started !== null && ENCAPSULATIONS[started.node.encapsulation].copiesDfAndTtl ? 'set' : outerDf,
       sourceCheck,
       entropy: this.#sockets === null ? 'none' : entropyOf(this.#sockets),
       conditions,

@@ -1,7 +1,9 @@
 // The workers of the userspace dataplane: their start and stop, their table, and what they report. Counters and the
 // generation of the table continue when a move replaces the workers.
+
 import { type OperatorSettings, shareOfWorker, WorkerGroup, type WorkerReport } from '../../../../dataplane/index.ts'
 import type { Feature, FeatureName } from '../../../../dataplane/linux.ts'
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { tunnelOf } from '../../../config/mtu.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
 import type { BackendReport } from '../backend.ts'
@@ -87,7 +89,8 @@ export class WorkerSupervisor {
     const { settings } = this.#options
     const tunFds = device.queues.map(({ fd }) => fd)
     const descriptors = { tun: device.queues[0]!, receiving: sockets.receiving, underlayAddress: node.underlayAddress }
-    const { maxSegments, features } = await findFeatures(settings, { ...descriptors, isUdp: node.port !== 0 })
+    const isUdp = ENCAPSULATIONS[node.encapsulation].protocol === 'udp'
+    const { maxSegments, features } = await findFeatures(settings, { ...descriptors, isUdp })
     this.counters.begin([...features, device.flowQueues])
     const warmUp = settings.warmUp && this.#generation === 0 // not during a move, when packets are waiting
     this.#group = await WorkerGroup.start({

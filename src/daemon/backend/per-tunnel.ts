@@ -18,9 +18,9 @@ export class PerTunnel implements Backend {
     this.#backends = backends
   }
 
-  async prepare(plan: NodePlan): Promise<void> {
+  prepare(plan: NodePlan): Promise<unknown> {
     const plans = vtepsOf(plan)
-    await this.#inOrder((backend, index) => backend.prepare(plans[index]!), 'keep')
+    return this.#inOrder((backend, index) => backend.prepare(plans[index]!), 'keep')
   }
 
   async start(node: LocalNode): Promise<void> {

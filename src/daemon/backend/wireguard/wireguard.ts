@@ -84,13 +84,12 @@ interface PlannedDevice {
   readonly device: WireguardDevice
 }
 
-class WireguardBackend implements Backend {
+class WireguardBackend extends PerTunnel {
   readonly #devices: readonly [PlannedDevice, ...PlannedDevice[]]
   readonly #config: WireguardConfig
   readonly #host: WireguardHost
   readonly #why: string | null
   readonly #tunnels: readonly WireguardTunnel[]
-  readonly #all: PerTunnel
   /** `null` before `prepare`. */
   #keyFile: KeyFile | null = null
 
@@ -100,23 +99,23 @@ class WireguardBackend implements Backend {
     host: WireguardHost,
     why: string | null,
   ) {
+    const { tools, options, isTakeover } = host
+    const shared = { config, tools, program: options.program, privateKey: () => this.#prepared.keys.privateKey }
+    const tunnels = mapTunnels(devices, ({ name, device }) => new WireguardTunnel({ ...shared, name, device }))
+    // Without its key, DirectRouting removes the routes of an earlier backend, which would bypass the encryption.
+    const routed = mapTunnels(tunnels, (tunnel) => new DirectRouting(tunnel, tools))
+    super(routed, isTakeover ? 'keep' : 'remove')
     this.#devices = devices
     this.#config = config
     this.#host = host
     this.#why = why
-    const { tools, options, isTakeover } = host
-    const shared = { config, tools, program: options.program, privateKey: () => this.#prepared.keys.privateKey }
-    const tunnels = mapTunnels(devices, ({ name, device }) => new WireguardTunnel({ ...shared, name, device }))
     this.#tunnels = tunnels
-    // Without its key, DirectRouting removes the routes of an earlier backend, which would bypass the encryption.
-    const routed = mapTunnels(tunnels, (tunnel) => new DirectRouting(tunnel, tools))
-    this.#all = new PerTunnel(routed, isTakeover ? 'keep' : 'remove')
   }
 
   /** Resolves with the public key. */
-  async prepare(plan: NodePlan): Promise<string> {
+  override async prepare(plan: NodePlan): Promise<string> {
     this.#keyFile = new KeyFile(this.#host.options.keyFile, this.#host.tools.log)
-    await this.#all.prepare(plan)
+    await super.prepare(plan)
     return this.#keyFile.keys.publicKey
   }
 
@@ -125,24 +124,12 @@ class WireguardBackend implements Backend {
     return this.#prepared.keys.publicKey
   }
 
-  async start(node: LocalNode): Promise<void> {
+  override async start(node: LocalNode): Promise<void> {
     this.#prepared.save()
-    await this.#all.start(node)
+    await super.start(node)
   }
 
-  update(node: LocalNode): Promise<void> {
-    return this.#all.update(node)
-  }
-
-  setPeers(peers: readonly Lease[], cause: string): Promise<number> {
-    return this.#all.setPeers(peers, cause)
-  }
-
-  stop(mode: 'keep' | 'remove'): Promise<void> {
-    return this.#all.stop(mode)
-  }
-
-  report(): BackendReport {
+  override report(): BackendReport {
     const { mode, keepaliveSeconds, presharedKey } = this.#config
     const status = {
       publicKey: this.#keyFile?.keys.publicKey ?? null,
@@ -153,7 +140,7 @@ class WireguardBackend implements Backend {
       devices: this.#devices.map(({ name, port, device }) => ({ device: name, port, pid: device.pid })),
     }
     const sessionsOf = (lease: Lease) => this.#tunnels.flatMap((tunnel) => tunnel.sessionsOf(lease))
-    return { ...this.#all.report(), why: this.#why, wireguard: { status, sessionsOf } }
+    return { ...super.report(), why: this.#why, wireguard: { status, sessionsOf } }
   }
 
   get #prepared(): KeyFile {

@@ -30,7 +30,6 @@ export class ConfigCheck {
   readonly #loop: Reconciler
   readonly #conditionLog: ConditionLog
   readonly #compare = memoizeLast(compareConfigs)
-  #conditions: readonly Condition[] = []
 
   /** Starts the checks. */
   constructor(options: ConfigCheckOptions) {
@@ -41,7 +40,7 @@ export class ConfigCheck {
   }
 
   get conditions(): readonly Condition[] {
-    return [...(this.#options.wayBack?.conditions ?? []), ...this.#conditions]
+    return [...(this.#options.wayBack?.conditions ?? []), ...this.#conditionLog.conditions]
   }
 
   resync(): void {
@@ -62,7 +61,7 @@ export class ConfigCheck {
       // The watch reports a store that cannot be read.
       if (!(error instanceof FlanneletteError) || error.code !== 'config-missing') return 'in-sync'
       const remedy = `write it again: "Config" in ${state.path}/lease.json has its text`
-      this.#report([condition('config-deleted', SUBJECT, { remedy })])
+      this.#conditionLog.replace([condition('config-deleted', SUBJECT, { remedy })])
       return 'in-sync'
     }
     const { conditions, isFollowed } = this.#compare(stored, this.#options)
@@ -70,14 +69,9 @@ export class ConfigCheck {
       wayBack?.onConfigInStore()
       configFollower?.onConfigInStore()
     }
-    this.#report(conditions)
+    this.#conditionLog.replace(conditions)
     if (isFollowed) await configFollower?.follow(stored)
     return 'in-sync'
-  }
-
-  #report(conditions: readonly Condition[]): void {
-    this.#conditions = conditions
-    this.#conditionLog.replace(conditions)
   }
 }
 

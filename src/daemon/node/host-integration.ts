@@ -67,7 +67,6 @@ export class HostIntegration implements HostWork {
   #wasComplete = false
   /** No blackhole route of an earlier start is left. */
   #areRoutesClean = false
-  #conditions: readonly Condition[] = []
   readonly #conditionLog: ConditionLog
   readonly #containerRules: ContainerRules | null
 
@@ -153,7 +152,7 @@ export class HostIntegration implements HostWork {
     return [
       ...forwarding.conditions(bridgeWatch.bridges),
       ...bridgeWatch.conditions,
-      ...this.#conditions,
+      ...this.#conditionLog.conditions,
       ...policyRouting.conditions,
     ]
   }
@@ -168,12 +167,11 @@ export class HostIntegration implements HostWork {
   }
 
   async #check(rules: FirewallRules): Promise<CheckResult> {
-    this.#conditions = [
+    this.#conditionLog.replace([
       ...(await this.#checkRules(rules)),
       ...(await this.#checkContainerRules()),
       ...(await this.#checkRoutes()),
-    ]
-    this.#conditionLog.replace(this.#conditions)
+    ])
     return 'in-sync'
   }
 

@@ -49,10 +49,9 @@ export class PeerUpdates {
   #generation = 0
   #wanted: { readonly peers: readonly Lease[]; readonly why: string } | null = null
   /** Set when the last hand-over failed: it is not known to which peers the backend forwards. */
-  #failure: Condition | null = null
   /** All peers were programmed once: a later pending peer does not make the node unready. */
   #wasComplete = false
-  readonly #conditionLog: ConditionLog
+  readonly #failures: ConditionLog
   #changedWallMs: number | null = null
   readonly #history = new TableHistory()
   readonly #loop: Reconciler
@@ -60,7 +59,7 @@ export class PeerUpdates {
 
   constructor(options: PeerUpdatesOptions) {
     this.#options = options
-    this.#conditionLog = new ConditionLog(options.log)
+    this.#failures = new ConditionLog(options.log)
     const { clock } = options
     this.#loop = new Reconciler({ clock, check: () => this.#handOver(), intervalMs: Number.POSITIVE_INFINITY })
   }
@@ -93,7 +92,7 @@ export class PeerUpdates {
       conditions.push(condition('peers-incomplete', 'peers', { known: peers.length, pending: count }))
     }
     if (count > 0) conditions.push(condition('peers-pending', 'peers', { count }))
-    if (this.#failure !== null) conditions.push(this.#failure)
+    conditions.push(...this.#failures.conditions)
     if (this.#ownConflict !== null) conditions.push(this.#ownConflict)
     const [example] = conflicts
     if (example !== undefined) {
@@ -132,7 +131,7 @@ export class PeerUpdates {
     const { peers, why } = wanted
     const diff = diffLeases(this.#peers ?? [], peers)
     const isSame = this.#peers !== null && diff.added.length + diff.updated.length + diff.removed.length === 0
-    if (isSame && this.#failure === null) {
+    if (isSame && this.#failures.conditions.length === 0) {
       // Revisions and expiries may differ, which the status shows.
       this.#peers = peers
       return 'in-sync'
@@ -144,20 +143,15 @@ export class PeerUpdates {
       const table = { generation: this.#generation, wallMs: this.#changedWallMs, cause: why }
       this.#history.add({ ...table, before: this.#peers ?? [], diff, leftOut: this.#leftOut })
       this.#peers = peers
-      this.#setFailure(null)
+      this.#failures.replace([])
       const fields = { generation: this.#generation, peers: peers.length, cause }
       log.info('peers-replaced', `forwarding to ${pluralize(peers.length, 'peer')}`, fields)
       return 'in-sync'
     } catch (error) {
-      this.#setFailure(condition('peers-not-programmed', 'peers', { cause: inOneLine(error) }))
+      this.#failures.replace([condition('peers-not-programmed', 'peers', { cause: inOneLine(error) })])
       this.#wanted ??= wanted
       return { retryInMs: RETRY_MS }
     }
-  }
-
-  #setFailure(failure: Condition | null): void {
-    this.#failure = failure
-    this.#conditionLog.replace(failure === null ? [] : [failure])
   }
 
   /** Logs peers that are newly left out, conflicts that began, and the end of both. */

@@ -1,5 +1,5 @@
 // Log lines of conditions: one when a condition begins, one when it ends. The code that raises conditions passes each new
-// set of them to a ConditionLog, which logs the differences from the previous set.
+// set of them to a ConditionLog, which keeps it, and logs the differences from the previous set.
 import type { Log } from '../../base/log.ts'
 import type { LogLevel } from '../../base/log-line.ts'
 import { aboutOf, type Condition, type ConditionLines, logLinesOf, traitsOf } from './conditions.ts'
@@ -18,6 +18,7 @@ interface Logged {
 export class ConditionLog {
   readonly #log: Log
   readonly #isDerived: boolean
+  #conditions: readonly Condition[] = []
   /** By event and subject: a condition whose reason changes has not ended. */
   #known: ReadonlyMap<string, Logged> = new Map()
 
@@ -27,11 +28,18 @@ export class ConditionLog {
     this.#isDerived = kind === 'derived'
   }
 
+  /** The last set. */
+  get conditions(): readonly Condition[] {
+    return this.#conditions
+  }
+
   /**
-   * @param conditions all that hold now
+   * @param found all conditions that hold now; `null` stands for one that does not
    * @param isPeer returns whether a subnet still belongs to a peer; no end is logged for a peer that left
    */
-  replace(conditions: readonly Condition[], isPeer: (subnet: string) => boolean = () => true): void {
+  replace(found: readonly (Condition | null)[], isPeer: (subnet: string) => boolean = () => true): void {
+    const conditions = found.filter((condition) => condition !== null)
+    this.#conditions = conditions
     const before = this.#known
     const now = new Map<string, Logged>()
     const pending = new Set(conditions.filter(needsAttention).map(({ subject }) => subject))

@@ -69,7 +69,6 @@ export class KernelVtep extends ReconciledBackend<LocalVtep, Running> implements
   readonly #conditionLog: ConditionLog
   /** Whether the device is in the namespace of this process, where it can be read without a program. */
   readonly #readsDevice: boolean
-  #unreadable: Condition | null = null
   readonly #allPending = memoizeLast((rows: readonly PeerRow[], reason: Condition) => {
     return pendingPaths(subnetsOf(rows), reason)
   })
@@ -132,7 +131,7 @@ export class KernelVtep extends ReconciledBackend<LocalVtep, Running> implements
       ...report,
       entropy: protocol === 'udp' ? report.entropy : 'none',
       outerDf: copiesDfAndTtl ? 'set' : report.outerDf,
-      conditions: [impairment, this.#unreadable, entries.unreadable].filter((one) => one !== null),
+      conditions: [impairment, ...this.#conditionLog.conditions, entries.unreadable].filter((one) => one !== null),
       paths: impairment === null ? entries.paths : this.#allPending(entries.rows, impairment),
       counters: () => (this.#readsDevice ? deviceCounters(node.deviceName) : {}),
     }
@@ -151,22 +150,17 @@ export class KernelVtep extends ReconciledBackend<LocalVtep, Running> implements
   async #repairDevice(node: LocalVtep, entries: VtepEntries): Promise<boolean> {
     try {
       const { what, why, lostRoutes = '' } = await ensureKernelDevice(node, this.#options.udpChecksum ?? true, {})
-      this.#setUnreadable(null)
+      this.#conditionLog.replace([])
       if (what === 'kept') return true
       const fields = { work: what, ...(why.length === 0 ? {} : { why: why.join('; ') }) }
       this.#log.warn('device-restored', `another process changed ${node.deviceName}; restored${lostRoutes}`, fields)
       entries.forget()
       return true
     } catch (error) {
-      this.#setUnreadable(hostUnreadable('device', node.deviceName, error))
+      this.#conditionLog.replace([hostUnreadable('device', node.deviceName, error)])
       this.#log.error('device-lost', inOneLine(error))
       return false
     }
-  }
-
-  #setUnreadable(unreadable: Condition | null): void {
-    this.#unreadable = unreadable
-    this.#conditionLog.replace(unreadable === null ? [] : [unreadable])
   }
 
   /** Changes the address of the existing device. Where the kernel refuses that, the device is created again afterwards. */
@@ -182,12 +176,8 @@ export class KernelVtep extends ReconciledBackend<LocalVtep, Running> implements
   /** @throws FlanneletteError as ensureKernelDevice */
   async #ensureDevice(node: LocalVtep): Promise<void> {
     const { namespace, udpChecksum = true } = this.#options
-    const {
-      what,
-      why,
-      lostRoutes = '',
-      removedAddresses = [],
-    } = await ensureKernelDevice(node, udpChecksum, { namespace })
+    const work = await ensureKernelDevice(node, udpChecksum, { namespace })
+    const { what, why, lostRoutes = '', removedAddresses = [] } = work
     warnOfRemovedAddresses(removedAddresses, node, this.#log)
     if (what !== 'recreated') return
     const message = `created ${node.deviceName} again, it did not fit (${why.join('; ')}); packets are lost for a moment`

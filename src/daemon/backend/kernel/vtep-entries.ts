@@ -104,10 +104,7 @@ export class VtepEntries {
     this.#update()
     const known = new Set(subnetsOf(this.rows))
     const conditions = [...this.#pending().values(), ...this.#partial.values(), this.#unreadable]
-    this.#conditionLog.replace(
-      conditions.filter((one) => one !== null),
-      (subnet) => known.has(subnet),
-    )
+    this.#conditionLog.replace(conditions, (subnet) => known.has(subnet))
     return this.#passResult()
   }
 

@@ -70,9 +70,8 @@ export class ConflictingRouteWatch {
     } catch (error) {
       this.#unreadable = hostUnreadable('routes', "the kernel's routes", error)
     }
-    const conditions = [...this.#conflicts, this.#unreadable].filter((one) => one !== null)
     const isPeer = (subnet: string) => peers.some((peer) => carriedSubnets(peer, local).includes(subnet))
-    this.#conditionLog.replace(conditions, isPeer)
+    this.#conditionLog.replace([...this.#conflicts, this.#unreadable], isPeer)
     return isSettled
   }
 

@@ -93,7 +93,7 @@ export class DeviceSupervisor {
   async repair(local: LocalVtep, onReplaced: OnReplaced): Promise<boolean> {
     if (this.#isLost) this.#unreadable = null
     else await this.#read(local)
-    this.#conditionLog.replace(this.#unreadable === null ? [] : [this.#unreadable])
+    this.#conditionLog.replace([this.#unreadable])
     try {
       if (this.#broken === null) return this.#unreadable === null
       if (this.#isLost) await this.#reopen(local, onReplaced)

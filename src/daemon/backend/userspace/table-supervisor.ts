@@ -107,6 +107,6 @@ export class TableSupervisor {
   }
 
   #logConditions(): void {
-    this.#conditionLog.replace([...(this.table?.conditions ?? []), ...(this.#unreadable ? [this.#unreadable] : [])])
+    this.#conditionLog.replace([...(this.table?.conditions ?? []), this.#unreadable])
   }
 }

@@ -252,7 +252,7 @@ export class UserspaceBackend implements TunnelBackend {
 
   #setStopped(started: Started, stopped: Condition | null): void {
     started.stoppedEngine = stopped
-    this.#conditionLog.replace(stopped === null ? [] : [stopped])
+    this.#conditionLog.replace([stopped])
   }
 
   async #closeSockets(): Promise<void> {

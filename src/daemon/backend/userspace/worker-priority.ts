@@ -18,7 +18,6 @@ export class WorkerPriority {
   readonly #conditionLog: ConditionLog
   readonly #isPermitted: () => boolean
   #isRealtime = false
-  #refusal: Condition | null = null
 
   constructor(settings: OperatorSettings, log: Log, isPermitted = () => mayUseRealtime(readOwnProcFile)) {
     this.#settings = settings
@@ -29,12 +28,11 @@ export class WorkerPriority {
   /** Takes the report of any worker: all have the same rights. */
   note(report: PriorityReport): void {
     this.#isRealtime = report.errno === 0
-    this.#refusal = this.#isRealtime ? null : this.#refused(report)
-    this.#conditionLog.replace(this.#refusal === null ? [] : [this.#refusal])
+    this.#conditionLog.replace(this.#isRealtime ? [] : [this.#refused(report)])
   }
 
   get refusal(): Condition | null {
-    return this.#refusal
+    return this.#conditionLog.conditions[0] ?? null
   }
 
   get scheduling(): Scheduling {

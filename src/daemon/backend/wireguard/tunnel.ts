@@ -155,7 +155,7 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
     }
     const leases = this.peers ?? []
     const isPeer = (subnet: string) => leases.some((lease) => subnetTexts(lease).includes(subnet))
-    this.#conditionLog.replace([...(this.#fault === null ? [] : [this.#fault]), ...this.#table.pending], isPeer)
+    this.#conditionLog.replace([this.#fault, ...this.#table.pending], isPeer)
     if (this.#fault !== null) return 'retry'
     await this.#routeWatch.check(node, leases)
     const intervalMs = leases.length * INTERVAL_PER_PEER_MS

@@ -29,7 +29,6 @@ export class BridgeWatch {
   readonly #options: BridgeWatchOptions
   readonly #conditionLog: ConditionLog
   readonly #loop: Reconciler
-  #conditions: readonly Condition[] = []
   /** What the last check found; `null` before the first one. */
   #suspected: readonly Condition[] | null = null
   #bridges: readonly string[] = []
@@ -42,7 +41,7 @@ export class BridgeWatch {
   }
 
   get conditions(): readonly Condition[] {
-    return this.#conditions
+    return this.#conditionLog.conditions
   }
 
   /** The bridges that have, or last had, an address in this node's subnets. */
@@ -64,9 +63,8 @@ export class BridgeWatch {
     const found = await this.#findFaults().catch((error: unknown) => this.#afterFailure(error))
     const before = this.#suspected ?? found
     this.#suspected = found
-    this.#conditions = found.filter((one) => before.some(({ subject }) => subject === one.subject))
-    this.#conditionLog.replace(this.#conditions)
-    const isSettled = this.#conditions.length === found.length && found.every(({ code }) => code !== 'check-failed')
+    this.#conditionLog.replace(found.filter((fault) => before.some(({ subject }) => subject === fault.subject)))
+    const isSettled = this.conditions.length === found.length && found.every(({ code }) => code !== 'check-failed')
     return isSettled ? 'in-sync' : 'retry'
   }
 
@@ -88,6 +86,6 @@ export class BridgeWatch {
   /** The backend reports a host on which `ip` cannot be started at all; what was found before stands then. */
   #afterFailure(error: unknown): readonly Condition[] {
     const { failure, cause } = hostFailureOf(error)
-    return failure === 'other' ? [condition('check-failed', 'the bridge of the pods', { cause })] : this.#conditions
+    return failure === 'other' ? [condition('check-failed', 'the bridge of the pods', { cause })] : this.conditions
   }
 }

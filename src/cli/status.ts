@@ -22,7 +22,7 @@ import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 const WATCH_MS = 1000
 const WAIT_MS = 100
 
-type Output = OutputForm | 'wide' | 'name'
+type Output = OutputForm | 'wide' | 'name' | 'table'
 type Goal = { readonly kind: 'ready' | 'healthy' } | { readonly kind: 'peers'; readonly count: number }
 
 interface Flags {
@@ -42,6 +42,7 @@ export function statusCommand({ out, err }: Writers, exit: (code: number) => voi
     .example('flannelette status --watch', 'follow the node')
     .example('flannelette status --wait --for peers=3 --timeout 2m', 'wait in a script until the node has three peers')
     .example("flannelette status -o json | jq '.status.peers[].publicIp'", 'list the addresses of the peers')
+    .note('-o table lists the forwarding table of the userspace dataplane, or the peers of WireGuard, as routes.')
     .exitCodes({
       ok: 'ready; with --wait: the goal is reached',
       failed: 'degraded, or not ready yet',
@@ -52,7 +53,7 @@ export function statusCommand({ out, err }: Writers, exit: (code: number) => voi
     })
     .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
     .option('--api-socket <path>', "the daemon's local socket (default: api.sock in the state directory)")
-    .outputForms('wide', 'name')
+    .outputForms('wide', 'name', 'table')
     .option('-w, --watch', 'print it again each second')
     .option('--wait', 'wait for the goal of --for, then print the status')
     .addOption(goalOption())
@@ -86,7 +87,7 @@ function goalOption(): Option {
 
 async function once(location: StatusLocation, form: Output, out: (text: string) => void): Promise<number> {
   const report = await readReport(location)
-  out(render(report, form))
+  out(await render(report, form, location))
   return exitCodeOf(report)
 }
 
@@ -95,14 +96,13 @@ async function watch(location: StatusLocation, form: Output, { out, err }: Write
   const signal = interruption()
   const isScreen = process.stdout.isTTY === true && (form === 'text' || form === 'wide')
   for (;;) {
-    const text = await readReport(location).then(
-      (report) => render(report, form),
-      (error: FlanneletteError) => {
+    const text = await readReport(location)
+      .then((report) => render(report, form, location))
+      .catch((error: FlanneletteError) => {
         if (isScreen) return `${inOneLine(error)}\n`
         err(`${inOneLine(error)}\n`)
         return ''
-      },
-    )
+      })
     if (isScreen) redrawScreen(process.stdout, text)
     else out(`${text}${form === 'text' ? '\n' : ''}`)
     await drain([process.stdout], signal)
@@ -122,11 +122,11 @@ async function wait(location: StatusLocation, flags: Flags, form: Output, { out,
       return null
     })
     if (report !== null && isReached(report, flags.for)) {
-      out(render(report, form))
+      out(await render(report, form, location))
       return EXIT.ok
     }
     if (performance.now() >= deadline) {
-      if (report !== null) out(render(report, form))
+      if (report !== null) out(await render(report, form, location))
       err(`not ${goalText(flags.for)} within ${flags.timeout / 1000} s${report === null ? why : ''}\n`)
       return EXIT.timeout
     }
@@ -149,9 +149,13 @@ function isReached({ daemon, ready, status }: StatusReport, goal: Goal): boolean
   return goal.kind === 'healthy' ? ready : isForwarding(status)
 }
 
-function render(report: StatusReport, form: Output): string {
+async function render(report: StatusReport, form: Output, location: StatusLocation): Promise<string> {
   if (form === 'json' || form === 'yaml') return resultText(form, report)
   if (form === 'name') return peerNames(report)
+  if (form === 'table') {
+    const { daemonTableText } = await import('./status-table.ts')
+    return daemonTableText(report.status, location)
+  }
   return statusText(report, terminalOf(process.stdout), Date.now(), form === 'wide')
 }
 

@@ -7,6 +7,7 @@ import {
   formatPrefix,
   type TunnelName,
 } from '../../dataplane/index.ts'
+import { ENCAPSULATIONS } from '../config/encapsulations.ts'
 import type { History } from '../model/api/history.ts'
 
 export interface ClusterSnapshot {
@@ -34,6 +35,17 @@ export interface HostSnapshot {
   readonly settings: Readonly<Record<string, string>>
   /** `null` where they cannot be read. */
   readonly traffic: TrafficTotals | null
+}
+
+/** Who holds the rows that lead through a tunnel, by dataplane. The other dataplanes have no tunnel. */
+const TUNNEL_HOLDERS = new Map<string, 'engine' | 'kernel' | 'wireguard'>([
+  ['userspace', 'engine'],
+  ['kernel', 'kernel'],
+  ['wireguard', 'wireguard'],
+])
+
+export function tunnelHolderOf({ dataplane }: HostSnapshot): 'engine' | 'kernel' | 'wireguard' | undefined {
+  return TUNNEL_HOLDERS.get(dataplane)
 }
 
 /** Totals since the start of the dataplane, of inner packets. */
@@ -83,15 +95,16 @@ interface DeviceTable {
 
 /** Returns forwarding tables in the kernel's form. Only VXLAN has MACs: other routes lead straight to the underlay address. */
 export function engineRows(tables: readonly DeviceTable[]): Omit<HostTables, 'history'> {
-  const rows = tables.flatMap(({ device, encapsulation, entries }) =>
-    entries.map(({ prefix, vtep }) => ({
+  const rows = tables.flatMap(({ device, encapsulation, entries }) => {
+    const hasMacs = ENCAPSULATIONS[encapsulation].nextHop === 'vtep-mac'
+    return entries.map(({ prefix, vtep }) => ({
       subnet: formatPrefix(prefix),
-      via: formatAddress(encapsulation === 'vxlan' ? prefix.address : vtep.underlayAddress),
+      via: formatAddress(hasMacs ? prefix.address : vtep.underlayAddress),
       device,
-      mac: encapsulation === 'vxlan' ? formatMac(vtep.mac) : '',
+      mac: hasMacs ? formatMac(vtep.mac) : '',
       destination: formatAddress(vtep.underlayAddress),
-    })),
-  )
+    }))
+  })
   const withMac = rows.filter(({ mac }) => mac !== '')
   return {
     origin: 'engine',

@@ -1,6 +1,6 @@
 // The imagined packet of Why and of the map: read from the URL hash, and chosen with a row of controls.
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
-import type { ClusterSnapshot, HostSnapshot, WhyQuestion } from '../cluster.ts'
+import { type ClusterSnapshot, type HostSnapshot, tunnelHolderOf, type WhyQuestion } from '../cluster.ts'
 import { Choice, TextField } from './elements.tsx'
 import { setHash } from './hooks.ts'
 import { useTexts } from './language.tsx'
@@ -44,7 +44,7 @@ export function questionOf(hash: URLSearchParams, cluster: ClusterSnapshot): Why
 /** A daemon knows no pods. It offers the address of its tunnel device, and that which the first pod of a subnet gets. */
 function endpointsOf(host: HostSnapshot, { kind }: ClusterSnapshot): string[] {
   if (kind !== 'node') return [...host.pods, host].map(({ name }) => name)
-  const hasTunnel = ['userspace', 'kernel', 'wireguard'].includes(host.dataplane)
+  const hasTunnel = tunnelHolderOf(host) !== undefined
   return host.subnets.flatMap((subnet) => {
     const base = parseIpAddress(subnet.split('/')[0]!)!
     const firstPod = formatAddress(typeof base === 'bigint' ? base + 2n : base + 2)

@@ -1,18 +1,16 @@
 // The Tables view: the leases, the three tables that a host derives from them, and their changes.
 import { formatSpan } from '../../base/text.ts'
 import type { History } from '../../model/api/history.ts'
-import type { ClusterSnapshot, HostTables, LeaseRow } from '../cluster.ts'
+import { type ClusterSnapshot, type HostTables, type LeaseRow, tunnelHolderOf } from '../cluster.ts'
 import type { ClusterSource } from '../source.ts'
 import { wordFor } from '../texts/translation.ts'
 import { Card, Choice, Problem, Table } from './elements.tsx'
 import { revisionOf, setHash, useAnswer, useHash } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
+import { DAEMON_TABLE_COMMAND } from './map/terminal.ts'
 
 /** A kernel's tables can change without any change in the snapshot. */
 const REFRESH_MS = 5000
-
-/** By dataplane, what shows the next hops where `ip route` does not. */
-const ROUTE_COMMANDS: Readonly<Record<string, string>> = { wireguard: 'wg show' }
 
 export function TablesView({ source, cluster }: { source: ClusterSource; cluster: ClusterSnapshot }) {
   const { tables: texts, terms } = useTexts()
@@ -21,7 +19,6 @@ export function TablesView({ source, cluster }: { source: ClusterSource; cluster
   const host = names.find((name) => name === hash.get('host')) ?? names[0] ?? ''
   const targets = subnetOwners(cluster).filter(([, owner]) => owner !== host)
   const [subnet, owner] = targets.find(([one]) => one === hash.get('subnet')) ?? targets[0] ?? []
-  const [command = 'ip route'] = cluster.hosts.flatMap(({ dataplane }) => ROUTE_COMMANDS[dataplane] ?? [])
   const hasVteps = cluster.leases.some(({ mac }) => mac !== '')
   const revision = revisionOf(cluster, Math.floor(cluster.timeMs / REFRESH_MS))
   const { value: tables, problem } = useAnswer(() => source.tables(host), host, revision)
@@ -45,7 +42,7 @@ export function TablesView({ source, cluster }: { source: ClusterSource; cluster
       </div>
       <Leases cluster={cluster} marked={owner} hasVteps={hasVteps} />
       <Problem text={problem} />
-      {tables && <Lookups tables={tables} subnet={subnet} hasVteps={hasVteps} command={command} />}
+      {tables && <Lookups cluster={cluster} host={host} tables={tables} subnet={subnet} hasVteps={hasVteps} />}
       {tables && (hasVteps || tables.origin === 'cloud') && <div class="dim">{texts.origins[tables.origin]}</div>}
       {tables && <Changes host={host} history={tables.history} />}
     </div>
@@ -84,13 +81,25 @@ function Leases(props: { cluster: ClusterSnapshot; marked: string | undefined; h
   )
 }
 
+interface LookupsProps {
+  readonly cluster: ClusterSnapshot
+  readonly host: string
+  readonly tables: HostTables
+  readonly subnet: string | undefined
+  readonly hasVteps: boolean
+}
+
 /** Each marked row is found by the result of the one before, so the marks end where a row is missing. */
-function Lookups(props: { tables: HostTables; subnet: string | undefined; hasVteps: boolean; command: string }) {
+function Lookups({ cluster: { hosts }, host, tables, subnet, hasVteps }: LookupsProps) {
   const { tables: texts, terms } = useTexts()
-  const { tables, subnet, hasVteps, command } = props
   const { routes, neighbours, fdb } = tables
+  const holder = hosts.filter(({ name }) => name === host).map(tunnelHolderOf)[0] ?? 'kernel'
+  const commandFor = (ofKernel: string) => <code>{holder === 'kernel' ? ofKernel : DAEMON_TABLE_COMMAND}</code>
   const route = routes.findIndex((row) => row.subnet === subnet)
-  const via = routes[route]?.via
+  // A route whose next hop is the other host itself needs no VTEP.
+  const isDirect = hasVteps && hosts.some(({ addresses }) => addresses.includes(routes[route]?.via ?? ''))
+  const via = isDirect ? undefined : routes[route]?.via
+  const routeCommand = subnet?.includes(':') ? 'ip -6 route' : 'ip route'
   const neighbour = neighbours.findIndex((row) => row.address === via)
   const mac = neighbours[neighbour]?.mac
   const entry = fdb.findIndex((row) => row.mac === mac)
@@ -98,7 +107,10 @@ function Lookups(props: { tables: HostTables; subnet: string | undefined; hasVte
     key && index < 0 && <p class="bad">✗ {texts.noRow(key)}</p>
   return (
     <div class="tables-lookups">
-      <Card title={texts.whichHop} about={tables.origin !== 'cloud' && <code>{command}</code>}>
+      <Card
+        title={texts.whichHop}
+        about={tables.origin !== 'cloud' && (isDirect ? <code>{routeCommand}</code> : commandFor(routeCommand))}
+      >
         <Table
           name={texts.routes}
           columns={[terms.subnet, texts.nextHop, texts.device]}
@@ -107,10 +119,11 @@ function Lookups(props: { tables: HostTables; subnet: string | undefined; hasVte
           empty={texts.empty}
         />
         {missing(subnet, route)}
+        {isDirect && <p>{texts.direct}</p>}
       </Card>
       {hasVteps && (
         <>
-          <Card title={texts.whichMac} about={<code>ip neigh</code>}>
+          <Card title={texts.whichMac} about={commandFor('ip neigh')}>
             <Table
               name={texts.neighbours}
               columns={[texts.nextHop, terms.vtepMac]}
@@ -120,7 +133,7 @@ function Lookups(props: { tables: HostTables; subnet: string | undefined; hasVte
             />
             {missing(via, neighbour)}
           </Card>
-          <Card title={texts.whereMac} about={<code>bridge fdb</code>}>
+          <Card title={texts.whereMac} about={commandFor('bridge fdb')}>
             <Table
               name="FDB"
               columns={[terms.vtepMac, terms.publicAddress]}

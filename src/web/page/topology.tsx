@@ -1,5 +1,5 @@
 // The Topology view: pods on their hosts, hosts on the underlay, and each fault where it acts.
-import type { ActiveFault, ClusterSnapshot, HostSnapshot } from '../cluster.ts'
+import { type ActiveFault, type ClusterSnapshot, type HostSnapshot, tunnelHolderOf } from '../cluster.ts'
 import { wordFor } from '../texts/translation.ts'
 import { setHash } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
@@ -11,9 +11,11 @@ const TONES = { ready: 'good', 'not-ready': 'bad', stopped: 'bad', unknown: 'dim
 
 export function TopologyView({ cluster: { hosts, faults } }: { cluster: ClusterSnapshot }) {
   const { topology } = useTexts()
+  const hasTunnel = hosts.some((host) => tunnelHolderOf(host) !== undefined)
+  const hasVni = hosts.some(({ settings }) => 'VNI' in settings)
   return (
     <>
-      <p class="dim">{topology.about}</p>
+      <p class="dim">{hasTunnel ? topology.about : topology.aboutRoutes}</p>
       <div class="topology">
         {hosts.slice(0, MAX_HOSTS).map((host) => (
           <Host key={host.name} host={host} faults={faults.filter((fault) => fault.hosts.includes(host.name))} />
@@ -24,7 +26,7 @@ export function TopologyView({ cluster: { hosts, faults } }: { cluster: ClusterS
         {topology.underlayAbout}
         <Faults faults={faults.filter((fault) => fault.hosts.length === 0)} />
       </section>
-      <p class="dim">{topology.aboutSettings}</p>
+      {hasVni && <p class="dim">{topology.aboutSettings}</p>}
       {hosts.length > MAX_HOSTS && <p>{topology.notDrawn(hosts.length - MAX_HOSTS)}</p>}
     </>
   )
@@ -82,9 +84,7 @@ function Vtep({ host }: { host: HostSnapshot }) {
   return (
     <div class="topology-vtep">
       <div class="topology-title">
-        <b>
-          {host.dataplane === 'cloud' ? topology.cloudRoutes : `${wordFor(topology.dataplanes, host.dataplane)} VTEP`}
-        </b>
+        <b>{wordFor(topology.dataplanes, host.dataplane)}</b>
         {host.dataplane !== '' && (
           <button
             type="button"

@@ -6,6 +6,7 @@ import { Prose, useTexts } from '../page/language.tsx'
 import { Drawing } from '../page/map/drawing.tsx'
 import { compareHeaders } from '../page/map/header-changes.ts'
 import { useHeaderName } from '../page/map/headers.tsx'
+import { END_SIGNS } from '../page/map/packet.tsx'
 import { PlayerControls, usePlayer } from '../page/map/player.tsx'
 import { Sentence, useStopTitle } from '../page/map/stop-card.tsx'
 import { tripIn } from '../simulation/sample-trip.ts'
@@ -90,7 +91,10 @@ function BackendCard(props: { backend: Backend; trip: Trip; position: number; sw
   return (
     <section class="backends-card" aria-label={backend} data-end={end}>
       <h3>
-        {backend} <span class={end === 'dropped' ? 'bad' : 'good'}>{ends[end]}</span>
+        {backend}{' '}
+        <span class={end === 'dropped' ? 'bad' : 'good'}>
+          {END_SIGNS[end]} {ends[end]}
+        </span>
       </h3>
       <dl>
         <Figure label={backends.overhead} value={figures && `${figures.overheadBytes} B`} />

@@ -1,16 +1,13 @@
 // Reads the devices and tables of a host or a pod for the map. Reading changes nothing.
+import { encapsulationOfLink } from '../../config/encapsulations.ts'
 import type { InNamespace } from '../../host/command.ts'
 import { type FdbInfo, ipFamilies, type LinkInfo, type NeighborInfo, type RouteInfo, showJson } from '../../host/ip.ts'
-import { askEngines } from '../../model/api/daemon-tables.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
-import { endpointOf, sessionOn } from '../../tools/doctor/wireguard-session.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import type { Device, DeviceTunnel, FdbRow, NeighbourRow, RouteRow } from '../../tools/why/way/tables.ts'
-import { engineRows } from '../cluster.ts'
 import { isInSubnet } from '../way/lookup.ts'
 import type { NetworkHost, NetworkStack } from '../way/network.ts'
-import { distinct } from './host-rows.ts'
-
-type Rows = Pick<NetworkHost, 'routes' | 'neighbours' | 'fdb'>
+import { NO_ROWS, readDaemonRows } from './daemon-rows.ts'
 
 /** What a lab or a lease tells of a host. */
 export type HostIdentity = Pick<NetworkHost, 'name' | 'addresses' | 'subnets' | 'link'>
@@ -65,28 +62,22 @@ export async function readKernelTables(
 
 /** Returns `undefined` for a link that is no tunnel of the daemon. The kernel's VTEP is asked itself. */
 function tunnelOf({ ifname, address, linkinfo }: LinkInfo, status: DaemonStatus | null): DeviceTunnel | undefined {
-  if (status?.node == null || !['userspace', 'kernel', 'wireguard'].includes(status.dataplane)) return undefined
-  const { node, lease, wireguard } = status
-  const own = [node, node.ipv6Device].find((one) => one?.device === ifname)
-  if (own == null) return undefined
-  const plain = {
+  if (status?.node == null) return undefined
+  const { node, wireguard } = status
+  const { encapsulation, nextHop } = backendOf(status)
+  const own = [node, node.ipv6Device].find((device) => device?.device === ifname)
+  if (own == null || encapsulation === 'none') return undefined
+  const tunnel = {
+    encapsulation,
     isUserspace: linkinfo?.info_kind === 'tun',
     local: own.underlayAddress,
-    port: own.port ?? node.port,
-    vni: 0,
-    mac: null,
+    port: wireguard?.devices.find(({ device }) => device === ifname)?.port ?? own.port ?? node.port,
+    vni: node.vni,
+    mac: nextHop === 'vtep-mac' ? own.mac : null,
   }
-  if (wireguard !== undefined) {
-    const port = wireguard.devices.find(({ device }) => device === ifname)?.port ?? plain.port
-    return { ...plain, encapsulation: 'wireguard', port }
-  }
-  if (linkinfo?.info_kind === 'vxlan') {
-    const { id, port } = linkinfo.info_data ?? {}
-    return { ...plain, encapsulation: 'vxlan', port: Number(port), vni: Number(id), mac: address ?? null }
-  }
-  if (lease?.backendType === 'vxlan' || node.vni > 0)
-    return { ...plain, encapsulation: 'vxlan', vni: node.vni, mac: own.mac }
-  return { ...plain, encapsulation: plain.port === 0 ? 'ipip' : 'udp' }
+  if (encapsulationOfLink(linkinfo?.info_kind)?.nextHop !== 'vtep-mac') return tunnel
+  const { id, port } = linkinfo?.info_data ?? {}
+  return { ...tunnel, port: Number(port), vni: Number(id), mac: address ?? null }
 }
 
 interface HostSources {
@@ -101,7 +92,7 @@ interface HostSources {
 
 /** Lists only the devices on the way of pods' packets, and no pods. @throws FlanneletteError `host-command` */
 export async function readHost(identity: HostIdentity, sources: HostSources): Promise<NetworkHost> {
-  const { status, where, underlayInterface, ports } = sources
+  const { status, apiSocket, where, underlayInterface, ports } = sources
   const { links, routes, neighbours } = await readKernelTables(where)
   const devices = links.flatMap((link): Device[] => {
     const tunnel = tunnelOf(link, status)
@@ -111,51 +102,24 @@ export async function readHost(identity: HostIdentity, sources: HostSources): Pr
     const isInOwnSubnet = link.addr_info?.some(({ local }) => identity.subnets.some((own) => isInSubnet(own, local)))
     return isInOwnSubnet && link.linkinfo?.info_kind === 'bridge' ? [deviceOf(link, 'bridge')] : []
   })
-  const ofTunnels = await Promise.all(devices.map((device) => tunnelRows(device, sources)))
+  // A daemon that has ended has no table.
+  const daemon = status === null ? NO_ROWS : await readDaemonRows(status, apiSocket).catch(() => NO_ROWS)
+  const kernelVteps = devices.filter(({ tunnel }) => tunnel?.mac != null && !tunnel.isUserspace)
+  const fdb = await Promise.all(kernelVteps.map(({ name }) => readFdb(name, where)))
   const isListed = ({ device }: NeighbourRow) => devices.some(({ name }) => name === device)
   return {
     ...unreadHost(identity),
     isKnown: true,
     devices,
-    routes: [...routes, ...ofTunnels.flatMap((rows) => rows.routes ?? [])],
-    neighbours: [...ofTunnels.flatMap((rows) => rows.neighbours ?? []), ...neighbours.filter(isListed)],
-    fdb: ofTunnels.flatMap((rows) => rows.fdb ?? []),
+    routes: [...routes, ...daemon.routes],
+    neighbours: [...daemon.neighbours, ...neighbours.filter(isListed)],
+    fdb: [...daemon.fdb, ...fdb.flat()],
   }
 }
 
-/** The rows that `ip` does not list. */
-async function tunnelRows({ name: device, tunnel }: Device, sources: HostSources): Promise<Partial<Rows>> {
-  const { status, apiSocket, where } = sources
-  if (tunnel === undefined || status === null) return {}
-  if (tunnel.encapsulation === 'wireguard') return { routes: allowedIps(status, device) }
-  if (tunnel.isUserspace) {
-    // A daemon that has ended has no table. The second engine, if there is one, serves the device for IPv6.
-    const engines = await askEngines(apiSocket).catch(() => [])
-    const entries = engines[device === status.node?.device ? 0 : 1]?.entries ?? []
-    const { routes, neighbours, fdb } = engineRows([{ device, encapsulation: tunnel.encapsulation, entries }])
-    const held = <Row>(rows: readonly Row[]) => rows.map((row) => ({ ...row, device, holder: 'engine' as const }))
-    return { routes: held(routes), neighbours: held(neighbours), fdb: held(fdb) }
-  }
-  if (tunnel.encapsulation !== 'vxlan') return {}
+async function readFdb(device: string, where: InNamespace): Promise<FdbRow[]> {
   const entries = await showJson<FdbInfo>('bridge', ['fdb', 'show', 'dev', device], where)
-  return {
-    fdb: entries.flatMap(({ mac, dst }): FdbRow[] =>
-      dst ? [{ holder: 'kernel', device, mac, destination: dst }] : [],
-    ),
-  }
-}
-
-/** A peer on two devices has one family on each. */
-function allowedIps({ node, peers }: DaemonStatus, device: string): RouteRow[] {
-  return peers.flatMap((peer) => {
-    const endpoint = endpointOf(peer, sessionOn(peer, device))
-    const deviceFor = (subnet: string) => (subnet === peer.ipv6Subnet && node?.ipv6Device?.device) || node?.device
-    const subnets = distinct(peer.subnet, peer.ipv6Subnet).filter((subnet) => deviceFor(subnet) === device)
-    if (endpoint === null) return []
-    return subnets.map(
-      (subnet): RouteRow => ({ holder: 'wireguard', device, subnet, via: endpoint.address, port: endpoint.port }),
-    )
-  })
+  return entries.flatMap(({ mac, dst }): FdbRow[] => (dst ? [{ holder: 'kernel', device, mac, destination: dst }] : []))
 }
 
 /** Keeps the first `most` rows of each table, and those that packets between the addresses may need. */

@@ -1,19 +1,21 @@
 // Converts the status and the tables of one daemon to the rows of the page.
 import { ipv4, TUNNEL_HEADERS } from '../../../dataplane/index.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
+import { withPort } from '../../base/text.ts'
 import type { InNamespace } from '../../host/command.ts'
 import { type FdbInfo, type NeighborInfo, type RouteInfo, showFamilies, showJson } from '../../host/ip.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import { askEngines, askHistory } from '../../model/api/daemon-tables.ts'
-import type { EngineState } from '../../model/api/engine-state.ts'
+import { askHistory } from '../../model/api/daemon-tables.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../model/status/drop-counts.ts'
 import type { LeaseStatus } from '../../model/status/lease-status.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import type { WireguardStatus } from '../../model/status/wireguard-status.ts'
-import { engineRows, type HostSnapshot, type HostTables, type LeaseRow, type TrafficTotals } from '../cluster.ts'
+import type { HostSnapshot, HostTables, LeaseRow, TrafficTotals } from '../cluster.ts'
+import { readDaemonRows } from './daemon-rows.ts'
 
 type Node = NonNullable<DaemonStatus['node']>
-type Rows = Omit<HostTables, 'history'>
+type Rows = Omit<HostTables, 'origin' | 'history'>
 
 /** Returns each text once, without the empty ones. */
 export function distinct(...texts: (string | null | undefined)[]): string[] {
@@ -50,14 +52,16 @@ export function hostOfStatus(name: string, status: DaemonStatus): HostSnapshot {
   }
 }
 
-function settingsOf({ node, lease, sourceCheck, wireguard }: DaemonStatus): HostSnapshot['settings'] {
+function settingsOf(status: DaemonStatus): HostSnapshot['settings'] {
+  const { node, sourceCheck, wireguard } = status
   if (node === null) return {}
+  const { nextHop, protocol } = backendOf(status)
   return {
-    ...(lease?.backendType === 'vxlan' && { MAC: node.mac, VNI: `${node.vni}` }),
-    ...(node.port > 0 && { port: `${node.port}` }),
-    ...(lease?.backendType === 'ipip' && { 'IP protocol': `${ipv4.PROTOCOL_IPIP}` }),
+    ...(nextHop === 'vtep-mac' && { MAC: node.mac, VNI: `${node.vni}` }),
+    ...(protocol === 'udp' && { port: `${node.port}` }),
+    ...(protocol === 'ipip' && { 'IP protocol': `${ipv4.PROTOCOL_IPIP}` }),
     MTU: `${node.mtu}`,
-    ...(wireguard ? wireguardSettings(wireguard) : sourceCheck && { 'source check': sourceCheck }),
+    ...(wireguard ? wireguardSettings(wireguard) : protocol && sourceCheck && { 'source check': sourceCheck }),
   }
 }
 
@@ -65,13 +69,14 @@ function wireguardSettings({ program, mode }: WireguardStatus): HostSnapshot['se
   return { WireGuard: program ?? 'kernel', mode }
 }
 
-function trafficOf({ counters, dataplane, lease }: DaemonStatus): TrafficTotals | null {
+function trafficOf(status: DaemonStatus): TrafficTotals | null {
+  const { counters, dataplane } = status
   const sentPackets = counters['outbound.packets.passed']
   if (sentPackets === undefined) return null
   const receivedPackets = counters['inbound.packets.passed'] ?? 0
   // The engine counts received datagrams with their tunnel header.
-  const hasHeader = dataplane === 'userspace' && lease?.backendType === 'vxlan'
-  const headerBytes = hasHeader ? TUNNEL_HEADERS.vxlan.headerBytes : 0
+  const { engine } = backendOf(status)
+  const headerBytes = dataplane === 'userspace' && engine !== null ? TUNNEL_HEADERS[engine].headerBytes : 0
   return {
     sentPackets,
     sentBytes: counters['outbound.bytes.passed'] ?? 0,
@@ -102,41 +107,30 @@ export async function readTables(
   const history = await askHistory(socketPath)
   if (status?.node == null) return { origin: 'engine', routes: [], neighbours: [], fdb: [], history }
   const { node, dataplane } = status
-  if (dataplane === 'userspace') return { ...userspaceRows(node, await askEngines(socketPath)), history }
-  if (dataplane === 'wireguard') return { ...wireguardRows(status), history }
-  if (dataplane === 'cloud') return { ...cloudRows(node, status), history }
-  const vteps = dataplane === 'kernel' && node.vni > 0 ? distinct(node.device, node.ipv6Device?.device) : []
-  return { ...(await kernelRows(node, vteps, where)), history }
-}
-
-/** The allowed IPs of each peer, with its endpoint as next hop. A peer on two devices has one family on each. */
-function wireguardRows({ node, peers }: DaemonStatus): Rows {
-  const routes = peers.flatMap(({ subnet, ipv6Subnet, sessions = [] }) =>
-    distinct(subnet, ipv6Subnet).flatMap((one) => {
-      const device = (one === ipv6Subnet && node?.ipv6Device?.device) || node?.device
-      const endpoint = sessions.find((session) => session.device === device)?.endpoint
-      return device && endpoint ? { subnet: one, via: endpoint, device } : []
-    }),
-  )
-  return { origin: 'kernel', routes, neighbours: [], fdb: [] }
+  const { carrier, nextHop } = backendOf(status)
+  if (carrier === 'cloud')
+    return { origin: 'cloud', routes: cloudRoutes(node, status), neighbours: [], fdb: [], history }
+  const vteps = dataplane === 'kernel' && nextHop === 'vtep-mac' ? distinct(node.device, node.ipv6Device?.device) : []
+  const [kernel, daemon] = await Promise.all([kernelRows(node, vteps, where), readDaemonRows(status, socketPath)])
+  const tunnelled = daemon.routes.map(({ subnet, via, port, device }) => ({
+    subnet,
+    via: withPort(via!, port),
+    device,
+  }))
+  return {
+    origin: dataplane === 'userspace' ? 'engine' : 'kernel',
+    // The kernel's rows come first: a packet that takes a direct route never reaches the engine.
+    routes: [...kernel.routes, ...tunnelled],
+    neighbours: [...kernel.neighbours, ...daemon.neighbours.map(({ address, mac }) => ({ address, mac }))],
+    fdb: [...kernel.fdb, ...daemon.fdb.map(({ mac, destination }) => ({ mac, destination }))],
+    history,
+  }
 }
 
 /** The peers to which the daemon has last seen a route in the cloud's table. */
-function cloudRows({ underlayInterface: device }: Node, { peers }: DaemonStatus): Rows {
+function cloudRoutes({ underlayInterface: device }: Node, { peers }: DaemonStatus): Rows['routes'] {
   const routed = peers.flatMap(({ ways }) => ways ?? []).filter(({ way }) => way === 'direct')
-  const routes = routed.map(({ subnet }) => ({ subnet, via: "the cloud's router", device }))
-  return { origin: 'cloud', routes, neighbours: [], fdb: [] }
-}
-
-function userspaceRows(node: Node, engines: readonly EngineState[]): Rows {
-  // The second engine, if there is one, serves the device for IPv6.
-  return engineRows(
-    engines.map(({ entries, settings: { encapsulation } }, index) => ({
-      device: index === 0 ? node.device : (node.ipv6Device?.device ?? node.device),
-      encapsulation,
-      entries,
-    })),
-  )
+  return routed.map(({ subnet }) => ({ subnet, via: "the cloud's router", device }))
 }
 
 async function kernelRows(node: Node, vteps: readonly string[], where: InNamespace): Promise<Rows> {
@@ -151,7 +145,6 @@ async function kernelRows(node: Node, vteps: readonly string[], where: InNamespa
     ({ dst }) => dst !== 'default' && networks.some((network) => covers(network, dst.split('/')[0]!)),
   )
   return {
-    origin: 'kernel',
     routes: routes.flatMap(({ dst, gateway, dev = '' }) => (gateway ? { subnet: dst, via: gateway, device: dev } : [])),
     neighbours: neighbours.flatMap(({ dst, lladdr }) => (lladdr ? { address: dst, mac: lladdr } : [])),
     fdb: fdb.flatMap(({ mac, dst }) => (dst ? { mac, destination: dst } : [])),

@@ -9,6 +9,7 @@ import { WEB_URL_FILE } from '../../model/state/file-names.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import type { LeaseStatus } from '../../model/status/lease-status.ts'
 import { uniqueNames } from '../../model/status/node-names.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import { daemonAt } from '../../tools/trace/daemon-at.ts'
 import { BASIC_SYNTAX, compileBasicExpression } from '../../tools/trace/filter/basic-expression.ts'
 import { type Journey, journeyOf } from '../../tools/trace/journey/journey.ts'
@@ -114,8 +115,7 @@ async function readNodeNetwork(status: DaemonStatus, apiSocket: string, about: r
   const sources = { status, apiSocket, where: {}, underlayInterface: status.node?.underlayInterface ?? '', ports: [] }
   const own = await readHost(identityOf(nameOf(status), status.lease), sources)
   return {
-    // The leases of udp and alloc have no type.
-    backend: status.lease?.backendType || (status.dataplane === 'userspace' ? 'udp' : 'alloc'),
+    backend: backendOf(status).type,
     isWhole: false,
     hosts: [withFewerRows(own, about, MOST_PEERS), ...peers.map(unreadHost)],
     router: null,

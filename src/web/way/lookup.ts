@@ -1,8 +1,5 @@
 // Finds rows, devices and owners of addresses in the tables of a network.
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
-import { familyOf } from '../../base/ip-family.ts'
-import { shellCommand } from '../../base/shell-command.ts'
-import type { Match } from '../../tools/why/way/stop.ts'
 import type { Device, NeighbourRow, RouteRow } from '../../tools/why/way/tables.ts'
 import type { Network, NetworkHost, NetworkStack, Pod } from './network.ts'
 
@@ -68,16 +65,4 @@ export function memberIn({ hosts }: Network, text: string): NetworkMember | unde
     if (pod !== undefined) return { host, pod }
   }
   return undefined
-}
-
-/** Returns the command that lists the row on a real host. */
-export function commandFor({ table, row }: Match): string | null {
-  const { device } = row
-  if (row.holder === 'cloud') return null
-  if (row.holder === 'engine') return 'flannelette status -o wide'
-  if (row.holder === 'wireguard') return shellCommand('wg', 'show', device, 'allowed-ips')
-  if (table === 'routes') return familyOf(row.subnet) === 'ipv6' ? 'ip -6 route' : 'ip route'
-  return table === 'fdb'
-    ? shellCommand('bridge', 'fdb', 'show', 'dev', device)
-    : shellCommand('ip', 'neigh', 'show', 'dev', device)
 }

@@ -231,7 +231,8 @@ describe('over a lab with WireGuard and one pod on each host', () => {
   test('the map says why it records no packet, and asks for no ping', async () => {
     const page = await openLab()
     const card = page.locator('.card', { hasText: 'A real packet' })
-    await card.getByRole('alert').waitFor()
+    await card.getByText('alone records packets').waitFor()
+    expect(await page.getByRole('alert').count()).toBe(0)
     expect(await card.textContent()).not.toContain('Ping a pod')
   })
 
@@ -256,6 +257,6 @@ describe('over a lab with WireGuard and one pod on each host', () => {
   test('the allowed IPs are marked as written in the form of routes', async () => {
     const page = await openLab()
     await stopSlider(page).fill('5')
-    await expectStop(page).toMatch(/allowed-ips\s+# its peers, written as routes:\s+10\.244\.2\.0\/24 via/)
+    await expectStop(page).toMatch(/status -o table\s+# its peers, written as routes:\s+10\.244\.2\.0\/24 via/)
   })
 })

@@ -300,6 +300,12 @@ describe('the command', () => {
     expect((await run(directory, '-o', 'name')).out).toBe('peer/192.0.2.2\npeer/192.0.2.3\n')
   })
 
+  test('-o table names the commands of the kernel where the daemon holds no table', async () => {
+    const directory = await daemonWith(() => ({ ...HEALTHY, dataplane: 'kernel' }))
+    const refusal = { code: 'usage', remedy: expect.stringContaining('bridge fdb') }
+    await expect(run(directory, '-o', 'table')).rejects.toMatchObject(refusal)
+  })
+
   test('waits until the node is ready, or has so many peers', async () => {
     let asked = 0
     const directory = await daemonWith(() => (++asked < 3 ? { ...HEALTHY, state: 'starting', peers: [] } : HEALTHY))

@@ -19,13 +19,14 @@ const EXCHANGE_NS = 100_000_000n
 export function JourneyView({ source, cluster }: { source: ClusterSource; cluster: ClusterSnapshot }) {
   const { journey: texts, terms, engine } = useTexts()
   const filter = useHash().get('filter') ?? ''
-  const { recent, problem } = useJourneys(source, filter)
+  const { recent, problem, hasEngine } = useJourneys(source, cluster, filter)
   const [paused, setPaused] = useState<RecentJourneys | null>(null)
   const [chosen, setChosen] = useState<Journey | null>(null)
   // A simulation changes only by an action of the user, who then wants to see its result.
   useEffect(() => {
     if (cluster.kind === 'simulation') setChosen(null)
   }, [cluster])
+  if (!hasEngine) return <p>{texts.noEngine}</p>
   const { journeys, omitted } = paused ?? recent
   const names = namesOf(cluster)
   const newest = journeys.at(-1)

@@ -1,19 +1,22 @@
 // The packets that engines have recorded, and the names of their addresses.
 import { useEffect, useState } from 'preact/hooks'
 import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
-import type { ClusterSnapshot } from '../../cluster.ts'
+import { type ClusterSnapshot, tunnelHolderOf } from '../../cluster.ts'
 import { type ClusterSource, NO_JOURNEYS } from '../../source.ts'
 
-export function useJourneys(source: ClusterSource, filter: string) {
+/** Only an engine records packets, so a cluster without one is not asked. */
+export function useJourneys(source: ClusterSource, { hosts }: ClusterSnapshot, filter: string) {
   const [state, setState] = useState({ recent: NO_JOURNEYS, problem: '' })
+  const hasEngine = hosts.some((host) => tunnelHolderOf(host) === 'engine')
   useEffect(() => {
     setState({ recent: NO_JOURNEYS, problem: '' })
+    if (!hasEngine) return
     return source.watchJourneys(filter, {
       onValue: (recent) => setState({ recent, problem: '' }),
       onProblem: (problem) => setState(({ recent }) => ({ recent, problem })),
     })
-  }, [source, filter])
-  return state
+  }, [source, filter, hasEngine])
+  return { ...state, hasEngine }
 }
 
 export function namesOf({ hosts }: ClusterSnapshot): AddressNames {

@@ -10,6 +10,7 @@ import {
   type RecordedStep,
 } from '../../../../dataplane/index.ts'
 import { withPort } from '../../../base/text.ts'
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { hasFailed, type Journey } from '../../../tools/trace/journey/journey.ts'
 import { type AddressNames, type PacketTrace, tunnelTowards } from '../../../tools/trace/packet-trace.ts'
 import { journeyTitle, peerLabel } from '../../../tools/trace/view/journey-text.ts'
@@ -166,13 +167,12 @@ function Wire({ trace: { node, peer, direction }, isLost }: { trace: PacketTrace
   if (peer === null) return null
   const own = tunnelTowards(node, peer.address).underlayAddress
   const other = formatAddress(peer.address)
-  const ends =
-    direction === 'outbound'
-      ? `${own} → ${withPort(other, peer.port || null)}`
-      : `${other} → ${withPort(own, node.port || null)}`
+  const { protocol, title } = ENCAPSULATIONS[node.encapsulation]
+  const [from, to, port] = direction === 'outbound' ? [own, other, peer.port] : [other, own, node.port]
+  const packet = protocol === 'udp' ? `UDP ${from} → ${withPort(to, port)}` : `${title} ${from} → ${to}`
   return (
     <div class="journey-wire" data-failed={isLost}>
-      <span>{terms.labelled(isLost ? journey.lost : journey.onUnderlay, `UDP ${ends}`)}</span>
+      <span>{terms.labelled(isLost ? journey.lost : journey.onUnderlay, packet)}</span>
     </div>
   )
 }

@@ -8,6 +8,7 @@ import { useTexts } from '../language.tsx'
 import { Box, HostFrame, HostParts, Label, type Lighting, Wire } from './host-column.tsx'
 import { bottomOf, centreOf, type Layout, layoutOf, MIN_WIDTH, type Rect } from './layout.ts'
 import { Packet } from './packet.tsx'
+import { endAt } from './stop-card.tsx'
 import { distancesAlong, routerWire, type Stretch, trackOf } from './track.ts'
 
 /** The normal text size, pixels. The picture grows with the text. */
@@ -29,13 +30,14 @@ export function Drawing({ network, way, index, onChoose }: DrawingProps) {
   const layout = useMemo(() => layoutOf(network, stops, width), [network, stops, width])
   const track = useMemo(() => trackOf(layout, stops), [layout, stops])
   const stop = stops[index]
+  const end = way === null ? undefined : endAt(way, index)
   const lighting: Lighting = (box) => {
     const visits = track.flatMap((stretch, at) => (stretch.box === box ? at : []))
     if (stop === undefined || visits.length === 0) return {}
     const next = visits.find((at) => at > index) ?? visits[0]!
     const onClick = onChoose && (() => onChoose(next))
     if (track[index]!.box !== box) return { state: visits[0]! < index ? 'passed' : 'ahead', onClick }
-    return { state: stop.decision.kind === 'drop' ? 'dropped' : 'here', place: stop.place, onClick }
+    return { state: end === undefined || end === 'delivered' ? 'here' : end, place: stop.place, onClick }
   }
   const names = layout.columns.map(({ host }) => host.name).join(', ')
   return (
@@ -51,7 +53,7 @@ export function Drawing({ network, way, index, onChoose }: DrawingProps) {
           <HostParts key={column.host.name} column={column} lighting={lighting} />
         ))}
         <Foot layout={layout} network={network} lighting={lighting} />
-        {stop && <Packet key={`${way!.from} ${way!.to}`} stops={stops} track={track} index={index} />}
+        {stop && <Packet key={`${way!.from} ${way!.to}`} stops={stops} track={track} index={index} end={end} />}
       </svg>
     </div>
   )

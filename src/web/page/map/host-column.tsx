@@ -1,4 +1,5 @@
 // One host in the picture, and the shapes of which the picture is made.
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import type { StopPlace } from '../../../tools/why/way/stop.ts'
 import { useTexts } from '../language.tsx'
 import {
@@ -16,7 +17,7 @@ import type { Point } from './track.ts'
 
 interface Light {
   /** Absent for a part that is not on the packet's way. */
-  readonly state?: 'ahead' | 'here' | 'dropped' | 'passed'
+  readonly state?: 'ahead' | 'here' | 'dropped' | 'out-of-sight' | 'passed'
   /** Of the stop, if the packet is here. */
   readonly place?: StopPlace
   readonly onClick?: (() => void) | undefined
@@ -89,11 +90,10 @@ export function HostFrame({ column: { host, frame, pods, boxes }, layout }: { co
 export function HostParts({ column, lighting }: { column: HostArea; lighting: Lighting }) {
   const { parts } = useTexts().map
   const { bridge, tunnel, nic } = column.devices
-  const { encapsulation, isUserspace } = tunnel?.tunnel ?? {}
-  const hasVtep = encapsulation === 'vxlan'
-  const tunnelKind = isUserspace
-    ? 'TUN'
-    : encapsulation && { vxlan: 'VXLAN', udp: 'UDP', ipip: 'IPIP', wireguard: 'WireGuard' }[encapsulation]
+  const { encapsulation = 'none', isUserspace } = tunnel?.tunnel ?? {}
+  const { title: form, nextHop, engine } = ENCAPSULATIONS[encapsulation]
+  const hasVtep = nextHop === 'vtep-mac'
+  const tunnelKind = isUserspace ? 'TUN' : form
   const contents: Record<Level, readonly [title: string, detail: string, tables: readonly Table[]]> = {
     bridge: [bridge?.name ?? 'cni0', `${parts.bridge} ${shownAddress(bridge)}`, []],
     route: [
@@ -106,7 +106,7 @@ export function HostParts({ column, lighting }: { column: HostArea; lighting: Li
       tunnel ? `${tunnelKind} · MTU ${tunnel.mtuBytes}` : '',
       hasVtep && !isUserspace ? ['fdb'] : [],
     ],
-    engine: [parts.engine, encapsulation === 'wireguard' ? 'WireGuard' : 'flannelette', hasVtep ? ['arp', 'fdb'] : []],
+    engine: [parts.engine, engine === null ? form : 'flannelette', hasVtep ? ['arp', 'fdb'] : []],
     nic: [nic?.name ?? 'eth0', shownAddress(nic), []],
   }
   return (

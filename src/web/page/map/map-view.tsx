@@ -10,7 +10,9 @@ import { journeyKey, PacketList } from '../journey/packet-list.tsx'
 import { namesOf, useJourneys } from '../journey/recent.ts'
 import { useTexts } from '../language.tsx'
 import { QuestionFields, questionOf } from '../question.tsx'
+import { END_SIGNS } from './packet.tsx'
 import { PacketMap } from './packet-map.tsx'
+import { useStopTitle } from './stop-card.tsx'
 
 interface ViewProps {
   readonly source: ClusterSource
@@ -47,7 +49,7 @@ function LiveMap({ source, cluster }: ViewProps) {
   const { map, why } = useTexts()
   const question = questionOf(useHash(), cluster)
   const asked = JSON.stringify(question)
-  const { recent, problem: traceProblem } = useJourneys(source, '')
+  const { recent, problem: traceProblem, hasEngine } = useJourneys(source, cluster, '')
   const [choice, setChoice] = useState<{ journey: Journey; asked: string } | null>(null)
   const [repeats, setRepeats] = useState(0)
   // Another question ends the choice of a recorded packet.
@@ -84,7 +86,10 @@ function LiveMap({ source, cluster }: ViewProps) {
             </button>
           </div>
         </Card>
-        <Card title={map.recorded.title} about={!traceProblem && map.recorded.about}>
+        <Card
+          title={map.recorded.title}
+          about={hasEngine ? !traceProblem && map.recorded.about : map.recorded.noEngine}
+        >
           <Problem text={traceProblem} />
           {recent.journeys.length > 0 && (
             <PacketList
@@ -100,26 +105,35 @@ function LiveMap({ source, cluster }: ViewProps) {
   )
 }
 
-/** A trip with a dropped packet opens where that packet dies. */
+/** A trip opens where a packet is dropped, or where its fate is in doubt. */
 function TripMap({ trip, autoplay }: { trip: Trip; autoplay: boolean }) {
-  const { map } = useTexts()
+  const { map, terms } = useTexts()
+  const titleOf = useStopTitle()
   const [chosen, setChosen] = useState<Way | null>(null)
   const { network, ways } = trip
   const isChosen = chosen !== null && ways.includes(chosen)
-  const way = isChosen ? chosen : (ways.find(({ end }) => end === 'dropped') ?? ways[0]!)
-  const startAt = way.end === 'dropped' ? way.stops.length - 1 : 0
+  const way = isChosen ? chosen : (ways.find(isInTrouble) ?? ways[0]!)
+  const startAt = isInTrouble(way) ? way.stops.length - 1 : 0
+  const outcomeOf = ({ leg, end, stops }: Way) => terms.labelled(map.legs[leg], map.endsAt[end](titleOf(stops.at(-1)!)))
   return (
     <PacketMap network={network} way={way} startAt={startAt} autoplay={autoplay || isChosen}>
       <div class="map-legs">
-        {ways.map((one, index) => (
-          <button key={index} type="button" aria-pressed={one === way} onClick={() => setChosen(one)}>
-            <b class={one.end === 'dropped' ? 'bad' : ''}>
-              {map.legs[one.leg]} {map.ends[one.end]}
+        {ways.map((leg, index) => (
+          <button key={index} type="button" aria-pressed={leg === way} onClick={() => setChosen(leg)}>
+            <b data-end={leg.end}>
+              {map.legs[leg.leg]} <span aria-hidden="true">{END_SIGNS[leg.end]}</span> {map.ends[leg.end]}
             </b>{' '}
-            {one.from} → {one.to}
+            {leg.from} → {leg.to}
           </button>
         ))}
       </div>
+      <p class="visually-hidden map-outcome" aria-live="polite" aria-atomic="true">
+        {ways.map(outcomeOf).join(' ')}
+      </p>
     </PacketMap>
   )
+}
+
+function isInTrouble({ end, stops }: Way): boolean {
+  return end === 'dropped' || stops.at(-1)!.evidence === 'unknown'
 }

@@ -1,6 +1,6 @@
 // The packet on the map: one coloured block for each header. It moves along its track, and then gains or loses blocks.
 import { useLayoutEffect, useRef } from 'preact/hooks'
-import type { Stop, StopHeader } from '../../../tools/why/way/stop.ts'
+import type { Stop, StopHeader, WayEnd } from '../../../tools/why/way/stop.ts'
 import { compareHeaders, hasNewMacs, type ShownHeader, ttlChange } from './header-changes.ts'
 import { isMotionWanted } from './player.tsx'
 import { distancesAlong, type Point, type Stretch } from './track.ts'
@@ -22,10 +22,27 @@ const BLOCKS: Readonly<Record<StopHeader['layer'], readonly [label: string, widt
   data: ['', 0],
 }
 
+/** The three ends differ in sign and word as well as in colour. */
+export const END_SIGNS: Readonly<Record<WayEnd, string>> = { delivered: '✓', dropped: '✗', 'out-of-sight': '?' }
+
+const END_STROKES: Readonly<Record<WayEnd, string>> = {
+  delivered: 'M-4.5 0l3 3.5l6-7',
+  dropped: 'M-4-4l8 8m0-8l-8 8',
+  'out-of-sight': 'M-3-2.5a3 3 0 1 1 4.2 2.7q-1.2.5-1.2 1.6m0 3.6v.1',
+}
+
 const translation = ([x, y]: Point) => `translate(${x}px, ${y}px)`
 const widthOf = (headers: readonly StopHeader[]) => headers.reduce((sum, { layer }) => sum + BLOCKS[layer][1], 0)
 
-export function Packet({ stops, track, index }: { stops: readonly Stop[]; track: readonly Stretch[]; index: number }) {
+interface PacketProps {
+  readonly stops: readonly Stop[]
+  readonly track: readonly Stretch[]
+  readonly index: number
+  /** Set at the last stop. */
+  readonly end: WayEnd | undefined
+}
+
+export function Packet({ stops, track, index, end }: PacketProps) {
   const group = useRef<SVGGElement>(null)
   const shown = useRef(index)
   useLayoutEffect(() => {
@@ -42,7 +59,7 @@ export function Packet({ stops, track, index }: { stops: readonly Stop[]; track:
     const motion = group.current!.animate(frames, { duration: MOVE_MS, easing: 'ease-in-out' })
     return () => motion.cancel()
   }, [index])
-  const { headers, decision } = stops[index]!
+  const { headers } = stops[index]!
   const earlier = stops[index - 1]?.headers
   const { present, removed } = compareHeaders(headers, earlier)
   const block = (shownHeader: ShownHeader, among: readonly StopHeader[], isGone: boolean) => {
@@ -52,10 +69,10 @@ export function Packet({ stops, track, index }: { stops: readonly Stop[]; track:
   return (
     <g ref={group} class="map-packet" style={{ transform: translation(track[index]!.points.at(-1)!) }}>
       {[...removed.map((one) => block(one, earlier!, true)), ...present.map((one) => block(one, headers, false))]}
-      {decision.kind === 'drop' && (
-        <g class="map-cross" transform={`translate(${Math.min(widthOf(headers) / 2 + 11, 78)})`}>
+      {end && (
+        <g class="map-end" data-end={end} transform={`translate(${Math.min(widthOf(headers) / 2 + 11, 78)})`}>
           <circle r="9.5" />
-          <path d="M-4-4l8 8m0-8l-8 8" />
+          <path d={END_STROKES[end]} />
         </g>
       )}
     </g>

@@ -28,11 +28,11 @@ const decisions: Sentences = {
   'route-direct': ({ subnet, via }) =>
     `The route for \`${subnet}\` names the other host, \`${via}\`, as the next hop: it is on the same link, so no tunnel is needed.`,
   'route-underlay': ({ destination, device }) =>
-    `No route of the overlay matches \`${destination}\`, so the packet takes an ordinary route out of \`${device}\`, without a tunnel.`,
+    `The route that the kernel chooses for \`${destination}\` is not one of the overlay: it leads out of \`${device}\`, without a tunnel.`,
   'route-local': ({ destination, subnet, device }) =>
-    `\`${destination}\` is in this host’s own subnet, \`${subnet}\`, so the route leads to \`${device}\`.`,
+    `\`${destination}\` is in \`${subnet}\`, whose route leads to \`${device}\`, the bridge of this host’s pods.`,
   'arp-vtep': ({ address, mac }) =>
-    `The ARP table maps IP to MAC: the next hop \`${address}\` is the VTEP \`${mac}\`, as the other host’s lease says.`,
+    `The ARP table maps IP to MAC: the next hop \`${address}\` is the VTEP \`${mac}\`. The daemon takes such rows from the leases.`,
   'arp-link': ({ address }) =>
     `ARP gives the MAC of the next hop \`${address}\`; the frame goes to that MAC, while the IP addresses stay as they are.`,
   fdb: ({ mac, peer }) =>
@@ -54,7 +54,7 @@ const decisions: Sentences = {
   'engine-wrap': ({ subnet, peer }) =>
     `The lease of \`${subnet}\` belongs to the host \`${peer}\`, so the engine sends the whole packet there, behind outer headers.`,
   'engine-unwrap': ({ peer }) =>
-    `The engine reads the datagram of \`${peer}\`, checks it, and removes the tunnel’s headers.`,
+    `The engine reads the packet of \`${peer}\`, checks it, and removes the tunnel’s headers.`,
   'nic-out': ({ device, nextHop }) => `The frame leaves by \`${device}\`, for the MAC of the next hop \`${nextHop}\`.`,
   'nic-in-tunnel': ({ device }) =>
     `\`${device}\` receives a packet for the host itself, whose port or protocol is that of the tunnel.`,
@@ -65,7 +65,7 @@ const decisions: Sentences = {
   router: ({ address }) =>
     `The router reads only the outermost IP header, with the destination \`${address}\`; it lowers that TTL and writes new MACs.`,
   cloud: ({ subnet, peer }) =>
-    `The cloud’s router has a route that the daemon wrote: \`${subnet}\` is behind \`${peer}\`.`,
+    `The cloud’s router follows the route table that the daemons write: \`${subnet}\` is behind \`${peer}\`.`,
   deliver: ({ destination }) => `The packet has arrived at \`${destination}\`, without any header of a tunnel.`,
 }
 
@@ -144,9 +144,13 @@ export const map = {
   deaths,
   /** `counter` is the name under which an engine counts the drop, or empty. */
   dropped: (cause: string, counter: string) => `Dropped here${counter && ` as \`${counter}\``}: ${cause}.`,
-  outOfSight: 'What follows cannot be seen from here.',
-  observed: 'Observed: recorded by the engine.',
-  derived: 'Derived from the tables, not observed.',
+  unknown: 'Not known beyond here: the packet may go on, or be dropped.',
+  outOfSight: 'Not known beyond here: what follows cannot be seen from here.',
+  evidence: {
+    observed: 'Observed: recorded by the engine.',
+    derived: 'Derived from the state of the hosts, not observed.',
+    unknown: 'Not known: neither observed nor derived.',
+  },
   packet: {
     label: 'The packet at this stop',
     size: (bytes: number) => pluralize(bytes, 'byte'),
@@ -166,7 +170,13 @@ export const map = {
     nearest: 'This stop has no step of the engine; the nearest one is shown.',
   },
   legs: { request: 'Request', reply: 'Reply' },
-  ends: { delivered: '✓ arrives', dropped: '✗ dropped', 'out-of-sight': '→ leaves' },
+  ends: { delivered: 'arrives', dropped: 'dropped', 'out-of-sight': 'not known' },
+  /** For screen readers. `stop` names the last stop. */
+  endsAt: {
+    delivered: (stop: string) => `arrives at ${stop}.`,
+    dropped: (stop: string) => `dropped at ${stop}.`,
+    'out-of-sight': (stop: string) => `not known beyond ${stop}.`,
+  },
   nothingSent: 'Send a packet to a pod to see its way.',
   changedSince: 'The map shows the cluster before your last change. Send a packet to see its effect.',
   chooseEnds: 'Choose where a packet starts and ends.',
@@ -178,6 +188,8 @@ export const map = {
   recorded: {
     title: 'A real packet',
     about: 'Ping a pod on another host. Packets that pass a userspace engine appear here, with their bytes.',
+    noEngine:
+      'No host here forwards with flannelette’s engine, which alone records packets. To see a real one, ping a pod and run the tcpdump command of a stop.',
   },
   backends: {
     switches: {

@@ -1,5 +1,6 @@
 // The texts of the views Journey, Why, Tables, Traffic and Topology.
 import { pluralize } from '../../../base/text.ts'
+import type { DataplaneName } from '../../../model/status/daemon-status.ts'
 import { WHY_WORDS } from '../../../tools/why/wording.ts'
 
 /** What several views and forms say. */
@@ -32,6 +33,8 @@ export const journey = {
   noMatch: (filter: string) => `No packet matches “${filter}” yet`,
   sendOne:
     'Send one from a pod to a pod on another host. Each step that a userspace dataplane takes with it appears here.',
+  noEngine:
+    'Only flannelette’s engine in userspace records packets, and no host here forwards with it. The map shows the way of an imagined packet, and the commands that capture a real one.',
   recent: 'Recent packets, the newest first',
   steps: 'Steps',
   thisStep: 'This step',
@@ -134,6 +137,7 @@ export const tables = {
   nextHop: 'Next hop',
   device: 'Device',
   empty: 'The table is empty.',
+  direct: 'The next hop is the other host itself, so the packet takes no tunnel.',
   noRow: (key: string) => `No row for ${key}.`,
   changes: 'Changes',
   changesOn: (host: string) => `Changes on ${host}, the latest first`,
@@ -171,13 +175,13 @@ export const traffic = {
   sent: 'sent',
   received: 'received',
   dropsTitle: 'Drops since the start',
-  dropsAbout: 'Counted by the VTEPs. Losses in the underlay or in a firewall are not listed.',
+  dropsAbout: 'Counted at the ends of the tunnel. Losses in the underlay or in a firewall are not listed.',
   dropsByReason: 'Drops by reason',
   reason: 'Reason',
   packets: 'Packets',
   meaning: 'Meaning',
   noDrops: 'No packet was dropped.',
-  kernelDrop: 'dropped by a kernel VTEP, which reports no reason',
+  kernelDrop: 'dropped by the kernel’s tunnel device, which reports no reason',
   chartTitle: (title: string, unit: string) => `${title}, in ${unit}`,
   chart: (title: string) => `Chart: ${title}`,
   asTable: (title: string) => `${title} as a table`,
@@ -187,8 +191,8 @@ export const traffic = {
 }
 
 export const topology = {
-  about:
-    'A host’s tunnel endpoint (VTEP) wraps the packets of its pods and sends them to the public address of another host.',
+  about: 'A host’s tunnel endpoint wraps the packets of its pods and sends them to the public address of another host.',
+  aboutRoutes: 'The daemons make no tunnel here. Routes lead the packets of pods to the other hosts.',
   aboutSettings:
     'The VNI names the overlay. The MTU is its largest packet. The source check compares a sender with its lease.',
   underlay: 'Underlay',
@@ -198,8 +202,15 @@ export const topology = {
   podSubnet: 'pod subnet',
   noLease: 'no lease',
   publicAddress: 'public address',
-  cloudRoutes: 'routes of the cloud',
-  dataplanes: { userspace: 'userspace', kernel: 'kernel' },
+  dataplanes: {
+    userspace: 'tunnel in userspace',
+    kernel: 'tunnel in the kernel',
+    wireguard: 'WireGuard',
+    routes: 'routes of the host',
+    cloud: 'routes of the cloud',
+    commands: 'commands of the extension',
+    none: 'no dataplane',
+  } satisfies Record<DataplaneName, string>,
   tablesOf: (host: string) => `Tables of ${host}`,
   onlyLease: 'Only the lease of this host is known here.',
   settings: { port: 'port', 'source check': 'source check', 'IP protocol': 'IP protocol', mode: 'mode' },

@@ -67,11 +67,11 @@ export const map: Translation<typeof english> = {
     'route-direct': ({ subnet, via }) =>
       `\`${subnet}\` 的路由把对端宿主机 \`${via}\` 作为下一跳：两者二层互通，不需要隧道。`,
     'route-underlay': ({ destination, device }) =>
-      `Overlay 网络的路由都不匹配 \`${destination}\`，数据包按普通路由从 \`${device}\` 发出，不经过隧道。`,
+      `内核为 \`${destination}\` 选中的路由不属于 Overlay 网络，数据包从 \`${device}\` 发出，不经过隧道。`,
     'route-local': ({ destination, subnet, device }) =>
-      `\`${destination}\` 属于本机的子网 \`${subnet}\`，所以路由指向 \`${device}\`。`,
+      `\`${destination}\` 属于 \`${subnet}\`，其路由指向 \`${device}\`，即本机 Pod 的网桥。`,
     'arp-vtep': ({ address, mac }) =>
-      `ARP 表把 IP 映射到 MAC：下一跳 \`${address}\` 就是 VTEP \`${mac}\`，这条信息来自对端宿主机的租约。`,
+      `ARP 表把 IP 映射到 MAC：下一跳 \`${address}\` 就是 VTEP \`${mac}\`。守护进程根据租约生成这类表项。`,
     'arp-link': ({ address }) => `通过 ARP 查到下一跳 \`${address}\` 的 MAC 地址；帧发往这个 MAC，IP 地址保持不变。`,
     fdb: ({ mac, peer }) =>
       `FDB 表把 MAC 映射到宿主机：VTEP \`${mac}\` 在 \`${peer}\` 上，于是帧被封装进 VXLAN、UDP 和 IP 头部，发往该地址。`,
@@ -88,14 +88,14 @@ export const map: Translation<typeof english> = {
       `转发引擎查找包含 \`${destination}\` 的租约，找到 \`${subnet}\`；下一个隧道端点（VTEP）就在持有它的宿主机上。`,
     'engine-wrap': ({ subnet, peer }) =>
       `\`${subnet}\` 的租约属于宿主机 \`${peer}\`，所以转发引擎给整个数据包加上外层头部，发往那里。`,
-    'engine-unwrap': ({ peer }) => `转发引擎读取 \`${peer}\` 发来的数据报，检查后去掉隧道头部（解封装）。`,
+    'engine-unwrap': ({ peer }) => `转发引擎读取 \`${peer}\` 发来的数据包，检查后去掉隧道头部（解封装）。`,
     'nic-out': ({ device, nextHop }) => `帧从 \`${device}\` 发出，目的 MAC 是下一跳 \`${nextHop}\` 的。`,
     'nic-in-tunnel': ({ device }) => `\`${device}\` 收到发给宿主机自己的数据包，其端口或协议正是隧道所用的。`,
     'nic-in-plain': ({ device }) => `帧的目的 MAC 是本机的，所以 \`${device}\` 收下它；没有隧道头部需要去掉。`,
     underlay: ({ nextHop }) => `底层网络是宿主机之间的真实网络，它只看最外层的 MAC 地址，把帧送到 \`${nextHop}\`。`,
     router: ({ address }) =>
       `路由器只读最外层的 IP 头部，目的地址是 \`${address}\`；它把这一层的 TTL 减一，并改写 MAC 地址。`,
-    cloud: ({ subnet, peer }) => `云路由器里有一条守护进程写入的路由：发往 \`${subnet}\` 的数据包交给 \`${peer}\`。`,
+    cloud: ({ subnet, peer }) => `云路由器按守护进程维护的路由表转发：发往 \`${subnet}\` 的数据包交给 \`${peer}\`。`,
     deliver: ({ destination }) => `数据包到达 \`${destination}\`，不带任何隧道头部。`,
   },
   deaths: {
@@ -119,9 +119,13 @@ export const map: Translation<typeof english> = {
     other: '数据包没能继续前进',
   },
   dropped: (cause, counter) => `在这里被丢弃${counter && `（\`${counter}\`）`}：${cause}。`,
-  outOfSight: '之后的路径从这里看不到。',
-  observed: '实际观测：转发引擎在这里记录了数据包。',
-  derived: '根据各表推导，并非实际观测。',
+  unknown: '此后的情况未知：数据包可能继续前进，也可能被丢弃。',
+  outOfSight: '此后的情况未知：之后的路径从这里看不到。',
+  evidence: {
+    observed: '实际观测：转发引擎在这里记录了数据包。',
+    derived: '根据宿主机的状态推导，并非实际观测。',
+    unknown: '未知：既没有观测到，也无法推导。',
+  },
   packet: {
     label: '此处的数据包',
     size: (bytes) => `${bytes} 字节`,
@@ -141,7 +145,12 @@ export const map: Translation<typeof english> = {
     nearest: '这一站没有转发引擎的步骤，下面显示最近的一步。',
   },
   legs: { request: '请求', reply: '应答' },
-  ends: { delivered: '✓ 到达', dropped: '✗ 被丢弃', 'out-of-sight': '→ 已发出' },
+  ends: { delivered: '到达', dropped: '被丢弃', 'out-of-sight': '去向未知' },
+  endsAt: {
+    delivered: (stop) => `到达 ${stop}。`,
+    dropped: (stop) => `在 ${stop} 被丢弃。`,
+    'out-of-sight': (stop) => `${stop} 之后的情况未知。`,
+  },
   nothingSent: '向某个 Pod 发送数据包，就能看到它的路径。',
   changedSince: '图中是你上次修改之前的集群。再发送一个数据包，就能看到修改的效果。',
   chooseEnds: '请选择数据包的起点和终点。',
@@ -153,6 +162,8 @@ export const map: Translation<typeof english> = {
   recorded: {
     title: '真实的数据包',
     about: 'ping 另一台宿主机上的 Pod。经过用户态转发引擎的数据包会出现在这里，可以查看其字节内容。',
+    noEngine:
+      '只有 flannelette 的转发引擎才记录数据包，而这里没有宿主机用它转发。要看真实的数据包，请 ping 一个 Pod，并运行某一站给出的 tcpdump 命令。',
   },
   backends: {
     switches: { hasRouter: '宿主机之间有路由器', directRouting: 'DirectRouting', isUserspace: '用户态 vxlan' },

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { ipOf, recordedHeaders } from '../../../../src/tools/why/way/headers.ts'
-import { commandAt } from '../../../../src/web/page/map/commands.ts'
+import { terminalAt } from '../../../../src/web/page/map/terminal.ts'
 import { withFewerRows } from '../../../../src/web/server/host-network.ts'
 import { drawsOf } from '../../../../src/web/simulation/random.ts'
 import { tripIn } from '../../../../src/web/simulation/sample-trip.ts'
@@ -76,7 +76,7 @@ describe('a healthy ping', () => {
     const tables = network.hosts[0]!
     const deciding = ways[0]!.stops.filter(({ host, pod, match }) => host === 'host1' && pod === null && match !== null)
     const mac = network.hosts[1]!.devices.find(({ role }) => role === 'tunnel')!.mac
-    expect(deciding.map((stop) => ({ ...stop, command: commandAt(stop) }))).toMatchObject([
+    expect(deciding.map((stop) => ({ ...stop, command: terminalAt(network, stop)?.command }))).toMatchObject([
       { command: 'ip route', match: { row: { subnet: '10.244.2.0/24', via: '10.244.2.0' } } },
       { command: 'ip neigh show dev flannel.1', match: { row: { address: '10.244.2.0', mac } } },
       { command: 'bridge fdb show dev flannel.1', match: { row: { mac, destination: '192.168.56.2' } } },

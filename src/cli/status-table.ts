@@ -1,0 +1,18 @@
+// `flannelette status -o table`: the rows that `ip` and `bridge` cannot list, in the form in which they would.
+import { usageError } from '../base/errors.ts'
+import { apiSocketOf } from '../model/instances/daemon-arguments.ts'
+import type { StatusLocation } from '../model/instances/status-source.ts'
+import type { DaemonStatus } from '../model/status/daemon-status.ts'
+import { rowText } from '../web/row-text.ts'
+import { readDaemonRows } from '../web/server/daemon-rows.ts'
+
+/** @throws FlanneletteError `usage` for a node without such a table, `daemon-unreachable`, `not-permitted` */
+export async function daemonTableText(status: DaemonStatus, location: StatusLocation): Promise<string> {
+  if (status.dataplane !== 'userspace' && status.wireguard === undefined) {
+    const remedy = 'list the entries of the kernel with ip route, ip neigh and bridge fdb'
+    throw usageError(`the daemon holds no forwarding table (dataplane ${status.dataplane})`, remedy)
+  }
+  const apiSocket = location.apiSocket ?? apiSocketOf(status.pid, location.stateDirectory)
+  const { routes, neighbours, fdb } = await readDaemonRows(status, apiSocket)
+  return [...routes, ...neighbours, ...fdb].map((row) => `${rowText(row)}\n`).join('')
+}

@@ -1,5 +1,6 @@
 // Two engines on the memory driver (whose copies are in the figures): how fast each direction is for one kind of
 // packet, what is left to the garbage collector, and whether every packet is accounted for.
+
 import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
 import { SLOT_BYTES } from '../../dataplane/driver/receive-slots.ts'
@@ -14,6 +15,7 @@ import { MemoryUnderlay } from '../../dataplane/io/memory/memory-socket.ts'
 import { PacketMemory } from '../../dataplane/memory/packet-memory.ts'
 import { DEFAULT_ENGINE_SETTINGS } from '../../dataplane/settings.ts'
 import { prefixAround } from '../../dataplane/wire/prefix.ts'
+import { ENCAPSULATIONS } from '../../src/config/encapsulations.ts'
 import { fromTun, IPV6, ip, ip6, superFromTun, tcpPacket, udpPacket } from '../../test/support/engine/packets.ts'
 
 export interface Scenario {
@@ -154,7 +156,7 @@ export function buildNode(
   socket: UnderlaySocket,
   encapsulation: 'vxlan' | 'udp' = 'vxlan',
 ) {
-  const isVxlan = encapsulation === 'vxlan'
+  const isVxlan = ENCAPSULATIONS[encapsulation].headers.includes('vxlan')
   const device = new MemoryDevice(memory)
   const counters = new Counters()
   const engine = new Engine({

@@ -11,7 +11,12 @@ interface TunnelSettings {
   readonly mac: number
 }
 
+const MAKERS: Readonly<Record<TunnelName, (settings: TunnelSettings) => Encapsulation>> = {
+  vxlan: (settings) => new VxlanEncapsulation(settings),
+  udp: () => new UdpEncapsulation(),
+  ipip: () => new IpipEncapsulation(),
+}
+
 export function encapsulationOf(settings: TunnelSettings): Encapsulation {
-  if (settings.encapsulation === 'vxlan') return new VxlanEncapsulation(settings)
-  return settings.encapsulation === 'udp' ? new UdpEncapsulation() : new IpipEncapsulation()
+  return MAKERS[settings.encapsulation](settings)
 }

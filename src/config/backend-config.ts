@@ -1,26 +1,16 @@
 // The `Backend` object of the network config after decoding. decode-backend.ts reads it.
 
 import type { IpFamily } from '../base/ip-family.ts'
-import type { BackendType } from './backend-rows.ts'
+import type { BackendType, CloudType } from './backend-rows.ts'
 import type { Encapsulation } from './encapsulations.ts'
 import type { ConfigNotice } from './network-config.ts'
 
 /** Address families of the underlay that carry tunnels. `dual`: one tunnel and one device per family. */
 export type UnderlayFamilies = 'ipv4' | 'ipv6' | 'dual'
 
-/** A backend without a tunnel. */
-export type PlainBackend =
-  /** Routes connect the nodes. */
-  | { readonly type: 'host-gw' }
-  /** The node acquires a lease and does nothing else. */
-  | { readonly type: 'alloc' }
-  /** Commands of the operator connect the nodes. */
-  | { readonly type: 'extension'; readonly commands: ExtensionCommands }
-  | CloudBackend
-
 /** Routes of the cloud's network connect the nodes. */
 export interface CloudBackend {
-  readonly type: 'aws-vpc' | 'gce'
+  readonly type: CloudType
   /** `RouteTableID`: the tables that get the node's route; `null` if the daemon finds them. */
   readonly routeTables: readonly string[] | null
 }
@@ -82,8 +72,10 @@ export interface BackendConfig {
   readonly mtuBytes: number | null
   /** `DirectRouting`: peers on the same link are reached by routes, without the tunnel. Default: no. */
   readonly directRouting?: boolean
-  /** Set for a backend without a tunnel. */
-  readonly plain?: PlainBackend
+  /** Set for the backend of a cloud. */
+  readonly cloud?: CloudBackend
+  /** Set for the backend `extension`. */
+  readonly commands?: ExtensionCommands
   /** `GBP`: packet marks cross the tunnel. Default: no. */
   readonly groupPolicy?: boolean
   /** `Learning`: the kernel's device learns MACs. Default: no. */

@@ -79,7 +79,7 @@ const NO_TUNNEL: Omit<BackendProperties, 'carrier' | 'isNamedInLeases'> = {
   hasDirectRouting: false,
 }
 
-const CLOUD: BackendProperties = { ...NO_TUNNEL, carrier: 'cloud', isNamedInLeases: false, families: ['ipv4'] }
+const CLOUD = { ...NO_TUNNEL, carrier: 'cloud', isNamedInLeases: false, families: ['ipv4'] } as const
 
 /** By `Backend.Type`, in the order in which messages list them. */
 const PROPERTIES = {
@@ -96,6 +96,11 @@ const PROPERTIES = {
 
 /** A backend that this version runs. */
 export type BackendType = keyof typeof PROPERTIES
+
+/** A backend whose packets follow the routes of a cloud. */
+export type CloudType = {
+  [Type in BackendType]: (typeof PROPERTIES)[Type] extends typeof CLOUD ? Type : never
+}[BackendType]
 
 export const BACKEND_TYPES = Object.keys(PROPERTIES) as readonly BackendType[]
 

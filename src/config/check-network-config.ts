@@ -7,6 +7,7 @@ import { repairJson } from '../base/json-repair.ts'
 import { nearest, sanitize } from '../base/text.ts'
 import { decodeText, encodingOf } from '../base/text-input.ts'
 import type { BackendConfig, WireguardConfig } from './backend-config.ts'
+import { BACKENDS } from './backend-rows.ts'
 import { VXLAN_KEYS } from './backends/vxlan.ts'
 import { asConfigError, ConfigError } from './config-error.ts'
 import { BACKEND_DECODERS, decodeBackend } from './decode-backend.ts'
@@ -263,7 +264,9 @@ function membersOf(node: JsonNode): readonly JsonMember[] {
 
 function derivedOf({ config, backend }: Decoded): Record<string, string> {
   const { ipv4, ipv6 } = config
-  const { wireguard, plain, ipv6DeviceName, ipv6Port } = backend
+  const { wireguard, cloud, ipv6DeviceName, ipv6Port } = backend
+  const { nextHop, protocol } = BACKENDS[backend.type]
+  const hasTableKey = 'RouteTableID' in BACKEND_DECODERS[backend.type].keys
   const overIpv6 = backend.underlay === 'ipv6'
   const ownPort = ipv6Port === undefined ? '' : `, UDP ${ipv6Port}`
   return {
@@ -272,14 +275,14 @@ function derivedOf({ config, backend }: Decoded): Record<string, string> {
     capacity: capacityOf(config),
     rules: config.enableNftables ? 'nftables' : 'iptables',
     backend: config.backendType,
-    ...(backend.encapsulation === 'vxlan' ? { VNI: String(backend.vni) } : {}),
-    ...(backend.encapsulation === 'ipip' ? { protocol: 'IP 4' } : {}),
-    ...(backend.port === 0 ? {} : { port: `UDP ${backend.port}` }),
+    ...(nextHop === 'vtep-mac' ? { VNI: String(backend.vni) } : {}),
+    ...(protocol === 'ipip' ? { protocol: 'IP 4' } : {}),
+    ...(protocol === 'udp' ? { port: `UDP ${backend.port}` } : {}),
     device: backend.deviceName === '' ? 'none' : backend.deviceName,
     MTU: mtuOf(backend, overIpv6),
     ...(ipv6DeviceName === null ? {} : { IPv6: `${ipv6DeviceName}${ownPort}, MTU ${mtuOf(backend, true)}` }),
     ...(wireguard === undefined ? {} : derivedWireguard(wireguard)),
-    ...(plain?.type === 'aws-vpc' ? { RouteTableID: plain.routeTables?.join(', ') ?? 'found by each node' } : {}),
+    ...(hasTableKey ? { RouteTableID: cloud?.routeTables?.join(', ') ?? 'found by each node' } : {}),
     ...(backend.directRouting ? { DirectRouting: 'no tunnel to peers on the same link' } : {}),
   }
 }

@@ -6,10 +6,10 @@ import { BACKENDS, type BackendRow, type BackendType } from './backend-rows.ts'
 import { AWS_VPC_KEYS, awsVpcBackend, gceBackend } from './backends/cloud.ts'
 import { EXTENSION_KEYS, extensionBackend } from './backends/extension.ts'
 import { IPIP_KEYS, ipipBackend } from './backends/ipip.ts'
-import { withoutTunnel } from './backends/settings.ts'
+import { allocBackend, withoutTunnel } from './backends/settings.ts'
 import { UDP_KEYS, udpBackend } from './backends/udp.ts'
 import { VXLAN_KEYS, vxlanBackend } from './backends/vxlan.ts'
-import { WIREGUARD_KEYS, wireguardBackend } from './backends/wireguard.ts'
+import { DEFAULT_KEEPALIVE_SECONDS, WIREGUARD_KEYS, wireguardBackend } from './backends/wireguard.ts'
 import { asConfigError } from './config-error.ts'
 import type { FieldKinds, JsonFields } from './json-fields.ts'
 import type { NetworkConfig } from './network-config.ts'
@@ -19,17 +19,26 @@ interface BackendDecoder {
   /** The keys of `Backend` that this type reads. */
   readonly keys: FieldKinds
   readonly decode: (config: NetworkConfig, fields: JsonFields, row: BackendRow) => BackendSettings
+  /** The keys with which it carries the IPv6 of pods between IPv4 addresses of hosts; absent if it cannot. */
+  readonly keysOverIpv4?: Readonly<Record<string, unknown>>
+  /** The keys that `init` and `network set` write unless the operator has chosen them. Default: none. */
+  readonly recommendedKeys?: Readonly<Record<string, unknown>>
 }
 
 const NO_KEYS = { Type: 'string' } as const
 
 export const BACKEND_DECODERS: Readonly<Record<BackendType, BackendDecoder>> = {
-  vxlan: { keys: VXLAN_KEYS, decode: vxlanBackend },
+  vxlan: { keys: VXLAN_KEYS, decode: vxlanBackend, keysOverIpv4: { IPv6OverIPv4: true } },
   udp: { keys: UDP_KEYS, decode: udpBackend },
   ipip: { keys: IPIP_KEYS, decode: ipipBackend },
-  wireguard: { keys: WIREGUARD_KEYS, decode: wireguardBackend },
-  'host-gw': { keys: NO_KEYS, decode: (config) => withoutTunnel(config, { type: 'host-gw' }) },
-  alloc: { keys: NO_KEYS, decode: (config) => withoutTunnel(config, { type: 'alloc' }) },
+  wireguard: {
+    keys: WIREGUARD_KEYS,
+    decode: wireguardBackend,
+    keysOverIpv4: { Mode: 'ipv4' },
+    recommendedKeys: { PersistentKeepaliveInterval: DEFAULT_KEEPALIVE_SECONDS },
+  },
+  'host-gw': { keys: NO_KEYS, decode: withoutTunnel },
+  alloc: { keys: NO_KEYS, decode: allocBackend },
   extension: { keys: EXTENSION_KEYS, decode: extensionBackend },
   'aws-vpc': { keys: AWS_VPC_KEYS, decode: awsVpcBackend },
   gce: { keys: NO_KEYS, decode: gceBackend },

@@ -6,16 +6,25 @@ import {
   IPV6_OVERHEAD_BYTES,
   LEAST_IPV4_MTU_BYTES,
   LEAST_IPV6_MTU_BYTES,
+  type TunnelName,
 } from '../../dataplane/index.ts'
+import type { IpFamily } from '../base/ip-family.ts'
 import type { Encapsulation } from './encapsulations.ts'
+import { ENCAPSULATIONS } from './encapsulations.ts'
 
 /** Outer IPv6 40, UDP 8, WireGuard's header 16 and tag 16. flannel subtracts as much over IPv4. */
-export const WIREGUARD_OVERHEAD_BYTES = 80
+const WIREGUARD_OVERHEAD_BYTES = 80
+
+const OVERHEAD_BYTES: Readonly<Record<IpFamily, Readonly<Record<Encapsulation, number>>>> = {
+  ipv4: { ...IPV4_OVERHEAD_BYTES, wireguard: WIREGUARD_OVERHEAD_BYTES, none: 0 },
+  ipv6: { ...IPV6_OVERHEAD_BYTES, wireguard: WIREGUARD_OVERHEAD_BYTES, none: 0 },
+}
 
 /** @throws Error for an encapsulation that the engine does not have, which no caller may pass */
-export function tunnelOf(encapsulation: Encapsulation): Exclude<Encapsulation, 'wireguard' | 'none'> {
-  if (encapsulation === 'none' || encapsulation === 'wireguard') throw new Error('the engine has no such tunnel')
-  return encapsulation
+export function tunnelOf(encapsulation: Encapsulation): TunnelName {
+  const { engine } = ENCAPSULATIONS[encapsulation]
+  if (engine === null) throw new Error('the engine has no such tunnel')
+  return engine
 }
 
 export interface MtuChoice {
@@ -34,9 +43,7 @@ export function smallestOverlayBytes(hasIpv6: boolean): number {
 
 /** Overhead of a tunnel in bytes: larger between IPv6 addresses of hosts. */
 export function overheadBytes(encapsulation: Encapsulation, overIpv6: boolean): number {
-  if (encapsulation === 'none') return 0
-  if (encapsulation === 'wireguard') return WIREGUARD_OVERHEAD_BYTES
-  return (overIpv6 ? IPV6_OVERHEAD_BYTES : IPV4_OVERHEAD_BYTES)[encapsulation]
+  return OVERHEAD_BYTES[overIpv6 ? 'ipv6' : 'ipv4'][encapsulation]
 }
 
 /** Returns the overlay MTU. `configured` is the config's underlay MTU in bytes, `null` to use that of the interface. */

@@ -39,8 +39,8 @@ export async function readStartFacts(request: StartRequest, daemon: number | nul
     const config = parseNetworkConfig(rawConfig)
     if (config.enableNftables) appendsForwardRules = false
     const families = IP_FAMILIES.filter((family) => config[family] !== null)
-    const { encapsulation, port, ipv6Port } = decodeBackend(config)
-    network = { encapsulation, port, families, ...(ipv6Port === undefined ? {} : { ipv6Port }) }
+    const { type, port, ipv6Port } = decodeBackend(config)
+    network = { type, port, families, ...(ipv6Port === undefined ? {} : { ipv6Port }) }
     underlay = await checkOnHost(rawConfig, options, openStore)
   } catch (error) {
     if (!(error instanceof FlanneletteError)) throw error

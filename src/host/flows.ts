@@ -4,6 +4,7 @@
 import { formatAddress, formatPrefix, type Prefix, parseIpv6, prefixBehind } from '../../dataplane/index.ts'
 import type { IpFamily } from '../base/ip-family.ts'
 import { shellCommand } from '../base/shell-command.ts'
+import { ENCAPSULATIONS, type Encapsulation } from '../config/encapsulations.ts'
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
 import { routingMark } from './firewall/verdict/verdict.ts'
 import { type DescribedPacket, describePacket, type NeededPacket } from './packet.ts'
@@ -59,30 +60,32 @@ export interface TunnelEnds {
   readonly local: string | undefined
   /** The peer's address. */
   readonly peer: string | undefined
-  /** 0 for IP in IP, whose kernel device is bound to no interface. */
+  readonly encapsulation: Encapsulation
   readonly port: number
   readonly underlayInterface: string | undefined
   /** True for the kernel's VTEP, which looks for routes on the underlay interface only, unless `usesAnyUplink`. */
   readonly isBound: boolean
   /** True if a loopback device holds the underlay address. Default: false. */
   readonly usesAnyUplink?: boolean
-  /** True if both ends send from `port`, as WireGuard does. Default: false. */
-  readonly sendsFromPort?: boolean
 }
 
 /** Returns the datagrams from and to a peer. */
 export function tunnelFlows(ends: TunnelEnds): Flow[] {
   const { family, local, peer, port, underlayInterface: device, usesAnyUplink = false } = ends
-  const boundDevice = ends.isBound && port !== 0 && !usesAnyUplink ? device : undefined
+  const tunnel = ENCAPSULATIONS[ends.encapsulation]
+  const hasPorts = tunnel.protocol === 'udp'
+  // The kernel's device for IP in IP is bound to no interface.
+  const boundDevice = ends.isBound && hasPorts && !usesAnyUplink ? device : undefined
   const hop = (name?: string) =>
     peer === undefined || name === undefined ? undefined : { device: name, gateway: null }
-  const sourcePorts: readonly number[] = ends.sendsFromPort || port === 0 ? [port] : LOCAL_PORTS
+  // Both ends of WireGuard send from the port on which they listen.
+  const sourcePorts: readonly number[] = tunnel.nextHop === 'key' || !hasPorts ? [port] : LOCAL_PORTS
   return sourcePorts.flatMap((sourcePort): Flow[] => {
     const outer = {
       family,
       state: 'new',
-      ...tunnelTransport(port).packet,
-      ...(port === 0 ? {} : { sourcePort }),
+      ...tunnelTransport(tunnel, port).packet,
+      ...(hasPorts ? { sourcePort } : {}),
     } as const
     const from = {
       ...outer,

@@ -1,5 +1,5 @@
 // How filters and operators recognise the packets of a tunnel on the underlay: by a UDP port, or as IP in IP, which has no
-// ports and is written as port 0.
+// ports.
 import { ipv4 } from '../../dataplane/index.ts'
 import type { DescribedPacket } from './packet.ts'
 
@@ -27,8 +27,17 @@ const IPIP: TunnelTransport = {
   packet: { protocol: 'ipip' },
 }
 
-export function tunnelTransport(port: number): TunnelTransport {
-  if (port === 0) return IPIP
+/** The row of a backend, or a packet of its tunnel. */
+export interface OuterProtocol {
+  readonly protocol: DescribedPacket['protocol'] | null
+}
+
+/** @param port is ignored for a protocol without ports */
+export function tunnelTransport(
+  outer: OuterProtocol | number,
+  port = typeof outer === 'number' ? outer : 0,
+): TunnelTransport {
+  if (typeof outer === 'number' ? outer === 0 : outer.protocol === 'ipip') return IPIP
   return {
     name: `UDP port ${port}`,
     shortName: `UDP ${port}`,

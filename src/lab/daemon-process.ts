@@ -38,8 +38,8 @@ export function suggestSubnet(plan: LabPlan, host: HostPlan): void {
 
 function daemonCommand(options: LabOptions, host: Pick<LabHost, 'name' | 'dataplane'>): string[] {
   const files = hostFiles(options.name, host.name)
-  const { hasVtep, cloud, hostFlags } = LAB_BACKEND_ROWS[options.backend]
-  const hasKernelVtep = host.dataplane !== 'userspace' && hasVtep
+  const { nextHop, cloud, hostFlags } = LAB_BACKEND_ROWS[options.backend]
+  const hasKernelVtep = host.dataplane !== 'userspace' && nextHop === 'vtep-mac'
   return [
     process.execPath,
     options.daemonProgram ?? mainProgram(),

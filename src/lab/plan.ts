@@ -13,8 +13,9 @@ import {
 } from '../../dataplane/index.ts'
 import { checkCount } from '../base/check-count.ts'
 import { usageError } from '../base/errors.ts'
+import type { CloudType } from '../config/backend-rows.ts'
 import type { DataplaneKind } from '../config/options.ts'
-import { backendsWith, LAB_BACKEND_ROWS, type LabBackend, type LabBackendRow, type VpcProvider } from './backends.ts'
+import { LAB_BACKEND_ROWS, LAB_BACKENDS, type LabBackend, type LabBackendRow } from './backends.ts'
 
 /** Behaviour of the links between hosts; network.ts translates it to device features. */
 export const UNDERLAY_KINDS = ['veth', 'uso', 'wire'] as const
@@ -113,7 +114,7 @@ export interface LabPlan {
   /** `null` with `direct`. */
   readonly switchNamespace: string | null
   /** The cloud whose router the switch is; `null` without one. */
-  readonly cloud: VpcProvider | null
+  readonly cloud: CloudType | null
   readonly hosts: readonly HostPlan[]
   readonly pods: readonly PodPlan[]
 }
@@ -226,16 +227,17 @@ function checkOptions(options: LabOptions): void {
 function checkBackend(options: LabOptions): void {
   const { backend, family } = options
   const needs: [isGiven: boolean, option: string, has: (row: LabBackendRow) => boolean][] = [
-    [options.kernel.length > 0, '--kernel', (row) => row.hasKernelDataplane],
-    [family !== 'ipv4', `--family ${family}`, (row) => row.hasIpv6],
-    [options.ipv6, '--ipv6', (row) => row.hasVtep],
+    [options.kernel.length > 0, '--kernel', (row) => row.forwarders.includes('kernel')],
+    [family !== 'ipv4', `--family ${family}`, (row) => row.families.includes('ipv6')],
+    [options.ipv6, '--ipv6', (row) => row.nextHop === 'vtep-mac'],
     [options.directRouting, '--direct-routing', (row) => row.hasDirectRouting],
-    [options.routed.length > 0, '--routed', (row) => row.crossesRouters],
+    [options.routed.length > 0, '--routed', (row) => row.carrier !== 'routes'],
     [options.direct, '--direct', (row) => row.cloud === null],
   ]
   for (const [isGiven, option, has] of needs) {
     if (!isGiven || has(LAB_BACKEND_ROWS[backend])) continue
-    const remedy = `leave one out; ${option} works with ${backendsWith(has)}`
+    const others = LAB_BACKENDS.filter((other) => has(LAB_BACKEND_ROWS[other]))
+    const remedy = `leave one out; ${option} works with ${others.join(', ')}`
     throw usageError(`${option} cannot be combined with --backend ${backend}`, remedy)
   }
 }

@@ -1,14 +1,13 @@
 // Names the setting of the system that forbids a lab without root, and how an administrator changes it.
+
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { MAX_SOCKET_PATH_BYTES } from '../base/local-socket.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { pluralize } from '../base/text.ts'
-import { WIREGUARD_DEVICES } from '../config/backends/wireguard.ts'
-import { programSocket } from '../config/wireguard-options.ts'
 import { firstLine } from '../host/command.ts'
 import { userDirectory } from '../host/user-namespace.ts'
-import { API_SOCKET } from '../model/state/file-names.ts'
+import { LAB_BACKEND_ROWS } from './backends.ts'
 import { hostFiles } from './lab-state.ts'
 import type { LabOptions, LabPlan } from './plan.ts'
 
@@ -79,8 +78,7 @@ export function requireTun(path = TUN): void {
 
 /** @throws FlanneletteError `usage` if TMPDIR makes the path of a socket of the lab's daemons too long */
 export function requireShortPaths({ name, hosts }: LabPlan, backend: LabOptions['backend']): void {
-  const file = backend === 'wireguard' ? programSocket('wireguard', WIREGUARD_DEVICES.ipv6) : `state/${API_SOCKET}`
-  const socket = `${hostFiles(name, hosts.at(-1)!.name).directory}/${file}`
+  const socket = `${hostFiles(name, hosts.at(-1)!.name).directory}/${LAB_BACKEND_ROWS[backend].longestSocket}`
   const excess = Buffer.byteLength(socket) - MAX_SOCKET_PATH_BYTES
   if (excess <= 0) return
   const remedy = 'set TMPDIR to a shorter directory, for all commands of the lab'

@@ -93,13 +93,13 @@ async function findCause(peer: PeerStatus, view: NodeView, tools: ProofTools): P
   }
   if (failed === undefined) return null
   const isExplained = failed.name !== 'vtep' || failed.obstacle !== undefined || failed.next?.startsWith('on this host')
-  if (isExplained || local.isWireguard) return withRemedy(failed.text, failed.next)
+  if (isExplained || local.backend.nextHop === 'key') return withRemedy(failed.text, failed.next)
   return silenceCause(peer, view, tools)
 }
 
 /** The peer's host is up and no rule of this host is in the way. NAT and a firewall look the same from here. */
 async function silenceCause({ publicIp }: PeerStatus, { status }: NodeView, tools: ProofTools): Promise<string> {
-  const transport = tunnelTransport(tools.local.port).name
+  const transport = tunnelTransport(tools.local.backend, tools.local.port).name
   const firewall = `a firewall on that host or on the way drops ${transport}; run there: flannelette doctor`
   const gateway = await tools.gatewayTo(publicIp)
   const own = status?.lease?.publicIp ?? ''

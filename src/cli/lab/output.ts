@@ -1,4 +1,5 @@
 // Renders results of lab commands as text.
+
 import { basename } from 'node:path'
 import { withOwnProgram } from '../../base/own-program.ts'
 import { shellCommand } from '../../base/shell-command.ts'
@@ -9,7 +10,7 @@ import { paragraph } from '../../base/wrap.ts'
 import { isInstalled } from '../../host/command.ts'
 import { LAB_BACKEND_ROWS } from '../../lab/backends.ts'
 import type { LabCloudReport } from '../../lab/cloud/lab-cloud.ts'
-import { rankedRoutes, vpcTables, whyNotForwarding } from '../../lab/cloud/vpc.ts'
+import { PROVIDERS, rankedRoutes, vpcTables, whyNotForwarding } from '../../lab/cloud/vpc.ts'
 import { type CountedFault, describeFault } from '../../lab/faults/table.ts'
 import type { IperfResult } from '../../lab/iperf.ts'
 import type { HostReport, LabReport } from '../../lab/lab.ts'
@@ -59,7 +60,7 @@ export function labStatusText(report: LabReport, terminal: Terminal): string {
 
 /** The route tables of a lab's cloud, and what keeps it from working. */
 export function cloudText(cloud: LabCloudReport, terminal: Terminal): string {
-  const isNamed = cloud.provider === 'gce'
+  const isNamed = PROVIDERS[cloud.provider].namesRoutes
   const rows = vpcTables(cloud)
     .flatMap((id) => rankedRoutes(cloud, id).sort((a, b) => a.destination.localeCompare(b.destination, 'en', NUMERIC)))
     .map((route) => [route.name ?? route.table, route.destination, route.target])

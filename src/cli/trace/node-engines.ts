@@ -1,7 +1,9 @@
 // The engines that `explain` simulates: those of the running daemon, or those that the leases in a state directory imply.
+
 import { DEFAULT_ENGINE_SETTINGS } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
+import { BACKENDS } from '../../config/backend-rows.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
 import { overheadBytes } from '../../config/mtu.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
@@ -45,11 +47,12 @@ function enginesFromLeases({ stateDirectory, status }: NodeView): EngineState[] 
     )
   }
   const config = parseNetworkConfig(own.config)
-  const { encapsulation, underlay, vni, port, mtuBytes } = decodeBackend(config)
-  if (encapsulation === 'none') return []
-  if (encapsulation === 'wireguard') {
-    const remedy = 'omit --simulate and --state-dir; flannelette why follows a packet through WireGuard'
-    throw usageError(`the node of ${stateDirectory} uses WireGuard, which cannot be simulated`, remedy)
+  const { type, underlay, vni, port, mtuBytes } = decodeBackend(config)
+  const { carrier, engine: encapsulation, title } = BACKENDS[type]
+  if (carrier !== 'tunnel') return []
+  if (encapsulation === null) {
+    const remedy = `omit --simulate and --state-dir; flannelette why follows a packet through ${title}`
+    throw usageError(`the node of ${stateDirectory} uses ${title}, which cannot be simulated`, remedy)
   }
   const { peers } = selectPeers(state.readLeases(), own.lease, { ...podNetworks(config), hasNetworkRoute: true })
   return own.lease.tunnels.flatMap((tunnel, index) => {

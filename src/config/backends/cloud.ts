@@ -1,17 +1,12 @@
 // Decodes the backends `aws-vpc` and `gce`, whose packets follow routes of the cloud's network.
 import { sanitize } from '../../base/text.ts'
-import type { BackendSettings, CloudBackend, PlainBackend } from '../backend-config.ts'
+import type { BackendSettings, CloudBackend } from '../backend-config.ts'
 import { invalid } from '../config-error.ts'
 import type { FieldKinds, JsonFields } from '../json-fields.ts'
 import type { NetworkConfig } from '../network-config.ts'
 import { withoutTunnel } from './settings.ts'
 
 export const AWS_VPC_KEYS = { Type: 'string', RouteTableID: 'any' } as const satisfies FieldKinds
-
-/** Returns whether the routes of a cloud connect the nodes. */
-export function isCloudBackend(plain: PlainBackend | undefined): plain is CloudBackend {
-  return plain?.type === 'aws-vpc' || plain?.type === 'gce'
-}
 
 export function awsVpcBackend(config: NetworkConfig, fields: JsonFields): BackendSettings {
   return withCloudRoutes(config, { type: 'aws-vpc', routeTables: routeTablesOf(fields) })
@@ -29,7 +24,7 @@ function withCloudRoutes(config: NetworkConfig, cloud: CloudBackend): BackendSet
   }
   const message = `EnableIPv6 gives pods IPv6 addresses, but no routes between nodes: ${why}`
   const notices = config.ipv6 === null ? [] : [{ field: 'EnableIPv6', message }]
-  return { ...withoutTunnel(config, cloud, notices), underlay: 'ipv4' }
+  return { ...withoutTunnel(config), underlay: 'ipv4', cloud, notices }
 }
 
 /** flannel takes one ID or a list of them. */

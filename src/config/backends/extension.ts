@@ -53,5 +53,5 @@ export function extensionBackend(config: NetworkConfig, fields: JsonFields): Bac
     const problem = `holds ${found.join(', ')}: they are plain characters without a shell, as with flannel`
     return [noticeOn(key, `${problem}; put the command into a script, or set Backend.Shell to true`)]
   })
-  return withoutTunnel(config, { type: 'extension', commands }, notices)
+  return { ...withoutTunnel(config), commands, notices }
 }

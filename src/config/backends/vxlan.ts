@@ -4,9 +4,9 @@ import type { BackendSettings, UnderlayFamilies } from '../backend-config.ts'
 import type { BackendRow } from '../backend-rows.ts'
 import { invalid } from '../config-error.ts'
 import type { FieldKinds, JsonFields } from '../json-fields.ts'
-import { overheadBytes, smallestOverlayBytes } from '../mtu.ts'
+import { overheadBytes } from '../mtu.ts'
 import type { ConfigNotice, NetworkConfig } from '../network-config.ts'
-import { configuredPort, noticeOn, underlayOf } from './settings.ts'
+import { configuredMtu, configuredPort, noticeOn, underlayOf } from './settings.ts'
 
 /**
  * Key that sends IPv6 packets of pods through the IPv4 tunnel, with its device, MAC and port. flannel does not have it.
@@ -31,12 +31,7 @@ export function vxlanBackend(config: NetworkConfig, fields: JsonFields, row: Bac
   if (vni < 1 || vni > 0xffffff) throw fields.refusal('VNI', 'must be 1 to 16777215')
   const hasIpv6 = config.ipv6 !== null
   const underlay = given[IPV6_KEY] === true ? overIpv4(config) : underlayOf(config)
-  const mtuBytes = given.MTU || null
-  const least = smallestOverlayBytes(hasIpv6) + overheadBytes(row.encapsulation, underlay !== 'ipv4')
-  if (mtuBytes !== null && (mtuBytes < least || mtuBytes > 65535)) {
-    const why = hasIpv6 ? ': IPv6 needs 1280 inside' : ''
-    throw fields.refusal('MTU', `must be the underlay's MTU, ${least} to 65535, or left out${why}`)
-  }
+  const mtuBytes = configuredMtu(config, fields, overheadBytes(row.encapsulation, underlay !== 'ipv4'))
   const notices: ConfigNotice[] = []
   if (given.GBP === true) {
     notices.push(noticeOn('GBP', 'needs --dataplane kernel or auto: only the kernel can read packet marks'))

@@ -1,10 +1,12 @@
 // Decodes the backend `wireguard`, and names its devices.
+
 import type { IpFamily } from '../../base/ip-family.ts'
 import type { BackendSettings, WireguardMode } from '../backend-config.ts'
+import { BACKENDS } from '../backend-rows.ts'
 import type { FieldKinds, JsonFields } from '../json-fields.ts'
-import { smallestOverlayBytes, WIREGUARD_OVERHEAD_BYTES } from '../mtu.ts'
+import { overheadBytes } from '../mtu.ts'
 import type { ConfigNotice, NetworkConfig } from '../network-config.ts'
-import { configuredPort, noticeOn, underlayOf } from './settings.ts'
+import { configuredMtu, configuredPort, noticeOn, underlayOf } from './settings.ts'
 
 export const WIREGUARD_KEYS = {
   Type: 'string',
@@ -18,7 +20,7 @@ export const WIREGUARD_KEYS = {
 
 const MODES: readonly WireguardMode[] = ['separate', 'auto', 'ipv4', 'ipv6']
 export const WIREGUARD_DEVICES = { ipv4: 'flannel-wg', ipv6: 'flannel-wg-v6' } as const
-const DEFAULT_PORTS = { ipv4: 51820, ipv6: 51821 } as const
+export const WIREGUARD_PORTS = { ipv4: BACKENDS.wireguard.defaultPort!, ipv6: 51821 } as const
 /** WireGuard keeps the interval in 16 bits. */
 const MAX_KEEPALIVE_SECONDS = 65535
 
@@ -39,8 +41,8 @@ export function wireguardBackend(config: NetworkConfig, fields: JsonFields): Bac
   const given = fields.all(WIREGUARD_KEYS)
   const mode = modeOf(config, fields)
   const underlay = underlayOf(config)
-  const port = configuredPort(fields, 'ListenPort', DEFAULT_PORTS.ipv4)
-  const ipv6Port = configuredPort(fields, 'ListenPortV6', DEFAULT_PORTS.ipv6)
+  const port = configuredPort(fields, 'ListenPort', WIREGUARD_PORTS.ipv4)
+  const ipv6Port = configuredPort(fields, 'ListenPortV6', WIREGUARD_PORTS.ipv6)
   const hasIpv6Device = mode === 'separate' && underlay !== 'ipv4'
   const hasTwoDevices = mode === 'separate' && underlay === 'dual'
   const isIpv6DeviceAlone = hasIpv6Device && !hasTwoDevices
@@ -67,7 +69,7 @@ export function wireguardBackend(config: NetworkConfig, fields: JsonFields): Bac
     port: isIpv6DeviceAlone ? ipv6Port : port,
     ...(hasTwoDevices ? { ipv6Port } : {}),
     ...(underlay === 'dual' && !hasTwoDevices ? { sharedDevice } : {}),
-    mtuBytes: mtuOf(config, fields),
+    mtuBytes: configuredMtu(config, fields, overheadBytes('wireguard', false)),
     wireguard: { mode, presharedKey: presharedKeyOf(fields), keepaliveSeconds },
     notices,
   }
@@ -82,14 +84,6 @@ function modeOf(config: NetworkConfig, fields: JsonFields): WireguardMode {
     throw fields.refusal('Mode', `"${mode}" needs ${mode === 'ipv4' ? 'EnableIPv4' : 'EnableIPv6'} to be true`)
   }
   return mode
-}
-
-function mtuOf({ ipv6 }: NetworkConfig, fields: JsonFields): number | null {
-  const mtuBytes = fields.get('MTU', 'integer') || null
-  const least = smallestOverlayBytes(ipv6 !== null) + WIREGUARD_OVERHEAD_BYTES
-  if (mtuBytes === null || (mtuBytes >= least && mtuBytes <= 65535)) return mtuBytes
-  const why = ipv6 === null ? '' : ': IPv6 needs 1280 inside'
-  throw fields.refusal('MTU', `must be the underlay's MTU, ${least} to 65535, or left out${why}`)
 }
 
 /** The error does not quote the value, which may be the secret with one wrong character. */

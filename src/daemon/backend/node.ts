@@ -3,7 +3,6 @@
 
 import type { Ipv4Prefix, Ipv6Prefix, Prefix, UnderlayAddress } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
-import type { PlainBackend } from '../../config/backend-config.ts'
 import type { BackendType } from '../../config/backend-rows.ts'
 import { ENCAPSULATIONS, type Encapsulation } from '../../config/encapsulations.ts'
 import type { SubnetRange } from '../../config/subnet-range.ts'
@@ -25,8 +24,6 @@ export interface NodePlan {
   readonly untunnelled?: readonly PlannedNetwork[]
   /** Peers on the same link are reached by routes, without the tunnel. Default: they are not. */
   readonly directRouting?: boolean
-  /** The backend, where it has no tunnel. */
-  readonly plain?: PlainBackend
   /** The IPv4 subnets that nodes choose from, for the backends of clouds. Default: the store assigns the subnets. */
   readonly subnetRange?: SubnetRange<Ipv4Prefix> | undefined
   /** `Backend.GBP`: marks of packets cross the tunnel (draft-smith-vxlan-group-policy). Default: they do not. */

@@ -1,8 +1,9 @@
-// Opens the backend of a network config: the only switch on its type. Called once the config is known, before anything is
+// Opens the backend of a network config: one opener for each type. Called once the config is known, before anything is
 // written to the store or to the host.
+import type { TunnelName } from '../../../dataplane/index.ts'
 import type { Log } from '../../base/log.ts'
-import type { BackendConfig, WireguardConfig } from '../../config/backend-config.ts'
-import { isCloudBackend } from '../../config/backends/cloud.ts'
+import type { BackendConfig } from '../../config/backend-config.ts'
+import { BACKENDS, type BackendRow, type BackendType } from '../../config/backend-rows.ts'
 import type { DataplaneKind } from '../../config/options.ts'
 import { AllocBackend } from './alloc.ts'
 import type { Backend, BackendReport, TunnelBackend } from './backend.ts'
@@ -37,18 +38,28 @@ export interface BackendHost {
   readonly wireguard: () => WireguardHost['options']
 }
 
+type Opener = (config: BackendConfig, host: BackendHost) => Backend | Promise<Backend>
+
+const OPENERS: Readonly<Record<BackendType, Opener>> = {
+  vxlan: openTunnels,
+  'host-gw': (_, host) => new HostGateway(host.routes),
+  udp: openTunnels,
+  wireguard: openEncrypted,
+  ipip: openTunnels,
+  extension: ({ commands }, host) => new ExtensionBackend(commands!, host.extension()),
+  alloc: () => new AllocBackend(),
+  'aws-vpc': openCloudRoutes,
+  gce: openCloudRoutes,
+}
+
 /** @throws FlanneletteError `not-permitted`, `host-command` where `auto` cannot find out what the kernel supports */
 export async function openBackend(config: BackendConfig, host: BackendHost): Promise<Backend> {
-  const { plain } = config
-  if (config.wireguard !== undefined) return openEncrypted(config, config.wireguard, host)
-  if (plain === undefined) return openTunnels(config, host)
-  if (plain.type === 'host-gw') return new HostGateway(host.routes)
-  if (plain.type === 'alloc') return new AllocBackend()
-  if (isCloudBackend(plain)) {
-    const { CloudRoutes } = await import('./cloud/cloud-routes.ts')
-    return new CloudRoutes(plain, host.cloud())
-  }
-  return new ExtensionBackend(plain.commands, host.extension())
+  return OPENERS[config.type](config, host)
+}
+
+async function openCloudRoutes({ cloud }: BackendConfig, host: BackendHost): Promise<Backend> {
+  const { CloudRoutes } = await import('./cloud/cloud-routes.ts')
+  return new CloudRoutes(cloud!, host.cloud())
 }
 
 /** What the status shows of the backend before the network config is known. */
@@ -58,11 +69,11 @@ export function reportUnopened({ dataplane, kernel, userspace }: BackendHost): B
 }
 
 /** WireGuard prefers the kernel unless the operator has chosen. */
-async function openEncrypted(config: BackendConfig, wireguard: WireguardConfig, host: BackendHost): Promise<Backend> {
+async function openEncrypted(config: BackendConfig, host: BackendHost): Promise<Backend> {
   const { openWireguard } = await import('./wireguard/wireguard.ts')
   const { isDataplaneSet = true, isTakeover = false, routes: tools } = host
   const dataplane = isDataplaneSet ? host.dataplane : 'auto'
-  return openWireguard(config, wireguard, { options: host.wireguard(), dataplane, tools, isTakeover })
+  return openWireguard(config, config.wireguard!, { options: host.wireguard(), dataplane, tools, isTakeover })
 }
 
 /** One backend for each tunnel device, beside direct routes to neighbours. */
@@ -75,16 +86,28 @@ async function openTunnels(config: BackendConfig, host: BackendHost): Promise<Ba
   )
 }
 
+/** Returns why the kernel cannot forward a tunnel of the engine; `null` if it can. @throws FlanneletteError if that is unknown */
+export async function kernelObstacle({ type, engine }: BackendRow, host: BackendHost): Promise<string | null> {
+  const asks: Record<TunnelName, BackendHost['vxlanObstacle'] | null> = {
+    vxlan: host.vxlanObstacle,
+    ipip: host.ipipObstacle,
+    udp: null,
+  }
+  const ask = engine === null ? null : asks[engine]
+  return ask === null ? `the kernel has no tunnel for the ${type} backend` : ask()
+}
+
 async function chooseDataplane(
-  { encapsulation }: BackendConfig,
-  { dataplane, isDataplaneSet = true, vxlanObstacle, ipipObstacle, log }: BackendHost,
+  { type }: BackendConfig,
+  host: BackendHost,
 ): Promise<{ readonly dataplane: 'kernel' | 'userspace'; readonly why: string | null }> {
-  // Raw sockets have no offloads, so ipip prefers the kernel.
-  if (dataplane !== 'auto' && (isDataplaneSet || encapsulation !== 'ipip')) return { dataplane, why: null }
-  const askKernel = { vxlan: vxlanObstacle, ipip: ipipObstacle }[encapsulation as string]
-  const obstacle = askKernel ? await askKernel() : `the kernel has no tunnel for the ${encapsulation} backend`
+  const { dataplane, isDataplaneSet = true, log } = host
+  const backend = BACKENDS[type]
+  const prefersKernel = !isDataplaneSet && backend.forwarders[0] === 'kernel'
+  if (dataplane !== 'auto' && !prefersKernel) return { dataplane, why: null }
+  const obstacle = await kernelObstacle(backend, host)
   const chosen = obstacle === null ? 'kernel' : 'userspace'
-  const why = obstacle ?? `this kernel has ${encapsulation} devices`
+  const why = obstacle ?? `this kernel has ${backend.linkKind} devices`
   log.info('dataplane-chosen', `${chosen} dataplane, chosen by auto: ${why}`, { dataplane: chosen })
   return { dataplane: chosen, why: `auto: ${why}` }
 }

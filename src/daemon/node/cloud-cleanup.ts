@@ -4,7 +4,6 @@ import { formatAddress, formatPrefix } from '../../../dataplane/index.ts'
 import { systemClock } from '../../base/clock.ts'
 import { FlanneletteError, withRemedy } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
-import { isCloudBackend } from '../../config/backends/cloud.ts'
 import { tunnelFor } from '../../model/lease/lease.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { messageOf } from '../../model/status/conditions.ts'
@@ -21,9 +20,9 @@ export async function planCloudCleanup(stateDirectory: string, environment: Node
   const persisted = new StateDirectory(stateDirectory, silentLog).readLease()
   if (persisted === null) return { removals: [] }
   // The route of a lost lease may still lead here.
-  const backend = persistedConfig({ ...persisted, isLost: false })?.backend.plain
+  const backend = persistedConfig({ ...persisted, isLost: false })?.backend.cloud
   const subnet = tunnelFor(persisted.lease, 'ipv4')?.subnet
-  if (subnet === undefined || !isCloudBackend(backend)) return { removals: [] }
+  if (subnet === undefined || backend === undefined) return { removals: [] }
   const address = formatAddress(persisted.underlayAddress ?? persisted.lease.attributes.publicIp)
   const { findRouteRemovals } = await import('../backend/cloud/route-removal.ts')
   try {

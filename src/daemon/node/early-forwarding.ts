@@ -6,10 +6,13 @@
 //   - subnet.env names its subnets. A reboot, a removal and the loss of the lease delete that file.
 // The start continues with this backend if the store confirms config and lease, or does not answer. Any other answer ends
 // the early forwarding.
+
 import { isDeepStrictEqual } from 'node:util'
 import { inOneLine } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
+import { BACKENDS } from '../../config/backend-rows.ts'
+import { encapsulationOfLink } from '../../config/encapsulations.ts'
 import { hasKey, subnetsInWords } from '../../model/lease/lease.ts'
 import { readPersistedLeases } from '../../model/state/persisted-leases.ts'
 import type { LocalNode } from '../backend/node.ts'
@@ -99,7 +102,7 @@ export class EarlyForwarding {
   async #hasKernelVtep({ node }: StartPlan): Promise<boolean> {
     const { underlayWatch } = this.#options
     const links = await Promise.all(node.tunnels.map(({ deviceName }) => underlayWatch?.readLink(deviceName)))
-    return links.some((link) => ['vxlan', 'ipip'].includes(link?.linkinfo?.info_kind ?? ''))
+    return links.some((link) => encapsulationOfLink(link?.linkinfo?.info_kind)?.engine != null)
   }
 
   /** Resolves with `null` where the daemon must not forward early, or need not. */
@@ -112,8 +115,8 @@ export class EarlyForwarding {
     const isInUse = subnet !== undefined && hasKey(lease, [subnet, ...others])
     const isExpired = lease.expiresAtMs !== null && lease.expiresAtMs <= clock.wallMs()
     const start = persistedConfig(persisted)
-    if (!isInUse || isExpired || start === null || start.backend.plain !== undefined) return null
-    if (start.backend.wireguard !== undefined) return null
+    if (!isInUse || isExpired || start === null) return null
+    if (BACKENDS[start.backend.type].engine === null) return null
     // The plan that follows the store's answer logs the same choices.
     return planOnHost(start, previous, { ...this.#options, log: silentLog })
   }

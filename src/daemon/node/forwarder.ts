@@ -4,7 +4,7 @@ import type { SelectionConfig } from '../../model/lease/peer-selection.ts'
 import type { Backend } from '../backend/backend.ts'
 import type { LocalNode } from '../backend/node.ts'
 import type { AgentOptions } from './agent-options.ts'
-import { dataplaneOf, invariantsOf, refuseChanges } from './inherited-node.ts'
+import { invariantsOf, refuseChanges } from './inherited-node.ts'
 import { podNetworks } from './node-plan.ts'
 import { PeerUpdates } from './peer-updates.ts'
 import type { StartPlan } from './start-plan.ts'
@@ -16,7 +16,7 @@ import type { StartPlan } from './start-plan.ts'
 export async function prepareBackend(backend: Backend, plan: StartPlan, options: AgentOptions): Promise<unknown> {
   const { claimResources, claimIdentity, inherited } = options
   const { dataplane } = backend.report()
-  refuseChanges(inherited?.invariants ?? {}, invariantsOf(plan.node, plan.addresses, dataplaneOf(backend.report())))
+  refuseChanges(inherited?.invariants ?? {}, invariantsOf(plan.node, plan.addresses, backend.report()))
   await claimResources?.(plan.node, dataplane)
   const leaseData = await backend.prepare(plan.node)
   await claimIdentity(identityOf(plan.addresses))

@@ -1,8 +1,10 @@
 // A node that passes from a running daemon to its successor. It stays the same node: the successor inherits lease and network
 // config in place of acquiring and reading them, and refuses whatever would change the node under the running daemon.
+
 import { formatAddress } from '../../../dataplane/index.ts'
 import { type Clock, delay } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { BACKENDS } from '../../config/backend-rows.ts'
 import { isUnchanged } from '../../model/lease/diff.ts'
 import { type Lease, type PublicAddresses, subnetsInWords } from '../../model/lease/lease.ts'
 import { type LeaseStore, withDeadline } from '../../model/lease/lease-store.ts'
@@ -66,7 +68,7 @@ export function describeNode({ node, lease, backend, store, conditions }: NodeRe
   return {
     lease: toWritten(lease.lease),
     config,
-    invariants: invariantsOf(node, lease.lease.attributes, dataplaneOf(backend)),
+    invariants: invariantsOf(node, lease.lease.attributes, backend),
     store: { name: store.name, isReachable: store.isReachable },
     isHealthy: !conditions.some(countsAgainstDaemon),
     ...(failure !== undefined && { failedChange: failure.data.cause }),
@@ -74,14 +76,18 @@ export function describeNode({ node, lease, backend, store, conditions }: NodeRe
 }
 
 /** WireGuard of the kernel and that of a program have different devices. */
-export function dataplaneOf({ dataplane, driver }: NodeReport['backend']): string {
-  return dataplane === 'wireguard' ? `wireguard (${driver})` : dataplane
+function dataplaneOf(node: NodePlan, { dataplane, driver }: NodeReport['backend']): string {
+  return BACKENDS[node.backend].forwarders.includes('program') ? `${dataplane} (${driver})` : dataplane
 }
 
-export function invariantsOf(node: NodePlan, { publicIp, publicIpv6 }: PublicAddresses, dataplane: string): Invariants {
+export function invariantsOf(
+  node: NodePlan,
+  { publicIp, publicIpv6 }: PublicAddresses,
+  report: NodeReport['backend'],
+): Invariants {
   const published = [publicIp, publicIpv6 ?? 0].filter((address) => address !== 0)
   return {
-    dataplane,
+    dataplane: dataplaneOf(node, report),
     'underlay interface': node.underlayInterface,
     'underlay address': node.tunnels.map(({ underlayAddress }) => formatAddress(underlayAddress)).join(' and '),
     'public address': published.map(formatAddress).join(' and '),

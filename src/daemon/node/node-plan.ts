@@ -1,11 +1,12 @@
 // The description of this node for its backend: planned from the network config and the underlay, completed by the lease, and changed
 // when the underlay changes.
+
 import { formatAddress, formatPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf, IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
 import type { Log } from '../../base/log.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
-import { isCloudBackend } from '../../config/backends/cloud.ts'
+import { BACKENDS } from '../../config/backend-rows.ts'
 import { chooseMtu, followMtu, smallestOverlayBytes } from '../../config/mtu.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import type { UnderlayInterface } from '../../host/underlay/choice.ts'
@@ -37,6 +38,8 @@ export function planNode(
   log: Log,
 ): NodePlan {
   const shared = underlay.addresses.find((address) => familyOf(address) === backend.sharedDevice)
+  const families = plannedFamilies(backend)
+  const uncarried = IP_FAMILIES.filter((family) => !families.includes(family))
   const addresses = shared === undefined ? underlay.addresses : ([shared] as const)
   return {
     backend: backend.type,
@@ -46,10 +49,9 @@ export function planNode(
     underlayInterface: underlay.name,
     underlayLoopback: underlay.loopback,
     tunnels: mapTunnels(addresses, (address) => planTunnel(address, config, backend, underlay, log)),
-    untunnelled: planNetworks(config, backend.encapsulation === 'udp' ? ['ipv6'] : []),
+    untunnelled: planNetworks(config, uncarried),
     directRouting: backend.directRouting ?? false,
-    ...(backend.plain === undefined ? {} : { plain: backend.plain }),
-    ...(isCloudBackend(backend.plain) && config.ipv4 !== null ? { subnetRange: config.ipv4 } : {}),
+    ...(backend.cloud !== undefined && config.ipv4 !== null ? { subnetRange: config.ipv4 } : {}),
     groupPolicy: backend.groupPolicy ?? false,
     learning: backend.learning ?? false,
   }
@@ -65,8 +67,7 @@ function planTunnel(
 ): PlannedTunnel {
   const family = familyOf(underlayAddress)
   const hasTwoTunnels = backend.underlay === 'dual' && backend.sharedDevice === undefined
-  const carriesOwnFamily = hasTwoTunnels || backend.encapsulation === 'udp'
-  const networks = planNetworks(config, carriesOwnFamily ? [family] : IP_FAMILIES)
+  const networks = planNetworks(config, hasTwoTunnels ? [family] : plannedFamilies(backend))
   const isSecond = hasTwoTunnels && family === 'ipv6'
   const mtu = chooseMtu(backend.encapsulation, underlay.mtuBytes, backend.mtuBytes, family === 'ipv6')
   const least = smallestOverlayBytes(carriesIpv6(networks))
@@ -75,13 +76,19 @@ function planTunnel(
     throw new FlanneletteError('interface-unsuitable', message, { remedy: 'choose another interface with --iface' })
   }
   // Without devices all MTUs are the same.
-  if (!isSecond || backend.plain === undefined) {
+  if (!isSecond || BACKENDS[backend.type].carrier === 'tunnel') {
     log.info('mtu-chosen', `MTU of the overlay${isSecond ? ' over IPv6' : ''}: ${mtu.how}`)
   }
   if (mtu.warning !== null && !isSecond) log.warn('mtu-too-large', mtu.warning)
   const deviceName = isSecond ? (backend.ipv6DeviceName ?? '') : backend.deviceName
   const port = isSecond && backend.ipv6Port !== undefined ? { port: backend.ipv6Port } : {}
   return { deviceName, underlayAddress, ...port, mtuBytes: mtu.overlayBytes, networks }
+}
+
+/** The families that the tunnels carry. Without devices the plan has all families, whichever the routes serve. */
+function plannedFamilies({ type }: BackendConfig): readonly IpFamily[] {
+  const { carrier, families } = BACKENDS[type]
+  return carrier === 'tunnel' ? families : IP_FAMILIES
 }
 
 function planNetworks(config: NetworkConfig, families: readonly IpFamily[]): PlannedNetwork[] {
@@ -106,7 +113,7 @@ export function localNode(plan: NodePlan, lease: Lease): LocalNode {
     return { ...tunnel, networks, mac: tunnelFor(lease, familyOf(tunnel.underlayAddress))?.vtepMac ?? 0 }
   })
   const { publicIp, publicIpv6 } = lease.attributes
-  const own = plan.encapsulation === 'wireguard' ? { publicAddresses: { publicIp, publicIpv6 } } : {}
+  const own = BACKENDS[plan.backend].nextHop === 'key' ? { publicAddresses: { publicIp, publicIpv6 } } : {}
   // Kubernetes assigns subnets from the whole network, whatever SubnetMin and SubnetMax say.
   const assigned = lease.nodeName === undefined ? {} : { subnetRange: undefined }
   return { ...plan, ...own, ...assigned, tunnels, untunnelled: plan.untunnelled?.flatMap(withSubnet) ?? [] }
@@ -156,11 +163,11 @@ export function withUnderlayMtu(node: LocalNode, underlayBytes: number, backend:
 }
 
 /** What a node uses of its host's network, as far as it is known before its lease. */
-export function resourcesOf({ tunnels, port }: NodePlan, dataplane: DataplaneName): NetworkResources {
+export function resourcesOf({ backend, tunnels, port }: NodePlan, dataplane: DataplaneName): NetworkResources {
   const addresses = tunnels.map(({ underlayAddress }) => formatAddress(underlayAddress))
   return {
     devices: tunnels.map(({ deviceName }) => deviceName).filter((name) => name !== ''),
     networks: tunnels.flatMap(({ networks }) => networks.map(({ network }) => formatPrefix(network))),
-    tunnel: port === 0 ? null : { dataplane, addresses, port },
+    tunnel: BACKENDS[backend].protocol === 'udp' ? { dataplane, addresses, port } : null,
   }
 }

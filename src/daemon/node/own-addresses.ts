@@ -1,10 +1,12 @@
 // The addresses of this host by which peers know it, and those with which a node must not start: peers would send packets for
 // this host into the tunnel that leads to it. Checked at the start, before a move to another underlay address, and for a
 // config that appears in the store later.
+
 import { containsAddress, formatAddress, formatPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
+import { BACKENDS } from '../../config/backend-rows.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { publicAddressFlag, type UnderlayInterface } from '../../host/underlay/choice.ts'
@@ -31,8 +33,9 @@ export function addressesOfLease({ publicAddresses, underlay }: OwnAddresses): P
 }
 
 /** Whether the backend routes packets of pods into a tunnel or to peers; `alloc` and `extension` leave that to the operator. */
-export function addsRoutes({ plain }: BackendConfig): boolean {
-  return plain === undefined || plain.type === 'host-gw'
+export function addsRoutes({ type }: BackendConfig): boolean {
+  const { carrier } = BACKENDS[type]
+  return carrier === 'tunnel' || carrier === 'routes'
 }
 
 /** @throws FlanneletteError `network-overlap` when the backend adds routes and an address of this host is inside a pod network */
@@ -68,11 +71,11 @@ function refuseInside(networks: PodNetworks, address: UnderlayAddress, flag: str
  * @throws FlanneletteError `interface-unsuitable` when it is not on that interface
  */
 export function refuseOtherGateway(
-  { plain }: BackendConfig,
+  { type }: BackendConfig,
   { publicIp, publicIpv6 }: PublicAddresses,
   { name, addresses }: UnderlayInterface,
 ) {
-  if (plain?.type !== 'host-gw') return
+  if (BACKENDS[type].carrier !== 'routes') return
   const other = [publicIp, publicIpv6].find((one) => one !== 0 && one !== null && !addresses.includes(one)) ?? null
   if (other === null) return
   const words = `${formatAddress(other)} is not that of ${name} (${addresses.map(formatAddress).join(', ')})`

@@ -1,7 +1,9 @@
 // The attributes that a start writes into its lease. A copy of a host's disk has the VTEP MAC and the WireGuard key of the
 // original, and peers reach only one holder of either. So a start never announces what the lease of another node has.
+
 import { formatMac, USERSPACE_MAC_OCTET } from '../../../dataplane/index.ts'
 import { familyOf, IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
+import { BACKENDS } from '../../config/backend-rows.ts'
 import { vxlanData } from '../../model/lease/flannel-json.ts'
 import {
   holderOf,
@@ -84,7 +86,7 @@ export class OwnAttributes {
   #backendData({ underlayAddress, port }: PlannedTunnel, existing: Lease | null, others: readonly Lease[]): unknown {
     const { backend } = this.#plan
     if (backend.wireguard !== undefined) return wireguardData(String(this.#leaseData), port ?? backend.port)
-    if (backend.encapsulation !== 'vxlan') return this.#leaseData
+    if (BACKENDS[backend.type].nextHop !== 'vtep-mac') return this.#leaseData
     return vxlanData(backend.vni, this.#vtepMac(familyOf(underlayAddress), existing, others))
   }
 

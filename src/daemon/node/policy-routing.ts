@@ -124,7 +124,7 @@ function flowsOf(
   links: readonly LinkInfo[],
 ): Flow[] {
   if (backend.dataplane === 'none' || backend.dataplane === 'commands') return []
-  const { underlayInterface } = node
+  const { encapsulation, underlayInterface } = node
   const isBound = backend.dataplane === 'kernel'
   const usesAnyUplink = node.underlayLoopback !== undefined
   const carried = node.tunnels.flatMap((tunnel) => tunnel.networks.map((network) => ({ ...tunnel, network })))
@@ -140,9 +140,10 @@ function flowsOf(
       if (path === 'none') return []
       const gateway = backend.dataplane === 'cloud' ? null : peer
       if (path === 'direct') return podFlows(pods, { device: underlayInterface, gateway }, { peer, subnet })
+      const ends = { encapsulation, local, peer, port, underlayInterface, isBound, usesAnyUplink }
       return [
         ...podFlows(pods, { device: deviceName, gateway: null }, { peer, subnet }),
-        ...tunnelFlows({ family: familyOf(local), local, peer, port, underlayInterface, isBound, usesAnyUplink }),
+        ...tunnelFlows({ family: familyOf(local), ...ends }),
       ]
     })
   })

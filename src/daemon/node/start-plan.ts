@@ -1,8 +1,10 @@
 // What a start finds out before it opens the backend: the state directory, the network config, the underlay, and the plan of
 // the node that follows from them.
+
 import { formatAddress, formatIpv6, type Prefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
+import { BACKENDS } from '../../config/backend-rows.ts'
 import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import type { UnderlayInterface } from '../../host/underlay/choice.ts'
 import {
@@ -145,12 +147,14 @@ function logUnderlay(
 }
 
 /** Neither a backend without a tunnel nor WireGuard uses a flag of tunnels, and ipip none of UDP. */
-function warnOfUnusedFlags({ plain, wireguard, encapsulation }: BackendConfig, options: AgentOptions): void {
+function warnOfUnusedFlags({ type }: BackendConfig, options: AgentOptions): void {
+  const { carrier, engine, protocol } = BACKENDS[type]
   const { tunnelFlags = [], udpFlags = [], log } = options
   const warn = (sources: readonly string[], why: string) => {
-    for (const source of sources) log.warn('option-without-effect', `${source} has no effect: the backend ${why}`)
+    for (const source of sources)
+      log.warn('option-without-effect', `${source} has no effect: the backend ${type} ${why}`)
   }
-  if (plain !== undefined) warn(tunnelFlags, `${plain.type} has no tunnel`)
-  else if (wireguard !== undefined) warn(tunnelFlags, 'wireguard has its own dataplane and keepalives')
-  else if (encapsulation === 'ipip') warn(udpFlags, 'ipip has no UDP header, and copies DF from each packet')
+  if (carrier !== 'tunnel') warn(tunnelFlags, 'has no tunnel')
+  else if (engine === null) warn(tunnelFlags, 'has its own dataplane and keepalives')
+  else if (protocol !== 'udp') warn(udpFlags, 'has no UDP header, and copies DF from each packet')
 }

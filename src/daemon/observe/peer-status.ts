@@ -1,8 +1,10 @@
 // Peers as the status document has them: lease, state, traffic, the paths to their subnets, and pending subnets.
+
 import { monotonicClock, type PeerTraffic, sumTraffic, type UnderlayAddress } from '../../../dataplane/index.ts'
 import type { Clock } from '../../base/clock.ts'
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
+import { BACKENDS } from '../../config/backend-rows.ts'
 import { vniIn } from '../../model/lease/flannel-json.ts'
 import { type Lease, subnetTexts } from '../../model/lease/lease.ts'
 import type { PeerStatus, TrafficStatus, WayStatus } from '../../model/status/daemon-status.ts'
@@ -10,6 +12,7 @@ import { leaseStatus, nameField } from '../../model/status/lease-status.ts'
 import { type PeerPaths, reasonStatus } from '../../model/status/peer-paths.ts'
 import { PEER_STATES, type PeerState, type PeerWatch, type TunnelSample } from '../../model/status/peer-watch.ts'
 import type { PeerSession } from '../backend/backend.ts'
+import type { LocalNode } from '../backend/node.ts'
 import type { NodeReport } from '../node/node-report.ts'
 
 const monotonicMs = monotonicClock()
@@ -62,7 +65,7 @@ export function peerStatuses(
     } = leaseStatus(lease)
     const inTraffic = seen.length === 0 ? null : trafficStatus(seen.reduce(sumTraffic))
     const fields = { subnet, ipv6Subnet, publicIp, publicIpv6, backendType, vtepMac, expiresAt, revision }
-    const ofTunnel = sessions === undefined ? differingVni(lease, node?.vni ?? 0) : sessionsField(sessions)
+    const ofTunnel = sessions === undefined ? differingVni(lease, node) : sessionsField(sessions)
     return Object.assign(fields, nameField(lease, store.hostNames), ofTunnel, {
       state,
       traffic: inTraffic,
@@ -78,10 +81,10 @@ function sessionsField(sessions: readonly PeerSession[]): Pick<PeerStatus, 'sess
   return { sessions: sessions.map(({ status }) => status) }
 }
 
-/** `ownVni` is 0 for a backend without VXLAN. */
-function differingVni(lease: Lease, ownVni: number): Pick<PeerStatus, 'vni'> | null {
+function differingVni(lease: Lease, node: LocalNode | null): Pick<PeerStatus, 'vni'> | null {
+  if (node === null || BACKENDS[node.backend].nextHop !== 'vtep-mac') return null
   const vni = vniOf(lease)
-  return vni === null || ownVni === 0 || vni === ownVni ? null : { vni }
+  return vni === null || vni === node.vni ? null : { vni }
 }
 
 function pathsTo(lease: Lease, paths: PeerPaths): PeerStatus['ways'] {

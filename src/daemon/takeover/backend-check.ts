@@ -1,15 +1,16 @@
 // Tries the backend of a new config beside the running daemon, before that is stopped: its programs, keys, driver, devices,
 // ports and cloud. A device or port that the running daemon holds cannot be tried, so a spare one stands in for it.
+
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { formatAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
-import { isCloudBackend } from '../../config/backends/cloud.ts'
+import { BACKENDS } from '../../config/backend-rows.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { tryPort } from '../backend/kernel/vtep-device.ts'
 import { mapTunnels, type NodePlan, vtepsOf } from '../backend/node.ts'
-import { type BackendHost, openBackend } from '../backend/open-backend.ts'
+import { type BackendHost, kernelObstacle, openBackend } from '../backend/open-backend.ts'
 import { TRIAL_DEVICE } from '../backend/userspace/overlay-device.ts'
 
 export interface BackendCheck {
@@ -24,10 +25,10 @@ export interface BackendCheck {
 /** Leaves nothing on the host. @throws FlanneletteError as `Backend.prepare` */
 export async function checkBackend({ config, node, running, host }: BackendCheck): Promise<void> {
   // The preparation of this backend runs a command of the operator, which may change the host.
-  if (config.plain?.type === 'extension') return
-  if (isCloudBackend(config.plain)) {
+  if (config.commands !== undefined) return
+  if (config.cloud !== undefined) {
     const { checkCloud } = await import('../backend/cloud/cloud-check.ts')
-    return checkCloud(config.plain, formatAddress(node.tunnels[0].underlayAddress), host.cloud())
+    return checkCloud(config.cloud, formatAddress(node.tunnels[0].underlayAddress), host.cloud())
   }
   const backend = await openBackend(config, host)
   const { dataplane } = backend.report()
@@ -41,7 +42,7 @@ export async function checkBackend({ config, node, running, host }: BackendCheck
     await backend.stop('keep')
   }
   if (dataplane === 'kernel') await checkKernelDevice(plan, host)
-  if (dataplane === 'wireguard') await checkWireguardPorts(plan)
+  if (config.wireguard !== undefined) await checkWireguardPorts(plan)
 }
 
 async function withSpares(node: NodePlan, running: BackendConfig): Promise<NodePlan> {
@@ -69,12 +70,13 @@ async function findFreePort(): Promise<number> {
 
 /** The preparation creates no device, and leaves the port out on a host that has a VXLAN device. */
 async function checkKernelDevice(plan: NodePlan, host: BackendHost): Promise<void> {
-  const obstacle = await (plan.encapsulation === 'ipip' ? host.ipipObstacle() : host.vxlanObstacle())
+  const backend = BACKENDS[plan.backend]
+  const obstacle = await kernelObstacle(backend, host)
   if (obstacle !== null) {
     throw new FlanneletteError('host-command', obstacle, { remedy: 'use --dataplane userspace, which needs none' })
   }
-  if (plan.encapsulation === 'ipip') return
-  const devices = await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'vxlan'])
+  if (backend.protocol !== 'udp') return
+  const devices = await showJson<LinkInfo>('ip', ['link', 'show', 'type', backend.linkKind!])
   const sharedPorts = devices.map(({ linkinfo }) => linkinfo?.info_data?.port)
   for (const vtep of vtepsOf(plan)) if (!sharedPorts.includes(vtep.port)) await tryPort(vtep)
 }

@@ -82,7 +82,7 @@ export function planBench(selection: BenchSelection): BenchPlan {
 /** Over IPv6 there are no peers and fewer backends, and `rtt` replaces sockperf, which lacks IPv6 in Debian. */
 function possible(measures: readonly MeasureName[], { backend, overlay }: Contestant, { family }: BenchSetting) {
   if (family === 'ipv4') return measures
-  if (!LAB_BACKEND_ROWS[backend ?? 'vxlan'].hasIpv6 || overlay !== undefined) return []
+  if (!LAB_BACKEND_ROWS[backend ?? 'vxlan'].families.includes('ipv6') || overlay !== undefined) return []
   return [...new Set(measures.map((measure) => (measure === 'sockperf' ? 'rtt' : measure)))]
 }
 

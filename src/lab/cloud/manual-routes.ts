@@ -1,4 +1,5 @@
 // Changes of the cloud's route tables by the operator, as in the console of a cloud: no permission and no fault applies.
+
 import { formatPrefix, parsePrefix } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import {
@@ -7,6 +8,7 @@ import {
   GATEWAY_TARGET,
   isInsideVpc,
   MAX_VPC_ROUTES,
+  PROVIDERS,
   VPC_RANGE,
   type Vpc,
   type VpcRoute,
@@ -31,7 +33,7 @@ export function withManualRoute(vpc: Vpc, selection: RouteSelection, target: str
   if (full !== undefined) throw usageError(`the table ${full} has ${MAX_VPC_ROUTES} routes`, 'delete one first')
   // A route to an instance gets flannel's name, as if a node had written it.
   const name = `${target === GATEWAY_TARGET ? 'manual' : 'flannel'}-${destination.replace(/[./]/g, '-')}`
-  const named = vpc.provider === 'gce' ? { name, priority: DEFAULT_ROUTE_PRIORITY } : {}
+  const named = PROVIDERS[vpc.provider].namesRoutes ? { name, priority: DEFAULT_ROUTE_PRIORITY } : {}
   return { ...vpc, routes: [...others, ...tables.map((table) => ({ table, destination, target, ...named }))] }
 }
 

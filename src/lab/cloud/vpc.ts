@@ -1,7 +1,8 @@
 // The network of a lab's cloud as data: instances, route tables, and the route that a packet takes. The APIs of both
 // clouds, the router and `why` read this one model.
+
 import { containsAddress, containsPrefix, type Ipv4Prefix, parseIpv4, parsePrefix } from '../../../dataplane/index.ts'
-import type { VpcProvider } from '../backends.ts'
+import type { CloudType } from '../../config/backend-rows.ts'
 import { type HostPlan, routedLinks } from '../plan.ts'
 
 export interface VpcInstance {
@@ -28,7 +29,7 @@ export interface VpcRoute {
 }
 
 export interface Vpc {
-  readonly provider: VpcProvider
+  readonly provider: CloudType
   readonly instances: readonly VpcInstance[]
   /** The route table of each link; the first is the main table. */
   readonly linkTables: readonly string[]
@@ -45,9 +46,22 @@ export const VPC_RANGE = '192.168.56.0/23'
 export const MAX_VPC_ROUTES = 500
 export const DEFAULT_ROUTE_PRIORITY = 1000
 
+interface Provider {
+  /** True if the network has one table, whose routes have names and priorities. Otherwise each link has a table. */
+  readonly namesRoutes: boolean
+  /** True if the operator allows forwarding when creating an instance. Otherwise the daemon does. */
+  readonly forwardsAtFirst: boolean
+  readonly whyNotForwarding: string
+}
+
+export const PROVIDERS: Readonly<Record<CloudType, Provider>> = {
+  'aws-vpc': { namesRoutes: false, forwardsAtFirst: false, whyNotForwarding: 'the source/destination check is on' },
+  gce: { namesRoutes: true, forwardsAtFirst: true, whyNotForwarding: 'canIpForward is false' },
+}
+
 /** A network as it is before any daemon runs. In AWS a second link with hosts has a second table, as zones often have. */
 export function initialVpc(
-  provider: VpcProvider,
+  provider: CloudType,
   hosts: readonly Pick<HostPlan, 'name' | 'underlayAddress' | 'router'>[],
 ): Vpc {
   const links = routedLinks()
@@ -55,12 +69,11 @@ export function initialVpc(
     host: name,
     address: underlayAddress,
     link: links.findIndex((link) => link.router === router),
-    // In GCE the operator sets this when creating the instance; in AWS the daemon turns the check off.
-    mayForward: provider === 'gce',
+    mayForward: PROVIDERS[provider].forwardsAtFirst,
   }))
   const awsTable = (link: number) => `rtb-0000000${instances.some((instance) => instance.link === link) ? link + 1 : 1}`
-  const linkTables = links.map((_, link) => (provider === 'gce' ? 'lab' : awsTable(link)))
-  const named = provider === 'gce' ? { name: 'default-route', priority: DEFAULT_ROUTE_PRIORITY } : {}
+  const linkTables = links.map((_, link) => (PROVIDERS[provider].namesRoutes ? 'lab' : awsTable(link)))
+  const named = PROVIDERS[provider].namesRoutes ? { name: 'default-route', priority: DEFAULT_ROUTE_PRIORITY } : {}
   const toGateway = { destination: '0.0.0.0/0', target: GATEWAY_TARGET, ...named }
   return { provider, instances, linkTables, routes: [...new Set(linkTables)].map((table) => ({ table, ...toGateway })) }
 }
@@ -98,5 +111,5 @@ export function withForwarding(vpc: Vpc, host: string, mayForward: boolean): Vpc
 
 /** The setting that keeps an instance from forwarding, in the words of its cloud. */
 export function whyNotForwarding({ provider }: Vpc): string {
-  return provider === 'gce' ? 'canIpForward is false' : 'the source/destination check is on'
+  return PROVIDERS[provider].whyNotForwarding
 }

@@ -1,7 +1,9 @@
 // Rows of the fault table for the lab's cloud. The stand-in reads the faults from the lab's state at each call, so most
 // rows have nothing to inject.
+
 import { usageError } from '../../base/errors.ts'
-import { LAB_BACKEND_ROWS, type VpcProvider } from '../backends.ts'
+import type { CloudType } from '../../config/backend-rows.ts'
+import { LAB_BACKEND_ROWS } from '../backends.ts'
 import { EC2_ACTIONS } from '../cloud/aws/actions.ts'
 import { GCE_METHODS } from '../cloud/gce/methods.ts'
 import { withForwarding } from '../cloud/vpc.ts'
@@ -10,7 +12,7 @@ import type { Fault } from '../lab-state.ts'
 import type { FaultRows, FaultTarget } from './fault.ts'
 import { parsePercent } from './link-faults.ts'
 
-const PERMISSIONS: Readonly<Record<VpcProvider, readonly string[]>> = {
+const PERMISSIONS: Readonly<Record<CloudType, readonly string[]>> = {
   'aws-vpc': [...EC2_ACTIONS.keys()].map((action) => `ec2:${action}`),
   gce: GCE_METHODS.flatMap(({ permissions }) => permissions),
 }
@@ -99,7 +101,7 @@ export const CLOUD_FAULTS: FaultRows<CloudFaultKind | 'source-check'> = {
   },
 }
 
-function requireCloud({ kind }: Fault, { options }: FaultTarget): VpcProvider {
+function requireCloud({ kind }: Fault, { options }: FaultTarget): CloudType {
   const { cloud } = LAB_BACKEND_ROWS[options.backend]
   if (cloud !== null) return cloud
   throw usageError(`${kind} needs a cloud, and this lab has none`, 'use a lab with --backend aws-vpc or gce')

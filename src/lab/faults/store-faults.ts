@@ -118,7 +118,7 @@ export const STORE_FAULTS: FaultRows<'vni' | 'mac' | 'lease-expired' | 'lease-du
 
 function requireVxlan({ kind }: Fault, { options }: FaultTarget): void {
   const hasTunnels = !options.directRouting || options.routed.length > 0
-  if (hasTunnels && LAB_BACKEND_ROWS[options.backend].hasVtep) return
+  if (hasTunnels && LAB_BACKEND_ROWS[options.backend].nextHop === 'vtep-mac') return
   throw usageError(
     `${kind} needs VXLAN tunnels, and this lab uses none`,
     'use a lab without --backend and --direct-routing',

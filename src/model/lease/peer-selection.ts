@@ -4,6 +4,7 @@
 // A lease as a whole is left out because of its backend, its address, or a problem of its IPv4 tunnel if this node has
 // an IPv4 tunnel, too. A problem of its IPv6 tunnel removes that tunnel alone. A tunnel of a family that this node does
 // not have is ignored without a message.
+
 import {
   containsAddress,
   containsPrefix,
@@ -18,6 +19,7 @@ import {
 } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { sanitize } from '../../base/text.ts'
+import { backendNamed } from '../../config/backend-rows.ts'
 import { byAddress, byPrecedence, sortedLeases } from './diff.ts'
 import {
   holderOf,
@@ -123,12 +125,12 @@ function whyNotLease(lease: Lease, own: Lease, config: SelectionConfig): Verdict
     const detail = `incompatible: ${sanitize(attributes.backendType, 40) || 'udp or alloc'}`
     return { reason: 'incompatible-backend', detail }
   }
-  const isWireguard = attributes.backendType === 'wireguard'
-  if (isWireguard && publicKeyOf(lease) !== null && publicKeyOf(lease) === publicKeyOf(own)) {
+  const hasKeys = backendNamed(attributes.backendType)?.nextHop === 'key'
+  if (hasKeys && publicKeyOf(lease) !== null && publicKeyOf(lease) === publicKeyOf(own)) {
     return { reason: 'own-key', detail: 'it has the WireGuard key of this node' }
   }
   // Nodes behind one NAT share its address. WireGuard tells them apart, if the store does.
-  if (isWireguard ? sameHolder(lease, own) : identityOf(attributes) === identityOf(own.attributes)) {
+  if (hasKeys ? sameHolder(lease, own) : identityOf(attributes) === identityOf(own.attributes)) {
     return { reason: 'own-address', detail: 'it has the public address of this node' }
   }
   const [first] = tunnels
@@ -155,6 +157,8 @@ function whyNotTunnel(
   config: SelectionConfig,
 ): Verdict | null {
   const { backendType, backendData } = lease.attributes
+  const backend = backendNamed(backendType)
+  const hasVteps = backend?.nextHop === 'vtep-mac'
   const network = networkOf(config, family)
   const which = family === 'ipv4' ? '' : 'IPv6 '
   const beyond = whyOutside(network, subnet)
@@ -163,12 +167,12 @@ function whyNotTunnel(
     return { reason: 'overlaps-own-subnet', detail: `it overlaps the ${which}subnet of this node` }
   }
   // WireGuard needs no address of a peer that reaches this node; its backend checks the address that it dials.
-  if (backendType === 'wireguard') {
+  if (backend?.nextHop === 'key') {
     if (wireguardDataOf(lease, family) !== null) return null
     return { reason: 'undecodable-data', detail: `it has no usable ${which}PublicKey and Port` }
   }
   // A backend without VTEPs checks the IPv6 address itself, when it plans its routes.
-  if (family === 'ipv6' && backendType !== 'vxlan') return null
+  if (family === 'ipv6' && !hasVteps) return null
   if (own.publicAddress === null) {
     return isCarriedByIpv4(lease) ? null : { reason: 'undecodable-data', detail: 'its IPv6 VTEP is not the IPv4 one' }
   }
@@ -189,10 +193,10 @@ function whyNotTunnel(
       detail: `its public address ${formatAddress(publicAddress)} is not a unicast address`,
     }
   }
-  if (backendType === 'vxlan' && vtepMac === null) {
+  if (hasVteps && vtepMac === null) {
     return { reason: 'undecodable-data', detail: `it has no usable VtepMAC${family === 'ipv4' ? '' : ' for IPv6'}` }
   }
-  if (backendType === 'extension' && !['string', 'undefined'].includes(typeof backendData)) {
+  if (backend?.carrier === 'commands' && !['string', 'undefined'].includes(typeof backendData)) {
     return { reason: 'undecodable-data', detail: 'its data is not a string' }
   }
   return null

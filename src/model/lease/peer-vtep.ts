@@ -1,8 +1,10 @@
 // Determines which subnets of a peer lie behind which VTEP of one tunnel device. Both our engine and the kernel's
 // forwarding entries are derived from this reading of leases.
+
 import type { ForwardingEntry, Prefix, UnderlayAddress } from '../../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import type { Encapsulation } from '../../config/encapsulations.ts'
+import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import { type Lease, type Tunnel, tunnelFor } from './lease.ts'
 
 /** The networks that a tunnel device of this node carries, by family. */
@@ -26,7 +28,7 @@ export interface PeerVtep {
 /** Returns `null` for a lease without a subnet behind this device, or without a VTEP that packets can be sent to. */
 export function peerVtep(lease: Lease, local: OwnTunnel): PeerVtep | null {
   const tunnel = tunnelFor(lease, familyOf(local.underlayAddress))
-  const mac = local.encapsulation === 'vxlan' ? (tunnel?.vtepMac ?? null) : 0
+  const mac = ENCAPSULATIONS[local.encapsulation].nextHop === 'vtep-mac' ? (tunnel?.vtepMac ?? null) : 0
   const underlayAddress = tunnel?.publicAddress ?? null
   if (mac === null || underlayAddress === null) return null
   return { subnets: carriedTunnels(lease, local).map(({ subnet }) => subnet), mac, underlayAddress }

@@ -26,7 +26,7 @@ export interface StartFacts {
   readonly obstacles: readonly { readonly message: string; readonly remedy: string }[]
   /** From the network config; `null` if that cannot be read. `port` is 0 without a tunnel. */
   readonly network:
-    | (Pick<BackendConfig, 'encapsulation' | 'port' | 'ipv6Port'> & { readonly families: readonly IpFamily[] })
+    | (Pick<BackendConfig, 'type' | 'port' | 'ipv6Port'> & { readonly families: readonly IpFamily[] })
     | null
   /** The flags of WireGuard, and whether its program and `wg` are installed. */
   readonly wireguard?: {

@@ -4,11 +4,14 @@ import { table } from '../../base/table.ts'
 import { mark, paint, shown, type Terminal } from '../../base/terminal.ts'
 import { formatBytes, formatSpan, pluralize, withEscapedStrings } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
-import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
+import type { BackendRow } from '../../config/backend-rows.ts'
+import { tunnelTransport } from '../../host/tunnel-transport.ts'
+import type { DaemonStatus, DataplaneName, PeerStatus } from './daemon-status.ts'
 import { droppedPackets } from './drop-counts.ts'
 import { localStoreNote } from './local-store.ts'
 import { nameOfNode } from './node-names.ts'
 import { isSilent, type PeerState } from './peer-watch.ts'
+import { backendOf } from './status-backend.ts'
 import { answerInWords, endOf, outageInWords, stateInWords } from './status-line.ts'
 import type { StatusReport } from './status-report.ts'
 import { sessionTotals } from './wireguard-status.ts'
@@ -40,26 +43,28 @@ export function peerNames({ status }: StatusReport): string {
 
 function heading({ daemon, ready, status }: StatusReport, terminal: Terminal): string {
   const state = daemon === 'dead' ? (endOf(status)?.replace('-', ' ') ?? 'not answering') : stateInWords(status)
-  const how = dataplaneInWords(status)
+  // A newer daemon may have a dataplane that this version lacks.
+  const how = DATAPLANES_IN_WORDS[status.dataplane]?.(status) ?? `${status.dataplane} dataplane, ${status.driver}`
   const why = status.dataplaneWhy == null ? '' : ` (${status.dataplaneWhy})`
   const who = status.lease?.nodeName ?? status.lease?.publicIp ?? status.node?.underlayAddress ?? 'this node'
   const text = `${paint('bold', `${who} ${state}`, terminal)} · ${how}${why} · pid ${status.pid}`
   return paragraph(text, terminal, `${mark(ready, terminal)} `)
 }
 
-function dataplaneInWords({ dataplane, driver, wireguard }: DaemonStatus): string {
-  if (dataplane === 'wireguard') return `WireGuard of ${wireguard?.program ?? 'the kernel'}`
-  if (dataplane === 'none') return 'no dataplane'
-  if (dataplane === 'routes') return 'routes of the kernel, no tunnel'
-  if (dataplane === 'cloud') return 'routes of the cloud, no tunnel'
-  if (dataplane === 'commands') return 'commands of the extension'
-  return dataplane === 'kernel' ? 'kernel dataplane' : `${dataplane} dataplane, ${driver}`
+const DATAPLANES_IN_WORDS: Readonly<Record<DataplaneName, (status: DaemonStatus) => string>> = {
+  userspace: ({ driver }) => `userspace dataplane, ${driver}`,
+  kernel: () => 'kernel dataplane',
+  wireguard: ({ wireguard }) => `WireGuard of ${wireguard?.program ?? 'the kernel'}`,
+  routes: () => 'routes of the kernel, no tunnel',
+  cloud: () => 'routes of the cloud, no tunnel',
+  commands: () => 'commands of the extension',
+  none: () => 'no dataplane',
 }
 
-function deviceInWords({ device, mtu, vni, port }: NonNullable<DaemonStatus['node']>): string {
+function deviceInWords({ device, mtu, vni, port }: NonNullable<DaemonStatus['node']>, backend: BackendRow): string {
   if (device === '') return `none, MTU ${mtu}`
-  const ofVxlan = vni === 0 ? '' : `VNI ${vni}, `
-  return `${device}, MTU ${mtu}, ${port === 0 ? 'IP protocol 4' : `${ofVxlan}UDP port ${port}`}`
+  const withVni = backend.nextHop === 'vtep-mac' ? `VNI ${vni}, ` : ''
+  return `${device}, MTU ${mtu}, ${withVni}${tunnelTransport(backend, port).name}`
 }
 
 function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): string {
@@ -74,7 +79,7 @@ function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): str
           ['expires', until(lease.expiresAt)],
           ['renewal', until(lease.renewsAt)],
         ]
-  if (node !== null) lines.push(['device', deviceInWords(node)])
+  if (node !== null) lines.push(['device', deviceInWords(node, backendOf(status))])
   if (node?.ipv6Device) lines.push(['IPv6', `${node.ipv6Device.device}, MTU ${node.ipv6Device.mtu}`])
   const workers = workersInWords(status)
   if (workers !== null) lines.push(['workers', workers])

@@ -1,5 +1,7 @@
 // `flannelette nodes`: what the store says about each node, and whether the node answers.
+
 import { parseIpAddress, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { backendNamed } from '../../config/backend-rows.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { withStore } from '../../daemon/with-store.ts'
 import { identityOf, type Lease } from '../../model/lease/lease.ts'
@@ -35,9 +37,6 @@ export interface NodeRow {
   readonly isThisHost: boolean
 }
 
-/** The backends whose nodes have the first address of their subnet on a device. */
-const TUNNEL_BACKENDS = ['vxlan', 'wireguard', 'ipip', 'udp']
-
 /** @throws FlanneletteError of the store */
 export async function readNodeTable(network: NetworkHandle, report: Report): Promise<NodeRow[]> {
   const nodes = await readNodes(network)
@@ -68,11 +67,14 @@ export async function readNodeTable(network: NetworkHandle, report: Report): Pro
   })
 }
 
-/** The leases of `udp` and `alloc` have no type, so there the config decides. */
+/**
+ * Only a node with a tunnel has the first address of its subnet on a device. The leases of `udp` and `alloc` have no type,
+ * so there the config decides.
+ */
 async function usesTunnel({ attributes }: Lease, { options }: NetworkHandle): Promise<boolean> {
-  if (attributes.backendType !== '') return TUNNEL_BACKENDS.includes(attributes.backendType)
-  const config = parseNetworkConfig(await withStore(options, (store) => store.readNetworkConfig()))
-  return TUNNEL_BACKENDS.includes(config.backendType)
+  const readConfig = async () => parseNetworkConfig(await withStore(options, (store) => store.readNetworkConfig()))
+  const type = attributes.backendType || (await readConfig()).backendType
+  return backendNamed(type)?.carrier === 'tunnel'
 }
 
 function isAmong({ lease, name }: ListedNode, hosts: readonly string[]): boolean {

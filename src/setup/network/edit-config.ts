@@ -1,8 +1,9 @@
 // Applies the words KEY=VALUE of `network set` to the text of a network config. Keys that no word names stay as they are.
+
 import { usageError } from '../../base/errors.ts'
 import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
 import { nearest } from '../../base/text.ts'
-import { DEFAULT_KEEPALIVE_SECONDS } from '../../config/backends/wireguard.ts'
+import { backendNamed } from '../../config/backend-rows.ts'
 import { BACKEND_DECODERS } from '../../config/decode-backend.ts'
 import type { FieldKind, FieldKinds } from '../../config/json-fields.ts'
 import { NETWORK_KEYS } from '../../config/network-config.ts'
@@ -57,7 +58,7 @@ export function editConfig(rawConfig: string, assignments: readonly KeyAssignmen
   }
   if (ofBackend.length > 0) editBackend(config, ofBackend)
   if (JSON.stringify(config) === before) return rawConfig
-  addKeepalive(config, ofBackend)
+  addRecommendedKeys(config, ofBackend)
   return JSON.stringify(config)
 }
 
@@ -90,16 +91,23 @@ function changeType(backend: Fields, type: string, keys: FieldKinds, hasIpv6: bo
 
 /** Returns the keys with which a backend carries the IPv6 of pods between the IPv4 addresses of hosts; `null` if it cannot. */
 export function keysOverIpv4(type: string): Fields | null {
-  if (type === 'vxlan') return { IPv6OverIPv4: true }
-  return type === 'wireguard' ? { Mode: 'ipv4' } : null
+  const backend = backendNamed(type)
+  return (backend && BACKEND_DECODERS[backend.type].keysOverIpv4) ?? null
 }
 
-function addKeepalive(config: Fields, assignments: readonly KeyAssignment[]): void {
-  const key = 'PersistentKeepaliveInterval'
+/** Returns the keys that a network with this backend gets unless the operator has chosen them. */
+export function recommendedKeys(type: string): Fields {
+  const backend = backendNamed(type)
+  return (backend && BACKEND_DECODERS[backend.type].recommendedKeys) ?? {}
+}
+
+function addRecommendedKeys(config: Fields, assignments: readonly KeyAssignment[]): void {
   const backend = read(config, 'Backend')
-  if (!isJsonObject(backend) || typeOf(backend) !== 'wireguard') return
-  const isChosen = read(backend, key) !== undefined || assignments.some(({ name }) => isSameName(name, key))
-  if (!isChosen) write(config, 'Backend', { ...backend, [key]: DEFAULT_KEEPALIVE_SECONDS })
+  if (!isJsonObject(backend)) return
+  for (const [key, value] of Object.entries(recommendedKeys(typeOf(backend)))) {
+    const isChosen = read(backend, key) !== undefined || assignments.some(({ name }) => isSameName(name, key))
+    if (!isChosen) write(backend, key, value)
+  }
 }
 
 function assign(fields: Fields, assignment: KeyAssignment, keys: FieldKinds, owner: string): void {

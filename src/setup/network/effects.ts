@@ -1,7 +1,9 @@
 // What pods and hosts will notice of a change of the network config, in sentences for the operator.
+
 import { isDeepStrictEqual } from 'node:util'
 import { formatPrefix, samePrefix } from '../../../dataplane/index.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
+import { BACKENDS } from '../../config/backend-rows.ts'
 import { chooseMtu } from '../../config/mtu.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 
@@ -72,21 +74,20 @@ function addressEffects(before: NetworkConfig, after: NetworkConfig): string[] {
 
 function hostEffects(before: BackendConfig, after: BackendConfig): string[] {
   const effects: string[] = []
-  const isNewType = before.leaseType !== after.leaseType || before.encapsulation !== after.encapsulation
+  const { type, carrier, protocol } = BACKENDS[after.type]
+  const isNewType = before.type !== type
   const newPorts = [after.port, after.ipv6Port].filter((port) => port && ![before.port, before.ipv6Port].includes(port))
   if (newPorts.length > 0) effects.push(`Firewalls on and between the hosts must pass UDP ${newPorts.join(' and ')}.`)
-  if (isNewType && after.encapsulation === 'ipip')
-    effects.push('Firewalls on and between the hosts must pass IP protocol 4.')
+  if (isNewType && protocol === 'ipip') effects.push('Firewalls on and between the hosts must pass IP protocol 4.')
   if (isNewType && after.wireguard !== undefined) {
     effects.push("Each host needs the kernel's WireGuard with the program wg, or wireguard-go.")
   }
   if (isNewType && before.wireguard !== undefined) {
     effects.push('Packets between hosts are no longer encrypted, and hosts behind NAT are no longer reached.')
   }
-  if (isNewType && after.plain !== undefined) {
-    const need =
-      after.plain.type === 'host-gw' ? 'all hosts must be on one link' : 'see docs/backends.md for what it needs'
-    effects.push(`The backend ${after.plain.type} has no tunnel: ${need}.`)
+  if (isNewType && carrier !== 'tunnel') {
+    const need = carrier === 'routes' ? 'all hosts must be on one link' : 'see docs/backends.md for what it needs'
+    effects.push(`The backend ${type} has no tunnel: ${need}.`)
   }
   if (needsIpv6Hosts(after) && !needsIpv6Hosts(before))
     effects.push('Each host needs an IPv6 address that the others reach.')

@@ -1,10 +1,11 @@
 // The network config that `init` writes for a new network.
+
 import { usageError } from '../../base/errors.ts'
-import { DEFAULT_KEEPALIVE_SECONDS } from '../../config/backends/wireguard.ts'
+import { backendNamed } from '../../config/backend-rows.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { selectUnderlay } from '../../host/underlay/select.ts'
-import { keysOverIpv4 } from './edit-config.ts'
+import { keysOverIpv4, recommendedKeys } from './edit-config.ts'
 
 export interface NewNetwork {
   readonly network: string
@@ -16,12 +17,9 @@ export interface NewNetwork {
 
 /** @throws FlanneletteError `usage` for a backend that would not carry IPv6 */
 export function newConfigText({ network, backend, ipv6Network, hasIpv6Hosts = true }: NewNetwork): string {
-  const keys = {
-    Type: backend,
-    ...(backend === 'wireguard' && { PersistentKeepaliveInterval: DEFAULT_KEEPALIVE_SECONDS }),
-  }
+  const keys = { Type: backend, ...recommendedKeys(backend) }
   if (ipv6Network === undefined) return JSON.stringify({ Network: network, Backend: keys })
-  if (backend === 'udp' || backend === 'ipip') {
+  if (backendNamed(backend)?.families.includes('ipv6') === false) {
     throw usageError(
       `--backend ${backend} carries no IPv6`,
       'choose vxlan, wireguard or host-gw, or leave --ipv6-network out',

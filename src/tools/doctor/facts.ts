@@ -3,13 +3,14 @@
 
 import type { Prefix } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
-import type { Encapsulation } from '../../config/encapsulations.ts'
+import type { BackendRow } from '../../config/backend-rows.ts'
 import type { LineProblem } from '../../config/environment-file.ts'
 import type { CpuLimit } from '../../host/cpu-limits.ts'
 import type { HostFlows } from '../../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
 import type { Finding } from './finding.ts'
+import { tunnelPorts } from './known-backend.ts'
 import type { NodeView } from './node-view.ts'
 import type { PathOrigin } from './path.ts'
 import type { LargePacketProbe } from './ping/large-packets.ts'
@@ -17,7 +18,6 @@ import type { MatrixRow } from './ping/peer-matrix.ts'
 import type { PeerStep } from './ping/peer-steps.ts'
 import type { PodSourceProbe } from './ping/pod-source.ts'
 import type { ReservationFolder } from './read-reservations.ts'
-import { tunnelPorts } from './tunnel-kind.ts'
 
 /** A value of the host, or the reason for which it could not be read. */
 export type Reading<T> =
@@ -167,8 +167,8 @@ export interface Check {
   readonly preflight?: true | 'only'
   /** Checks whose errors explain the findings of this one. */
   readonly causes?: readonly string[]
-  /** Set if the check is about a tunnel: `true` for any, else for these. */
-  readonly needsTunnel?: true | readonly Encapsulation[]
+  /** Selects the backends that the check is about. Default: all. */
+  readonly appliesTo?: (backend: BackendRow) => boolean
   /** A pure function; returns no finding when the check does not apply to this host. */
   readonly judge: (facts: Facts) => readonly Finding[]
 }

@@ -1,6 +1,8 @@
 // The last drops of the daemon for the bundle: addresses, ports and steps, without the bytes of the packets.
+
 import { describeLayers, type RecordedStep } from '../../../dataplane/index.ts'
 import { inOneLine } from '../../base/errors.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import { stepFields } from '../trace/journey/json-lines.ts'
 import { ipLayerByVersion } from '../trace/packet-summary.ts'
 import { readLastDrops } from '../trace/trace-stream.ts'
@@ -13,7 +15,7 @@ const FLOW_FIELDS = /^(source|destination)(Port)?$|^(protocol|nextHeader|vni)$/
 export async function lastDropsText(view: Pick<NodeView, 'status' | 'stateDirectory'>): Promise<string> {
   try {
     const { drops, wallOffsetNs } = await readLastDrops(socketOfView(view))
-    const tunnel = view.status?.lease?.backendType === 'vxlan' ? 'vxlan' : undefined
+    const tunnel = view.status !== null && backendOf(view.status).headers.includes('vxlan') ? 'vxlan' : undefined
     const lines = drops.map((recorded) => {
       const time = new Date(Number(recorded[0]!.timeNs + wallOffsetNs) / 1e6)
       const steps = recorded.map((one) => stepFields({ ...one, timeNs: one.timeNs + wallOffsetNs, bytes: NO_BYTES }))

@@ -16,6 +16,7 @@ import { bridgedPods } from '../../host/pod-bridge.ts'
 import { readPolicyRules } from '../../host/routes/policy-rules.ts'
 import type { Hop } from '../../host/routes/route-lookup.ts'
 import { isLoopback } from '../../host/underlay/topology.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import { type CarriedNetwork, carriedNetworks } from './family.ts'
 import type { NodeView } from './node-view.ts'
 import { type Path, pathOriginOf, pathsTo, subnetOf } from './path.ts'
@@ -46,7 +47,8 @@ export function flowsAlong(paths: readonly Path[], view: NodeView, links: readon
       .flatMap(({ kind, publicIp: peer, subnet, local }) => {
         const remote = { peer, subnet: subnetOf(subnet)! }
         const ofPods = (hop: Hop) => bridges.flatMap((pods) => podFlows(pods, hop, remote))
-        if (kind === 'route') return ofPods({ device: local.underlayInterface, gateway: local.isCloud ? null : peer })
+        if (kind === 'route')
+          return ofPods({ device: local.underlayInterface, gateway: local.backend.carrier === 'cloud' ? null : peer })
         return [...tunnelFlowsOf(view, peer, links), ...ofPods({ device: carried.device, gateway: null })]
       })
   })
@@ -60,7 +62,7 @@ export function tunnelFlowsOf({ status }: NodeView, peer?: string, links: readon
   if (status?.node == null) return []
   const { port, underlayInterface, underlayAddress, ipv6Device } = status.node
   const isBound = status.dataplane === 'kernel'
-  const sendsFromPort = status.dataplane === 'wireguard'
+  const { encapsulation } = backendOf(status)
   const addresses = [underlayAddress, ...(ipv6Device ? [ipv6Device.underlayAddress] : [])]
   const usesAnyUplink = addresses.some((address) => {
     const holders = links.filter(({ addr_info }) => addr_info?.some(({ local }) => local === address))
@@ -70,7 +72,7 @@ export function tunnelFlowsOf({ status }: NodeView, peer?: string, links: readon
     .filter((local) => familyOf(local) === familyOf(peer ?? local))
     .flatMap((local) => {
       const own = local === underlayAddress ? port : (ipv6Device?.port ?? port)
-      const ends = { local, peer, port: own, underlayInterface, isBound, usesAnyUplink, sendsFromPort }
+      const ends = { encapsulation, local, peer, port: own, underlayInterface, isBound, usesAnyUplink }
       return tunnelFlows({ family: familyOf(local), ...ends })
     })
 }

@@ -1,13 +1,15 @@
 // The paths from pods of this node to pods of a peer, as data: one for each address family that both nodes carry,
 // through a tunnel or along a direct route. A path contains the steps that check it (ping/steps.ts) and all values that
 // differ between families and kinds.
+
 import { formatAddress, type Prefix, parseIpPrefix, parseIpv6Prefix, prefixBehind } from '../../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
+import type { BackendRow } from '../../config/backend-rows.ts'
 import { overheadBytes, smallestOverlayBytes } from '../../config/mtu.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import type { SessionStatus } from '../../model/status/wireguard-status.ts'
 import type { PeerView } from './node-view.ts'
-import { encapsulationOf } from './tunnel-kind.ts'
 import { endpointOf, natEndpointOf, sessionOn } from './wireguard-session.ts'
 
 /** This node's side of a tunnel. */
@@ -32,14 +34,7 @@ export interface PathOrigin {
   /** DF of tunnel packets: if set, routers must report a smaller path MTU by ICMP. */
   readonly outerDf: 'clear' | 'set'
   readonly carriesIpv6: boolean
-  /** Default: false. */
-  readonly isWireguard?: boolean
-  /** True for IP in IP, whose `port` is 0. Default: false. */
-  readonly isIpip?: boolean
-  /** True for the backend `udp`, whose MTU follows the interface alone. Default: false. */
-  readonly isPlainUdp?: boolean
-  /** True if routes of the cloud lead to peers, so that any gateway of the underlay will do. Default: false. */
-  readonly isCloud?: boolean
+  readonly backend: BackendRow
   /** By the family of the inner packets; both have the same device if IPv6 uses the tunnel of IPv4. */
   readonly tunnels: Readonly<Record<IpFamily, TunnelDevice>>
 }
@@ -200,9 +195,10 @@ export function podmanBridgeIp(path: Path): string {
 export function pathOriginOf(status: DaemonStatus | null, underlayMtuBytes: number | null): PathOrigin | null {
   const node = status?.node ?? null
   if (status === null || node === null || status.dataplane === 'none' || status.dataplane === 'commands') return null
+  const backend = backendOf(status)
   const tunnelOf = ({ device, mtu, underlayAddress }: Pick<typeof node, 'device' | 'mtu' | 'underlayAddress'>) => {
     const underlayFamily = familyOf(underlayAddress)
-    const overhead = overheadBytes(encapsulationOf(status, node), underlayFamily === 'ipv6')
+    const overhead = overheadBytes(backend.encapsulation, underlayFamily === 'ipv6')
     return { underlayFamily, device, mtuBytes: mtu, overheadBytes: overhead }
   }
   const tunnel = tunnelOf(node)
@@ -214,10 +210,7 @@ export function pathOriginOf(status: DaemonStatus | null, underlayMtuBytes: numb
     port: node.port,
     outerDf: status.outerDf ?? 'clear',
     carriesIpv6: node.overlayIpv6 !== null,
-    ...(status.wireguard && { isWireguard: true }),
-    ...(encapsulationOf(status, node) === 'ipip' && { isIpip: true }),
-    ...(encapsulationOf(status, node) === 'udp' && { isPlainUdp: true }),
-    ...(status.dataplane === 'cloud' && { isCloud: true }),
+    backend,
     tunnels: { ipv4: tunnel, ipv6: ipv6Device ? { ...tunnelOf(ipv6Device), ...ipv6Port } : tunnel },
   }
 }

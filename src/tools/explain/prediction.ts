@@ -1,4 +1,5 @@
 // What a node would do with a frame: chooses the direction by the addresses, and runs the node's engine in memory.
+
 import {
   containsAddress,
   type DropReason,
@@ -7,6 +8,7 @@ import {
   parseIpv4,
   parseIpv6,
 } from '../../../dataplane/index.ts'
+import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import {
   announcedLength,
@@ -54,7 +56,8 @@ const NOT_TUNNELLED = 'underlay traffic without a tunnel header'
 /** Returns whether the outermost tunnel is of the engine's kind: IP in IP, or else VXLAN or plain UDP. */
 function isOwnTunnel(headers: readonly Header[], { settings }: EngineState): boolean {
   const last = headers.findLastIndex(({ side }) => side === 'outer')
-  if (settings.encapsulation === 'ipip') return headers[last] !== undefined && carriesIpip(headers[last])
+  if (ENCAPSULATIONS[settings.encapsulation].protocol === 'ipip')
+    return headers[last] !== undefined && carriesIpip(headers[last])
   return headers[last]?.layer === 'UDP' && !['Geneve', 'VXLAN-GPE'].includes(headers[last + 1]?.layer ?? '')
 }
 
@@ -75,7 +78,7 @@ function send({ bytes }: Frame, ip: Header, engines: readonly EngineState[]): Pr
 
 function receive({ bytes }: Frame, headers: readonly Header[], ip: Header, engine: EngineState): Prediction {
   if (isOuterFragment(headers)) return notSimulated('the kernel reassembles outer fragments first')
-  if (engine.settings.encapsulation === 'ipip') return receiveIpip(bytes, ip, engine)
+  if (ENCAPSULATIONS[engine.settings.encapsulation].protocol === 'ipip') return receiveIpip(bytes, ip, engine)
   const udp = headers.find(({ layer, side }) => layer === 'UDP' && side === ip.side)
   if (udp === undefined) return notSimulated(NOT_TUNNELLED)
   const number = (header: Header, name: string) => Number(fieldValue(header, name))

@@ -1,9 +1,11 @@
 // Reads from a daemon's status what a trace needs to know about its node.
+
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { localSocketError } from '../../base/local-socket.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { apiSocketOf } from '../../model/instances/daemon-arguments.ts'
 import { findStatus, type StatusLocation } from '../../model/instances/status-source.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import type { TracedDaemon } from './journey/live.ts'
 
 export interface FoundDaemon extends TracedDaemon {
@@ -23,16 +25,15 @@ export async function daemonAt(location: StatusLocation, hostName?: string): Pro
   }
   const name = hostName ?? lease.publicIp
   const { device, mac, vni, port, underlayAddress, underlayInterface, ipv6Device } = node
-  if (dataplane !== 'userspace') {
+  const { engine: encapsulation, nextHop } = backendOf(status)
+  if (dataplane !== 'userspace' || encapsulation === null) {
     const orPeer = dataplane === 'kernel' ? ', or trace a peer with the userspace dataplane' : ''
     const remedy =
-      dataplane === 'wireguard'
+      nextHop === 'key'
         ? `capture them before encryption with ${shellCommand('tcpdump', '-ni', device)}`
         : `capture them with ${shellCommand('tcpdump', '-ni', underlayInterface)}${orPeer}`
     throw usageError(`the packets of ${name} do not pass through its daemon (dataplane ${dataplane})`, remedy)
   }
-  // Leases of plain UDP have no backend type.
-  const encapsulation = lease.backendType === 'vxlan' || lease.backendType === 'ipip' ? lease.backendType : 'udp'
   const ipv6Tunnel = ipv6Device
     ? { device: ipv6Device.device, mac: ipv6Device.mac, underlayAddress: ipv6Device.underlayAddress }
     : null

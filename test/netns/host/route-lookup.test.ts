@@ -24,7 +24,15 @@ async function hostOf(family: IpFamily) {
       { device: 'flannel.1', gateway: null },
       { peer, subnet: subnetOf(remote!)! },
     ),
-    ...tunnelFlows({ family, local: `${eth0}1`, peer, port: 8472, underlayInterface: 'eth0', isBound: false }),
+    ...tunnelFlows({
+      encapsulation: 'vxlan',
+      family,
+      local: `${eth0}1`,
+      peer,
+      port: 8472,
+      underlayInterface: 'eth0',
+      isBound: false,
+    }),
   ]
   const ip = (...lines: string[]) =>
     run(['ip', family === 'ipv4' ? '-4' : '-6', '-batch', '-'], { input: `${lines.join('\n')}\n` })

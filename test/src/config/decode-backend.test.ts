@@ -77,8 +77,12 @@ test.each([
 
 test('host-gw has a type in its leases, and neither device nor port', () => {
   const nothing = { encapsulation: 'none', deviceName: '', vni: 0, port: 0, mtuBytes: null, notices: [] }
-  const plain = { type: 'host-gw' }
-  expect(backendOf({ Type: 'host-gw' })).toMatchObject({ ...nothing, leaseType: 'host-gw', plain, underlay: 'ipv4' })
+  expect(backendOf({ Type: 'host-gw' })).toMatchObject({
+    ...nothing,
+    type: 'host-gw',
+    leaseType: 'host-gw',
+    underlay: 'ipv4',
+  })
 })
 
 test.each([

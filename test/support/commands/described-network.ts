@@ -1,6 +1,7 @@
 // A simulated network: which addresses answer, how large packets pass, and who reports a limit. Doctor and
 // ping are given it in place of the real one.
 
+import { BACKENDS } from '../../../src/config/backend-rows.ts'
 import type { EchoOptions, EchoResult } from '../../../src/host/echo.ts'
 import { type Flow, podFlows } from '../../../src/host/flows.ts'
 import type { Hop } from '../../../src/host/routes/route-lookup.ts'
@@ -20,6 +21,7 @@ const NO_TUNNEL: TunnelDevice = { underlayFamily: 'ipv4', device: '', mtuBytes: 
 
 /** A node with IPv4 only. */
 export const LOCAL: PathOrigin = {
+  backend: BACKENDS.vxlan,
   underlayInterface: 'eth0',
   underlayMtuBytes: 1500,
   port: 8472,
@@ -41,7 +43,12 @@ export const TWO_TUNNELS: PathOrigin = {
 export const ONE_TUNNEL: PathOrigin = { ...LOCAL, carriesIpv6: true }
 
 /** A node without a tunnel. */
-export const HOST_GW: PathOrigin = { ...LOCAL, port: 0, tunnels: { ipv4: NO_TUNNEL, ipv6: NO_TUNNEL } }
+export const HOST_GW: PathOrigin = {
+  ...LOCAL,
+  backend: BACKENDS['host-gw'],
+  port: 0,
+  tunnels: { ipv4: NO_TUNNEL, ipv6: NO_TUNNEL },
+}
 
 /** The node, with pods that send less than the tunnel could take. */
 export function withMtu(local: PathOrigin, mtuBytes: number): PathOrigin {
@@ -91,8 +98,8 @@ export function probesOf(network: Network) {
       }
     },
     podAddress: async () => null,
-    askUdpPort: async (_, port) => {
-      ports.push(port)
+    askTunnel: async (_, { packet }) => {
+      ports.push(packet.destinationPort ?? 0)
       return refused ? 'refused' : 'silent'
     },
     flowsAlong: async (path) => ({
@@ -107,7 +114,9 @@ export function probesOf(network: Network) {
 
 function flowsOf({ kind, family, publicIp: peer, subnet, local }: Path, { hopTo }: Network): Flow[] {
   const hop =
-    kind === 'route' ? { device: 'eth0', gateway: local.isCloud ? null : peer } : into(local.tunnels[family].device)
+    kind === 'route'
+      ? { device: 'eth0', gateway: local.backend.carrier === 'cloud' ? null : peer }
+      : into(local.tunnels[family].device)
   const pods = podFlows({ family }, hop, { peer, subnet: subnetOf(subnet)! }).map((flow) => {
     return hopTo ? routed(flow, { hops: [hopTo(flow.packet.destination ?? '') ?? []].flat() }) : flow
   })

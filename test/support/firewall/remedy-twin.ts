@@ -71,7 +71,15 @@ class Twin {
     const peer = `${addresses.eth0}2`
     const pods = { family, network: parseIpPrefix(NETWORKS[family])!, subnet: subnetOn(bridge), bridge }
     this.#checks = [
-      tunnelFlows({ family, local: `${addresses.eth0}1`, peer, port: 8472, underlayInterface: 'eth0', isBound: false }),
+      tunnelFlows({
+        encapsulation: 'vxlan',
+        family,
+        local: `${addresses.eth0}1`,
+        peer,
+        port: 8472,
+        underlayInterface: 'eth0',
+        isBound: false,
+      }),
       podFlows(pods, { device: 'flannel.1', gateway: null }, { peer, subnet: subnetOn('flannel.1') }).filter(
         ({ packet }) => packet.direction === 'forward',
       ),

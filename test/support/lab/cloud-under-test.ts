@@ -1,16 +1,17 @@
 // What tests read of a lab's cloud: its routes, the calls that changed them, and the conditions of the daemons.
+
 import { readFileSync } from 'node:fs'
 import { expect } from 'vitest'
-import type { VpcProvider } from '../../../src/lab/backends.ts'
+import type { CloudType } from '../../../src/config/backend-rows.ts'
 import { vpcTables } from '../../../src/lab/cloud/vpc.ts'
 import { cloudFiles, readVpc } from '../../../src/lab/cloud/vpc-file.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import { statusOf } from './lab-under-test.ts'
 
-export const PROVIDERS: readonly VpcProvider[] = ['aws-vpc', 'gce']
+export const PROVIDERS: readonly CloudType[] = ['aws-vpc', 'gce']
 
 /** A lab whose host3 is in a second zone, which in AWS has its own route table, and whose daemons check every second. */
-export function cloudLabOptions(backend: VpcProvider, purpose: string) {
+export function cloudLabOptions(backend: CloudType, purpose: string) {
   const name = `${purpose}${backend.slice(0, 3)}`
   return { name, backend, pods: 1, routed: ['host3'], daemonArguments: ['--cloud-resync=1'] }
 }

@@ -1,9 +1,10 @@
 // The stand-in of a lab's cloud inside the test process: on loopback, with its network in memory and without a router.
+
 import { once } from 'node:events'
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { onTestFinished } from 'vitest'
-import type { VpcProvider } from '../../../src/lab/backends.ts'
+import type { CloudType } from '../../../src/config/backend-rows.ts'
 import { standInServers } from '../../../src/lab/cloud/server.ts'
 import { initialVpc, type Vpc } from '../../../src/lab/cloud/vpc.ts'
 import { endpointVariables } from '../../../src/lab/cloud-endpoints.ts'
@@ -24,12 +25,12 @@ export interface LoopbackCloud {
 }
 
 /** Three hosts, of which host3 is on the second link. */
-export function plannedVpc(provider: VpcProvider): Vpc {
+export function plannedVpc(provider: CloudType): Vpc {
   return initialVpc(provider, planLab({ ...LAB_DEFAULTS, backend: provider, routed: ['host3'] }).hosts)
 }
 
 /** Call inside a test. */
-export async function loopbackCloud(provider: VpcProvider): Promise<LoopbackCloud> {
+export async function loopbackCloud(provider: CloudType): Promise<LoopbackCloud> {
   const planned = plannedVpc(provider)
   const instances = planned.instances.map((one) => (one.host === 'host1' ? { ...one, address: LOOPBACK } : one))
   const state: Pick<LoopbackCloud, 'vpc' | 'faults'> = { vpc: { ...planned, instances }, faults: [] }

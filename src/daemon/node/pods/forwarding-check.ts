@@ -1,8 +1,9 @@
 // Reports settings by which the kernel does not forward the packets of pods. They belong to the operator and are left alone.
 // The check reads a few files of /proc whenever the node's state is read: it needs no timer, and is never out of date.
+
 import { readFileSync } from 'node:fs'
 import { FAMILY_NAMES, type IpFamily } from '../../../base/ip-family.ts'
-import { isCloudBackend } from '../../../config/backends/cloud.ts'
+import { BACKENDS } from '../../../config/backend-rows.ts'
 import { hostFailureOf } from '../../../host/command.ts'
 import { closedSettings, type ReadSetting } from '../../../host/forwarding.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
@@ -31,10 +32,11 @@ export class ForwardingCheck {
   }
 
   #check(family: IpFamily, bridges: readonly string[]): Condition[] {
-    const { tunnels, underlayInterface, directRouting, plain } = this.#node
+    const { tunnels, underlayInterface, directRouting, backend } = this.#node
+    const { carrier } = BACKENDS[backend]
     const carrying = tunnels.filter(({ networks }) => networks.some((one) => one.family === family))
     const devices = carrying.map(({ deviceName }) => deviceName).filter(Boolean)
-    const isRouted = directRouting === true || plain?.type === 'host-gw' || isCloudBackend(plain)
+    const isRouted = directRouting === true || carrier === 'routes' || carrier === 'cloud'
     const fromPeers = isRouted ? [...devices, underlayInterface] : devices
     const name = FAMILY_NAMES[family]
     const closed = closedSettings(family, { fromPeers, bridges }, this.#read)

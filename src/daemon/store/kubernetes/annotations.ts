@@ -1,5 +1,6 @@
 // A lease as flannel writes it on a Node: the subnets are the podCIDRs, and the attributes are annotations. No other file
 // knows their names.
+
 import {
   formatIpv4,
   formatIpv6,
@@ -16,6 +17,7 @@ import { refusePastLimit } from '../../../base/input-limits.ts'
 import { familyOf, IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
 import { nameOperand, shellCommand } from '../../../base/shell-command.ts'
 import { sanitize } from '../../../base/text.ts'
+import { backendNamed } from '../../../config/backend-rows.ts'
 import { parseJson, toPlain } from '../../../config/json-document.ts'
 import type { AnnotatedAddresses } from '../../../model/lease/assignment.ts'
 import { formatGoJson, makeLease } from '../../../model/lease/flannel-json.ts'
@@ -192,7 +194,7 @@ export class Annotations {
 
 /** flannel writes the IPv4 pair for every backend, except for vxlan without IPv4. */
 function format({ publicIp, publicIpv6, backendType, backendData, backendV6Data }: LeaseAttributes): Written {
-  const hasIpv4 = backendType !== 'vxlan' || backendData !== undefined
+  const hasIpv4 = backendNamed(backendType)?.nextHop !== 'vtep-mac' || backendData !== undefined
   const hasIpv6 = publicIpv6 !== null || backendV6Data !== undefined
   return {
     'kube-subnet-manager': 'true',

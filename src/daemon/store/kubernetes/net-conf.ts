@@ -1,10 +1,12 @@
 // The network config of the Kubernetes store: a file, usually mounted from a ConfigMap.
+
 import jsonc from 'jsonc-parser'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { InputTooLargeError } from '../../../base/input-limits.ts'
 import type { Log } from '../../../base/log.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { fileProblem } from '../../../base/own-file.ts'
+import { backendNamed } from '../../../config/backend-rows.ts'
 import { readNetworkConfigFile } from '../../../config/config-file.ts'
 import { parseJson } from '../../../config/json-document.ts'
 import { parseNetworkConfig } from '../../../config/network-config.ts'
@@ -49,7 +51,7 @@ export class NetConfFile {
   /** Returns false also for a file that is missing or invalid. */
   hasBackendAlloc(): boolean {
     try {
-      return parseNetworkConfig(this.read()).backendType === 'alloc'
+      return backendNamed(parseNetworkConfig(this.read()).backendType)?.carrier === 'none'
     } catch {
       return false
     }

@@ -55,8 +55,10 @@ export function hasLiteralDevices({ inputDevice = '', outputDevice = '' }: Passa
   return !/["\\+*]/.test(inputDevice + outputDevice)
 }
 
-function portMatch({ kind }: Passage, port: number): Pick<TunnelTransport, 'iptables' | 'nft'> {
-  if (kind !== 'store') return tunnelTransport(port)
+/** Returns `null` for a passage of any protocol. */
+function protocolMatch({ kind, protocol, port }: Passage): Pick<TunnelTransport, 'iptables' | 'nft'> | null {
+  if (protocol === undefined) return null
+  if (kind !== 'store') return tunnelTransport({ protocol }, port)
   return { iptables: ['-p', 'tcp', '--dport', String(port)], nft: `tcp dport ${port}` }
 }
 
@@ -68,14 +70,14 @@ function iptablesCommands(passage: Passage, position: RulePosition): string[] {
 }
 
 function iptablesRule(passage: Passage, { name, hook, rules, index }: RulePosition, matches: string[]): string[] {
-  const { inputDevice, outputDevice, sources, destinations, port, isReply } = passage
+  const { inputDevice, outputDevice, sources, destinations, isReply } = passage
   const option = (flag: string, value = '') => (value === '' ? [] : [flag, value])
   const accept = [
     ...option('-i', inputDevice),
     ...option('-o', outputDevice),
     ...option('-s', sources.join()),
     ...option('-d', destinations.join()),
-    ...(port === undefined ? [] : portMatch(passage, port).iptables),
+    ...(protocolMatch(passage)?.iptables ?? []),
     ...(isReply ? ['-m', 'conntrack', '--ctstate', 'RELATED,ESTABLISHED'] : []),
     ...matches,
     ...['-j', 'ACCEPT'],
@@ -89,7 +91,8 @@ function iptablesRule(passage: Passage, { name, hook, rules, index }: RulePositi
 }
 
 function nftCommand(passage: Passage, { name, hook, rules, index }: RulePosition): string {
-  const { family, inputDevice, outputDevice, sources, destinations, port, isReply } = passage
+  const { family, inputDevice, outputDevice, sources, destinations, isReply } = passage
+  const match = protocolMatch(passage)
   const isBridge = hook.startsWith('bridge-')
   const device = (key: string, value?: string) => (value === undefined ? [] : [`${key} ${nftString(value)}`])
   const addresses = (field: string, all: readonly string[]) =>
@@ -104,7 +107,7 @@ function nftCommand(passage: Passage, { name, hook, rules, index }: RulePosition
     ...device(isBridge ? 'meta obrname' : 'oifname', outputDevice),
     ...addresses('saddr', sources),
     ...addresses('daddr', destinations),
-    ...(port === undefined ? [] : [portMatch(passage, port).nft]),
+    ...(match === null ? [] : [match.nft]),
     ...(passage.kind === 'neighbours' ? [`icmpv6 type { ${Object.keys(NEIGHBOUR_TYPES).join(', ')} }`] : []),
     ...(isReply ? ['ct state established,related'] : []),
     'accept',

@@ -9,7 +9,7 @@ import { fieldsOf } from '../verdict/fields.ts'
 import type { RuleName } from '../verdict/ruleset.ts'
 import { acceptCommands, hasLiteralDevices, type RulePosition } from './accept-rules.ts'
 import { guardedContainer, type Owner } from './owners.ts'
-import { type Passage, portProtocol } from './passage.ts'
+import type { Passage } from './passage.ts'
 
 /** A rule that stops passages. */
 export interface Blockage {
@@ -49,7 +49,7 @@ function fw4Commands({ passages }: Blockage): string[] {
   const rules = passages
     .filter(({ isReply }) => !isReply)
     .flatMap((passage) => {
-      const { kind, family, direction, inputDevice, outputDevice, sources, destinations, port } = passage
+      const { kind, family, direction, inputDevice, outputDevice, sources, destinations, protocol, port } = passage
       const isOutgoing = direction === 'output' || kind === 'outside'
       const device = isOutgoing ? outputDevice : inputDevice
       const section = `firewall.${['flannel', kind, direction, FAMILY_NAMES[family], device].join('_').replace(/\W/g, '_')}`
@@ -57,9 +57,8 @@ function fw4Commands({ passages }: Blockage): string[] {
         ...(direction === 'output' ? [] : ['src=*']),
         ...(direction === 'input' ? [] : ['dest=*']),
         ...(device === undefined ? [] : [`device=${device}`, ...(isOutgoing ? ['direction=out'] : [])]),
-        ...(port
-          ? [`proto=${portProtocol(passage)}`, `dest_port=${port}`]
-          : [`proto=${port === 0 ? ipv4.PROTOCOL_IPIP : 'all'}`]),
+        `proto=${protocol === 'ipip' ? ipv4.PROTOCOL_IPIP : (protocol ?? 'all')}`,
+        ...(port === undefined ? [] : [`dest_port=${port}`]),
         'target=ACCEPT',
       ]
       const lists = [...sources.map((one) => `src_ip=${one}`), ...destinations.map((one) => `dest_ip=${one}`)]
@@ -77,11 +76,11 @@ function firewalldCommands({ passages, rule }: Blockage): string[] | null {
   const permanent = (...words: string[]) => shellCommand('firewall-cmd', '--permanent', ...words)
   if (passages.every(({ direction }) => direction === 'input')) {
     const zone = /^(?:filter_)?IN_(?!policy_)(.+?)(?:_(?:pre|deny|post))?$/.exec(rule.chain)?.[1]
-    const match = (kind: Passage['kind'], port?: number) =>
-      port === 0 ? `protocol value=${ipv4.PROTOCOL_IPIP}` : `port port=${port} protocol=${portProtocol({ kind })}`
-    const rules = passages.flatMap(({ kind, family, sources, port }) =>
+    const match = (protocol: Passage['protocol'], port?: number) =>
+      protocol === 'ipip' ? `protocol value=${ipv4.PROTOCOL_IPIP}` : `port port=${port} protocol=${protocol}`
+    const rules = passages.flatMap(({ family, sources, protocol, port }) =>
       (sources.length === 0 ? [''] : sources.map((source) => ` source address=${source}`)).map(
-        (source) => `--add-rich-rule=rule priority=-1 family=${family}${source} ${match(kind, port)} accept`,
+        (source) => `--add-rich-rule=rule priority=-1 family=${family}${source} ${match(protocol, port)} accept`,
       ),
     )
     const words = [...(zone === undefined ? [] : [`--zone=${zone}`]), ...rules]
@@ -103,18 +102,18 @@ function firewalldCommands({ passages, rule }: Blockage): string[] | null {
 /** The rules of the command `ufw` follow those of before.rules, which also accept replies. */
 function ufwCommands({ passages, rule }: Blockage): string[] | null {
   // The command has no name for IP in IP.
-  if (/-(before|not-local)/.test(rule.chain) || passages.some(({ port }) => port === 0)) return null
+  if (/-(before|not-local)/.test(rule.chain) || passages.some(({ protocol }) => protocol === 'ipip')) return null
   const orAny = (addresses: readonly string[]) => (addresses.length === 0 ? ['any'] : addresses)
   return passages
     .filter(({ isReply }) => !isReply)
-    .flatMap(({ kind, direction, inputDevice, outputDevice, sources, destinations, port }) => {
+    .flatMap(({ direction, inputDevice, outputDevice, sources, destinations, protocol, port }) => {
       const start = [
         ...(direction === 'forward' ? ['ufw', 'route'] : ['ufw']),
         ...(rule.chain.includes('-user-') ? ['prepend', 'allow'] : ['allow']),
         ...(inputDevice === undefined ? [] : ['in', 'on', inputDevice]),
         ...(outputDevice === undefined ? (direction === 'output' ? ['out'] : []) : ['out', 'on', outputDevice]),
       ]
-      const toPort = port === undefined ? [] : ['port', String(port), 'proto', portProtocol({ kind })]
+      const toPort = protocol === undefined ? [] : ['port', String(port), 'proto', protocol]
       return orAny(sources).flatMap((from) =>
         orAny(destinations).map((to) => shellCommand(...start, 'from', from, 'to', to, ...toPort)),
       )

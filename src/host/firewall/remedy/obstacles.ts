@@ -234,7 +234,7 @@ function causeOf({ packet }: NeededPacket, { kind, rule }: Stopping, owner: Owne
 
 function adviceOf(owner: Owner | undefined, { kind, network = 'the pod network', packet }: NeededPacket): string {
   const packets = {
-    tunnel: `${tunnelTransport(packet.destinationPort ?? 0).name} between the nodes`,
+    tunnel: `${tunnelTransport(packet, packet.destinationPort).name} between the nodes`,
     store: `TCP port ${packet.destinationPort} from the other hosts`,
     pods: `packets within ${network} between ${packet.inputDevice} and ${packet.outputDevice}`,
     neighbours: `the ICMPv6 types 135 and 136 on ${packet.inputDevice ?? packet.outputDevice}`,

@@ -13,7 +13,9 @@ export interface Passage {
   /** Addresses or prefixes, text form. */
   readonly sources: readonly string[]
   readonly destinations: readonly string[]
-  /** Present for a tunnel: its UDP port, or 0 for IP in IP. For the store: its TCP port. */
+  /** Present for a tunnel and for the store. */
+  readonly protocol?: NeededPacket['packet']['protocol']
+  /** The destination port of that protocol, if it has ports. */
   readonly port?: number | undefined
   /** True for only the packets of connections that exist. */
   readonly isReply?: true
@@ -21,11 +23,6 @@ export interface Passage {
 
 /** Most peers that a command lists; more are covered by prefixes. */
 const MOST_LISTED = 16
-
-/** Returns the protocol of a passage's port. */
-export function portProtocol({ kind }: Pick<Passage, 'kind'>): 'tcp' | 'udp' {
-  return kind === 'store' ? 'tcp' : 'udp'
-}
 
 /** Returns a text that is equal for flows that take the same passage. */
 export function passageKey({ packet: { family, direction, inputDevice, outputDevice } }: NeededPacket): string {
@@ -48,7 +45,8 @@ export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
           ...path,
           sources: addresses('source'),
           destinations: addresses('destination'),
-          port: packet.protocol === 'ipip' ? 0 : packet.destinationPort,
+          protocol: packet.protocol,
+          port: packet.destinationPort,
         },
       ]
     }

@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { familyOf } from '../../../base/ip-family.ts'
 import { endingWithParent } from '../../command.ts'
-import { tunnelTransport } from '../../tunnel-transport.ts'
+import type { TunnelTransport } from '../../tunnel-transport.ts'
 import { NETFILTER_NAMES } from '../rules.ts'
 
 /** `trace id 5c1e inet filter input rule udp dport 8472 drop (verdict drop)`, `trace id 5c1e ip filter INPUT policy drop` */
@@ -13,13 +13,17 @@ const DROPPED = /^trace id \w+ (\S+ \S+ \S+) (?:(?:unknown )?rule (.*) \(verdict
 const IPIP = / ip protocol (4|ipencap|ipv4) /
 
 /**
- * Traces datagrams to a port (0: IP in IP) from and to a peer while `probe` runs. Resolves with the first rule that dropped one, in the
+ * Traces the packets of a tunnel from and to a peer while `probe` runs. Resolves with the first rule that dropped one, in the
  * form of describeRule; `null` if none did, or if this host cannot trace. Legacy iptables is not traced.
  */
-export async function traceDrop(peer: string, port: number, probe: () => Promise<unknown>): Promise<string | null> {
+export async function traceDrop(
+  peer: string,
+  transport: TunnelTransport,
+  probe: () => Promise<unknown>,
+): Promise<string | null> {
   const header = NETFILTER_NAMES[familyOf(peer)]
   const table = `${header} flannelette-trace-${process.pid}`
-  const match = tunnelTransport(port).nft
+  const match = transport.nft
   const chain = (hook: string, field: string) =>
     `chain ${hook} { type filter hook ${hook} priority -1000; ${header} ${field} ${peer} ${match} limit rate 20/second meta nftrace set 1; }`
   const [program, ...args] = endingWithParent(['nft', 'monitor', 'trace'])
@@ -35,12 +39,14 @@ export async function traceDrop(peer: string, port: number, probe: () => Promise
   owner.stdin
     .on('error', () => {})
     .write(`table ${table} { flags owner; ${chain('prerouting', 'saddr')}; ${chain('output', 'daddr')}; }\n`)
+  const isOfTunnel = (line: string) =>
+    transport.packet.protocol === 'ipip' ? IPIP.test(line) : line.includes(`${match} `)
   // Other programs may trace other packets at the same time.
   const ours = new Set<string | undefined>()
   let found: string | null = null
   createInterface({ input: monitor.stdout }).on('line', (line) => {
     const id = line.split(' ')[2]
-    if (line.includes(`addr ${peer} `) && (port === 0 ? IPIP.test(line) : line.includes(`${match} `))) ours.add(id)
+    if (line.includes(`addr ${peer} `) && isOfTunnel(line)) ours.add(id)
     const [, place, rule, policy] = DROPPED.exec(line) ?? []
     if (place !== undefined && ours.has(id)) found ??= `nft ${place} (${rule ?? policy})`
   })

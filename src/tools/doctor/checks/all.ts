@@ -5,7 +5,7 @@ import { withProbeAnswers } from '../answering-peers.ts'
 import { explain } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
 import { type Finding, GROUPS, type Group, type ReportedFinding, unreadable } from '../finding.ts'
-import { tunnelKindOf } from '../tunnel-kind.ts'
+import { knownBackend } from '../known-backend.ts'
 import { DAEMON_CHECKS } from './daemon.ts'
 import { HOST_CHECKS } from './host.ts'
 import { IPIP_CHECKS } from './ipip.ts'
@@ -31,13 +31,11 @@ export const CHECKS: Readonly<Record<Group, readonly Check[]>> = {
 /** All findings, group by group; with `preflight` only those about what a start needs from the host. */
 export function examine(gathered: Facts, { preflight = false } = {}): ReportedFinding[] {
   const facts = withProbeAnswers(gathered)
-  const tunnel = tunnelKindOf(facts)
-  const applies = ({ needsTunnel }: Check) =>
-    needsTunnel === undefined || (needsTunnel === true ? tunnel !== 'none' : needsTunnel.includes(tunnel))
+  const backend = knownBackend(facts)
   const findings = GROUPS.flatMap((group) =>
     CHECKS[group]
       .filter((check) => (preflight ? check.preflight !== undefined : check.preflight !== 'only'))
-      .filter(applies)
+      .filter(({ appliesTo }) => appliesTo?.(backend) ?? true)
       .flatMap((check) =>
         findingsOf(check, facts).map((finding) => ({
           check: check.id,

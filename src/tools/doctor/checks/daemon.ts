@@ -3,6 +3,7 @@
 import type { DropReason } from '../../../../dataplane/index.ts'
 import { linkOperand, pathOperand, shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
+import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import type { ConditionStatus } from '../../../model/status/condition-status.ts'
 import { SHARED_KEY_REMEDY } from '../../../model/status/conditions/wireguard.ts'
 import { type Condition, condition, messageOf, remedyOf, traitsOf } from '../../../model/status/conditions.ts'
@@ -15,14 +16,15 @@ import { isSilent } from '../../../model/status/peer-watch.ts'
 import { PEER_PUBLIC_IP, REMOVE_NODE } from '../../../model/status/setup-remedies.ts'
 import type { SetupRole } from '../../../model/status/setup-role.ts'
 import { sourceAdvice } from '../../../model/status/source-advice.ts'
+import { backendOf } from '../../../model/status/status-backend.ts'
 import { endInWords, isForwarding, stateInWords } from '../../../model/status/status-line.ts'
 import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
 import { hasAnsweredProbe } from '../answering-peers.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import { type Check, type Facts, tunnelPort } from '../facts.ts'
 import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
+import { hasEngine, knownBackend } from '../known-backend.ts'
 import type { PeerView } from '../node-view.ts'
-import { ENGINE_TUNNELS } from '../tunnel-kind.ts'
 import { silentTunnel } from './peers.ts'
 
 export const DAEMON_CHECKS: readonly Check[] = [
@@ -31,11 +33,11 @@ export const DAEMON_CHECKS: readonly Check[] = [
   { id: 'network-namespace', preflight: true, judge: networkNamespace },
   { id: 'api-socket', judge: apiSocket },
   { id: 'state-directory', preflight: true, judge: stateDirectory },
-  { id: 'drops', needsTunnel: ENGINE_TUNNELS, judge: drops },
-  { id: 'checksums', needsTunnel: ENGINE_TUNNELS, judge: checksums },
-  { id: 'silence', needsTunnel: ENGINE_TUNNELS, causes: [...PATH_CHECKS, 'peer-matrix'], judge: silence },
+  { id: 'drops', appliesTo: hasEngine, judge: drops },
+  { id: 'checksums', appliesTo: hasEngine, judge: checksums },
+  { id: 'silence', appliesTo: hasEngine, causes: [...PATH_CHECKS, 'peer-matrix'], judge: silence },
   { id: 'peers', judge: peers },
-  { id: 'offenders', needsTunnel: ENGINE_TUNNELS, judge: rejectedSources },
+  { id: 'offenders', appliesTo: hasEngine, judge: rejectedSources },
   { id: 'duplicate-identity', judge: duplicateIdentity },
 ]
 
@@ -228,7 +230,7 @@ const SILENCE_MS = 30_000
 
 function silence(facts: Facts): Finding[] {
   const { status, peers, alive } = facts.view
-  const port = tunnelPort(facts)
+  const transport = tunnelTransport(knownBackend(facts), tunnelPort(facts))
   if (status === null || !alive || peers.length === 0) return []
   // Counters include keepalives, which a healthy peer may ignore.
   const silent = peers.filter((peer) => isSilent(peer) || (!status.keepaliveSeconds && wasSilent(peer)))
@@ -238,14 +240,16 @@ function silence(facts: Facts): Finding[] {
     if (received > 0) return [ok('packets are sent and received')]
     if (sent <= ENOUGH_SENT) return [ok(`no packet received yet, ${sent} packets sent`)]
     if (hasAnsweredProbe(facts)) return [ok(`${sent} packets had no answer, but peers answer probes`)]
-    return [silentTunnel('warning', `${sent} packets were sent to peers and none received`, port, peers[0]!.publicIp)]
+    return [
+      silentTunnel('warning', `${sent} packets were sent to peers and none received`, transport, peers[0]!.publicIp),
+    ]
   }
   const each = silent.map((peer) => {
     const since = peer.traffic?.lastReceived ?? 'it was added'
     const message = status.keepaliveSeconds
       ? `${peer.publicIp} (${peer.subnet}) does not answer keepalives through the tunnel`
       : `packets are sent to ${peer.publicIp} (${peer.subnet}, ${peer.traffic?.sentPackets} so far), and none received since ${since}`
-    return { key: '', peer: peer.publicIp, finding: silentTunnel('warning', message, port, peer.publicIp) }
+    return { key: '', peer: peer.publicIp, finding: silentTunnel('warning', message, transport, peer.publicIp) }
   })
   return oneForAllPeers(each)
 }
@@ -307,9 +311,9 @@ function rejectedSources({ view }: Facts): Finding[] {
   if (view.status === null || !view.alive) return []
   const { offenders: list, dataplane, peers, setupRole } = view.status
   if (dataplane === 'kernel') {
-    const isIpip = view.status.node?.port === 0
-    const message = `the kernel dataplane checks no source: any host that reaches ${isIpip ? 'it by IP protocol 4' : 'its UDP port'} can send packets to pods`
-    return [note(message, `let only nodes reach ${isIpip ? 'it so' : 'the port'}, or run with --dataplane userspace`)]
+    const hasPort = backendOf(view.status).protocol === 'udp'
+    const message = `the kernel dataplane checks no source: any host that reaches ${hasPort ? 'its UDP port' : 'it by IP protocol 4'} can send packets to pods`
+    return [note(message, `let only nodes reach ${hasPort ? 'the port' : 'it so'}, or run with --dataplane userspace`)]
   }
   if (list.length === 0) return [ok('the source check has rejected no packets recently')]
   return list.slice(0, 3).map(({ outerSource, innerSource, reason, packets, lastSeen }) => {

@@ -18,16 +18,16 @@ import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { type Facts, overlayName, readableLinks, tunnelPort } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { knownBackend, tunnelPorts } from '../known-backend.ts'
 import { podsOfBridges, tunnelFlowsOf } from '../node-flows.ts'
 import { firewallObstacles, onePerCause, routeObstacles } from '../obstacles.ts'
-import { tunnelKindOf, tunnelPorts } from '../tunnel-kind.ts'
 
 /** The first of the kernel's default ip_local_port_range. */
 const CLIENT_SOURCE_PORT = 32768
 
 export function firewallPort(facts: Facts): Finding[] {
   const [first, ...more] = tunnelPorts(facts)
-  const packets = [tunnelTransport(first).shortName, ...more].join(' and ')
+  const packets = [tunnelTransport(knownBackend(facts), first).shortName, ...more].join(' and ')
   return judgeFirewall(facts, `the firewall accepts ${packets} from and to peers`, (ruleset) => {
     return firewallObstacles(flowsOfTunnel(facts), ruleset)
   })
@@ -210,7 +210,7 @@ function flowsOfAnyTunnel(facts: Facts): Flow[] {
     port: tunnelPort(facts),
     underlayInterface,
     isBound: false,
-    sendsFromPort: tunnelKindOf(facts) === 'wireguard',
+    encapsulation: knownBackend(facts).encapsulation,
   })
 }
 

@@ -6,6 +6,7 @@ import { closedSettings } from '../../../host/forwarding.ts'
 import { type Check, type Facts, overlayNames } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { hasTunnel } from '../known-backend.ts'
 import { forwardPolicy } from './flows.ts'
 import { podBridges } from './pod-bridges.ts'
 import { routerAdvertisements, settingsBeforeForwarding } from './router-advertisements.ts'
@@ -15,7 +16,7 @@ export const HOST_CHECKS: readonly Check[] = [
   { id: 'router-advertisements', judge: routerAdvertisements },
   { id: 'forward-policy', preflight: true, judge: forwardPolicy },
   { id: 'br-netfilter', preflight: true, judge: bridgeNetfilter },
-  { id: 'managed-device', preflight: true, needsTunnel: true, judge: managedDevice },
+  { id: 'managed-device', preflight: true, appliesTo: hasTunnel, judge: managedDevice },
 ]
 
 function ipForward(facts: Facts): Finding[] {

@@ -1,16 +1,17 @@
 // Checks of the backend `ipip`: the kernel's modules, the right to open raw sockets, and other devices that take its packets.
 
 import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
+import type { BackendRow } from '../../../config/backend-rows.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import type { Check, Facts } from '../facts.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 
-const needsTunnel = ['ipip'] as const
+const appliesTo = ({ protocol }: BackendRow): boolean => protocol === 'ipip'
 
 export const IPIP_CHECKS: readonly Check[] = [
-  { id: 'ipip-module', preflight: true, needsTunnel, judge: modules },
-  { id: 'raw-sockets', preflight: true, needsTunnel, judge: rawSockets },
-  { id: 'ipip-devices', needsTunnel, judge: otherDevices },
+  { id: 'ipip-module', preflight: true, appliesTo, judge: modules },
+  { id: 'raw-sockets', preflight: true, appliesTo, judge: rawSockets },
+  { id: 'ipip-devices', appliesTo, judge: otherDevices },
 ]
 
 const USE_KERNEL = 'restart the daemon with --dataplane kernel'

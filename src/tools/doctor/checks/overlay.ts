@@ -17,31 +17,32 @@ import { isOurPeerRoute } from '../../../host/routes/route-entry.ts'
 import { deviceSysctl } from '../../../host/sysctl.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
 import { isWarned, type PendingGroup, pendingGroups, pendingSentences } from '../../../model/status/peer-paths.ts'
+import { backendOf } from '../../../model/status/status-backend.ts'
 import { type Check, type Facts, overlayNames, tunnelPort } from '../facts.ts'
 import { type CarriedNetwork, carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { hasTunnel, hasUdpEngine } from '../known-backend.ts'
 import type { NodeView } from '../node-view.ts'
 import { leaseSubnets } from '../path.ts'
 import { RETRY_REMEDY } from '../ping/steps.ts'
-import { UDP_TUNNELS } from '../tunnel-kind.ts'
 import { cloudRoutes } from './cloud-routes.ts'
 import { routeLookup } from './flows.ts'
 import { podBridges } from './pod-bridges.ts'
 import { tunnelRoutes } from './tunnel-routes.ts'
 
 export const OVERLAY_CHECKS: readonly Check[] = [
-  { id: 'overlay-device', needsTunnel: true, judge: overlayDevice },
-  { id: 'kernel-vtep', preflight: true, needsTunnel: UDP_TUNNELS, judge: kernelVtep },
-  { id: 'network-route', needsTunnel: true, causes: ['overlay-device'], judge: networkRoute },
+  { id: 'overlay-device', appliesTo: hasTunnel, judge: overlayDevice },
+  { id: 'kernel-vtep', preflight: true, appliesTo: hasUdpEngine, judge: kernelVtep },
+  { id: 'network-route', appliesTo: hasTunnel, causes: ['overlay-device'], judge: networkRoute },
   { id: 'cloud-routes', judge: cloudRoutes },
   { id: 'peer-routes', judge: peerRoutes },
-  { id: 'tunnel-routes', needsTunnel: true, judge: tunnelRoutes },
+  { id: 'tunnel-routes', appliesTo: hasTunnel, judge: tunnelRoutes },
   {
     id: 'route-lookup',
     causes: ['underlay-interface', 'overlay-device', 'ip-forward', 'bridge-address'],
     judge: routeLookup,
   },
-  { id: 'rp-filter', needsTunnel: true, judge: rpFilter },
+  { id: 'rp-filter', appliesTo: hasTunnel, judge: rpFilter },
 ]
 
 function overlayDevice(facts: Facts): Finding[] {
@@ -124,7 +125,7 @@ function judgeNetworkRoute(carried: CarriedNetwork, facts: Facts): Finding[] {
 
 /** The kernel's VTEP has a route for each peer instead. */
 function needsNetworkRoute({ status }: NodeView): boolean {
-  return status?.dataplane === 'userspace' || status?.dataplane === 'wireguard'
+  return status !== null && status.dataplane !== 'kernel' && hasTunnel(backendOf(status))
 }
 
 function hasNetworkRoute(routes: readonly RouteInfo[], network: Prefix, device: string): boolean {

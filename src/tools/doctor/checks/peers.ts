@@ -2,7 +2,7 @@
 
 import { shellCommand } from '../../../base/shell-command.ts'
 import { withNetworkSet } from '../../../config/network-set-advice.ts'
-import { tunnelTransport } from '../../../host/tunnel-transport.ts'
+import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
 import { error, type Finding, note, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
@@ -61,7 +61,12 @@ function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin): F
   const name = `${publicIp} (${row.subnet})`
   if (row.refused) {
     const remedy = `on ${publicIp}, check that the daemon runs: flannelette doctor`
-    return [error(`${name} refuses ${local.isIpip ? 'IP in IP' : 'UDP'}: no program listens there`, remedy)]
+    return [
+      error(
+        `${name} refuses ${local.backend.protocol === 'udp' ? 'UDP' : local.backend.title}: no program listens there`,
+        remedy,
+      ),
+    ]
   }
   if (row.direct && row.vtepMs === null) {
     return [
@@ -78,8 +83,13 @@ function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin): F
   }
   if (row.vtepMs === null) {
     const port = tunnel.port ?? local.port
-    const finding = silentTunnel('error', `${name} answers ICMP, but not through the tunnel`, port, publicIp)
-    if (!local.isWireguard) return [finding]
+    const finding = silentTunnel(
+      'error',
+      `${name} answers ICMP, but not through the tunnel`,
+      tunnelTransport(local.backend, port),
+      publicIp,
+    )
+    if (local.backend.nextHop !== 'key') return [finding]
     return [
       {
         ...finding,
@@ -118,10 +128,16 @@ function judgeSmallPath(
 }
 
 /** Returns the finding of a tunnel without an answer: its usual reasons, and how to tell them apart. */
-export function silentTunnel(severity: 'error' | 'warning', message: string, port: number, peer: string): Finding {
+export function silentTunnel(
+  severity: 'error' | 'warning',
+  message: string,
+  transport: TunnelTransport,
+  peer: string,
+): Finding {
+  const port = transport.packet.destinationPort
   const guesses = [
-    `a firewall on the path: ${shellCommand('tcpdump', '-ni', 'any', ...tunnelTransport(port).capture)} there shows nothing`,
-    port === 0
+    `a firewall on the path: ${shellCommand('tcpdump', '-ni', 'any', ...transport.capture)} there shows nothing`,
+    port === undefined
       ? withNetworkSet(
           'a cloud or a NAT that passes only TCP, UDP and ICMP: use the backend vxlan there',
           'Backend.Type=vxlan',
@@ -129,6 +145,6 @@ export function silentTunnel(severity: 'error' | 'warning', message: string, por
       : `a hypervisor that takes UDP ${port}: only plain bytes arrive (echo x | ${shellCommand('nc', '-u', peer, port)})`,
     'NAT: flannelette why POD_IP PEER_POD_IP on both nodes',
   ]
-  const remedy = `flannelette doctor on ${peer} checks its firewall${port === 0 ? '' : ', port and VNI'}`
+  const remedy = `flannelette doctor on ${peer} checks its firewall${port === undefined ? '' : ', port and VNI'}`
   return { severity, message, remedy, guesses, causes: PATH_CHECKS }
 }

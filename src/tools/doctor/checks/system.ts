@@ -1,22 +1,24 @@
 // Checks of kernel, Node, programs and permissions.
+
 import { isKernelAtLeast } from '../../../../dataplane/linux.ts'
+import { backendOf } from '../../../model/status/status-backend.ts'
 import type { Check, Facts } from '../facts.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
-import { ENGINE_TUNNELS, UDP_TUNNELS } from '../tunnel-kind.ts'
+import { hasEngine, hasTunnel, hasUdpEngine } from '../known-backend.ts'
 import { cpuLimit } from './cpu-limit.ts'
 
 export const SYSTEM_CHECKS: readonly Check[] = [
   { id: 'node-version', preflight: true, judge: nodeVersion },
   { id: 'koffi', preflight: true, judge: koffi },
   { id: 'programs', preflight: true, judge: programs },
-  { id: 'tun-device', preflight: true, needsTunnel: ENGINE_TUNNELS, judge: tunDevice },
-  { id: 'vxlan-module', preflight: true, needsTunnel: UDP_TUNNELS, judge: vxlanModule },
+  { id: 'tun-device', preflight: true, appliesTo: hasEngine, judge: tunDevice },
+  { id: 'vxlan-module', preflight: true, appliesTo: hasUdpEngine, judge: vxlanModule },
   { id: 'dataplane', judge: dataplane },
   { id: 'capability', preflight: true, judge: capability },
   { id: 'file-limit', preflight: true, judge: fileLimit },
-  { id: 'cpu-limit', needsTunnel: true, judge: cpuLimit },
-  { id: 'udp-segments', preflight: true, needsTunnel: UDP_TUNNELS, judge: udpSegments },
-  { id: 'udp-merging', preflight: true, needsTunnel: ENGINE_TUNNELS, judge: udpMerging },
+  { id: 'cpu-limit', appliesTo: hasTunnel, judge: cpuLimit },
+  { id: 'udp-segments', preflight: true, appliesTo: hasUdpEngine, judge: udpSegments },
+  { id: 'udp-merging', preflight: true, appliesTo: hasEngine, judge: udpMerging },
   { id: 'features', judge: features },
 ]
 
@@ -73,7 +75,8 @@ function dataplane({ view, vxlan }: Facts): Finding[] {
   if (view.status === null) return []
   const { dataplane: kind, node, dataplaneWhy: why } = view.status
   if (why == null) return [ok(`${kind} dataplane`)]
-  if (kind === 'userspace' && node !== null && node.vni > 0 && (vxlan === 'present' || vxlan === 'loadable')) {
+  const { linkKind } = backendOf(view.status)
+  if (kind === 'userspace' && node !== null && linkKind === 'vxlan' && (vxlan === 'present' || vxlan === 'loadable')) {
     const message = `userspace dataplane (${why}); meanwhile the kernel can make VXLAN devices`
     return [note(message, 'restart the daemon to use the kernel dataplane')]
   }

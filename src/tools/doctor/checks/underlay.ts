@@ -12,24 +12,25 @@ import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import { repeatedSetup } from '../../../model/status/setup-remedies.ts'
 import type { SetupRole } from '../../../model/status/setup-role.ts'
+import { backendOf } from '../../../model/status/status-backend.ts'
 import { PATH_CHECKS } from '../explain.ts'
-import { type Check, type Facts, type PortSocket, readableLinks, tunnelPort } from '../facts.ts'
+import { type Check, type Facts, overlayNames, type PortSocket, readableLinks, tunnelPort } from '../facts.ts'
 import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
+import { hasTunnel, hasUdpEngine, knownBackend } from '../known-backend.ts'
 import { isBlackHole, type LargePacketProbe } from '../ping/large-packets.ts'
 import { DIRECTION_ADVICE, icmpAdvice, mtuSetting } from '../ping/sizes.ts'
-import { tunnelKindOf, UDP_TUNNELS } from '../tunnel-kind.ts'
 import { firewallPort } from './flows.ts'
 import { podBridges } from './pod-bridges.ts'
 import { sourceFilter } from './source-filter.ts'
 
 export const UNDERLAY_CHECKS: readonly Check[] = [
   { id: 'underlay-interface', preflight: true, judge: underlayInterface },
-  { id: 'mtu', needsTunnel: true, judge: mtu },
+  { id: 'mtu', appliesTo: hasTunnel, judge: mtu },
   { id: 'large-packets', judge: largePackets },
   { id: 'source-filter', causes: PATH_CHECKS, judge: sourceFilter },
-  { id: 'offloads', needsTunnel: true, judge: offloads },
-  { id: 'port-owner', preflight: true, needsTunnel: UDP_TUNNELS, judge: portOwner },
-  { id: 'firewall-port', preflight: true, needsTunnel: true, judge: firewallPort },
+  { id: 'offloads', appliesTo: hasTunnel, judge: offloads },
+  { id: 'port-owner', preflight: true, appliesTo: hasUdpEngine, judge: portOwner },
+  { id: 'firewall-port', preflight: true, appliesTo: hasTunnel, judge: firewallPort },
 ]
 
 type Node = NonNullable<DaemonStatus['node']>
@@ -92,7 +93,7 @@ function mtu(facts: Facts): Finding[] {
   if (!links.readable) return [unreadable(`MTU: ${links.why}`)]
   const mtuOf = (name: string) => links.value.find(({ ifname }) => ifname === name)?.mtu
   const underlay = mtuOf(node.underlayInterface)
-  const overhead = overheadBytes(tunnelKindOf(facts), familyOf(node.underlayAddress) === 'ipv6')
+  const overhead = overheadBytes(knownBackend(facts).encapsulation, familyOf(node.underlayAddress) === 'ipv6')
   const found: Finding[] = []
   for (const { device, mtu: set } of [node, ...(node.ipv6Device ? [node.ipv6Device] : [])]) {
     const has = mtuOf(device)
@@ -154,11 +155,12 @@ function largePackets(facts: Facts): Finding[] {
     return [ok(`no large packets are lost on the path to ${peers}`)]
   }
   const outerDf = view.status?.outerDf ?? 'clear'
+  const backend = knownBackend(facts)
   const lost = holes.map(({ publicIp, subnet, bytes }) => {
     const message = `large packets to or from ${publicIp} (${subnet}) are lost: small ones are answered, those of ${bytes} bytes are not, and no router reports a limit`
     const measure = `${shellCommand('flannelette', 'ping', publicIp)} measures it, flannelette doctor --peers for all peers`
-    const icmp = icmpAdvice({ underlayFamily: familyOf(publicIp) }, { outerDf, isIpip: tunnelKindOf(facts) === 'ipip' })
-    const setting = mtuSetting({ isPlainUdp: tunnelKindOf(facts) === 'udp' })
+    const icmp = icmpAdvice({ underlayFamily: familyOf(publicIp) }, { outerDf, backend })
+    const setting = mtuSetting({ backend })
     const repair = `repair the path, or else set ${setting} on all nodes to the size that the underlay passes`
     const finding = { ...error(message, `${DIRECTION_ADVICE}; ${repair}${icmp}; ${measure}`), causes: ['mtu'] }
     return { key: `${bytes}`, peer: publicIp, finding }
@@ -191,7 +193,7 @@ function offloads({ offloads: reading, view }: Facts): Finding[] {
     const message = `${name} has generic-receive-offload off: datagrams arrive one by one, not in GRO batches`
     found.push(note(message, shellCommand('ethtool', '-K', name, 'gro', 'on')))
   }
-  if (reading.value['tx-udp-segmentation'] === false && view.status.node.port !== 0) {
+  if (reading.value['tx-udp-segmentation'] === false && backendOf(view.status).protocol === 'udp') {
     found.push(note(`${name} has tx-udp-segmentation off: the kernel segments GSO batches in software`))
   }
   return found.length === 0 ? [ok(`offloads of ${name} are right`)] : found
@@ -202,7 +204,8 @@ function holdersOf({ holders }: PortSocket): string {
 }
 
 function isOverlayVtep({ ifname, linkinfo }: LinkInfo, facts: Facts): boolean {
-  return /^flannel(-v6)?\./.test(ifname) && linkinfo?.info_data?.port === tunnelPort(facts)
+  const isOverlay = overlayNames(facts).includes(ifname) || /^flannel(-v6)?\./.test(ifname)
+  return isOverlay && linkinfo?.info_data?.port === tunnelPort(facts)
 }
 
 function portOwner(facts: Facts): Finding[] {

@@ -2,22 +2,23 @@
 
 import { shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
+import type { BackendRow } from '../../../config/backend-rows.ts'
 import { withNetworkSet } from '../../../config/network-set-advice.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { WireguardDeviceStatus } from '../../../model/status/wireguard-status.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import { type Check, type Facts, type PortSocket, readableLinks } from '../facts.ts'
 import { error, type Finding, note, ok, oneForAllPeers, type PeerFinding, unreadable, warning } from '../finding.ts'
+import { tunnelPorts } from '../known-backend.ts'
 import type { PeerView } from '../node-view.ts'
-import { tunnelPorts } from '../tunnel-kind.ts'
 import { endpointOf, handshakeInWords, KEEPALIVE_ADVICE, natEndpointOf, silenceCauses } from '../wireguard-session.ts'
 
-const needsTunnel = ['wireguard'] as const
+const appliesTo = ({ nextHop }: BackendRow): boolean => nextHop === 'key'
 
 export const WIREGUARD_CHECKS: readonly Check[] = [
-  { id: 'wireguard-program', preflight: true, needsTunnel, judge: program },
-  { id: 'wireguard-ports', preflight: true, needsTunnel, judge: ports },
-  { id: 'wireguard-handshakes', needsTunnel, causes: [...PATH_CHECKS, 'peer-matrix'], judge: handshakes },
+  { id: 'wireguard-program', preflight: true, appliesTo, judge: program },
+  { id: 'wireguard-ports', preflight: true, appliesTo, judge: ports },
+  { id: 'wireguard-handshakes', appliesTo, causes: [...PATH_CHECKS, 'peer-matrix'], judge: handshakes },
 ]
 
 function program(facts: Facts): Finding[] {

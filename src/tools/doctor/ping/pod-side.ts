@@ -1,6 +1,5 @@
 // The probes of the step `pod-side`: whether the bridge of a peer's pods answers, and what its silence means.
 import { shellCommand } from '../../../base/shell-command.ts'
-import { overheadBytes } from '../../../config/mtu.ts'
 import { type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import { FAMILY_TOOLS } from '../family.ts'
 import { type Path, podmanBridgeIp } from '../path.ts'
@@ -50,7 +49,7 @@ async function askBridge(path: Path, run: PingRun): Promise<Outcome> {
   if (path.kind === 'tunnel' && result.refusal === '') {
     return outcome('unproven', `${text}no answer: no pod has run there yet, or its firewall drops ICMP`, next)
   }
-  const inCloud = path.local.isCloud ? CLOUD_ADVICE : ''
+  const inCloud = path.local.backend.carrier === 'cloud' ? CLOUD_ADVICE : ''
   // The filter may be at the peer's port alone, where it drops the reply of the bridge.
   const filter = result.refusal === '' ? `${sourceFilterAdvice(path)}; ` : ''
   return outcome('bad', text + silent(result), ((await silentHostAdvice(path, run)) || filter) + inCloud + next)
@@ -62,7 +61,8 @@ async function askBridge(path: Path, run: PingRun): Promise<Outcome> {
  */
 async function lacksBridge(path: Path, run: PingRun): Promise<boolean> {
   // Each end of a plain UDP tunnel counts as a hop, and so may the router of a cloud.
-  const ttl = path.tunnel.overheadBytes === overheadBytes('udp', false) ? 3 : path.local.isCloud ? 2 : 1
+  const { countsHop, carrier } = path.local.backend
+  const ttl = countsHop ? 3 : carrier === 'cloud' ? 2 : 1
   const series = { ...PATIENT_SERIES, ttl }
   return isForwardedByPeer(await askOnce(run)(path.bridgeIp, series), path)
 }

@@ -57,7 +57,7 @@ async function askSubnet(path: Path, { echo }: SourceProbes, series: EchoOptions
   const ofBridge = await echo(path.bridgeIp, series)
   if (isFromPeer(ofBridge)) return 'passes'
   // The router of a cloud may count as a hop.
-  const expired = await echo(firstPodIp(path), { ...series, ttl: path.local.isCloud ? 2 : 1 })
+  const expired = await echo(firstPodIp(path), { ...series, ttl: path.local.backend.carrier === 'cloud' ? 2 : 1 })
   if (isFromPeer(expired)) return 'passes'
   return ofBridge.refusal === '' && expired.refusal === '' ? 'silent' : 'refused'
 }

@@ -1,5 +1,6 @@
 // The probes of the network along paths, and their implementation with programs. Tests provide a simulated network
 // instead.
+
 import { icmpv4 } from '../../../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
@@ -9,6 +10,7 @@ import type { HostFlows } from '../../../host/flows.ts'
 import { type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
 import { askIpip } from '../../../host/ipip-refusal.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
+import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { askUdpPort, type UdpAnswer } from '../../../host/udp-refusal.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { readHostFlows } from '../node-flows.ts'
@@ -21,11 +23,11 @@ export interface Probes {
   /** Returns an address of this host in its own subnet, such as that of the pods' bridge; `null` if it has none. */
   podAddress(family: IpFamily): Promise<string | null>
   /** Port 0 asks whether IP in IP is refused. */
-  askUdpPort(address: string, port: number): Promise<UdpAnswer>
+  askTunnel(address: string, transport: TunnelTransport): Promise<UdpAnswer>
   /** The firewall of this host, and the routes of the packets along a path. */
   flowsAlong(path: Path): Promise<HostFlows>
   /** Returns the firewall rule that drops datagrams of the tunnel to a peer while `probe` runs; `null` if none is found. */
-  traceDrop(peer: string, port: number, probe: () => Promise<unknown>): Promise<string | null>
+  traceDrop(peer: string, transport: TunnelTransport, probe: () => Promise<unknown>): Promise<string | null>
   /** Wall clock, milliseconds since the epoch. */
   now(): number
 }
@@ -34,16 +36,17 @@ export interface Probes {
 export type Ask = (address: string, more?: Partial<EchoOptions>) => Promise<EchoResult>
 
 export type PeerHost = Pick<Path, 'publicIp' | 'port' | 'isBehindNat'> & {
-  readonly local?: Pick<PathOrigin, 'isIpip'> | null
+  readonly local?: Pick<PathOrigin, 'backend'> | null
 }
 
 /** Probes the peer's host itself, and at the same time if the UDP port or the protocol of its tunnel is refused. */
 export async function askUnderlay({ publicIp, port, isBehindNat, local }: PeerHost, ask: Ask, probes: Probes) {
+  const transport = local?.backend.carrier === 'tunnel' ? tunnelTransport(local.backend, port) : null
   const [echoes, udp] = await Promise.all([
     ask(publicIp),
-    (port === 0 && !local?.isIpip) || isBehindNat ? ('silent' as const) : probes.askUdpPort(publicIp, port),
+    transport === null || isBehindNat ? ('silent' as const) : probes.askTunnel(publicIp, transport),
   ])
-  return { echoes, udp }
+  return { echoes, udp, transport }
 }
 
 /** Probes if packets of a size reach an address without fragmentation. */
@@ -98,12 +101,12 @@ export function networkProbes(view: NodeView): Probes {
         source: options.source ?? (hosts.has(address) ? ownFor(address) : undefined),
       }),
     podAddress: async (family) => (await podAddresses(view)).find((address) => familyOf(address) === family) ?? null,
-    askUdpPort: async (address, port) => {
+    askTunnel: async (address, { packet: { destinationPort: port } }) => {
       const localAddress = ownFor(address)
       if (localAddress === undefined) return 'silent'
       // Without a route or the local address, ping reports the error.
       const answer =
-        port === 0
+        port === undefined
           ? askIpip(address, localAddress, REFUSAL_WAIT_MS)
           : askUdpPort(address, port, localAddress, REFUSAL_WAIT_MS)
       return answer.catch(() => 'silent' as const)

@@ -106,7 +106,7 @@ export function judgeTunnelSizes(
     if (isPathSmaller) return outcome('bad', text, smallPathAdvice(tunnel, local, path) + icmpAdvice(tunnel, local))
     const next =
       largest === 0
-        ? `find what drops large ${local.isIpip ? 'packets' : 'UDP'} between the nodes: ${shellCommand('tracepath', '-n', '-l', whole)} on both`
+        ? `find what drops large ${outerPackets(local)} between the nodes: ${shellCommand('tracepath', '-n', '-l', whole)} on both`
         : holeAdvice(tunnel, local, largest)
     return outcome('bad', text, next)
   }
@@ -153,14 +153,18 @@ export const DIRECTION_ADVICE =
   'find the direction: repeat this while flannelette trace runs on both nodes (tcpdump with other dataplanes)'
 
 /** Names what lowers the size of tunnel packets. */
-export function mtuSetting({ isPlainUdp }: Pick<PathOrigin, 'isPlainUdp'>): string {
-  return isPlainUdp ? 'the MTU of the underlay interface' : 'Backend.MTU'
+export function mtuSetting({ backend }: Pick<PathOrigin, 'backend'>): string {
+  return backend.hasMtuKey ? 'Backend.MTU' : 'the MTU of the underlay interface'
+}
+
+function outerPackets({ backend }: PathOrigin): string {
+  return backend.protocol === 'udp' ? 'UDP' : 'packets'
 }
 
 /** The remedy if larger packets are lost silently. `largest`: the largest pod packet that passes, in bytes. */
 export function holeAdvice(tunnel: TunnelDevice, local: PathOrigin, largest: number): string {
   const passes = largest + tunnel.overheadBytes
-  const find = `the underlay seems to pass ${passes}: find what drops larger ${local.isIpip ? 'packets' : 'UDP'}`
+  const find = `the underlay seems to pass ${passes}: find what drops larger ${outerPackets(local)}`
   if (passes < leastUnderlayBytes(local)) return find + icmpAdvice(tunnel, local)
   return (
     withMtuCommand(`${find}, or else set ${mtuSetting(local)} to ${passes} on all nodes`, local, passes) +
@@ -177,8 +181,8 @@ function smallPathAdvice({ overheadBytes }: TunnelDevice, local: PathOrigin, lim
   return withMtuCommand(`${takes}: ${set}, or raise the MTU of the path`, local, limit)
 }
 
-function withMtuCommand(advice: string, { isPlainUdp }: PathOrigin, underlayBytes: number): string {
-  return isPlainUdp ? advice : withNetworkSet(advice, `Backend.MTU=${underlayBytes}`)
+function withMtuCommand(advice: string, { backend }: PathOrigin, underlayBytes: number): string {
+  return backend.hasMtuKey ? withNetworkSet(advice, `Backend.MTU=${underlayBytes}`) : advice
 }
 
 /**
@@ -186,10 +190,10 @@ function withMtuCommand(advice: string, { isPlainUdp }: PathOrigin, underlayByte
  */
 export function icmpAdvice(
   { underlayFamily }: Pick<TunnelDevice, 'underlayFamily'>,
-  { outerDf, isIpip }: Pick<PathOrigin, 'outerDf' | 'isIpip'>,
+  { outerDf, backend }: Pick<PathOrigin, 'outerDf' | 'backend'>,
 ): string {
   if (underlayFamily === 'ipv6') return '; or let ICMPv6 "packet too big" of the routers reach the nodes'
   if (outerDf === 'clear') return ''
-  const clear = isIpip ? '' : '; or run them with --outer-df clear'
+  const clear = backend.copiesDfAndTtl ? '' : '; or run them with --outer-df clear'
   return `; or let ICMP "fragmentation needed" of the routers reach the nodes${clear}`
 }

@@ -34,7 +34,7 @@ async function underlayStep(path: Path, run: PingRun): Promise<Outcome> {
   if (path.kind === 'route' || judged.averageMs !== null) return judged
   if (judged.verdict === 'unproven' && (await run.vtep(path)).received > 0) return judged
   const icmp = publicIp.includes(':') ? 'icmp6' : 'icmp'
-  const filter = `host ${publicIp} and (${icmp} or ${tunnelTransport(port).capture.join(' ')})`
+  const filter = `host ${publicIp} and (${icmp} or ${tunnelTransport(path.local.backend, port).capture.join(' ')})`
   const capture = shellCommand('tcpdump', '-ni', await egressDevice(path, run), filter)
   const isDown = judged.next ?? `neither ICMP nor the tunnel answers: check that ${publicIp} is up; ${capture}`
   const advice = path.natEndpoint === undefined ? isDown : `${natCause(path.natEndpoint)}; otherwise ${isDown}`
@@ -66,11 +66,12 @@ async function egressDevice(path: Path, { probes }: PingRun): Promise<string> {
 /** Probes a host on the underlay, and judges its answer if nothing else is known. */
 export async function askHost(host: PeerHost, ask: Ask, probes: Probes): Promise<Outcome> {
   const { publicIp, port } = host
-  const { echoes, udp } = await askUnderlay(host, ask, probes)
+  const { echoes, udp, transport } = await askUnderlay(host, ask, probes)
   const text = `ICMP ${publicIp}: `
-  if (udp === 'refused') {
-    const refused = `${text}${tunnelTransport(port).name} is refused: no program listens there`
-    const look = port === 0 ? 'flannelette status' : shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)
+  if (transport !== null && udp === 'refused') {
+    const refused = `${text}${transport.name} is refused: no program listens there`
+    const look =
+      transport.packet.protocol === 'udp' ? shellCommand('ss', '-lunp', 'sport', '=', `:${port}`) : 'flannelette status'
     return { ...outcome('bad', refused, `on ${publicIp}: ${look}`), averageMs: echoes.averageMs }
   }
   if (echoes.received > 0) return answered(text, echoes, publicIp)
@@ -113,9 +114,9 @@ async function tracedDrop(path: Path, { probes, signal }: PingRun): Promise<stri
   if (!flows.some(({ kind, packet }) => kind === 'tunnel' && firewallVerdict(ruleset, packet).kind === 'unknown'))
     return null
   const { publicIp, answeringIp, local, tunnel } = path
-  const port = tunnel.port ?? local.port
-  const rule = await probes.traceDrop(publicIp, port, () => probes.echo(answeringIp, { ...TRACED_SERIES, signal }))
-  return rule && `on this host a traced probe was dropped by ${rule}; accept ${tunnelTransport(port).name} before it`
+  const transport = tunnelTransport(local.backend, tunnel.port ?? local.port)
+  const rule = await probes.traceDrop(publicIp, transport, () => probes.echo(answeringIp, { ...TRACED_SERIES, signal }))
+  return rule && `on this host a traced probe was dropped by ${rule}; accept ${transport.name} before it`
 }
 
 /** Where to look for packets that enter the tunnel and are not answered. */
@@ -126,9 +127,10 @@ async function silentTunnelAdvice(path: Path, run: PingRun, isUnderlayBad: boole
   }
   if (beside === null) {
     if (isUnderlayBad) return 'see the underlay first'
-    const { capture, shortName } = tunnelTransport(port)
+    const { backend } = path.local
+    const { capture, shortName } = tunnelTransport(backend, port)
     const here = `(here: ${shellCommand('tcpdump', '-ni', await egressDevice(path, run), ...capture)})`
-    return `on ${publicIp}: ${shellCommand('tcpdump', '-ni', 'any', ...capture)}; nothing seen there: a firewall or a hypervisor drops ${shortName} ${here}; seen: its own firewall, ${port === 0 ? '' : 'VNI, VTEP MAC, '}source check (flannelette doctor there)`
+    return `on ${publicIp}: ${shellCommand('tcpdump', '-ni', 'any', ...capture)}; nothing seen there: a firewall or a hypervisor drops ${shortName} ${here}; seen: its own firewall, ${backend.nextHop === 'vtep-mac' ? 'VNI, VTEP MAC, ' : ''}source check (flannelette doctor there)`
   }
   const isRoute = beside.kind === 'route'
   const capture = (...filter: string[]) =>
@@ -149,7 +151,7 @@ async function routeStep(path: Path, { probes }: PingRun): Promise<Outcome> {
   const obstacle = routeObstacles((await probes.flowsAlong(path)).flows).find(({ severity }) => severity === 'error')
   if (obstacle !== undefined) return { ...outcome('bad', obstacle.message, obstacle.remedy), obstacle: 'judged' }
   const reason = why === '' ? '' : ` (${why})`
-  const via = local.isCloud ? "the cloud's route" : publicIp
+  const via = local.backend.carrier === 'cloud' ? "the cloud's route" : publicIp
   return outcome('good', `${subnet} via ${via} on ${local.underlayInterface}, without a tunnel${reason}`)
 }
 

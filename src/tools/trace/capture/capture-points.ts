@@ -8,6 +8,7 @@ import {
   reasonForSendErrno,
 } from '../../../../dataplane/index.ts'
 import { bytesOfHex, viewOf, zeroBytes } from '../../../base/bytes.ts'
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { outerPacketsOf } from '../filter/trace-subject.ts'
 import type { Journey, JourneyVerdict } from '../journey/journey.ts'
 import {
@@ -64,7 +65,10 @@ export class CapturePoints {
         name: `${name}:${tun}`,
         description: OVERLAY,
       })),
-      { name: `${name}:${underlayInterface}`, description: encapsulation === 'ipip' ? IPIP_UNDERLAY : UNDERLAY },
+      {
+        name: `${name}:${underlayInterface}`,
+        description: ENCAPSULATIONS[encapsulation].protocol === 'ipip' ? IPIP_UNDERLAY : UNDERLAY,
+      },
     ])
     this.#indexes = new Map(this.interfaces.map(({ name }, index) => [name, index]))
     this.#names = names
@@ -153,7 +157,7 @@ function inboundSightings(trace: PacketTrace): Sighting[] {
   if (endsHere) return received
   const { device } = tunnelOf(node, inner)
   const macs =
-    node.encapsulation === 'vxlan' && frames[0] !== undefined
+    ENCAPSULATIONS[node.encapsulation].headers.includes('ethernet') && frames[0] !== undefined
       ? frames[0].bytes.subarray(VXLAN_HEADER_BYTES, VXLAN_HEADER_BYTES + NO_MACS.length)
       : NO_MACS
   const packet = { ...inner, timeNs: write.timeNs }

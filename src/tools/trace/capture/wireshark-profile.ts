@@ -1,17 +1,26 @@
 // What Wireshark needs to show a trace well: the tunnel's ports, the names in the file, columns and colours.
 
+import type { TunnelName } from '../../../../dataplane/index.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
+import { BACKENDS } from '../../../config/backend-rows.ts'
 import type { TracedNode } from '../packet-trace.ts'
 
 type TunnelPort = Pick<TracedNode, 'encapsulation' | 'port'>
 
-/** IANA's port for VXLAN, and flannel's defaults. */
+/** IANA's port for VXLAN, and the defaults of the backends. */
 const USUAL_PORTS: readonly TunnelPort[] = [
   { encapsulation: 'vxlan', port: 4789 },
-  { encapsulation: 'vxlan', port: 8472 },
-  { encapsulation: 'udp', port: 8285 },
+  ...Object.values(BACKENDS).flatMap(({ engine, defaultPort }) =>
+    engine === null || defaultPort === null ? [] : [{ encapsulation: engine, port: defaultPort }],
+  ),
 ]
-const DISSECTORS = { vxlan: { name: 'vxlan', title: 'VXLAN' }, udp: { name: 'ip', title: 'IPv4' } } as const
+
+/** Wireshark decodes IP in IP by itself. */
+const DISSECTORS: Readonly<Record<TunnelName, { readonly name: string; readonly title: string } | null>> = {
+  vxlan: { name: 'vxlan', title: 'VXLAN' },
+  udp: { name: 'ip', title: 'IPv4' },
+  ipip: null,
+}
 /** IANA assigned Linux's VXLAN port to OTV. */
 const OTV_PORT = 8472
 
@@ -39,15 +48,17 @@ const COLOURS = [
   ['Underlay', 'step=', [215, 235, 255]],
 ] as const
 
-/** Wireshark decodes IP in IP by itself. */
 function overUdp(tunnels: readonly TunnelPort[]) {
-  return tunnels.flatMap(({ encapsulation, port }) => (encapsulation === 'ipip' ? [] : [{ encapsulation, port }]))
+  return tunnels.flatMap(({ encapsulation, port }) => {
+    const dissector = DISSECTORS[encapsulation]
+    return dissector === null ? [] : [{ dissector, port }]
+  })
 }
 
 /** Returns the text of each file of a profile, by its name. The usual ports are decoded beside those of `tunnels`. */
 export function profileFiles(tunnels: readonly TunnelPort[]): Record<string, string> {
-  const byPort = new Map(overUdp([...USUAL_PORTS, ...tunnels]).map(({ port, encapsulation }) => [port, encapsulation]))
-  const ports = [...byPort].map(([port, kind]) => `decode_as_entry: udp.port,${port},(none),${DISSECTORS[kind].title}`)
+  const byPort = new Map(overUdp([...USUAL_PORTS, ...tunnels]).map(({ port, dissector }) => [port, dissector]))
+  const ports = [...byPort].map(([port, { title }]) => `decode_as_entry: udp.port,${port},(none),${title}`)
   const widths = COLUMNS.map(([, format, pixels]) => `"${format}", ${pixels}`)
   const columns = COLUMNS.map(([title, format]) => `"${title}", "${format}"`)
   const preferences = [
@@ -75,7 +86,7 @@ export function profileFiles(tunnels: readonly TunnelPort[]): Record<string, str
 /** Returns one or two lines on how to read the file without the profile. */
 export function decodeHint(tunnels: readonly TunnelPort[], file: string): string {
   const rules = new Set(
-    overUdp(tunnels).map(({ port, encapsulation }) => `udp.port==${port},${DISSECTORS[encapsulation].name}`),
+    overUdp(tunnels).map(({ port, dissector }) => `udp.port==${port},${dissector.name}`),
   )
   const options = [...rules].flatMap((rule) => ['-d', rule])
   const command = `decode the tunnel with: ${shellCommand('tshark', ...options, '-r', file)}`

@@ -1,5 +1,7 @@
 // The trace of a packet as filters and capture files see it: with its outer headers rebuilt.
+
 import { outerIpipPacket, outerPacket, parseIpv4, parseIpv6 } from '../../../../dataplane/index.ts'
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { type PacketTrace, stepsOfKind, tunnelTowards } from '../packet-trace.ts'
 import type { FilterSubject } from './trace-filter.ts'
 
@@ -21,7 +23,7 @@ export function outerPacketsOf({ node, direction, peer, frames, steps }: PacketT
   const { underlayAddress } = tunnelTowards(node, peer.address)
   const address =
     typeof peer.address === 'number' ? (parseIpv4(underlayAddress) ?? 0) : (parseIpv6(underlayAddress) ?? 0n)
-  if (node.encapsulation === 'ipip') {
+  if (ENCAPSULATIONS[node.encapsulation].protocol === 'ipip') {
     const [from, to] = direction === 'inbound' ? [peer.address, address] : [address, peer.address]
     return frames.map((frame) => outerIpipPacket(Number(from), Number(to), frame.outerTos, frame))
   }

@@ -1,8 +1,10 @@
 // A journey on a terminal: as one line, or as a tree of nodes and steps.
+
 import { formatAddress } from '../../../../dataplane/index.ts'
 import { mark, paint, shownLine, type Terminal } from '../../../base/terminal.ts'
 import { withPort } from '../../../base/text.ts'
 import { paragraph } from '../../../base/wrap.ts'
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import type { Frame } from '../dissect/frame.ts'
 import { hasFailed, isDamaged, type Journey } from '../journey/journey.ts'
 import { isoMicroseconds } from '../journey/json-lines.ts'
@@ -86,8 +88,9 @@ export function journeyBytes({ traces: [first] }: Journey): { caption: string; f
   const captured = sent ?? first.inner
   if (captured === null) return null
   const { bytes, length } = captured
-  const layer = sent && first.node.encapsulation === 'vxlan' ? 'vxlan' : (ipLayerByVersion(bytes) ?? 'ipv4')
-  const payload = first.node.encapsulation === 'ipip' ? 'IP' : 'UDP'
+  const { headers, protocol } = ENCAPSULATIONS[first.node.encapsulation]
+  const layer = sent && headers.includes('vxlan') ? 'vxlan' : (ipLayerByVersion(bytes) ?? 'ipv4')
+  const payload = protocol === 'udp' ? 'UDP' : 'IP'
   const caption = sent ? `the ${payload} payload on the underlay` : 'the packet from the TUN'
   return { caption, frame: { bytes, first: layer, wireLength: length } }
 }

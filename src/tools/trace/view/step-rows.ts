@@ -1,5 +1,6 @@
 // The rows of one trace, for the terminal and the web page: every numbered step, and below some of them the details
 // that a step does not hold itself, such as the entries that a kernel VTEP would use.
+
 import {
   describeLayers,
   type ForwardingEntry,
@@ -14,6 +15,7 @@ import {
   TUNNEL_HEADERS,
 } from '../../../../dataplane/index.ts'
 import { withPort } from '../../../base/text.ts'
+import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { firstValue } from '../packet-summary.ts'
 import { type PacketTrace, type TracedNode, type Translation, tunnelTowards } from '../packet-trace.ts'
 import { type ExplainedStep, explainGap, explainStep } from './step-text.ts'
@@ -74,11 +76,13 @@ function item(name: string, text: string): StepRow {
  * none for plain UDP and for IPv6 over IPv4.
  */
 function kernelRows(node: TracedNode, { prefix, vtep }: ForwardingEntry, words: TraceWords): StepRow[] {
-  if (node.encapsulation === 'ipip') {
+  const { linkKind, nextHop } = ENCAPSULATIONS[node.encapsulation]
+  if (linkKind === null) return []
+  if (nextHop === 'public-address') {
     const route = `${formatPrefix(prefix)} via ${formatAddress(vtep.underlayAddress)} dev ${node.device} onlink`
     return [detail('', words.kernelIpip), item('route', route)]
   }
-  if (node.encapsulation !== 'vxlan' || typeof prefix.address !== typeof vtep.underlayAddress) return []
+  if (typeof prefix.address !== typeof vtep.underlayAddress) return []
   const { device } = tunnelTowards(node, vtep.underlayAddress)
   const gateway = formatAddress(prefix.address)
   const mac = formatMac(vtep.mac)
@@ -93,7 +97,7 @@ function kernelRows(node: TracedNode, { prefix, vtep }: ForwardingEntry, words: 
 /** Returns the outer addresses of the first frame, and the bytes that each of its headers adds. */
 function headerRows({ node, peer }: PacketTrace, step: Extract<Step, { kind: 'encap' }>, words: TraceWords): StepRow[] {
   if (peer === null) return []
-  const isVxlan = node.encapsulation === 'vxlan'
+  const isVxlan = ENCAPSULATIONS[node.encapsulation].headers.includes('vxlan')
   const isIpv6 = typeof peer.address === 'bigint'
   const innerBytes = step.length - step.headerLength
   const totalBytes = innerBytes + (isIpv6 ? IPV6_OVERHEAD_BYTES : IPV4_OVERHEAD_BYTES)[node.encapsulation]

@@ -15,8 +15,8 @@ test.each([
   [{ Type: 'aws-vpc', RouteTableID: 'rtb-1' }, ['rtb-1']],
   [{ Type: 'aws-vpc', routetableid: ['rtb-1', 'rtb-2', 'rtb-1'] }, ['rtb-1', 'rtb-2']],
 ])('%j has a lease without a type, no device, and the tables %j', (backend, routeTables) => {
-  const plain = { type: backend.Type, routeTables }
-  expect(backendOf(config(backend))).toMatchObject({ leaseType: '', deviceName: '', underlay: 'ipv4', plain })
+  const cloud = { type: backend.Type, routeTables }
+  expect(backendOf(config(backend))).toMatchObject({ leaseType: '', deviceName: '', underlay: 'ipv4', cloud })
 })
 
 test.each([

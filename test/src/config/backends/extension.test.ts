@@ -21,10 +21,7 @@ test('commands are read by flannel’s names; a missing or blank one is null', (
     vni: 0,
     port: 0,
     mtuBytes: null,
-    plain: {
-      type: 'extension',
-      commands: { preStartup: 'make key', postStartup: null, subnetAdd: 'up', subnetRemove: null, shell: false },
-    },
+    commands: { preStartup: 'make key', postStartup: null, subnetAdd: 'up', subnetRemove: null, shell: false },
     notices: [],
   })
 })
@@ -36,7 +33,7 @@ test('alloc is a lease without a type, a device or a port', () => {
     leaseType: '',
     deviceName: '',
     port: 0,
-    plain: { type: 'alloc' },
+    type: 'alloc',
   })
 })
 

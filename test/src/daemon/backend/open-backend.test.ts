@@ -1,7 +1,7 @@
 // Which backend serves a network config, and what `--dataplane auto` chooses.
 import { describe, expect, test } from 'vitest'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
-import type { BackendConfig, PlainBackend } from '../../../../src/config/backend-config.ts'
+import type { BackendConfig } from '../../../../src/config/backend-config.ts'
 import { type BackendHost, openBackend, reportUnopened } from '../../../../src/daemon/backend/open-backend.ts'
 import { condition } from '../../../../src/model/status/conditions.ts'
 import type { DataplaneName } from '../../../../src/model/status/daemon-status.ts'
@@ -10,7 +10,7 @@ import { routeTools } from '../../../support/host/fake-route-table.ts'
 import { localNodeWith, localVtep } from '../../../support/host/local-vtep.ts'
 import { RecordingLog } from '../../../support/host/recording-log.ts'
 
-const VXLAN = { encapsulation: 'vxlan', ipv6DeviceName: null } as BackendConfig
+const VXLAN = { type: 'vxlan', ipv6DeviceName: null } as BackendConfig
 const LOCAL = localNodeWith()
 /** As the backend of the tunnel is given it. */
 const VTEP = localVtep()
@@ -50,9 +50,9 @@ describe('auto', () => {
     ['kernel', 'this kernel has vxlan devices', 'vxlan', async () => null],
     ['userspace', NO_VXLAN, 'vxlan', async () => NO_VXLAN],
     ['userspace', 'the kernel has no tunnel for the udp backend', 'udp', mustNotAsk],
-  ])('chooses the %s dataplane, and logs why: %s', async (dataplane, why, encapsulation, vxlanObstacle) => {
+  ])('chooses the %s dataplane, and logs why: %s', async (dataplane, why, type, vxlanObstacle) => {
     const { host, opened, log } = fakeHost({ vxlanObstacle })
-    const backend = await openBackend({ ...VXLAN, encapsulation }, host)
+    const backend = await openBackend({ ...VXLAN, type }, host)
     await backend.prepare(LOCAL)
     await backend.start(LOCAL)
     expect(opened.map(({ plan, local }) => [plan, local])).toEqual([[VTEP, VTEP]])
@@ -69,7 +69,7 @@ describe('auto', () => {
     async (dataplane, isDataplaneSet, obstacle, why) => {
       const ipipObstacle = async () => obstacle
       const { host } = fakeHost({ dataplane: 'userspace', isDataplaneSet, ipipObstacle, vxlanObstacle: mustNotAsk })
-      expect((await openBackend({ ...VXLAN, encapsulation: 'ipip' }, host)).report()).toMatchObject({ dataplane, why })
+      expect((await openBackend({ ...VXLAN, type: 'ipip' }, host)).report()).toMatchObject({ dataplane, why })
       expect((await openBackend(VXLAN, host)).report()).toMatchObject({ dataplane: 'userspace', why: null })
     },
   )
@@ -124,13 +124,13 @@ describe('a tunnel', () => {
   })
 })
 
-test.each<[PlainBackend['type'], DataplaneName, PlainBackend]>([
-  ['host-gw', 'routes', { type: 'host-gw' }],
-  ['alloc', 'none', { type: 'alloc' }],
-  ['extension', 'commands', { type: 'extension', commands: COMMANDS }],
-])('%s opens no tunnel', async (_, dataplane, plain) => {
+test.each<[BackendConfig['type'], DataplaneName]>([
+  ['host-gw', 'routes'],
+  ['alloc', 'none'],
+  ['extension', 'commands'],
+])('%s opens no tunnel', async (type, dataplane) => {
   const { host, opened } = fakeHost()
-  const backend = await openBackend({ ...VXLAN, encapsulation: 'none', plain }, host)
+  const backend = await openBackend({ ...VXLAN, type, commands: COMMANDS }, host)
   expect(backend.report()).toMatchObject({ dataplane, driver: 'none', why: null })
   expect(opened).toEqual([])
 })

@@ -46,6 +46,7 @@ test('the status of a running node has node, lease, peers with their generation,
     dataplane: 'userspace',
     store: { name: 'memory', reachable: true, why: '' },
     node: {
+      backend: 'vxlan',
       device: 'flannel.1',
       vni: 1,
       port: 8472,

@@ -15,7 +15,14 @@ function pods(bridge = 'cni0') {
 }
 
 function tunnel(...peers: string[]) {
-  const ends = { family: 'ipv4', local: '192.0.2.1', port: 8472, underlayInterface: 'eth0', isBound: false } as const
+  const ends = {
+    family: 'ipv4',
+    local: '192.0.2.1',
+    encapsulation: 'vxlan',
+    port: 8472,
+    underlayInterface: 'eth0',
+    isBound: false,
+  } as const
   return peers.flatMap((peer) => tunnelFlows({ ...ends, peer }))
 }
 
@@ -35,7 +42,14 @@ test('the port is opened in the base chain, for the peers on the underlay, after
 })
 
 test('IP in IP is opened by its protocol number; ufw has no command for that', () => {
-  const ends = { family: 'ipv4', local: '192.0.2.1', port: 0, underlayInterface: 'eth0', isBound: false } as const
+  const ends = {
+    family: 'ipv4',
+    local: '192.0.2.1',
+    encapsulation: 'ipip',
+    port: 0,
+    underlayInterface: 'eth0',
+    isBound: false,
+  } as const
   const flows = tunnelFlows({ ...ends, peer: '192.0.2.2' })
   expect(findObstacles(flows, rules(':INPUT DROP'))).toMatchObject([
     { command: 'iptables -A INPUT -i eth0 -s 192.0.2.2 -d 192.0.2.1 -p 4 -j ACCEPT' },

@@ -123,7 +123,7 @@ test.each<[Facts['wireguardModule'] & string, Flags, RegExp]>([
   const start: StartFacts = {
     origin: 'these flags',
     obstacles: [],
-    network: { encapsulation: 'wireguard', port: 51820, ipv6Port: 51821, families: ['ipv4', 'ipv6'] },
+    network: { type: 'wireguard', port: 51820, ipv6Port: 51821, families: ['ipv4', 'ipv6'] },
     underlay: null,
     namesInterface: false,
     wireguard: { dataplane: 'auto', program: 'wireguard-go', hasProgram: true, hasWg: true, ...flags },

@@ -1,5 +1,7 @@
 // Peers that are reached by a direct route, without a tunnel, over a network that is only described.
+
 import { describe, expect, test } from 'vitest'
+import { BACKENDS } from '../../../../../src/config/backend-rows.ts'
 import type { Hop } from '../../../../../src/host/routes/route-lookup.ts'
 import { type Condition, condition } from '../../../../../src/model/status/conditions.ts'
 import { reasonStatus } from '../../../../../src/model/status/peer-paths.ts'
@@ -235,7 +237,7 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
 })
 
 test('in a cloud any gateway of the underlay leads to the peer, and a silent bridge points to its firewall', async () => {
-  const inCloud = { ...HOST_GW, isCloud: true }
+  const inCloud = { ...HOST_GW, backend: BACKENDS.gce }
   const hop = { device: 'eth0', gateway: '192.0.2.254' }
   expect((await ping({ hop }, inCloud)).verdicts).toEqual(IPV4_GOOD)
   expect((await ping({ hop })).verdicts).toContain('route bad')

@@ -1,5 +1,7 @@
 // Ping and doctor on an underlay that passes only a host's own source address, over a network that is only described.
+
 import { describe, expect, test } from 'vitest'
+import { BACKENDS } from '../../../../../src/config/backend-rows.ts'
 import type { EchoOptions, EchoResult } from '../../../../../src/host/echo.ts'
 import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
 import type { PathOrigin } from '../../../../../src/tools/doctor/path.ts'
@@ -58,7 +60,7 @@ async function doctor(underlay: Underlay, local = HOST_GW, facts = factsWith('di
 describe.each<[string, PathOrigin, string]>([
   ['host-gw', HOST_GW, 'or set Backend.Type to "vxlan"'],
   ['DirectRouting', LOCAL, 'or turn Backend.DirectRouting off'],
-  ['the routes of a cloud', { ...HOST_GW, isCloud: true }, 'or set Backend.Type to "vxlan"'],
+  ['the routes of a cloud', { ...HOST_GW, backend: BACKENDS.gce }, 'or set Backend.Type to "vxlan"'],
 ])('with %s', (_, local, tunnelCure) => {
   test.each<[string, Underlay]>([
     ['all ports', { filtered: ['own', 'peer'] }],

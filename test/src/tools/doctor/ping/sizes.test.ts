@@ -1,7 +1,9 @@
 // Packet sizes: the search finds the limit wherever it is, with few questions, in spite of a lost packet; and what a
 // measured tunnel and underlay mean.
+
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { BACKENDS } from '../../../../../src/config/backend-rows.ts'
 import type { PathOrigin } from '../../../../../src/tools/doctor/path.ts'
 import {
   findLargest,
@@ -142,7 +144,8 @@ test.each([
 })
 
 test('the backend udp has no Backend.MTU, so the remedy names the interface', () => {
-  const advice = (isPlainUdp: boolean) => holeAdvice(LOCAL.tunnels.ipv4, { ...LOCAL, isPlainUdp }, 1350)
+  const advice = (isPlainUdp: boolean) =>
+    holeAdvice(LOCAL.tunnels.ipv4, { ...LOCAL, backend: isPlainUdp ? BACKENDS.udp : BACKENDS.vxlan }, 1350)
   expect(advice(false)).toContain('set Backend.MTU to 1400')
   expect(advice(true)).toContain('set the MTU of the underlay interface to 1400')
 })

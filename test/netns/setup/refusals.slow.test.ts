@@ -27,6 +27,6 @@ test('a host without IPv6 is refused unchanged, and the command in the remedy ad
   // A failure after a restore does not claim that nothing has changed.
   await initAgain.interrupt()
   const { stderr } = await first.command(`init --restore ${backup} --yes --timeout 1ms`)
-  expect(stderr).toMatch(/restored the store.*the restore stays/s)
+  expect(stderr).toMatch(/undoing these changes.*the restore stays/s)
   expect(stderr).not.toContain('this host is as it was')
 })

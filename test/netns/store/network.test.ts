@@ -34,8 +34,8 @@ test.each(['nodes', 'network show'])(
   '%s says that a host without a network is in none',
   { timeout: 120_000 },
   (line) => {
-    const [program, ...words] = ['unshare', '--net', ...withEmptyRegistry(flannelette(...line.split(' ')))]
-    const { status, stderr } = spawnSync(program!, words, { encoding: 'utf8' })
+    const argv = withEmptyRegistry(flannelette(...line.split(' ')))
+    const { status, stderr } = spawnSync('unshare', ['--net', ...argv], { encoding: 'utf8' })
     expect(status).toBe(1)
     expect(stderr).toMatch(/this host is in no network.*127\.0\.0\.1:2379.*flannelette\s+join/s)
   },

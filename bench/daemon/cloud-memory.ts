@@ -1,12 +1,14 @@
 // Resident memory of a daemon with a cloud backend, above that of one with `alloc`, in the same rounds.
+
 import { writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
+import { LAB_BACKEND_ROWS, LAB_BACKENDS } from '../../src/lab/backends.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import { labFiles } from '../../src/lab/lab-state.ts'
 import { memoryMiB } from '../memory.ts'
 import { LAB_NAME, ROUNDS, summary } from './rounds.ts'
 
-const CLOUDS = ['aws-vpc', 'gce'] as const
+const CLOUDS = LAB_BACKENDS.filter((type) => LAB_BACKEND_ROWS[type].carrier === 'cloud')
 /** Several checks of a lab's cloud routes, and the time in which V8 compacts the heap of the start. */
 const SETTLE_MS = 20_000
 

@@ -1,10 +1,12 @@
 // `flannelette init`: starts a network on this host, and prints the command for the other hosts.
+
 import { InvalidArgumentError, Option } from 'commander'
 import { formatPrefix, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
+import { backendsWith } from '../../config/backend-rows.ts'
 import { FlagValues } from '../../config/flag-values.ts'
 import { type FirstNode, initWithEtcd, initWithOwnStore } from '../../setup/init.ts'
 import { ETCD_FLAGS, type NodeFlags } from '../../setup/node-options.ts'
@@ -28,7 +30,7 @@ interface Flags extends NewNodeFlags {
 }
 
 /** The backends that need no further keys in the network config. */
-const BACKENDS = ['vxlan', 'wireguard', 'host-gw', 'udp', 'ipip']
+const BACKENDS = backendsWith(({ carrier }) => carrier === 'tunnel' || carrier === 'routes')
 
 const SETTINGS_OF_A_BACKUP = ['network', 'ipv6Network', 'backend', 'storePort', 'inviteOnly', 'etcdEndpoints']
 

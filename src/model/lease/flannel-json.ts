@@ -118,11 +118,12 @@ export function vxlanData(vni: number, mac: number): unknown {
   return { VNI: vni, VtepMAC: formatMac(mac) }
 }
 
-/** Returns the VNI of backend data; `null` if it has none, as in the leases of older flannel releases. */
+/** Returns the VNI of backend data; `null` if it has no valid one, as in the leases of older flannel releases. */
 export function vniIn(backendData: unknown): number | null {
   if (typeof backendData !== 'object' || backendData === null) return null
   const vni = Object.entries(backendData).findLast(([key]) => key.toLowerCase() === 'vni')?.[1] as unknown
-  return typeof vni === 'number' && Number.isInteger(vni) && vni > 0 ? vni : null
+  if (typeof vni !== 'number' || !Number.isInteger(vni)) return null
+  return vni >= 1 && vni <= 0xffffff ? vni : null
 }
 
 /** Returns the VTEP's MAC of backend data, a unicast address; `null` if there is no such MAC. */

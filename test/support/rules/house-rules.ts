@@ -82,7 +82,7 @@ function literalIn(offset: SyntaxNode): boolean {
 }
 
 /** The last name of an expression: `b` of `a.b` and of `a['b']`, `#b` without its hash. */
-function nameOf(expression: unknown): string {
+export function nameOf(expression: unknown): string {
   const node = expression as SyntaxNode
   if (node.type === 'Literal') return String(node.value)
   if (node.type === 'MemberExpression') return nameOf(node.property)

@@ -12,7 +12,7 @@ const SIGNS = { passed: 'good', stopped: 'bad', unknown: '?', 'out-of-sight': '-
 export function whyData({ legs, ...answer }: WhyAnswer) {
   return {
     ...answer,
-    legs: legs.map(({ name, packet, decisions }) => ({ name, packet: packetData(packet), decisions })),
+    legs: legs.map(({ frame, ...leg }) => ({ ...leg, packet: packetData(leg.packet) })),
   }
 }
 

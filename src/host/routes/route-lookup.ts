@@ -19,8 +19,8 @@ export interface RouteDecision {
   readonly hops: readonly Hop[]
   /** The route that has decided, as `ip route` prints it; `null` without one. */
   readonly route: string | null
-  /** The destination of that route: `default`, a prefix or an address. */
-  readonly routeDestination?: string | undefined
+  /** That route, as `ip -json` has it. */
+  readonly entry?: RouteInfo | undefined
   /** The policy rule that has decided or has selected the table; `null` for the ordinary tables. */
   readonly rule: PolicyRule | null
 }
@@ -117,7 +117,7 @@ function decision(hops: readonly Hop[], route: RouteInfo | undefined, rule: Poli
   return {
     hops,
     route: route === undefined ? null : `${describeRoute(route)} table ${route.table ?? 'main'}`,
-    routeDestination: route?.dst,
+    entry: route,
     rule: rule === undefined || isOrdinary(rule) ? null : rule,
   }
 }

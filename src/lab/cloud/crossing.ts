@@ -28,10 +28,13 @@ export function crossCloud(course: Course, crossing: CloudCrossing, { source, de
     remedy: `read the conditions of its daemon: ${shellCommand('flannelette', 'lab', 'exec', host, '--name', lab, '--', 'flannelette', 'status')}`,
   })
   const refuse = ({ host }: VpcInstance, what: string) =>
-    course.at('cloud', 'forwarding').stop(`${host} cannot ${what}: ${whyNotForwarding(vpc)}`, ask(host))
+    course
+      .at('cloud', 'forwarding', 'not-forwarding')
+      .stop(`${host} cannot ${what}: ${whyNotForwarding(vpc)}`, ask(host))
   if (!sender.mayForward && source !== sender.address) return refuse(sender, `send from ${source}`)
   if (!crossing.isRouted || covers(VPC_RANGE, destination)) return null
-  const record = course.at('cloud', 'route')
+  const record = course.at('cloud', 'route', 'unroutable')
+  course.trail.reach({ place: 'router', host: 'router' })
   const table = vpc.linkTables[sender.link]!
   const route = vpcRouteTo(vpc, table, destination)
   const compare = {

@@ -1,12 +1,18 @@
 // What an imagined packet meets in one direction: the stops of its way, and the decisions about it in words.
+
 import type { TunnelName } from '../../../dataplane/index.ts'
 import type { ImaginedPacket } from './packet.ts'
+import type { EnginePass } from './way/recording.ts'
+import type { Death } from './way/stop.ts'
+import { Trail } from './way/trail.ts'
 
 /** A request as it has entered a stack, and as NAT has changed it there. */
 export interface RequestTranslation {
   readonly where: string
   readonly before: ImaginedPacket
   readonly after: ImaginedPacket
+  /** True if a rule has assigned an address, so that the reply is not translated back. */
+  readonly isStateless: boolean
 }
 
 /** The destinations among which NAT chooses, each as `ADDRESS:PORT`. */
@@ -31,35 +37,81 @@ export interface Decision {
 
 type Details = Pick<Decision, 'reason' | 'notes' | 'remedy'>
 
+interface CourseOptions {
+  /** Default: one whose stops are not read. */
+  readonly trail?: Trail
+  /** For the course of a reply, those of its request. */
+  readonly translations?: RequestTranslation[]
+  readonly isReal?: boolean
+  readonly goal?: EnginePass | undefined
+}
+
 /** Ignores decisions after its end, so that a caller may make several checks before it tests `hasEnded`. */
 export class Course {
+  /** The stops. They end at the first doubt, whereas the decisions go on to look for a certain obstacle. */
+  trail: Trail
   readonly decisions: Decision[] = []
   /** The payload of the first tunnel, behind the headers that the kernel writes. */
   frame: { readonly bytes: Uint8Array; readonly encapsulation: TunnelName } | null = null
   hasEnded = false
+  /** `null` unless a decision has stopped the packet. */
+  death: Death | null = null
   /** `null` unless NAT has several destinations for the packet. */
   endpoints: EndpointChoice | null = null
   /** In the order of the request's path. */
   readonly translations: RequestTranslation[]
+  /** True for a packet that an engine has recorded. It has met the hosts as they were a moment ago. */
+  readonly isReal: boolean
+  /** The next engine that has recorded the packet. The course ends in front of it, and nothing on the way is in doubt. */
+  readonly goal: EnginePass | undefined
+  hasReachedGoal = false
 
-  /** @param translations for the course of a reply, those of its request */
-  constructor(translations: RequestTranslation[] = []) {
+  constructor({ trail = new Trail([]), translations = [], isReal = false, goal }: CourseOptions = {}) {
+    this.trail = trail
     this.translations = translations
+    this.isReal = isReal
+    this.goal = goal
   }
 
-  /** Returns the recorders for one step at one place. All return `null`; `stop` and `cannotFollow` end the course. */
-  at(where: string, step: string) {
-    const recorder = (result: Decision['result'], ends: boolean) => (text: string, details?: Details) => {
-      if (!this.hasEnded) this.decisions.push({ where, step, result, text, ...details })
-      this.hasEnded ||= ends
-      return null
+  /**
+   * Returns the recorders for one step at one place. All return `null`; `stop` and `cannotFollow` end the course.
+   * @param death the cause, if `stop` drops the packet at the present spot of the trail
+   */
+  at(where: string, step: string, death: Death = 'other') {
+    const recorder = (result: Decision['result'], effect?: (text: string) => void) => {
+      return (text: string, details?: Details) => {
+        if (this.hasEnded) return null
+        this.decisions.push({ where, step, result, text, ...details })
+        effect?.(text)
+        return null
+      }
     }
     return {
-      pass: recorder('passed', false),
-      mayStop: recorder('unknown', false),
-      outOfSight: recorder('out-of-sight', false),
-      stop: recorder('stopped', true),
-      cannotFollow: recorder('unknown', true),
+      pass: recorder('passed'),
+      /** For a likely cause of a loss further on, which leaves the way of the packet certain. */
+      warn: recorder('unknown'),
+      mayStop: recorder('unknown', (detail) => this.doubt(detail)),
+      outOfSight: recorder('out-of-sight'),
+      stop: recorder('stopped', (detail) => {
+        this.trail.drop(death, { detail })
+        this.death = death
+        this.hasEnded = true
+      }),
+      cannotFollow: recorder('unknown', (detail) => {
+        this.trail.doubt({ detail })
+        this.hasEnded = true
+      }),
     }
+  }
+
+  /** Ends the stops, unless the packet is known to get further. */
+  doubt(detail: string): void {
+    if (this.goal === undefined) this.trail.doubt({ detail })
+  }
+
+  reachGoal(): null {
+    this.hasReachedGoal = !this.hasEnded && !this.trail.hasEnded
+    this.hasEnded = true
+    return null
   }
 }

@@ -1,6 +1,6 @@
 // The verdict of a stack's firewall as a decision on the course of a packet.
 import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
-import { type FirewallVerdict, firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
+import { type FirewallVerdict, firewallVerdict, type NewSource } from '../../host/firewall/verdict/verdict.ts'
 import { type DescribedPacket, describePacket } from '../../host/packet.ts'
 import type { Course } from './course.ts'
 import { firewallAdvice } from './firewall-advice.ts'
@@ -11,7 +11,7 @@ export function passFirewall(course: Course, stack: Stack, packet: DescribedPack
 }
 
 export function recordVerdict(course: Course, stack: Stack, packet: DescribedPacket, verdict: FirewallVerdict): null {
-  const record = course.at(stack.name, 'firewall')
+  const record = course.at(stack.name, 'firewall', 'firewall')
   const what = describePacket(packet)
   const remedy =
     'send a real packet, and watch the receiving node: flannelette trace if it has the userspace dataplane, else tcpdump'
@@ -33,10 +33,16 @@ export function recordVerdict(course: Course, stack: Stack, packet: DescribedPac
   return record.stop(`${what} is dropped by ${rule}`, firewallAdvice(stack, plain, verdict.rule))
 }
 
-/** Returns the rule that masquerades an accepted packet; `null` if no rule is certain to do so. */
-export function masqueradingRule(verdict: FirewallVerdict): RuleName | null {
+/** A change of the source that can be followed: to the address that the rule names, else by masquerading. */
+export interface SourceChange {
+  readonly rule: RuleName
+  readonly to?: NewSource
+}
+
+/** Returns `null` unless a rule is certain to give an accepted packet a source that can be known. */
+export function sourceChangeIn(verdict: FirewallVerdict): SourceChange | null {
   if (verdict.kind !== 'accepted' || verdict.source.kind !== 'translated') return null
-  return verdict.source.isMasqueraded ? verdict.source.rule : null
+  return verdict.source.isMasqueraded || verdict.source.to !== undefined ? verdict.source : null
 }
 
 /** Returns the verdict for a caller that follows the change of the source itself. */

@@ -1,9 +1,8 @@
-// What the kernel of one stack does with a packet: route, firewall, MTU, devices, and delivery to a socket.
+// What the kernel of one stack does with a packet: route, firewall, NAT and MTU.
 
 import { FAMILY_NAMES } from '../../base/ip-family.ts'
-import { linkOperand, shellCommand } from '../../base/shell-command.ts'
-import { run } from '../../host/command.ts'
-import { firewallVerdict, routingMark } from '../../host/firewall/verdict/verdict.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { firewallVerdict, routingMark, verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
 import { misroutingOf } from '../../host/flows.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import type { RouteQuery } from '../../host/routes/policy-rules.ts'
@@ -15,15 +14,63 @@ import {
   type RouteDecision,
 } from '../../host/routes/route-lookup.ts'
 import type { Course } from './course.ts'
-import { masqueradingRule, passFirewall, recordVerdict, withSourceKept } from './firewall.ts'
-import { bridgeFaultFor, isInOwnSubnet, isInPodNetwork, missingLease } from './leases.ts'
-import { checkSameBridge, masquerade, restoreSource, translateDestination } from './nat.ts'
+import { passFirewall, recordVerdict, sourceChangeIn, withSourceKept } from './firewall.ts'
+import { bridgeFaultFor, isInOwnSubnet, isInPodNetwork, missingLease, peerHolding } from './leases.ts'
+import { changeSource, checkSameBridge, restoreSource, translateDestination } from './nat.ts'
 import { forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './packet.ts'
 import type { Departure, Position } from './position.ts'
+import { deviceIn, routeRow } from './rows.ts'
 import { linkNamed, linkWithAddress, routeDetails, type Stack, sysctlOf } from './stack.ts'
+import { withFieldsOf } from './way/headers.ts'
+import { enterKernel, route } from './way/hops.ts'
+import type { RouteRow } from './way/tables.ts'
 
 /** Returns a position for a packet that the stack accepts for itself, `null` if the course has ended. */
 export async function passKernel(course: Course, arrival: Position): Promise<Departure | Position | null> {
+  const { stack, inputDevice } = arrival
+  const { trail } = course
+  enterKernel(trail, stack.station)
+  const routing = await lookUp(course, arrival)
+  const { translated, query, hops, isLocal, verdict, routed } = routing
+  const { packet, nat } = translated
+  const { direction } = routed
+  const row = routing.entry && !isLocal ? rowIn(stack, routeRow(routing.entry, packet.family)) : undefined
+  enterKernel(trail, stack.station, row)
+  trail.headers = withFieldsOf(trail.headers, packet)
+  // A redirection precedes routing, so the route of the original address decides nothing, unless the sender has none.
+  const isSent = direction !== 'output' || hops.length > 0
+  if (verdict.kind === 'redirected' && isSent) return recordVerdict(course, stack, routed, verdict)
+  if (direction === 'forward') await checkForwarding(course, arrival)
+  if (!isLocal) checkPodRoute(course, stack, packet.destination, routing)
+  const hop = checkRoute(course, stack, routing)
+  if (hop === null) return null
+  const link = linkNamed(stack, hop.device)!
+  if (row !== undefined) passRoute(course, { ...arrival, packet }, row, link)
+  if (!isLocal) checkLease(course, stack, packet.destination, link, routing)
+  const change = packet.isOuter ? null : sourceChangeIn(verdict)
+  const isStateless = Boolean(translated.isStateless || change?.to?.isStateless)
+  recordVerdict(course, stack, routed, change === null ? verdict : withSourceKept(verdict))
+  if (isLocal) {
+    if (direction === 'output') passFirewall(course, stack, { ...packet, direction: 'input', inputDevice: 'lo' })
+    const restored = restoreSource(course, stack, translated)
+    const received = await changeSource(course, { stack, packet: restored, link, nextHop: packet.destination }, change)
+    return received && conclude(course, arrival, { ...arrival, packet: received }, isStateless)
+  }
+  const routeMtu = (await routeDetails(stack, query))?.metrics?.[0]?.mtu
+  const fitted = fitMtu(course, { ...arrival, packet }, link, routeMtu ?? link.mtu)
+  const leaving = restoreSource(course, stack, { nat, packet: direction === 'forward' ? forwarded(fitted) : fitted })
+  const departure = { stack, packet: leaving, link, nextHop: hop.gateway ?? packet.destination }
+  const sent = await changeSource(course, departure, change)
+  if (sent === null) return null
+  const isTurnedBack = packet.state === 'new' && nat.original !== undefined && link.ifname === inputDevice
+  if (isTurnedBack && link.linkinfo?.info_kind === 'bridge') {
+    await checkSameBridge(course, arrival, { ...departure, packet: sent })
+  }
+  return conclude(course, arrival, { ...departure, packet: sent }, isStateless)
+}
+
+/** Returns the route of a packet behind destination NAT, and the verdict of the firewall on that path. */
+async function lookUp(course: Course, arrival: Position) {
   const { stack, inputDevice, boundDevice } = arrival
   const reverse = inputDevice === undefined ? null : await routeBack(stack, arrival.packet)
   const hasReversePath = reverse?.hops.some(({ device }) => device === inputDevice)
@@ -33,43 +80,42 @@ export async function passKernel(course: Course, arrival: Position): Promise<Dep
   const direction = inputDevice === undefined ? 'output' : isLocal ? 'input' : 'forward'
   const described = { ...packet, ...nat, direction, inputDevice, hasReversePath } as const
   const readsMark = stack.rules.some(({ family, fwmark }) => family === packet.family && fwmark !== undefined)
-  const query = { packet: described, boundDevice, mark: readsMark ? routingMark(stack.ruleset, described) : 0 }
+  const newSource = inputDevice === undefined ? undefined : verdictBeforeRouting(stack.ruleset, described).source
+  const query = {
+    packet: { ...described, source: newSource ?? packet.source },
+    boundDevice,
+    mark: readsMark ? routingMark(stack.ruleset, described) : 0,
+  }
   const decision = (await lookUpRoutes([query], stack.rules, stack))[0]!
   const routed = { ...described, outputDevice: decision.hops[0]?.device }
-  const verdict = firewallVerdict(stack.ruleset, routed)
-  // A redirection precedes routing, so the route of the original address decides nothing, unless the sender has none.
-  const isSent = direction !== 'output' || decision.hops.length > 0
-  if (verdict.kind === 'redirected' && isSent) return recordVerdict(course, stack, routed, verdict)
-  if (direction === 'forward') await checkForwarding(course, arrival)
-  if (!isLocal) checkPodRoute(course, stack, packet.destination, decision)
-  const hop = checkRoute(course, stack, { ...decision, query, reverse })
-  if (hop === null) return null
-  const link = linkNamed(stack, hop.device)!
-  if (!isLocal) checkLease(course, stack, packet.destination, link, decision)
-  const masquerading = packet.isOuter ? null : masqueradingRule(verdict)
-  recordVerdict(course, stack, routed, masquerading === null ? verdict : withSourceKept(verdict))
-  if (isLocal) {
-    if (direction === 'output') passFirewall(course, stack, { ...packet, direction: 'input', inputDevice: 'lo' })
-    return conclude(course, arrival, { ...arrival, packet: restoreSource(course, stack, translated) })
-  }
-  const routeMtu = (await routeDetails(stack, query))?.metrics?.[0]?.mtu
-  const fitted = fitMtu(course, { ...arrival, packet }, link, routeMtu ?? link.mtu)
-  const leaving = restoreSource(course, stack, { nat, packet: direction === 'forward' ? forwarded(fitted) : fitted })
-  const departure = { stack, packet: leaving, link, nextHop: hop.gateway ?? packet.destination }
-  const sent = masquerading === null ? leaving : await masquerade(course, departure, masquerading)
-  if (sent === null) return null
-  const isTurnedBack = packet.state === 'new' && nat.original !== undefined && link.ifname === inputDevice
-  if (isTurnedBack && link.linkinfo?.info_kind === 'bridge') {
-    await checkSameBridge(course, arrival, { ...departure, packet: sent })
-  }
-  return conclude(course, arrival, { ...departure, packet: sent })
+  return { ...decision, query, reverse, translated, isLocal, routed, verdict: firewallVerdict(stack.ruleset, routed) }
+}
+
+/** The lab keeps the tables of a cloud in tables of its router's kernel. */
+function rowIn({ isCloud }: Stack, row: RouteRow): RouteRow {
+  const { table, ...rest } = row
+  return isCloud && table !== undefined ? { ...rest, holder: 'cloud' } : row
+}
+
+function passRoute(course: Course, { stack, packet, inputDevice }: Position, row: RouteRow, link: LinkInfo): void {
+  const isToPeer = peerHolding(stack, packet.destination) !== undefined && !row.subnet.endsWith('/0')
+  const routing = { row, device: deviceIn(stack, link), isForwarded: inputDevice !== undefined, isToPeer }
+  route(course.trail, stack.station, routing)
+  if (link.flags.includes('LOOPBACK')) course.doubt(`the route leads to ${link.ifname}, which is not followed`)
 }
 
 /** Returns `next` unless the course has ended, and remembers a translation of the request for its reply. */
-function conclude<Next extends Position>(course: Course, { stack, packet: before }: Position, next: Next): Next | null {
+function conclude<Next extends Position>(
+  course: Course,
+  arrival: Position,
+  next: Next,
+  isStateless: boolean,
+): Next | null {
+  const { stack, packet: before } = arrival
   const after = next.packet
   const isChanged = (['source', 'destination', 'destinationPort'] as const).some((key) => before[key] !== after[key])
-  if (isChanged && before.state === 'new') course.translations.push({ where: stack.name, before, after })
+  if (isChanged && before.state === 'new') course.translations.push({ where: stack.name, before, after, isStateless })
+  course.trail.headers = withFieldsOf(course.trail.headers, after)
   return course.hasEnded ? null : next
 }
 
@@ -81,9 +127,9 @@ function takesWholeNetwork(link: LinkInfo | undefined): boolean {
 function checkLease(course: Course, stack: Stack, address: string, link: LinkInfo, decision: RouteDecision): void {
   const missing = missingLease(stack, address)
   // Another program may route a part of the pod network that has no lease.
-  const isRouted = isInPodNetwork(stack, decision.routeDestination?.split('/')[0] ?? '')
+  const isRouted = isInPodNetwork(stack, decision.entry?.dst.split('/')[0] ?? '')
   if (missing === undefined || takesWholeNetwork(link) || isRouted) return
-  course.at(stack.name, 'lease').mayStop(`no lease covers ${address}`, missing)
+  course.at(stack.name, 'lease').warn(`no lease covers ${address}`, missing)
 }
 
 /** Ends the course if the address lies in this node's subnet, and no route leads to the pods there. */
@@ -92,7 +138,7 @@ export function checkPodRoute(course: Course, stack: Stack, address: string, { h
   const isOverlay = takesWholeNetwork(linkNamed(stack, hop?.device)) && hop?.gateway === null
   if (!isInOwnSubnet(stack, address) || (hop !== undefined && hop.gateway === null && !isOverlay)) return
   const fault = bridgeFaultFor(stack, address)
-  const record = course.at(stack.name, 'route')
+  const record = course.at(stack.name, 'route', 'unroutable')
   const text = `${address} lies in the subnet of this node, but no route leads to its pods`
   if (fault !== undefined) record.stop(`${text}: ${fault.cause}`, { remedy: fault.remedy })
   else if (isOverlay) record.stop(text, { remedy: 'start a pod: the CNI plugin creates the bridge with the first one' })
@@ -129,7 +175,9 @@ async function checkForwarding(course: Course, { stack, packet, inputDevice }: P
   for (const path of paths) if ((await sysctlOf(stack, path)) !== 0) return
   const isOffForAll = packet.family === 'ipv4' && (await sysctlOf(stack, 'net/ipv4/ip_forward')) === 0
   const remedy = shellCommand('sysctl', '-w', `${isOffForAll ? 'net.ipv4.ip_forward' : paths[0]}=1`)
-  course.at(stack.name, 'route').stop(`${FAMILY_NAMES[packet.family]} forwarding is off for ${inputDevice}`, { remedy })
+  course
+    .at(stack.name, 'route', 'not-forwarding')
+    .stop(`${FAMILY_NAMES[packet.family]} forwarding is off for ${inputDevice}`, { remedy })
 }
 
 type Routing = RouteDecision & { readonly query: RouteQuery; readonly reverse: RouteDecision | null }
@@ -137,10 +185,10 @@ type Routing = RouteDecision & { readonly query: RouteQuery; readonly reverse: R
 function checkRoute(course: Course, stack: Stack, routing: Routing): Hop | null {
   const { query, hops, route, rule } = routing
   const { packet } = query
-  const record = course.at(stack.name, 'route')
   const text = `${packet.destination} ${describeDecision(routing)}`
   const isMarkUnknown = query.mark === undefined
   const isFiltered = packet.family === 'ipv4' && packet.hasReversePath === false && route === null && rule === null
+  const record = course.at(stack.name, 'route', isFiltered ? 'reverse-path' : 'unroutable')
   if (isMarkUnknown || (hops.length === 0 && isFiltered)) {
     const expected = { device: 'lo', gateway: null }
     const { cause, remedy } = misroutingOf({ kind: 'pods', packet, expected, routing: { ...routing, isMarkUnknown } })!
@@ -161,7 +209,7 @@ function checkRoute(course: Course, stack: Stack, routing: Routing): Hop | null 
 /** Returns the packet, or its largest fragment. IPv6 routers never fragment (RFC 8200 §5). */
 function fitMtu(course: Course, { stack, packet, inputDevice }: Position, link: LinkInfo, mtu: number): ImaginedPacket {
   if (packet.sizeBytes <= mtu) return packet
-  const record = course.at(stack.name, 'size')
+  const record = course.at(stack.name, 'size', 'mtu')
   const text = `${packet.sizeBytes} bytes exceed the MTU ${mtu} of ${mtu === link.mtu ? link.ifname : 'the route'}`
   const isSender = inputDevice === undefined
   if (packet.mayFragment && (packet.family === 'ipv4' || isSender)) {
@@ -172,49 +220,4 @@ function fitMtu(course: Course, { stack, packet, inputDevice }: Position, link: 
   const notes = [`the sender gets ${error}; TCP adapts its segments`]
   record.stop(text, { notes, remedy: `send ${packet.sizeBytes - mtu} bytes less` })
   return packet
-}
-
-/** Checks that a device passes packets. A TUN without its daemon has no carrier, which tunnel.ts explains. */
-export function checkDevice(course: Course, stack: Stack, { ifname, flags, xdp, linkinfo }: LinkInfo): void {
-  const record = course.at(stack.name, 'device')
-  if (!flags.includes('UP'))
-    record.stop(`${ifname} is down`, { remedy: shellCommand('ip', 'link', 'set', ...linkOperand(ifname), 'up') })
-  if (!flags.includes('LOWER_UP') && linkinfo?.info_kind !== 'tun') {
-    record.stop(`${ifname} has no carrier`, { remedy: 'bring up the other end of its link' })
-  }
-  if (xdp !== undefined) record.mayStop(`an XDP program on ${ifname} may drop the packet`)
-  for (const { kind, options = {} } of stack.qdiscs.filter(({ dev }) => dev === ifname)) {
-    const loses = Object.entries(options).some(
-      ([key, value]) => /^(loss|corrupt)/.test(key) || (key === 'limit' && !value),
-    )
-    if (!loses && !['ingress', 'clsact', 'blackhole'].includes(kind)) continue
-    const remedy = `read its counters: ${shellCommand('tc', '-s', 'qdisc', 'show', 'dev', ifname)}`
-    record.mayStop(`the ${kind} qdisc of ${ifname} may drop the packet`, { remedy })
-  }
-}
-
-/** Checks that the destination takes a packet that has arrived. */
-export async function checkReceiver(course: Course, { stack, packet }: Position): Promise<null> {
-  const { protocol, family, destination, destinationPort: port } = packet
-  const record = course.at(stack.name, 'deliver')
-  if (packet.state === 'established') return record.pass('the reply arrives')
-  if (linkWithAddress(stack, destination)?.ifname === 'kube-ipvs0') {
-    const remedy = 'ask for one of the endpoints that ipvsadm -Ln lists'
-    return record.cannotFollow(`${destination} is a Service of kube-proxy in IPVS mode, which is not read`, { remedy })
-  }
-  if (protocol === 'icmp') {
-    const path = family === 'ipv4' ? 'net/ipv4/icmp_echo_ignore_all' : 'net/ipv6/icmp/echo_ignore_all'
-    if ((await sysctlOf(stack, path)) === 0) return record.pass('the kernel answers the echo request')
-    return record.stop('the kernel ignores echo requests', { remedy: shellCommand('sysctl', '-w', `${path}=0`) })
-  }
-  const listing = await run(['ss', '-Hln', `--${protocol}`, `sport = :${port}`], stack)
-  const bound = listing.split('\n').flatMap((line) => line.split(/\s+/)[3] ?? [])
-  const accepting =
-    family === 'ipv4' ? ['*', '0.0.0.0', destination, `[::ffff:${destination}]`] : ['*', '[::]', `[${destination}]`]
-  const socket = bound.find((one) => accepting.includes(one.replace(/(%.*)?:\d+$/, '')))
-  if (socket !== undefined) return record.pass(`a socket listens on ${socket}`)
-  return record.stop(`no socket listens on ${protocol.toUpperCase()} port ${port}`, {
-    notes: bound.map((one) => `a socket listens on ${one} only`),
-    remedy: `start the server, and let it listen on ${destination}`,
-  })
 }

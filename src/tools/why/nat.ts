@@ -1,24 +1,28 @@
-// Address translation on the path of a packet: destination NAT, by which kube-proxy implements Services, masquerading, and
-// the reverse translation of the reply by connection tracking.
+// Address translation on the path of a packet: destination NAT, by which kube-proxy implements Services, a change of the
+// source, and the reverse translation of the reply by connection tracking.
 
 import { shellCommand } from '../../base/shell-command.ts'
 import { withPort } from '../../base/text.ts'
 import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
-import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
+import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { Course, RequestTranslation } from './course.ts'
+import { filtersBridge } from './devices.ts'
 import { listEndpoints } from './endpoints.ts'
+import type { SourceChange } from './firewall.ts'
 import { isInPodNetwork } from './leases.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { Departure, Position } from './position.ts'
-import { linkWithAddress, routeDetails, type Stack, sysctlOf } from './stack.ts'
+import { linkWithAddress, routeDetails, type Stack } from './stack.ts'
 
 /** A packet as it is routed, and what the firewall must know about its translation. */
 interface Translated {
   readonly packet: ImaginedPacket
   readonly nat: Pick<DescribedPacket, 'original' | 'restored'>
+  /** Set if an assignment has changed the destination. */
+  readonly isStateless?: boolean
 }
 
 /** Returns the packet with the destination by which the kernel routes it. Of several destinations the first is followed. */
@@ -30,7 +34,7 @@ export async function translateDestination(
   const { stack, packet } = position
   if (packet.state === 'established') return restoreDestination(course, stack, packet)
   const unchanged = { packet, nat: {} }
-  if (packet.isOuter || stack.ruleset.chains.every(({ type }) => type !== 'nat')) return unchanged
+  if (packet.isOuter || stack.ruleset.chains.length === 0) return unchanged
   const described = await describeArrival(position, hasReversePath)
   if (described === null) return unchanged
   const [target, ...others] = destinationTargets(stack.ruleset, described)
@@ -38,12 +42,15 @@ export async function translateDestination(
     checkOtherPorts(course, stack, described)
     return unchanged
   }
+  // The kernel has routed its own packet already.
+  if (target.isStateless && position.inputDevice === undefined) return unchanged
   recordTargets(course, position, target, others)
   const { destination, destinationPort } = packet
   const isLocal = linkWithAddress(stack, destination) !== undefined
   return {
     packet: { ...packet, destination: target.address, destinationPort: target.port },
     nat: { original: { destination, destinationPort, isLocal, outputDevice: described.outputDevice } },
+    isStateless: target.isStateless ?? false,
   }
 }
 
@@ -72,7 +79,9 @@ function recordTargets(
   const text = `${withPort(packet.destination, packet.destinationPort)} becomes ${followed} by ${describeRule(target.rule)}`
   const choice = others.length === 0 ? '' : `; chance or session affinity may choose ${listEndpoints(others)} instead`
   course.at(stack.name, 'nat').pass(text + choice)
-  if (others.length > 0) course.endpoints ??= { followed, others }
+  if (others.length === 0) return
+  course.endpoints ??= { followed, others }
+  course.doubt(text + choice)
 }
 
 /** Documentation addresses (RFC 5737, RFC 3849), which stand for any other destination. */
@@ -92,16 +101,22 @@ function checkOtherPorts(course: Course, stack: Stack, packet: DescribedPacket):
     .map((protocol) => `--${protocol} PORT`)
   if (flags.length === 0) return
   const another = flags.includes(`--${packet.protocol} PORT`) ? ' and another port' : ''
-  course.at(stack.name, 'nat').mayStop(`rules translate ${address}, as for a Service, but not for this packet`, {
+  course.at(stack.name, 'nat').warn(`rules translate ${address}, as for a Service, but not for this packet`, {
     remedy: `ask with ${flags.join(' or ')}${another}; kubectl get services --all-namespaces lists the ports`,
   })
 }
 
-/** Returns the packet with the address that masquerading gives it; `null` if the course has ended. */
-export async function masquerade(course: Course, departure: Departure, rule: RuleName): Promise<ImaginedPacket | null> {
+/** Returns the packet with the source that it gets; `null` if the course has ended. */
+export async function changeSource(
+  course: Course,
+  departure: Departure,
+  change: SourceChange | null,
+): Promise<ImaginedPacket | null> {
   const { stack, packet } = departure
+  if (change === null) return packet
+  const { rule, to } = change
   const record = course.at(stack.name, 'nat')
-  const source = await masqueradeAddress(departure)
+  const source = to?.address ?? (await masqueradeAddress(departure))
   if (source === undefined) return record.cannotFollow(`found no address to which ${describeRule(rule)} masquerades`)
   if (source !== packet.source) record.pass(`the source ${packet.source} becomes ${source} by ${describeRule(rule)}`)
   return { ...packet, source }
@@ -124,13 +139,12 @@ async function masqueradeAddress({ stack, packet, link, nextHop }: Departure): P
  * @param sent the packet as it leaves
  */
 export async function checkSameBridge(course: Course, { stack, packet }: Position, sent: Departure): Promise<void> {
-  const { ifname, flags, linkinfo } = sent.link
+  const { ifname, flags } = sent.link
   const record = course.at(stack.name, 'bridge')
   const tables = packet.family === 'ipv4' ? 'iptables' : 'ip6tables'
-  const isFiltered =
-    Boolean(linkinfo?.info_data?.[`nf_call_${tables}`]) ||
-    (await sysctlOf(stack, `net/bridge/bridge-nf-call-${tables}`)) !== 0
+  const isFiltered = await filtersBridge(stack, sent.link, packet)
   if (!isFiltered && sent.packet.source === packet.source) {
+    course.doubt('the request gets through, but its reply is not translated back')
     record.stop(`the reply of ${sent.packet.destination} would cross ${ifname} without being translated back`, {
       remedy: `modprobe br_netfilter; ${shellCommand('sysctl', '-w', `net.bridge.bridge-nf-call-${tables}=1`)}`,
     })
@@ -149,7 +163,8 @@ export async function checkSameBridge(course: Course, { stack, packet }: Positio
 function translationFor(course: Course, where: string, reply: ImaginedPacket): RequestTranslation | undefined {
   if (reply.state !== 'established') return undefined
   return course.translations.findLast(
-    (one) => one.where === where && one.after.destination === reply.source && one.after.source === reply.destination,
+    ({ where: host, after, isStateless }) =>
+      host === where && !isStateless && after.destination === reply.source && after.source === reply.destination,
   )
 }
 

@@ -1,7 +1,10 @@
 // One real node: its pods, the underlay and its peers cannot be read, but the node may have evidence against them.
+
 import { formatAddress } from '../../../dataplane/index.ts'
+import { usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { addressAndName, nameOfNode } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
@@ -9,46 +12,83 @@ import type { PeerView } from '../doctor/node-view.ts'
 import { leaseSubnets } from '../doctor/path.ts'
 import { checkCloudRoutes, leavesForCloud } from './cloud.ts'
 import type { Course } from './course.ts'
-import { checkDevice, checkPodRoute, passKernel, routeBack } from './kernel.ts'
+import { checkDevice, receiveOn } from './devices.ts'
+import { checkPodRoute, passKernel, routeBack } from './kernel.ts'
 import { isInOwnSubnet, missingLease, peerHolding } from './leases.ts'
 import { arriveByOverlay } from './overlay.ts'
 import { forwarded, type ImaginedPacket } from './packet.ts'
 import { type Departure, isDeparture, type Position } from './position.ts'
+import { deviceIn, neighbourRow } from './rows.ts'
 import { linkNamed, linkWithAddress, neighbourEntry, type Stack } from './stack.ts'
 import { isOverlayDevice } from './tunnel.ts'
 import type { Scope } from './walk.ts'
+import { ethernetHeader } from './way/headers.ts'
+import { askNeighbour, crossUnderlay, enterKernel, send, switchFrame } from './way/hops.ts'
 
 export function nodeScope(stack: Stack): Scope {
-  return { start: (course, packet) => arrive(course, stack, packet), cross: async (course, to) => leave(course, to) }
+  return {
+    async host(name) {
+      if (name === stack.station.name) return stack
+      throw usageError(`the packet was recorded on another node than ${stack.station.name}`, 'choose a newer packet')
+    },
+    start: (course, packet) => arrive(course, stack, packet),
+    cross: async (course, departure) => leave(course, departure),
+  }
 }
 
 /** A packet is taken to arrive on the device that leads to its source. */
 async function arrive(course: Course, stack: Stack, packet: ImaginedPacket, isOuter = false): Promise<Position | null> {
   const { source } = packet
   if (linkWithAddress(stack, source) !== undefined) return { stack, packet }
+  const { trail } = course
+  enterKernel(trail, stack.station)
   const behind = (isOuter ? undefined : vtepOfSender(stack, packet)) ?? source
   const back = await routeBack(stack, { ...packet, source: behind })
   checkPodRoute(course, stack, source, back)
   const [hop] = back.hops
   if (hop === undefined) {
     const text = `a reply to ${source} ${describeDecision(back)}`
-    return course.at(stack.name, 'route').stop(text, missingLease(stack, source))
+    return course.at(stack.name, 'route', 'unroutable').stop(text, missingLease(stack, source))
   }
   const link = linkNamed(stack, hop.device)!
   if (isOuter || !isOverlayDevice(stack, link)) {
     const from = nodeNote('from', peerAt(stack, source))
     course.at(stack.name, 'arrive').outOfSight(`assumed: the packet from ${source} arrives on ${hop.device}${from}`)
     checkDevice(course, stack, link)
-    return { stack, packet, inputDevice: hop.device }
+    return receiveFrom(course, { stack, packet, link, nextHop: hop.gateway ?? source })
   }
   // Any source but the peer's own address is taken to be a pod, whose node has forwarded the packet.
   const inner = behind === source ? forwarded(packet) : packet
+  if (behind === source) trail.countHop()
   const sent = await arriveByOverlay(course, { stack, packet: inner, link, nextHop: hop.gateway ?? behind }, behind)
   const outer = sent && (await arrive(course, stack, sent.outer, true))
   if (sent === null || outer === null) return null
   const passed = await passKernel(course, outer)
   if (passed !== null && !isDeparture(passed)) return sent.leave(course, stack)
   return course.at(stack.name, 'route').stop(`no interface has the underlay address ${sent.outer.destination}`)
+}
+
+/** Lets a device receive a frame whose sender cannot be read. `from.nextHop` leads back to that sender. */
+function receiveFrom(course: Course, from: Departure): Promise<Position> {
+  const { stack, packet, link } = from
+  const { trail } = course
+  const device = deviceIn(stack, link)
+  const isFromPod = device.role === 'bridge'
+  const isToPod =
+    device.addresses.some((own) => covers(own, packet.destination)) &&
+    linkWithAddress(stack, packet.destination) === undefined
+  const macOf = (nextHop: string) => neighbourRow({ ...from, nextHop })?.mac ?? null
+  // On the underlay, a frame may come from another router than the one that leads back.
+  const source = isFromPod ? macOf(from.nextHop) : null
+  const isSwitched = isFromPod && isToPod
+  if (device.mac !== null)
+    trail.link = ethernetHeader('link', source, isSwitched ? macOf(packet.destination) : device.mac)
+  if (peerHolding(stack, packet.source) !== undefined) trail.countHop()
+  if (isSwitched) {
+    switchFrame(trail, stack.station.host, device.name)
+    trail.leaveSight()
+  }
+  return receiveOn(course, stack, link, packet)
 }
 
 /**
@@ -80,12 +120,16 @@ function leave(course: Course, departure: Departure): null {
   const { stack, packet, link, nextHop } = departure
   const { destination } = packet
   const record = course.at(stack.name, 'leave')
+  askNeighbour(course.trail, stack.station, deviceIn(stack, link))
   if (neighbourEntry(stack, link.ifname, nextHop)?.state?.some((one) => ['FAILED', 'INCOMPLETE'].includes(one))) {
     const text = `${nextHop} did not answer the last ${packet.family === 'ipv4' ? 'ARP request' : 'solicitation'}`
     course
       .at(stack.name, 'neighbour')
       .mayStop(`${text} on ${link.ifname}`, { remedy: 'check that it exists and is up' })
   }
+  const row = neighbourRow(departure)
+  send(course.trail, stack.station, deviceIn(stack, link), { nextHop, mac: row?.mac ?? null, row })
+  if (link.ifname === stack.view?.status?.node?.underlayInterface) crossUnderlay(course.trail, '', nextHop)
   const holder = peerHolding(stack, destination)
   if (leavesForCloud(departure)) {
     checkCloudRoutes(course, departure, holder)

@@ -1,4 +1,5 @@
 // Chooses how a packet is followed through the overlay device of a stack: by WireGuard's peers, or by an engine.
+import { backendOf } from '../../model/status/status-backend.ts'
 import type { Course } from './course.ts'
 import type { Departure, InTunnel } from './position.ts'
 import { enterTunnel, leaveTunnel, sentByPeer, type Tunnelled } from './tunnel.ts'
@@ -6,7 +7,7 @@ import { encrypt, encryptedByPeer } from './wireguard.ts'
 
 /** Returns `null` if the course has ended. */
 export async function enterOverlay(course: Course, departure: Departure): Promise<InTunnel | null> {
-  return isWireguard(departure) ? encrypt(course, departure) : withExit(await enterTunnel(course, departure))
+  return findsPeerByKey(departure) ? encrypt(course, departure) : withExit(await enterTunnel(course, departure))
 }
 
 /**
@@ -14,14 +15,14 @@ export async function enterOverlay(course: Course, departure: Departure): Promis
  * @param behind an address that is routed through that peer
  */
 export async function arriveByOverlay(course: Course, arrival: Departure, behind: string): Promise<InTunnel | null> {
-  if (isWireguard(arrival)) return encryptedByPeer(course, arrival, behind)
+  if (findsPeerByKey(arrival)) return encryptedByPeer(course, arrival, behind)
   return withExit(await sentByPeer(course, arrival, behind))
 }
 
-function isWireguard({ stack }: Departure): boolean {
-  return stack.view?.status?.dataplane === 'wireguard'
+function findsPeerByKey({ stack }: Departure): boolean {
+  return backendOf(stack.view!.status!).nextHop === 'key'
 }
 
-function withExit(sent: Tunnelled | null): InTunnel | null {
+export function withExit(sent: Tunnelled | null): InTunnel | null {
   return sent && { ...sent, leave: (course, stack) => leaveTunnel(course, stack, sent) }
 }

@@ -26,6 +26,8 @@ export interface Departure {
 export interface InTunnel {
   readonly outer: ImaginedPacket
   readonly boundDevice?: string | undefined
+  /** True if the ends must exchange a handshake before the packet is sent. */
+  readonly needsHandshake?: boolean
   /** Hands the outer packet, which a stack has accepted, to its overlay device. Returns `null` if the course has ended. */
   leave(course: Course, stack: Stack): Position | null
 }

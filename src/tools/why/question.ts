@@ -8,14 +8,17 @@ import { sanitize } from '../../base/text.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
 import { sharesNetwork } from '../../host/process.ts'
-import { covers } from '../../host/routes/policy-rules.ts'
 import { nodeNamed } from '../../model/status/node-names.ts'
 import { askNodeView, type NodeView } from '../doctor/node-view.ts'
 import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
 import { nodeScope } from './node-scope.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
-import { linkWithAddress, readStack } from './stack.ts'
+import { followRecording } from './recorded.ts'
+import { isRoutedUnicast } from './rows.ts'
+import { linkWithAddress, readStack, type Stack } from './stack.ts'
 import { answerWhy, type WhyAnswer } from './walk.ts'
+import type { Recording } from './way/recording.ts'
+import type { Followed } from './way/stop.ts'
 
 /** The flags of `why` that describe the packet. Default: a ping. */
 export interface PacketOptions {
@@ -35,15 +38,14 @@ export function addressIn(word: string): string | null {
 /** The first port of the kernel's default ip_local_port_range. */
 const SOURCE_PORT = 32768
 const PING_PAYLOAD_BYTES = 56
-const NOT_ROUTED = ['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/3', '::/64', 'fe80::/10', 'ff00::/8']
-
+const THIS_NODE = 'this node'
 /** @throws FlanneletteError `usage` for a packet that cannot be sent */
 export function packetOf(source: string, destination: string, flags: PacketOptions): ImaginedPacket {
   const family = familyOf(source)
   if (family !== familyOf(destination)) {
     throw usageError(`${source} and ${destination} are of different families`, 'give two IPv4 or two IPv6 addresses')
   }
-  const special = [source, destination].find((address) => NOT_ROUTED.some((prefix) => covers(prefix, address)))
+  const special = [source, destination].find((address) => !isRoutedUnicast(address))
   if (special) throw usageError(`${special} is not a routed unicast address`, 'give the address of a pod or a host')
   const destinationPort = flags.tcp ?? flags.udp
   const protocol = destinationPort === undefined ? 'icmp' : flags.tcp === undefined ? 'udp' : 'tcp'
@@ -64,17 +66,9 @@ function addressOf(word: string, { status, peers }: NodeView, isIpv6: boolean): 
   throw usageError(`"${sanitize(word)}" is not an address`, remedy)
 }
 
-/** `from` and `to` are addresses, or names of nodes. @throws FlanneletteError */
-export async function askNode(
-  stateDirectory: string,
-  from: string,
-  to: string,
-  flags: PacketOptions,
-): Promise<WhyAnswer> {
-  const view = await askNodeView(stateDirectory)
-  const isIpv6 = flags[6] === true || [from, to].some((word) => word.includes(':'))
-  const packet = packetOf(addressOf(from, view, isIpv6), addressOf(to, view, isIpv6), flags)
-  const { status } = view
+/** Reads this node, whose stops get the name. @throws FlanneletteError */
+async function readNode(view: NodeView, name = THIS_NODE): Promise<Stack> {
+  const { status, stateDirectory } = view
   if (status?.node == null) {
     const remedy = 'check it with flannelette status; for a lab, give names or --name'
     throw new FlanneletteError('daemon-unreachable', `${stateDirectory} has no status of a started node`, { remedy })
@@ -83,7 +77,21 @@ export async function askNode(
     const remedy = `run the command there: ${shellCommand('nsenter', '-t', status.pid, '-n', 'flannelette', 'why')} …`
     throw usageError(`the daemon (pid ${status.pid}) runs in another network namespace`, remedy)
   }
-  const stack = await readStack('this node', undefined, view)
+  return readStack({ name: THIS_NODE, station: { kind: 'host', name, host: name }, namespace: undefined, view })
+}
+
+/** `from` and `to` are addresses, or names of nodes. `name` is that of this node in the stops. @throws FlanneletteError */
+export async function askNode(
+  stateDirectory: string,
+  from: string,
+  to: string,
+  flags: PacketOptions,
+  name?: string,
+): Promise<WhyAnswer> {
+  const view = await askNodeView(stateDirectory)
+  const isIpv6 = flags[6] === true || [from, to].some((word) => word.includes(':'))
+  const packet = packetOf(addressOf(from, view, isIpv6), addressOf(to, view, isIpv6), flags)
+  const stack = await readNode(view, name)
   const ends = [packet.source, packet.destination]
   // This node may be the gateway between the pod of a peer and an address outside the pod network.
   const mayForward = ends.some((one) => peerHolding(stack, one)) && ends.some((one) => !isInPodNetwork(stack, one))
@@ -92,8 +100,13 @@ export async function askNode(
   const isService = target !== undefined && ownerOf(target.rule)?.name === 'kube-proxy'
   const isOnPath = isService ? peerHolding(stack, packet.source) === undefined : mayForward
   if (!isOnPath && !ends.some((one) => isInOwnSubnet(stack, one) || linkWithAddress(stack, one))) {
-    const remedy = `run the command on the node of one of them; this node has ${status.lease?.subnet}`
+    const remedy = `run the command on the node of one of them; this node has ${view.status?.lease?.subnet}`
     throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
   }
   return answerWhy(nodeScope(stack), packet)
+}
+
+/** Follows a packet that the engine of this node has recorded under that name. @throws FlanneletteError */
+export async function followOnNode(stateDirectory: string, recording: Recording, name: string): Promise<Followed> {
+  return followRecording(nodeScope(await readNode(await askNodeView(stateDirectory), name)), recording)
 }

@@ -20,7 +20,7 @@ export function checkGateway(course: Course, departure: Departure, engine: Engin
   const text = `the route has the gateway ${gateway}, but a TUN does not learn it: the engine sends the packet to ${peer}`
   const holder = peerHolding(stack, packet.destination)
   if ([holder?.publicIp, holder?.publicIpv6].includes(peer)) record.pass(`${text}, which holds the destination`)
-  else record.mayStop(text, routeAdvice(stack, packet) ?? { remedy: 'run this node with --dataplane kernel' })
+  else record.warn(text, routeAdvice(stack, packet) ?? { remedy: 'run this node with --dataplane kernel' })
 }
 
 /** Returns why the engine does not follow the route of the packet; `undefined` if no such route is known. */

@@ -1,4 +1,5 @@
 // One network stack on the path of a packet: a node, or a namespace of a lab. Reading it changes nothing.
+
 import { attempt, parseToolJson, run } from '../../host/command.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
@@ -9,9 +10,15 @@ import { askEngines, askHistory } from '../../model/api/daemon-tables.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import type { History } from '../../model/api/history.ts'
 import { type NodeView, socketOfView } from '../doctor/node-view.ts'
+import type { Station } from './way/trail.ts'
 
 export interface Stack {
+  /** In decisions. */
   readonly name: string
+  /** In stops. */
+  readonly station: Station
+  /** True for the router of a cloud, whose routes the daemons write. */
+  readonly isCloud?: boolean
   /** `undefined` for the namespace of this process. */
   readonly namespace: string | undefined
   readonly links: readonly LinkInfo[]
@@ -28,7 +35,8 @@ export interface Stack {
 }
 
 /** @throws FlanneletteError `host-command`, `not-permitted`, `daemon-unreachable` for a daemon of version 0.1.0 */
-export async function readStack(name: string, namespace: string | undefined, view: NodeView | null): Promise<Stack> {
+export async function readStack(member: Pick<Stack, 'name' | 'station' | 'namespace' | 'view'>): Promise<Stack> {
+  const { namespace, view } = member
   const where = { namespace }
   const socket = view?.alive && view.answers !== false ? socketOfView(view) : null
   const [links, neighbours, qdiscs, rules, ruleset, engines, history] = await Promise.all([
@@ -40,7 +48,7 @@ export async function readStack(name: string, namespace: string | undefined, vie
     socket === null ? [] : askEngines(socket),
     socket === null ? null : askHistory(socket),
   ])
-  return { name, namespace, links, neighbours, qdiscs, rules, ruleset, view, engines, history }
+  return { ...member, links, neighbours, qdiscs, rules, ruleset, engines, history }
 }
 
 export function linkNamed({ links }: Stack, name: string | undefined): LinkInfo | undefined {

@@ -2,29 +2,40 @@
 // followed through its neighbour and FDB entries, its ipip device by the gateway of the route.
 import {
   DEFAULT_ENGINE_SETTINGS,
-  DROP_REASONS,
+  type Direction,
   formatAddress,
-  formatMac,
+  formatPrefix,
   parseMac,
   prefixAround,
   type RemoteVtep,
 } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { ENCAPSULATIONS, encapsulationOfLink } from '../../config/encapsulations.ts'
 import { type FdbInfo, type LinkInfo, showJson } from '../../host/ip.ts'
-import { tunnelTransport } from '../../host/tunnel-transport.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import { commandsOf } from '../../model/status/launch.ts'
-import { sourceAdvice } from '../../model/status/source-advice.ts'
 import { type EngineResult, simulate } from '../trace/simulate.ts'
-import { stepSentence } from '../trace/view/step-text.ts'
-import { Course, type Decision } from './course.ts'
-import { DECIDED_BY, recordSteps } from './engine-steps.ts'
-import { checkDevice } from './kernel.ts'
-import { lastChange, missingLease } from './leases.ts'
+import { Course } from './course.ts'
+import { checkDevice } from './devices.ts'
+import { recordDrop } from './engine-drops.ts'
+import { recordSteps } from './engine-steps.ts'
+import { missingLease } from './leases.ts'
 import { addressValue, headerBytesOf, type ImaginedPacket, imaginedBytes, replyTo } from './packet.ts'
 import type { Departure, Position } from './position.ts'
 import { checkGateway, routeAdvice } from './routes.ts'
-import { neighbourEntry, type Stack } from './stack.ts'
+import { neighbourRow, tunnelEndIn } from './rows.ts'
+import type { Stack } from './stack.ts'
+import { recordedVxlan } from './way/headers.ts'
+import { type EnginePass, entryIn } from './way/recording.ts'
+import {
+  enterVtep,
+  leaveKernelTunnel,
+  passEngine,
+  reachTunnel,
+  wrapAsReceived,
+  wrapByFdb,
+  wrapInIp,
+} from './way/tunnels.ts'
 
 /** An encapsulated packet. */
 export interface Tunnelled {
@@ -36,8 +47,15 @@ export interface Tunnelled {
   readonly boundDevice?: string | undefined
 }
 
+/** The FDB entry that takes the frames for all VTEPs without one. */
+const DEFAULT_FDB_MAC = '00:00:00:00:00:00'
+
 function isKernelVtep({ linkinfo }: LinkInfo): boolean {
-  return linkinfo?.info_kind === 'vxlan' || linkinfo?.info_kind === 'ipip'
+  return encapsulationOfLink(linkinfo?.info_kind)?.engine != null
+}
+
+function rowOf({ settings }: EngineState) {
+  return ENCAPSULATIONS[settings.encapsulation]
 }
 
 export function isOverlayDevice({ view }: Stack, { ifname }: LinkInfo): boolean {
@@ -54,7 +72,7 @@ function engineOf({ view, engines }: Stack, link: LinkInfo): EngineState | undef
   const underlayAddress = addressValue((link.ifname === node.device ? node : node.ipv6Device!).underlayAddress)
   if (!isKernelVtep(link)) return engines.find(({ settings }) => settings.underlayAddress === underlayAddress)
   const { id = 0, port = 0 } = link.linkinfo!.info_data!
-  const encapsulation = link.linkinfo!.info_kind === 'ipip' ? 'ipip' : 'vxlan'
+  const encapsulation = encapsulationOfLink(link.linkinfo!.info_kind)!.engine!
   const own = { underlayAddress, vni: Number(id), mac: parseMac(link.address!) ?? 0, mtuBytes: link.mtu }
   const settings = { ...DEFAULT_ENGINE_SETTINGS, ...own, encapsulation, sourceCheck: 'off' } as const
   return { settings, port: Number(port), entries: [], generation: 0 }
@@ -78,7 +96,9 @@ function tunnelled(
   if (sent === null) return null
   const { underlayAddress, encapsulation } = engine.settings
   const source = formatAddress(underlayAddress)
-  const headers = { family: familyOf(source), state: 'new', source, ...tunnelTransport(sent.port).packet } as const
+  const protocol = rowOf(engine).protocol!
+  const port = protocol === 'udp' && { destinationPort: sent.port }
+  const headers = { family: familyOf(source), state: 'new', source, protocol, ...port } as const
   const sizeBytes = headerBytesOf(headers) + sent.bytes.length
   const outer = {
     ...headers,
@@ -88,45 +108,116 @@ function tunnelled(
     isOuter: true,
   } as const
   course.frame ??= { bytes: sent.bytes, encapsulation }
-  return { inner, outer, bytes: sent.bytes, vtep: steps.find((step) => step.kind === 'lookup')!.entry!.vtep }
+  return { inner, outer, bytes: sent.bytes, vtep: entryIn(steps)!.vtep }
+}
+
+/** Describes what an engine in memory has done. `frame` is what it has sent or received. */
+function passOf(
+  { stack, link }: Pick<Departure, 'stack' | 'link'>,
+  engine: EngineState,
+  direction: Direction,
+  { steps, dropped }: Pick<EngineResult, 'steps' | 'dropped'>,
+  frame: Pick<Tunnelled, 'outer' | 'bytes' | 'vtep'> | null,
+): EnginePass {
+  const { encapsulation, underlayAddress } = engine.settings
+  const isSent = direction === 'outbound'
+  const entry = isSent ? entryIn(steps) : null
+  const peer =
+    frame &&
+    (isSent ? { address: frame.outer.destination, port: frame.vtep.port } : { address: frame.outer.source, port: null })
+  return {
+    host: stack.station.host,
+    device: link.ifname,
+    direction,
+    encapsulation,
+    isObserved: false,
+    local: { address: formatAddress(underlayAddress), port: isSent ? null : engine.port },
+    peer,
+    subnet: entry && formatPrefix(entry.prefix),
+    vxlan: frame !== null && rowOf(engine).nextHop === 'vtep-mac' ? recordedVxlan(frame) : null,
+    reason: dropped,
+  }
+}
+
+/** Returns whether the engine of this device is the next one that has recorded the packet. */
+function isGoal({ goal }: Course, stack: Stack, link: LinkInfo, direction: Direction): boolean {
+  return goal?.host === stack.station.host && goal.device === link.ifname && goal.direction === direction
 }
 
 /** Returns `null` if the course has ended. */
 export async function enterTunnel(course: Course, departure: Departure): Promise<Tunnelled | null> {
   const { stack, link, packet } = departure
+  if (isGoal(course, stack, link, 'outbound')) return course.reachGoal()
+  const isKernel = isKernelVtep(link)
   let engine = engineOf(stack, link)
-  if (engine === undefined) return withoutEngine(course, stack)
-  if (isKernelVtep(link)) {
+  if (engine === undefined) {
+    // A TUN without a reader has no carrier, so tcpdump sees nothing on it.
+    course.trail.reach({ place: 'tunnel', host: stack.station.host })
+    return withoutEngine(course, stack)
+  }
+  if (isKernel) {
     const vtep = await kernelEntries(course, departure, engine)
     if (vtep === null) return null
     engine = withOnlyPeer(engine, vtep)
   }
   const simulation = send(engine, packet)
-  if (!isKernelVtep(link)) recordSteps(course, stack.name, simulation)
-  if (simulation.dropped !== null) return recordDrop(course, { stack, link, engine, simulation, inner: packet })
-  const sent = tunnelled(course, engine, packet, simulation)!
-  if (!isKernelVtep(link)) checkGateway(course, departure, engine, sent.outer.destination)
-  const mayFragment = stack.view?.status?.outerDf !== 'set' || (packet.mayFragment && packet.family === 'ipv4')
-  const boundDevice = link.linkinfo?.info_data?.link as string | undefined
-  return { ...sent, outer: { ...sent.outer, mayFragment }, boundDevice }
+  const sent = tunnelled(course, engine, packet, simulation)
+  if (!isKernel) {
+    recordSteps(course, stack.name, simulation)
+    passEngine(course.trail, passOf(departure, engine, 'outbound', simulation, sent))
+  }
+  if (sent === null) return recordDrop(course, { stack, isKernel, engine, simulation, inner: packet })
+  if (!isKernel) checkGateway(course, departure, engine, sent.outer.destination)
+  return { ...withOuterDf(stack, sent), boundDevice: link.linkinfo?.info_data?.link as string | undefined }
+}
+
+function withOuterDf({ view }: Stack, sent: Tunnelled): Tunnelled {
+  const mayFragment = view?.status?.outerDf !== 'set' || (sent.inner.mayFragment && sent.inner.family === 'ipv4')
+  return { ...sent, outer: { ...sent.outer, mayFragment } }
+}
+
+/** Returns the packet that an engine has sent, whatever its table says by now; `null` if it cannot be made again. */
+export function sentAsRecorded(stack: Stack, pass: EnginePass, inner: ImaginedPacket): Tunnelled | null {
+  const { encapsulation, local, peer, vxlan } = pass
+  const { vni = 0, sourceMac, destinationMac } = vxlan ?? {}
+  const own = { underlayAddress: addressValue(local.address), vni, mac: parseMac(sourceMac ?? '') ?? 0 }
+  const mtuBytes = Math.max(inner.sizeBytes, DEFAULT_ENGINE_SETTINGS.mtuBytes)
+  const settings = { ...DEFAULT_ENGINE_SETTINGS, ...own, encapsulation, mtuBytes }
+  const port = peer!.port ?? 0
+  const vtep = { underlayAddress: addressValue(peer!.address), mac: parseMac(destinationMac ?? '') ?? 0, port, vni }
+  const engine = withOnlyPeer({ settings, port, entries: [], generation: 0 }, vtep)
+  const sent = tunnelled(new Course(), engine, inner, send(engine, inner))
+  return sent && withOuterDf(stack, sent)
 }
 
 async function kernelEntries(course: Course, departure: Departure, own: EngineState): Promise<RemoteVtep | null> {
   const { stack, link, nextHop } = departure
-  if (own.settings.encapsulation === 'ipip') {
+  const { trail } = course
+  const end = tunnelEndIn(stack, link)
+  if (rowOf(own).nextHop === 'public-address') {
     course.at(stack.name, 'encap').pass(`${link.ifname} sends the packet to the next hop of its route, ${nextHop}`)
+    wrapInIp(trail, end, nextHop)
     return { underlayAddress: addressValue(nextHop), mac: 0, port: 0, vni: 0 }
   }
   const details = { remedy: 'a running daemon restores the entries of its peers; check it with flannelette status' }
-  const mac = neighbourEntry(stack, link.ifname, nextHop)?.lladdr
-  const neighbour = course.at(stack.name, 'neighbour')
-  if (mac === undefined) return neighbour.stop(`${link.ifname} has no neighbour entry for ${nextHop}`, details)
+  const row = neighbourRow(departure)
+  const neighbour = course.at(stack.name, 'neighbour', 'no-neighbour')
+  trail.reach({ place: 'arp', host: end.host })
+  if (row === undefined) return neighbour.stop(`${link.ifname} has no neighbour entry for ${nextHop}`, details)
+  const { mac } = row
   neighbour.pass(`${nextHop} has the VTEP MAC ${mac}`)
+  enterVtep(trail, end, row)
   const entries = await showJson<FdbInfo>('bridge', ['fdb', 'show', 'dev', link.ifname], stack)
-  const { dst, port = own.port, vni = own.settings.vni } = entries.find((one) => one.mac === mac) ?? {}
-  const fdb = course.at(stack.name, 'fdb')
-  if (dst === undefined) return fdb.stop(`${link.ifname} has no FDB entry for ${mac}`, details)
+  const entryFor = (wanted: string) => entries.find((entry) => entry.mac === wanted)
+  const entry = entryFor(mac) ?? entryFor(DEFAULT_FDB_MAC)
+  const fdb = course.at(stack.name, 'fdb', 'no-fdb-entry')
+  if (entry?.dst === undefined) return fdb.stop(`${link.ifname} has no FDB entry for ${mac}`, details)
+  const { dst, port = own.port, vni = own.settings.vni } = entry
   fdb.pass(`${mac} is behind ${dst}, port ${port}, VNI ${vni}`)
+  const match = { holder: 'kernel', device: link.ifname, mac: entry.mac, destination: dst } as const
+  wrapByFdb(trail, { ...end, tunnel: { ...end.tunnel, port, vni } }, match, course.goal?.peer?.port)
+  if (entries.filter((other) => other.mac === entry.mac).length > 1)
+    course.doubt(`several hosts get the frames for ${mac}`)
   return { underlayAddress: addressValue(dst), mac: parseMac(mac)!, port, vni }
 }
 
@@ -145,7 +236,7 @@ export async function sentByPeer(course: Course, arrival: Departure, behind: str
   if (back === null) {
     const text = `${link.ifname} has no peer for the source ${packet.source}`
     return course
-      .at(stack.name, 'lease')
+      .at(stack.name, 'lease', 'unknown-peer')
       .stop(text, routeAdvice(stack, replyTo(packet)) ?? missingLease(stack, packet.source))
   }
   const { underlayAddress, mac, vni, mtuBytes } = engine.settings
@@ -153,94 +244,71 @@ export async function sentByPeer(course: Course, arrival: Departure, behind: str
   const peer = withOnlyPeer({ ...engine, settings }, { underlayAddress, mac, vni, port: engine.port })
   const inner = packet.mayFragment ? { ...packet, sizeBytes: Math.min(packet.sizeBytes, mtuBytes) } : packet
   const tooBig = `a peer with this node's MTU of ${mtuBytes} does not send ${packet.sizeBytes} bytes`
-  return tunnelled(course, peer, inner, send(peer, inner)) ?? course.at(stack.name, 'size').cannotFollow(tooBig)
+  const sent = tunnelled(course, peer, inner, send(peer, inner))
+  if (sent === null) return course.at(stack.name, 'size').cannotFollow(tooBig)
+  const pass = passOf(arrival, engine, 'inbound', { steps: [], dropped: null }, sent)
+  wrapAsReceived(course.trail, { ...pass, peer: course.goal?.peer ?? pass.peer })
+  return sent
 }
 
 /** Hands a datagram that a stack has accepted to its VTEP. Returns `null` if the course has ended. */
-export function leaveTunnel(course: Course, stack: Stack, { inner, outer, bytes, vtep }: Tunnelled): Position | null {
-  for (const link of stack.links.filter((one) => isOverlayDevice(stack, one))) {
+export function leaveTunnel(course: Course, stack: Stack, sent: Tunnelled): Position | null {
+  const { outer, vtep } = sent
+  const links = stack.links.filter((link) => isOverlayDevice(stack, link))
+  for (const link of links) {
+    if (isGoal(course, stack, link, 'inbound') && course.goal?.peer?.address === outer.source) return course.reachGoal()
     const engine = engineOf(stack, link)
-    if (engine?.port !== vtep.port || engine.settings.underlayAddress !== vtep.underlayAddress) continue
-    const datagram = { bytes, address: addressValue(outer.source), port: vtep.port, tos: 0 }
-    const simulation = simulate(engine, { direction: 'inbound', ...datagram })
-    if (!isKernelVtep(link)) recordSteps(course, stack.name, simulation)
-    if (simulation.dropped !== null) return recordDrop(course, { stack, link, engine, simulation, inner, outer, vtep })
-    const accepted = vtep.port === 0 ? `packets to ${outer.destination}` : 'the VNI and the VTEP MAC'
-    if (isKernelVtep(link)) course.at(stack.name, 'decap').pass(`${link.ifname} accepts ${accepted}`)
-    checkDevice(course, stack, link)
-    return course.hasEnded ? null : { stack, packet: inner, inputDevice: link.ifname }
+    if (engine !== undefined && listensFor(link, engine, sent)) return receive(course, { stack, link }, engine, sent)
   }
-  if (stack.view !== null && stack.view.answers !== true) return withoutEngine(course, stack)
+  if (stack.view !== null && stack.view.answers !== true) {
+    const tun = links.find((link) => !isKernelVtep(link))
+    if (tun !== undefined) reachTunnel(course.trail, tunnelEndIn(stack, tun))
+    return withoutEngine(course, stack)
+  }
   const remedy = 'compare address and port in flannelette status on both nodes'
-  const what = vtep.port === 0 ? 'for IP in IP' : `port ${vtep.port}`
-  return course.at(stack.name, 'decap').stop(`no VTEP listens on ${outer.destination} ${what}`, { remedy })
+  const what = outer.protocol === 'udp' ? `port ${vtep.port}` : 'for IP in IP'
+  return course
+    .at(stack.name, 'decap', 'port-closed')
+    .stop(`no VTEP listens on ${outer.destination} ${what}`, { remedy })
+}
+
+/** The socket of the kernel's VTEP takes datagrams for any address of its family; the other ends are bound to one. */
+function listensFor(link: LinkInfo, { port, settings }: EngineState, { outer, vtep }: Tunnelled): boolean {
+  if (port !== vtep.port) return false
+  if (isKernelVtep(link) && outer.protocol === 'udp') return familyOf(settings.underlayAddress) === outer.family
+  return settings.underlayAddress === vtep.underlayAddress
+}
+
+function receive(
+  course: Course,
+  at: Pick<Departure, 'stack' | 'link'>,
+  engine: EngineState,
+  sent: Tunnelled,
+): Position | null {
+  const { stack, link } = at
+  const { inner, outer, bytes, vtep } = sent
+  const isKernel = isKernelVtep(link)
+  const end = tunnelEndIn(stack, link)
+  const datagram = { bytes, address: addressValue(outer.source), port: vtep.port, tos: 0 }
+  const simulation = simulate(engine, { direction: 'inbound', ...datagram })
+  const { dropped } = simulation
+  const accepted = outer.protocol === 'udp' ? 'the VNI and the VTEP MAC' : `packets to ${outer.destination}`
+  reachTunnel(course.trail, end)
+  if (!isKernel) recordSteps(course, stack.name, simulation)
+  else if (dropped === null) course.at(stack.name, 'decap').pass(`${link.ifname} accepts ${accepted}`)
+  // A VTEP that is down has closed its socket, whereas an engine checks the packet first.
+  if (dropped === null || isKernel) checkDevice(course, stack, link)
+  if (isKernel) leaveKernelTunnel(course.trail, end, dropped)
+  else passEngine(course.trail, passOf(at, engine, 'inbound', simulation, sent))
+  if (dropped !== null) return recordDrop(course, { stack, isKernel, engine, simulation, inner, outer, vtep })
+  return course.hasEnded ? null : { stack, packet: inner, inputDevice: link.ifname }
 }
 
 function withoutEngine(course: Course, { name, view }: Stack): null {
-  const record = course.at(name, 'daemon')
+  const record = course.at(name, 'daemon', 'no-daemon')
   const { start, restart } = commandsOf(view?.status?.launch)
   const notes = ["the kernel's VTEP would forward without a daemon"]
   if (!view?.alive) return record.stop('the daemon does not run', { notes, remedy: start })
   if (view.answers === false) return record.cannotFollow('the daemon does not answer', { remedy: restart })
   return record.stop('the engine does not run', { remedy: 'read the reason in flannelette status' })
-}
-
-interface Drop {
-  readonly stack: Stack
-  readonly link: LinkInfo
-  readonly engine: EngineState
-  readonly simulation: EngineResult
-  readonly inner: ImaginedPacket
-  /** Absent for an outbound drop. */
-  readonly outer?: ImaginedPacket
-  /** The entry that the sender has used; absent for an outbound drop. */
-  readonly vtep?: RemoteVtep
-}
-
-function recordDrop(course: Course, drop: Drop): null {
-  const reason = drop.simulation.dropped!
-  const { about } = DROP_REASONS[reason]
-  const record = course.at(drop.stack.name, DECIDED_BY[reason] ?? (drop.vtep === undefined ? 'encap' : 'decap'))
-  const { notes = [], remedy = `see docs/troubleshooting/dataplane.md#${reason}` } = adviceFor(drop)
-  if (isKernelVtep(drop.link)) return record.stop(`the kernel drops the packet: ${about}`, { notes, remedy })
-  const steps = drop.simulation.steps.filter(({ kind }) => kind === DECIDED_BY[reason] || kind === 'icmp-answer')
-  return record.stop(`${reason}: ${about}`, { reason, notes: [...steps.map(stepSentence), ...notes], remedy })
-}
-
-function adviceFor({ stack, engine, simulation, inner, outer, vtep }: Drop): Pick<Decision, 'notes' | 'remedy'> {
-  const { vni, mac } = engine.settings
-  switch (simulation.dropped) {
-    case 'no-route': {
-      const missing = missingLease(stack, inner.destination)
-      const kernel = "flannel with the kernel's VTEP has no route either: the packet would follow the default route"
-      const ofLease = missing && { ...missing, notes: [...(missing.notes ?? []), kernel] }
-      return routeAdvice(stack, inner) ?? ofLease ?? {}
-    }
-    case 'link-local-or-multicast':
-      return routeAdvice(stack, inner) ?? {}
-    case 'too-big':
-      return { remedy: `send at most ${simulation.steps.find((step) => step.kind === 'fit')?.mtuBytes} bytes` }
-    case 'vni-unknown':
-      return {
-        notes: [`the frame has VNI ${vtep?.vni}, ${stack.name} has VNI ${vni}`],
-        remedy: 'restart the daemon whose VNI differs from the network config',
-      }
-    case 'inner-destination-mac':
-      return {
-        notes: [`the frame is for ${formatMac(vtep!.mac)}, ${stack.name} has ${formatMac(mac)}`],
-        remedy: `the lease of ${stack.name} must have its MAC; check that both nodes reach the store`,
-      }
-    case 'unknown-peer':
-    case 'inner-destination-foreign':
-    case 'inner-source-spoofed': {
-      const missing = missingLease(stack, inner.source)
-      const kernel = "the kernel's VTEP checks no sources, and would accept the packet"
-      const rejection = { outerSource: outer!.source, innerSource: inner.source, reason: simulation.dropped }
-      const remedy =
-        missing?.remedy ?? sourceAdvice(rejection, stack.view?.status?.peers ?? [], stack.view?.status?.setupRole)
-      return { remedy, notes: [...(missing?.notes ?? lastChange(stack, inner.source)), kernel] }
-    }
-    default:
-      return {}
-  }
 }

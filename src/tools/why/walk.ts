@@ -1,15 +1,23 @@
 // Follows an imagined packet and its reply from stack to stack, until they arrive, are stopped, or leave what can be read.
 
 import { Course, type EndpointChoice } from './course.ts'
+import { checkDevice } from './devices.ts'
 import { judge, type Verdict } from './judge.ts'
-import { checkDevice, checkReceiver, passKernel } from './kernel.ts'
+import { passKernel } from './kernel.ts'
 import { enterOverlay } from './overlay.ts'
-import { type ImaginedPacket, replyTo } from './packet.ts'
-import { type Departure, isDeparture, type Position } from './position.ts'
+import { headerBytesOf, type ImaginedPacket, replyTo } from './packet.ts'
+import { type Departure, type InTunnel, isDeparture, type Position } from './position.ts'
+import { checkReceiver } from './receiver.ts'
+import type { Stack } from './stack.ts'
 import { isOverlayDevice } from './tunnel.ts'
+import { imaginedHeaders, withTtlChanged } from './way/headers.ts'
+import type { Followed } from './way/stop.ts'
+import { Trail } from './way/trail.ts'
 
-/** The part of the network that can be read: one node, or a whole lab. Both methods record why they return `null`. */
+/** The part of the network that can be read: one node, or a whole lab. A method that returns `null` records why. */
 export interface Scope {
+  /** Reads the host that stops call by this name. @throws FlanneletteError `usage` if there is none */
+  host(name: string): Promise<Stack>
   /** Returns where the packet is first seen. */
   start(course: Course, packet: ImaginedPacket): Promise<Position | null>
   /** Returns the packet at the other end of a link. */
@@ -23,19 +31,21 @@ export interface WhyAnswer extends Verdict {
   readonly endpoints?: EndpointChoice
 }
 
-export interface WhyLeg extends Pick<Course, 'decisions' | 'frame'> {
+export interface WhyLeg extends Followed, Pick<Course, 'decisions' | 'frame'> {
   readonly name: 'request' | 'reply'
   readonly packet: ImaginedPacket
 }
 
 /** Sends no packet. @throws FlanneletteError `host-command`, `not-permitted`, `daemon-unreachable` */
 export async function answerWhy(scope: Scope, request: ImaginedPacket): Promise<WhyAnswer> {
-  const outward = new Course()
+  const outward = new Course({ trail: new Trail(imaginedHeaders(request)) })
   const legs = [await followLeg(outward, scope, 'request', request)]
   if (!outward.hasEnded) {
     const { source, destination, destinationPort } = outward.translations.at(-1)?.after ?? request
     const received = { ...request, source, destination, ...(destinationPort === undefined ? {} : { destinationPort }) }
-    legs.push(await followLeg(new Course(outward.translations), scope, 'reply', replyTo(received), request))
+    const reply = replyTo(received)
+    const back = new Course({ trail: new Trail(imaginedHeaders(reply)), translations: outward.translations })
+    legs.push(await followLeg(back, scope, 'reply', reply, request))
   }
   return { ...judge(legs), legs, ...(outward.endpoints === null ? {} : { endpoints: outward.endpoints }) }
 }
@@ -48,40 +58,88 @@ async function followLeg(
   packet: ImaginedPacket,
   request?: ImaginedPacket,
 ): Promise<WhyLeg> {
-  const arrival = await follow(course, scope, await scope.start(course, packet), [])
-  if (arrival !== null && request !== undefined) checkReplySource(course, arrival, request)
+  const arrival = await follow(course, scope, await scope.start(course, packet))
+  if (arrival !== null && request !== undefined) checkReply(course, arrival, request)
   if (arrival !== null) await checkReceiver(course, arrival)
-  return { name, packet, decisions: course.decisions, frame: course.frame }
+  return { name, packet, decisions: course.decisions, frame: course.frame, ...course.trail.followed }
 }
 
 /** A reply that has missed the host which translated its request belongs to no connection of the sender. */
-function checkReplySource(course: Course, { stack, packet }: Position, { destination }: ImaginedPacket): void {
+function checkReply(course: Course, { stack, packet }: Position, { source, destination }: ImaginedPacket): void {
+  const record = course.at(stack.name, 'deliver', 'unasked')
+  if (packet.destination !== source) {
+    const remedy = 'remove the rule that sets the source of the request'
+    record.stop(`the reply goes to ${packet.destination}, not to ${source}`, { remedy })
+  }
   if (packet.source === destination) return
-  course.at(stack.name, 'deliver').stop(`the reply comes from ${packet.source}, not from ${destination}`, {
+  record.stop(`the reply comes from ${packet.source}, not from ${destination}`, {
     remedy: 'masquerade the request where its destination is translated, so that the reply returns through that host',
   })
 }
 
-/** Returns the packet in the stack that has its destination address. `visited` holds its earlier positions. */
-async function follow(
+/** The TTL that the packet had at each of its earlier positions. */
+type Visits = ReadonlyMap<string, number | null>
+
+/** Returns the packet in the stack that has its destination address. */
+export async function follow(
   course: Course,
   scope: Scope,
   position: Position | null,
-  visited: readonly string[],
+  visits: Visits = new Map(),
 ): Promise<Position | null> {
   if (position === null || course.hasEnded) return null
   const { stack, packet, inputDevice } = position
   const key = `${stack.name} ${inputDevice} ${packet.destination}`
-  if (visited.includes(key)) {
-    const remedy = 'correct one of the routes on its path'
-    return course.at(stack.name, 'route').stop(`the packet to ${packet.destination} is in a routing loop`, { remedy })
-  }
-  const onward = (next: Position | null) => follow(course, scope, next, [...visited, key])
+  if (visits.has(key)) return endLoop(course, scope, position, visits.get(key)!)
+  const visited = new Map(visits).set(key, course.trail.ttl)
   const departure = await passKernel(course, position)
   if (departure === null || !isDeparture(departure)) return departure
   checkDevice(course, stack, departure.link)
-  if (!isOverlayDevice(stack, departure.link)) return onward(await scope.cross(course, departure))
-  const sent = await enterOverlay(course, departure)
-  const arrival = sent && (await onward({ stack, packet: sent.outer, boundDevice: sent.boundDevice }))
-  return onward(sent && arrival && sent.leave(course, arrival.stack))
+  if (course.hasEnded) return null
+  if (!isOverlayDevice(stack, departure.link))
+    return follow(course, scope, await scope.cross(course, departure), visited)
+  return followTunnel(course, scope, stack, await enterOverlay(course, departure), visited)
+}
+
+/** Follows the outer packet that a stack sends, and then the inner one. */
+export async function followTunnel(
+  course: Course,
+  scope: Scope,
+  stack: Stack,
+  sent: InTunnel | null,
+  visits?: Visits,
+): Promise<Position | null> {
+  if (sent === null) return null
+  const outer = { stack, packet: sent.outer, boundDevice: sent.boundDevice }
+  if (sent.needsHandshake && (await isExchangeStopped(scope, outer))) {
+    course.doubt('without a session, the packet waits for a handshake, which does not get through')
+  }
+  const arrival = await follow(course, scope, outer, visits)
+  return follow(course, scope, arrival && sent.leave(course, arrival.stack), visits)
+}
+
+/** Returns whether something stops a short packet between the same ends, or its reply. */
+async function isExchangeStopped(scope: Scope, { stack, packet }: Position): Promise<boolean> {
+  const course = new Course()
+  const short = { ...packet, sizeBytes: headerBytesOf(packet) }
+  const arrival = await follow(course, scope, { stack, packet: short })
+  await follow(course, scope, arrival && { stack: arrival.stack, packet: replyTo(short) })
+  return course.decisions.some(({ result }) => result === 'stopped')
+}
+
+/** Skips the rounds of a routing loop but the last, in which the stops go on to the kernel where the TTL runs out. */
+async function endLoop(course: Course, scope: Scope, position: Position, earlierTtl: number | null): Promise<null> {
+  const { stack, packet } = position
+  const { ttl, hasEnded } = course.trail
+  if (!hasEnded && ttl !== null && earlierTtl !== null && earlierTtl > ttl) {
+    const hopsPerRound = earlierTtl - ttl
+    const skippedHops = hopsPerRound * Math.floor((ttl - 1) / hopsPerRound)
+    course.trail.headers = withTtlChanged(course.trail.headers, -skippedHops)
+    const lastRound = new Course({ trail: course.trail })
+    await follow(lastRound, scope, position)
+    course.trail = lastRound.trail
+  }
+  const text = `the packet to ${packet.destination} is in a routing loop`
+  course.doubt(text)
+  return course.at(stack.name, 'route', 'ttl').stop(text, { remedy: 'correct one of the routes on its path' })
 }

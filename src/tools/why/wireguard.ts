@@ -17,14 +17,19 @@ import {
   silenceCauses,
 } from '../doctor/wireguard-session.ts'
 import type { Course } from './course.ts'
-import { checkDevice } from './kernel.ts'
+import { checkDevice } from './devices.ts'
 import { missingLease, peerHolding } from './leases.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import type { Departure, InTunnel, Position } from './position.ts'
+import { tunnelEndIn } from './rows.ts'
 import { linkNamed, routeDetails, type Stack } from './stack.ts'
+import { encryptFor, enterWireguard, leaveKernelTunnel, reachTunnel, wrapAsReceived } from './way/tunnels.ts'
 
 /** The sender pads a packet to a multiple of this, but not beyond the MTU of its device. */
 const PADDING_BYTES = 16
+
+/** A session is not used beyond this age (Reject-After-Time of WireGuard's paper, §6.1), milliseconds. */
+const MAX_SESSION_MS = 180_000
 
 /** A data message, with the public keys by which its sender has encrypted it. */
 interface Message {
@@ -37,7 +42,10 @@ interface Message {
 /** Returns `null` if the course has ended. */
 export async function encrypt(course: Course, departure: Departure): Promise<InTunnel | null> {
   const { stack, link, packet } = departure
+  const end = tunnelEndIn(stack, link)
+  course.trail.reach({ place: 'tunnel', host: end.host })
   const own = workingDevice(course, stack, link.ifname)
+  enterWireguard(course.trail, end)
   const peer = own && (await findPeer(course, departure, packet.destination))
   if (!own || !peer) return null
   const { address, port } = peer.endpoint
@@ -45,7 +53,10 @@ export async function encrypt(course: Course, departure: Departure): Promise<InT
   course
     .at(stack.name, 'encap')
     .pass(`encrypted for the key ${peer.key}: ${outer.sizeBytes} bytes to ${address} port ${port}`)
-  return inTunnel({ inner: packet, outer, senderKey: own.publicKey, receiverKey: peer.key })
+  const row = { holder: 'wireguard', device: link.ifname, subnet: peer.subnet, via: address, port } as const
+  encryptFor(course.trail, { ...end, tunnel: { ...end.tunnel, local: peer.localAddress } }, row)
+  const needsHandshake = !(Date.now() - Date.parse(peer.lastHandshake ?? '') < MAX_SESSION_MS)
+  return { ...inTunnel({ inner: packet, outer, senderKey: own.publicKey, receiverKey: peer.key }), needsHandshake }
 }
 
 /**
@@ -64,6 +75,14 @@ export async function encryptedByPeer(course: Course, arrival: Departure, behind
   const inner = { ...packet, sizeBytes: Math.min(packet.sizeBytes, link.mtu) }
   const { address, port } = peer.endpoint
   const outer = datagram({ link, packet: inner }, [address, port], [peer.localAddress, ownPort(own, link.ifname)])
+  const local = { address: outer.destination, port: outer.destinationPort! }
+  wrapAsReceived(course.trail, {
+    encapsulation: 'wireguard',
+    direction: 'inbound',
+    local,
+    peer: peer.endpoint,
+    vxlan: null,
+  })
   return inTunnel({ inner, outer, senderKey: peer.key, receiverKey: own.publicKey })
 }
 
@@ -97,18 +116,21 @@ function workingDevice(course: Course, { name, view }: Stack, device: string): W
     return course.at(name, 'daemon').cannotFollow(text, { notes, remedy: commandsOf(launch).start })
   }
   const failure = conditions.find(({ code, subject }) => code === 'wireguard-failed' && subject === device)
-  return failure ? course.at(name, 'device').stop(failure.message, { remedy: failure.remedy ?? '' }) : own
+  return failure ? course.at(name, 'device', 'no-daemon').stop(failure.message, { remedy: failure.remedy ?? '' }) : own
 }
 
 interface FoundPeer {
   readonly key: string
+  /** The one of its allowed IPs that has the address. */
+  readonly subnet: string
+  readonly lastHandshake: string | null
   readonly endpoint: PeerEndpoint
   /** The address from which this host sends to the endpoint. */
   readonly localAddress: string
 }
 
 async function findPeer(course: Course, { stack, link }: Departure, address: string): Promise<FoundPeer | null> {
-  const record = course.at(stack.name, 'lookup')
+  const record = course.at(stack.name, 'lookup', 'no-peer')
   const peer = peerHolding(stack, address)
   if (peer === undefined) {
     return record.stop(`no peer of ${link.ifname} has ${address} among its allowed IPs`, missingLease(stack, address))
@@ -128,20 +150,28 @@ async function findPeer(course: Course, { stack, link }: Departure, address: str
   // WireGuard's socket has no address: the route to the endpoint chooses the source.
   const toEndpoint = { family: familyOf(endpoint.address), protocol: 'udp', state: 'new', direction: 'output' } as const
   const route = await routeDetails(stack, { packet: { ...toEndpoint, destination: endpoint.address } })
-  if (route?.prefsrc !== undefined) return { key: session.publicKey, endpoint, localAddress: route.prefsrc }
+  const subnet = familyOf(address) === 'ipv6' ? peer.ipv6Subnet! : peer.subnet
+  const { publicKey: key, lastHandshake } = session
+  if (route?.prefsrc !== undefined) return { key, subnet, lastHandshake, endpoint, localAddress: route.prefsrc }
   const remedy = `correct the route; check it with: ${shellCommand('ip', 'route', 'get', endpoint.address)}`
-  return course.at(stack.name, 'route').stop(`no route leads to the endpoint ${endpoint.address}`, { remedy })
+  return course
+    .at(stack.name, 'route', 'unroutable')
+    .stop(`no route leads to the endpoint ${endpoint.address}`, { remedy })
 }
 
 /** Hands a message that a stack has accepted to its device. Returns `null` if the course has ended. */
 function decrypt(course: Course, stack: Stack, { inner, outer, senderKey, receiverKey }: Message): Position | null {
-  const record = course.at(stack.name, 'decap')
   const devices = stack.view?.status?.wireguard?.devices ?? []
   const link = linkNamed(stack, devices.find(({ port }) => port === outer.destinationPort)?.device)
   if (link === undefined) {
     const remedy = 'compare the ports in flannelette status on both nodes'
-    return record.stop(`no WireGuard device listens on ${outer.destination} port ${outer.destinationPort}`, { remedy })
+    return course
+      .at(stack.name, 'decap', 'port-closed')
+      .stop(`no WireGuard device listens on ${outer.destination} port ${outer.destinationPort}`, { remedy })
   }
+  const record = course.at(stack.name, 'decap', 'no-peer')
+  const end = tunnelEndIn(stack, link)
+  reachTunnel(course.trail, end)
   const own = workingDevice(course, stack, link.ifname)
   if (own === null) return null
   const stale = { remedy: 'a lease publishes the key of its node; check that both nodes reach the store' }
@@ -155,5 +185,6 @@ function decrypt(course: Course, stack: Stack, { inner, outer, senderKey, receiv
   }
   record.pass(`decrypted; ${inner.source} is among the allowed IPs of the sender`)
   checkDevice(course, stack, link)
+  leaveKernelTunnel(course.trail, end, null)
   return course.hasEnded ? null : { stack, packet: inner, inputDevice: link.ifname }
 }

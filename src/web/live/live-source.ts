@@ -2,6 +2,7 @@
 
 import { summarizePacket } from '../../tools/trace/packet-summary.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
+import { recordingOf } from '../../tools/why/way/recording.ts'
 import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'
 import { decodeEvents } from '../events.ts'
 import { type ClusterSource, NO_JOURNEYS, type RecentJourneys, type Watcher } from '../source.ts'
@@ -57,10 +58,8 @@ export function liveSource(): ClusterSource {
     async tripOf(journey) {
       const packet = summarizePacket(journey.traces[0].inner)
       const hosts = journey.traces.slice(0, 2).map(({ node }) => node.underlayAddress)
-      return tripOfJourney(
-        await askNetwork(packet === null ? hosts : [...hosts, packet.source, packet.destination]),
-        journey,
-      )
+      const network = await askNetwork(packet === null ? hosts : [...hosts, packet.source, packet.destination])
+      return tripOfJourney(network, journey, await ask('way', { recording: JSON.stringify(recordingOf(journey)) }))
     },
   }
 }

@@ -3,6 +3,8 @@
 import type { Journey } from '../../tools/trace/journey/journey.ts'
 import type { PacketOptions } from '../../tools/why/question.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
+import type { Recording } from '../../tools/why/way/recording.ts'
+import type { Followed } from '../../tools/why/way/stop.ts'
 import type { ClusterSnapshot, HostTables } from '../cluster.ts'
 import type { Network } from '../way/network.ts'
 
@@ -17,4 +19,5 @@ export interface ClusterReader {
   /** A large cluster is read in part; the part holds all that packets between the addresses of `about` meet. */
   network(about: readonly string[]): Promise<Network>
   why(from: string, to: string, packet: PacketOptions): Promise<WhyAnswer>
+  way(recording: Recording): Promise<Followed>
 }

@@ -1,14 +1,16 @@
 // Reads the devices and tables of a lab from its namespaces.
+
 import { rankedRoutes, type Vpc, vpcInstanceOf } from '../../lab/cloud/vpc.ts'
 import { readStatus } from '../../lab/daemon-process.ts'
 import type { HostReport, Lab } from '../../lab/lab.ts'
 import { hostFiles, type LabPod } from '../../lab/lab-state.ts'
 import { SWITCHES, UNDERLAY_INTERFACE } from '../../lab/plan.ts'
 import { socketOfView } from '../../tools/doctor/node-view.ts'
+import { deviceOf } from '../../tools/why/rows.ts'
 import type { RouteRow } from '../../tools/why/way/tables.ts'
 import { isInSubnet } from '../way/lookup.ts'
 import type { Network, NetworkHost, Pod, Router } from '../way/network.ts'
-import { deviceOf, type HostIdentity, readHost, readKernelTables, unreadHost } from './host-network.ts'
+import { type HostIdentity, readHost, readKernelTables, unreadHost } from './host-network.ts'
 import { distinct } from './host-rows.ts'
 
 /** Each member costs four runs of `ip`, and a lab may have 5,000. Those that a question is about are read as well. */

@@ -9,7 +9,7 @@ import { type HostReport, Lab } from '../../lab/lab.ts'
 import { hostFiles } from '../../lab/lab-state.ts'
 import { UNDERLAY_INTERFACE } from '../../lab/plan.ts'
 import { labDaemons } from '../../lab/traced-daemons.ts'
-import { askLab } from '../../lab/why.ts'
+import { askLab, followInLab } from '../../lab/why.ts'
 import { askStatus } from '../../model/instances/status-source.ts'
 import { socketOfView } from '../../tools/doctor/node-view.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
@@ -37,6 +37,7 @@ export function serveLabPage(
     snapshot: async () => snapshotOf(Lab.open(name)),
     trace: (filter, signal) => traceLab(name, filter, signal),
     why: async (...question) => askLab(Lab.open(name), ...question),
+    way: async (recording) => followInLab(Lab.open(name), recording),
     network: async (about) => readLabNetwork(Lab.open(name), about),
     async tables(hostName) {
       const lab = Lab.open(name)

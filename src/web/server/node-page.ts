@@ -16,7 +16,7 @@ import { type Journey, journeyOf } from '../../tools/trace/journey/journey.ts'
 import type { TracedNode } from '../../tools/trace/packet-trace.ts'
 import { StepJoiner } from '../../tools/trace/step-joiner.ts'
 import { openTrace, type TraceStream } from '../../tools/trace/trace-stream.ts'
-import { askNode } from '../../tools/why/question.ts'
+import { askNode, followOnNode } from '../../tools/why/question.ts'
 import type { ClusterSnapshot } from '../cluster.ts'
 import { isInSubnet } from '../way/lookup.ts'
 import type { Network } from '../way/network.ts'
@@ -71,7 +71,8 @@ function nodeReader({ run, status }: PageSources): ClusterReader {
       return readTables(apiSocket, now)
     },
     network: (about) => readNodeNetwork(status(), apiSocket, about),
-    why: (from, to, packet) => askNode(stateDirectory, from, to, packet),
+    why: (from, to, packet) => askNode(stateDirectory, from, to, packet, nameOf(status())),
+    way: (recording) => followOnNode(stateDirectory, recording, nameOf(status())),
   }
 }
 

@@ -6,7 +6,9 @@
 //   GET /TOKEN/journeys?filter                          events: new journeys, and the number of skipped ones
 //   GET /TOKEN/tables?host, why?from&to&protocol&sizeBytes   one event
 //   GET /TOKEN/network?about                            one event; `about` lists addresses, with commas
+//   GET /TOKEN/way?recording                            one event: the stops of a recorded packet
 //   GET /TOKEN/refusals                                 JSON: refused requests by reason
+
 import { randomBytes, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -31,6 +33,7 @@ import { addressIn } from '../../tools/why/question.ts'
 import { encodeEvent } from '../events.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { Feed, journeys, type Producer, snapshots } from './feeds.ts'
+import { parseRecording } from './parse-recording.ts'
 
 /** Half of the traces that a daemon allows. */
 const MOST_TRACES = 4
@@ -165,6 +168,7 @@ export class WebServer {
     if (path === 'tables') return this.#ask(() => this.#reader.tables(text('host')), response)
     if (path === 'network') return this.#ask(() => this.#network(text('about')), response)
     if (path === 'why') return this.#ask(() => this.#why(text), response)
+    if (path === 'way') return this.#ask(async () => this.#reader.way(parseRecording(text('recording'))), response)
     const file =
       path === 'refusals' ? { type: 'application/json', body: JSON.stringify(this.#refusals) } : this.#files.get(path)
     if (file === undefined) return 'path'

@@ -36,7 +36,7 @@ export function simulatedWhy(
     const own = transits.filter(({ leg }) => leg === name)
     const transit = own.find(isStopped) ?? own.at(-1)!
     const { decisions, frame, hasEnded } = courseOf(cluster, transit, texts)
-    legs.push({ name, packet: packetOf(transit), decisions, frame })
+    legs.push({ name, packet: packetOf(transit), decisions, frame, stops: [], end: 'out-of-sight' })
     if (hasEnded) break
   }
   const decisions = legs.flatMap((leg) => leg.decisions)
@@ -51,7 +51,14 @@ function outsideOverlay({ state }: SimulatedCluster, { from, to, protocol, sizeB
   const packet = { ...ends, family: 'ipv4', state: 'new', protocol, sizeBytes, mayFragment: false } as const
   const course = new Course()
   course.at(host.name, 'route').outOfSight(texts.simulation.why.outside(ends.destination))
-  const leg = { name: 'request', packet, decisions: course.decisions, frame: null } as const
+  const leg = {
+    name: 'request',
+    packet,
+    decisions: course.decisions,
+    frame: null,
+    stops: [],
+    end: 'out-of-sight',
+  } as const
   return { verdict: 'not-here', obstacle: null, legs: [leg] }
 }
 

@@ -1,9 +1,10 @@
 // Follows a packet through the tables as the kernels do: pod, bridge, route, link and router. Each function records its
 // stops, calls the next one, and returns how the way ends. Firewalls, NAT, policy rules and MTUs are
 // not in the tables: obstacle.ts adds what `why` or the simulation knows of them.
+import type { Journey } from '../../tools/trace/journey/journey.ts'
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
 import { ethernetHeader, ipOf } from '../../tools/why/way/headers.ts'
-import type { Match, StopDecision, WayEnd } from '../../tools/why/way/stop.ts'
+import type { Match, StopDecision, StopHeader, WayEnd } from '../../tools/why/way/stop.ts'
 import type { Device, RouteRow } from '../../tools/why/way/tables.ts'
 import {
   deviceNamed,
@@ -12,10 +13,12 @@ import {
   isInSubnet,
   kernelRoute,
   longestMatch,
+  memberIn,
   neighbourRow,
 } from './lookup.ts'
-import type { NetworkHost, NetworkStack, Pod, Router } from './network.ts'
-import type { Spot, Trail } from './trail.ts'
+import type { Network, NetworkHost, NetworkStack, Pod, Router } from './network.ts'
+import { type Spot, Trail } from './trail.ts'
+import { type Way, wayOf } from './trip.ts'
 import { asReceived, decapsulateAt, encapsulateAt, listeningEnd, type TunnelEnd } from './tunnel.ts'
 
 function podSpot(host: NetworkHost, { name, devices }: Pod): Spot {
@@ -241,4 +244,18 @@ function outOfTunnel(trail: Trail, end: TunnelEnd, nic: Device | undefined): Way
   if (nic) trail.pass({ place: 'nic', host: host.name, device: nic.name }, { kind: 'nic-in-tunnel', device: nic.name })
   trail.link = null
   return decapsulateAt(trail, end) ?? route(trail, host)
+}
+
+interface SentPacket {
+  readonly leg: Way['leg']
+  readonly sender: string
+  readonly headers: readonly StopHeader[]
+  readonly journey: Journey | null
+}
+
+export function wayOfPacket(network: Network, { leg, sender, headers, journey }: SentPacket): Way {
+  const trail = new Trail(network, headers, journey?.traces.slice(0, 2) ?? [])
+  const { host, pod } = memberIn(network, sender)!
+  const end = pod === undefined ? route(trail, host, true) : fromPod(trail, host, pod)
+  return wayOf(network, leg, { stops: trail.stops, end }, journey)
 }

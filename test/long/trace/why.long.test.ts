@@ -76,7 +76,8 @@ describe.each(['userspace', 'kernel'])('towards a %s host', (dataplane) => {
     ['firewall host2', 'no host2 firewall'],
     ['firewall host1', 'no host1 firewall'],
     ['rp-filter host2', 'no host2 route'],
-    ['spoof host2', 'unknown host2 firewall'],
+    ['spoof host1', isKernel ? 'no host2 route' : 'no host2 inner-source-spoofed'],
+    ['spoof host2', 'no host1 inner-source-spoofed'],
     ['crash host2', isKernel ? 'yes' : 'no host2 daemon'],
     ['vni host2', isKernel ? 'no host2 decap' : 'no host2 vni-unknown'],
     ['mac host2', isKernel ? 'no host2 decap' : 'no host2 inner-destination-mac'],
@@ -118,6 +119,8 @@ describe('changes by hand', () => {
       `nft 'table ${family} t { chain c { type filter hook ${hook} priority 0; policy drop; }; }'`,
       `nft delete table ${family} t`,
     ] as const
+  const ruleIn = (hook: string, rule: string) =>
+    [`nft 'table ip t { chain c { type ${hook} priority 0; ${rule}; }; }'`, 'nft delete table ip t'] as const
   const entry = (add: string) => [add, add.replace(/ (add|replace) /, ' delete ')] as const
 
   test.each([
@@ -125,6 +128,13 @@ describe('changes by hand', () => {
     ['host1', ...entry('ip route add blackhole 10.244.2.2'), 'no host1 route'],
     ['host1', ...entry('ip rule add to 192.168.56.12 prohibit'), 'no host1 route'],
     ['host1', ...entry('ip neighbour replace 192.168.56.12 lladdr 2:0:0:0:0:9 dev eth0'), 'no host1 neighbour'],
+    [
+      'host1',
+      ...ruleIn('filter hook prerouting', 'ip daddr 10.244.2.2 ip daddr set 10.244.2.77'),
+      'no host2 neighbour',
+    ],
+    ['host1', ...ruleIn('filter hook prerouting', 'ip saddr 10.244.1.2 ip saddr set 10.244.1.3'), 'no pod1.2 deliver'],
+    ['host1', ...ruleIn('nat hook postrouting', 'ip daddr 10.244.2.2 snat to 10.244.1.1'), 'yes'],
     ['host1', 'iptables-legacy -I FORWARD -j DROP', 'iptables-legacy -D FORWARD 1', 'no host1 firewall'],
     ['host1', 'ip link set pod1.1 nomaster', 'ip link set pod1.1 master cni0', 'no host1 bridge'],
     ['host1', ...entry('tc qdisc add dev eth0 root pfifo limit 0'), 'unknown host1 device'],

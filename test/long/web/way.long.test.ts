@@ -1,13 +1,18 @@
 // The stops that the page shows for a ping, against what tcpdump captures on every device of a real lab, and against the
 // playground.
-import { describe, expect, test } from 'vitest'
+
+import { describe, expect, onTestFinished, test } from 'vitest'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { attempt } from '../../../src/host/command.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import type { Fault } from '../../../src/lab/lab-state.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
+import { askLab, followInLab } from '../../../src/lab/why.ts'
+import type { Journey } from '../../../src/tools/trace/journey/journey.ts'
+import { summarizePacket } from '../../../src/tools/trace/packet-summary.ts'
 import type { WhyAnswer } from '../../../src/tools/why/walk.ts'
-import type { Stop } from '../../../src/tools/why/way/stop.ts'
+import { recordingOf } from '../../../src/tools/why/way/recording.ts'
+import type { Followed, Stop } from '../../../src/tools/why/way/stop.ts'
 import { tripIn } from '../../../src/web/simulation/sample-trip.ts'
 import type { Setup } from '../../../src/web/simulation/scenario.ts'
 import type { RecentJourneys } from '../../../src/web/source.ts'
@@ -15,7 +20,7 @@ import type { Network, NetworkStack } from '../../../src/web/way/network.ts'
 import type { Trip } from '../../../src/web/way/trip.ts'
 import { stepsAt, tripOfAnswer, tripOfJourney } from '../../../src/web/way/trip.ts'
 import { Capture } from '../../support/lab/capture.ts'
-import { downAtEnd, labUnderTest, withLongWaits } from '../../support/lab/lab-under-test.ts'
+import { downAtEnd, labUnderTest, outputOn, withLongWaits } from '../../support/lab/lab-under-test.ts'
 import { capturedHeaders } from '../../support/web/captured-headers.ts'
 import { nodeWithPage } from '../../support/web/node-page.ts'
 import { answerOf, servingCommand, watch } from '../../support/web/served-page.ts'
@@ -36,6 +41,14 @@ async function tripAt(url: string, from: string, to: string, sizeBytes = SIZE_BY
   expect(answer).toHaveProperty('legs')
   const { source, destination } = answer.legs[0]!.packet
   return tripOfAnswer(await networkAt(url, source, destination), answer)
+}
+
+async function tripOfRecorded(url: string, network: Network, journey: Journey): Promise<Trip> {
+  const followed = await answerOf(
+    `${url}way?${new URLSearchParams({ recording: JSON.stringify(recordingOf(journey)) })}`,
+  )
+  expect(followed).toHaveProperty('stops')
+  return tripOfJourney(network, journey, followed as Followed)
 }
 
 function stacksOf({ hosts, router }: Network): NetworkStack[] {
@@ -173,7 +186,8 @@ test.for(CASES)('$title: each stop has the headers that tcpdump captures there',
       if (feed === null) continue
       const journeys = () => feed.values.flatMap((value) => value.journeys)
       await expect.poll(journeys, SOON).toHaveLength(2)
-      const ways = journeys().flatMap((journey) => tripOfJourney(trip.network, journey).ways)
+      const trips = await Promise.all(journeys().map((journey) => tripOfRecorded(url, trip.network, journey)))
+      const ways = trips.flatMap((recorded) => recorded.ways)
       const stops = ways.toSorted((a, b) => b.leg.localeCompare(a.leg)).flatMap((way) => way.stops)
       expect(Object.fromEntries(claimsOf(stops))).toEqual(seen)
       const recorded = journeys().flatMap(({ traces }) => traces.flatMap(({ steps }) => steps))
@@ -198,18 +212,93 @@ describe('a fault of a lab', () => {
     expect(await death('pod2.1', 1451)).toBe('host1 pod mtu')
     expect(await death('10.244.2.99')).toBe('host2 bridge no-neighbour')
     expect(await death('192.0.2.1')).toBe('host1 route unroutable')
+    // Without a neighbour entry, a packet would not get as far as a link that is cut.
+    await lab().ping('pod1.1', 'pod2.1')
     const faults: [Fault, to: string, string][] = [
       [{ kind: 'firewall', host: 'host2' }, 'pod2.1', 'host2 nic firewall'],
       [{ kind: 'cut', hosts: ['host1', 'host2'] }, 'pod2.1', 'switch underlay lost'],
       [{ kind: 'mac', host: 'host3' }, 'pod3.1', 'host3 tunnel inner-destination-mac'],
+      [{ kind: 'spoof', host: 'host1' }, 'pod2.1', 'host2 engine inner-source-spoofed'],
+      [{ kind: 'spoof', host: 'host1' }, 'pod3.1', 'host3 route unroutable'],
       [{ kind: 'lease-expired', host: 'host2' }, 'pod2.1', 'host1 engine no-route'],
-      [{ kind: 'crash', host: 'host2' }, 'pod2.1', 'host2 engine other'],
+      [{ kind: 'crash', host: 'host2' }, 'pod2.1', 'host2 engine no-daemon'],
     ]
     for (const [fault, to, expected] of faults) {
       await lab().fault(fault)
       await expect.poll(() => death(to), SOON).toBe(expected)
       await lab().heal()
     }
+  })
+
+  const rule = (hook: string, text: string) =>
+    [
+      `nft 'table ip t { chain c { type filter hook ${hook} priority 0; ${text}; }; }'`,
+      'nft delete table ip t',
+    ] as const
+  const entry = (add: string) => [add, add.replace(/ (add|replace) /, ' delete ')] as const
+
+  test.each([
+    ['host1', ...rule('forward', 'drop'), 'host1 route dropped'],
+    ['host1', ...rule('output', 'udp dport 8472 drop'), 'host1 nic dropped'],
+    ['host2', ...rule('forward', 'drop'), 'host2 route dropped'],
+    ['host2', ...rule('forward', 'limit rate 1/second drop'), 'host2 route out-of-sight'],
+    ['host1', ...rule('prerouting', 'ip daddr 10.244.2.2 ip daddr set 10.244.3.2'), 'host3 pod delivered'],
+    ['host1', ...entry('ip neighbour replace 192.168.56.12 lladdr 2:0:0:0:0:9 dev eth0'), 'host2 nic dropped'],
+    // The packet returns to host1, and its TTL runs out at the 64th routing.
+    ['host2', ...entry('ip route add 10.244.2.2 via 192.168.56.11'), 'host2 route dropped'],
+  ])('%s: %s', async (host, change, undo, expected) => {
+    await outputOn(lab(), host, 'sh', '-c', change)
+    onTestFinished(async () => void (await outputOn(lab(), host, 'sh', '-c', undo)))
+    const { stops, end } = (await askLab(lab(), 'pod1.1', 'pod2.1', {})).legs[0]!
+    expect(`${stops.at(-1)!.host} ${stops.at(-1)!.place} ${end}`).toBe(expected)
+  })
+
+  test('a real packet has the stops that were observed, and behind them only what the hosts show', async () => {
+    const { url } = await servingCommand('lab', 'web', '--name', 'wayfault')
+    const feed = await watch<RecentJourneys>(`${url}journeys?filter=icmp`)
+    await expect.poll(() => feed.values, SOON).not.toEqual([])
+    const record = async (to: string) => {
+      const { address } = lab().endpoint(to)
+      const count = feed.values.length
+      const journeys = () => feed.values.slice(count).flatMap((value) => value.journeys)
+      const find = () => journeys().find(({ traces }) => summarizePacket(traces[0].inner)?.destination === address)
+      await lab().ping('pod1.1', to)
+      await expect.poll(find, SOON).toBeDefined()
+      return find()!
+    }
+    const network = await networkAt(url)
+    const follow = async (journey: Journey) => (await tripOfRecorded(url, network, journey)).ways[0]!
+    const ending = ({ stops, end }: Followed) => ({ ...stops.at(-1)!, end })
+    const places = ({ stops }: Followed) => stops.map(({ place }) => place).join(' ')
+    const delivered = await record('pod2.1')
+
+    await lab().fault({ kind: 'firewall', host: 'host3' })
+    const atFirewall = { end: 'dropped', device: 'eth0', evidence: 'derived', decision: { reason: 'firewall' } }
+    expect(ending(await follow(await record('pod3.1')))).toMatchObject({ ...atFirewall, host: 'host3' })
+    await lab().fault({ kind: 'firewall', host: 'host2' })
+    const blocked = await record('pod2.1')
+    expect(ending(await follow(blocked))).toMatchObject({ ...atFirewall, host: 'host2' })
+    // The hosts no longer lead from one engine to the other, but both have recorded this packet.
+    expect(places(await follow(delivered))).toBe(
+      'pod veth bridge route tunnel engine arp fdb nic engine tunnel route bridge veth pod',
+    )
+
+    await lab().heal()
+    expect(ending(await follow(blocked))).toMatchObject({ end: 'out-of-sight', host: 'host1', evidence: 'unknown' })
+
+    // A peer has used the address of another host's pod, so the way does not begin there.
+    const forged = recordingOf(delivered)
+      .passes.slice(1)
+      .map((pass) => ({ ...pass, peer: { address: '192.168.56.13', port: 9 } }))
+    expect(places(await followInLab(lab(), { passes: forged, isMissed: false }))).toMatch(/^nic engine tunnel /)
+
+    // No pod has the source, so the way begins at the engine.
+    await lab().fault({ kind: 'spoof', host: 'host1' })
+    const spoofed = await follow(await record('pod2.1'))
+    expect(places(spoofed)).toBe('tunnel engine arp fdb nic underlay nic engine')
+    expect(ending(spoofed)).toMatchObject({ evidence: 'observed', decision: { reason: 'inner-source-spoofed' } })
+    await lab().heal()
+    feed.close()
   })
 })
 
@@ -225,7 +314,7 @@ test('a single node shows the stops that it has, and claims nothing behind them'
   const journeys = () => values.flatMap((value) => value.journeys)
   await expect.poll(journeys, SOON).toHaveLength(2)
   const network = await networkAt(url)
-  const [request, reply] = journeys().map((journey) => tripOfJourney(network, journey))
+  const [request, reply] = await Promise.all(journeys().map((journey) => tripOfRecorded(url, network, journey)))
   expect([places(request!), places(reply!)]).toEqual([outward, ['nic engine tunnel route delivered']])
   expect(reply!.ways[0]!.stops[0]!.headers.slice(0, 2)).toMatchObject([
     { layer: 'ethernet', source: null },

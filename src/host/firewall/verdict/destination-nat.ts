@@ -1,7 +1,8 @@
 // The destinations that a host's rules may give a packet. kube-proxy writes one rule for each endpoint of a Service, and
 // chooses among them by chance or by session affinity, which no listing decides.
-import { formatAddress } from '../../../../dataplane/index.ts'
+
 import type { DescribedPacket } from '../../packet.ts'
+import { addressText } from './fields.ts'
 import type { HostRuleset, RuleName } from './ruleset.ts'
 import { branchesBeforeRouting } from './verdict.ts'
 
@@ -11,6 +12,8 @@ export interface NatTarget {
   /** `undefined` for a packet without ports. */
   readonly port: number | undefined
   readonly rule: RuleName
+  /** Set for an assignment, whose reply connection tracking does not translate back. */
+  readonly isStateless?: true
 }
 
 /**
@@ -26,10 +29,10 @@ export function destinationTargets(
   if (wanted === 'certain' && branches.some(({ at }) => at === 'next')) return []
   const targets = branches
     .flatMap((branch) => branch.targets)
-    .map(({ address, port, rule }) => ({
-      address: formatAddress(packet.family === 'ipv4' ? Number(address) : address),
+    .map(({ address, port, ...target }) => ({
+      ...target,
+      address: addressText(address, packet.family),
       port: port === undefined ? undefined : Number(port),
-      rule,
     }))
   return [...new Map(targets.map((target) => [`${target.address} ${target.port}`, target])).values()]
 }

@@ -1,6 +1,8 @@
 // What rules can read of a packet, as the numbers that the kernel compares, and logic with a third value: `undefined`
 // stands for "not known" everywhere in this folder.
-import { parseIpAddress } from '../../../../dataplane/index.ts'
+
+import { formatAddress, parseIpAddress } from '../../../../dataplane/index.ts'
+import type { IpFamily } from '../../../base/ip-family.ts'
 import type { DescribedPacket } from '../../packet.ts'
 
 export type Truth = boolean | undefined
@@ -121,6 +123,10 @@ export function numberOf(text: string, symbols: Symbols = {}): bigint | undefine
   const address = parseIpAddress(text)
   if (address !== null) return BigInt(address)
   return Object.hasOwn(symbols, text.toLowerCase()) ? symbols[text.toLowerCase()] : undefined
+}
+
+export function addressText(address: bigint, family: IpFamily): string {
+  return formatAddress(family === 'ipv4' ? Number(address) : address)
 }
 
 /** Returns the netmask of a prefix whose address is in text form. */

@@ -19,7 +19,7 @@ import {
   unionOf,
   untrack,
 } from './fields.ts'
-import { always, matching, type RulesOf, type Statement, setting, translatingTo } from './ruleset.ts'
+import { always, matching, type RulesOf, type Statement, setting, translatingFrom, translatingTo } from './ruleset.ts'
 
 interface RuleOption {
   /** `-s`, `--dport` */
@@ -197,7 +197,6 @@ const TARGETS: Readonly<Record<string, Statement>> = {
   REJECT: always('drop'),
   RETURN: always('return'),
   MASQUERADE: always('masquerade'),
-  SNAT: always('snat'),
   REDIRECT: always('redirect'),
   TPROXY: always('redirect'),
   NOTRACK: setting(untrack),
@@ -209,6 +208,7 @@ const WITHOUT_EFFECT = /^(LOG|NFLOG|TRACE|AUDIT|TCPMSS|CHECKSUM|CLASSIFY|DSCP|TO
 /** @param options absent if only the name of the target is known */
 export function iptablesTarget(name: string, options: readonly RuleOption[] = []): Statement {
   const values = new Map(options.map(({ flag, values: [value = ''] }) => [flag, value]))
+  if (name === 'SNAT') return translatingFrom(values.get('--to-source'))
   if (name === 'DNAT') return dnat(values.get('--to-destination'))
   if (name === 'MARK') return setting(({ mark }) => ({ mark: xmark(mark, values.get('--set-xmark')) }))
   if (name === 'CONNMARK') return setting((fields) => (isTracked(fields) ? connmark(fields, values) : {}))

@@ -1,5 +1,5 @@
 // The statements of `nft -j` (libnftables-json(5)). A statement that is not listed here may do anything.
-import { CT_STATUS, isTracked, NETFILTER_FAMILIES, PROTOCOLS, untrack } from './fields.ts'
+import { CT_STATUS, isTracked, NETFILTER_FAMILIES, numberOf, PROTOCOLS, untrack } from './fields.ts'
 import { iptablesTarget } from './iptables-rule.ts'
 import {
   type ElementsOf,
@@ -15,7 +15,16 @@ import {
   selectorName,
   selectorOf,
 } from './nft-expression.ts'
-import { always, type Effect, matching, type RulesOf, type Statement, setting, translatingTo } from './ruleset.ts'
+import {
+  always,
+  type Effect,
+  matching,
+  type RulesOf,
+  type Statement,
+  setting,
+  translatingFrom,
+  translatingTo,
+} from './ruleset.ts'
 
 /** An object with one key; only the statements whose arguments are read are declared. */
 export interface NftStatement {
@@ -83,10 +92,10 @@ export function parseNftStatement(statement: NftStatement, scope: TableScope): S
   const { match, jump, goto, vmap, mangle, reject, snat, dnat, xt } = statement
   if (match) return [matching(matchTest(match, scope.elementsOf))]
   if (vmap) return [lookup(vmap, scope, (verdict) => parseNftStatement(verdict as NftStatement, scope)[0]!)]
-  if (mangle) return [assignment(mangle)]
+  if (mangle) return addressAssignment(mangle) ?? [assignment(mangle)]
   if (reject !== undefined) return [...(IMPLIED[reject?.type ?? ''] ?? []), always('drop')]
   if (snat && isOwnSource(snat)) return KEEP_SOURCE
-  if (snat) return translation(snat, () => always('snat'), scope)
+  if (snat) return translation(snat, translatingFrom, scope)
   if (dnat) return translation(dnat, translatingTo, scope)
   if (xt?.type === 'match') return [matching(() => xt.name === 'comment' || undefined)]
   if (xt) return [iptablesTarget(xt.name)]
@@ -142,6 +151,17 @@ function lookup(
     }
     return isComplete ? effects : [...effects, { kind: 'break' }]
   }
+}
+
+/** Returns the statements of `ip saddr set 192.0.2.1` and its like; `undefined` for any other assignment. */
+function addressAssignment({ key, value }: NonNullable<NftStatement['mangle']>): Statement[] | undefined {
+  const [, header = '', field] = /^(ip6?) ([sd]addr)$/.exec(selectorName(key)) ?? []
+  const address = typeof value === 'string' ? numberOf(value) : undefined
+  if (field === undefined || address === undefined) return undefined
+  const shared = { address, isStateless: true } as const
+  const effect: Effect =
+    field === 'saddr' ? { kind: 'source', ...shared } : { kind: 'dnat', port: undefined, ...shared }
+  return [...IMPLIED[header]!, () => [effect]]
 }
 
 /** Assignments that change nothing that the model reads. */

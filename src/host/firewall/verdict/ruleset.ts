@@ -61,8 +61,9 @@ type PlainEffect = 'next' | 'break' | 'accept' | 'drop' | 'return' | 'snat' | 'm
 export type Effect =
   | { readonly kind: PlainEffect }
   | { readonly kind: 'jump' | 'goto'; readonly rules: readonly ParsedRule[] }
-  /** Without a port, the packet keeps its own. */
-  | { readonly kind: 'dnat'; readonly address: bigint; readonly port: bigint | undefined }
+  /** Without a port, the packet keeps its own. `isStateless`: an assignment, of which connection tracking knows nothing. */
+  | { readonly kind: 'dnat'; readonly address: bigint; readonly port: bigint | undefined; readonly isStateless?: true }
+  | { readonly kind: 'source'; readonly address: bigint; readonly isStateless: boolean }
   | { readonly kind: 'set'; readonly fields: Partial<PacketFields> }
 
 /** Returns the rules of a chain of the same table; `undefined` if there is no such chain. */
@@ -81,6 +82,12 @@ export function translatingTo(addressText: unknown, portText?: unknown): Stateme
   if (address === undefined || (port === undefined && portText !== undefined)) return always('redirect')
   const effects = [{ kind: 'dnat' as const, address, port }]
   return () => effects
+}
+
+/** Returns the statement of source NAT. Of any other form than one address, the result is not known. */
+export function translatingFrom(addressText: unknown, portText?: unknown): Statement {
+  const address = typeof addressText === 'string' && portText === undefined ? numberOf(addressText) : undefined
+  return address === undefined ? always('snat') : () => [{ kind: 'source', address, isStateless: false }]
 }
 
 const MATCHES: readonly Effect[] = [{ kind: 'next' }]

@@ -14,6 +14,8 @@ export interface Branch {
   readonly translatedBy: RuleName | null
   /** True if that rule takes the address of the outgoing device. */
   readonly isMasqueraded: boolean
+  /** True if that rule is an assignment, of which connection tracking knows nothing. */
+  readonly isStateless: boolean
   /** The destination that NAT is taken to choose. `null`: a translation of the destination ends the course. */
   readonly followed: DestinationFields | null
   /** The destinations with which the course has ended as `redirect`. */
@@ -30,7 +32,7 @@ export interface Branch {
 
 type Dnat = Extract<Effect, { kind: 'dnat' }>
 
-interface Target extends Pick<Dnat, 'address' | 'port'> {
+interface Target extends Pick<Dnat, 'address' | 'port' | 'isStateless'> {
   readonly rule: RuleName
 }
 
@@ -150,7 +152,24 @@ function apply(effect: Effect, rule: RuleName, branch: Branch): readonly Branch[
       const changed = { source: undefined, sourcePort: undefined, sourceType: undefined }
       const fields = { ...branch.fields, ...changed, ctStatus: branch.fields.ctStatus | CT_STATUS.snat }
       const isMasqueraded = effect.kind === 'masquerade'
-      return [{ ...branch, at: 'accept', fields, translatedBy: rule, translatedAt: branch.place, isMasqueraded }]
+      return [
+        {
+          ...branch,
+          at: 'accept',
+          fields,
+          translatedBy: rule,
+          translatedAt: branch.place,
+          isMasqueraded,
+          isStateless: false,
+        },
+      ]
+    }
+    case 'source': {
+      const { address: source, isStateless } = effect
+      const ctStatus = branch.fields.ctStatus | (isStateless ? 0n : CT_STATUS.snat)
+      const fields = { ...branch.fields, source, sourceType: undefined, ctStatus }
+      const translated = { translatedBy: rule, translatedAt: branch.place, isMasqueraded: false, isStateless }
+      return [{ ...branch, ...translated, at: isStateless ? 'next' : 'accept', fields }]
     }
     case 'dnat':
       return translateDestination(effect, rule, branch)
@@ -160,11 +179,13 @@ function apply(effect: Effect, rule: RuleName, branch: Branch): readonly Branch[
 }
 
 /** A course towards another destination than the followed one is left out. */
-function translateDestination({ address, port: newPort }: Dnat, rule: RuleName, branch: Branch): Branch[] {
+function translateDestination(effect: Dnat, rule: RuleName, branch: Branch): Branch[] {
+  const { kind, port: newPort, ...target } = effect
   const { fields, followed } = branch
   const port = newPort ?? fields.destinationPort
-  if (followed === null) return [{ ...branch, at: 'redirect', decidedBy: rule, targets: [{ address, port, rule }] }]
-  if (followed.destination !== address || followed.destinationPort !== port) return []
+  if (followed === null) return [{ ...branch, at: 'redirect', decidedBy: rule, targets: [{ ...target, port, rule }] }]
+  if (followed.destination !== target.address || followed.destinationPort !== port) return []
+  if (target.isStateless) return [{ ...branch, fields: { ...fields, ...followed } }]
   // The rules that chose this destination are settled, so they are not the cause of a later doubt.
   const changed = { ...fields, ...followed, ctStatus: fields.ctStatus | CT_STATUS.dnat }
   return [{ ...branch, at: 'accept', fields: changed, choices: [] }]

@@ -1,7 +1,7 @@
 // The verdict of a host's firewall on a described packet: the packet passes the hooks of its direction, and in each hook
 // the base chains of all programs by priority. A verdict is known if every possible course of the packet ends in it.
 import type { DescribedPacket } from '../../packet.ts'
-import { CT_STATES, CT_STATUS, destinationFields, fieldsOf, type PacketFields } from './fields.ts'
+import { addressText, CT_STATES, CT_STATUS, destinationFields, fieldsOf, type PacketFields } from './fields.ts'
 import { natPriority } from './iptables-save.ts'
 import type { BaseChain, ChainName, HostRuleset, RuleName } from './ruleset.ts'
 import {
@@ -29,7 +29,15 @@ export type FirewallVerdict =
 type SourceVerdict =
   | { readonly kind: 'kept' }
   | { readonly kind: 'unknown'; readonly rule: RuleName }
-  | { readonly kind: 'translated'; readonly rule: RuleName; readonly isMasqueraded: boolean }
+  | { readonly kind: 'translated'; readonly rule: RuleName; readonly isMasqueraded: boolean; readonly to?: NewSource }
+
+/** The source that a rule names. */
+export interface NewSource {
+  /** Text form. */
+  readonly address: string
+  /** True for an assignment, whose reply connection tracking does not translate back. */
+  readonly isStateless: boolean
+}
 
 /** A pure function: it sends no packet. */
 export function firewallVerdict(ruleset: HostRuleset, packet: DescribedPacket): FirewallVerdict {
@@ -83,7 +91,9 @@ function verdictOf(branches: readonly Branch[], ruleset: HostRuleset, packet: De
   const { at, decidedBy: rule } = branches[0]!.at === 'next' ? branches[0]! : furthest(branches)
   if (at !== 'next') return { kind: at === 'drop' ? 'dropped' : 'redirected', rule: rule! }
   const unread = ruleset.unread.find(({ family }) => family === packet.family)
-  return unread ? { kind: 'unread', why: unread.why } : { kind: 'accepted', rule, source: sourceVerdict(branches) }
+  return unread
+    ? { kind: 'unread', why: unread.why }
+    : { kind: 'accepted', rule, source: sourceVerdict(branches, packet) }
 }
 
 /** Returns the mark with which the kernel routes the packet; `undefined` if it depends on a rule that cannot be decided. */
@@ -101,13 +111,41 @@ export function branchesBeforeRouting(ruleset: HostRuleset, packet: DescribedPac
   return runHooks(packet.direction === 'output' ? ['output'] : ARRIVAL, ruleset, packet)
 }
 
-function sourceVerdict(branches: readonly Branch[]): SourceVerdict {
+/** What happens to an arriving packet before the kernel routes it. */
+export interface EarlyVerdict {
+  /** The rule that is certain to drop it, and the hook from which the packet reaches that rule. */
+  readonly drop: { readonly rule: RuleName; readonly hook: string | undefined } | null
+  /** The source that a rule is certain to give it. */
+  readonly source: string | undefined
+}
+
+export function verdictBeforeRouting(ruleset: HostRuleset, packet: DescribedPacket): EarlyVerdict {
+  const branches = runHooks(ARRIVAL, ruleset, packet)
+  const source = newSource(branches, packet)?.address
+  if (branches.some(({ at }) => at !== 'drop')) return { drop: null, source }
+  const { decidedBy, place } = furthest(branches)
+  return { drop: { rule: decidedBy!, hook: ruleset.chains.find(({ name }) => name === place?.chain)?.hook }, source }
+}
+
+/** Returns `undefined` unless all branches have got the same address. */
+function newSource(branches: readonly Branch[], { family }: DescribedPacket): NewSource | undefined {
+  const [address, ...others] = new Set(branches.map(({ translatedBy, fields }) => translatedBy && fields.source))
+  if (address == null || others.length > 0) return undefined
+  return { address: addressText(address, family), isStateless: branches[0]!.isStateless }
+}
+
+function sourceVerdict(branches: readonly Branch[], packet: DescribedPacket): SourceVerdict {
   const doubt = undecidedRule(branches, ({ translatedBy }) => String(translatedBy === null))
   if (doubt !== null) return { kind: 'unknown', rule: doubt }
   const { translatedBy: rule } = branches[0]!
-  return rule === null
-    ? { kind: 'kept' }
-    : { kind: 'translated', rule, isMasqueraded: branches.every((one) => one.isMasqueraded) }
+  if (rule === null) return { kind: 'kept' }
+  const to = newSource(branches, packet)
+  return {
+    kind: 'translated',
+    rule,
+    isMasqueraded: branches.every((branch) => branch.isMasqueraded),
+    ...(to && { to }),
+  }
 }
 
 /** Returns a rule on which the result depends; `null` if all branches have the same result. */
@@ -143,7 +181,7 @@ function runHooks(
   const untouched = { decidedBy: null, translatedBy: null, translatedAt: null, place: null, choices: [] }
   const { original } = packet
   const followed = original ? destinationFields({ ...packet, isLocal: packet.direction === 'input' }) : null
-  const nat = { isMasqueraded: false, followed, targets: [] }
+  const nat = { isMasqueraded: false, isStateless: false, followed, targets: [] }
   let branches: readonly Branch[] = [{ ...untouched, ...nat, at: 'next', fields, skipped }]
   for (const hook of hooks) {
     const isRouted = !HOOKS.input.includes(hook)

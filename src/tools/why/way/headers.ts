@@ -120,7 +120,9 @@ export interface Envelope {
 }
 
 /** Returns the fields of VXLAN in a recorded frame. */
-export function recordedVxlan({ bytes }: CapturedBytes): Pick<Envelope, 'vni' | 'sourceMac' | 'destinationMac'> {
+export function recordedVxlan({
+  bytes,
+}: Pick<CapturedBytes, 'bytes'>): Pick<Envelope, 'vni' | 'sourceMac' | 'destinationMac'> {
   const notes = describeLayers(bytes, 0, bytes.length, 'vxlan')
   return {
     vni: Number(firstValue(notes, 'VXLAN', 'vni')),

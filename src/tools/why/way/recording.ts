@@ -9,14 +9,11 @@ import {
   type Step,
   type TunnelName,
 } from '../../../../dataplane/index.ts'
-import { familyOf } from '../../../base/ip-family.ts'
+import { hexOf } from '../../../base/bytes.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import type { Journey } from '../../trace/journey/journey.ts'
-import { summarizePacket } from '../../trace/packet-summary.ts'
 import { behindTunnelHeader, type PacketTrace, stepsOfKind, tunnelTowards } from '../../trace/packet-trace.ts'
-import type { ImaginedPacket } from '../packet.ts'
-import { type Envelope, recordedHeaders, recordedVxlan } from './headers.ts'
-import type { StopHeader } from './stop.ts'
+import { type Envelope, recordedVxlan } from './headers.ts'
 
 /** A packet in one engine. */
 export interface EnginePass {
@@ -30,30 +27,36 @@ export interface EnginePass {
   /** The engine's end of the tunnel. Its port is `null` if the engine does not know which one it sends from. */
   readonly local: { readonly address: string; readonly port: number | null }
   /** The other end; `null` if the packet has not got that far, or if records are lost. */
-  readonly peer: { readonly address: string; readonly port: number } | null
+  readonly peer: { readonly address: string; readonly port: number | null } | null
   /** Outbound: the entry that has matched. */
   readonly subnet: string | null
   readonly vxlan: Pick<Envelope, 'vni' | 'sourceMac' | 'destinationMac'> | null
   readonly reason: DropReason | null
 }
 
+export interface RecordedPass extends EnginePass {
+  /** The packet as the engine has got it: its first bytes in hexadecimal, and its length. */
+  readonly packet: { readonly hex: string; readonly length: number }
+}
+
 export interface Recording {
-  /** The pass of the sender, of the receiver, or both. Each has the packet as its engine has got it. */
-  readonly passes: readonly (EnginePass & { readonly headers: readonly StopHeader[] })[]
-  /** `null` unless it is an echo message, TCP or UDP: `why` cannot say what a kernel does with other packets. */
-  readonly packet: ImaginedPacket | null
+  /** The pass of the sender, of the receiver, or both. */
+  readonly passes: readonly RecordedPass[]
   /** True if the engine of the receiver was traced, and has not got the packet. */
   readonly isMissed: boolean
 }
 
+/** Enough for the IP and the transport header. */
+export const MAX_RECORDED_BYTES = 192
+
 /** Of a super-packet, describes the first segment; of a duplicated one, the first copy. */
 export function recordingOf({ traces, verdict }: Journey): Recording {
-  const [first, second] = traces
-  const passes = traces.slice(0, 2).map((trace) => ({ ...enginePassOf(trace), headers: headersIn(trace) }))
+  const [, second] = traces
+  const passes = traces.slice(0, 2).map((trace) => ({ ...enginePassOf(trace), packet: packetIn(trace) }))
   const sender = passes[0]!
   // The receiver knows the source port that the sender's kernel has chosen.
   passes[0] = { ...sender, local: { ...sender.local, port: sender.local.port ?? second?.peer?.port ?? null } }
-  return { passes, packet: packetIn(first), isMissed: verdict === 'lost' && second === undefined }
+  return { passes, isMissed: verdict === 'lost' && second === undefined }
 }
 
 export function enginePassOf(trace: PacketTrace): EnginePass {
@@ -83,28 +86,7 @@ export function entryIn(steps: readonly Step[]): Extract<Step, { kind: 'lookup' 
   return steps.find((step) => step.kind === 'lookup')?.entry ?? null
 }
 
-function lengthIn({ node, inner, frames }: PacketTrace): number {
-  return (frames.length > 1 ? behindTunnelHeader(node, frames[0]) : inner)?.length ?? 0
-}
-
-function headersIn(trace: PacketTrace): StopHeader[] {
-  return recordedHeaders(trace.inner && { ...trace.inner, length: lengthIn(trace) })
-}
-
-/** The flag "don't fragment" in byte 6 of the IPv4 header (RFC 791). */
-const DONT_FRAGMENT = 0x40
-
-/** Whether UDP opens a connection or answers does not show in the packet. */
-function packetIn(trace: PacketTrace): ImaginedPacket | null {
-  const summary = summarizePacket(trace.inner)
-  if (summary === null) return null
-  const { source, destination, sourcePort, destinationPort, echo, text } = summary
-  const family = familyOf(source)
-  const mayFragment = family === 'ipv4' && (trace.inner!.bytes[6]! & DONT_FRAGMENT) === 0
-  const shared = { family, source, destination, sizeBytes: lengthIn(trace), mayFragment }
-  if (echo !== null) return { ...shared, protocol: 'icmp', state: echo.isReply ? 'established' : 'new' }
-  if (sourcePort === null || destinationPort === null) return null
-  const ports = { ...shared, sourcePort, destinationPort }
-  if (summary.protocol === 'UDP') return { ...ports, protocol: 'udp', state: 'new' }
-  return { ...ports, protocol: 'tcp', state: text.includes('SYN') && !text.includes('ACK') ? 'new' : 'established' }
+function packetIn({ node, inner, frames }: PacketTrace): RecordedPass['packet'] {
+  const { length = 0 } = (frames.length > 1 ? behindTunnelHeader(node, frames[0]) : inner) ?? {}
+  return { hex: inner === null ? '' : hexOf(inner.bytes.subarray(0, MAX_RECORDED_BYTES)), length }
 }

@@ -122,6 +122,11 @@ export class Trail {
     this.#finish('out-of-sight', { kind: 'unknown', ...detail })
   }
 
+  /** Ends the way behind its last stop, where nothing can be read. */
+  leaveSight(): void {
+    this.#end ??= 'out-of-sight'
+  }
+
   /** Returns a trail that goes on from here by itself. */
   copy(): Trail {
     const copy = new Trail(this.headers)

@@ -159,12 +159,14 @@ function wrapInEngine(trail: Trail, pass: EnginePass, peer: string): void {
   trail.pass({ ...inEngine, place: 'fdb', match: fdb }, { kind: 'fdb', mac, peer, vni: vxlan.vni })
 }
 
-/** Gives the packet the outer headers with which an engine has received it. The engine does not see their TTL. */
-export function wrapAsReceived(trail: Trail, pass: EnginePass): void {
+type Ends = Pick<EnginePass, 'direction' | 'local' | 'peer' | 'vxlan'>
+
+/** Gives the packet the outer headers with which its receiver gets it. The receiver does not see their TTL. */
+export function wrapAsReceived(trail: Trail, pass: Ends & Pick<DeviceTunnel, 'encapsulation'>): void {
   trail.wrap(encapsulated(trail.headers, pass.encapsulation, envelopeOf(pass, null)))
 }
 
-function envelopeOf({ direction, local, peer, vxlan }: EnginePass, ttl: number | null): Envelope {
+function envelopeOf({ direction, local, peer, vxlan }: Ends, ttl: number | null): Envelope {
   const remote = peer ?? { address: '', port: null }
   const [from, to] = direction === 'outbound' ? [local, remote] : [remote, local]
   const ends = { source: from.address, sourcePort: from.port, destination: to.address, destinationPort: to.port ?? 0 }

@@ -9,8 +9,10 @@ import { runInNewContext } from 'node:vm'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { usageError } from '../../../../src/base/errors.ts'
 import type { Journey } from '../../../../src/tools/trace/journey/journey.ts'
+import { recordingOf } from '../../../../src/tools/why/way/recording.ts'
 import type { ClusterReader } from '../../../../src/web/server/cluster-reader.ts'
 import { WebServer } from '../../../../src/web/server/web-server.ts'
+import { tripIn } from '../../../../src/web/simulation/sample-trip.ts'
 import type { RecentJourneys } from '../../../../src/web/source.ts'
 import { answerOf, watch } from '../../../support/web/served-page.ts'
 
@@ -28,6 +30,7 @@ async function serve(requestMs = 20_000) {
     tables: vi.fn().mockRejectedValue(usageError('no such host', 'name another')),
     network: vi.fn().mockResolvedValue({ hosts: [] }),
     why: vi.fn().mockResolvedValue({ verdict: 'yes', legs: [] }),
+    way: vi.fn().mockResolvedValue({ stops: [] }),
   }
   const server = new WebServer(reader, { token: 'secret', requestMs })
   const { url } = await server.listen({ host: '127.0.0.1', port: 0 }, '--listen')
@@ -49,7 +52,7 @@ async function serve(requestMs = 20_000) {
 
 const request = (line: string, host = 'localhost', more = '') => `${line} HTTP/1.1\r\nHost: ${host}\r\n${more}\r\n`
 
-const PATHS = ['', 'app.js', 'cluster', 'journeys', 'tables', 'network', 'why', 'refusals']
+const PATHS = ['', 'app.js', 'cluster', 'journeys', 'tables', 'network', 'why', 'way', 'refusals']
 const PREFIXES = ['/', '/secreT/', '/secret2/', '/secret/../', '/secret/%2e%2e/']
 const HOSTILE = [
   [
@@ -184,6 +187,27 @@ test('a viewer that does not read is disconnected', async () => {
   const socket = open(request('GET /secret/cluster'))
   await expect.poll(refusals, { timeout: 25_000 }).toEqual({ 'slow-reader': 1 })
   await once(socket.resume(), 'close')
+})
+
+test('a recording reaches the reader only if each of its fields has the right form', async () => {
+  const { url, reader } = await serve()
+  const ping = { from: 'pod1.1', to: 'pod2.1', protocol: 'icmp', sizeBytes: 1000 } as const
+  const recording = recordingOf(tripIn({ hosts: 2, encapsulation: 'vxlan' }, ping).ways[0]!.journey!)
+  const ask = (json: string) => answerOf(`${url}way?${new URLSearchParams({ recording: json })}`)
+  const withPass = (fields: object) => ({ ...recording, passes: [{ ...recording.passes[0], ...fields }] })
+  const malformed = [
+    null,
+    { ...recording, passes: [] },
+    withPass({ peer: { address: '192.0.2.1\nlink show', port: 8472 } }),
+    withPass({ peer: { address: '192.0.2.1', port: '8472' } }),
+    withPass({ encapsulation: 'constructor' }),
+    withPass({ packet: { hex: '45x', length: 84 } }),
+  ]
+  for (const json of ['', '{', ...malformed.map((value) => JSON.stringify(value))]) {
+    expect(await ask(json)).toContain('is not a recorded packet')
+  }
+  expect(await ask(JSON.stringify(recording))).toEqual({ stops: [] })
+  expect(reader.way.mock.calls).toEqual([[recording]])
 })
 
 test('questions get an answer or a remedy, one at a time, and 64 may wait', async () => {

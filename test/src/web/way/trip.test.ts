@@ -9,9 +9,8 @@ import { tripIn } from '../../../../src/web/simulation/sample-trip.ts'
 import type { Action, Send, Setup } from '../../../../src/web/simulation/scenario.ts'
 import { Simulation } from '../../../../src/web/simulation/simulation.ts'
 import { figuresOf } from '../../../../src/web/way/figures.ts'
-import type { Network, NetworkHost } from '../../../../src/web/way/network.ts'
 import type { Trip, Way } from '../../../../src/web/way/trip.ts'
-import { stepsAt, tripOfAnswer, tripOfJourney } from '../../../../src/web/way/trip.ts'
+import { stepsAt } from '../../../../src/web/way/trip.ts'
 import { randomScenario } from '../../../support/simulation/random-scenario.ts'
 
 const PING: Send = { kind: 'send', protocol: 'icmp', from: 'pod1.1', to: 'pod2.1', sizeBytes: 84 }
@@ -128,63 +127,12 @@ describe('a recorded packet', () => {
     expect(tripAfter(VXLAN, PING, { kind: 'expire-lease', host })).toEqual(tripAfter(VXLAN, PING))
   })
 
-  it('does not begin at a pod whose address another host has used', () => {
-    const spoof = { kind: 'pod-source', pod: 'pod1.1', address: '10.244.3.2' } as const
-    const { network, ways } = tripAfter({ ...VXLAN, kernel: ['host1'] }, spoof, PING)
-    expect(course(tripOfJourney(network, ways[0]!.journey!).ways[0]!)).toBe('nic:null engine')
-  })
-
-  it('follows its steps where the tables have changed since', () => {
-    const journey = tripAfter(UDP, PING).ways[0]!.journey!
-    simulation.apply({ kind: 'configure', host, port: 4789 })
-    const way = tripOfJourney(simulation.network(), journey).ways[0]!
-    expect(course(way)).toBe(
-      'pod:64 veth bridge route:63 tunnel engine:64 nic:null engine:61 tunnel route:60 bridge veth pod',
-    )
-    tripAfter({ ...VXLAN, directRouting: true }, PING)
-    const direct = simulation.network()
-    const tunnelled = tripAfter(VXLAN, PING).ways[0]!.journey!
-    expect(course(tripOfJourney(direct, tunnelled).ways[0]!)).toMatch(/^tunnel:63 engine .* pod$/)
-    expect(() => tripOfJourney(tripIn(KERNEL, PING).network, tunnelled)).toThrow('host1 no longer has the tunnel')
-  })
-
   it('may end at any byte', () => {
     const { bytes, length } = tripAfter(VXLAN, { ...PING, protocol: 'tcp' }).ways[0]!.journey!.traces[0].inner!
     for (let end = 0; end <= length; end++) {
       const headers = recordedHeaders({ bytes: bytes.subarray(0, end), length })
       expect(headers.reduce((sum, header) => sum + header.bytes, 0)).toBe(length)
     }
-  })
-})
-
-describe('an answer of why', () => {
-  const { network } = tripIn(VXLAN, PING)
-  const packet = { source: '10.244.1.2', destination: '10.244.2.2', protocol: 'icmp', sizeBytes: 84 }
-  const wayFor = (seen: Network, ...findings: string[]) => {
-    const decisions = findings.map((one) => one.split('/')).map(([where, step, result]) => ({ where, step, result }))
-    const { stops, end } = tripOfAnswer(seen, { legs: [{ name: 'request', packet, decisions }] } as never).ways[0]!
-    return `${stops.at(-1)!.host} ${stops.at(-1)!.place} ${end}`
-  }
-  const withHost = (fields: Partial<NetworkHost>) => ({
-    ...network,
-    hosts: network.hosts.with(0, { ...network.hosts[0]!, ...fields }),
-  })
-
-  it('tells the firewall of the pod packet from that of the tunnel packet', () => {
-    expect(wayFor(network, 'host1/firewall/stopped')).toBe('host1 route dropped')
-    expect(wayFor(network, 'host1/encap/passed', 'host1/firewall/stopped')).toBe('host1 nic dropped')
-    expect(wayFor(network, 'host2/firewall/stopped')).toBe('host2 nic dropped')
-    expect(wayFor(network, 'host2/decap/passed', 'host2/firewall/stopped')).toBe('host2 route dropped')
-    expect(wayFor({ ...network, isWhole: false }, 'this node/firewall/stopped')).toBe('host1 route dropped')
-  })
-
-  it('ends the way before what the tables cannot tell', () => {
-    const delivered = 'pod2.1/deliver/passed'
-    expect(wayFor(network, 'link/fault/unknown', delivered)).toBe('host2 pod delivered')
-    expect(wayFor(network, 'host1/nat/passed', delivered)).toBe('host1 bridge out-of-sight')
-    expect(wayFor(network, 'host2/daemon/unknown')).toBe('host2 nic out-of-sight')
-    // A policy rule has led why to another table.
-    expect(wayFor(withHost({ routes: [] }), delivered)).toBe('host1 bridge out-of-sight')
   })
 })
 

@@ -1,0 +1,77 @@
+// Who is on a link of a lab, and with which device.
+import type { LinkInfo } from '../../host/ip.ts'
+import type { Departure } from '../../tools/why/position.ts'
+import { linkNamed, linkWithAddress, type Stack } from '../../tools/why/stack.ts'
+import type { Lab } from '../lab.ts'
+import { SWITCHES, UNDERLAY_INTERFACE } from '../plan.ts'
+
+export const SWITCH = 'switch'
+const POD_BRIDGE = 'cni0'
+
+/** A lab whose members are read when they are needed: it may have a hundred hosts. */
+export interface ReadLab {
+  readonly lab: Lab
+  stack(name: string): Promise<Stack>
+}
+
+export interface Segment {
+  /** The name of a link of the underlay; `null` for any other link. */
+  readonly underlay: string | null
+  /** The member that has its bridge; `null` for a cable. */
+  readonly bridgeOwner: string | null
+  /** All but the sender. */
+  readonly members: readonly string[]
+}
+
+/** A member, and its device on a segment. */
+export interface Attachment {
+  readonly stack: Stack
+  readonly link: LinkInfo
+}
+
+export function segmentOf(lab: Lab, { stack, link }: Departure): Segment {
+  const { pods, hosts, options } = lab.report()
+  const { kind, host } = stack.station
+  const others = (names: string[]) => names.filter((name) => name !== stack.name)
+  const isPodLink = kind === 'pod' ? link.ifname === UNDERLAY_INTERFACE : link.ifname === POD_BRIDGE
+  if (isPodLink) {
+    const names = pods.filter((pod) => pod.host === host).map(({ name }) => name)
+    return { underlay: null, bridgeOwner: host, members: others([host, ...names]) }
+  }
+  const names = hosts.map(({ name }) => name)
+  if (kind !== 'router' && link.ifname !== UNDERLAY_INTERFACE) return { underlay: null, bridgeOwner: null, members: [] }
+  if (options.direct) return { underlay: 'link', bridgeOwner: null, members: others(names) }
+  const underlay = kind === 'router' ? link.ifname : SWITCHES[options.routed.includes(host) ? 1 : 0]!
+  return { underlay, bridgeOwner: SWITCH, members: others([SWITCH, ...names]) }
+}
+
+/** Returns the name of the pod or the host that the lab has given the address. */
+export function memberWith({ pods, hosts }: Lab, address: string): string | undefined {
+  const pod = pods.find((candidate) => [candidate.address, candidate.ipv6Address].includes(address))
+  return (pod ?? hosts.find((host) => [host.underlayAddress, host.underlayIpv6].includes(address)))?.name
+}
+
+/** Returns the member that answers for the address. ARP answers on each device for all addresses of a host. */
+export function ownerOfAddress(read: ReadLab, segment: Segment, address: string): Promise<Attachment | undefined> {
+  const planned = segment.members.filter((name) => name === memberWith(read.lab, address))
+  const answers = ({ stack, link }: Attachment) =>
+    address.includes(':') ? linkWithAddress(stack, address) === link : linkWithAddress(stack, address) !== undefined
+  return find(read, { ...segment, members: [...planned, ...segment.members] }, answers)
+}
+
+export function ownerOfMac(read: ReadLab, segment: Segment, mac: string): Promise<Attachment | undefined> {
+  return find(read, segment, ({ link }) => link.address === mac)
+}
+
+async function find(
+  read: ReadLab,
+  segment: Segment,
+  isMeant: (attachment: Attachment) => boolean,
+): Promise<Attachment | undefined> {
+  for (const name of segment.members) {
+    const stack = await read.stack(name)
+    const link = linkNamed(stack, name === segment.bridgeOwner ? (segment.underlay ?? POD_BRIDGE) : UNDERLAY_INTERFACE)
+    if (link !== undefined && isMeant({ stack, link })) return { stack, link }
+  }
+  return undefined
+}

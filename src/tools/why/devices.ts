@@ -1,0 +1,66 @@
+// Whether a device passes a packet.
+import { linkOperand, shellCommand } from '../../base/shell-command.ts'
+import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
+import { verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
+import type { LinkInfo } from '../../host/ip.ts'
+import type { Course } from './course.ts'
+import type { ImaginedPacket } from './packet.ts'
+import type { Position } from './position.ts'
+import { deviceIn } from './rows.ts'
+import { linkWithAddress, type Stack, sysctlOf } from './stack.ts'
+import { arrive } from './way/hops.ts'
+
+/** Checks that a device passes packets. A TUN without its daemon has no carrier, which tunnel.ts explains. */
+export function checkDevice(course: Course, stack: Stack, { ifname, flags, xdp, linkinfo }: LinkInfo): void {
+  const record = course.at(stack.name, 'device', 'link-down')
+  if (!flags.includes('UP'))
+    record.stop(`${ifname} is down`, { remedy: shellCommand('ip', 'link', 'set', ...linkOperand(ifname), 'up') })
+  if (!flags.includes('LOWER_UP') && linkinfo?.info_kind !== 'tun') {
+    record.stop(`${ifname} has no carrier`, { remedy: 'bring up the other end of its link' })
+  }
+  if (xdp !== undefined) record.mayStop(`an XDP program on ${ifname} may drop the packet`)
+  for (const { kind, options = {} } of stack.qdiscs.filter(({ dev }) => dev === ifname)) {
+    const loses = Object.entries(options).some(
+      ([key, value]) => /^(loss|corrupt)/.test(key) || (key === 'limit' && !value),
+    )
+    if (!loses && !['ingress', 'clsact', 'blackhole'].includes(kind)) continue
+    const remedy = `read its counters: ${shellCommand('tc', '-s', 'qdisc', 'show', 'dev', ifname)}`
+    record.mayStop(`the ${kind} qdisc of ${ifname} may drop the packet`, { remedy })
+  }
+}
+
+/** Returns whether br_netfilter shows the frames of a bridge to the firewall for IP. */
+export async function filtersBridge(
+  stack: Stack,
+  { linkinfo }: LinkInfo,
+  { family }: ImaginedPacket,
+): Promise<boolean> {
+  const tables = family === 'ipv4' ? 'iptables' : 'ip6tables'
+  if (linkinfo?.info_data?.[`nf_call_${tables}`]) return true
+  return (await sysctlOf(stack, `net/bridge/bridge-nf-call-${tables}`)) !== 0
+}
+
+/** Lets a device that is no tunnel receive the packet. */
+export async function receiveOn(
+  course: Course,
+  stack: Stack,
+  link: LinkInfo,
+  packet: ImaginedPacket,
+): Promise<Position> {
+  const { trail } = course
+  const { ifname: inputDevice } = link
+  const device = deviceIn(stack, link)
+  if (device.role === 'bridge') {
+    // Some hooks see a frame before the bridge's own device does.
+    const direction = linkWithAddress(stack, packet.destination) === undefined ? 'forward' : 'input'
+    const { drop } = verdictBeforeRouting(stack.ruleset, { ...packet, direction, inputDevice })
+    const isEarly =
+      drop?.hook === 'prerouting' ? await filtersBridge(stack, link, packet) : drop?.hook?.startsWith('bridge-')
+    if (drop !== null && isEarly) {
+      trail.reach({ place: 'bridge', host: stack.station.host })
+      trail.drop('firewall', { detail: `${describeRule(drop.rule)} drops the frame` })
+    }
+  }
+  arrive(trail, stack.station, device)
+  return { stack, packet, inputDevice }
+}

@@ -1,0 +1,72 @@
+// Explains why an engine, or the kernel's VTEP for which it stands, drops a packet.
+import { DROP_REASONS, formatMac, type RemoteVtep } from '../../../dataplane/index.ts'
+import type { EngineState } from '../../model/api/engine-state.ts'
+import { sourceAdvice } from '../../model/status/source-advice.ts'
+import type { EngineResult } from '../trace/simulate.ts'
+import { stepSentence } from '../trace/view/step-text.ts'
+import type { Course, Decision } from './course.ts'
+import { DECIDED_BY } from './engine-steps.ts'
+import { lastChange, missingLease } from './leases.ts'
+import type { ImaginedPacket } from './packet.ts'
+import { routeAdvice } from './routes.ts'
+import type { Stack } from './stack.ts'
+
+interface Drop {
+  readonly stack: Stack
+  readonly isKernel: boolean
+  readonly engine: EngineState
+  readonly simulation: EngineResult
+  readonly inner: ImaginedPacket
+  /** Absent for an outbound drop. */
+  readonly outer?: ImaginedPacket
+  /** The entry that the sender has used; absent for an outbound drop. */
+  readonly vtep?: RemoteVtep
+}
+
+export function recordDrop(course: Course, drop: Drop): null {
+  const reason = drop.simulation.dropped!
+  const { about } = DROP_REASONS[reason]
+  const record = course.at(drop.stack.name, DECIDED_BY[reason] ?? (drop.vtep === undefined ? 'encap' : 'decap'), reason)
+  const { notes = [], remedy = `see docs/troubleshooting/dataplane.md#${reason}` } = adviceFor(drop)
+  if (drop.isKernel) return record.stop(`the kernel drops the packet: ${about}`, { notes, remedy })
+  const steps = drop.simulation.steps.filter(({ kind }) => kind === DECIDED_BY[reason] || kind === 'icmp-answer')
+  return record.stop(`${reason}: ${about}`, { reason, notes: [...steps.map(stepSentence), ...notes], remedy })
+}
+
+function adviceFor({ stack, engine, simulation, inner, outer, vtep }: Drop): Pick<Decision, 'notes' | 'remedy'> {
+  const { vni, mac } = engine.settings
+  switch (simulation.dropped) {
+    case 'no-route': {
+      const missing = missingLease(stack, inner.destination)
+      const kernel = "flannel with the kernel's VTEP has no route either: the packet would follow the default route"
+      const ofLease = missing && { ...missing, notes: [...(missing.notes ?? []), kernel] }
+      return routeAdvice(stack, inner) ?? ofLease ?? {}
+    }
+    case 'link-local-or-multicast':
+      return routeAdvice(stack, inner) ?? {}
+    case 'too-big':
+      return { remedy: `send at most ${simulation.steps.find((step) => step.kind === 'fit')?.mtuBytes} bytes` }
+    case 'vni-unknown':
+      return {
+        notes: [`the frame has VNI ${vtep?.vni}, ${stack.name} has VNI ${vni}`],
+        remedy: 'restart the daemon whose VNI differs from the network config',
+      }
+    case 'inner-destination-mac':
+      return {
+        notes: [`the frame is for ${formatMac(vtep!.mac)}, ${stack.name} has ${formatMac(mac)}`],
+        remedy: `the lease of ${stack.name} must have its MAC; check that both nodes reach the store`,
+      }
+    case 'unknown-peer':
+    case 'inner-destination-foreign':
+    case 'inner-source-spoofed': {
+      const missing = missingLease(stack, inner.source)
+      const kernel = "the kernel's VTEP checks no sources, and would accept the packet"
+      const rejection = { outerSource: outer!.source, innerSource: inner.source, reason: simulation.dropped }
+      const remedy =
+        missing?.remedy ?? sourceAdvice(rejection, stack.view?.status?.peers ?? [], stack.view?.status?.setupRole)
+      return { remedy, notes: [...(missing?.notes ?? lastChange(stack, inner.source)), kernel] }
+    }
+    default:
+      return {}
+  }
+}

@@ -1,0 +1,166 @@
+// Follows a real packet. Its stops in engines are those that were recorded. The stretches before, between and behind them are
+// derived from the hosts as they are now, and a stretch that does not lead to the next recording is left out.
+import { bytesOfHex } from '../../base/bytes.ts'
+import { familyOf } from '../../base/ip-family.ts'
+import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
+import { summarizePacket } from '../trace/packet-summary.ts'
+import { Course } from './course.ts'
+import { withExit } from './overlay.ts'
+import { headerBytesOf, type ImaginedPacket } from './packet.ts'
+import type { Position } from './position.ts'
+import { checkReceiver } from './receiver.ts'
+import { deviceIn, isRoutedUnicast } from './rows.ts'
+import { linkWithAddress } from './stack.ts'
+import { sentAsRecorded } from './tunnel.ts'
+import { follow, followTunnel, type Scope } from './walk.ts'
+import { ethernetHeader, FIRST_TTL, ipOf, recordedHeaders, withTtlChanged } from './way/headers.ts'
+import { arrive } from './way/hops.ts'
+import type { RecordedPass, Recording } from './way/recording.ts'
+import type { Followed, Stop, StopHeader } from './way/stop.ts'
+import { Trail } from './way/trail.ts'
+import { passEngine, wrapAsReceived } from './way/tunnels.ts'
+
+/** The flag "don't fragment" in byte 6 of the IPv4 header (RFC 791). */
+const DONT_FRAGMENT = 0x40
+const NOT_FOLLOWED = 'only echo messages, TCP and UDP between routed addresses are followed through a kernel'
+
+/** Sends no packet. @throws FlanneletteError `usage`, `host-command`, `not-permitted`, `daemon-unreachable` */
+export async function followRecording(scope: Scope, recording: Recording): Promise<Followed> {
+  const packet = packetIn(recording.passes[0]!)
+  const followed = await followPasses(scope, recording, packet)
+  if (packet?.protocol !== 'udp') return followed
+  // A datagram does not show whether it is a reply, which a firewall may treat otherwise.
+  const asReply = await followPasses(scope, recording, { ...packet, state: 'established' })
+  const [asRequestEnds, asReplyEnds] = [followed, asReply].map(stopsBehindRecording) as [number, number]
+  if (asRequestEnds === asReplyEnds && followed.end === asReply.end) return followed
+  const { stops } = asRequestEnds <= asReplyEnds ? followed : asReply
+  const decision = { kind: 'unknown', detail: 'what follows depends on whether the datagram is a reply' } as const
+  return { stops: stops.with(-1, { ...stops.at(-1)!, decision, evidence: 'unknown' }), end: 'out-of-sight' }
+}
+
+function stopsBehindRecording({ stops }: Followed): number {
+  return stops.length - 1 - stops.findLastIndex(({ evidence }) => evidence === 'observed')
+}
+
+async function followPasses(
+  scope: Scope,
+  { passes, isMissed }: Recording,
+  packet: ImaginedPacket | null,
+): Promise<Followed> {
+  const [first, second] = passes as [RecordedPass, RecordedPass?]
+  const lead = (packet && (await leadTo(scope, first, packet))) ?? (await stopsBefore(scope, first))
+  const joined = (before: readonly Stop[], { stops, end }: Followed) => ({ stops: [...lead, ...before, ...stops], end })
+  if (first.direction === 'inbound') return joined([], await fromReceiver(scope, first, packet))
+  const sent = new Trail(headersOf(first))
+  passEngine(sent, first)
+  const course = new Course({ trail: sent.copy(), isReal: true, goal: second })
+  if (!sent.hasEnded) {
+    const stack = await scope.host(first.host)
+    const tunnelled = packet && withExit(sentAsRecorded(stack, first, packet))
+    await conclude(course, await followTunnel(course, scope, stack, tunnelled))
+    if (tunnelled === null) doubtAtNic(course.trail, first, NOT_FOLLOWED)
+  }
+  const { stops } = course.trail.followed
+  if (second !== undefined) {
+    const between = course.hasReachedGoal ? stops : [...sent.followed.stops, ...(await stopsBefore(scope, second))]
+    // The underlay may have damaged the packet.
+    const arrived = packetIn(second)
+    return joined(between, await fromReceiver(scope, second, packet && arrived && { ...arrived, state: packet.state }))
+  }
+  if (!isMissed || !stops.some(({ place, side }) => place === 'engine' && side === 'in'))
+    return joined([], course.trail.followed)
+  doubtAtNic(sent, first, 'the engine of the receiver has not got the packet, and the hosts no longer show why')
+  return joined([], sent.followed)
+}
+
+function doubtAtNic(trail: Trail, { host }: RecordedPass, detail: string): void {
+  trail.reach({ place: 'nic', host })
+  trail.doubt({ detail })
+}
+
+/** Returns the stops from the sender to the engine; `null` if the hosts do not lead the packet there. */
+async function leadTo(scope: Scope, pass: RecordedPass, packet: ImaginedPacket): Promise<readonly Stop[] | null> {
+  const headers = headersOf(pass)
+  const recordedTtl = ipOf(headers)?.ttl ?? FIRST_TTL
+  const trail = new Trail(withTtlChanged(headers, FIRST_TTL - recordedTtl))
+  const course = new Course({ trail, isReal: true, goal: pass })
+  await scope.host(pass.host)
+  await follow(course, scope, await scope.start(course, packet))
+  const arrived = ipOf(course.trail.headers.filter(({ part }) => part === 'packet'))
+  // A rule that changes an address would have changed it before the recording as well.
+  if (!course.hasReachedGoal || arrived?.source !== packet.source || arrived.destination !== packet.destination)
+    return null
+  // The recording tells the TTL with which the packet has started.
+  const change = recordedTtl - (arrived.ttl ?? recordedTtl)
+  const { copiesDfAndTtl } = ENCAPSULATIONS[pass.encapsulation]
+  const corrected = (header: StopHeader) =>
+    header.part === 'packet' || copiesDfAndTtl ? withTtlChanged([header], change) : header
+  return course.trail.followed.stops.map((stop) => ({ ...stop, headers: stop.headers.flatMap(corrected) }))
+}
+
+/** Returns what is certain in front of an engine: a datagram has come in by the device that has its address. */
+async function stopsBefore(scope: Scope, pass: RecordedPass): Promise<readonly Stop[]> {
+  if (pass.direction === 'outbound') return []
+  const stack = await scope.host(pass.host)
+  const link = linkWithAddress(stack, pass.local.address)
+  if (link === undefined) return []
+  const device = deviceIn(stack, link)
+  const trail = received(pass)
+  trail.link = device.mac === null ? null : ethernetHeader('link', null, device.mac)
+  arrive(trail, stack.station, device)
+  return trail.followed.stops
+}
+
+function received(pass: RecordedPass): Trail {
+  const trail = new Trail(headersOf(pass))
+  wrapAsReceived(trail, pass)
+  return trail
+}
+
+async function fromReceiver(scope: Scope, pass: RecordedPass, packet: ImaginedPacket | null): Promise<Followed> {
+  const course = new Course({ trail: received(pass), isReal: true })
+  passEngine(course.trail, pass)
+  if (course.trail.hasEnded) return course.trail.followed
+  course.trail.reach({ place: 'route', host: pass.host })
+  if (packet === null) course.doubt(NOT_FOLLOWED)
+  else
+    await conclude(
+      course,
+      await follow(course, scope, { stack: await scope.host(pass.host), packet, inputDevice: pass.device }),
+    )
+  return course.trail.followed
+}
+
+async function conclude(course: Course, arrival: Position | null): Promise<void> {
+  if (arrival === null) return
+  const { stack, packet } = arrival
+  const translates = stack.station.kind === 'host' && stack.ruleset.chains.some(({ type }) => type === 'nat')
+  if (translates && packet.state === 'established')
+    course.doubt('connection tracking may pass this reply on to another address')
+  await checkReceiver(course, arrival)
+}
+
+function bytesIn({ packet: { hex, length } }: RecordedPass) {
+  return { bytes: bytesOfHex(hex), length }
+}
+
+function headersOf(pass: RecordedPass): StopHeader[] {
+  return recordedHeaders(bytesIn(pass))
+}
+
+/** Returns `null` for a packet of which `why` cannot say what a kernel does with it. */
+function packetIn(pass: RecordedPass): ImaginedPacket | null {
+  const { bytes, length: sizeBytes } = bytesIn(pass)
+  const summary = summarizePacket({ bytes, length: sizeBytes })
+  if (summary === null || ![summary.source, summary.destination].every(isRoutedUnicast)) return null
+  const { source, destination, sourcePort, destinationPort, echo, text } = summary
+  const family = familyOf(source)
+  const protocol = echo !== null ? 'icmp' : summary.protocol === 'UDP' ? 'udp' : 'tcp'
+  if (sizeBytes < headerBytesOf({ family, protocol })) return null
+  const mayFragment = family === 'ipv4' && (bytes[6]! & DONT_FRAGMENT) === 0
+  const shared = { family, protocol, source, destination, sizeBytes, mayFragment } as const
+  if (echo !== null) return { ...shared, state: echo.isReply ? 'established' : 'new' }
+  if (sourcePort === null || destinationPort === null) return null
+  const isFirst = protocol === 'udp' || (text.includes('SYN') && !text.includes('ACK'))
+  return { ...shared, sourcePort, destinationPort, state: isFirst ? 'new' : 'established' }
+}

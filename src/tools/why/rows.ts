@@ -1,0 +1,95 @@
+// Converts what `ip` says about a host into the devices and rows of a way. The map lists its tables with the same functions.
+import type { IpFamily } from '../../base/ip-family.ts'
+import { encapsulationOfLink } from '../../config/encapsulations.ts'
+import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
+import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
+import type { Departure } from './position.ts'
+import { neighbourEntry, type Stack } from './stack.ts'
+import type { Device, DeviceTunnel, NeighbourRow, RouteRow } from './way/tables.ts'
+import type { TunnelEnd } from './way/tunnels.ts'
+
+const REFUSING_TYPES = ['blackhole', 'unreachable', 'prohibit'] as const
+
+/** Returns whether the address is link-local or multicast. No packet of a pod takes the rows of such addresses. */
+export function isOfLink(address: string): boolean {
+  return ['fe80::/10', 'ff00::/8'].some((prefix) => covers(prefix, address))
+}
+
+const NOT_ROUTED = ['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/3', '::/64', 'fe80::/10', 'ff00::/8']
+
+export function isRoutedUnicast(address: string): boolean {
+  return !NOT_ROUTED.some((prefix) => covers(prefix, address))
+}
+
+export function deviceOf({ ifname: name, address, mtu, addr_info = [] }: LinkInfo, role: Device['role']): Device {
+  const addresses = addr_info
+    .filter(({ local }) => !isOfLink(local))
+    .map(({ local, prefixlen }) => `${local}/${prefixlen}`)
+  // An ipip device has an IP address in place of a MAC.
+  return { name, role, mac: address?.includes(':') ? address : null, mtuBytes: mtu, addresses }
+}
+
+export function routeRow(route: RouteInfo, family: IpFamily): RouteRow {
+  const { dst, type, via, nexthops, table = 'main' } = route
+  const { dev: device = '', gateway } = nexthops?.[0] ?? route
+  const [everything, hostBits] = family === 'ipv4' ? ['0.0.0.0/0', 32] : ['::/0', 128]
+  const subnet = dst === 'default' ? everything : dst.includes('/') ? dst : `${dst}/${hostBits}`
+  const refusal = REFUSING_TYPES.find((refusing) => refusing === type)
+  const row = {
+    holder: 'kernel',
+    subnet,
+    via: gateway ?? via?.host ?? null,
+    device,
+    ...(table !== 'main' && { table }),
+  } as const
+  return refusal === undefined ? row : { ...row, device: '', type: refusal }
+}
+
+/** Returns `undefined` for a link that is no tunnel of the daemon. The kernel's VTEP is asked itself. */
+export function tunnelOf(
+  { ifname, address, linkinfo }: LinkInfo,
+  status: DaemonStatus | null,
+): DeviceTunnel | undefined {
+  if (status?.node == null) return undefined
+  const { node, wireguard } = status
+  const { encapsulation, nextHop } = backendOf(status)
+  const own = [node, node.ipv6Device].find((device) => device?.device === ifname)
+  if (own == null || encapsulation === 'none') return undefined
+  const tunnel = {
+    encapsulation,
+    isUserspace: linkinfo?.info_kind === 'tun',
+    local: own.underlayAddress,
+    port: wireguard?.devices.find(({ device }) => device === ifname)?.port ?? own.port ?? node.port,
+    vni: node.vni,
+    mac: nextHop === 'vtep-mac' ? own.mac : null,
+  }
+  if (encapsulationOfLink(linkinfo?.info_kind)?.nextHop !== 'vtep-mac') return tunnel
+  const { id, port } = linkinfo?.info_data ?? {}
+  return { ...tunnel, port: Number(port), vni: Number(id), mac: address ?? null }
+}
+
+/** Returns a link of the stack with the role that it has on a way. */
+export function deviceIn({ station, view }: Stack, link: LinkInfo): Device {
+  const tunnel = tunnelOf(link, view?.status ?? null)
+  if (tunnel !== undefined) return { ...deviceOf(link, 'tunnel'), tunnel }
+  const isUnderlay = station.kind !== 'host' || link.ifname === view?.status?.node?.underlayInterface
+  return deviceOf(link, link.linkinfo?.info_kind === 'bridge' && !isUnderlay ? 'bridge' : 'nic')
+}
+
+/** `link` must be an overlay device. */
+export function tunnelEndIn(stack: Stack, link: LinkInfo): TunnelEnd {
+  const device = deviceIn(stack, link)
+  return { host: stack.station.host, device, tunnel: device.tunnel! }
+}
+
+/** Returns the entry of the next hop, if it has a MAC. */
+export function neighbourRow({
+  stack,
+  link,
+  nextHop,
+}: Pick<Departure, 'stack' | 'link' | 'nextHop'>): NeighbourRow | undefined {
+  const mac = neighbourEntry(stack, link.ifname, nextHop)?.lladdr
+  return mac === undefined ? undefined : { holder: 'kernel', address: nextHop, mac, device: link.ifname }
+}

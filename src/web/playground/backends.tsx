@@ -2,6 +2,7 @@
 import './backends.css'
 import '../page/map/map.css'
 import { useMemo, useState } from 'preact/hooks'
+import { BACKENDS } from '../../config/backend-rows.ts'
 import { Prose, useTexts } from '../page/language.tsx'
 import { Drawing } from '../page/map/drawing.tsx'
 import { compareHeaders } from '../page/map/header-changes.ts'
@@ -15,20 +16,22 @@ import { figuresOf } from '../way/figures.ts'
 import type { Trip } from '../way/trip.ts'
 import { FIRST_PING } from './session.ts'
 
-const BACKENDS = ['udp', 'vxlan', 'host-gw'] as const
+const COMPARED = ['udp', 'vxlan', 'host-gw'] as const
 const SWITCHES = ['hasRouter', 'directRouting', 'isUserspace'] as const
 /** There is no sentence to read, and the point is which packet arrives first. */
 const STOP_MS = 1000
 
-type Backend = (typeof BACKENDS)[number]
+type Backend = (typeof COMPARED)[number]
 type Switches = Readonly<Record<(typeof SWITCHES)[number], boolean>>
 
 function setupOf(encapsulation: Backend, { hasRouter, directRouting, isUserspace }: Switches): Setup {
+  const { hasDirectRouting, forwarders } = BACKENDS[encapsulation]
   return {
     hosts: 2,
     encapsulation,
     ...(hasRouter && { routed: ['host2'] }),
-    ...(encapsulation === 'vxlan' && { directRouting, kernel: isUserspace ? [] : ['host1', 'host2'] }),
+    ...(hasDirectRouting && { directRouting }),
+    ...(forwarders.includes('kernel') && !isUserspace && { kernel: ['host1', 'host2'] }),
   }
 }
 
@@ -42,7 +45,7 @@ export function Backends({
 }) {
   const { backends, controls } = useTexts().map
   const [switches, setSwitches] = useState<Switches>({ hasRouter, directRouting, isUserspace: false })
-  const trips = useMemo(() => BACKENDS.map((backend) => tripIn(setupOf(backend, switches), FIRST_PING)), [switches])
+  const trips = useMemo(() => COMPARED.map((backend) => tripIn(setupOf(backend, switches), FIRST_PING)), [switches])
   // Position 0 shows every packet on the wire, or where it dies. Position N is stop N of each.
   const count = 1 + Math.max(...trips.map(({ ways }) => ways[0]!.stops.length))
   const player = usePlayer(trips, { count, startAt: 0, autoplay: false, stopMs: STOP_MS })
@@ -64,7 +67,7 @@ export function Backends({
         </div>
       </div>
       <div class="backends-cards">
-        {BACKENDS.map((backend, at) => (
+        {COMPARED.map((backend, at) => (
           <BackendCard key={backend} backend={backend} trip={trips[at]!} position={player.index} switches={switches} />
         ))}
       </div>

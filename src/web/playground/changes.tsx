@@ -1,59 +1,57 @@
 // The panels that change the cluster: a host, a lease, a pod, or the underlay.
 import { useState } from 'preact/hooks'
+import { BACKENDS, type BackendRow } from '../../config/backend-rows.ts'
 import { Choice } from '../page/elements.tsx'
 import { useTexts } from '../page/language.tsx'
-import {
-  HEALTHY_LINK,
-  type HostSettings,
-  type LeaseFields,
-  type LinkSettings,
-  RANGES,
-  type Setup,
-} from '../simulation/scenario.ts'
+import { HEALTHY_LINK, type HostSettings, type LeaseFields, type LinkSettings, RANGES } from '../simulation/scenario.ts'
 import type { Texts } from '../texts/languages.ts'
 import { type Fields, Form, optionsOf, Panel } from './form.tsx'
 import { FIRST_PING, type Session } from './session.ts'
 
-function hostFields({ terms, playground: { host } }: Texts, { encapsulation }: Setup): Fields<HostSettings> {
+function hostFields({ terms, playground: { host } }: Texts, { protocol, nextHop }: BackendRow): Fields<HostSettings> {
   return {
     mtuBytes: { label: host.mtu, range: RANGES.mtuBytes },
-    ...(encapsulation !== 'host-gw' && {
+    ...(protocol === 'udp' && {
       port: { label: host.port, range: RANGES.port },
       sourceCheck: { label: host.sourceCheck, options: optionsOf(['strict', 'peer', 'off']) },
     }),
-    ...(encapsulation === 'vxlan' && {
+    ...(nextHop === 'vtep-mac' && {
       vni: { label: 'VNI', range: RANGES.vni },
       mac: { label: terms.vtepMac, fillsRow: true },
     }),
   }
 }
 
-function leaseFields({ terms }: Texts, { encapsulation }: Setup): Fields<LeaseFields> {
+function leaseFields({ terms }: Texts, { nextHop }: BackendRow): Fields<LeaseFields> {
   return {
     subnet: { label: terms.subnet, fillsRow: true },
     publicIp: { label: terms.publicAddress, fillsRow: true },
-    ...(encapsulation === 'vxlan' && { mac: { label: terms.vtepMac, fillsRow: true } }),
+    ...(nextHop === 'vtep-mac' && { mac: { label: terms.vtepMac, fillsRow: true } }),
   }
 }
 
-function linkFields({ playground: { underlay } }: Texts): Fields<LinkSettings> {
+function linkFields({ playground: { underlay } }: Texts, { protocol }: BackendRow): Fields<LinkSettings> {
   return {
     lossPercent: { label: underlay.lose, range: RANGES.percent },
     duplicatePercent: { label: underlay.duplicate, range: RANGES.percent },
     reorderPercent: { label: underlay.reorder, range: RANGES.percent },
     corruptPercent: { label: underlay.corrupt, range: RANGES.percent },
     mtuBytes: { label: underlay.mtu, range: RANGES.mtuBytes },
-    isBlocked: {
-      label: underlay.firewall,
-      options: [
-        [false, underlay.open],
-        [true, underlay.blocked],
-      ],
-    },
+    ...(protocol === 'udp' && {
+      isBlocked: {
+        label: underlay.firewall,
+        options: [
+          [false, underlay.open],
+          [true, underlay.blocked],
+        ],
+      },
+    }),
   }
 }
 
 const hostNames = ({ cluster }: Session) => cluster.hosts.map(({ name }) => name)
+
+const backendIn = ({ simulation }: Session) => BACKENDS[simulation.scenario.setup.encapsulation]
 
 const isExercise = ({ simulation }: Session) => simulation.scenario.setup.exercise !== undefined
 
@@ -72,7 +70,7 @@ export function HostPanel({ session }: { session: Session }) {
       <Choice label={terms.host} value={host} options={optionsOf(hostNames(session))} onChange={setHost} />
       <Form<HostSettings>
         key={host}
-        fields={hostFields(texts, simulation.scenario.setup)}
+        fields={hostFields(texts, backendIn(session))}
         values={disclosed(session, simulation.settingsOf(host))}
         submit={terms.apply}
         needsEdit
@@ -98,7 +96,7 @@ export function LeasePanel({ session }: { session: Session }) {
       ) : (
         <Form<LeaseFields>
           key={host}
-          fields={leaseFields(texts, session.simulation.scenario.setup)}
+          fields={leaseFields(texts, backendIn(session))}
           values={disclosed(session, lease ?? {})}
           submit={terms.apply}
           needsEdit
@@ -150,7 +148,7 @@ export function UnderlayPanel({ session }: { session: Session }) {
       ) : (
         <Form<LinkSettings>
           key={`${from} ${to}`}
-          fields={linkFields(texts)}
+          fields={linkFields(texts, backendIn(session))}
           values={disclosed(session, commonSettings(session, from, to))}
           submit={terms.apply}
           needsEdit

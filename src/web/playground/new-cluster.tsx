@@ -1,4 +1,5 @@
 // The panel that starts another cluster: its size, backend, dataplane and underlay.
+import { BACKENDS } from '../../config/backend-rows.ts'
 import { useTexts } from '../page/language.tsx'
 import { RANGES, type Setup } from '../simulation/scenario.ts'
 import type { Texts } from '../texts/languages.ts'
@@ -31,13 +32,13 @@ function choicesOf({ hosts, encapsulation, kernel = [], routed = [], directRouti
 /** Leaves out what the backend does not have. */
 function setupOf({ hosts, encapsulation, kernel, hasRouter, directRouting }: Choices): Setup {
   const names = Array.from({ length: hosts }, (_, index) => `host${index + 1}`)
-  const isVxlan = encapsulation === 'vxlan'
+  const { forwarders, hasDirectRouting } = BACKENDS[encapsulation]
   return {
     hosts,
     encapsulation,
-    ...(isVxlan && kernel !== 'none' && { kernel: kernel === 'all' ? names : names.slice(0, 1) }),
+    ...(forwarders.includes('kernel') && kernel !== 'none' && { kernel: kernel === 'all' ? names : names.slice(0, 1) }),
     ...(hasRouter && { routed: names.slice(-1) }),
-    ...(isVxlan && directRouting && { directRouting }),
+    ...(hasDirectRouting && directRouting && { directRouting }),
   }
 }
 

@@ -2,6 +2,7 @@
 import { formatMac, type Ipv4Prefix, parseIpv4, parseMac, parsePrefix } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { sanitize } from '../../base/text.ts'
+import { BACKENDS, type BackendRow } from '../../config/backend-rows.ts'
 import { chooseMtu } from '../../config/mtu.ts'
 import { makeLease, vxlanData } from '../../model/lease/flannel-json.ts'
 import type { Lease } from '../../model/lease/lease.ts'
@@ -11,8 +12,7 @@ import { HEALTHY_LINK, type HostSettings, type LeaseFields, type LinkSettings, t
 /** Addresses are unsigned 32-bit numbers. */
 export interface HostState {
   readonly name: string
-  /** `none`: host-gw. */
-  readonly encapsulation: 'vxlan' | 'udp' | 'none'
+  readonly backend: BackendRow
   readonly dataplane: 'userspace' | 'kernel' | 'routes'
   /** True if peers on its link get routes without the tunnel: host-gw and DirectRouting. */
   readonly routesDirectly: boolean
@@ -54,22 +54,25 @@ export const LINKS = [
   { name: 'switch', prefix: parsePrefix('192.168.56.0/24')! },
   { name: 'switch2', prefix: parsePrefix('192.168.57.0/24')! },
 ] as const
-const PORTS = { vxlan: 8472, udp: 8285, none: 0 } as const
 
 /** Returns the address of the router on a link. */
 export function routerOn({ prefix }: UnderlayLink): number {
   return prefix.address + 254
 }
 
+export function bridgeAddress({ subnet }: HostState): number {
+  return subnet.address + 1
+}
+
 /** Returns a healthy cluster. No subnet lies above 10.244.208.0. */
 export function initialState({ setup, seed }: Pick<Scenario, 'setup' | 'seed'>): ClusterState {
   const { kernel = [], routed = [], directRouting = false } = setup
-  const encapsulation = setup.encapsulation === 'host-gw' ? 'none' : setup.encapsulation
+  const backend = BACKENDS[setup.encapsulation]
   const draw = drawsOf(seed)
   const shift = () => (setup.exercise === undefined ? 0 : draw(200))
   const subnetShift = shift()
   const addressShift = shift()
-  const mtuBytes = chooseMtu(encapsulation, HEALTHY_LINK.mtuBytes, null).overlayBytes
+  const mtuBytes = chooseMtu(backend.encapsulation, HEALTHY_LINK.mtuBytes, null).overlayBytes
   const numbers = Array.from({ length: setup.hosts }, (_, index) => index + 1)
   const linkOf = (number: number) => LINKS[routed.includes(`host${number}`) ? 1 : 0]
   const underlayAddressOf = (number: number) => linkOf(number).prefix.address + addressShift + number
@@ -78,12 +81,12 @@ export function initialState({ setup, seed }: Pick<Scenario, 'setup' | 'seed'>):
     const link = linkOf(number)
     const router = routed.length > 0 ? routerOn(link) : null
     const onLink = numbers.filter((peer) => peer !== number && linkOf(peer) === link).map(underlayAddressOf)
-    const dataplane = encapsulation === 'none' ? 'routes' : kernel.includes(name) ? 'kernel' : 'userspace'
+    const dataplane = backend.carrier === 'routes' ? 'routes' : kernel.includes(name) ? 'kernel' : 'userspace'
     const address = POD_NETWORK.address + (subnetShift + number) * 256
     const member = (name: string, offset: number) => ({ name, address: address + offset, source: address + offset })
     const host: HostState = {
       name,
-      encapsulation,
+      backend,
       dataplane,
       routesDirectly: dataplane === 'routes' || directRouting,
       underlayAddress: underlayAddressOf(number),
@@ -95,7 +98,7 @@ export function initialState({ setup, seed }: Pick<Scenario, 'setup' | 'seed'>):
       members: [member(name, dataplane === 'routes' ? 1 : 0), member(`pod${number}.1`, 2), member(`pod${number}.2`, 3)],
       links: new Map(numbers.filter((peer) => peer !== number).map((peer) => [`host${peer}`, HEALTHY_LINK])),
       hidesVni: setup.exercise !== undefined,
-      settings: { mtuBytes, vni: 1, port: PORTS[encapsulation], sourceCheck: 'strict', mac: drawMac(draw, number) },
+      settings: { mtuBytes, vni: 1, port: backend.defaultPort ?? 0, sourceCheck: 'strict', mac: drawMac(draw, number) },
       lease: null,
     }
     return { ...host, lease: trueLease(host, 0) }
@@ -118,10 +121,10 @@ export function editedLease(host: HostState, fields: Partial<LeaseFields>, revis
   const subnet = parsePrefix(fields.subnet ?? '') ?? stored?.subnet ?? host.subnet
   const publicIp = parseIpv4(fields.publicIp ?? '') ?? host.lease?.attributes.publicIp ?? host.underlayAddress
   const mac = parseMac(fields.mac ?? '') ?? stored?.vtepMac ?? parseMac(host.settings.mac)!
-  const vxlan = { backendType: 'vxlan', backendData: vxlanData(host.settings.vni, mac) }
-  const backend =
-    host.encapsulation === 'vxlan' ? vxlan : { backendType: host.encapsulation === 'udp' ? '' : 'host-gw' }
-  return makeLease([subnet], { publicIp, publicIpv6: null, ...backend }, null, revision)
+  const { type, isNamedInLeases, nextHop } = host.backend
+  const backendType = isNamedInLeases ? type : ''
+  const data = nextHop === 'vtep-mac' && { backendData: vxlanData(host.settings.vni, mac) }
+  return makeLease([subnet], { publicIp, publicIpv6: null, backendType, ...data }, null, revision)
 }
 
 /** @throws FlanneletteError `usage` */
@@ -135,7 +138,7 @@ export function hostNamed(state: ClusterState, name: string): HostState {
 export function findMember(state: ClusterState, text: string): { host: HostState; member: MemberState } {
   const address = parseIpv4(text)
   for (const host of state) {
-    if (host.underlayAddress === address) return { host, member: host.members[0] }
+    if (host.underlayAddress === address || bridgeAddress(host) === address) return { host, member: host.members[0] }
     const member = host.members.find((one) => one.name === text || one.address === address)
     if (member !== undefined) return { host, member }
   }

@@ -9,6 +9,7 @@ import { settingTexts } from './action-text.ts'
 import { type ClusterState, type HostState, trueLease } from './cluster-state.ts'
 import { HEALTHY_LINK } from './scenario.ts'
 import { type SimulatedHost, sourceCheckOf } from './simulated-host.ts'
+import { DEFAULT_ROUTE } from './simulated-network.ts'
 
 export function simulatedSnapshot(
   { state, selection, traffic, unreachable }: SimulatedHost,
@@ -16,7 +17,7 @@ export function simulatedSnapshot(
 ): HostSnapshot {
   const { conditions } = texts.simulation
   const { mac, vni, port, mtuBytes } = state.settings
-  const vtep = state.encapsulation === 'vxlan' ? { MAC: mac, VNI: `${vni}` } : {}
+  const vtep = state.backend.nextHop === 'vtep-mac' ? { MAC: mac, VNI: `${vni}` } : {}
   const MTU = `${mtuBytes}`
   const ofTunnel = { ...vtep, port: `${port}`, MTU, 'source check': sourceCheckOf(state) }
   return {
@@ -42,10 +43,11 @@ export function simulatedSnapshot(
 /** Returns the rows that the server of a lab lists for such a host. */
 export function simulatedTables({ state, node, entries, tables, history }: SimulatedHost): HostTables {
   const rows = { ...engineRows([{ ...node, entries }]), history: history.current }
-  if (state.dataplane === 'userspace') return rows
-  const toPeers = tables.routes.filter(({ subnet }) => subnet !== '0.0.0.0/0')
+  const toPeers = tables.routes.filter(({ holder, subnet }) => holder === 'kernel' && subnet !== DEFAULT_ROUTE)
   const routes = toPeers.flatMap(({ subnet, via, device }) => (via === null ? [] : { subnet, via, device }))
-  return { ...rows, origin: 'kernel', routes }
+  if (state.dataplane !== 'userspace') return { ...rows, origin: 'kernel', routes }
+  // A packet that takes a direct route never reaches the engine.
+  return { ...rows, routes: [...routes, ...rows.routes] }
 }
 
 /** Returns no row after the expiry of the lease. */

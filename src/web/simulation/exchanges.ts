@@ -17,11 +17,14 @@ const SERVER_SEQUENCE = 5000
 export class Exchanges {
   readonly #send: Send
   readonly #payloadBytes: number
+  readonly #isSingle: boolean
   /** Client ports, or ICMP identifiers with their sequence numbers. */
   readonly #completed = new Set<number>()
   readonly #connected = new Set<number>()
 
-  constructor(send: Send) {
+  /** @param isSingle true if an exchange is one packet and its answer, so that TCP sends data without a handshake */
+  constructor(send: Send, isSingle: boolean) {
+    this.#isSingle = isSingle
     this.#send = send
     this.#payloadBytes = Math.max(0, send.sizeBytes - headerBytesOf({ family: 'ipv4', protocol: send.protocol }))
   }
@@ -41,7 +44,9 @@ export class Exchanges {
     const sourcePort = FIRST_CLIENT_PORT + number
     if (protocol === 'udp') return { ...shared, protocol, sourcePort, destinationPort: ECHO_PORT }
     const syn = { flags: tcp.FLAG_SYN, sequence: CLIENT_SEQUENCE, acknowledgment: 0, payloadBytes: 0 }
-    return { ...shared, ...syn, protocol, sourcePort, destinationPort: HTTP_PORT }
+    const data = { flags: tcp.FLAG_ACK | tcp.FLAG_PSH, sequence: CLIENT_SEQUENCE, acknowledgment: SERVER_SEQUENCE }
+    const segment = this.#isSingle && this.#payloadBytes > 0 ? data : syn
+    return { ...shared, ...segment, protocol, sourcePort, destinationPort: HTTP_PORT }
   }
 
   /** Returns the answers of the server to a message of the client. */
@@ -58,7 +63,7 @@ export class Exchanges {
   /** Returns the answers of the client to a message of the server. */
   atClient(message: PodMessage): PodMessage[] {
     const back = reversed(message)
-    if (back.protocol !== 'tcp' || back.flags === tcp.FLAG_ACK) {
+    if (back.protocol !== 'tcp' || back.flags === tcp.FLAG_ACK || this.#isSingle) {
       this.#completed.add(back.protocol === 'icmp' ? back.rest : back.sourcePort)
       return []
     }

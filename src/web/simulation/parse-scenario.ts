@@ -2,6 +2,7 @@
 import { parseIpv4, parseMac, parsePrefix } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { sanitize } from '../../base/text.ts'
+import { BACKENDS } from '../../config/backend-rows.ts'
 import { type ClusterState, initialState } from './cluster-state.ts'
 import { SIMULATED_EXERCISES } from './exercises.ts'
 import { type Action, RANGES, type Scenario, type Setup } from './scenario.ts'
@@ -118,7 +119,8 @@ function parseSetup(value: Setup): Setup {
     ? { exercise: oneOf(SIMULATED_EXERCISES) }
     : { kernel: list, routed: list, directRouting: BOOLEAN }
   const setup = checked<Setup>('the setup', value, [{ hosts, encapsulation }, options])
-  if (setup.encapsulation !== 'vxlan' && (setup.directRouting || setup.kernel?.length)) {
+  const { hasDirectRouting, forwarders } = BACKENDS[setup.encapsulation]
+  if ((setup.directRouting && !hasDirectRouting) || (setup.kernel?.length && !forwarders.includes('kernel'))) {
     throw usageError(
       `${setup.encapsulation} has neither kernel hosts nor DirectRouting`,
       'choose vxlan, or leave them out',

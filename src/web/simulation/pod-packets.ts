@@ -72,6 +72,11 @@ function checksumOf({ source, destination, protocol }: PseudoHeader, body: Uint8
   return finishChecksum(sumWords(body, 0, body.length, pseudo))
 }
 
+/** Returns false if the checksum of the IP header is wrong, for which every kernel drops a packet. */
+export function hasSoundHeader(packet: Uint8Array): boolean {
+  return finishChecksum(sumWords(packet, 0, ipv4.HEADER_LEN)) === 0
+}
+
 /** Keeps fragments without a timeout: an instance serves one action. */
 export class PacketReceiver {
   readonly #waiting = new Map<
@@ -82,7 +87,7 @@ export class PacketReceiver {
   /** `incomplete`: further fragments are needed. `damaged`: a checksum or a header is wrong. */
   take(packet: Uint8Array): PodMessage | 'incomplete' | 'damaged' {
     const header = ipv4.parse(packet, 0, packet.length)
-    if (typeof header === 'string' || finishChecksum(sumWords(packet, 0, ipv4.HEADER_LEN)) !== 0) return 'damaged'
+    if (typeof header === 'string') return 'damaged'
     const body = this.#reassemble(header, packet.subarray(header.headerWords * 4, header.totalLength))
     if (body === null) return 'incomplete'
     const transport = checksumOf(header, body) === 0 ? transportOf(header.protocol, body) : null

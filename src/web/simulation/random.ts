@@ -13,3 +13,8 @@ export function drawsOf(seed: number): Draw {
     return ((twice ^ (twice >>> 16)) >>> 0) % bound
   }
 }
+
+/** With these draws, only what has a chance of 100 % happens. */
+export function drawGreatest(bound: number): number {
+  return bound - 1
+}

@@ -6,7 +6,7 @@ import { initialState } from './cluster-state.ts'
 import { drawsOf } from './random.ts'
 import { DEFAULT_SCENARIO, type Setup } from './scenario.ts'
 import { SimulatedCluster } from './simulated-cluster.ts'
-import { tripOfSend } from './simulated-trip.ts'
+import { tripOfSend } from './transit.ts'
 
 /** Browsers limit the number of WebAssembly memories, and a trip keeps none. */
 const MEMORIES: PacketMemory[] = []
@@ -17,5 +17,5 @@ export function tripIn(setup: Setup, question: WhyQuestion): Trip {
   while (MEMORIES.length < setup.hosts) MEMORIES.push(new PacketMemory(ENGINE_MEMORY_BYTES))
   const cluster = new SimulatedCluster(initialState({ setup, seed }), MEMORIES, drawsOf(seed))
   const send = { ...question, kind: 'send' } as const
-  return tripOfSend(cluster.network, cluster.state, send, cluster.send(send))
+  return tripOfSend(cluster.network, cluster.send(send))
 }

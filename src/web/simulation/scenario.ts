@@ -76,7 +76,7 @@ export interface LinkSettings {
   readonly reorderPercent: number
   /** Share of datagrams in which one bit is flipped; the outer UDP checksum is taken to be absent. */
   readonly corruptPercent: number
-  /** True if a firewall drops the UDP port of the tunnel. */
+  /** True if the firewall of the receiving host drops the UDP port of the tunnel. */
   readonly isBlocked: boolean
   /** Longer outer IP packets vanish without an ICMP error. */
   readonly mtuBytes: number

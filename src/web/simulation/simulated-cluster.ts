@@ -1,9 +1,8 @@
-// A running cluster: applies changes, and carries packets from pod to pod through engines and underlay. It only runs forwards.
+// A running cluster: applies changes, and runs the programs that send and answer packets. It only runs forwards.
 import { containsAddress, formatIpv4, type PacketMemory, parseIpv4 } from '../../../dataplane/index.ts'
 import type { Lease } from '../../model/lease/lease.ts'
-import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
-import type { RouteRow } from '../../tools/why/way/tables.ts'
-import { kernelRoute } from '../way/lookup.ts'
+import { FIRST_TTL, recordedHeaders, withTtlChanged } from '../../tools/why/way/headers.ts'
+import { Trail } from '../../tools/why/way/trail.ts'
 import type { Network } from '../way/network.ts'
 import {
   type ClusterState,
@@ -12,73 +11,34 @@ import {
   findMember,
   type HostState,
   hostNamed,
-  type MemberState,
   POD_NETWORK,
   trueLease,
 } from './cluster-state.ts'
 import { EventClock } from './event-clock.ts'
 import { Exchanges } from './exchanges.ts'
+import { routePacket, type Traffic, translate } from './forwarding.ts'
 import { PacketReceiver, type PodMessage, packetsOf } from './pod-packets.ts'
-import { type Draw, drawsOf } from './random.ts'
+import type { Draw } from './random.ts'
 import type { Action, Send } from './scenario.ts'
 import { SimulatedHost } from './simulated-host.ts'
 import { SIMULATED_ROUTER } from './simulated-network.ts'
-import { answersDirectly, arrivingCopies, type Discard, packetObstacle, underlayObstacle } from './underlay.ts'
+import { type SimulatedStack, stacksOn } from './stacks.ts'
+import { discard, isDropped, type SendReport, type Transit } from './transit.ts'
+import { Underlay } from './underlay.ts'
 
-/** What happened to one packet or fragment. */
-export interface Transit {
-  /** `request`: from the client to the server. */
-  readonly leg: 'request' | 'reply'
-  readonly message: PodMessage
-  /** As it is behind the route of its host, which has lowered the TTL of a pod. */
-  readonly packet: Uint8Array
-  readonly from: HostState
-  /** The route of that host towards another one. */
-  route?: RouteRow
-  /** The host to which the underlay carries it. */
-  to?: HostState
-  /** The name of the pod or host that sent it. */
-  readonly sender: string
-  /**
-   * The trace of the sender, then one for each copy that arrived; empty if the packet did not enter the tunnel. Includes
-   * those of engines that stand for a kernel.
-   */
-  readonly traces: PacketTrace[]
-  underlayDiscard?: Discard
-  /** Set if a kernel or a pod discarded the packet. */
-  stackDiscard?: Discard
-  /** The name of the pod or host that accepted it. */
-  receiver?: string
-}
-
-export function isStopped({ traces, underlayDiscard, stackDiscard }: Transit): boolean {
-  return (underlayDiscard ?? stackDiscard) !== undefined || traces.some(({ reason }) => reason !== null)
-}
-
-export interface SendReport {
-  /** In the order of sending; empty for a destination outside the pod network. */
-  readonly transits: readonly Transit[]
-  /** Exchanges that came to their end. */
-  readonly completed: number
-}
-
-interface Session {
+interface Session extends Traffic {
   readonly send: Send
-  readonly client: MemberState
+  readonly client: SimulatedStack
+  readonly isOutside: boolean
   readonly exchanges: Exchanges
   readonly receiver: PacketReceiver
-  readonly transits: Transit[]
 }
-
-const TTL = 64
-/** The default of ip_local_port_range, from which the kernel's VTEP takes the source port of a flow. */
-const KERNEL_PORTS = { first: 32_768, count: 28_232 }
 
 export class SimulatedCluster {
   readonly clock = new EventClock()
   readonly state: ClusterState
   readonly hosts: readonly SimulatedHost[]
-  readonly #draw: Draw
+  readonly #underlay: Underlay
   #revision = 0
   #exchanges = 0
   #identification = 0
@@ -86,15 +46,15 @@ export class SimulatedCluster {
   /** Owns `state` and one memory for each host from now on. */
   constructor(state: ClusterState, memories: readonly PacketMemory[], draw: Draw) {
     this.state = state
-    this.#draw = draw
+    this.#underlay = new Underlay(this.clock, draw)
     this.hosts = state.map((host, index) => new SimulatedHost(host, memories[index]!, this.clock))
     this.#publishLeases()
   }
 
   get network(): Network {
-    const { encapsulation, router } = this.state[0]!
+    const { backend, router } = this.state[0]!
     return {
-      backend: encapsulation === 'none' ? 'host-gw' : encapsulation,
+      backend: backend.type,
       isWhole: true,
       hosts: this.hosts.map(({ tables }) => tables),
       router: router === null ? null : SIMULATED_ROUTER,
@@ -102,8 +62,8 @@ export class SimulatedCluster {
   }
 
   /** Returns a cluster with equal settings and tables, for traffic that must leave this one unchanged. */
-  copy(memories: readonly PacketMemory[]): SimulatedCluster {
-    const copy = new SimulatedCluster(structuredClone(this.state), memories, drawsOf(0))
+  copy(memories: readonly PacketMemory[], draw: Draw): SimulatedCluster {
+    const copy = new SimulatedCluster(structuredClone(this.state), memories, draw)
     for (const [index, host] of copy.hosts.entries()) host.generation = this.hosts[index]!.generation
     return copy
   }
@@ -136,21 +96,36 @@ export class SimulatedCluster {
   send(send: Send): SendReport {
     this.clock.advanceToNextSecond()
     const { count = 1 } = send
-    const { host, member: client } = findMember(this.state, send.from)
+    const { host, member } = findMember(this.state, send.from)
+    const client = stacksOn(this.host(host.name)).find(({ name }) => name === member.name)!
     const destination = destinationAddress(this.state, send.to)
-    if (!containsAddress(POD_NETWORK, destination)) {
-      const peer = this.#hostAt(destination)?.state
-      const answers = Array.from({ length: count }, () => peer && answersDirectly(host, peer, send, this.#draw))
-      return { transits: [], completed: answers.filter(Boolean).length }
+    const isOutside = !containsAddress(POD_NETWORK, destination)
+    // Outside the pod network, the first fragment stands for all.
+    const maxBytes = isOutside && send.mayFragment ? client.tables.devices[0]!.mtuBytes : Infinity
+    const exchanges = new Exchanges({ ...send, sizeBytes: Math.min(send.sizeBytes, maxBytes) }, isOutside)
+    const session: Session = {
+      send,
+      client,
+      isOutside,
+      exchanges,
+      receiver: new PacketReceiver(),
+      hosts: this.hosts,
+      underlay: this.#underlay,
+      transits: [],
+      accept: (transit, at) => this.#accept(session, transit, at),
     }
-    const exchanges = new Exchanges(send)
-    const session: Session = { send, client, exchanges, receiver: new PacketReceiver(), transits: [] }
+    const outsideSource = client.kind === 'host' ? host.underlayAddress : member.address
     for (let index = 0; index < count; index++) {
-      const message = exchanges.open(client.source, destination, ++this.#exchanges)
-      this.#emit(session, client, { leg: 'request', message, from: host })
+      if (isOutside) {
+        this.#emit(session, client, exchanges.open(outsideSource, destination, index), null)
+        this.clock.runUntilIdle()
+      } else {
+        this.#emit(session, client, exchanges.open(member.source, destination, ++this.#exchanges), null)
+      }
     }
     this.clock.runUntilIdle()
-    return { transits: session.transits, completed: exchanges.completed }
+    const { completed } = exchanges
+    return { transits: session.transits, completed, isComplete: completed === count }
   }
 
   #changeLease(host: HostState, action: Extract<Action, { kind: `${string}-lease` }>): void {
@@ -172,113 +147,42 @@ export class SimulatedCluster {
     for (const host of this.hosts) host.setLeases(leases)
   }
 
-  #hostAt(underlayAddress: number): SimulatedHost | undefined {
-    return this.hosts.find(({ state }) => state.underlayAddress === underlayAddress)
-  }
-
-  #emit(session: Session, sender: MemberState, origin: Pick<Transit, 'leg' | 'message' | 'from'>): void {
-    const { leg, message, from } = origin
+  /** Sends a message that opens an exchange, or that answers a packet. */
+  #emit(session: Session, sender: SimulatedStack, message: PodMessage, answered: Transit | null): void {
+    const { isOutside } = session
+    const leg = answered?.leg === 'request' ? 'reply' : 'request'
     // Linux fragments echoed payloads, whatever the request says.
     const mayFragment = leg === 'request' ? session.send.mayFragment : message.protocol !== 'tcp'
+    // The bytes are those that an engine reads, behind the route of the pod's host.
+    const hops = sender.kind === 'pod' ? 1 : 0
     const packets = packetsOf(message, {
-      identification: ++this.#identification & 0xffff,
-      ttl: sender === from.members[0] ? TTL : TTL - 1,
-      fragmentBytes: mayFragment ? from.settings.mtuBytes : null,
+      identification: isOutside ? 0 : ++this.#identification & 0xffff,
+      ttl: FIRST_TTL - hops,
+      fragmentBytes: mayFragment && !isOutside ? sender.owner!.state.settings.mtuBytes : null,
     })
-    for (const packet of packets) {
-      const transit: Transit = { ...origin, packet, sender: sender.name, traces: [] }
+    const masqueradedBy = answered?.masqueradedBy ?? null
+    const destination = formatIpv4(masqueradedBy?.underlayAddress ?? message.destination)
+    for (const bytes of packets) {
+      const trail = new Trail(withTtlChanged(recordedHeaders({ bytes, length: bytes.length }), hops))
+      const origin = { leg, message, answered, isOutside, masqueradedBy } as const
+      const transit: Transit = { ...origin, bytes, destination, trail, datagram: null, traces: [] }
+      if (masqueradedBy !== null) translate(transit, { destination })
       session.transits.push(transit)
-      if (containsAddress(from.subnet, message.destination)) this.#deliver(session, transit, from, packet)
-      else if (containsAddress(POD_NETWORK, message.destination)) this.#route(session, transit)
-      else {
-        const address = formatIpv4(message.destination)
-        transit.stackDiscard = { where: from.name, step: 'route', explain: (words) => words.outside(address) }
-      }
+      routePacket(session, transit, sender, false)
     }
   }
 
-  /** Sends a packet for the pod network as the routes of its host say. */
-  #route(session: Session, transit: Transit): void {
-    const { from, packet, sender } = transit
-    const { tables, node } = this.host(from.name)
-    const { mtuBytes } = from.settings
-    const destination = formatIpv4(transit.message.destination)
-    const route = kernelRoute(tables, destination)
-    const isTunnelled = route?.device === node.device
-    if (route !== undefined) transit.route = route
-    // An engine refuses a long packet itself, which shows its step for that.
-    if (packet.length > mtuBytes && !(isTunnelled && from.dataplane === 'userspace')) {
-      const explain: Discard['explain'] = (words) => words.senderMtu(packet.length, mtuBytes, sender)
-      transit.stackDiscard = { where: sender, step: 'size', explain }
-    } else if (isTunnelled) this.#tunnel(session, transit)
-    else if (route?.via != null && route.subnet !== '0.0.0.0/0') this.#direct(session, transit, parseIpv4(route.via)!)
-    else {
-      const where = route === undefined ? from.name : SIMULATED_ROUTER.name
-      const onLinkOf = from.dataplane === 'routes' ? from.name : ''
-      transit.stackDiscard = { where, step: 'route', explain: (words) => words.noRoute(where, destination, onLinkOf) }
-    }
-  }
-
-  #direct(session: Session, transit: Transit, gateway: number): void {
-    const { from, packet } = transit
-    const peer = this.#hostAt(gateway)?.state
-    const obstacle = packetObstacle(from, peer, gateway, packet.length)
-    if (obstacle !== null) transit.underlayDiscard = obstacle
-    else this.#carry(transit, peer!, packet, (bytes) => this.#deliver(session, transit, peer!, bytes))
-  }
-
-  #tunnel(session: Session, transit: Transit): void {
-    const { from, packet, message } = transit
-    const { trace, datagram } = this.host(from.name).encapsulate(packet)
-    transit.traces.push(trace)
-    if (datagram === null) return
-    const peer = this.#hostAt(datagram.address)
-    const obstacle = underlayObstacle(from, peer?.state, datagram)
-    if (peer !== undefined) transit.to = peer.state
-    if (obstacle !== null) transit.underlayDiscard = obstacle
-    if (obstacle !== null || peer === undefined) return
-    const flow = message.source + 3 * message.destination + (message.protocol === 'icmp' ? 0 : message.sourcePort)
-    const port = from.dataplane === 'kernel' ? KERNEL_PORTS.first + (flow % KERNEL_PORTS.count) : from.settings.port
-    this.#carry(transit, peer.state, datagram.bytes, (bytes) => {
-      const arrival = peer.decapsulate({ bytes, address: from.underlayAddress, port })
-      transit.traces.push(arrival.trace)
-      if (arrival.packet !== null) this.#deliver(session, transit, peer.state, arrival.packet)
-    })
-  }
-
-  /** Calls `arrive` with each copy that the link delivers. */
-  #carry(transit: Transit, to: HostState, sent: Uint8Array, arrive: (bytes: Uint8Array) => void): void {
-    const { from } = transit
-    const copies = arrivingCopies(from.links.get(to.name)!, sent, this.#draw)
-    transit.to = to
-    if (copies.length === 0) {
-      transit.underlayDiscard = { where: 'link', step: 'underlay', explain: (words) => words.lost(from.name, to.name) }
-    }
-    for (const { bytes, delayUs } of copies) this.clock.after(delayUs, () => arrive(bytes))
-  }
-
-  #deliver(session: Session, transit: Transit, host: HostState, packet: Uint8Array): void {
-    const message = session.receiver.take(packet)
-    if (message === 'incomplete') return
-    const { destination } = transit.message
-    const member = host.members.find(({ address }) => address === destination)
+  /** Every stack runs the servers, so each of its addresses answers. */
+  #accept(session: Session, transit: Transit, at: SimulatedStack): void {
+    const { exchanges, client } = session
+    const message = session.receiver.take(transit.bytes)
     const isRequest = transit.leg === 'request'
-    if (member === undefined) {
-      const address = formatIpv4(destination)
-      transit.stackDiscard = {
-        where: host.name,
-        step: 'neighbour',
-        explain: (words) => words.noPod(host.name, address),
-      }
-    } else if (message === 'damaged') {
-      transit.stackDiscard = { where: member.name, step: 'checksum', explain: (words) => words.damaged(member.name) }
-    } else if (!isRequest && member !== session.client) {
-      transit.stackDiscard = { where: member.name, step: 'socket', explain: (words) => words.unasked(member.name) }
-    } else {
-      transit.receiver = member.name
-      for (const answer of isRequest ? session.exchanges.atServer(message) : session.exchanges.atClient(message)) {
-        this.#emit(session, member, { leg: isRequest ? 'reply' : 'request', message: answer, from: host })
-      }
+    if (message === 'damaged') discard(transit, 'damaged', (words) => words.damaged(at.name))
+    else if (!isRequest && at.name !== client.name) discard(transit, 'unasked', (words) => words.unasked(at.name))
+    else transit.trail.deliver()
+    if (typeof message === 'string' || isDropped(transit)) return
+    for (const answer of isRequest ? exchanges.atServer(message) : exchanges.atClient(message)) {
+      this.#emit(session, at, answer, transit)
     }
   }
 }

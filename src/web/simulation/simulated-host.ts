@@ -170,7 +170,8 @@ export class SimulatedHost implements UnderlaySocket {
   }
 
   get #allEntries(): ForwardingEntry[] {
-    const { underlayAddress, encapsulation } = this.state
+    const { underlayAddress } = this.state
+    const { encapsulation } = this.state.backend
     const own = { ...this.node, encapsulation, underlayAddress, networks: [{ family: 'ipv4' }] } as const
     return forwardingEntries(this.selection.peers, own)
   }
@@ -200,7 +201,7 @@ export class SimulatedHost implements UnderlaySocket {
   }
 
   #startEngine(): Engine {
-    const { encapsulation, subnet } = this.state
+    const { backend, subnet } = this.state
     const { mtuBytes, vni, mac } = this.state.settings
     const sourceCheck = sourceCheckOf(this.state)
     this.#memory.reset()
@@ -209,7 +210,7 @@ export class SimulatedHost implements UnderlaySocket {
       device: this.#device,
       socket: this,
       encapsulation:
-        encapsulation === 'vxlan' ? new VxlanEncapsulation({ vni, mac: parseMac(mac)! }) : new UdpEncapsulation(),
+        backend.nextHop === 'vtep-mac' ? new VxlanEncapsulation({ vni, mac: parseMac(mac)! }) : new UdpEncapsulation(),
       counters: new Counters(),
       settings: { ...DEFAULT_ENGINE_SETTINGS, overlayAddress: subnet.address, subnet, mtuBytes, sourceCheck },
       nowMs: () => this.#clock.nowMs,
@@ -224,11 +225,11 @@ export function sourceCheckOf({ dataplane, settings }: HostState): SourceCheckMo
 }
 
 /** Means nothing with host-gw, where no engine starts. */
-function nodeOf({ name, encapsulation, underlayAddress, hidesVni, settings }: HostState): TracedNode {
+function nodeOf({ name, backend, underlayAddress, hidesVni, settings }: HostState): TracedNode {
   const { vni, mac, port } = settings
   const tunnel =
-    encapsulation === 'vxlan'
-      ? { encapsulation, device: `flannel.${hidesVni ? 'N' : vni}`, vni, mac }
+    backend.nextHop === 'vtep-mac'
+      ? { encapsulation: 'vxlan' as const, device: `flannel.${hidesVni ? 'N' : vni}`, vni, mac }
       : { encapsulation: 'udp' as const, device: 'flannel0', vni: 0, mac: formatMac(0) }
   const underlay = { underlayAddress: formatIpv4(underlayAddress), underlayInterface: 'eth0', port }
   return { name, ...tunnel, ...underlay, ipv6Tunnel: null }

@@ -11,13 +11,14 @@ import type { TracedNode } from '../../tools/trace/packet-trace.ts'
 import type { Device, NeighbourRow, RouteRow } from '../../tools/why/way/tables.ts'
 import { engineRows } from '../cluster.ts'
 import type { NetworkHost, Pod, Router } from '../way/network.ts'
-import { type HostState, LINKS, type MemberState, POD_NETWORK, routerOn } from './cluster-state.ts'
+import { bridgeAddress, type HostState, LINKS, type MemberState, POD_NETWORK, routerOn } from './cluster-state.ts'
 import { HEALTHY_LINK } from './scenario.ts'
 
 /** The first byte of a MAC tells the kind of its device; all are locally administered. */
 const MAC_KINDS = { pod: 0xa2, bridge: 0xb2, veth: 0xc2, nic: 0xe2 } as const
 const NIC = 'eth0'
-const BRIDGE = 'cni0'
+export const BRIDGE = 'cni0'
+export const DEFAULT_ROUTE = '0.0.0.0/0'
 
 function macOf(kind: keyof typeof MAC_KINDS, address: number): string {
   return formatMac(MAC_KINDS[kind] * 2 ** 40 + (address & 0xffff))
@@ -36,12 +37,9 @@ function nicWith(name: string, address: number, mtuBytes: number): Device {
   return { name, role: 'nic', mac: macOf('nic', address), mtuBytes, addresses }
 }
 
-function bridgeAddress({ subnet }: HostState): number {
-  return subnet.address + 1
-}
-
-function portOf({ name }: MemberState): string {
-  return name.replace('pod', 'veth')
+/** Returns the host's end of a pod's veth pair. */
+export function portOf(pod: string): string {
+  return pod.replace('pod', 'veth')
 }
 
 function podOf(host: HostState, member: MemberState): Pod {
@@ -50,17 +48,17 @@ function podOf(host: HostState, member: MemberState): Pod {
   const addresses = [formatPrefix({ address, length: subnet.length })]
   return {
     name,
-    port: portOf(member),
+    port: portOf(name),
     devices: [{ name: NIC, role: 'nic', mac: macOf('pod', address), mtuBytes: settings.mtuBytes, addresses }],
-    routes: [routeRow('0.0.0.0/0', bridgeAddress(host), NIC), routeRow(formatPrefix(subnet), null, NIC)],
+    routes: [routeRow(DEFAULT_ROUTE, bridgeAddress(host), NIC), routeRow(formatPrefix(subnet), null, NIC)],
     neighbours: [neighbourRow('bridge', bridgeAddress(host), NIC)],
   }
 }
 
-function tunnelDevice({ dataplane, subnet, settings }: HostState, node: TracedNode): Device {
+function tunnelDevice({ backend, dataplane, subnet, settings }: HostState, node: TracedNode): Device {
   const { device: name, encapsulation, underlayAddress: local, port, vni } = node
   const isUserspace = dataplane === 'userspace'
-  const mac = encapsulation === 'vxlan' ? node.mac : null
+  const mac = backend.nextHop === 'vtep-mac' ? node.mac : null
   return {
     name,
     role: 'tunnel',
@@ -91,7 +89,7 @@ export function networkHostOf(host: HostState, node: TracedNode, { tunnelled, di
     subnets: [formatPrefix(subnet)],
     link: link.name,
     devices: [
-      nicWith(NIC, underlayAddress, HEALTHY_LINK.mtuBytes),
+      nicWith(NIC, underlayAddress, Math.max(mtuBytes, HEALTHY_LINK.mtuBytes)),
       ...(dataplane === 'routes' ? [] : [tunnelDevice(host, node)]),
       {
         name: BRIDGE,
@@ -102,7 +100,7 @@ export function networkHostOf(host: HostState, node: TracedNode, { tunnelled, di
       },
       ...pods.map(
         (pod): Device => ({
-          name: portOf(pod),
+          name: portOf(pod.name),
           role: 'veth',
           mac: macOf('veth', pod.address),
           mtuBytes,
@@ -111,7 +109,7 @@ export function networkHostOf(host: HostState, node: TracedNode, { tunnelled, di
       ),
     ],
     routes: [
-      ...(router === null ? [] : [routeRow('0.0.0.0/0', router, NIC)]),
+      ...(router === null ? [] : [routeRow(DEFAULT_ROUTE, router, NIC)]),
       ...(dataplane === 'userspace' ? [routeRow(formatPrefix(POD_NETWORK), null, node.device)] : []),
       routeRow(formatPrefix(subnet), null, BRIDGE),
       ...direct.map(({ prefix, vtep }) => ({

@@ -25,8 +25,8 @@ import {
   type Send,
 } from './scenario.ts'
 import { SimulatedCluster } from './simulated-cluster.ts'
-import { journeysOf, tripOfSend } from './simulated-trip.ts'
-import { simulatedWhy } from './simulated-why.ts'
+import { listedJourneys, tripOfSend } from './transit.ts'
+import { askCluster } from './why-answer.ts'
 import { addWork } from './work.ts'
 
 /** All that a replay discards. */
@@ -42,7 +42,7 @@ interface Run {
   recent: { readonly journeys: readonly Journey[]; readonly omitted: number }
 }
 
-const MOST_JOURNEYS = 200
+const MAX_JOURNEYS = 200
 
 const madeOnce = memoizeByObject((make: () => Trip) => make())
 
@@ -79,7 +79,7 @@ export class Simulation {
     return this.#run.outcome?.(this.texts) ?? null
   }
 
-  /** Of the last traffic up to the position; see `tripOfSend` for the choice among its packets. */
+  /** Of the last traffic up to the position; see `shownTransits` for the choice among its packets. */
   get lastTrip(): Trip | null {
     return this.#run.lastTrip && madeOnce(this.#run.lastTrip)
   }
@@ -165,12 +165,12 @@ export class Simulation {
     const { cluster } = this.#run
     const send = { kind: 'send', from: findMember(cluster.state, from).member.name, to, protocol, sizeBytes } as const
     parseAction(send, cluster.state, 'the question')
-    return simulatedWhy(cluster, this.#memoriesFor('copy'), send, this.texts)
+    return askCluster(cluster, this.#memoriesFor('copy'), send, this.texts)
   }
 
   /** Sends traffic between all hosts of a copy of the cluster. */
   check(): { passed: boolean; probes: { send: Send; passed: boolean }[] } {
-    const copy = this.#run.cluster.copy(this.#memoriesFor('copy'))
+    const copy = this.#run.cluster.copy(this.#memoriesFor('copy'), drawsOf(0))
     const probes = exerciseProbes(copy.state).map((send) => ({ send, passed: copy.send(send).completed > 0 }))
     return { passed: probes.every(({ passed }) => passed), probes }
   }
@@ -195,11 +195,11 @@ export class Simulation {
     run.work = addWork(run.work, action)
     run.position += 1
     if (action.kind === 'send') {
-      const { network, state } = run.cluster
+      const { network } = run.cluster
       const report = run.cluster.send(action)
-      run.lastTrip = () => tripOfSend(network, state, action, report)
-      const all = run.recent.journeys.concat(report.transits.flatMap(journeysOf).sort(byStart))
-      const journeys = all.slice(-MOST_JOURNEYS)
+      run.lastTrip = () => tripOfSend(network, report)
+      const all = run.recent.journeys.concat(report.transits.flatMap(listedJourneys).sort(byStart))
+      const journeys = all.slice(-MAX_JOURNEYS)
       run.recent = { journeys, omitted: run.recent.omitted + all.length - journeys.length }
       run.outcome = (texts) => outcomeOfSend(action, report, this.names, texts)
     } else {

@@ -1,77 +1,78 @@
-// The network between simulated hosts: which datagrams arrive, when, how often, and with which bytes.
-import { formatIpv4, IPV4_OVERHEAD_BYTES } from '../../../dataplane/index.ts'
+// The links between simulated hosts: which packets arrive, when, how often, and with which bytes.
+// A link of the playground replays a scenario from its seed, so the number and the order of the draws here must not change.
+import { IPV4_OVERHEAD_BYTES } from '../../../dataplane/index.ts'
 import { overheadBytes } from '../../config/mtu.ts'
-import type { Decision } from '../../tools/why/course.ts'
-import type { Texts } from '../texts/languages.ts'
-import type { HostState } from './cluster-state.ts'
-import type { Draw } from './random.ts'
-import { HEALTHY_LINK, type LinkSettings, type Send } from './scenario.ts'
-import type { TunnelDatagram } from './simulated-host.ts'
+import type { EventClock } from './event-clock.ts'
+import { type Draw, drawGreatest } from './random.ts'
+import type { LinkSettings } from './scenario.ts'
+import { discard, type Transit } from './transit.ts'
+import { refusalAtHost } from './tunnel-ends.ts'
 
-/** The reason for which a packet is discarded outside an engine. */
-export interface Discard extends Pick<Decision, 'where' | 'step'> {
-  explain(words: Texts['simulation']['discards']): Pick<Decision, 'text' | 'remedy'>
+interface Copy {
+  readonly bytes: Uint8Array
+  readonly delayUs: number
 }
 
-const TCP_ACK_BYTES = 40
 const DELAY_US = 100
-const MOST_REORDER_US = 2000
+const MAX_REORDER_US = 2000
 
-/** Returns what stops every such packet on its way to an address of the underlay; `null` if only chance does. */
-export function packetObstacle(
-  from: HostState,
-  to: HostState | undefined,
-  address: number,
-  bytes: number,
-): Discard | null {
-  if (to === undefined) {
-    return { where: 'link', step: 'neighbour', explain: (words) => words.noHost(formatIpv4(address)) }
+export class Underlay {
+  readonly #clock: EventClock
+  readonly #draw: Draw
+
+  constructor(clock: EventClock, draw: Draw) {
+    this.#clock = clock
+    this.#draw = draw
   }
-  const { mtuBytes } = from.links.get(to.name)!
-  if (bytes <= mtuBytes) return null
-  const innerBytes = mtuBytes - overheadBytes(from.encapsulation, false)
-  return { where: 'link', step: 'size', explain: (words) => words.linkMtu(bytes, mtuBytes, innerBytes) }
+
+  /** Carries a packet from `transit.from` to `transit.to`, and calls `arrive` for each copy. Returns the duplicates. */
+  carry(transit: Transit, arrive: (copy: Transit) => void): Transit[] {
+    const { datagram } = transit
+    const from = transit.from!
+    const to = transit.to!
+    const link = from.links.get(to.name)!
+    const sent = datagram?.bytes ?? transit.bytes
+    const sizeBytes = sent.length + (datagram === null ? 0 : IPV4_OVERHEAD_BYTES.udp)
+    if (sizeBytes > link.mtuBytes) {
+      const innerBytes = link.mtuBytes - overheadBytes(from.backend.encapsulation, false)
+      discard(transit, 'mtu', (words) => words.linkMtu(sizeBytes, link.mtuBytes, innerBytes))
+      return []
+    }
+    // Chance does not matter to a datagram that its receiver refuses.
+    const draw = refusalAtHost(transit) === null ? this.#draw : drawGreatest
+    const copies = transit.isOutside ? singleCopy(link, sent, draw) : arrivingCopies(link, sent, draw)
+    if (copies.length === 0) discard(transit, 'lost', (words) => words.lost(from.name, to.name))
+    const duplicates = copies.slice(1).map(() => duplicateOf(transit))
+    for (const [index, { bytes, delayUs }] of copies.entries()) {
+      const copy = [transit, ...duplicates][index]!
+      if (datagram === null) copy.bytes = bytes
+      else copy.datagram = { ...datagram, bytes }
+      this.#clock.after(delayUs, () => arrive(copy))
+    }
+    return duplicates
+  }
 }
 
-/** Returns what stops every such datagram of a tunnel; `null` if only chance does. */
-export function underlayObstacle(from: HostState, to: HostState | undefined, datagram: TunnelDatagram): Discard | null {
-  const obstacle = packetObstacle(from, to, datagram.address, IPV4_OVERHEAD_BYTES.udp + datagram.bytes.length)
-  if (obstacle !== null || to === undefined) return obstacle
-  const { isBlocked } = from.links.get(to.name)!
-  const { port } = datagram
-  const listening = to.settings.port
-  if (isBlocked)
-    return { where: 'link', step: 'firewall', explain: (words) => words.firewall(port, from.name, to.name) }
-  if (port === listening) return null
-  return { where: to.name, step: 'socket', explain: (words) => words.otherPort(port, to.name, listening) }
+function duplicateOf(transit: Transit): Transit {
+  return { ...transit, trail: transit.trail.copy(), traces: [...transit.traces], isDuplicate: true }
 }
 
-/** Returns none, one or two copies of a datagram. */
-export function arrivingCopies(
-  link: LinkSettings,
-  sent: Uint8Array,
-  draw: Draw,
-): { bytes: Uint8Array; delayUs: number }[] {
+/** Returns none, one or two copies of a packet, in the order of their arrival. */
+function arrivingCopies(link: LinkSettings, sent: Uint8Array, draw: Draw): Copy[] {
   const happens = (percent: number) => draw(100) < percent
   if (happens(link.lossPercent)) return []
-  return Array.from({ length: happens(link.duplicatePercent) ? 2 : 1 }, () => {
+  const copies = Array.from({ length: happens(link.duplicatePercent) ? 2 : 1 }, () => {
     const bytes = sent.slice()
     if (happens(link.corruptPercent)) bytes[draw(bytes.length)]! ^= 1 << draw(8)
-    return { bytes, delayUs: DELAY_US + (happens(link.reorderPercent) ? DELAY_US + draw(MOST_REORDER_US) : 0) }
+    return { bytes, delayUs: DELAY_US + (happens(link.reorderPercent) ? DELAY_US + draw(MAX_REORDER_US) : 0) }
   })
+  return copies.sort((first, second) => first.delayUs - second.delayUs)
 }
 
-/**
- * Returns whether one exchange outside the tunnel completes. It counts as one packet in each direction, which meets the
- * MTU, the loss and the corruption of its link, but not the firewall for the tunnel's port.
- */
-export function answersDirectly(from: HostState, to: HostState, send: Send, draw: Draw): boolean {
-  if (from === to) return true
-  const crosses = ({ mtuBytes, lossPercent, corruptPercent }: LinkSettings, bytes: number) =>
-    bytes <= mtuBytes && draw(100) >= lossPercent && draw(100) >= corruptPercent
-  const fragmentBytes = Math.min(send.sizeBytes, HEALTHY_LINK.mtuBytes)
-  return (
-    crosses(from.links.get(to.name)!, send.mayFragment ? fragmentBytes : send.sizeBytes) &&
-    crosses(to.links.get(from.name)!, send.protocol === 'tcp' ? TCP_ACK_BYTES : fragmentBytes)
-  )
+/** Traffic outside the pod network meets only loss, and corruption of its last byte. */
+function singleCopy(link: LinkSettings, sent: Uint8Array, draw: Draw): Copy[] {
+  if (draw(100) < link.lossPercent) return []
+  const bytes = sent.slice()
+  if (draw(100) < link.corruptPercent) bytes[bytes.length - 1]! ^= 1
+  return [{ bytes, delayUs: 0 }]
 }

@@ -16,7 +16,7 @@ export function isInSubnet(subnet: string, address: string): boolean {
 }
 
 /** Returns the row with the longest prefix; of equal ones the first, as `ip` lists them by metric. */
-export function longestMatch(routes: readonly RouteRow[], address: string): RouteRow | undefined {
+function longestMatch(routes: readonly RouteRow[], address: string): RouteRow | undefined {
   const bits = routes.map(({ subnet }) => matchedBits(subnet, address))
   const most = Math.max(-1, ...bits)
   return most < 0 ? undefined : routes[bits.indexOf(most)]
@@ -50,7 +50,7 @@ export function hasAddress({ devices }: NetworkStack, address: string): boolean 
   return devices.some((device) => addressesOf(device).includes(address))
 }
 
-export interface NetworkMember {
+interface NetworkMember {
   readonly host: NetworkHost
   /** Absent for the host itself. */
   readonly pod?: Pod

@@ -38,7 +38,7 @@ export const playground = {
   },
   underlay: {
     title: 'Disturb the underlay',
-    about: 'Each direction between two hosts has separate settings.',
+    about: 'Each direction between two hosts has separate settings. The firewall is that of the host being entered.',
     leaving: 'Leaving',
     entering: 'Entering',
     everyHost: 'every host',

@@ -47,17 +47,17 @@ export const simulation = {
   },
   /** Why a packet ends outside an engine. */
   discards: {
-    noHost: (address: string) => ({
+    noHost: (address: string, isOfLease: boolean) => ({
       text: `no host has the address ${address}`,
-      remedy: 'correct the public address in the lease',
+      remedy: isOfLease ? 'correct the public address in the lease' : 'send to an address that Topology shows',
     }),
     linkMtu: (bytes: number, mtuBytes: number, innerBytes: number) => ({
       text: `${bytes} bytes exceed the link's MTU of ${mtuBytes}, and no ICMP error is sent`,
       remedy: `lower the MTU of the hosts to ${innerBytes}`,
     }),
     firewall: (port: number, from: string, to: string) => ({
-      text: `a firewall drops UDP port ${port} from ${from} to ${to}`,
-      remedy: 'unblock the link in this direction',
+      text: `the firewall of ${to} drops UDP port ${port} from ${from}`,
+      remedy: `open the firewall for packets that leave ${from} and enter ${to}`,
     }),
     otherPort: (port: number, host: string, listening: number) => ({
       text: `the datagram is for port ${port}, and ${host} listens on ${listening}`,
@@ -73,23 +73,13 @@ export const simulation = {
       remedy: `a host must hold a usable lease for the destination${onLinkOf && `, on the link of ${onLinkOf}`}`,
     }),
     outside: (address: string) => ({ text: `${address} lies outside the pod network` }),
+    broadcast: (address: string) => ({ text: `${address} is a broadcast address, for which nothing answers` }),
     lost: (from: string, to: string) => ({ text: `the link from ${from} to ${to} loses it` }),
     noPod: (host: string, address: string) => ({ text: `no pod of ${host} has the address ${address}` }),
     damaged: (pod: string) => ({ text: `${pod} finds a wrong checksum` }),
     unasked: (pod: string) => ({ text: `${pod} gets a reply that it did not ask for` }),
   },
   why: {
-    outside: (address: string) => `${address} lies outside the pod network, and needs no tunnel`,
-    leavesPod: (host: string) => `the packet leaves the pod for the bridge of ${host}`,
-    behindBridge: (address: string) => `${address} is behind the bridge cni0`,
-    networkRoute: (network: string, device: string) =>
-      `the route for the whole pod network, ${network}, leads into ${device}`,
-    subnetRoute: (subnet: string, via: string, device: string) =>
-      `the route for ${subnet} leads to ${via} on ${device}`,
-    vtepBehind: (address: string) => `the VTEP of the next hop is behind ${address}`,
-    accepts: (device: string) => `${device} accepts the VNI and the VTEP MAC`,
-    carries: (link: string) => `${link} carries the datagram`,
-    hasAddress: (member: string, address: string) => `${member} has the address ${address}`,
     kernelDrops: 'the kernel drops the packet',
     healLink: 'set loss and corruption of the link to 0',
     see: (page: string) => `see ${page}`,

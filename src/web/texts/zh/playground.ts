@@ -39,7 +39,7 @@ export const playground: Translation<typeof english> = {
   },
   underlay: {
     title: '干扰底层网络',
-    about: '两台宿主机之间的两个方向分别设置。',
+    about: '两台宿主机之间的两个方向分别设置。防火墙位于接收方宿主机上。',
     leaving: '发出方',
     entering: '接收方',
     everyHost: '所有宿主机',

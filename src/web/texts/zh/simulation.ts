@@ -47,14 +47,17 @@ export const simulation: Translation<typeof english> = {
     wrongLease: (host, field) => `${host} 的租约有误（${field}）`,
   },
   discards: {
-    noHost: (address) => ({ text: `没有宿主机使用地址 ${address}`, remedy: '改正租约中的对外地址' }),
+    noHost: (address, isOfLease) => ({
+      text: `没有宿主机使用地址 ${address}`,
+      remedy: isOfLease ? '改正租约中的对外地址' : '发往“拓扑”视图中列出的地址',
+    }),
     linkMtu: (bytes, mtuBytes, innerBytes) => ({
       text: `${bytes} 字节超过了链路的 MTU ${mtuBytes}，而且没有 ICMP 差错报文`,
       remedy: `把各宿主机的 MTU 降到 ${innerBytes}`,
     }),
     firewall: (port, from, to) => ({
-      text: `防火墙丢弃了从 ${from} 发往 ${to} 的 UDP ${port} 端口的数据报`,
-      remedy: '在这个方向上放行',
+      text: `${to} 的防火墙丢弃了 ${from} 发往 UDP ${port} 端口的数据报`,
+      remedy: `放行从 ${from} 到 ${to} 的数据包`,
     }),
     otherPort: (port, host, listening) => ({
       text: `数据报发往端口 ${port}，而 ${host} 监听的是 ${listening}`,
@@ -69,21 +72,13 @@ export const simulation: Translation<typeof english> = {
       remedy: `必须有宿主机持有包含目的地址的有效租约${onLinkOf && `，并且与 ${onLinkOf} 二层互通`}`,
     }),
     outside: (address) => ({ text: `${address} 不在 Pod 网段内` }),
+    broadcast: (address) => ({ text: `${address} 是广播地址，不会有应答` }),
     lost: (from, to) => ({ text: `在 ${from} 到 ${to} 的链路上丢失` }),
     noPod: (host, address) => ({ text: `${host} 上没有地址为 ${address} 的 Pod` }),
     damaged: (pod) => ({ text: `${pod} 发现校验和错误` }),
     unasked: (pod) => ({ text: `${pod} 收到一个应答，但它没有发过请求` }),
   },
   why: {
-    outside: (address) => `${address} 不在 Pod 网段内，不需要隧道`,
-    leavesPod: (host) => `数据包离开 Pod，到达 ${host} 的网桥`,
-    behindBridge: (address) => `${address} 接在网桥 cni0 上`,
-    networkRoute: (network, device) => `整个 Pod 网段 ${network} 的路由指向 ${device}`,
-    subnetRoute: (subnet, via, device) => `${subnet} 的路由经 ${device} 指向下一跳 ${via}`,
-    vtepBehind: (address) => `下一跳的 VTEP 在 ${address} 上`,
-    accepts: (device) => `VNI 和 VTEP MAC 都与 ${device} 相符`,
-    carries: (link) => `${link} 的链路正常传送数据报`,
-    hasAddress: (member, address) => `${address} 正是 ${member} 的地址`,
     kernelDrops: '内核丢弃了数据包',
     healLink: '把链路的丢包率和损坏率设为 0',
     see: (page) => `参见 ${page}`,

@@ -91,7 +91,12 @@ describe('faults', () => {
     ['request lost between host1 and host2', 'socket', [{ kind: 'configure', host, port: 4789 }]],
     ['request lost between host1 and host2', 'size', [{ ...LINK, mtuBytes: 1049 }]],
     ['request lost between host1 and host2', 'underlay', [{ ...LINK, lossPercent: 100 }]],
-    ['request lost between host1 and 192.0.2.1', 'neighbour', [{ kind: 'edit-lease', host, publicIp: '192.0.2.1' }]],
+    [
+      'request lost between host1 and 192.168.56.9',
+      'neighbour',
+      [{ kind: 'edit-lease', host, publicIp: '192.168.56.9' }],
+    ],
+    ['request lost between host1 and 192.0.2.1', 'route', [{ kind: 'edit-lease', host, publicIp: '192.0.2.1' }]],
     ['reply lost between host2 and host1', 'firewall', [{ kind: 'link', from: host, to: '*', isBlocked: true }]],
   ])('%s, and why names the step %s', (text, step, actions) => {
     const ping = { ...PING, sizeBytes: 1000 }

@@ -1,0 +1,70 @@
+// The network namespaces of a simulated cluster: pods, hosts and the router. Says which addresses each has, and who answers ARP.
+import type { Device } from '../../tools/why/way/tables.ts'
+import type { Station } from '../../tools/why/way/trail.ts'
+import { deviceNamed, deviceWithRole, hasAddress, isInSubnet } from '../way/lookup.ts'
+import type { NetworkStack } from '../way/network.ts'
+import type { SimulatedHost } from './simulated-host.ts'
+import { SIMULATED_ROUTER } from './simulated-network.ts'
+
+export interface SimulatedStack extends Station {
+  readonly tables: NetworkStack
+  /** The host itself, or that of a pod; `null` for the router. */
+  readonly owner: SimulatedHost | null
+}
+
+/** A stack on a link, and its device there. */
+export interface Neighbour {
+  readonly stack: SimulatedStack
+  readonly device: Device
+}
+
+const { name: routerName } = SIMULATED_ROUTER
+const ROUTER: SimulatedStack = {
+  kind: 'router',
+  name: routerName,
+  host: routerName,
+  tables: SIMULATED_ROUTER,
+  owner: null,
+}
+
+/** Returns the stack of the host, and those of its pods. */
+export function stacksOn(owner: SimulatedHost): [own: SimulatedStack, ...pods: SimulatedStack[]] {
+  const { tables } = owner
+  const host = tables.name
+  const pods = tables.pods.map((pod): SimulatedStack => ({ kind: 'pod', name: pod.name, host, tables: pod, owner }))
+  return [{ kind: 'host', name: host, host, tables, owner }, ...pods]
+}
+
+/** Linux accepts a packet for any of its addresses on every device. */
+export function isLocal({ tables }: SimulatedStack, address: string): boolean {
+  return hasAddress(tables, address) || isInSubnet('127.0.0.0/8', address)
+}
+
+/** All links of the simulation have 24 bits. */
+export function isBroadcast({ tables }: SimulatedStack, address: string): boolean {
+  if (!address.endsWith('.255')) return false
+  return tables.devices.some(({ addresses }) => addresses.some((own) => isInSubnet(own, address)))
+}
+
+/** Returns the name of the underlay's link on which a device is; `null` for a device on the bridge of a host. */
+export function underlayLink({ kind, owner }: SimulatedStack, device: Device): string | null {
+  if (owner === null) return device.name
+  return kind === 'host' && device.role === 'nic' ? owner.state.link.name : null
+}
+
+/** Returns the stacks on the bridge of a host. */
+export function bridgeNeighbours(host: SimulatedHost): Neighbour[] {
+  return stacksOn(host).map((stack) => ({
+    stack,
+    device: deviceWithRole(stack.tables, stack.kind === 'pod' ? 'nic' : 'bridge')!,
+  }))
+}
+
+/** Returns the stacks on a link of the underlay. */
+export function linkNeighbours(hosts: readonly SimulatedHost[], link: string): Neighbour[] {
+  const neighbours = hosts
+    .filter(({ state }) => state.link.name === link)
+    .map((host) => ({ stack: stacksOn(host)[0], device: deviceWithRole(host.tables, 'nic')! }))
+  const hasRouter = hosts.some(({ state }) => state.router !== null)
+  return hasRouter ? [...neighbours, { stack: ROUTER, device: deviceNamed(SIMULATED_ROUTER, link)! }] : neighbours
+}

@@ -1,0 +1,72 @@
+// A packet at the tunnel device of a simulated host. The real engine handles its bytes, also where it stands for the
+// kernel's VTEP; the stops of such a VTEP come from the host's tables.
+import { enginePassOf } from '../../tools/why/way/recording.ts'
+import type { RouteRow } from '../../tools/why/way/tables.ts'
+import { enterVtep, leaveKernelTunnel, passEngine, type TunnelEnd, wrapByFdb } from '../../tools/why/way/tunnels.ts'
+import { deviceWithRole, neighbourRow } from '../way/lookup.ts'
+import type { SimulatedHost } from './simulated-host.ts'
+import { discard, type Explanation, type Transit } from './transit.ts'
+
+/** The default of ip_local_port_range, from which the kernel's VTEP takes the source port of a flow. */
+const KERNEL_PORTS = { first: 32_768, count: 28_232 }
+
+function tunnelEnd({ tables }: SimulatedHost): TunnelEnd {
+  const device = deviceWithRole(tables, 'tunnel')!
+  return { host: tables.name, device, tunnel: device.tunnel! }
+}
+
+function sourcePort({ from, message }: Transit): number {
+  if (from!.dataplane === 'userspace') return from!.settings.port
+  const flow = message.source + 3 * message.destination + (message.protocol === 'icmp' ? 0 : message.sourcePort)
+  return KERNEL_PORTS.first + (flow % KERNEL_PORTS.count)
+}
+
+/** Returns false if the host drops the packet. `route` has led it to the device. */
+export function encapsulate(transit: Transit, host: SimulatedHost, route: RouteRow): boolean {
+  const { trail } = transit
+  const { trace, datagram } = host.encapsulate(transit.bytes)
+  transit.traces.push(trace)
+  transit.datagram = datagram
+  if (host.state.dataplane === 'userspace') {
+    passEngine(trail, enginePassOf(trace))
+    return datagram !== null
+  }
+  // The three tables have their rows from one lease, so a route always has the other two.
+  const neighbour = neighbourRow(host.tables, route.device, route.via!)!
+  const fdbRow = host.tables.fdb.find(({ mac }) => mac === neighbour.mac)!
+  enterVtep(trail, tunnelEnd(host), neighbour)
+  if (trace.reason === null) wrapByFdb(trail, tunnelEnd(host), fdbRow, sourcePort(transit))
+  else trail.drop(trace.reason)
+  return datagram !== null
+}
+
+/** Returns the cause for which the receiving host drops a datagram before its tunnel device gets it; `null` if it does not. */
+export function refusalAtHost({ from, to, datagram }: Transit): ['firewall' | 'port-closed', Explanation] | null {
+  if (from === undefined || to === undefined || datagram === null) return null
+  const { port } = datagram
+  const listening = to.settings.port
+  if (from.links.get(to.name)!.isBlocked) return ['firewall', (words) => words.firewall(port, from.name, to.name)]
+  return port === listening ? null : ['port-closed', (words) => words.otherPort(port, to.name, listening)]
+}
+
+/** Takes a datagram that has reached the host's interface. Returns false if the host drops it. */
+export function decapsulate(transit: Transit, host: SimulatedHost): boolean {
+  const refusal = refusalAtHost(transit)
+  if (refusal !== null) {
+    discard(transit, ...refusal)
+    return false
+  }
+  const { bytes } = transit.datagram!
+  const { trace, packet } = host.decapsulate({
+    bytes,
+    address: transit.from!.underlayAddress,
+    port: sourcePort(transit),
+  })
+  transit.traces.push(trace)
+  if (host.state.dataplane === 'userspace') passEngine(transit.trail, enginePassOf(trace))
+  else leaveKernelTunnel(transit.trail, tunnelEnd(host), trace.reason)
+  if (packet === null) return false
+  transit.datagram = null
+  transit.bytes = packet
+  return true
+}

@@ -9,6 +9,8 @@ export interface Encapsulation {
   readonly headerBytes: number
   /** True if both ends decrement the inner TTL, as routers do (flannel's plain UDP); VXLAN ends do not. */
   readonly countsHop: boolean
+  /** The protocol of the outer IP header, for a tunnel without a UDP header. Default: UDP. */
+  readonly ipProtocol?: number
   /**
    * Writes the header for the peer of that table entry at `at`; overwrites all `headerBytes` bytes. `version` is that of
    * the inner IP packet.

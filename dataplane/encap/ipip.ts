@@ -8,6 +8,7 @@ export class IpipEncapsulation implements Encapsulation {
   readonly name = 'ipip'
   readonly headerBytes = 0
   readonly countsHop = false
+  readonly ipProtocol = ipv4.PROTOCOL_IPIP
 
   write(): void {}
 

@@ -1,5 +1,7 @@
 // Step 2 outbound: a whole IP packet whose virtio-net header matches it, with a destination that a lease may cover.
+
 import type { DropReason } from '../drop-reason.ts'
+import type { Encapsulation } from '../encap/encapsulation.ts'
 import { type ForwardingTable, NO_ENTRY } from '../forwarding/forwarding-table.ts'
 import * as ipv4 from '../wire/ipv4.ts'
 import * as ipv6Fragment from '../wire/ipv6-fragment.ts'
@@ -55,9 +57,16 @@ export function gsoSizeOf(view: DataView, packet: InnerPacket, length: number): 
  * Returns whether the packet is a datagram of the tunnel itself. A route that leads a peer's public address into the device
  * would have it encapsulated again without end; the kernel's VTEP refuses such a route as circular.
  */
-export function isTunnelDatagram(view: DataView, packet: InnerPacket, table: ForwardingTable, entry: number): boolean {
-  const port = table.port(entry)
-  if (port === 0 ? packet.protocol !== ipv4.PROTOCOL_IPIP : !isUdpToPort(view, packet, port)) return false
+export function isTunnelDatagram(
+  view: DataView,
+  packet: InnerPacket,
+  table: ForwardingTable,
+  entry: number,
+  { ipProtocol }: Encapsulation,
+): boolean {
+  const hasItsProtocol =
+    ipProtocol === undefined ? isUdpToPort(view, packet, table.port(entry)) : packet.protocol === ipProtocol
+  if (!hasItsProtocol) return false
   const to = destinationOf(packet)
   return (
     (packet.version === 4 ? table.peers.indexOf(view.getInt32(to)) : table.peers.indexOfIpv6(view, to)) !== NO_ENTRY

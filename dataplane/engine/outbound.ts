@@ -248,7 +248,9 @@ export class Outbound {
   #lookup(id: number): number {
     const packet = this.#packet
     let entry = packet.version === 4 ? this.#lookupIpv4() : this.#table.lookupIpv6(this.#view, destinationOf(packet))
-    if (entry >= this.#table.leased && isTunnelDatagram(this.#view, packet, this.#table, entry)) entry = NO_ENTRY
+    if (entry >= this.#table.leased && isTunnelDatagram(this.#view, packet, this.#table, entry, this.#encapsulation)) {
+      entry = NO_ENTRY
+    }
     if (id === 0) return entry
     this.#sink?.step({
       kind: 'lookup',

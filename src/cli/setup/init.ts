@@ -8,6 +8,7 @@ import { terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { backendsWith } from '../../config/backend-rows.ts'
 import { FlagValues } from '../../config/flag-values.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import { type FirstNode, initWithEtcd, initWithOwnStore } from '../../setup/init.ts'
 import { ETCD_FLAGS, type NodeFlags } from '../../setup/node-options.ts'
 import { restoreFirstHost } from '../../setup/restore-first.ts'
@@ -115,9 +116,10 @@ function initLine({ 'etcd-password': password, ...others }: NodeFlags): string {
 }
 
 /** The command is never wrapped: the operator copies it. */
-function invitation({ join, status: { node } }: FirstNode, line: string): string {
+function invitation({ join, status }: FirstNode, line: string): string {
   const terminal = terminalOf(process.stdout)
-  const ports = [...(join === null ? [] : [`TCP port ${join.port}`]), ...(node?.port ? [`UDP port ${node.port}`] : [])]
+  const ports = join === null ? [] : [`TCP port ${join.port}`]
+  if (status.node !== null && backendOf(status).protocol === 'udp') ports.push(`UDP port ${status.node.port}`)
   const reach = ports.length === 0 ? '' : `, which must reach ${ports.join(' and ')} of this one`
   const where = join?.token === null ? 'here for' : 'as root on'
   return `${paragraph(`Run this ${where} each other host${reach}:`, terminal)}\n  ${line}\n\n`

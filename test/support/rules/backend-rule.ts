@@ -75,7 +75,9 @@ function backendsTestedBy(node: SyntaxNode, resolve: (value: unknown) => SyntaxN
   // A list of backends is a property that their rows lack, wherever it is searched.
   if (node.type === 'ArrayExpression') {
     const elements = (node.elements as (SyntaxNode | null)[]).filter((element) => element?.type === 'Literal')
-    const isList = elements.length > 1 && elements.every((element) => namedBy(element).length > 0)
+    const isList =
+      new Set(elements.map((element) => element?.value)).size > 1 &&
+      elements.every((element) => namedBy(element).length > 0)
     return isList ? elements.flatMap(namedBy) : []
   }
   if (node.type !== 'CallExpression') return []

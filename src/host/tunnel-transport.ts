@@ -27,17 +27,15 @@ const IPIP: TunnelTransport = {
   packet: { protocol: 'ipip' },
 }
 
-/** The row of a backend, or a packet of its tunnel. */
-export interface OuterProtocol {
-  readonly protocol: DescribedPacket['protocol'] | null
-}
-
-/** @param port is ignored for a protocol without ports */
+/**
+ * @param outer the row of a backend, or a packet of its tunnel
+ * @param port is ignored for a protocol without ports
+ */
 export function tunnelTransport(
-  outer: OuterProtocol | number,
-  port = typeof outer === 'number' ? outer : 0,
+  outer: { readonly protocol: DescribedPacket['protocol'] | null },
+  port = 0,
 ): TunnelTransport {
-  if (typeof outer === 'number' ? outer === 0 : outer.protocol === 'ipip') return IPIP
+  if (outer.protocol === 'ipip') return IPIP
   return {
     name: `UDP port ${port}`,
     shortName: `UDP ${port}`,
@@ -48,8 +46,11 @@ export function tunnelTransport(
   }
 }
 
-/** Returns whether a packet looks like one of the tunnel with that port. */
-export function usesTransport(packet: Pick<DescribedPacket, 'protocol' | 'destinationPort'>, port: number): boolean {
-  const { protocol, destinationPort } = tunnelTransport(port).packet
+/** Returns whether a packet looks like one of the tunnel. */
+export function usesTransport(
+  packet: Pick<DescribedPacket, 'protocol' | 'destinationPort'>,
+  transport: TunnelTransport,
+): boolean {
+  const { protocol, destinationPort } = transport.packet
   return packet.protocol === protocol && packet.destinationPort === destinationPort
 }

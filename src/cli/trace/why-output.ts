@@ -2,6 +2,7 @@
 
 import { markColumn, paint, type Terminal } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
+import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import type { Block, Page } from '../../tools/trace/html/page.ts'
 import { packetData } from '../../tools/why/packet.ts'
 import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
@@ -44,7 +45,8 @@ function blocksOf({ decisions, frame, packet }: WhyLeg): Block[] {
   const rows = decisions.map(({ where, step, result, text }) => [where, step, result, text])
   const path: Block = { kind: 'table', caption: 'Decisions', columns: ['Where', 'Step', 'Result', 'Detail'], rows }
   if (frame === null) return [path]
-  const first = frame.encapsulation === 'vxlan' ? 'vxlan' : packet.family
-  const caption = frame.encapsulation === 'ipip' ? 'The packet in the tunnel' : 'The UDP payload in the tunnel'
+  const { headers, protocol } = ENCAPSULATIONS[frame.encapsulation]
+  const first = headers.includes('vxlan') ? 'vxlan' : packet.family
+  const caption = protocol === 'udp' ? 'The UDP payload in the tunnel' : 'The packet in the tunnel'
   return [path, { kind: 'bytes', caption, frame: { bytes: frame.bytes, first } }]
 }

@@ -34,9 +34,12 @@ export function peerVtep(lease: Lease, local: OwnTunnel): PeerVtep | null {
   return { subnets: carriedTunnels(lease, local).map(({ subnet }) => subnet), mac, underlayAddress }
 }
 
-/** The gateway of a route through the entry's peer: the first address of its subnet, or without ports (ipip) its host. */
-export function gatewayTo({ prefix, vtep }: ForwardingEntry): UnderlayAddress {
-  return vtep.port === 0 ? vtep.underlayAddress : prefix.address
+/** The gateway of a route through the entry's peer: the first address of its subnet, or with IP in IP its host. */
+export function gatewayTo(
+  { prefix, vtep }: ForwardingEntry,
+  { encapsulation }: Pick<OwnTunnel, 'encapsulation'>,
+): UnderlayAddress {
+  return ENCAPSULATIONS[encapsulation].protocol === 'ipip' ? vtep.underlayAddress : prefix.address
 }
 
 /** The tunnels of a lease whose family this node carries by the device. */

@@ -1,12 +1,14 @@
 // What `why` advises where a firewall drops its packet: for traffic of the overlay the remedies of `doctor`, and for any
 // other packet no command.
+
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
 import { findObstacles } from '../../host/firewall/remedy/obstacles.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import type { RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type Flow, flowsBetween } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
-import { usesTransport } from '../../host/tunnel-transport.ts'
+import { tunnelTransport, usesTransport } from '../../host/tunnel-transport.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import type { Stack } from './stack.ts'
 
 /** The notes name all obstacles between the ends of the packet on this host, and the remedy removes those that are faults. */
@@ -40,7 +42,7 @@ function overlayFlows({ view }: Stack, packet: DescribedPacket): Flow[] {
   if (node == null) return []
   if (packet.direction !== 'forward') {
     const peer = packet.direction === 'input' ? packet.source : packet.destination
-    const isToPort = node.device !== '' && usesTransport(packet, node.port)
+    const isToPort = node.device !== '' && usesTransport(packet, tunnelTransport(backendOf(view!.status!), node.port))
     const isPeer = view!.peers.some(({ publicIp, publicIpv6 }) => peer === publicIp || peer === publicIpv6)
     return isToPort && isPeer ? [{ kind: 'tunnel', peer, packet }] : []
   }

@@ -1,9 +1,11 @@
 // What a packet meets on a route that another program has added into the TUN, which does not learn the route's gateway.
+
 import { formatAddress } from '../../../dataplane/index.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import { usesTransport } from '../../host/tunnel-transport.ts'
+import { tunnelTransport, usesTransport } from '../../host/tunnel-transport.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import { gatewayTo } from '../../model/lease/peer-vtep.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import type { Course, Decision } from './course.ts'
 import { peerHolding } from './leases.ts'
 import { addressValue, type ImaginedPacket } from './packet.ts'
@@ -13,7 +15,8 @@ import type { Stack } from './stack.ts'
 /** Records that the engine sends the packet to `peer`, if the kernel's route has the gateway of another peer. */
 export function checkGateway(course: Course, departure: Departure, engine: EngineState, peer: string): void {
   const { stack, packet, nextHop } = departure
-  const named = engine.entries.find((entry) => gatewayTo(entry) === addressValue(nextHop))?.vtep.underlayAddress
+  const named = engine.entries.find((entry) => gatewayTo(entry, engine.settings) === addressValue(nextHop))?.vtep
+    .underlayAddress
   if (nextHop === packet.destination || named === addressValue(peer)) return
   const record = course.at(stack.name, 'route')
   const gateway = named === undefined ? nextHop : `${nextHop} of the peer ${formatAddress(named)}`
@@ -26,7 +29,8 @@ export function checkGateway(course: Course, departure: Departure, engine: Engin
 /** Returns why the engine does not follow the route of the packet; `undefined` if no such route is known. */
 export function routeAdvice({ view }: Stack, packet: ImaginedPacket): Pick<Decision, 'notes' | 'remedy'> | undefined {
   const isToPeer = view?.peers.some(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(packet.destination))
-  if (isToPeer && view?.status?.node && usesTransport(packet, view.status.node.port)) {
+  const status = view?.status
+  if (isToPeer && status?.node && usesTransport(packet, tunnelTransport(backendOf(status), status.node.port))) {
     return {
       notes: ['a route leads the datagrams of the tunnel into the tunnel'],
       remedy: `add a route to ${packet.destination} through the underlay`,

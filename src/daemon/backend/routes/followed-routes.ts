@@ -1,6 +1,7 @@
 // Routes of other programs into the TUN, such as `198.51.100.0/24 via 10.244.2.0 dev flannel.1 onlink`. The kernel's VTEP sends
 // such packets to the peer whose address is the gateway. A TUN gets the packet without its gateway, so the engine must find the
 // peer by the destination: this file derives those entries, and a condition where the destination does not tell. Pure.
+
 import {
   type AdmittedSource,
   containsPrefix,
@@ -13,6 +14,7 @@ import {
   samePrefix,
   type UnderlayAddress,
 } from '../../../../dataplane/index.ts'
+import type { Encapsulation } from '../../../config/encapsulations.ts'
 import {
   describeTableRoute,
   gatewaysInto,
@@ -35,6 +37,7 @@ export interface FollowedRoutes {
 }
 
 export interface Overlay {
+  readonly encapsulation: Encapsulation
   readonly deviceName: string
   readonly networks: readonly Prefix[]
   /** The subnets of peers. */
@@ -72,7 +75,7 @@ class RouteFollower {
     this.#overlay = overlay
     this.#choice = new RouteChoice(routing)
     this.#peers = new Map(overlay.leased.map((entry) => [entry.prefix.address, entry]))
-    this.#gateways = new Map(overlay.leased.map((entry) => [gatewayTo(entry), entry]))
+    this.#gateways = new Map(overlay.leased.map((entry) => [gatewayTo(entry, overlay), entry]))
     this.#lengths = [...new Set(overlay.leased.map(({ prefix }) => prefix.length))].sort((a, b) => b - a)
   }
 

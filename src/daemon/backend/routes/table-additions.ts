@@ -48,7 +48,7 @@ export function planTable(
 ): PlannedTable {
   const entries = forwardingEntries(peers, local)
   const networks = local.networks.map(({ network }) => network)
-  const overlay = { deviceName: local.deviceName, networks, leased: entries }
+  const overlay = { encapsulation: local.encapsulation, deviceName: local.deviceName, networks, leased: entries }
   const { routes, unrouted, conditions, ...followed } = followRoutes(routing, overlay)
   const sources = [
     // A gateway to all addresses must not send from those of pods.

@@ -11,20 +11,32 @@ import { END_SIGNS } from '../page/map/packet.tsx'
 import { PlayerControls, usePlayer } from '../page/map/player.tsx'
 import { Sentence, useStopTitle } from '../page/map/stop-card.tsx'
 import { tripIn } from '../simulation/sample-trip.ts'
-import type { Setup } from '../simulation/scenario.ts'
+import type { Setup, SimulatedBackend } from '../simulation/scenario.ts'
+import type { Texts } from '../texts/languages.ts'
 import { figuresOf } from '../way/figures.ts'
-import type { Trip } from '../way/trip.ts'
+import type { Trip, Way } from '../way/trip.ts'
 import { FIRST_PING } from './session.ts'
 
-const COMPARED = ['udp', 'vxlan', 'host-gw'] as const
 const SWITCHES = ['hasRouter', 'directRouting', 'isUserspace'] as const
 /** There is no sentence to read, and the point is which packet arrives first. */
 const STOP_MS = 1000
 
-type Backend = (typeof COMPARED)[number]
 type Switches = Readonly<Record<(typeof SWITCHES)[number], boolean>>
 
-function setupOf(encapsulation: Backend, { hasRouter, directRouting, isUserspace }: Switches): Setup {
+type Note = keyof Texts['map']['backends']['notes']
+
+/** Chooses the note below each picture. The keys have the order of the pictures. */
+const NOTES: Readonly<Record<SimulatedBackend, (way: Way, switches: Switches) => Note>> = {
+  udp: () => 'udp',
+  vxlan: ({ stops }, { directRouting }) => {
+    if (stops.some(({ decision }) => decision.kind === 'route-direct')) return 'direct'
+    return directRouting ? 'fallback' : 'vxlan'
+  },
+  'host-gw': ({ end }) => (end === 'dropped' ? 'noLink' : 'hostGw'),
+}
+const COMPARED = Object.keys(NOTES) as SimulatedBackend[]
+
+function setupOf(encapsulation: SimulatedBackend, { hasRouter, directRouting, isUserspace }: Switches): Setup {
   const { hasDirectRouting, forwarders } = BACKENDS[encapsulation]
   return {
     hosts: 2,
@@ -75,7 +87,7 @@ export function Backends({
   )
 }
 
-function BackendCard(props: { backend: Backend; trip: Trip; position: number; switches: Switches }) {
+function BackendCard(props: { backend: SimulatedBackend; trip: Trip; position: number; switches: Switches }) {
   const { backend, trip, position, switches } = props
   const { backends, ends } = useTexts().map
   const titleOf = useStopTitle()
@@ -85,12 +97,6 @@ function BackendCard(props: { backend: Backend; trip: Trip; position: number; sw
   const onWire = end === 'delivered' ? stops.findIndex(({ place }) => place === 'underlay') : stops.length - 1
   const index = position === 0 ? onWire : Math.min(position, stops.length) - 1
   const figures = figuresOf(trip)
-  const isDirect = stops.some(({ decision }) => decision.kind === 'route-direct')
-  const notes = {
-    udp: backends.notes.udp,
-    vxlan: backends.notes[isDirect ? 'direct' : switches.directRouting ? 'fallback' : 'vxlan'],
-    'host-gw': backends.notes[end === 'dropped' ? 'noLink' : 'hostGw'],
-  }
   return (
     <section class="backends-card" aria-label={backend} data-end={end}>
       <h3>
@@ -117,7 +123,7 @@ function BackendCard(props: { backend: Backend; trip: Trip; position: number; sw
           ))}
         </p>
         <p>
-          <Prose text={notes[backend]} />
+          <Prose text={backends.notes[NOTES[backend](way, switches)]} />
         </p>
         {end === 'dropped' && (
           <p class="problem">

@@ -1,7 +1,7 @@
 // The panel that starts another cluster: its size, backend, dataplane and underlay.
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { useTexts } from '../page/language.tsx'
-import { RANGES, type Setup } from '../simulation/scenario.ts'
+import { RANGES, type Setup, SIMULATED_DEVICES } from '../simulation/scenario.ts'
 import type { Texts } from '../texts/languages.ts'
 import { type Fields, Form, optionsOf, Panel } from './form.tsx'
 import { FIRST_PING, type Session } from './session.ts'
@@ -17,7 +17,7 @@ function fieldsOf({ playground: { cluster } }: Texts): Fields<Choices> {
   const either = (off: string, on: string) => [[false, off] as const, [true, on] as const]
   return {
     hosts: { label: cluster.hosts, range: RANGES.hosts },
-    encapsulation: { label: cluster.backend, options: optionsOf(['vxlan', 'udp', 'host-gw']) },
+    encapsulation: { label: cluster.backend, options: optionsOf(Object.keys(SIMULATED_DEVICES)) },
     hasRouter: { label: cluster.underlay, options: either(cluster.oneLink, cluster.router), fillsRow: true },
     kernel: { label: cluster.kernel, options: Object.entries(cluster.kernelHosts), fillsRow: true },
     directRouting: { label: cluster.directRouting, options: either(cluster.off, cluster.on), fillsRow: true },

@@ -7,7 +7,14 @@ import { chooseMtu } from '../../config/mtu.ts'
 import { makeLease, vxlanData } from '../../model/lease/flannel-json.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import { type Draw, drawsOf } from './random.ts'
-import { HEALTHY_LINK, type HostSettings, type LeaseFields, type LinkSettings, type Scenario } from './scenario.ts'
+import {
+  HEALTHY_LINK,
+  type HostSettings,
+  type LeaseFields,
+  type LinkSettings,
+  type Scenario,
+  SIMULATED_DEVICES,
+} from './scenario.ts'
 
 /** Addresses are unsigned 32-bit numbers. */
 export interface HostState {
@@ -27,7 +34,9 @@ export interface HostState {
   readonly members: readonly [own: MemberState, first: MemberState, second: MemberState]
   /** The underlay towards each other host, by its name. */
   readonly links: Map<string, LinkSettings>
-  /** In an exercise the tunnel device is shown as `flannel.N`: its real name has the VNI. */
+  /** The name of its tunnel device, with `N` for the VNI. */
+  readonly devicePattern: string
+  /** In an exercise the `N` stays, because the VNI may be the fault. */
   readonly hidesVni: boolean
   settings: HostSettings
   /** As the store holds it; `null` after its expiry. */
@@ -97,6 +106,7 @@ export function initialState({ setup, seed }: Pick<Scenario, 'setup' | 'seed'>):
       // Without a tunnel device, the host has only the address of its bridge.
       members: [member(name, dataplane === 'routes' ? 1 : 0), member(`pod${number}.1`, 2), member(`pod${number}.2`, 3)],
       links: new Map(numbers.filter((peer) => peer !== number).map((peer) => [`host${peer}`, HEALTHY_LINK])),
+      devicePattern: SIMULATED_DEVICES[setup.encapsulation],
       hidesVni: setup.exercise !== undefined,
       settings: { mtuBytes, vni: 1, port: backend.defaultPort ?? 0, sourceCheck: 'strict', mac: drawMac(draw, number) },
       lease: null,
@@ -129,7 +139,7 @@ export function editedLease(host: HostState, fields: Partial<LeaseFields>, revis
 
 /** @throws FlanneletteError `usage` */
 export function hostNamed(state: ClusterState, name: string): HostState {
-  const host = state.find((one) => one.name === name)
+  const host = state.find((host) => host.name === name)
   if (host !== undefined) return host
   throw usageError(`the cluster has no host "${sanitize(name)}"`, `hosts are host1 to host${state.length}`)
 }
@@ -139,7 +149,7 @@ export function findMember(state: ClusterState, text: string): { host: HostState
   const address = parseIpv4(text)
   for (const host of state) {
     if (host.underlayAddress === address || bridgeAddress(host) === address) return { host, member: host.members[0] }
-    const member = host.members.find((one) => one.name === text || one.address === address)
+    const member = host.members.find((member) => member.name === text || member.address === address)
     if (member !== undefined) return { host, member }
   }
   throw usageError(`the cluster has no pod or host "${sanitize(text)}"`, 'use a name such as pod1.1')

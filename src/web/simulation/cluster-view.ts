@@ -70,7 +70,7 @@ export function simulatedFaults(state: ClusterState, texts: Texts): ActiveFault[
   const links = state.flatMap(({ name, links }) =>
     [...links].map(([peer, link]) => ({
       hosts: [name, peer],
-      faults: settingTexts(link, texts).filter((one) => !healthy.has(one)),
+      faults: settingTexts(link, texts).filter((setting) => !healthy.has(setting)),
     })),
   )
   const shared = new Set(links[0]!.faults.filter((fault) => links.every(({ faults }) => faults.includes(fault))))

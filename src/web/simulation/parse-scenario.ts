@@ -5,7 +5,7 @@ import { sanitize } from '../../base/text.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { type ClusterState, initialState } from './cluster-state.ts'
 import { SIMULATED_EXERCISES } from './exercises.ts'
-import { type Action, RANGES, type Scenario, type Setup } from './scenario.ts'
+import { type Action, RANGES, type Scenario, type Setup, SIMULATED_DEVICES } from './scenario.ts'
 import { addWork } from './work.ts'
 
 interface Check {
@@ -113,7 +113,7 @@ function parseSetup(value: Setup): Setup {
   const hosts = integer(RANGES.hosts)
   demand('"hosts" of the setup', value.hosts, hosts)
   const isExercise = value.exercise !== undefined
-  const encapsulation = oneOf(isExercise ? ['vxlan'] : ['vxlan', 'udp', 'host-gw'])
+  const encapsulation = oneOf(isExercise ? ['vxlan'] : Object.keys(SIMULATED_DEVICES))
   const list = hostList(value.hosts)
   const options = isExercise
     ? { exercise: oneOf(SIMULATED_EXERCISES) }
@@ -135,8 +135,8 @@ export function parseScenario(value: unknown): Scenario {
   const setup = parseSetup(outer.setup)
   const shapes = actionShapes(initialState({ setup, seed: outer.seed }))
   let work = 0
-  const actions = outer.actions.map((one, index) => {
-    const action = checkedAction(one, shapes, `action ${index + 1}`)
+  const actions = outer.actions.map((written, index) => {
+    const action = checkedAction(written, shapes, `action ${index + 1}`)
     work = addWork(work, action)
     return action
   })

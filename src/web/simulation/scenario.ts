@@ -1,6 +1,11 @@
 // A scenario: all that determines a simulated cluster, as plain JSON. Equal scenarios give equal packets, steps and times.
 import type { SourceCheckMode } from '../../../dataplane/index.ts'
 
+/** The backends that the simulation has, each with the name of its tunnel device. `N` stands for the VNI. */
+export const SIMULATED_DEVICES = { vxlan: 'flannel.N', udp: 'flannel0', 'host-gw': '' } as const
+
+export type SimulatedBackend = keyof typeof SIMULATED_DEVICES
+
 export interface Scenario {
   readonly setup: Setup
   /** Determines the VTEP MACs and the fate of packets on faulty links; in an exercise also the addresses and the fault. */
@@ -12,7 +17,7 @@ export interface Scenario {
 export interface Setup {
   readonly hosts: number
   /** The backend. */
-  readonly encapsulation: 'vxlan' | 'udp' | 'host-gw'
+  readonly encapsulation: SimulatedBackend
   /** Hosts whose VTEP is a device of the kernel; only with vxlan. */
   readonly kernel?: readonly string[]
   /** Hosts on a second link, with a router between both links. */

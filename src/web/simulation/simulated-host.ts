@@ -225,12 +225,10 @@ export function sourceCheckOf({ dataplane, settings }: HostState): SourceCheckMo
 }
 
 /** Means nothing with host-gw, where no engine starts. */
-function nodeOf({ name, backend, underlayAddress, hidesVni, settings }: HostState): TracedNode {
+function nodeOf({ name, backend, underlayAddress, devicePattern, hidesVni, settings }: HostState): TracedNode {
   const { vni, mac, port } = settings
-  const tunnel =
-    backend.nextHop === 'vtep-mac'
-      ? { encapsulation: 'vxlan' as const, device: `flannel.${hidesVni ? 'N' : vni}`, vni, mac }
-      : { encapsulation: 'udp' as const, device: 'flannel0', vni: 0, mac: formatMac(0) }
+  const device = hidesVni ? devicePattern : devicePattern.replace('N', `${vni}`)
+  const vtep = backend.nextHop === 'vtep-mac' ? { vni, mac } : { vni: 0, mac: formatMac(0) }
   const underlay = { underlayAddress: formatIpv4(underlayAddress), underlayInterface: 'eth0', port }
-  return { name, ...tunnel, ...underlay, ipv6Tunnel: null }
+  return { name, encapsulation: backend.engine ?? 'udp', device, ...vtep, ...underlay, ipv6Tunnel: null }
 }

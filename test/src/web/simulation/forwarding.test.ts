@@ -205,11 +205,12 @@ it('a pod refuses a packet above its MTU also for its neighbour', () => {
   expect(death(tripAfter(VXLAN, { ...PING, to: 'pod1.2', sizeBytes: 1451 }))).toBe('request host1 pod mtu')
 })
 
-/** Returns the sum of a host's counters that grow when its tunnel device gets a packet, and that of its drops. */
-function countersOf(name: string): { handled: number; dropped: number } {
-  const traffic = simulation.snapshot().hosts.find((host) => host.name === name)?.traffic
-  const dropped = Object.values(traffic?.drops ?? {}).reduce((sum: number, count) => sum + (count ?? 0), 0)
-  return { handled: (traffic?.sentPackets ?? 0) + (traffic?.receivedPackets ?? 0) + dropped, dropped }
+/** Returns for each host how many packets its tunnel device has got, and how many of them it has dropped. */
+function tunnelCounters(): { handled: number; dropped: number }[] {
+  return simulation.snapshot().hosts.map(({ traffic }) => {
+    const dropped = Object.values(traffic?.drops ?? {}).reduce((sum: number, count) => sum + (count ?? 0), 0)
+    return { handled: (traffic?.sentPackets ?? 0) + (traffic?.receivedPackets ?? 0) + dropped, dropped }
+  })
 }
 
 it('in random clusters, the way ends as the traffic does, and where the counters of the hosts say', () => {
@@ -224,7 +225,7 @@ it('in random clusters, the way ends as the traffic does, and where the counters
     const backend = [vxlan, vxlan, UDP, HOST_GW][draw(4)]!
     simulation.load({ setup: { ...backend, hosts, routed: some() }, seed, actions: [] })
     for (const action of scenario.actions) {
-      const before = new Map(names.map((name) => [name, countersOf(name)]))
+      const before = tunnelCounters()
       const { succeeded, text } = simulation.apply(action)
       if (action.kind !== 'send') continue
       const about = `seed ${seed}: ${text}`
@@ -234,8 +235,9 @@ it('in random clusters, the way ends as the traffic does, and where the counters
       expect(stops.findIndex(({ decision }) => ['drop', 'deliver'].includes(decision.kind))).toBe(stops.length - 1)
       const last = stops.at(-1)!
       ends.add(`${end} ${last.place}`)
+      const after = tunnelCounters()
       const grown = (counter: 'handled' | 'dropped') =>
-        names.filter((name) => countersOf(name)[counter] > before.get(name)![counter])
+        names.filter((_, index) => after[index]![counter] > before[index]![counter])
       const inTunnels = ways.flatMap((way) => way.stops).filter(({ place }) => ['tunnel', 'engine'].includes(place))
       const shown = {
         handled: names.filter((name) => inTunnels.some((stop) => stop.host === name)),

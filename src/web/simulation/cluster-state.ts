@@ -69,7 +69,7 @@ export function routerOn({ prefix }: UnderlayLink): number {
   return prefix.address + 254
 }
 
-export function bridgeAddress({ subnet }: HostState): number {
+export function podGateway({ subnet }: HostState): number {
   return subnet.address + 1
 }
 
@@ -148,7 +148,7 @@ export function hostNamed(state: ClusterState, name: string): HostState {
 export function findMember(state: ClusterState, text: string): { host: HostState; member: MemberState } {
   const address = parseIpv4(text)
   for (const host of state) {
-    if (host.underlayAddress === address || bridgeAddress(host) === address) return { host, member: host.members[0] }
+    if (host.underlayAddress === address || podGateway(host) === address) return { host, member: host.members[0] }
     const member = host.members.find((member) => member.name === text || member.address === address)
     if (member !== undefined) return { host, member }
   }

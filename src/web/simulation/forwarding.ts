@@ -4,21 +4,21 @@ import { containsAddress, formatIpv4, parseIpv4 } from '../../../dataplane/index
 import { ipOf } from '../../tools/why/way/headers.ts'
 import * as hops from '../../tools/why/way/hops.ts'
 import type { Device, RouteRow } from '../../tools/why/way/tables.ts'
-import { deviceNamed, hasAddress, kernelRoute, neighbourRow } from '../way/lookup.ts'
+import { deviceNamed, findNeighbour, hasAddress, kernelRoute } from '../way/lookup.ts'
 import { POD_NETWORK } from './cluster-state.ts'
 import { hasSoundHeader } from './pod-packets.ts'
 import type { SimulatedHost } from './simulated-host.ts'
-import { BRIDGE, DEFAULT_ROUTE, portOf } from './simulated-network.ts'
+import { BRIDGE, DEFAULT_ROUTE, vethName } from './simulated-network.ts'
 import {
   bridgeNeighbours,
   isBroadcast,
   isLocal,
+  type LinkedStack,
   linkNeighbours,
-  type Neighbour,
   type SimulatedStack,
   underlayLink,
 } from './stacks.ts'
-import { discard, type Explanation, type Transit } from './transit.ts'
+import { type DropExplanation, discard, type Transit } from './transit.ts'
 import { decapsulate, encapsulate } from './tunnel-ends.ts'
 import type { Underlay } from './underlay.ts'
 
@@ -81,7 +81,7 @@ function followRoute(
 /** Routes the datagram of a tunnel, on its sender or on the router. */
 function routeDatagram(traffic: Traffic, transit: Transit, at: SimulatedStack, isForwarded: boolean): void {
   const destination = formatIpv4(transit.datagram!.address)
-  const noHost: Explanation = (words) => words.noHost(destination, true)
+  const noHost: DropExplanation = (words) => words.noHost(destination, true)
   const row = kernelRoute(at.tables, destination)
   const device = row && deviceNamed(at.tables, row.device)
   hops.enterKernel(transit.trail, at)
@@ -93,7 +93,7 @@ function routeDatagram(traffic: Traffic, transit: Transit, at: SimulatedStack, i
   }
 }
 
-function explainMissingRoute({ destination, from }: Transit, at: SimulatedStack): Explanation {
+function explainMissingRoute({ destination, from }: Transit, at: SimulatedStack): DropExplanation {
   if (!containsAddress(POD_NETWORK, parseIpv4(destination)!)) return (words) => words.outside(destination)
   const sender = at.owner?.state ?? from
   const onLinkOf = sender?.dataplane === 'routes' ? sender.name : ''
@@ -125,7 +125,7 @@ function transmit(traffic: Traffic, transit: Transit, at: SimulatedStack, device
     )
     return
   }
-  const row = neighbourRow(at.tables, device.name, nextHop)
+  const row = findNeighbour(at.tables, device.name, nextHop)
   hops.send(trail, at, device, { nextHop, mac: next.device.mac, row })
   if (link === null) crossBridge(transit, at, next.stack)
   else hops.crossUnderlay(trail, link, nextHop)
@@ -146,12 +146,12 @@ function hostBehindRouter({ hosts }: Traffic, { datagram, destination }: Transit
 }
 
 function crossBridge({ trail }: Transit, from: SimulatedStack, to: SimulatedStack): void {
-  if (from.kind === 'pod') hops.passPort(trail, from, portOf(from.name), 'out')
+  if (from.kind === 'pod') hops.passPort(trail, from, vethName(from.name), 'out')
   if (from.kind === 'pod' && to.kind === 'pod') hops.switchFrame(trail, from.host, BRIDGE)
-  if (to.kind === 'pod') hops.passPort(trail, to, portOf(to.name), 'in')
+  if (to.kind === 'pod') hops.passPort(trail, to, vethName(to.name), 'in')
 }
 
-function receive(traffic: Traffic, transit: Transit, { stack, device }: Neighbour): void {
+function receive(traffic: Traffic, transit: Transit, { stack, device }: LinkedStack): void {
   hops.arrive(transit.trail, stack, device)
   if (transit.datagram === null) routePacket(traffic, transit, stack, true)
   else if (stack.owner === null) routeDatagram(traffic, transit, stack, true)

@@ -11,7 +11,7 @@ import type { TracedNode } from '../../tools/trace/packet-trace.ts'
 import type { Device, NeighbourRow, RouteRow } from '../../tools/why/way/tables.ts'
 import { engineRows } from '../cluster.ts'
 import type { NetworkHost, Pod, Router } from '../way/network.ts'
-import { bridgeAddress, type HostState, LINKS, type MemberState, POD_NETWORK, routerOn } from './cluster-state.ts'
+import { type HostState, LINKS, type MemberState, POD_NETWORK, podGateway, routerOn } from './cluster-state.ts'
 import { HEALTHY_LINK } from './scenario.ts'
 
 /** The first byte of a MAC tells the kind of its device; all are locally administered. */
@@ -38,7 +38,7 @@ function nicWith(name: string, address: number, mtuBytes: number): Device {
 }
 
 /** Returns the host's end of a pod's veth pair. */
-export function portOf(pod: string): string {
+export function vethName(pod: string): string {
   return pod.replace('pod', 'veth')
 }
 
@@ -48,10 +48,10 @@ function podOf(host: HostState, member: MemberState): Pod {
   const addresses = [formatPrefix({ address, length: subnet.length })]
   return {
     name,
-    port: portOf(name),
+    port: vethName(name),
     devices: [{ name: NIC, role: 'nic', mac: macOf('pod', address), mtuBytes: settings.mtuBytes, addresses }],
-    routes: [routeRow(DEFAULT_ROUTE, bridgeAddress(host), NIC), routeRow(formatPrefix(subnet), null, NIC)],
-    neighbours: [neighbourRow('bridge', bridgeAddress(host), NIC)],
+    routes: [routeRow(DEFAULT_ROUTE, podGateway(host), NIC), routeRow(formatPrefix(subnet), null, NIC)],
+    neighbours: [neighbourRow('bridge', podGateway(host), NIC)],
   }
 }
 
@@ -81,7 +81,7 @@ export function networkHostOf(host: HostState, node: TracedNode, { tunnelled, di
   const pods = host.members.slice(1)
   const rows = engineRows([{ ...node, entries: tunnelled }])
   const inTunnel = { holder: dataplane === 'userspace' ? 'engine' : 'kernel', device: node.device } as const
-  const bridge = { address: bridgeAddress(host), length: subnet.length }
+  const bridge = { address: podGateway(host), length: subnet.length }
   return {
     name,
     isKnown: true,
@@ -100,7 +100,7 @@ export function networkHostOf(host: HostState, node: TracedNode, { tunnelled, di
       },
       ...pods.map(
         (pod): Device => ({
-          name: portOf(pod.name),
+          name: vethName(pod.name),
           role: 'veth',
           mac: macOf('veth', pod.address),
           mtuBytes,

@@ -13,7 +13,7 @@ export interface SimulatedStack extends Station {
 }
 
 /** A stack on a link, and its device there. */
-export interface Neighbour {
+export interface LinkedStack {
   readonly stack: SimulatedStack
   readonly device: Device
 }
@@ -53,7 +53,7 @@ export function underlayLink({ kind, owner }: SimulatedStack, device: Device): s
 }
 
 /** Returns the stacks on the bridge of a host. */
-export function bridgeNeighbours(host: SimulatedHost): Neighbour[] {
+export function bridgeNeighbours(host: SimulatedHost): LinkedStack[] {
   return stacksOn(host).map((stack) => ({
     stack,
     device: deviceWithRole(stack.tables, stack.kind === 'pod' ? 'nic' : 'bridge')!,
@@ -61,7 +61,7 @@ export function bridgeNeighbours(host: SimulatedHost): Neighbour[] {
 }
 
 /** Returns the stacks on a link of the underlay. */
-export function linkNeighbours(hosts: readonly SimulatedHost[], link: string): Neighbour[] {
+export function linkNeighbours(hosts: readonly SimulatedHost[], link: string): LinkedStack[] {
   const neighbours = hosts
     .filter(({ state }) => state.link.name === link)
     .map((host) => ({ stack: stacksOn(host)[0], device: deviceWithRole(host.tables, 'nic')! }))

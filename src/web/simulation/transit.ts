@@ -13,7 +13,7 @@ import type { PodMessage } from './pod-packets.ts'
 import type { TunnelDatagram } from './simulated-host.ts'
 
 /** Says why a packet is dropped outside an engine. */
-export type Explanation = (words: Texts['simulation']['discards']) => Pick<Decision, 'text' | 'remedy'>
+export type DropExplanation = (words: Texts['simulation']['discards']) => Pick<Decision, 'text' | 'remedy'>
 
 /** A packet or a fragment. */
 export interface Transit {
@@ -42,7 +42,7 @@ export interface Transit {
   to?: HostState
   /** True for the later one of two copies that a link has delivered. */
   isDuplicate?: boolean
-  explanation?: Explanation
+  explanation?: DropExplanation
 }
 
 export interface SendReport {
@@ -54,7 +54,7 @@ export interface SendReport {
 }
 
 /** Drops the packet where it is. */
-export function discard(transit: Transit, reason: Death, explanation: Explanation): void {
+export function discard(transit: Transit, reason: Death, explanation: DropExplanation): void {
   // A trip outlasts a change of the page's language.
   const translations: Record<string, string> = Object.fromEntries(
     Object.entries(LANGUAGES).map(([code, { texts }]) => [code, explanation(texts.simulation.discards).text]),

@@ -3,9 +3,9 @@
 import { enginePassOf } from '../../tools/why/way/recording.ts'
 import type { RouteRow } from '../../tools/why/way/tables.ts'
 import { enterVtep, leaveKernelTunnel, passEngine, type TunnelEnd, wrapByFdb } from '../../tools/why/way/tunnels.ts'
-import { deviceWithRole, neighbourRow } from '../way/lookup.ts'
+import { deviceWithRole, findNeighbour } from '../way/lookup.ts'
 import type { SimulatedHost } from './simulated-host.ts'
-import { discard, type Explanation, type Transit } from './transit.ts'
+import { type DropExplanation, discard, type Transit } from './transit.ts'
 
 /** The default of ip_local_port_range, from which the kernel's VTEP takes the source port of a flow. */
 const KERNEL_PORTS = { first: 32_768, count: 28_232 }
@@ -32,7 +32,7 @@ export function encapsulate(transit: Transit, host: SimulatedHost, route: RouteR
     return datagram !== null
   }
   // The three tables have their rows from one lease, so a route always has the other two.
-  const neighbour = neighbourRow(host.tables, route.device, route.via!)!
+  const neighbour = findNeighbour(host.tables, route.device, route.via!)!
   const fdbRow = host.tables.fdb.find(({ mac }) => mac === neighbour.mac)!
   enterVtep(trail, tunnelEnd(host), neighbour)
   if (trace.reason === null) wrapByFdb(trail, tunnelEnd(host), fdbRow, sourcePort(transit))
@@ -41,7 +41,7 @@ export function encapsulate(transit: Transit, host: SimulatedHost, route: RouteR
 }
 
 /** Returns the cause for which the receiving host drops a datagram before its tunnel device gets it; `null` if it does not. */
-export function refusalAtHost({ from, to, datagram }: Transit): ['firewall' | 'port-closed', Explanation] | null {
+export function refusalAtHost({ from, to, datagram }: Transit): ['firewall' | 'port-closed', DropExplanation] | null {
   if (from === undefined || to === undefined || datagram === null) return null
   const { port } = datagram
   const listening = to.settings.port

@@ -73,6 +73,7 @@ function arrivingCopies(link: LinkSettings, sent: Uint8Array, draw: Draw): Copy[
 function singleCopy(link: LinkSettings, sent: Uint8Array, draw: Draw): Copy[] {
   if (draw(100) < link.lossPercent) return []
   const bytes = sent.slice()
-  if (draw(100) < link.corruptPercent) bytes[bytes.length - 1]! ^= 1
+  const last = bytes.length - 1
+  if (draw(100) < link.corruptPercent) bytes[last]! ^= 1
   return [{ bytes, delayUs: 0 }]
 }

@@ -29,7 +29,7 @@ export function kernelRoute({ routes }: NetworkStack, address: string): RouteRow
   )
 }
 
-export function neighbourRow({ neighbours }: NetworkStack, device: string, address: string): NeighbourRow | undefined {
+export function findNeighbour({ neighbours }: NetworkStack, device: string, address: string): NeighbourRow | undefined {
   return neighbours.find((row) => row.device === device && row.address === address)
 }
 

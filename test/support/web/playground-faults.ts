@@ -62,7 +62,7 @@ function hostOfPod(pod: string): string {
 type LabShape = Pick<LabOptions, 'hosts' | 'backend' | 'kernel' | 'routed' | 'directRouting'>
 
 /** Returns the playground's cluster that has the shape of a lab; `null` if the playground lacks the backend. */
-export function setupLike({ hosts, backend, kernel, routed, directRouting }: LabShape): Setup | null {
+function setupLike({ hosts, backend, kernel, routed, directRouting }: LabShape): Setup | null {
   if (backend === 'vxlan') return { hosts, encapsulation: backend, kernel, routed, directRouting }
   return backend === 'udp' || backend === 'host-gw' ? { hosts, encapsulation: backend, routed } : null
 }

@@ -1,4 +1,5 @@
 // Rules about sources and documents that Biome and knip do not have. docs/contributing.md explains them.
+
 import { describe, expect, test } from 'vitest'
 import { DROP_REASON_NAMES } from '../dataplane/drop-reason.ts'
 import {
@@ -10,6 +11,7 @@ import {
   unusedDropReasons,
   withDropReasons,
 } from './support/docs/docs-rules.ts'
+import { backendsAreAskedForProperties } from './support/rules/backend-rule.ts'
 import {
   aNameStandsForOneThing,
   filesOpenWithAComment,
@@ -34,6 +36,7 @@ test.for<[string, Rule]>([
   ['a name says what is inside', namesSayWhatIsInside],
   ['an exported name stands for one thing', aNameStandsForOneThing],
   ['no code compares or parses a message', sentencesAreNotRead],
+  ['code asks a backend for a property, not for its name, port 0 or VNI 0', backendsAreAskedForProperties],
   ['a module of the sources has no variable', modulesHaveNoVariables],
   ['each name is assigned by itself', oneNameAtATime],
   ['no file has a machine-specific path', noPathOfOneMachine],

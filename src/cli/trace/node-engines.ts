@@ -3,6 +3,7 @@
 import { DEFAULT_ENGINE_SETTINGS } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
 import { overheadBytes } from '../../config/mtu.ts'
@@ -51,7 +52,7 @@ function enginesFromLeases({ stateDirectory, status }: NodeView): EngineState[] 
   const { carrier, engine: encapsulation, title } = BACKENDS[type]
   if (carrier !== 'tunnel') return []
   if (encapsulation === null) {
-    const remedy = `omit --simulate and --state-dir; flannelette why follows a packet through ${title}`
+    const remedy = `omit --simulate and --state-dir; ${shellCommand('flannelette', 'why')} follows a packet through ${title}`
     throw usageError(`the node of ${stateDirectory} uses ${title}, which cannot be simulated`, remedy)
   }
   const { peers } = selectPeers(state.readLeases(), own.lease, { ...podNetworks(config), hasNetworkRoute: true })

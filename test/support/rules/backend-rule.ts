@@ -13,7 +13,7 @@ const DEVICES: Readonly<Record<string, RegExp>> = {
   wireguard: /^flannel-wg/,
 }
 const SEARCHES = /^(includes|has|indexOf|startsWith|endsWith)$/
-const TUNNEL_NUMBER = /^(port|vni|\w+Vni|(ipv6|tunnel|own)Port)$/
+const TUNNEL_NUMBER = /^(port|vni|(own|peer|local|remote|tunnel|ipv6)(Vni|Port))$/
 /** The function that guesses the backend of an older daemon. */
 const GUESS = 'backendOf'
 

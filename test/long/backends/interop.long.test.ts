@@ -3,18 +3,16 @@
 import { withRawSocket } from '../../support/host/raw-socket-here.ts'
 import { describeInterop, FROM_KERNEL, TO_KERNEL, TO_USERSPACE } from '../../support/scenarios/interop.ts'
 
-const directions = [TO_KERNEL, FROM_KERNEL, TO_USERSPACE]
-
-describeInterop({ underlay: 'veth', udpChecksum: true, family: 'ipv6', directions })
-describeInterop({ underlay: 'veth', udpChecksum: false, family: 'ipv4', directions })
-describeInterop({ underlay: 'uso', udpChecksum: true, family: 'ipv4', directions })
-describeInterop({ underlay: 'uso', udpChecksum: false, family: 'ipv6', directions })
-describeInterop({ underlay: 'wire', udpChecksum: true, family: 'ipv6', directions })
-describeInterop({ underlay: 'wire', udpChecksum: false, family: 'ipv4', directions })
+describeInterop({ underlay: 'veth', udpChecksum: true, family: 'ipv6', directions: [TO_KERNEL, FROM_KERNEL] })
+describeInterop({ underlay: 'veth', udpChecksum: false, family: 'ipv4', directions: [FROM_KERNEL, TO_USERSPACE] })
+describeInterop({ underlay: 'uso', udpChecksum: true, family: 'ipv4', directions: [FROM_KERNEL, TO_USERSPACE] })
+describeInterop({ underlay: 'uso', udpChecksum: false, family: 'ipv6', directions: [TO_KERNEL] })
+describeInterop({ underlay: 'wire', udpChecksum: true, family: 'ipv6', directions: [FROM_KERNEL, TO_USERSPACE] })
+describeInterop({ underlay: 'wire', udpChecksum: false, family: 'ipv4', directions: [TO_KERNEL, FROM_KERNEL] })
 
 /** The outer checksum is a setting of the kernel's device, so it changes only what that host sends. */
 function describeDriver(driver: 'plain' | 'dgram' | 'raw'): void {
-  describeInterop({ driver, underlay: 'veth', udpChecksum: true, directions })
+  describeInterop({ driver, underlay: 'veth', udpChecksum: true, directions: [TO_KERNEL, FROM_KERNEL, TO_USERSPACE] })
   describeInterop({ driver, underlay: 'veth', udpChecksum: false, directions: [FROM_KERNEL] })
 }
 

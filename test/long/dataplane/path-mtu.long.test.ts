@@ -39,7 +39,9 @@ test('a path MTU below the minimum that hosts must support is ignored: packets a
 test('each size around the limit is delivered, or the pod is told, in both directions', async () => {
   router().setMtu(ROUTER_MTU)
   for (const [from, to] of BOTH_DIRECTIONS) await pings(lab(), from, to, OVERLAY_MTU, 'do')
-  const sizes = Array.from({ length: OVERLAY_MTU + 10 - 1300 }, (_, index) => 1300 + index)
+  // Fragments are multiples of eight bytes, so each remainder occurs on both sides of both limits.
+  const around = (limit: number) => Array.from({ length: 19 }, (_, index) => limit - 9 + index)
+  const sizes = [1300, ...around(WHOLE), ROUTER_MTU, ROUTER_MTU + 1, ...around(OVERLAY_MTU)]
   for (const [from, to] of BOTH_DIRECTIONS) await expectSizes(lab(), from, to, sizes, { limit: WHOLE })
 })
 

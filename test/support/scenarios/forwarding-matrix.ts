@@ -73,6 +73,8 @@ const PINGS = 10
 /** TCP survives a tunnel that loses merged packets, or those with partial checksums, by sending most segments twice. */
 const MAX_RETRANSMITTED_SHARE = 0.2
 const SEGMENT_BYTES = 1400
+/** Thousands of segments, in bursts that become super-packets. A stream without a limit would keep all cores busy. */
+const BITRATE = '100M'
 
 export function describeForwarding({ name, lab: options, family, peer, checks, engine = true }: ForwardingCase): void {
   describe(`${name}, ${FAMILY_NAMES[family]} inside, from a userspace to a ${peer} node`, () => {
@@ -94,7 +96,11 @@ export function describeForwarding({ name, lab: options, family, peer, checks, e
       async (from, to) => {
         await expectTransfer(lab().endpoint(from), lab().endpoint(to, family), 1)
         const measure = async () => {
-          const { bitsPerSecond, bytes, retransmits } = await lab().iperf(from, to, { seconds: 1, family })
+          const { bitsPerSecond, bytes, retransmits } = await lab().iperf(from, to, {
+            seconds: 1,
+            bitrate: BITRATE,
+            family,
+          })
           console.log(
             `${name} ${FAMILY_NAMES[family]} ${from} → ${to} (${peer}): TCP ${(bitsPerSecond / 1e6).toFixed(0)} Mbit/s`,
           )

@@ -37,6 +37,8 @@ const REPEATED = { timeout: 30_000, interval: 0 }
 const IN_FLIGHT_MS = 2000
 /** Bits per second. A tunnel that loses merged packets, or those with partial checksums, reaches a few Mbit/s. */
 const LEAST_TCP: Record<WorkerDriver, number> = { offload: 100e6, plain: 20e6, dgram: 20e6, raw: 20e6 }
+/** TCP is offered so many times that rate. A stream without a limit would keep all cores busy. */
+const TCP_HEADROOM = 3
 const LARGEST_LOSS = 0.001
 const BITS_PER_SECOND = 100e6
 /** Bytes of a datagram. */
@@ -73,7 +75,8 @@ export function describeInterop(options: InteropOptions): void {
     const label = `${underlay} ${checksum}`
     test.each(directions)('carries TCP from %s to %s', async (from, to) => {
       const measure = async () => {
-        const { bitsPerSecond } = await lab().iperf(from, to, { seconds: SECONDS, family })
+        const bitrate = String(TCP_HEADROOM * LEAST_TCP[driver])
+        const { bitsPerSecond } = await lab().iperf(from, to, { seconds: SECONDS, bitrate, family })
         console.log(`${label} ${from} → ${to}: TCP ${(bitsPerSecond / 1e9).toFixed(2)} Gbit/s`)
         return bitsPerSecond
       }

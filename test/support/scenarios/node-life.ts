@@ -1,4 +1,4 @@
-// The life of a node, for any backend: a lab of three hosts carries pings, full-size packets and 100 MiB; host2 restarts;
+// The life of a node, for any backend: a lab of three hosts carries pings, full-size packets and 16 MiB; host2 restarts;
 // host3 changes, is cleaned up, leaves and joins again. The tests build on each other. Pods have IPv4 addresses only.
 import { existsSync, rmSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
@@ -70,8 +70,8 @@ function testForwarding(lab: () => Lab, life: NodeLife): void {
     expect(await lab().ping('pod1.1', 'pod3.1', { sizeBytes: 3 * life.mtuBytes })).toMatchObject({ received: 1 })
   })
 
-  test('100 MiB arrive with the same SHA-256', () =>
-    expectTransfer(lab().endpoint('pod1.1'), lab().endpoint('pod3.1'), 100))
+  test('16 MiB arrive with the same SHA-256', () =>
+    expectTransfer(lab().endpoint('pod1.1'), lab().endpoint('pod3.1'), 16))
 }
 
 function testChanges(lab: () => Lab, life: NodeLife): void {

@@ -47,6 +47,10 @@ export async function startTransfer(
   const begun = new Promise<void>((resolve) => receiver.stdout!.on('data', (text) => /begun/.test(text) && resolve()))
   const sender = program(from.namespace, ['send', to.address, PORT, mebibytes, seconds])
   const connected = once(sender.stdout!, 'data')
+  // Without a sender the receiver would listen until the time limit of the test.
+  sender.on('exit', (exitCode) => {
+    if (exitCode !== 0) receiver.kill('SIGKILL')
+  })
   if (!held) sender.stdin!.end()
   let running = true
   const done = Promise.all([linesOf(sender), received]).finally(() => {

@@ -1,4 +1,4 @@
-// Plays each exercise through on the command line, with two seeds: symptom, failed check, shown repair, passed check.
+// Plays each exercise through on the command line: symptom, failed check, shown repair, passed check.
 import { readdirSync } from 'node:fs'
 import { afterAll, expect, test, vi } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
@@ -12,6 +12,8 @@ import { flannelette } from '../../support/lab/daemon-under-test.ts'
 
 vi.setConfig({ maxConcurrency: 3 })
 
+/** Each exercise draws its own hosts and addresses from it. The other tests of exercises use another seed. */
+const SEED = 'grace'
 const LIMIT = { timeoutMs: 60_000 }
 const POLL = { timeout: 30_000 }
 const NOTHING = { ping: false, largePing: false, tcp: false }
@@ -68,39 +70,36 @@ async function exercise(lab: string, line: string) {
 test.concurrent.for(EXERCISE_NAMES)('%s is solved by the commands that solve shows', async (name, { expect }) => {
   const lab = `ex${name}`
   const [traffic, member, command, evidence] = SYMPTOMS[name]
-  const addresses = new Set<string>()
-  for (const seed of ['ada', 'grace']) {
-    addresses.add((await exercise(lab, `start ${name} --seed ${seed}`)).pods[0].address)
-    const { host, peer } = variantOf(name, seed)
-    const affected = (name === 'fdb' ? [host, peer] : [host]).map(podOf)
-    const expected = ({ from, to }: PairCheck) =>
-      affected.every((pod) => [from, to].includes(pod)) ? traffic : EVERYTHING
-    // A learner runs `check` once, so its first answer must be right.
-    const result = await exercise(lab, 'check')
-    expect(result).toMatchObject({
-      passed: false,
-      exitCode: 1,
-      solutionShown: false,
-      pairs: result.pairs.map(expected),
-    })
-    expect(result.packets).not.toEqual([])
-    expect(await namesIn(lab)).not.toMatch(new RegExp(`fault|firewall|card|02:de:ad|${EXERCISE_NAMES.join('|')}`))
-    if (seed === 'ada') expect((await inLab(lab, 'exercise check')).stdout).toMatch(PACKETS[name])
-    const where = { host, peer, peerPod: podOf(peer), switch: 'switch' }[member]
-    await expect.poll(async () => (await Lab.open(lab).exec(where, command, LIMIT)).stdout, POLL).toMatch(evidence)
+  const { pods } = await exercise(lab, `start ${name} --seed ${SEED}`)
+  const { host, peer, addressOffsets } = variantOf(name, SEED)
+  expect(pods[0].address).toBe(`10.244.${addressOffsets.subnet + 1}.2`)
+  const affected = (name === 'fdb' ? [host, peer] : [host]).map(podOf)
+  const expected = ({ from, to }: PairCheck) =>
+    affected.every((pod) => [from, to].includes(pod)) ? traffic : EVERYTHING
+  // A learner runs `check` once, so its first answer must be right.
+  const result = await exercise(lab, 'check')
+  expect(result).toMatchObject({
+    passed: false,
+    exitCode: 1,
+    solutionShown: false,
+    pairs: result.pairs.map(expected),
+  })
+  expect(result.packets).not.toEqual([])
+  expect(await namesIn(lab)).not.toMatch(new RegExp(`fault|firewall|card|02:de:ad|${EXERCISE_NAMES.join('|')}`))
+  expect((await inLab(lab, 'exercise check')).stdout).toMatch(PACKETS[name])
+  const where = { host, peer, peerPod: podOf(peer), switch: 'switch' }[member]
+  await expect.poll(async () => (await Lab.open(lab).exec(where, command, LIMIT)).stdout, POLL).toMatch(evidence)
 
-    for (const line of (await exercise(lab, 'solve')).commands) await run(['sh', '-c', line], LIMIT)
-    const solved = {
-      passed: true,
-      exitCode: 0,
-      seed,
-      solutionShown: true,
-      pairs: Array(6).fill(EVERYTHING),
-      packets: [],
-    }
-    await expect.poll(() => exercise(lab, 'check'), POLL).toMatchObject(solved)
+  for (const line of (await exercise(lab, 'solve')).commands) await run(['sh', '-c', line], LIMIT)
+  const solved = {
+    passed: true,
+    exitCode: 0,
+    seed: SEED,
+    solutionShown: true,
+    pairs: Array(6).fill(EVERYTHING),
+    packets: [],
   }
-  expect(addresses.size).toBe(2)
+  await expect.poll(() => exercise(lab, 'check'), POLL).toMatchObject(solved)
   await exercise(lab, 'stop')
   expect(existingNamespaces(lab)).toEqual([])
 })
@@ -113,7 +112,7 @@ test('list tells the cause only in JSON', async () => {
   expect(text).not.toMatch(new RegExp(EXERCISE_NAMES.join('|'), 'i'))
 })
 
-test('the lab neither shows nor heals the fault, and gives hints one by one', async () => {
+test('the lab neither shows nor heals the fault, gives hints one by one, and refuses why with --no-why', async () => {
   await exercise('exrules', 'start 1')
   expect((await inLab('exrules', 'status')).stdout).toContain('faults: hidden')
   expect((await inLab('exrules', 'status -o json')).stdout).not.toMatch(/"kind": "firewall"|fault-|repair"/)
@@ -126,13 +125,9 @@ test('the lab neither shows nor heals the fault, and gives hints one by one', as
       hints: EXERCISES.port.hints.slice(0, hintsShown),
     })
   }
-  await exercise('exrules', 'stop')
-})
 
-test('--no-why refuses why for the lab and on its hosts, and holds after a hint', async () => {
   const why = () => attempt(flannelette('why', 'pod1.1', 'pod2.1', '--name', 'exrules'), LIMIT)
   const refused = { exitCode: 1, stdout: '', stderr: expect.stringContaining('why is switched off') }
-  await exercise('exrules', 'start 1')
   expect((await why()).stdout).toContain('request: ICMP')
   const { pods } = await exercise('exrules', 'start 1 --no-why')
   expect(await exercise('exrules', 'hint')).toMatchObject({ whyAllowed: false })

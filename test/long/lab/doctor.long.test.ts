@@ -1,5 +1,5 @@
-// ping and doctor, tests that are too slow for the short suite: paths that are cut or lose packets, time limits, hosts with
-// the kernel dataplane and other drivers.
+// ping and doctor, tests that are too slow for the short suite: paths that are cut or lose packets, time limits, and hosts with
+// the kernel dataplane. test/long/dataplane/each-driver.long.test.ts has the other drivers.
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
@@ -74,22 +74,5 @@ describe('doctor', () => {
     expect(findings.filter(({ check }) => check === 'peer-matrix')).toMatchObject([
       { severity: 'error', message: expect.stringMatching(/192\.168\.56\.12 .* answers neither/) },
     ])
-  })
-})
-
-describe.each([
-  ['plain UDP', { backend: 'udp' }],
-  ['the raw driver', { daemonArguments: ['--driver', 'raw'] }],
-  ["Node's own sockets", { daemonArguments: ['--driver', 'dgram'] }],
-  ['two workers and IPv6', { ipv6: true, daemonArguments: ['--workers', '2'] }],
-] as const)('a healthy host with %s', (_, options) => {
-  const other = labUnderTest({ name: 'healthy', hosts: 2, pods: 1, ...options })
-
-  test('has no finding, and passes every step of ping to its peer', async () => {
-    const { report } = await askDoctor(other(), 'host1', '--peers', '--strict')
-    expect(report).toMatchObject({ healthy: true, warnings: 0, peers: [{ whole: true, fragmented: true }] })
-    const { exitCode, verdicts } = await askPing(other(), 'host1', 'host2', '-c', '1')
-    const steps = 'ipv6' in options ? 6 : 5
-    expect([verdicts, exitCode]).toEqual([Array(steps).fill('good').join(' '), 0])
   })
 })

@@ -1,4 +1,5 @@
-// `flannelette trace` in real labs: faults, sources, exit codes, NAT, load, and the other kinds of tunnel.
+// `flannelette trace` in a real lab: faults, sources, exit codes, NAT and load.
+// test/long/dataplane/each-driver.long.test.ts has the other kinds of tunnel.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
@@ -11,7 +12,6 @@ import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { eventually, labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
-import { readAll } from '../../support/trace/capture-tools.ts'
 import { largePings, packetLines, startTrace, traceResult } from '../../support/trace/running-trace.ts'
 
 describe('in a dual-stack lab with a kernel host', () => {
@@ -228,38 +228,5 @@ describe('in a dual-stack lab with a kernel host', () => {
       exitCode: 4,
       stderr: expect.stringContaining('the daemon of host2 ended the trace'),
     })
-  })
-})
-
-describe.each([
-  { name: 'traceudp', backend: 'udp', size: '84 + 8 UDP + 20 IPv4 = 112' },
-  { name: 'traceplain', backend: 'udp', daemonArguments: ['--driver', 'plain'], size: '= 112' },
-  { name: 'tracedgram', daemonArguments: ['--driver', 'dgram'], size: '= 134' },
-  { name: 'traceraw', daemonArguments: ['--driver', 'raw'], size: '= 134' },
-  { name: 'tracemany', daemonArguments: ['--workers', '2'], size: '= 134' },
-] as const)('in the lab $name', ({ size, ...options }) => {
-  const lab = labUnderTest({ hosts: 2, pods: 1, ...options })
-
-  test('pings are delivered', async () => {
-    const { stdout, stderr } = await traceResult(`--lab ${options.name} -vv -c 6 icmp`, () =>
-      lab().ping('pod1.1', 'pod2.1', { count: 3 }),
-    )
-    expect(stderr).toContain('6 packets: 6 delivered')
-    expect(stdout.match(/7 send|7 tun-write/g)).toHaveLength(12)
-    expect(stdout).toContain(size)
-  })
-
-  test('a capture has the source port that the receiver saw', async () => {
-    const path = `${temporaryDirectory()}/capture`
-    const send = () => lab().exec('pod1.1', ['bash', '-c', 'for n in {1..8}; do echo >/dev/udp/10.244.2.2/9; done'])
-    await traceResult(`--lab ${options.name} --pcapng ${path} -c 8 udp port 9`, send)
-    const packets = await readAll([readFileSync(path)])
-    const portsAt = (name: string) =>
-      packets
-        .filter(({ interfaceName }) => interfaceName === name)
-        .map(({ bytes }) => Buffer.from(bytes).readUInt16BE(34))
-        .sort()
-    expect(portsAt('host1:eth0')).toHaveLength(8)
-    expect(portsAt('host1:eth0')).toEqual(portsAt('host2:eth0'))
   })
 })

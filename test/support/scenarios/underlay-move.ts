@@ -1,16 +1,8 @@
 // A lab whose hosts get other addresses on the underlay while their daemons run, as from a DHCP server.
 import { expect, test } from 'vitest'
-import type { LabOptions } from '../../../src/lab/plan.ts'
+import type { Lab } from '../../../src/lab/lab.ts'
 import { untilAnswered } from '../lab/answered.ts'
-import {
-  eventsOf,
-  eventually,
-  expectBalanced,
-  identityOf,
-  ipOn,
-  labUnderTest,
-  statusOf,
-} from '../lab/lab-under-test.ts'
+import { eventsOf, eventually, expectBalanced, identityOf, ipOn, statusOf } from '../lab/lab-under-test.ts'
 
 /** The daemon waits 5 s for the address to return, then takes the new one; the limit is three times that. */
 const MOVED_WITHIN_MS = 6_500
@@ -19,14 +11,9 @@ const LIMIT_MS = 3 * MOVED_WITHIN_MS
 const DISTANCE = 100
 const HOSTS = ['host1', 'host2'] as const
 
-/** Declares the test that two hosts which change their addresses at the same time keep device, lease and pods. */
-export function testUnderlayMove(
-  about: string,
-  { andBack = false, ...options }: Partial<LabOptions> & { readonly name: string; readonly andBack?: boolean },
-): void {
-  const lab = labUnderTest({ hosts: 2, pods: 1, ...options })
+/** Declares the test that the two hosts of a lab, which change their addresses at the same time, keep device, lease and pods. */
+export function testUnderlayMove(about: string, lab: () => Lab, { overIpv6 = false, andBack = false } = {}): void {
   const on = (host: string, ...args: string[]) => ipOn(lab(), host, ...args)
-  const overIpv6 = options.family === 'ipv6'
   const [family, device] = overIpv6 ? (['-6', 'flannel-v6.1'] as const) : (['-4', 'flannel.1'] as const)
   const deviceIndex = (host: string) => /^\d+/.exec(on(host, '-o', 'link', 'show', device))![0]
   const routes = (host: string) => on(host, family, 'route', 'show', 'dev', device)

@@ -1,9 +1,6 @@
-// The slow scenarios of the Kubernetes store against the model of an API server, for machines without kube-apiserver.
-import { describe } from 'vitest'
+// The model of an API server keeps the contract that test/k8s/store.test.ts checks of kube-apiserver. The scenarios with
+// daemons run there.
+import { kubernetesContract } from '../../compliance/kubernetes-api.ts'
 import { modelServer, serverUnderTest } from '../../support/kubernetes/api-server.ts'
-import { addressScenarios, outageScenarios } from '../../support/scenarios/kubernetes.ts'
 
-const server = serverUnderTest(modelServer)
-
-describe('addresses', () => addressScenarios(server))
-describe('faults of the API server', () => outageScenarios(server))
+kubernetesContract(serverUnderTest(modelServer))

@@ -1,9 +1,4 @@
-// A mixed cluster and events of its peers and devices: some of the events that test/long goes through.
-import { describePeerEvents } from '../../support/scenarios/peer-events.ts'
+// A mixed cluster and some events of its peers and devices. test/long has the others.
+import { describePeerEvents, SHORT_EVENTS } from '../../support/scenarios/peer-events.ts'
 
-describePeerEvents({
-  name: 'events',
-  peerEvents: ['gets another MAC', 'gets another subnet', 'leaves', 'comes back'],
-  kernelEvents: ['has its route replaced by one with our protocol number'],
-  deviceEvents: ['deleted device', 'device set down and up'],
-})
+describePeerEvents({ ...SHORT_EVENTS, name: 'events' })

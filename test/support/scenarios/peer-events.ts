@@ -104,6 +104,13 @@ interface EventLists {
   readonly deviceEvents: readonly (keyof typeof DEVICE_EVENTS)[]
 }
 
+/** The events over IPv4 that the short suite has. The long one has the others. */
+export const SHORT_EVENTS: EventLists = {
+  peerEvents: ['gets another MAC', 'gets another subnet', 'leaves', 'comes back'],
+  kernelEvents: ['has its route replaced by one with our protocol number'],
+  deviceEvents: ['deleted device', 'device set down and up'],
+}
+
 export interface EventOptions extends EventLists {
   /** Of the lab. */
   readonly name: string

@@ -3,6 +3,7 @@ import { chmodSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
+import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { execIn } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { askDoctor, askInHost, findingsIn } from '../../support/lab/ask-in-host.ts'
@@ -17,7 +18,7 @@ import {
   twoHosts,
   writeConfig,
 } from '../../support/lab/daemon-under-test.ts'
-import { labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
+import { labUnderTest, outputOn, statusOf } from '../../support/lab/lab-under-test.ts'
 
 const POLL = { timeout: 30_000, interval: 300 }
 const AS_USER = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups']
@@ -26,11 +27,12 @@ describe('on a host with pods of both families', () => {
   const lab = labUnderTest({ name: 'hoststate', hosts: 3, pods: 1, ipv6: true })
   const shell = (line: string) => outputOn(lab(), 'host1', 'bash', '-ec', line)
   const podsAnswer = async (waitMs: number) => (await lab().ping('pod1.1', 'pod2.1', { count: 1, waitMs })).received > 0
-  const faults = async () => {
-    const { conditions } = (await askInHost(lab(), 'host1', 'status')).json.status
-    return (conditions as { code: string; severity: string }[])
-      .filter(({ severity }) => severity !== 'notice')
-      .map(({ code }) => code)
+  const faultsIn = ({ conditions = [] }: DaemonStatus) =>
+    conditions.filter(({ severity }) => severity !== 'notice').map(({ code }) => code)
+  /** Waits by the daemon's file, which costs far less than a command. */
+  const expectFault = async (code: string) => {
+    await expect.poll(() => faultsIn(statusOf(lab(), 'host1')), POLL).toEqual([code])
+    expect(faultsIn((await askInHost(lab(), 'host1', 'status')).json.status)).toEqual([code])
   }
   const waitHealthy = async (limit: string) =>
     (await askInHost(lab(), 'host1', 'status', '--for', 'healthy', '--timeout', limit)).exitCode
@@ -44,7 +46,7 @@ describe('on a host with pods of both families', () => {
   ])('%s degrades the node, and the first remedy of doctor cures it', async (line, code, check, passesIpv4) => {
     await shell(line)
     expect(await podsAnswer(passesIpv4 ? 10_000 : 300)).toBe(passesIpv4)
-    await expect.poll(faults, POLL).toEqual([code])
+    await expectFault(code)
     expect(await waitHealthy('0')).toBe(3)
     const { stdout, exitCode } = await lab().exec('host1', flannelette('doctor'))
     expect([/#doctor-(.*)/.exec(stdout)?.[1], exitCode]).toEqual([check, 1])
@@ -82,7 +84,7 @@ describe('on a host with pods of both families', () => {
 
   test('a bridge with an earlier subnet is a condition until it is deleted', async () => {
     await shell('ip -4 address flush dev cni0; ip address add 10.244.77.1/24 dev cni0')
-    await expect.poll(faults, POLL).toEqual(['pod-bridge-stale'])
+    await expectFault('pod-bridge-stale')
     const { errors } = await askDoctor(lab(), 'host1')
     expect(errors).toContainEqual(expect.objectContaining({ remedy: expect.stringContaining('ip link delete cni0') }))
     await shell('ip link delete cni0')

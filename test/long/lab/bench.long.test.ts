@@ -18,10 +18,13 @@ const validate = new Ajv2020().compile(JSON.parse(textOf('docs/bench.schema.json
 const command = (line: string) => flannelette('bench', ...line.split(' '))
 const leftOver = () => ['bench1', 'bench2', 'bench3'].flatMap((name) => existingNamespaces(name))
 
+/** A load takes every core that it may use for the length of a round, and these tests need no figure. */
+const LAST_CPU = /^Cpus_allowed_list:.*?(\d+)$/m.exec(readFileSync('/proc/self/status', 'latin1'))![1]!
+
 oneBenchmarkAtATime()
 
 async function bench(line: string, namespace?: string) {
-  const argv = command(`--rounds 1 -t 1 --no-save --json ${line}`)
+  const argv = ['taskset', '--cpu-list', LAST_CPU, ...command(`--rounds 1 -t 1 --no-save --json ${line}`)]
   const { stdout, stderr, exitCode } = await attempt(argv, { namespace, timeoutMs: 240_000 })
   expect(stdout, stderr).not.toBe('')
   const result: BenchResult = JSON.parse(stdout)
@@ -69,14 +72,12 @@ test('a contestant that does not start is reported; the files of the others can 
   expect(compared).toMatchObject({ version: 1, rows: [{ contestant: 'kernel', ratio: { median: 1 } }] })
 })
 
-test('peers carry the load, and have a version', async (context) => {
+test('peers carry the load and have a version, and the CPU time of the backend wireguard includes its program', async (context) => {
   if (!['nebula', 'wireguard-go', 'wg'].every(isInstalled)) context.skip('nebula or wireguard-go is not installed')
-  const result = await bench('--contestant bare --peer nebula,wireguard-go')
+  const result = await bench('--contestant wireguard --peer nebula,wireguard-go')
   expectMeasured(result, 3, ['tcp'])
-  for (const { about, measures } of result.entries.slice(1)) {
-    expect(about).toMatch(/\d\.\d.*encrypts/)
-    expect(measures.tcp?.daemonCpuPerGbit?.median).toBeGreaterThan(0.1)
-  }
+  for (const { about } of result.entries.slice(1)) expect(about).toMatch(/\d\.\d.*encrypts/)
+  for (const { measures } of result.entries) expect(measures.tcp?.daemonCpuPerGbit?.median).toBeGreaterThan(0.1)
 })
 
 test('Open vSwitch carries the load over the same link as the others', async (context) => {
@@ -86,12 +87,6 @@ test('Open vSwitch carries the load over the same link as the others', async (co
   const [ipip, ovs] = result.entries
   expect(ovs).toMatchObject({ about: expect.stringMatching(/^ovs \d\.\d/), links: ipip!.links })
   expect(ovs!.measures.tcp?.daemonCpuPerGbit?.median).toBeGreaterThan(0.1)
-})
-
-test('the CPU time of the backend wireguard includes that of its program', async (context) => {
-  if (!isInstalled('wireguard-go')) context.skip('wireguard-go is not installed')
-  const { entries } = await bench('--contestant wireguard')
-  expect(entries[0]?.measures.tcp?.daemonCpuPerGbit?.median).toBeGreaterThan(0.1)
 })
 
 test('sockperf and the search for a rate without loss have results', async (context) => {

@@ -59,8 +59,9 @@ async function scrapedLab({ onTestFinished }: TestContext, options: Partial<LabO
 
 /** Returns the labels of each series of an instant query. */
 async function query(lab: Lab, expression: string): Promise<Record<string, string>[]> {
-  const argv = ['promtool', 'query', 'instant', '-o', 'json', 'http://127.0.0.1:9090', expression]
-  const series: { metric: Record<string, string> }[] = JSON.parse(await outputOn(lab, 'host1', ...argv))
+  const url = `http://127.0.0.1:9090/api/v1/query?${new URLSearchParams({ query: expression })}`
+  const answer = await outputOn(lab, 'host1', 'busybox', 'wget', '-qO-', url)
+  const series: { metric: Record<string, string> }[] = JSON.parse(answer).data.result
   return series.map(({ metric }) => metric)
 }
 

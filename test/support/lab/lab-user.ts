@@ -61,6 +61,7 @@ export function labUser(options: LabUserOptions = {}) {
   const says = (line: string, ...more: string[]) => run(words(line, more), USER_LIMIT)
   const json = async (line: string) => JSON.parse((await tries(`${line} -o json`)).stdout)
   onTestFinished(async () => {
+    if (readdirSync(tmp).length === 0) return
     for (const name of ['lab', 'second']) await tries(`lab down --name ${name}`)
   })
   /** Files, and processes that have the directory in their environment or as working directory. */

@@ -15,7 +15,7 @@ import type { Followed } from '../tools/why/way/stop.ts'
 import type { Station } from '../tools/why/way/trail.ts'
 import { SOURCE_CHECK_TABLE } from './cloud/router.ts'
 import type { Lab } from './lab.ts'
-import { hostFiles, refuseWhyIfOff } from './lab-state.ts'
+import { hostFiles, readLabState, refuseWhyIfOff } from './lab-state.ts'
 import { crossLink } from './why/link.ts'
 import { memberWith, SWITCH } from './why/segment.ts'
 
@@ -37,8 +37,13 @@ export async function askLab(lab: Lab, from: string, to: string, flags: PacketOp
 }
 
 /** Follows a packet that engines of the lab have recorded. @throws FlanneletteError */
-export function followInLab(lab: Lab, recording: Recording): Promise<Followed> {
-  return followRecording(new LabScope(lab), recording)
+export async function followInLab(lab: Lab, recording: Recording): Promise<Followed> {
+  const { stops, end } = await followRecording(new LabScope(lab), recording)
+  const isWhyOff = readLabState(lab.name)?.exercise?.isWhyOff === true
+  const lastObserved = stops.findLastIndex(({ evidence }) => evidence === 'observed')
+  // An exercise without `why` shows only what a trace shows.
+  const shown = isWhyOff ? stops.slice(0, Math.max(0, lastObserved) + 1) : stops
+  return { stops: shown, end: shown.length === stops.length ? end : 'out-of-sight' }
 }
 
 class LabScope implements Scope {
@@ -60,8 +65,8 @@ class LabScope implements Scope {
     const chains = read.ruleset.chains.filter(
       (chain) => !LAB_TABLES.some((start) => chain.name.table.startsWith(start)),
     )
-    const isCloud = name === SWITCH && lab.report().cloud !== undefined
-    const stack = { ...read, isCloud, ruleset: { ...read.ruleset, chains } }
+    const cloudTables = name === SWITCH ? new Set(lab.report().cloud?.linkTables).size : 0
+    const stack = { ...read, cloudTables, ruleset: { ...read.ruleset, chains } }
     this.#stacks.set(name, stack)
     return stack
   }

@@ -21,10 +21,9 @@ export function recordSteps(
   course: Course,
   name: string,
   { steps, dropped }: Pick<EngineResult, 'steps' | 'dropped'>,
-  sentence = stepSentence,
 ): void {
   const failed = dropped && DECIDED_BY[dropped]
   for (const step of steps.filter(({ kind }) => DECIDING.includes(kind) && kind !== failed)) {
-    course.at(name, step.kind).pass(sentence(step))
+    course.at(name, step.kind).pass(stepSentence(step))
   }
 }

@@ -34,7 +34,7 @@ export async function passKernel(course: Course, arrival: Position): Promise<Dep
   const { translated, query, hops, isLocal, verdict, routed } = routing
   const { packet, nat } = translated
   const { direction } = routed
-  const row = routing.entry && !isLocal ? rowIn(stack, routeRow(routing.entry, packet.family)) : undefined
+  const row = routing.entry && !isLocal ? rowIn(arrival, routeRow(routing.entry, packet.family)) : undefined
   enterKernel(trail, stack.station, row)
   trail.headers = withFieldsOf(trail.headers, packet)
   // A redirection precedes routing, so the route of the original address decides nothing, unless the sender has none.
@@ -46,6 +46,7 @@ export async function passKernel(course: Course, arrival: Position): Promise<Dep
   if (hop === null) return null
   const link = linkNamed(stack, hop.device)!
   if (row !== undefined) passRoute(course, { ...arrival, packet }, row, link)
+  if (!isLocal && !isOrdinaryRoute(routing, link)) course.doubt(`the route "${routing.route}" is not followed`)
   if (!isLocal) checkLease(course, stack, packet.destination, link, routing)
   const change = packet.isOuter ? null : sourceChangeIn(verdict)
   const isStateless = Boolean(translated.isStateless || change?.to?.isStateless)
@@ -91,17 +92,22 @@ async function lookUp(course: Course, arrival: Position) {
   return { ...decision, query, reverse, translated, isLocal, routed, verdict: firewallVerdict(stack.ruleset, routed) }
 }
 
+/** False for a route to the host itself, for a broadcast route, and for a gateway of the other family. */
+function isOrdinaryRoute({ entry }: RouteDecision, { flags }: LinkInfo): boolean {
+  return (entry?.type ?? 'unicast') === 'unicast' && entry?.via === undefined && !flags.includes('LOOPBACK')
+}
+
 /** The lab keeps the tables of a cloud in tables of its router's kernel. */
-function rowIn({ isCloud }: Stack, row: RouteRow): RouteRow {
+function rowIn({ stack: { cloudTables }, inputDevice = '' }: Position, row: RouteRow): RouteRow {
   const { table, ...rest } = row
-  return isCloud && table !== undefined ? { ...rest, holder: 'cloud' } : row
+  if (!cloudTables || table === undefined) return row
+  return { ...rest, holder: 'cloud', ...(cloudTables > 1 && { fromLink: inputDevice }) }
 }
 
 function passRoute(course: Course, { stack, packet, inputDevice }: Position, row: RouteRow, link: LinkInfo): void {
   const isToPeer = peerHolding(stack, packet.destination) !== undefined && !row.subnet.endsWith('/0')
   const routing = { row, device: deviceIn(stack, link), isForwarded: inputDevice !== undefined, isToPeer }
   route(course.trail, stack.station, routing)
-  if (link.flags.includes('LOOPBACK')) course.doubt(`the route leads to ${link.ifname}, which is not followed`)
 }
 
 /** Returns `next` unless the course has ended, and remembers a translation of the request for its reply. */

@@ -17,8 +17,8 @@ export interface Stack {
   readonly name: string
   /** In stops. */
   readonly station: Station
-  /** True for the router of a cloud, whose routes the daemons write. */
-  readonly isCloud?: boolean
+  /** Of the router of a cloud: the number of tables whose routes the daemons write. */
+  readonly cloudTables?: number
   /** `undefined` for the namespace of this process. */
   readonly namespace: string | undefined
   readonly links: readonly LinkInfo[]

@@ -26,13 +26,14 @@ export interface Way extends Followed {
 }
 
 export function wayOf(network: Network, leg: Way['leg'], { stops, end }: Followed, journey: Journey | null): Way {
-  const [first] = stops
-  const { source = '', destination = '' } = ipOf(first!.headers.filter(({ part }) => part === 'packet')) ?? {}
+  // A way that begins at an encrypted datagram shows its addresses only later.
+  const headers = stops.flatMap((stop) => stop.headers.filter(({ part }) => part === 'packet'))
+  const { source = '', destination = '' } = ipOf(headers) ?? {}
   const nameOf = (address: string) => {
     const member = memberIn(network, address)
     return (member?.pod ?? member?.host)?.name ?? address
   }
-  return { leg, from: first!.pod ?? nameOf(source), to: nameOf(destination), stops, end, journey }
+  return { leg, from: stops[0]!.pod ?? nameOf(source), to: nameOf(destination), stops, end, journey }
 }
 
 /** Returns the recorded steps that belong to a stop; none unless it was observed. */

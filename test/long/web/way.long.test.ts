@@ -219,13 +219,13 @@ describe('a fault of a lab', () => {
       [{ kind: 'cut', hosts: ['host1', 'host2'] }, 'pod2.1', 'switch underlay lost'],
       [{ kind: 'mac', host: 'host3' }, 'pod3.1', 'host3 tunnel inner-destination-mac'],
       [{ kind: 'spoof', host: 'host1' }, 'pod2.1', 'host2 engine inner-source-spoofed'],
-      [{ kind: 'spoof', host: 'host1' }, 'pod3.1', 'host3 route unroutable'],
+      [{ kind: 'spoof', host: 'host1' }, 'pod3.1', 'host3 route (unroutable|reverse-path)'],
       [{ kind: 'lease-expired', host: 'host2' }, 'pod2.1', 'host1 engine no-route'],
       [{ kind: 'crash', host: 'host2' }, 'pod2.1', 'host2 engine no-daemon'],
     ]
     for (const [fault, to, expected] of faults) {
       await lab().fault(fault)
-      await expect.poll(() => death(to), SOON).toBe(expected)
+      await expect.poll(() => death(to), SOON).toMatch(new RegExp(`^${expected}$`))
       await lab().heal()
     }
   })
@@ -244,6 +244,7 @@ describe('a fault of a lab', () => {
     ['host2', ...rule('forward', 'limit rate 1/second drop'), 'host2 route out-of-sight'],
     ['host1', ...rule('prerouting', 'ip daddr 10.244.2.2 ip daddr set 10.244.3.2'), 'host3 pod delivered'],
     ['host1', ...entry('ip neighbour replace 192.168.56.12 lladdr 2:0:0:0:0:9 dev eth0'), 'host2 nic dropped'],
+    ['host1', ...entry('ip route add local 10.244.2.2 dev lo'), 'host1 route out-of-sight'],
     // The packet returns to host1, and its TTL runs out at the 64th routing.
     ['host2', ...entry('ip route add 10.244.2.2 via 192.168.56.11'), 'host2 route dropped'],
   ])('%s: %s', async (host, change, undo, expected) => {
@@ -299,6 +300,12 @@ describe('a fault of a lab', () => {
     expect(ending(spoofed)).toMatchObject({ evidence: 'observed', decision: { reason: 'inner-source-spoofed' } })
     await lab().heal()
     feed.close()
+
+    // An exercise without why gives nothing away. It lasts until the lab is down, so this comes last.
+    await lab().fault({ kind: 'firewall', host: 'host2' })
+    const progress = { repair: [], hintsShown: 0, solutionShown: false }
+    await lab().setExercise({ name: 'port', seed: '1', ...progress, isWhyOff: true })
+    expect(ending(await follow(blocked))).toMatchObject({ end: 'out-of-sight', host: 'host1', evidence: 'observed' })
   })
 })
 

@@ -54,7 +54,11 @@ export async function passKernel(course: Course, arrival: Position): Promise<Dep
   if (isLocal) {
     if (direction === 'output') passFirewall(course, stack, { ...packet, direction: 'input', inputDevice: 'lo' })
     const restored = restoreSource(course, stack, translated)
-    const received = await changeSource(course, { stack, packet: restored, link, nextHop: packet.destination }, change)
+    const received = await changeSource(
+      course,
+      { stack, packet: restored, link, nextHop: packet.destination },
+      change?.to ? change : null,
+    )
     return received && conclude(course, arrival, { ...arrival, packet: received }, isStateless)
   }
   const routeMtu = (await routeDetails(stack, query))?.metrics?.[0]?.mtu

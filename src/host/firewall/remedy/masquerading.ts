@@ -23,11 +23,12 @@ export function findMasquerading(flows: readonly NeededPacket[], ruleset: HostRu
     const { verdict, translation } = judgePacket(ruleset, flow.packet)
     if (verdict.kind !== 'accepted' || verdict.source.kind === 'kept') return []
     const rule = describeRule(verdict.source.rule)
-    return { flow, rule, isCertain: verdict.source.kind === 'translated', translation: translation! }
+    const to = verdict.source.kind === 'translated' ? verdict.source.to : undefined
+    return { flow, rule, to, isCertain: verdict.source.kind === 'translated', translation: translation! }
   })
   return [...new Set(judged.map(({ rule }) => rule))].map((rule) => {
     const same = judged.filter((one) => one.rule === rule)
-    const { flow, isCertain, translation } = same[0]!
+    const { flow, to, isCertain, translation } = same[0]!
     const what = describePacket(flow.packet)
     const flows = same.map((one) => one.flow)
     if (!isCertain) {
@@ -36,7 +37,9 @@ export function findMasquerading(flows: readonly NeededPacket[], ruleset: HostRu
     }
     const owner = ownerOf(translation.rule)
     const whose = owner === undefined ? '' : `, a rule of ${owner.name}`
-    const cause = `${what} is masqueraded by ${rule}${whose}: pods receive the host's address`
+    const cause = to?.isStateless
+      ? `${what} gets the source ${to.address} from ${rule}${whose}`
+      : `${what} is masqueraded by ${rule}${whose}: pods receive the host's address`
     return { cause, remedy: owner?.withoutMasquerading ?? exemption(flows, translation, ruleset), flows }
   })
 }

@@ -18,7 +18,7 @@ export interface Branch {
   readonly isStateless: boolean
   /** The destination that NAT is taken to choose. `null`: a translation of the destination ends the course. */
   readonly followed: DestinationFields | null
-  /** The destinations with which the course has ended as `redirect`. */
+  /** The destinations with which the course has ended. */
   readonly targets: readonly Target[]
   /** The undecided rules on which this course depends, in order. */
   readonly choices: readonly Choice[]
@@ -183,7 +183,9 @@ function translateDestination(effect: Dnat, rule: RuleName, branch: Branch): Bra
   const { kind, port: newPort, ...target } = effect
   const { fields, followed } = branch
   const port = newPort ?? fields.destinationPort
-  if (followed === null) return [{ ...branch, at: 'redirect', decidedBy: rule, targets: [{ ...target, port, rule }] }]
+  // An assignment may belong to a stateless NAT that works, so it is a doubt until its destination is followed.
+  const at = target.isStateless ? 'unknown' : 'redirect'
+  if (followed === null) return [{ ...branch, at, decidedBy: rule, targets: [{ ...target, port, rule }] }]
   if (followed.destination !== target.address || followed.destinationPort !== port) return []
   if (target.isStateless) return [{ ...branch, fields: { ...fields, ...followed } }]
   // The rules that chose this destination are settled, so they are not the cause of a later doubt.

@@ -1,5 +1,7 @@
 // Rules that give a packet an address. test/long/trace/why.long.test.ts holds such rules against real pings.
+
 import { expect, test } from 'vitest'
+import { findMasquerading } from '../../../../../src/host/firewall/remedy/masquerading.ts'
 import { destinationTargets } from '../../../../../src/host/firewall/verdict/destination-nat.ts'
 import { nftChains } from '../../../../../src/host/firewall/verdict/nft-listing.ts'
 import type { HostRuleset } from '../../../../../src/host/firewall/verdict/ruleset.ts'
@@ -38,6 +40,14 @@ test('a rule that sets the source names it, and later rules see it', () => {
   expect(firewallVerdict(chainWith('postrouting', rule, dropFrom('10.244.254.2')), PACKET).kind).toBe('dropped')
 })
 
+test('doctor names the address, and does not call it masquerading', () => {
+  const found = findMasquerading(
+    [{ kind: 'pods', packet: PACKET }],
+    chainWith('postrouting', [set('saddr', '192.0.2.1')]),
+  )
+  expect(found).toMatchObject([{ cause: expect.stringContaining('gets the source 192.0.2.1 from nft inet site') }])
+})
+
 test('only a source that is set before routing selects the route', () => {
   const sourceBy = (hook: string) => verdictBeforeRouting(chainWith(hook, [set('saddr', '192.0.2.1')]), PACKET).source
   expect(sourceBy('prerouting')).toBe('192.0.2.1')
@@ -58,6 +68,8 @@ test('an address that depends on chance, or is computed, is not known', () => {
 test('a destination that is set before routing is a target, and the packet meets the following rules', () => {
   const ruleset = chainWith('prerouting', [set('daddr', '10.244.3.2')], dropFrom(PACKET.source))
   expect(destinationTargets(ruleset, PACKET)).toMatchObject([{ address: '10.244.3.2', isStateless: true }])
+  // The daemon reports a redirection as a fault.
+  expect(firewallVerdict(ruleset, PACKET).kind).toBe('unknown')
   const original = { destination: PACKET.destination, destinationPort: undefined, isLocal: false }
   expect(firewallVerdict(ruleset, { ...PACKET, destination: '10.244.3.2', original }).kind).toBe('dropped')
 })

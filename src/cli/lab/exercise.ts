@@ -9,7 +9,7 @@ import { sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../../lab/exercise-catalog.ts'
 import { checkTraffic, parseExercise, requireExercise, startLabExercise } from '../../lab/exercises/exercise.ts'
-import { failedPackets, type Recording, whileTracing } from '../../lab/exercises/failed-packets.ts'
+import { failedPackets, type LabTrace, whileTracing } from '../../lab/exercises/failed-packets.ts'
 import { Lab } from '../../lab/lab.ts'
 import { type ExerciseState, hostFiles, labFiles } from '../../lab/lab-state.ts'
 import { LAB_DEFAULTS } from '../../lab/plan.ts'
@@ -140,7 +140,7 @@ function checkCommand(): CliCommand {
     })
 }
 
-function packetsText(packets: readonly Journey[], { names, skipped }: Recording): string {
+function packetsText(packets: readonly Journey[], { names, skipped }: LabTrace): string {
   const terminal = terminalOf(process.stdout)
   const lines = packets.map(
     (packet) => wrapped(journeyTitle(packet, names)) + wrapped(markedVerdict(packet, names, terminal), '  '),

@@ -11,7 +11,7 @@ const MAX_DELAY_MS = 1000
 /** The check sends a few hundred packets. A learner's own traffic beside it must not fill the memory. */
 const MAX_JOURNEYS = 5000
 
-export interface Recording {
+export interface LabTrace {
   readonly journeys: readonly Journey[]
   readonly names: AddressNames
   /** A line for each host whose packets are missing. */
@@ -19,7 +19,7 @@ export interface Recording {
 }
 
 /** Traces the lab while `work` runs. A lab without a daemon that can be traced gives a recording without packets. */
-export async function whileTracing<T>(lab: string, work: () => Promise<T>): Promise<Recording & { result: T }> {
+export async function whileTracing<T>(lab: string, work: () => Promise<T>): Promise<LabTrace & { result: T }> {
   const stop = new AbortController()
   const opened = await openTraces(lab, stop.signal).catch((error: Error) => error)
   if (opened instanceof Error) {
@@ -45,7 +45,7 @@ async function openTraces(lab: string, signal: AbortSignal) {
  * fault lies on a host that is not traced: then it returns the last that is seen of the failed pairs of pods.
  */
 export function failedPackets(
-  { journeys, names }: Recording,
+  { journeys, names }: LabTrace,
   failed: readonly { from: string; to: string }[],
 ): Journey[] {
   const probes = journeys.flatMap((journey) => {

@@ -1,6 +1,7 @@
 // Follows a real packet. Its stops in engines are those that were recorded. The stretches before, between and behind them are
 // derived from the hosts as they are now, and a stretch that does not lead to the next recording is left out.
-import { bytesOfHex } from '../../base/bytes.ts'
+import { ipv4 } from '../../../dataplane/index.ts'
+import { bytesOfHex, viewOf } from '../../base/bytes.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import { summarizePacket } from '../trace/packet-summary.ts'
@@ -20,8 +21,6 @@ import type { Followed, Stop, StopHeader } from './way/stop.ts'
 import { Trail } from './way/trail.ts'
 import { passEngine, wrapAsReceived } from './way/tunnels.ts'
 
-/** The flag "don't fragment" in byte 6 of the IPv4 header (RFC 791). */
-const DONT_FRAGMENT = 0x40
 const NOT_FOLLOWED = 'only echo messages, TCP and UDP between routed addresses are followed through a kernel'
 
 /** Sends no packet. @throws FlanneletteError `usage`, `host-command`, `not-permitted`, `daemon-unreachable` */
@@ -157,7 +156,7 @@ function packetIn(pass: RecordedPass): ImaginedPacket | null {
   const family = familyOf(source)
   const protocol = echo !== null ? 'icmp' : summary.protocol === 'UDP' ? 'udp' : 'tcp'
   if (sizeBytes < headerBytesOf({ family, protocol })) return null
-  const mayFragment = family === 'ipv4' && (bytes[6]! & DONT_FRAGMENT) === 0
+  const mayFragment = family === 'ipv4' && (ipv4.getFragmentWord(viewOf(bytes), 0) & ipv4.DONT_FRAGMENT) === 0
   const shared = { family, protocol, source, destination, sizeBytes, mayFragment } as const
   if (echo !== null) return { ...shared, state: echo.isReply ? 'established' : 'new' }
   if (sourcePort === null || destinationPort === null) return null

@@ -48,7 +48,7 @@ export function routeRow(route: RouteInfo, family: IpFamily): RouteRow {
 }
 
 /** Returns `undefined` for a link that is no tunnel of the daemon. The kernel's VTEP is asked itself. */
-export function tunnelOf(
+export function tunnelOfLink(
   { ifname, address, linkinfo }: LinkInfo,
   status: DaemonStatus | null,
 ): DeviceTunnel | undefined {
@@ -72,7 +72,7 @@ export function tunnelOf(
 
 /** Returns a link of the stack with the role that it has on a way. */
 export function deviceIn({ station, view }: Stack, link: LinkInfo): Device {
-  const tunnel = tunnelOf(link, view?.status ?? null)
+  const tunnel = tunnelOfLink(link, view?.status ?? null)
   if (tunnel !== undefined) return { ...deviceOf(link, 'tunnel'), tunnel }
   const isUnderlay = station.kind !== 'host' || link.ifname === view?.status?.node?.underlayInterface
   return deviceOf(link, link.linkinfo?.info_kind === 'bridge' && !isUnderlay ? 'bridge' : 'nic')

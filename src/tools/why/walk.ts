@@ -2,7 +2,7 @@
 
 import { Course, type EndpointChoice } from './course.ts'
 import { checkDevice } from './devices.ts'
-import { judge, type Verdict } from './judge.ts'
+import { judge, type WhyVerdict } from './judge.ts'
 import { passKernel } from './kernel.ts'
 import { enterOverlay } from './overlay.ts'
 import { headerBytesOf, type ImaginedPacket, replyTo } from './packet.ts'
@@ -24,7 +24,7 @@ export interface Scope {
   cross(course: Course, departure: Departure): Promise<Position | null>
 }
 
-export interface WhyAnswer extends Verdict {
+export interface WhyAnswer extends WhyVerdict {
   /** The reply is followed only if the request may arrive. */
   readonly legs: readonly WhyLeg[]
   /** Present if the request may get one of several destinations, as for a Service. */

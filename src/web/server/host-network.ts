@@ -2,7 +2,7 @@
 import type { InNamespace } from '../../host/command.ts'
 import { type FdbInfo, ipFamilies, type LinkInfo, type NeighborInfo, type RouteInfo, showJson } from '../../host/ip.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
-import { deviceOf, isOfLink, routeRow, tunnelOf } from '../../tools/why/rows.ts'
+import { deviceOf, isOfLink, routeRow, tunnelOfLink } from '../../tools/why/rows.ts'
 import type { Device, FdbRow, NeighbourRow } from '../../tools/why/way/tables.ts'
 import { isInSubnet } from '../way/lookup.ts'
 import type { NetworkHost, NetworkStack } from '../way/network.ts'
@@ -52,7 +52,7 @@ export async function readHost(identity: HostIdentity, sources: HostSources): Pr
   const { status, apiSocket, where, underlayInterface, ports } = sources
   const { links, routes, neighbours } = await readKernelTables(where)
   const devices = links.flatMap((link): Device[] => {
-    const tunnel = tunnelOf(link, status)
+    const tunnel = tunnelOfLink(link, status)
     if (tunnel !== undefined) return [{ ...deviceOf(link, 'tunnel'), tunnel }]
     if (link.ifname === underlayInterface) return [deviceOf(link, 'nic')]
     if (ports.includes(link.ifname)) return [deviceOf(link, 'veth')]

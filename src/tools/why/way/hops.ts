@@ -60,7 +60,7 @@ export function askNeighbour(trail: Trail, { kind, host }: Station, device: Devi
   trail.reach({ place: isDown ? 'bridge' : trail.isTunnelled ? 'nic' : 'arp', host })
 }
 
-export interface Neighbour {
+interface NextHop {
   /** The gateway of the route, or the destination on the link itself. */
   readonly nextHop: string
   /** Of its entry, or what ARP will find; `null` if that is not known. */
@@ -69,7 +69,7 @@ export interface Neighbour {
 }
 
 /** Lets the frame leave by a device that is no tunnel. */
-export function send(trail: Trail, at: Station, device: Device, { nextHop, mac, row }: Neighbour): void {
+export function send(trail: Trail, at: Station, device: Device, { nextHop, mac, row }: NextHop): void {
   askNeighbour(trail, at, device)
   trail.link = device.mac === null ? null : ethernetHeader('link', device.mac, mac)
   const { destination, spot } = trail

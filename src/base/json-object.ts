@@ -1,4 +1,5 @@
 // JSON objects of other programs, whose members have no known type.
+import { orNull } from './or-null.ts'
 
 export type JsonObject = Readonly<Record<string, unknown>>
 
@@ -8,10 +9,6 @@ export function isJsonObject(value: unknown): value is JsonObject {
 
 /** Returns `null` for any other text. */
 export function parseJsonObject(text: string): JsonObject | null {
-  try {
-    const value: unknown = JSON.parse(text)
-    return isJsonObject(value) ? value : null
-  } catch {
-    return null
-  }
+  const value: unknown = orNull(() => JSON.parse(text))
+  return isJsonObject(value) ? value : null
 }

@@ -14,6 +14,7 @@ import {
 } from 'node:fs'
 import { FlanneletteError } from './errors.ts'
 import { type InputKind, InputTooLargeError } from './input-limits.ts'
+import { orNull } from './or-null.ts'
 import { decodeText, readDescriptor } from './text-input.ts'
 
 const { O_APPEND, O_CREAT, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_TRUNC, O_WRONLY } = constants
@@ -23,11 +24,7 @@ export type FileKind = 'regular file' | 'directory' | 'symbolic link' | 'FIFO' |
 
 /** Returns what is at a path, without following a link; `null` if there is nothing that this process can see. */
 export function kindAt(path: string): FileKind | null {
-  try {
-    return kindOf(lstatSync(path))
-  } catch {
-    return null
-  }
+  return orNull(() => kindOf(lstatSync(path)))
 }
 
 function kindOf(stats: Stats): FileKind {

@@ -5,6 +5,7 @@ import { goFields } from '../base/go-fields.ts'
 import { InputTooLargeError } from '../base/input-limits.ts'
 import { isJsonObject, type JsonObject, parseJsonObject } from '../base/json-object.ts'
 import { repairJson } from '../base/json-repair.ts'
+import { orNull } from '../base/or-null.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { findPlugin, runDelegate, withAttachmentLock } from './delegate.ts'
 import {
@@ -162,14 +163,6 @@ function configForRemoval({ environment, own, subnetFile }: Invocation): JsonObj
   const network = orNull(() => readSubnetEnv(subnetFile)) ?? UNKNOWN_NETWORK
   const config = orNull(() => delegateConfig(own, network))
   return config !== null && orNull(() => findPlugin(String(config.type), environment)) !== null ? config : null
-}
-
-function orNull<T>(read: () => T): T | null {
-  try {
-    return read()
-  } catch {
-    return null
-  }
 }
 
 /** A result has the format of its version, which may have changed since the ADD. */

@@ -4,6 +4,7 @@
 import { Backoff } from '../../base/backoff.ts'
 import { delay } from '../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { orNull } from '../../base/or-null.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
 import { type NetworkConfig, parseNetworkConfig } from '../../config/network-config.ts'
@@ -116,11 +117,7 @@ function decode(rawConfig: string): StartConfig {
 /** Returns the config of an earlier run; `null` if it cannot be decoded, or the node cannot start from its lease. */
 export function persistedConfig({ config, isLost }: PersistedLease): StartConfig | null {
   if (isLost) return null
-  try {
-    return decode(config)
-  } catch {
-    return null
-  }
+  return orNull(() => decode(config))
 }
 
 /** Whether the store does not answer, or refuses every call: a node continues with what it has persisted. */

@@ -5,6 +5,7 @@ import { isIP, type Socket } from 'node:net'
 import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
 import { inOneLine } from '../../base/errors.ts'
+import { orNull } from '../../base/or-null.ts'
 
 export const PLAIN_TEXT = { 'content-type': 'text/plain; charset=utf-8' }
 
@@ -123,11 +124,7 @@ function largestShare(pool: ReadonlyMap<Socket, string>): Socket[] {
 
 /** `null` for an invalid path, such as `//`, which Node's HTTP parser accepts. */
 function urlOf(target = '/'): URL | null {
-  try {
-    return new URL(target, 'http://localhost')
-  } catch {
-    return null
-  }
+  return orNull(() => new URL(target, 'http://localhost'))
 }
 
 /**

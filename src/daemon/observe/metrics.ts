@@ -3,6 +3,7 @@
 // metrics.
 import { Counter, Gauge, Registry } from 'prom-client'
 import { DROP_REASONS, type DropReason, MESSAGE_SIZES } from '../../../dataplane/index.ts'
+import { orNull } from '../../base/or-null.ts'
 import { packageVersion } from '../../base/version.ts'
 import { threadCpuSeconds } from '../../host/process.ts'
 import { aboutOf, CONDITION_CODES, severityOf } from '../../model/status/conditions.ts'
@@ -301,11 +302,8 @@ function batchHistogram({ counters }: DaemonStatus) {
 
 /** No row while the process has no file descriptor left: Node reads the value from /proc. */
 function residentMemory(): Row[] {
-  try {
-    return [[process.memoryUsage.rss()]]
-  } catch {
-    return []
-  }
+  const bytes = orNull(() => process.memoryUsage.rss())
+  return bytes === null ? [] : [[bytes]]
 }
 
 function sides(status: DaemonStatus, unit: 'packets' | 'bytes'): Row[] {

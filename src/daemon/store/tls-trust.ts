@@ -4,6 +4,7 @@ import { readdirSync, statSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { type ConnectionOptions, checkServerIdentity, type PeerCertificate, rootCertificates } from 'node:tls'
+import { orNull } from '../../base/or-null.ts'
 import { readTextFile } from '../../base/text-input.ts'
 
 /** Paths of the list of CAs on Debian, Fedora, SUSE and Alpine. */
@@ -38,13 +39,7 @@ export function tlsTrust(server: string, caText: string | null): TlsTrust {
 
 /** Returns the readable certificates of a PEM text. OpenSSL alone would ignore all after a damaged one. */
 export function certificatesIn(text: string): string[] {
-  return pemBlocks(text).filter((block) => {
-    try {
-      return new X509Certificate(block).raw.length > 0
-    } catch {
-      return false
-    }
-  })
+  return pemBlocks(text).filter((block) => orNull(() => new X509Certificate(block)) !== null)
 }
 
 function pemBlocks(text: string): string[] {
@@ -70,17 +65,11 @@ function systemRoots(): string[] {
 
 /** As in Go, a list that is missing or unreadable contributes nothing; nor does one past the limit of its size. */
 function blocksOf(path: string): string[] {
-  try {
-    return statSync(path).isFile() ? pemBlocks(readTextFile(path, 'certificate')) : []
-  } catch {
-    return []
-  }
+  const text = orNull(() => (statSync(path).isFile() ? readTextFile(path, 'certificate') : null))
+  return pemBlocks(text ?? '')
 }
 
 function filesIn(directory: string): string[] {
-  try {
-    return readdirSync(directory).map((name) => join(directory, name))
-  } catch {
-    return []
-  }
+  const names = orNull(() => readdirSync(directory)) ?? []
+  return names.map((name) => join(directory, name))
 }

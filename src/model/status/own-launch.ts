@@ -1,6 +1,7 @@
 // Finds out how this process was started, for the status.
 import { fstatSync, readFileSync, readlinkSync } from 'node:fs'
 import { readerOf } from '../../base/log-line.ts'
+import { orNull } from '../../base/or-null.ts'
 import { type Launch, launchOf } from './launch.ts'
 
 const STDERR = 2
@@ -12,12 +13,4 @@ export function ownLaunch(): Launch {
   const logFile = fstatSync(STDERR).isFile() ? orNull(() => readlinkSync(`/proc/self/fd/${STDERR}`)) : null
   const cgroups = orNull(() => readFileSync('/proc/self/cgroup', 'utf8')) ?? ''
   return launchOf({ pid, env, cgroups, hasJournal, logFile })
-}
-
-function orNull(read: () => string): string | null {
-  try {
-    return read()
-  } catch {
-    return null
-  }
 }

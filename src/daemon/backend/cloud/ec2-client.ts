@@ -3,6 +3,7 @@ import { createRequire } from 'node:module'
 import aws4 from 'aws4'
 import { formatPrefix, type Ipv4Prefix } from '../../../../dataplane/index.ts'
 import { isJsonObject, type JsonObject } from '../../../base/json-object.ts'
+import { orNull } from '../../../base/or-null.ts'
 import { condition } from '../../../model/status/conditions.ts'
 import { type AwsKeys, chooseKeySource, type KeySource } from './aws-keys.ts'
 import { ec2Endpoint, THROTTLING_CODES, TRANSIENT_CODES } from './aws-tables.ts'
@@ -208,12 +209,8 @@ export class Ec2Client implements CloudClient {
 function parseXml(text: string): JsonObject | null {
   // EC2 declares no entities, whose expansion would get around the limit of an answer.
   if (text.includes('<!DOCTYPE')) return null
-  try {
-    const document: unknown = XML.parse(text)
-    return isJsonObject(document) ? document : null
-  } catch {
-    return null
-  }
+  const document: unknown = orNull(() => XML.parse(text))
+  return isJsonObject(document) ? document : null
 }
 
 /** Its private addresses, and the public ones that AWS translates to them. */

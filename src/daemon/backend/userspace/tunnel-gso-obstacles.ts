@@ -8,6 +8,7 @@ import {
   type UnderlayAddress,
   USERSPACE_MAC_OCTET,
 } from '../../../../dataplane/index.ts'
+import { orNull } from '../../../base/or-null.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { attempt } from '../../../host/command.ts'
 import { acceptDevicesCommand } from '../../../host/firewall/remedy/accept-rules.ts'
@@ -155,11 +156,7 @@ export function hasLegacyTables(): boolean {
 
 /** Returns the text of a file below /proc; empty if it cannot be read. */
 export function readProcFile(path: string): string {
-  try {
-    return readFileSync(`/proc/${path}`, 'latin1')
-  } catch {
-    return ''
-  }
+  return orNull(() => readFileSync(`/proc/${path}`, 'latin1')) ?? ''
 }
 
 function canWriteSettings(): boolean {

@@ -4,6 +4,7 @@ import { getSystemErrorName } from 'node:util'
 import type { OperatorSettings, WorkerReport } from '../../../../dataplane/index.ts'
 import { errno as errnos } from '../../../../dataplane/linux.ts'
 import type { Log } from '../../../base/log.ts'
+import { orNull } from '../../../base/or-null.ts'
 import { mayUseRealtime } from '../../../host/realtime.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
 import type { RealtimeObstacle } from '../../../model/status/conditions/cpu.ts'
@@ -54,9 +55,5 @@ export class WorkerPriority {
 }
 
 function readOwnProcFile(name: string): string {
-  try {
-    return readFileSync(`/proc/self/${name}`, 'latin1')
-  } catch {
-    return ''
-  }
+  return orNull(() => readFileSync(`/proc/self/${name}`, 'latin1')) ?? ''
 }

@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { makeDirectory } from '../../../base/directories.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
+import { orNull } from '../../../base/or-null.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { sanitize } from '../../../base/text.ts'
 import { WIREGUARD_SOCKET_DIRECTORY } from '../../../config/flag-table.ts'
@@ -91,18 +92,10 @@ export function findProgram(device: string): ProcessIdentity | null {
   return pid === undefined ? null : identify(pid)
 }
 
+/** A process or a descriptor may be gone at any time. */
 function holdsDevice(pid: number, device: string): boolean {
   const textOf = (path: string) => orNull(() => readFileSync(`/proc/${pid}/${path}`, 'latin1')) ?? ''
   if (!textOf('cmdline').includes(`\0${device}\0`) || !sharesNetwork(pid)) return false
   const descriptors = orNull(() => readdirSync(`/proc/${pid}/fdinfo`)) ?? []
   return descriptors.some((fd) => textOf(`fdinfo/${fd}`).includes(`iff:\t${device}\n`))
-}
-
-/** A process or a descriptor may be gone at any time. */
-function orNull<T>(read: () => T): T | null {
-  try {
-    return read()
-  } catch {
-    return null
-  }
 }

@@ -2,6 +2,7 @@
 // running daemon, which watches that key, clears it. The lease is not touched, so a question harms no node of any version.
 import { type Clock, delay } from '../../../base/clock.ts'
 import { inOneLine } from '../../../base/errors.ts'
+import { orNull } from '../../../base/or-null.ts'
 import { parseLeaseValue } from '../../../model/lease/flannel-json.ts'
 import { formatHolder, type Holder, parseHolder } from '../../../model/lease/holder.ts'
 import { identityInWords } from '../../../model/lease/lease.ts'
@@ -92,11 +93,7 @@ async function restoreRecord({ calls, leaseKey, nameKey, holder }: AnswerOptions
   return revision
 }
 
-/** Returns `null` for a key that holds no lease. */
+/** Returns `null` for a key that holds no lease; the watch of the leases reports that. */
 export function addressInLease({ value }: KeyValue): string | null {
-  try {
-    return identityInWords(parseLeaseValue(value))
-  } catch {
-    return null // the watch of the leases reports it
-  }
+  return orNull(() => identityInWords(parseLeaseValue(value)))
 }

@@ -5,6 +5,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type { Clock } from '../../../base/clock.ts'
+import { orNull } from '../../../base/or-null.ts'
 import { maskSecrets } from '../../../base/secrets.ts'
 import { sanitize } from '../../../base/text.ts'
 import { decodeText } from '../../../base/text-input.ts'
@@ -151,11 +152,7 @@ export class CredentialPlugin {
 
 /** The error of the JSON parser is not reported, because it quotes the output. */
 function statusIn(output: string): Readonly<Record<string, unknown>> {
-  try {
-    return JSON.parse(output).status ?? {}
-  } catch {
-    return {}
-  }
+  return orNull(() => JSON.parse(output).status) ?? {}
 }
 
 function killGroup(leader: number): void {

@@ -3,6 +3,7 @@ import { dirname, resolve } from 'node:path'
 import { usageError } from '../../../base/errors.ts'
 import { InputTooLargeError } from '../../../base/input-limits.ts'
 import { repairJson } from '../../../base/json-repair.ts'
+import { orNull } from '../../../base/or-null.ts'
 import { sanitize } from '../../../base/text.ts'
 import { decodeText, readTextFile } from '../../../base/text-input.ts'
 import { parseYaml } from './kubeconfig-yaml.ts'
@@ -77,11 +78,7 @@ function parseContent(saved: string): unknown {
 
 /** A text in braces is JSON, or YAML in flow style. */
 function asJsonOrYaml(text: string): string {
-  try {
-    return JSON.stringify(JSON.parse(repairJson(text).text))
-  } catch {
-    return text
-  }
+  return orNull(() => JSON.stringify(JSON.parse(repairJson(text).text))) ?? text
 }
 
 /** Replaces what editors, web pages and word processors put around keys and values. Characters inside a value stay. */

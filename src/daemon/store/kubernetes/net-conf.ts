@@ -5,6 +5,7 @@ import { FlanneletteError } from '../../../base/errors.ts'
 import { InputTooLargeError } from '../../../base/input-limits.ts'
 import type { Log } from '../../../base/log.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
+import { orNull } from '../../../base/or-null.ts'
 import { fileProblem } from '../../../base/own-file.ts'
 import { backendNamed } from '../../../config/backend-rows.ts'
 import { readNetworkConfigFile } from '../../../config/config-file.ts'
@@ -50,19 +51,13 @@ export class NetConfFile {
 
   /** Returns false also for a file that is missing or invalid. */
   hasBackendAlloc(): boolean {
-    try {
-      return backendNamed(parseNetworkConfig(this.read()).backendType)?.carrier === 'none'
-    } catch {
-      return false
-    }
+    const config = orNull(() => parseNetworkConfig(this.read()))
+    return config !== null && backendNamed(config.backendType)?.carrier === 'none'
   }
 
   #withoutRanges(text: string): string {
-    try {
-      if (parseJson(text).kind !== 'object') return text
-    } catch {
-      return text // the decoder reports the position
-    }
+    // The decoder reports the position of an error.
+    if (orNull(() => parseJson(text))?.kind !== 'object') return text
     const members = jsonc
       .parseTree(text)!
       .children!.map(({ children }) => ({ key: children![0]!.value as string, value: children![1]! }))

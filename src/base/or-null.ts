@@ -1,0 +1,10 @@
+// Reads and parses whose failure is an answer: the process is gone, the file is missing, the text is something else.
+
+/** Returns `null` if `read` throws. Use it only where the reason does not matter. */
+export function orNull<T>(read: () => T): T | null {
+  try {
+    return read()
+  } catch {
+    return null
+  }
+}

@@ -1,5 +1,5 @@
 // Follows a frame over a link of a lab: by the MAC of its next hop, through the ports of a bridge, to the receiving device.
-import { shellCommand } from '../../base/shell-command.ts'
+import { linkOperand, shellCommand } from '../../base/shell-command.ts'
 import { isNftLiteral } from '../../host/firewall/remedy/accept-rules.ts'
 import { type ChainName, describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
@@ -8,7 +8,7 @@ import type { Course } from '../../tools/why/course.ts'
 import { checkDevice, filtersBridge, receiveOn } from '../../tools/why/devices.ts'
 import { passFirewall } from '../../tools/why/firewall.ts'
 import { restoreBridged } from '../../tools/why/nat.ts'
-import type { ImaginedPacket } from '../../tools/why/packet.ts'
+import { type ImaginedPacket, IP_HEADER_BYTES } from '../../tools/why/packet.ts'
 import type { Departure, Position } from '../../tools/why/position.ts'
 import { deviceIn, neighbourRow } from '../../tools/why/rows.ts'
 import { linkNamed, neighbourEntry, type Stack } from '../../tools/why/stack.ts'
@@ -27,6 +27,7 @@ import {
 
 /** A veth or a bridge passes frames that exceed the MTU by a VLAN tag (is_skb_forwardable). */
 const VLAN_TAG_BYTES = 4
+const SAME_MTU = 'give all devices of the link the same MTU'
 
 interface Crossing {
   readonly departure: Departure
@@ -47,6 +48,7 @@ export async function crossLink(course: Course, read: ReadLab, departure: Depart
   const receiver = (isMisaddressed && (await ownerOfMac(read, segment, row.mac))) || owner
   askNeighbour(course.trail, stack.station, device)
   if (segment.members.length === 0 && segment.bridgeOwner === null) course.doubt(`${link.ifname} is no link of the lab`)
+  if (row === undefined) checkArp(course, { stack, link }, receiver)
   if (row === undefined && receiver === undefined) return withoutNeighbour(course, departure)
   const waiting = course.trail.copy()
   send(course.trail, stack.station, device, { nextHop, mac: row?.mac ?? receiver?.link.address ?? null, row })
@@ -64,6 +66,14 @@ export async function crossLink(course: Course, read: ReadLab, departure: Depart
     waiting.drop('no-neighbour', { detail })
   }
   return arrival
+}
+
+/** A device without ARP answers no request, and gives its frames its own MAC as their destination. */
+function checkArp(course: Course, ...ends: (Attachment | undefined)[]): void {
+  const end = ends.find((candidate) => candidate?.link.flags.includes('NOARP'))
+  if (end === undefined) return
+  const remedy = shellCommand('ip', 'link', 'set', ...linkOperand(end.link.ifname), 'arp', 'on')
+  course.at(end.stack.name, 'neighbour').mayStop(`ARP is off on ${end.link.ifname}`, { remedy })
 }
 
 function withoutNeighbour(course: Course, { stack, link, nextHop }: Departure): null {
@@ -107,18 +117,21 @@ async function checkEntry(
 
 async function carry(course: Course, read: ReadLab, crossing: Crossing): Promise<Position | null> {
   const { departure, segment, receiver } = crossing
-  const { stack, packet, link, nextHop } = departure
+  const { stack, link, nextHop } = departure
   const { trail } = course
   const bridgeOwner = segment.bridgeOwner === null ? null : await read.stack(segment.bridgeOwner)
   const entry = bridgeOwner === null || bridgeOwner === stack ? undefined : linkNamed(bridgeOwner, stack.name)
-  if (entry !== undefined) checkPort(course, bridgeOwner!, entry, packet)
+  if (entry !== undefined) checkPort(course, bridgeOwner!, entry, departure.packet)
   if (segment.underlay !== null) crossUnderlay(trail, segment.underlay, nextHop)
   else if (entry !== undefined) passPort(trail, stack.station, entry.ifname, 'out')
   if (receiver === undefined) return withoutNeighbour(course, departure)
-  if (bridgeOwner !== null) await crossBridge(course, bridgeOwner, crossing, receiver.stack)
+  const isBridged = bridgeOwner !== null && bridgeOwner !== stack && bridgeOwner !== receiver.stack
+  const packet = isBridged ? await fitToPort(course, bridgeOwner, receiver.stack, departure.packet) : departure.packet
+  if (bridgeOwner !== null) {
+    await crossBridge(course, bridgeOwner, { ...crossing, departure: { ...departure, packet } }, receiver.stack)
+  }
   if (segment.underlay !== null) checkFaults(course, read.lab, departure, receiver.stack)
   if (segment.bridgeOwner === SWITCH) checkCloud(course, read.lab, departure, receiver.stack)
-  const isBridged = bridgeOwner !== null && bridgeOwner !== stack && bridgeOwner !== receiver.stack
   const delivered = isBridged ? restoreBridged(course, bridgeOwner, packet) : packet
   trail.headers = withFieldsOf(trail.headers, delivered)
   if (receiver.stack.station.kind === 'pod') passPort(trail, receiver.stack.station, receiver.stack.name, 'in')
@@ -135,11 +148,32 @@ async function carry(course: Course, read: ReadLab, crossing: Crossing): Promise
   return arrival
 }
 
+/** Returns the packet, or its largest fragment: br_netfilter fragments IPv4 for a port, and drops what it may not fragment. */
+async function fitToPort(
+  course: Course,
+  owner: Stack,
+  receiver: Stack,
+  packet: ImaginedPacket,
+): Promise<ImaginedPacket> {
+  const port = linkNamed(owner, receiver.name)
+  const bridge = linkNamed(owner, port?.master)
+  if (port === undefined || bridge === undefined || packet.sizeBytes <= port.mtu) return packet
+  if (!(await filtersBridge(owner, bridge, packet))) return packet
+  const record = course.at(owner.name, 'size', 'mtu')
+  const text = `${port.ifname} has the MTU ${port.mtu}`
+  if (packet.mayFragment && packet.family === 'ipv4') {
+    record.pass(`${text}: the bridge fragments the packet; the largest fragment is followed`)
+    return { ...packet, sizeBytes: bridge.mtu - ((bridge.mtu - IP_HEADER_BYTES.ipv4) % 8) }
+  }
+  record.stop(`${text}, and drops these ${packet.sizeBytes} bytes silently`, { remedy: SAME_MTU })
+  return packet
+}
+
 function checkPort(course: Course, stack: Stack, link: LinkInfo, { sizeBytes }: ImaginedPacket): void {
   checkDevice(course, stack, link)
   if (sizeBytes <= link.mtu + VLAN_TAG_BYTES || link.linkinfo?.info_kind === 'bridge') return
   const text = `${link.ifname} has the MTU ${link.mtu}, and drops these ${sizeBytes} bytes silently`
-  course.at(stack.name, 'size', 'mtu').stop(text, { remedy: 'give all devices of the link the same MTU' })
+  course.at(stack.name, 'size', 'mtu').stop(text, { remedy: SAME_MTU })
 }
 
 /** A port has the name of the member behind it. */

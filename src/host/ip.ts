@@ -106,6 +106,8 @@ export interface FdbInfo {
   readonly port?: number
   /** Present if it differs from the VNI of the device. */
   readonly vni?: number
+  /** The interface that the entry's datagrams must leave by. */
+  readonly viaIf?: string
   readonly state?: string
   readonly flags?: readonly string[]
 }

@@ -155,11 +155,9 @@ export async function enterTunnel(course: Course, departure: Departure): Promise
     course.trail.reach({ place: 'tunnel', host: stack.station.host })
     return withoutEngine(course, stack)
   }
-  if (isKernel) {
-    const vtep = await kernelEntries(course, departure, engine)
-    if (vtep === null) return null
-    engine = withOnlyPeer(engine, vtep)
-  }
+  const vtep = isKernel ? await kernelEntries(course, departure, engine) : undefined
+  if (vtep === null) return null
+  if (vtep !== undefined) engine = withOnlyPeer(engine, vtep)
   const simulation = send(engine, packet)
   const sent = tunnelled(course, engine, packet, simulation)
   if (!isKernel) {
@@ -168,7 +166,7 @@ export async function enterTunnel(course: Course, departure: Departure): Promise
   }
   if (sent === null) return recordDrop(course, { stack, isKernel, engine, simulation, inner: packet })
   if (!isKernel) checkGateway(course, departure, engine, sent.outer.destination)
-  return { ...withOuterDf(stack, sent), boundDevice: link.linkinfo?.info_data?.link as string | undefined }
+  return { ...withOuterDf(stack, sent), boundDevice: vtep?.boundDevice }
 }
 
 function withOuterDf({ view }: Stack, sent: Tunnelled): Tunnelled {
@@ -190,7 +188,10 @@ export function sentAsRecorded(stack: Stack, pass: EnginePass, inner: ImaginedPa
   return sent && withOuterDf(stack, sent)
 }
 
-async function kernelEntries(course: Course, departure: Departure, own: EngineState): Promise<RemoteVtep | null> {
+/** A peer as the kernel finds it. The lower device of a VXLAN device binds no datagram: only `via` in an FDB entry does. */
+type KernelPeer = RemoteVtep & Pick<Tunnelled, 'boundDevice'>
+
+async function kernelEntries(course: Course, departure: Departure, own: EngineState): Promise<KernelPeer | null> {
   const { stack, link, nextHop } = departure
   const { trail } = course
   const end = tunnelEndIn(stack, link)
@@ -218,7 +219,7 @@ async function kernelEntries(course: Course, departure: Departure, own: EngineSt
   wrapByFdb(trail, { ...end, tunnel: { ...end.tunnel, port, vni } }, match, course.goal?.peer?.port)
   if (entries.filter((other) => other.mac === entry.mac).length > 1)
     course.doubt(`several hosts get the frames for ${mac}`)
-  return { underlayAddress: addressValue(dst), mac: parseMac(mac)!, port, vni }
+  return { underlayAddress: addressValue(dst), mac: parseMac(mac)!, port, vni, boundDevice: entry.viaIf }
 }
 
 /**

@@ -72,7 +72,9 @@ function checkReply(course: Course, { stack, packet }: Position, { source, desti
     record.stop(`the reply goes to ${packet.destination}, not to ${source}`, { remedy })
   }
   if (packet.source === destination) return
-  record.stop(`the reply comes from ${packet.source}, not from ${destination}`, {
+  // The socket of ping is not connected, so it takes a reply from any source.
+  const report = packet.protocol === 'icmp' ? record.warn : record.stop
+  report(`the reply comes from ${packet.source}, not from ${destination}`, {
     remedy: 'masquerade the request where its destination is translated, so that the reply returns through that host',
   })
 }

@@ -114,7 +114,9 @@ export function passEngine(trail: Trail, pass: EnginePass, detail?: Detail): voi
   trail.side = direction === 'outbound' ? 'out' : 'in'
   if (direction === 'outbound') trail.pass(tun, { kind: 'tun-out', device })
   trail.reach({ place: 'engine', host, isObserved, match: engineRoute(pass) })
-  if (pass.reason !== null) trail.drop(pass.reason, detail)
+  // The engine has sent such a datagram, and the kernel has told it that the interface dropped it.
+  const isDroppedByNic = pass.reason === 'tx-nobufs' && pass.peer !== null
+  if (pass.reason !== null && !isDroppedByNic) trail.drop(pass.reason, detail)
   if (pass.peer === null) {
     trail.doubt({ detail: 'some steps of the engine were not recorded' })
     return
@@ -123,6 +125,9 @@ export function passEngine(trail: Trail, pass: EnginePass, detail?: Detail): voi
   if (ENCAPSULATIONS[pass.encapsulation].countsHop && !trail.countHop()) trail.drop('ttl-expired')
   if (direction === 'outbound') {
     wrapInEngine(trail, pass, pass.peer.address)
+    if (!isDroppedByNic) return
+    trail.reach({ place: 'nic', host })
+    trail.drop('tx-nobufs', detail)
   } else {
     trail.pass(trail.spot, { kind: 'engine-unwrap', peer: pass.peer.address })
     trail.pass(tun, { kind: 'tun-in', device })

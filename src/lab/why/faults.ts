@@ -48,7 +48,7 @@ export function isCut(lab: Lab, { stack, nextHop }: Departure, next: Stack): boo
   return faultsOn(lab, stack, nextHop, next).faults.some(blocks)
 }
 
-export function checkCloud(course: Course, lab: Lab, { stack, packet }: Departure, next: Stack): void {
+export function checkVpc(course: Course, lab: Lab, { stack, packet }: Departure, next: Stack): void {
   const { cloud: vpc } = lab.report()
   const sender = vpc && vpcInstanceOf(vpc, stack.name)
   if (vpc && sender) crossCloud(course, { lab: lab.name, vpc, sender, isRouted: next.name === SWITCH }, packet)

@@ -14,16 +14,8 @@ import { deviceIn, neighbourRow } from '../../tools/why/rows.ts'
 import { linkNamed, neighbourEntry, type Stack } from '../../tools/why/stack.ts'
 import { withFieldsOf } from '../../tools/why/way/headers.ts'
 import { askNeighbour, crossUnderlay, passPort, send, switchFrame } from '../../tools/why/way/hops.ts'
-import { checkCloud, checkFaults, isCut } from './faults.ts'
-import {
-  type Attachment,
-  ownerOfAddress,
-  ownerOfMac,
-  type ReadLab,
-  type Segment,
-  SWITCH,
-  segmentOf,
-} from './segment.ts'
+import { checkFaults, checkVpc, isCut } from './faults.ts'
+import { type LinkEnd, ownerOfAddress, ownerOfMac, type ReadLab, type Segment, SWITCH, segmentOf } from './segment.ts'
 
 /** A veth or a bridge passes frames that exceed the MTU by a VLAN tag (is_skb_forwardable). */
 const VLAN_TAG_BYTES = 4
@@ -33,7 +25,7 @@ interface Crossing {
   readonly departure: Departure
   readonly segment: Segment
   /** `undefined` if no member has the MAC or the address of the next hop. */
-  readonly receiver: Attachment | undefined
+  readonly receiver: LinkEnd | undefined
 }
 
 /** Returns the packet at the other end of the link; `null` if the course has ended. */
@@ -69,7 +61,7 @@ export async function crossLink(course: Course, read: ReadLab, departure: Depart
 }
 
 /** A device without ARP answers no request, and gives its frames its own MAC as their destination. */
-function checkArp(course: Course, ...ends: (Attachment | undefined)[]): void {
+function checkArp(course: Course, ...ends: (LinkEnd | undefined)[]): void {
   const end = ends.find((candidate) => candidate?.link.flags.includes('NOARP'))
   if (end === undefined) return
   const remedy = shellCommand('ip', 'link', 'set', ...linkOperand(end.link.ifname), 'arp', 'on')
@@ -84,7 +76,7 @@ function withoutNeighbour(course: Course, { stack, link, nextHop }: Departure): 
 }
 
 /** Returns what is wrong with an entry that does not have the MAC of the address's owner. */
-function wrongEntry(departure: Departure, owner: Attachment): [text: string, details: { remedy: string }] {
+function wrongEntry(departure: Departure, owner: LinkEnd): [text: string, details: { remedy: string }] {
   const { link, nextHop } = departure
   const remedy = shellCommand('ip', 'neighbour', 'delete', nextHop, 'dev', link.ifname)
   const text = `the entry for ${nextHop} has ${neighbourRow(departure)?.mac}, but ${owner.stack.name} has ${owner.link.address}`
@@ -96,7 +88,7 @@ async function checkEntry(
   course: Course,
   read: ReadLab,
   crossing: Crossing,
-  owner: Attachment | undefined,
+  owner: LinkEnd | undefined,
 ): Promise<void> {
   const { departure, segment, receiver } = crossing
   const { stack, link, nextHop } = departure
@@ -131,7 +123,7 @@ async function carry(course: Course, read: ReadLab, crossing: Crossing): Promise
     await crossBridge(course, bridgeOwner, { ...crossing, departure: { ...departure, packet } }, receiver.stack)
   }
   if (segment.underlay !== null) checkFaults(course, read.lab, departure, receiver.stack)
-  if (segment.bridgeOwner === SWITCH) checkCloud(course, read.lab, departure, receiver.stack)
+  if (segment.bridgeOwner === SWITCH) checkVpc(course, read.lab, departure, receiver.stack)
   const delivered = isBridged ? restoreBridged(course, bridgeOwner, packet) : packet
   trail.headers = withFieldsOf(trail.headers, delivered)
   if (receiver.stack.station.kind === 'pod') passPort(trail, receiver.stack.station, receiver.stack.name, 'in')

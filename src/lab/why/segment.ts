@@ -24,7 +24,7 @@ export interface Segment {
 }
 
 /** A member, and its device on a segment. */
-export interface Attachment {
+export interface LinkEnd {
   readonly stack: Stack
   readonly link: LinkInfo
 }
@@ -52,22 +52,18 @@ export function memberWith({ pods, hosts }: Lab, address: string): string | unde
 }
 
 /** Returns the member that answers for the address. ARP answers on each device for all addresses of a host. */
-export function ownerOfAddress(read: ReadLab, segment: Segment, address: string): Promise<Attachment | undefined> {
+export function ownerOfAddress(read: ReadLab, segment: Segment, address: string): Promise<LinkEnd | undefined> {
   const planned = segment.members.filter((name) => name === memberWith(read.lab, address))
-  const answers = ({ stack, link }: Attachment) =>
+  const answers = ({ stack, link }: LinkEnd) =>
     address.includes(':') ? linkWithAddress(stack, address) === link : linkWithAddress(stack, address) !== undefined
   return find(read, { ...segment, members: [...planned, ...segment.members] }, answers)
 }
 
-export function ownerOfMac(read: ReadLab, segment: Segment, mac: string): Promise<Attachment | undefined> {
+export function ownerOfMac(read: ReadLab, segment: Segment, mac: string): Promise<LinkEnd | undefined> {
   return find(read, segment, ({ link }) => link.address === mac)
 }
 
-async function find(
-  read: ReadLab,
-  segment: Segment,
-  isMeant: (attachment: Attachment) => boolean,
-): Promise<Attachment | undefined> {
+async function find(read: ReadLab, segment: Segment, isMeant: (end: LinkEnd) => boolean): Promise<LinkEnd | undefined> {
   for (const name of segment.members) {
     const stack = await read.stack(name)
     const link = linkNamed(stack, name === segment.bridgeOwner ? (segment.underlay ?? POD_BRIDGE) : UNDERLAY_INTERFACE)

@@ -1,5 +1,4 @@
-// Both ends of a tunnel. The daemon's engine is run in memory with the daemon's settings and table. The kernel's VTEP is
-// followed through its neighbour and FDB entries, its ipip device by the gateway of the route.
+// Both ends of a tunnel. The daemon's engine is run in memory with the daemon's settings and table.
 import {
   DEFAULT_ENGINE_SETTINGS,
   type Direction,
@@ -11,7 +10,7 @@ import {
 } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { ENCAPSULATIONS, encapsulationOfLink } from '../../config/encapsulations.ts'
-import { type FdbInfo, type LinkInfo, showJson } from '../../host/ip.ts'
+import type { LinkInfo } from '../../host/ip.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import { commandsOf } from '../../model/status/launch.ts'
 import { type EngineResult, simulate } from '../trace/simulate.ts'
@@ -19,23 +18,16 @@ import { Course } from './course.ts'
 import { checkDevice } from './devices.ts'
 import { recordDrop } from './engine-drops.ts'
 import { recordSteps } from './engine-steps.ts'
+import { kernelEntries } from './kernel-vtep.ts'
 import { missingLease } from './leases.ts'
 import { addressValue, headerBytesOf, type ImaginedPacket, imaginedBytes, replyTo } from './packet.ts'
 import type { Departure, Position } from './position.ts'
 import { checkGateway, routeAdvice } from './routes.ts'
-import { neighbourRow, tunnelEndIn } from './rows.ts'
+import { tunnelEndIn } from './rows.ts'
 import type { Stack } from './stack.ts'
 import { recordedVxlan } from './way/headers.ts'
 import { type EnginePass, entryIn } from './way/recording.ts'
-import {
-  enterVtep,
-  leaveKernelTunnel,
-  passEngine,
-  reachTunnel,
-  wrapAsReceived,
-  wrapByFdb,
-  wrapInIp,
-} from './way/tunnels.ts'
+import { leaveKernelTunnel, passEngine, reachTunnel, wrapAsReceived } from './way/tunnels.ts'
 
 /** An encapsulated packet. */
 export interface Tunnelled {
@@ -46,9 +38,6 @@ export interface Tunnelled {
   readonly vtep: RemoteVtep
   readonly boundDevice?: string | undefined
 }
-
-/** The FDB entry that takes the frames for all VTEPs without one. */
-const DEFAULT_FDB_MAC = '00:00:00:00:00:00'
 
 function isKernelVtep({ linkinfo }: LinkInfo): boolean {
   return encapsulationOfLink(linkinfo?.info_kind)?.engine != null
@@ -186,40 +175,6 @@ export function sentAsRecorded(stack: Stack, pass: EnginePass, inner: ImaginedPa
   const engine = withOnlyPeer({ settings, port, entries: [], generation: 0 }, vtep)
   const sent = tunnelled(new Course(), engine, inner, send(engine, inner))
   return sent && withOuterDf(stack, sent)
-}
-
-/** A peer as the kernel finds it. The lower device of a VXLAN device binds no datagram: only `via` in an FDB entry does. */
-type KernelPeer = RemoteVtep & Pick<Tunnelled, 'boundDevice'>
-
-async function kernelEntries(course: Course, departure: Departure, own: EngineState): Promise<KernelPeer | null> {
-  const { stack, link, nextHop } = departure
-  const { trail } = course
-  const end = tunnelEndIn(stack, link)
-  if (rowOf(own).nextHop === 'public-address') {
-    course.at(stack.name, 'encap').pass(`${link.ifname} sends the packet to the next hop of its route, ${nextHop}`)
-    wrapInIp(trail, end, nextHop)
-    return { underlayAddress: addressValue(nextHop), mac: 0, port: 0, vni: 0 }
-  }
-  const details = { remedy: 'a running daemon restores the entries of its peers; check it with flannelette status' }
-  const row = neighbourRow(departure)
-  const neighbour = course.at(stack.name, 'neighbour', 'no-neighbour')
-  trail.reach({ place: 'arp', host: end.host })
-  if (row === undefined) return neighbour.stop(`${link.ifname} has no neighbour entry for ${nextHop}`, details)
-  const { mac } = row
-  neighbour.pass(`${nextHop} has the VTEP MAC ${mac}`)
-  enterVtep(trail, end, row)
-  const entries = await showJson<FdbInfo>('bridge', ['fdb', 'show', 'dev', link.ifname], stack)
-  const entryFor = (wanted: string) => entries.find((entry) => entry.mac === wanted)
-  const entry = entryFor(mac) ?? entryFor(DEFAULT_FDB_MAC)
-  const fdb = course.at(stack.name, 'fdb', 'no-fdb-entry')
-  if (entry?.dst === undefined) return fdb.stop(`${link.ifname} has no FDB entry for ${mac}`, details)
-  const { dst, port = own.port, vni = own.settings.vni } = entry
-  fdb.pass(`${mac} is behind ${dst}, port ${port}, VNI ${vni}`)
-  const match = { holder: 'kernel', device: link.ifname, mac: entry.mac, destination: dst } as const
-  wrapByFdb(trail, { ...end, tunnel: { ...end.tunnel, port, vni } }, match, course.goal?.peer?.port)
-  if (entries.filter((other) => other.mac === entry.mac).length > 1)
-    course.doubt(`several hosts get the frames for ${mac}`)
-  return { underlayAddress: addressValue(dst), mac: parseMac(mac)!, port, vni, boundDevice: entry.viaIf }
 }
 
 /**

@@ -152,7 +152,8 @@ function wrapInEngine(trail: Trail, pass: EnginePass, peer: string): void {
     trail.pass(spot, { kind: 'engine-wrap', destination, subnet, peer })
     return
   }
-  const [address = '', mac] = [subnet.split('/')[0], vxlan.destinationMac ?? '']
+  const address = subnet.split('/')[0]!
+  const mac = vxlan.destinationMac ?? ''
   const inEngine = { host, isInEngine: true, isObserved }
   const row = { holder: 'engine', device, mac } as const
   trail.pass(spot, { kind: 'engine-lookup', destination, subnet })

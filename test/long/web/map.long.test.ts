@@ -2,9 +2,12 @@
 // biome-ignore-all lint/performance/useDomNodeTextContent: the tests read what is rendered
 import type { Page } from 'playwright-core'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import type { Stop, WayEnd } from '../../../src/tools/why/way/stop.ts'
 import { serveLabPage } from '../../../src/web/server/lab-page.ts'
 import type { Send } from '../../../src/web/simulation/scenario.ts'
+import { LANGUAGES } from '../../../src/web/texts/languages.ts'
 import { labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
+import { faultOf } from '../../support/scenarios/lab-faults.ts'
 import { browserUnderTest, expectAccessible, PLAYGROUND_URL, showView } from '../../support/web/browser.ts'
 import { atEachStop, stopCard, stopSlider } from '../../support/web/map.ts'
 import { nodeWithPage } from '../../support/web/node-page.ts'
@@ -210,6 +213,31 @@ describe('over a lab', () => {
     expect(stops.find(({ title }) => title === 'host2 · FDB')!.text).toContain('Observed')
     await press(page, 'Show')
     await expectStop(page).toContain('host1 · pod1.1')
+  })
+
+  test.each([
+    ['en', 1280],
+    ['zh', 390],
+  ] as const)('each of the three ends is marked, named and announced: %s, %d px', async (language, width) => {
+    const { map } = LANGUAGES[language].texts
+    const page = await openLab(`lang=${language}`)
+    await page.setViewportSize({ width, height: 844 })
+    onTestFinished(async () => void (await lab().heal()))
+    const expectEnd = async (end: WayEnd, stop: string, evidence: Stop['evidence']) => {
+      await poll(() => page.locator('.map-outcome[aria-live]').textContent()).toContain(map.endsAt[end](stop))
+      if (end === 'delivered') await page.getByRole('slider').press('End')
+      await poll(() => page.locator('.map-end').getAttribute('data-end')).toBe(end)
+      expect(await page.locator('.map-legs [aria-pressed=true]').innerText()).toContain(map.ends[end])
+      expect(await page.locator('.map-stop [aria-live]').innerText()).toContain(map.evidence[evidence])
+      await expectAccessible(page)
+    }
+    await lab().ping('pod1.1', 'pod2.1')
+    await expectEnd('delivered', 'host2 · pod2.1', 'derived')
+    await lab().fault(faultOf('firewall host2'))
+    await expectEnd('dropped', 'host2 · eth0', 'derived')
+    await lab().heal()
+    await lab().fault(faultOf('loss 50'))
+    await expectEnd('out-of-sight', map.places.underlay, 'unknown')
   })
 })
 

@@ -21,9 +21,14 @@ import type { Trip } from '../../../src/web/way/trip.ts'
 import { stepsAt, tripOfAnswer, tripOfJourney } from '../../../src/web/way/trip.ts'
 import { Capture } from '../../support/lab/capture.ts'
 import { downAtEnd, labUnderTest, outputOn, withLongWaits } from '../../support/lab/lab-under-test.ts'
+import { browserUnderTest } from '../../support/web/browser.ts'
+import { expectNoAlert } from '../../support/web/calm-page.ts'
 import { capturedHeaders } from '../../support/web/captured-headers.ts'
 import { nodeWithPage } from '../../support/web/node-page.ts'
 import { answerOf, servingCommand, watch } from '../../support/web/served-page.ts'
+import { expectTrueCommands } from '../../support/web/stop-commands.ts'
+
+const open = browserUnderTest()
 
 /** Longer than all other traffic of a lab. */
 const SIZE_BYTES = 1001
@@ -123,6 +128,8 @@ interface Case {
   readonly families?: readonly IpFamily[]
   /** True if an engine records the ping to the first receiver. */
   readonly isTraced?: true
+  /** True if the page of another case shows the same backend, so that this one needs no browser. */
+  readonly isVariant?: true
 }
 
 const BOTH: IpFamily[] = ['ipv4', 'ipv6']
@@ -139,6 +146,7 @@ const CASES: Case[] = [
     lab: { pods: 2 },
     playground: { hosts: 2, encapsulation: 'vxlan' },
     to: ['pod2.1', 'pod1.2'],
+    isVariant: true,
     isTraced: true,
   },
   { title: 'udp', lab: { backend: 'udp' }, playground: { hosts: 2, encapsulation: 'udp' }, isTraced: true },
@@ -151,53 +159,69 @@ const CASES: Case[] = [
     isTraced: true,
   },
   { title: 'vxlan in dual stack', lab: { family: 'dual', kernel: ['host2'] }, families: BOTH, isTraced: true },
-  { title: 'IPv6 in vxlan over IPv4', lab: { ipv6: true, kernel: ['host1'] }, families: ['ipv6'], isTraced: true },
-  { title: 'host-gw with IPv6', lab: { backend: 'host-gw', family: 'ipv6' }, families: ['ipv6'] },
+  { title: 'IPv6 in vxlan over IPv4', lab: { ipv6: true, kernel: ['host1'] }, families: ['ipv6'], isTraced: true, isVariant: true },
+  { title: 'host-gw with IPv6', lab: { backend: 'host-gw', family: 'ipv6' }, families: ['ipv6'], isVariant: true },
   { title: 'ipip through a router', lab: { backend: 'ipip', routed: ['host2'] }, isTraced: true },
   { title: 'wireguard', lab: { backend: 'wireguard', family: 'dual' }, families: BOTH },
   { title: 'aws-vpc with two tables', lab: { backend: 'aws-vpc', routed: ['host2'] } },
   { title: 'gce', lab: { backend: 'gce' } },
 ]
 
-test.for(CASES)('$title: each stop has the headers that tcpdump captures there', async (one) => {
-  const { playground, to: receivers = ['pod2.1'], families = ['ipv4'] } = one
-  downAtEnd('way')
-  const lab = withLongWaits(await Lab.up({ name: 'way', hosts: 2, pods: 1, ...one.lab }))
-  const { url } = await servingCommand('lab', 'web', '--name', 'way')
-  for (const family of families) {
-    for (const to of receivers) {
-      const isTraced = one.isTraced === true && to === receivers[0]
-      const [source, destination] = ['pod1.1', to].map((name) => lab.endpoint(name, family).address) as [string, string]
-      // Before the first packet no ARP entry exists: the MACs must be right all the same.
-      const predicted = await tripAt(url, source, destination)
-      const feed = isTraced ? await watch<RecentJourneys>(`${url}journeys?filter=host ${destination}`) : null
-      if (feed !== null) await expect.poll(() => feed.values, SOON).not.toEqual([])
-      const claims = claimsOf(predicted.ways.flatMap(({ stops }) => stops))
-      const ping = await capturePing(lab, predicted.network, to, family)
-      const captured = await ping.stop((point) => claims.get(point)?.length ?? 0)
-      const seen = Object.fromEntries([...captured].filter(([, frames]) => frames.length > 0))
-      expect([ping.received, ...predicted.ways.map(({ end }) => end)]).toEqual([1, 'delivered', 'delivered'])
-      expect(Object.fromEntries(claims)).toEqual(seen)
+test.for(CASES)(
+  '$title: each stop has the headers that tcpdump captures, its command is true, and nothing alerts',
+  async (one) => {
+    const { playground, to: receivers = ['pod2.1'], families = ['ipv4'] } = one
+    downAtEnd('way')
+    const lab = withLongWaits(await Lab.up({ name: 'way', hosts: 2, pods: 1, ...one.lab }))
+    const { url } = await servingCommand('lab', 'web', '--name', 'way')
+    for (const family of families) {
+      for (const to of receivers) {
+        const isTraced = one.isTraced === true && to === receivers[0]
+        const [source, destination] = ['pod1.1', to].map((name) => lab.endpoint(name, family).address) as [
+          string,
+          string,
+        ]
+        // Before the first packet no ARP entry exists: the MACs must be right all the same.
+        const predicted = await tripAt(url, source, destination)
+        const feed = isTraced ? await watch<RecentJourneys>(`${url}journeys?filter=host ${destination}`) : null
+        if (feed !== null) await expect.poll(() => feed.values, SOON).not.toEqual([])
+        const claims = claimsOf(predicted.ways.flatMap(({ stops }) => stops))
+        const ping = await capturePing(lab, predicted.network, to, family)
+        const captured = await ping.stop((point) => claims.get(point)?.length ?? 0)
+        const seen = Object.fromEntries([...captured].filter(([, frames]) => frames.length > 0))
+        expect([ping.received, ...predicted.ways.map(({ end }) => end)]).toEqual([1, 'delivered', 'delivered'])
+        expect(Object.fromEntries(claims)).toEqual(seen)
 
-      const trip = await tripAt(url, source, destination)
-      const question = { from: 'pod1.1', to, protocol: 'icmp', sizeBytes: SIZE_BYTES } as const
-      if (playground !== undefined) expect(outline(tripIn(playground, question))).toEqual(outline(trip))
+        const trip = await tripAt(url, source, destination)
+        const question = { from: 'pod1.1', to, protocol: 'icmp', sizeBytes: SIZE_BYTES } as const
+        if (playground !== undefined) expect(outline(tripIn(playground, question))).toEqual(outline(trip))
 
-      if (feed === null) continue
-      const journeys = () => feed.values.flatMap((value) => value.journeys)
-      await expect.poll(journeys, SOON).toHaveLength(2)
-      const trips = await Promise.all(journeys().map((journey) => tripOfRecorded(url, trip.network, journey)))
-      const ways = trips.flatMap((recorded) => recorded.ways)
-      const stops = ways.toSorted((a, b) => b.leg.localeCompare(a.leg)).flatMap((way) => way.stops)
-      expect(Object.fromEntries(claimsOf(stops))).toEqual(seen)
-      const recorded = journeys().flatMap(({ traces }) => traces.flatMap(({ steps }) => steps))
-      expect(ways.flatMap((way) => way.stops.flatMap((stop) => stepsAt(way.journey, stop)))).toHaveLength(
-        recorded.length,
-      )
-      feed.close()
+        if (feed === null) continue
+        const journeys = () => feed.values.flatMap((value) => value.journeys)
+        await expect.poll(journeys, SOON).toHaveLength(2)
+        const trips = await Promise.all(journeys().map((journey) => tripOfRecorded(url, trip.network, journey)))
+        const ways = trips.flatMap((recorded) => recorded.ways)
+        const stops = ways.toSorted((a, b) => b.leg.localeCompare(a.leg)).flatMap((way) => way.stops)
+        expect(Object.fromEntries(claimsOf(stops))).toEqual(seen)
+        const recorded = journeys().flatMap(({ traces }) => traces.flatMap(({ steps }) => steps))
+        expect(ways.flatMap((way) => way.stops.flatMap((stop) => stepsAt(way.journey, stop)))).toHaveLength(
+          recorded.length,
+        )
+        feed.close()
+      }
+      for (const to of receivers) {
+        const [source, destination] = ['pod1.1', to].map((name) => lab.endpoint(name, family).address) as [
+          string,
+          string,
+        ]
+        await expectTrueCommands(lab, await tripAt(url, source, destination, 104), () =>
+          lab.ping('pod1.1', to, { family }),
+        )
+      }
     }
-  }
-})
+    if (!one.isVariant) await expectNoAlert(await open(url, { reducedMotion: 'reduce' }))
+  },
+)
 
 describe('a fault of a lab', () => {
   const lab = labUnderTest({ name: 'wayfault', hosts: 3, pods: 1, kernel: ['host3'] })

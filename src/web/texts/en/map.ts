@@ -182,7 +182,7 @@ export const map = {
   chooseEnds: 'Choose where a packet starts and ends.',
   imagined: {
     title: 'An imagined packet',
-    about: 'Its way is derived from the present tables of the hosts. Nothing is sent.',
+    about: 'Its way is derived from the present state of the hosts. Nothing is sent.',
     show: 'Show',
   },
   recorded: {

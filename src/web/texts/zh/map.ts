@@ -156,7 +156,7 @@ export const map: Translation<typeof english> = {
   chooseEnds: '请选择数据包的起点和终点。',
   imagined: {
     title: '假想的数据包',
-    about: '路径根据各宿主机当前的表推导，不会真的发包。',
+    about: '路径根据各宿主机当前的状态推导，不会真的发包。',
     show: '显示',
   },
   recorded: {

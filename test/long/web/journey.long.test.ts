@@ -1,11 +1,11 @@
 // The Journey view over a real lab, with tcpdump and tshark as references.
 import type { Page } from 'playwright-core'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
+import { serveLabPage } from '../../../src/web/server/lab-page.ts'
 import { Capture } from '../../support/lab/capture.ts'
 import { labUnderTest } from '../../support/lab/lab-under-test.ts'
 import { needCaptureTools, tsharkFields } from '../../support/trace/capture-tools.ts'
 import { browserUnderTest, expectAccessible, showView } from '../../support/web/browser.ts'
-import { servingCommand } from '../../support/web/served-page.ts'
 import { untilAllTraced } from '../../support/web/traced-lab.ts'
 
 const lab = labUnderTest({ name: 'journey', hosts: 2, pods: 1 })
@@ -31,7 +31,9 @@ async function applyFilter(page: Page, expression: string): Promise<void> {
 
 /** Resolves once the page lists the echo requests of pod1.1. */
 async function tracingPage(): Promise<Page> {
-  const page = await open(`${(await servingCommand('lab', 'web', '--name', 'journey')).url}#view=journey`)
+  const server = await serveLabPage(lab().name)
+  onTestFinished(() => server.close())
+  const page = await open(`${server.url}#view=journey`)
   await applyFilter(page, 'icmp and src host 10.244.1.2')
   await untilAllTraced(page, lab(), 'pod1.1')
   const delivered = page.getByRole('radio', { name: 'delivered' })

@@ -54,13 +54,13 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
     expect(y).toBeLessThan(height / 4)
     if (width === PHONE.width) expect((await boxOf('.guide-words')).y).toBeGreaterThan(height / 2)
   }
-  const inspect = async (name: string) => {
+  const inspect = async (name: string, changed?: string) => {
     const folder = process.env.SCREENSHOTS
     if (folder !== undefined) {
       mkdirSync(folder, { recursive: true })
       writeFileSync(join(folder, `${browser}-${name}.png`), await tab.screenshot())
     }
-    await expectAccessible(tab)
+    await expectAccessible(tab, changed)
     const elsewhere = tab.requests.filter((url) => !url.startsWith(new URL('.', PLAYGROUND_URL).href))
     expect([...tab.complaints, ...elsewhere.filter((url) => !url.startsWith('data:'))]).toEqual([])
   }
@@ -76,12 +76,12 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
       await expectText('#guide-title').toBe(title)
       await expectText('.guide-choices legend').toContain(question)
       await expectPictureFirst(size)
-      await inspect(name(`${index + 1}a`))
+      await inspect(name(`${index + 1}a`), '#view')
       await click('.guide-choices button')
       await expectText('.guide-answer').toContain(answer.replaceAll('`', ''))
       await expectText('.guide-answer strong').toContain(stop.right === CHOICES[0] ? '✓' : '✗')
       await expectPictureFirst(size)
-      await inspect(name(`${index + 1}b`))
+      await inspect(name(`${index + 1}b`), '#view')
       await click('.guide-next')
     }
     await expectText('#guide-title').toBe(tour.end.title)
@@ -95,7 +95,7 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
     await open(`lang=${language}&view=leases`, size)
     for (const [index, chapter] of CHAPTERS.entries()) {
       await expectText('.guide-turn option:checked').toContain(`${index + 1}/${CHAPTERS.length}`)
-      await inspect(`${language}-${size.width}-leases-${index + 1}`)
+      await inspect(`${language}-${size.width}-leases-${index + 1}`, index === 0 ? undefined : '#view')
       const changes = `[...document.querySelectorAll('.lease-close-up .lease-row:not([data-change=kept])')]`
       const expected = { watch: 'added', expire: 'removed' }[chapter as string]
       expect(await tab.evaluate(`${changes}.map((row) => row.dataset.change)`)).toEqual(

@@ -6,6 +6,7 @@ import { serveLabPage } from '../../../src/web/server/lab-page.ts'
 import { labUnderTest, outputOn, statusOf } from '../../support/lab/lab-under-test.ts'
 import { faultOf } from '../../support/scenarios/lab-faults.ts'
 import { browserUnderTest, expectAccessible, showView } from '../../support/web/browser.ts'
+import { expectChineseViews } from '../../support/web/chinese-page.ts'
 
 const lab = labUnderTest({ name: 'views', hosts: 3, pods: 1, kernel: ['host3'] })
 const openUrl = browserUnderTest()
@@ -68,6 +69,13 @@ test('a fault changes the answer of Why, and Topology shows it at its host until
   await expectAccessible(page)
   await lab().heal()
   await poll(() => region(page, 'host2').innerText()).not.toContain('Fault')
+})
+
+test('the Chinese page marks what the daemons say as English', async () => {
+  await cause('firewall host2')
+  const page = await open('lang=zh&view=why')
+  await page.locator('.why-verdict [lang=en]').first().waitFor()
+  await expectChineseViews(page)
 })
 
 test.each([

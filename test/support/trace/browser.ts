@@ -2,8 +2,9 @@
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { pathToFileURL } from 'node:url'
-import { type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+import type { BrowserContextOptions, Page } from 'playwright-core'
 import { expect } from 'vitest'
+import { launchChromium } from '../web/chromium.ts'
 
 const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js')
 
@@ -13,7 +14,7 @@ export async function checkInBrowser(
   options: BrowserContextOptions = {},
   use?: (page: Page) => Promise<void>,
 ): Promise<void> {
-  const browser = await chromium.launch({ executablePath: '/usr/bin/chromium' })
+  const browser = await launchChromium()
   try {
     const page = await browser.newPage(options)
     const url = pathToFileURL(path).href

@@ -1,8 +1,9 @@
 // Opens the web page or the playground in Debian's Chromium, and checks what every view promises.
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest'
+import { launchChromium } from './chromium.ts'
 import type { BrowserTab } from './tabs.ts'
 
 const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js')
@@ -16,7 +17,7 @@ export const PLAYGROUND_URL = new URL('../../../dist/web/playground/index.html',
 export function browserUnderTest(): (url: string, options?: BrowserContextOptions) => Promise<Page> {
   let browser: Browser
   beforeAll(async () => {
-    browser = await chromium.launch({ executablePath: '/usr/bin/chromium' })
+    browser = await launchChromium()
   })
   afterAll(() => browser.close())
   return async (url, options) => {
@@ -43,12 +44,13 @@ export async function showView(page: Page, name: string): Promise<void> {
   await page.getByRole('tabpanel', { name }).waitFor()
 }
 
-/** Fails on any finding of axe, and on content wider than the window. */
-export async function expectAccessible(page: Pick<BrowserTab, 'evaluate'>): Promise<void> {
+/** Fails on any finding of axe, and on content wider than the window. `changed` selects the only part that axe must read. */
+export async function expectAccessible(page: Pick<BrowserTab, 'evaluate'>, changed?: string): Promise<void> {
   expect(await page.evaluate('document.documentElement.scrollWidth - innerWidth')).toBeLessThanOrEqual(0)
   if (await page.evaluate('!window.axe')) await page.evaluate(`(() => { ${readFileSync(AXE, 'utf8')}\n})()`)
   // Preloading would fetch the style sheet, which a file URL forbids.
-  const run = `axe.run({ preload: false, resultTypes: ['violations'] })`
+  const part = changed === undefined ? 'document' : JSON.stringify(changed)
+  const run = `axe.run(${part}, { preload: false, resultTypes: ['violations'] })`
   const findings = `${run}.then(({ violations }) => violations.map(({ id, nodes }) => id + ': ' + nodes[0].html))`
   expect(await page.evaluate(findings)).toEqual([])
 }

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
-import { chromium } from 'playwright-core'
+import { launchChromium } from './chromium.ts'
 
 export interface BrowserTab {
   /** Console messages and uncaught errors. */
@@ -27,7 +27,7 @@ export interface BrowserTab {
 }
 
 export async function chromiumTab({ reducesMotion = false } = {}): Promise<BrowserTab> {
-  const browser = await chromium.launch({ executablePath: '/usr/bin/chromium' })
+  const browser = await launchChromium()
   const page = await browser.newPage({ reducedMotion: reducesMotion ? 'reduce' : 'no-preference' })
   const complaints: string[] = []
   const requests: string[] = []

@@ -8,6 +8,9 @@ import { Card, Choice, KeyHint, Table } from './elements.tsx'
 import { setHash, useHash, useKeys } from './hooks.ts'
 import { useTexts } from './language.tsx'
 
+/** A healthy host with IPv6 has these drops: its kernel sends multicast to every device, also to a tunnel. */
+const ROUTINE_DROPS = ['link-local-or-multicast', 'kernel']
+
 export function TrafficView({ cluster, samples }: { cluster: ClusterSnapshot; samples: readonly Sample[] }) {
   const { traffic: texts, terms } = useTexts()
   const [paused, setPaused] = useState<readonly Sample[] | null>(null)
@@ -109,7 +112,7 @@ function DropTable({ drops }: { drops: ReturnType<typeof dropsOf> }) {
         columns={[texts.reason, texts.packets, texts.meaning]}
         empty={texts.noDrops}
         rows={drops.map(({ reason, total }) => [
-          <b key={reason} class="bad">
+          <b key={reason} class={ROUTINE_DROPS.includes(reason) ? '' : 'bad'}>
             {reason}
           </b>,
           total.toLocaleString('en'),

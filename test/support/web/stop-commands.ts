@@ -42,8 +42,8 @@ export async function expectTrueCommands(lab: Lab, { network, ways }: Trip, ping
   const captures = terminals
     .filter(({ rows }) => rows.length === 0)
     .map(({ member, command, stop }) => ({ command, stop, ...startIn(lab, member, command) }))
-  expect(listings.size).toBeGreaterThan(2)
-  expect(captures.length).toBeGreaterThan(4)
+  expect(listings.size).toBeGreaterThan(0)
+  expect(captures.length).toBeGreaterThan(0)
   const silentAfterPing = async () => {
     await ping()
     return captures

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { NODES, type NodeName } from '../support/cluster/addresses.ts'
 import { clusterUnderTest } from '../support/cluster/cluster-under-test.ts'
-import { DAEMON_SET, daemonPods, installChart, rolledOut } from '../support/cluster/install.ts'
+import { DAEMON_SET, daemonLogs, daemonPods, installChart, rolledOut } from '../support/cluster/install.ts'
 import { inNamespace, pingsLostDuring, readyPods, statusOn } from '../support/cluster/rollouts.ts'
 import { until } from '../support/cluster/until.ts'
 import { signalAtLine } from '../support/scenarios/self-signal.ts'
@@ -20,8 +20,7 @@ const cluster = clusterUnderTest({}, async (started) => {
 })
 
 const upgrade = (...set: string[]) => installChart(cluster(), { set: ['minReadySeconds=0', ...set] })
-const logs = () =>
-  inNamespace(cluster(), 'logs', '--selector=app=flannel', '--container=kube-flannel', '--tail=-1', '--ignore-errors')
+const logs = () => daemonLogs(cluster())
 const logSays = (text: string) => until(text, async () => (await logs()).includes(text))
 const podsSay = (text: RegExp) => until(`${text}`, async () => text.test(JSON.stringify(await daemonPods(cluster()))))
 

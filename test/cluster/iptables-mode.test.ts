@@ -1,9 +1,8 @@
-// An IPv4 cluster with kube-proxy in iptables mode, installed by kustomize.
+// An IPv4 cluster with kube-proxy in iptables mode, installed by kustomize. ipv6-nodes.test.ts has the other ways to
+// masquerade in this mode, in both families.
 import { LifeCycle } from '../support/cluster/life-cycle.ts'
 
 const cluster = new LifeCycle('kustomize', { proxyMode: 'iptables' })
-cluster.pathsWork('off')
-cluster.pathsWork('except-nodes')
 cluster.pathsWork('on')
 cluster.newRegistrationLeavesNothing()
 cluster.uninstallLeavesNothing()

@@ -2,7 +2,7 @@
 import { LifeCycle } from '../support/cluster/life-cycle.ts'
 
 const cluster = new LifeCycle('kustomize', { families: ['ipv6', 'ipv4'], iptables: 'legacy' })
+cluster.pathsWork('off')
 cluster.pathsWork('except-nodes')
 cluster.pathsWork('on')
-cluster.pathsWork('off')
 cluster.uninstallLeavesNothing()

@@ -7,6 +7,7 @@ import { IMAGES } from '../support/cluster/images.ts'
 import {
   applyKustomization,
   DAEMON_SET,
+  daemonLogs,
   daemonPods,
   inDaemonPod,
   installChart,
@@ -24,10 +25,8 @@ const cluster = clusterUnderTest({ families: ['ipv4', 'ipv6'] }, async (started)
 const kubectl = (...words: string[]) => inNamespace(cluster(), ...words)
 const restart = () => kubectl('rollout', 'restart', DAEMON_SET)
 const undo = () => kubectl('rollout', 'undo', DAEMON_SET)
-const setImage = (image: string) => kubectl('set', 'image', DAEMON_SET, `*=${image}`)
 const podNames = async () => (await daemonPods(cluster())).map(({ metadata }) => metadata.name)
-const logs = (container: string) =>
-  kubectl('logs', '--selector=app=flannel', `--container=${container}`, '--tail=-1', '--ignore-errors')
+const logs = (container: string) => daemonLogs(cluster(), container)
 const config = async () => (await cluster().get(['configmap/kube-flannel-cfg', `--namespace=${NAMESPACE}`])).data
 const setConfig = (data: object) => kubectl('patch', 'configmap/kube-flannel-cfg', '--patch', JSON.stringify({ data }))
 
@@ -41,11 +40,11 @@ async function rollOut(change: () => Promise<unknown>): Promise<void> {
   expect(Object.keys(after).filter((name) => before.includes(name))).toEqual([])
 }
 
-test('an update of the manifests, a restart, another image and its undo lose no ping', async () => {
-  const lost = await pingsLostDuring(cluster(), '4 rollouts with kustomize', async () => {
+test('an update of the manifests to another image and its undo lose no ping', async () => {
+  const lost = await pingsLostDuring(cluster(), '2 rollouts with kustomize', async () => {
     await rollOut(() => applyKustomization(cluster(), { image: IMAGES.next }))
     await hurry(cluster())
-    for (const change of [restart, () => setImage(IMAGES.current), undo]) await rollOut(change)
+    await rollOut(undo)
   })
   expect(lost).toBe(0)
   // The pod has its own registry, in which the daemon that has taken over must be found.
@@ -66,7 +65,13 @@ test('an invalid network config or CNI config leaves the old pods forwarding, an
     await restart()
   }
   const faults = [
-    () => restartWith('net-conf.json', '/16', '/99').then(() => logSays('kube-flannel', '10.244.0.0/99')),
+    async () => {
+      await restartWith('net-conf.json', '/16', '/99')
+      await logSays('kube-flannel', 'Network must be an IPv4 prefix')
+      // The old daemons must see the config too. The kubelet renews their file after a minute, or when their pod changes.
+      await kubectl('annotate', 'pods', ...Object.keys(pods), 'config=invalid')
+      await logSays('kube-flannel', '10.244.0.0/99')
+    },
     () => restartWith('cni-conf.json', 'portmap', 'portmop').then(() => logSays('install-cni', 'portmop is not in')),
   ]
   const lost = await pingsLostDuring(cluster(), 'two bad rollouts', async () => {
@@ -112,7 +117,7 @@ test('a changed network config, which cannot be taken over, is applied', async (
   for (const node of NODES) expect((await statusOn(cluster(), node)).node.port).toBe(4789)
 })
 
-test('a restart of the chart, an upgrade, its rollback and a new flag lose no ping', async () => {
+test('a restart of the chart, an upgrade to another image with a new flag, and its rollback lose no ping', async () => {
   const objects = [
     'daemonsets,configmaps,serviceaccounts,clusterroles,clusterrolebindings',
     '--selector=k8s-app=flannel',
@@ -122,10 +127,11 @@ test('a restart of the chart, an upgrade, its rollback and a new flag lose no pi
   const rollBack = () => cluster().helm(['rollback', 'flannelette', `--namespace=${NAMESPACE}`])
   await upgrade()
   await rolledOut(cluster())
-  const lost = await pingsLostDuring(cluster(), '4 rollouts with Helm', async () => {
-    for (const change of [restart, () => upgrade('image.tag=next'), rollBack]) await rollOut(change)
-    await rollOut(() => upgrade('args={--ip-masq,--peer-keepalive=30}'))
+  const lost = await pingsLostDuring(cluster(), '3 rollouts with Helm', async () => {
+    await rollOut(restart)
+    await rollOut(() => upgrade('image.tag=next', 'args={--ip-masq,--peer-keepalive=30}'))
+    expect((await statusOn(cluster(), 'node1')).keepaliveSeconds).toBe(30)
+    await rollOut(rollBack)
   })
   expect(lost).toBe(0)
-  expect((await statusOn(cluster(), 'node1')).keepaliveSeconds).toBe(30)
 })

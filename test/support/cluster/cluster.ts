@@ -1,14 +1,17 @@
 // A Kubernetes cluster without a pod network, in namespaces of this machine: the control plane on the host `control`, and
 // two nodes with containerd, the kubelet and kube-proxy. It has no route out, and no cluster DNS.
 
+import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
+import { get as httpGet } from 'node:http'
+import { text } from 'node:stream/consumers'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { type CommandResult, run } from '../../../src/host/command.ts'
 import { HOST_ADDRESS, type HostName, listed, NODE_NETWORK, NODES, type NodeName, OUTSIDE } from './addresses.ts'
 import { type ClusterSettings, configure } from './configuration.ts'
 import { Host } from './host.ts'
 import { IMAGES, imageArchives, PROGRAMS, SCRIPTS } from './images.ts'
-import { until } from './until.ts'
+import { PATIENCE_MS, until } from './until.ts'
 import { sweep, Workspace } from './workspace.ts'
 
 export type ClusterOptions = Partial<ClusterSettings>
@@ -92,6 +95,15 @@ export class Cluster {
     return JSON.parse(await this.kubectl(['get', ...words, '--output=json']))
   }
 
+  /** Returns the API server's answer to a GET. Use it to poll: each start of kubectl costs as much as a hundred requests. */
+  async read(path: string): Promise<string> {
+    const signal = AbortSignal.timeout(PATIENCE_MS)
+    const [response] = await once(httpGet({ socketPath: this.#apiSocket, path, agent: false, signal }), 'response')
+    const body = await text(response)
+    if (response.statusCode !== 200) throw new Error(`GET ${path} failed with ${response.statusCode}: ${body}`)
+    return body
+  }
+
   /** Returns the folder in the machine's /proc through which the files and namespaces of a host are reached. */
   procOf(host: HostName): string {
     return `/proc/${this.#host(host).pid}`
@@ -114,19 +126,23 @@ export class Cluster {
     return run(['sh', '-c', 'tail -n 12 "$0"/log/* | cut -c 1-300', this.folder])
   }
 
+  get #apiSocket(): string {
+    return `${this.folder}/api.sock`
+  }
+
   async #start(): Promise<void> {
     mkdirSync(`${this.folder}/log`)
     const { etcd, apiServer, controllers } = configure(this.folder, this.#settings)
     await this.#bootControl()
     this.startOn('control', etcd)
     this.startOn('control', apiServer)
+    this.startOn('control', ['kubectl', 'proxy', `--unix-socket=${this.#apiSocket}`])
     for (const node of NODES) await this.#bootNode(node)
-    await until('the API server', () => this.kubectl(['get', '--raw=/readyz']))
+    await until('the API server', () => this.read('/readyz'))
     for (const controller of controllers) this.startOn('control', controller)
     for (const node of NODES) this.#startKubelet(node)
-    await until('the Nodes and the controllers', () =>
-      this.kubectl(['get', 'serviceaccount/default', ...NODES.map((node) => `node/${node}`)]),
-    )
+    await until('the controllers', () => this.read('/api/v1/namespaces/default/serviceaccounts/default'))
+    for (const node of NODES) await until(`the Node ${node}`, () => this.read(`/api/v1/nodes/${node}`))
   }
 
   async #bootControl(): Promise<void> {
@@ -176,6 +192,8 @@ export class Cluster {
       `PATH=${PROGRAMS}:/usr/sbin:/usr/bin:/sbin:/bin`,
       `HOME=${this.folder}`,
       `KUBECONFIG=${this.folder}/admin.kubeconfig`,
+      // Programs in Go collect garbage a quarter as often as by default.
+      'GOGC=400',
     ]
     const host = await Host.boot(init, environment, `${this.folder}/log/${name}.log`)
     this.#hosts.set(name, host)

@@ -133,6 +133,8 @@ build_quick() {
 }
 
 remove_old() {
+  # node-init.sh makes these folders.
+  rm -rf "$IMAGES"/unpacked-*
   buildah rm --all >/dev/null
   buildah rmi --prune >/dev/null
   # shellcheck disable=SC2012 — this script chooses the names

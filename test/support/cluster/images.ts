@@ -24,7 +24,7 @@ export const IMAGES = {
 /** The manifests and the chart of the release. */
 export const RELEASE_DEPLOY = `${CACHE}/releases/${RELEASE}/docs/deploy`
 
-/** Returns the archives that a node imports at its first boot. */
+/** Returns the archives whose images a node has. */
 export function imageArchives(withRelease: boolean): string[] {
   const current =
     process.env.FLANNELETTE_TEST_IMAGE ??

@@ -10,6 +10,7 @@ export const DAEMON_SET = 'daemonset/kube-flannel-ds'
 
 const DEPLOY = 'docs/deploy'
 const CONTAINER = 'kube-flannel'
+const PODS = `/api/v1/namespaces/${NAMESPACE}/pods`
 
 export interface KustomizeOptions {
   /** The folder docs/deploy of another version. */
@@ -87,8 +88,17 @@ export async function rolledOut(cluster: Cluster): Promise<void> {
 }
 
 export async function daemonPods(cluster: Cluster, node?: NodeName): Promise<Pod[]> {
-  const { items } = await cluster.get<{ items: Pod[] }>(['pods', `--namespace=${NAMESPACE}`, '--selector=app=flannel'])
+  const { items }: { items: Pod[] } = JSON.parse(await cluster.read(`${PODS}?labelSelector=app%3Dflannel`))
   return items.filter(({ spec }) => node === undefined || spec.nodeName === node)
+}
+
+/** Returns the logs of a container in all pods of the DaemonSet. */
+export async function daemonLogs(cluster: Cluster, container = CONTAINER): Promise<string> {
+  const pods = await daemonPods(cluster)
+  const logs = pods.map(({ metadata }) => cluster.read(`${PODS}/${metadata.name}/log?container=${container}`))
+  // A container that has not started, or whose pod has just gone, has no log.
+  const results = await Promise.allSettled(logs)
+  return results.map((result) => (result.status === 'fulfilled' ? result.value : '')).join('')
 }
 
 /** Runs a program that must succeed in the daemon's container on a node, and returns its output. */

@@ -36,7 +36,7 @@ export async function clusterInventory(cluster: Cluster): Promise<string[]> {
   // The control plane creates some of its own objects after the start.
   const lines = objects.filter((name) => name.includes('flannel'))
   for (const node of NODES) {
-    const { metadata, status } = await cluster.get([`node/${node}`])
+    const { metadata, status } = JSON.parse(await cluster.read(`/api/v1/nodes/${node}`))
     const own = [
       ...Object.keys(metadata.annotations ?? {}).map((name) => `annotation ${name}`),
       ...Object.keys(metadata.labels).map((name) => `label ${name}`),

@@ -8,6 +8,7 @@ import { clusterUnderTest } from './cluster-under-test.ts'
 import { applyKustomization, inDaemonPod, installChart, NAMESPACE, rolledOut } from './install.ts'
 import { clusterInventory, nodeInventory } from './inventory.ts'
 import { expectAllPaths, type Masquerade } from './paths.ts'
+import { hurry } from './rollouts.ts'
 import { PATIENCE_MS, until } from './until.ts'
 import { deleteWorkloads, startWorkloads } from './workloads.ts'
 
@@ -85,7 +86,8 @@ export class LifeCycle {
   newRegistrationLeavesNothing(): void {
     test('a Node that registers again gets a new subnet, and no node keeps anything of the old one', async () => {
       const cluster = this.#cluster()
-      const subnetsOf = async (node: NodeName): Promise<string[]> => (await cluster.get([`node/${node}`])).spec.podCIDRs
+      const subnetsOf = async (node: NodeName): Promise<string[]> =>
+        JSON.parse(await cluster.read(`/api/v1/nodes/${node}`)).spec.podCIDRs
       // Either node may get the first subnet. Its address is also that of the whole network, which stays in routes and rules.
       const renewed = (await subnetsOf('node2'))[0]!.endsWith('.0.0/24') ? 'node1' : 'node2'
       const subnets = () => subnetsOf(renewed)
@@ -146,11 +148,15 @@ export class LifeCycle {
     const cluster = this.#cluster()
     const exclusions = cluster.families.map((family) => `--ip-masq-exclude=${NODE_NETWORK[family]}`)
     const flags = { on: ['--ip-masq'], 'except-nodes': ['--ip-masq', ...exclusions], off: [] }[masquerade]
-    // `on` is what the manifests and the chart ship.
-    const set = [flags.length === 0 ? 'args=null' : `args={${flags}}`]
-    if (this.#installer === 'helm') return installChart(cluster, masquerade === 'on' ? {} : { set })
+    // `on` is what the manifests and the chart ship. Both nodes roll at once: rollout.test.ts has the shipped pace.
+    if (this.#installer === 'helm') {
+      const set = [flags.length === 0 ? 'args=null' : `args={${flags}}`, 'maxSurge=2', 'minReadySeconds=0']
+      await installChart(cluster, masquerade === 'on' ? {} : { set })
+      return
+    }
     const editArgs = (args: string[]) => [...args.filter((arg) => arg !== '--ip-masq'), ...flags]
-    return applyKustomization(cluster, masquerade === 'on' ? {} : { editArgs })
+    await applyKustomization(cluster, masquerade === 'on' ? {} : { editArgs })
+    await hurry(cluster)
   }
 
   async #uninstall(): Promise<void> {

@@ -78,6 +78,33 @@ service() { # command…; restarts it as systemd would
   (for _ in {1..50}; do "$@" || sleep 1; done) >>"$folder/log/$name-$1.log" 2>&1 &
 }
 
+unpack_images() { # folder, which becomes a root of containerd
+  local archive pid
+  rm -rf "$1.part"
+  containerd --config "$folder/containerd.toml" --root "$1.part" &
+  pid=$!
+  wait_until test -S /run/containerd/containerd.sock
+  for archive in "${archives[@]}"; do ctr --namespace k8s.io images import "$archive"; done
+  ctr --namespace k8s.io images tag "docker.io/library/$CURRENT_IMAGE" "docker.io/library/$NEXT_IMAGE"
+  kill "$pid"
+  wait "$pid"
+  rm -rf /run/containerd
+  mv -T "$1.part" "$1"
+}
+
+# The first node unpacks the archives for all others, until the next run of images.sh, whose lock this takes.
+link_images() (
+  images=$(dirname "${archives[0]}")
+  unpacked=$images/unpacked-$(stat --format='%n %y' "${archives[@]}" | sha256sum | cut -c 1-16)
+  exec 9<"$images"
+  flock 9
+  [ -d "$unpacked" ] || unpack_images "$unpacked"
+  # Layers never change, but the databases do.
+  cp -al "$unpacked" "$disk/var/lib/containerd"
+  cd "$unpacked"
+  cp --parents --remove-destination ./*/*.db "$disk/var/lib/containerd"
+)
+
 hostname "$name"
 mount_sys
 mount_disk
@@ -91,13 +118,9 @@ sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 \
 sysctl -qw net.ipv4.conf.all.rp_filter=2
 ip link set lo up
 
+[ -d /var/lib/containerd ] || link_images
 service containerd --config "$folder/containerd.toml"
 wait_until test -S /run/containerd/containerd.sock
-if [ ! -e "$disk/imported" ]; then
-  for archive in "${archives[@]}"; do ctr --namespace k8s.io images import "$archive"; done
-  ctr --namespace k8s.io images tag "docker.io/library/$CURRENT_IMAGE" "docker.io/library/$NEXT_IMAGE"
-  touch "$disk/imported"
-fi
 # cluster.ts creates the file when the node has its addresses and the API server answers.
 wait_until rm "$disk/connected"
 service kubelet --config "$folder/kubelet.json" --kubeconfig "$folder/$name.kubeconfig" --node-ip "$addresses"

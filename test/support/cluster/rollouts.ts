@@ -1,4 +1,5 @@
 // Steps that the tests of rollouts share.
+import { readFile } from 'node:fs/promises'
 import { onTestFinished } from 'vitest'
 import type { NodeName } from './addresses.ts'
 import type { Cluster } from './cluster.ts'
@@ -37,7 +38,7 @@ export async function pingsLostDuring(cluster: Cluster, what: string, work: () =
 
 /** The status file of a node, whichever pod has written it. */
 export async function statusOn(cluster: Cluster, node: NodeName) {
-  return JSON.parse(await cluster.on(node, ['cat', '/var/lib/flannelette/status.json']))
+  return JSON.parse(await readFile(`${cluster.folder}/${node}/var/lib/flannelette/status.json`, 'utf8'))
 }
 
 /** Returns the pods of the DaemonSet that are ready, each with the number of its restarts. */

@@ -10,6 +10,8 @@ export const HOST_PORT = 8080
 export const NODE_PORT = 30002
 export const LOCAL_NODE_PORT = 30003
 
+const DEFAULT_NAMESPACE = '/api/v1/namespaces/default'
+
 export interface Workload {
   readonly addresses: ByFamily
   readonly clusterIps: ByFamily
@@ -47,7 +49,10 @@ export async function startWorkloads(cluster: Cluster): Promise<Workloads> {
       ports: [{ port: 80, nodePort: LOCAL_NODE_PORT }],
     }),
   ]
-  await cluster.kubectl(['apply', '--filename=-'], JSON.stringify({ apiVersion: 'v1', kind: 'List', items }))
+  await cluster.kubectl(
+    ['apply', '--validate=false', '--filename=-'],
+    JSON.stringify({ apiVersion: 'v1', kind: 'List', items }),
+  )
   return {
     web1: await until('the pod web1', () => running(cluster, 'web1')),
     web2: await until('the pod web2', () => running(cluster, 'web2')),
@@ -60,20 +65,17 @@ export async function deleteWorkloads(cluster: Cluster): Promise<void> {
 }
 
 async function running(cluster: Cluster, name: string): Promise<Workload | undefined> {
-  const { items } = await cluster.get<{ items: [Pod, { spec: { clusterIPs: string[] } }] }>([
-    `pod/${name}`,
-    `service/${name}`,
-  ])
-  const { spec, status } = items[0]
+  const { spec, status }: Pod = JSON.parse(await cluster.read(`${DEFAULT_NAMESPACE}/pods/${name}`))
   if (status.containerStatuses?.[0]?.ready !== true || status.podIPs === undefined) return undefined
   // After a reboot the API server still shows the old pod, but no namespace has its address.
   const listing = await cluster.on(spec.nodeName, ['ip', '-all', 'netns', 'exec', 'ip', '-brief', 'address'])
   const namespace = listing.split('netns: ').find((section) => section.includes(` ${status.podIPs?.[0]?.ip}/`))
   if (namespace === undefined) return undefined
+  const { clusterIPs } = JSON.parse(await cluster.read(`${DEFAULT_NAMESPACE}/services/${name}`)).spec
   const files = `${cluster.procOf(spec.nodeName)}/root`
   return {
     addresses: byFamily(status.podIPs.map(({ ip }) => ip)),
-    clusterIps: byFamily(items[1].spec.clusterIPs),
+    clusterIps: byFamily(clusterIPs),
     enter: ['nsenter', `--net=${files}/run/netns/${namespace.split('\n')[0]}`],
   }
 }

@@ -12,7 +12,7 @@ import { SteadyPing } from '../support/lab/steady-ping.ts'
 import { PRESHARED_KEY, sessionsOf, wireguardFlags } from '../support/lab/wireguard-hosts.ts'
 import { GUEST_LIMIT_MS, QemuGuest, whyNoGuest } from '../support/qemu/qemu-guest.ts'
 
-const IN_GUEST = { timeout: GUEST_LIMIT_MS, interval: 1000 }
+const IN_GUEST = { timeout: GUEST_LIMIT_MS, interval: 3000 }
 
 beforeEach((context) => context.skip(whyNoGuest() !== null, whyNoGuest() ?? ''))
 
@@ -48,7 +48,12 @@ async function nodeAndGuest(programs: readonly string[], modules: readonly strin
 test("our daemon uses the kernel's device, which forwards through a restart and goes with cleanup", async () => {
   const { host, daemon, guest, flags, expectTraffic } = await nodeAndGuest(['wg'])
   const ours = flannelette().join(' ')
-  const start = () => guest.run(`${ours} run ${flags} >>/tmp/log 2>&1 & echo $!`)
+  /** Resolves with the process id when the log has the line of that start. */
+  const start = async (number: number) => {
+    const pid = await guest.run(`touch /tmp/log; ${ours} run ${flags} >>/tmp/log 2>&1 & echo $!`)
+    await guest.run(`{ tail -n +1 -f /tmp/log & } | grep -m ${number} 'ready, forwarding packets'`)
+    return pid
+  }
   const stop = (pid: string) => guest.run(`kill ${pid}; while [ -e /proc/${pid}/exe ]; do sleep 0.2; done`)
   const status = async () => JSON.parse(await guest.run('cat /var/lib/flannelette/status.json')) as DaemonStatus
   const expectSession = (pid: string) =>
@@ -60,17 +65,17 @@ test("our daemon uses the kernel's device, which forwards through a restart and 
       peers: [{ sessions: [{ publicKey: daemon.status!.wireguard!.publicKey, lastHandshake: expect.any(String) }] }],
     })
 
-  const first = await start()
+  const first = await start(1)
   const address = await expectTraffic()
   await expectSession(first)
-  const digest = await guest.run('cd /tmp; head -c 8388608 /dev/urandom >data; httpd -p 7000; sha256sum <data')
+  const digest = await guest.run('cd /tmp; head -c 2097152 /dev/urandom >data; httpd -p 7000; sha256sum <data')
   const fetch = ['sh', '-c', `busybox wget -qO- http://${address}:7000/data | sha256sum`]
   expect((await run(fetch, { ...host, timeoutMs: GUEST_LIMIT_MS })).trim()).toBe(digest)
 
   // A hundred packets a second would leave the emulated processor no time for the daemon.
   const steady = new SteadyPing(host.namespace, address, 56, ['-i', '0.2'])
   await stop(first)
-  const second = await start()
+  const second = await start(2)
   await expectSession(second)
   expect((await steady.end()).lost).toEqual([])
   expect(await guest.run('cat /tmp/log')).not.toContain(PRESHARED_KEY)

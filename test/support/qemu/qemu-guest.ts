@@ -14,6 +14,10 @@ import { ROOT } from '../rules/source-tree.ts'
 /** cloud-kernel.sh unpacks it. */
 const KERNEL_ROOT = '/var/cache/flannelette-test/cloud-kernel'
 const QEMU = 'qemu-system-x86_64'
+/** Newer processors have instructions that are slow to emulate. */
+const PROCESSOR = 'Nehalem,+rdrand'
+/** No hardening and no self-tests. With fixed addresses QEMU can reuse what it has translated for an earlier process. */
+const LESS_WORK = 'mitigations=off nokaslr norandmaps init_on_alloc=0 cryptomgr.notests'
 /** Longest wait for the boot or for a command: the processor is emulated. */
 export const GUEST_LIMIT_MS = 300_000
 /** Ends the output of the boot and of each command, followed by the exit code. */
@@ -58,10 +62,10 @@ export class QemuGuest {
     const [version] = readdirSync(`${KERNEL_ROOT}/lib/modules`) as [string]
     const { namespace } = options.place
     bridgeToTap(namespace)
-    const machine = '-accel tcg -cpu max -m 1024 -nodefaults -display none -no-reboot -serial stdio'.split(' ')
+    const machine = `-accel tcg -cpu ${PROCESSOR} -m 1024 -nodefaults -display none -no-reboot -serial stdio`.split(' ')
     const network = '-netdev tap,id=n,ifname=tap0,script=no,downscript=no -device virtio-net-pci,netdev=n,romfile='
     const kernel = ['-kernel', `${KERNEL_ROOT}/boot/vmlinuz-${version}`, '-initrd', makeInitramfs(version, options)]
-    const settings = ['-append', 'console=ttyS0 loglevel=1 panic=-1 mitigations=off']
+    const settings = ['-append', `console=ttyS0 loglevel=1 panic=-1 ${LESS_WORK}`]
     const guest = new QemuGuest(
       inNamespace(namespace, [QEMU, ...machine, ...network.split(' '), ...kernel, ...settings]),
     )

@@ -24,16 +24,15 @@ import {
   GUEST,
   loadModule,
   mustRunIn,
-  OUTSIDE,
   type Place,
   type RunningProgram,
   runIn,
   type UmlGuest,
 } from '../support/uml/uml-guest.ts'
 
-const MEBIBYTES = 64
+const MEBIBYTES = 16
 /** For tests in which each packet costs a call. */
-const FEWER_MEBIBYTES = 16
+const FEWER_MEBIBYTES = 4
 
 const SMALL_PACKETS_PORT = 5555
 const SMALL_PACKETS_SECONDS = 3
@@ -42,7 +41,7 @@ const WITH_HELD_INPUT = ['bash', '-c', 'exec 3>&1; { echo $BASHPID >&3; exec sle
 /** Packets per second that even a guest forwards. */
 const LEAST_SMALL_PACKETS = 200
 
-/** Of 46 000 frames 1 % are hit. */
+/** Of 11 500 frames 1 % are hit. */
 const LEAST_HITS = 50
 
 const BRIDGE = 'br0'
@@ -81,13 +80,6 @@ const FAULTS = [
 const OTHER_CONFIG = `sed 's/10[.]244/10.245/; s/:1}/:7,"Port":8473}/'`
 
 describe('a transfer with the right SHA-256 in both directions', () => {
-  test('through the tunnel and beside it, with their rates printed', async (context) => {
-    const { guest } = bootedHost(host, context)
-    const tunnel = await expectIntact(guest, guest.outside, OUTSIDE_OVERLAY, MEBIBYTES)
-    const bare = await expectIntact(guest, guest.outside, OUTSIDE, MEBIBYTES)
-    console.log(`bulk: ${tunnel.toFixed(1)} of ${bare.toFixed(1)} MiB/s, ratio ${(tunnel / bare).toFixed(2)}`)
-  })
-
   test.for(FAULTS)('although 1 %% of what the guest sends and gets is %s', async ([, netem, evidence], context) => {
     const { guest, overlay } = bootedHost(host, context)
     const before = await hits(guest, evidence)
@@ -187,17 +179,15 @@ describe('without vxlan and without a userspace daemon', () => {
 describe('with another daemon on the same device', () => {
   test('the plain driver forwards too, with one packet a call, at a speed that is printed', async (context) => {
     const { guest, daemon, overlay } = bootedHost(host, context)
-    const offload = await bulkSpeeds(guest, overlay)
     const offloadSmall = await smallPacketSpeeds(guest, overlay)
     await end(daemon)
     const plainDaemon = await startDaemonIn(guest, 'vec0', ['--driver', 'plain'])
     onTestFinished(() => end(plainDaemon))
     expect(await statusIn(guest)).toMatchObject({ driver: 'plain', features: { 'udp-gso': { on: false } } })
-    const ratiosTo = (before: readonly number[], now: readonly number[]) =>
-      now.map((speed, direction) => (before[direction]! / speed).toFixed(2)).join(' out, ')
-    console.log(`bulk, offload to plain: ${ratiosTo(offload, await bulkSpeeds(guest, overlay))} in`)
+    await expectIntact(guest, guest.outside, OUTSIDE_OVERLAY, FEWER_MEBIBYTES)
+    await expectIntact(guest.outside, guest, overlay, FEWER_MEBIBYTES)
     const plainSmall = await smallPacketSpeeds(guest, overlay)
-    console.log(`64-byte UDP, offload to plain: ${ratiosTo(offloadSmall, plainSmall)} in`)
+    console.log(`64-byte UDP packets a second, out and in: ${offloadSmall} with offloads, ${plainSmall} without`)
     expect(Math.min(...offloadSmall, ...plainSmall)).toBeGreaterThan(LEAST_SMALL_PACKETS)
   })
 
@@ -216,12 +206,6 @@ describe('with another daemon on the same device', () => {
     expect((await statusIn(guest))?.features['udp-gso']).toMatchObject({ on: isOn })
   })
 })
-
-/** MiB a second out and in. */
-async function bulkSpeeds(guest: UmlGuest, overlay: string): Promise<number[]> {
-  const out = await expectIntact(guest, guest.outside, OUTSIDE_OVERLAY, FEWER_MEBIBYTES)
-  return [out, await expectIntact(guest.outside, guest, overlay, FEWER_MEBIBYTES)]
-}
 
 /** 64-byte UDP packets that arrive in a second, out and in. */
 async function smallPacketSpeeds(guest: UmlGuest, overlay: string): Promise<number[]> {

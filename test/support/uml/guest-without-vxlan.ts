@@ -93,6 +93,8 @@ export async function startDaemonIn(
   const daemon = guest.start(daemonArguments(files, ['--iface', underlay, '--log-format', 'json', ...more]))
   const isReady = async () => {
     if (daemon.output.exitCode !== null) throw new Error(`the daemon ended: ${daemon.output.stderr}`)
+    // Each look at the status starts a process in the guest, which takes the CPU from the daemon.
+    if (!daemon.output.stderr.includes('"event":"ready"')) return false
     const status = await statusIn(guest)
     return status?.state === 'ready' && status.peers.length === 1
   }

@@ -1,15 +1,24 @@
 // The package as npm installs it from a git URL: the last commit of this clone, with the packages that setup.sh has
 // put into npm's cache.
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
-const INSTALL = ['npm', 'install', '--offline', '--no-audit', '--no-fund', '--loglevel=error', `git+file://${ROOT}`]
+const isClone = existsSync(join(ROOT, '.git'))
+/** A repository with the last commit only: npm would copy the whole history in each installation. */
+const origin = mkdtempSync(join(tmpdir(), 'flannelette-origin-'))
+const INSTALL = ['npm', 'install', '--offline', '--no-audit', '--no-fund', '--loglevel=error', `git+file://${origin}`]
+
+beforeAll(() => {
+  if (isClone) execFileSync('git', ['clone', '--quiet', '--bare', '--depth=1', `file://${ROOT}`, origin])
+})
+afterAll(() => rmSync(origin, { recursive: true }))
 
 function emptyProject(context) {
-  if (!existsSync(join(ROOT, '.git'))) context.skip('this tree is not a git clone')
+  if (!isClone) context.skip('this tree is not a git clone')
   // Not below tmpdir(): Node searches the folders above for packages too, and /tmp may contain some.
   const cwd = mkdtempSync('/var/tmp/flannelette-git-')
   onTestFinished(() => rmSync(cwd, { recursive: true }))

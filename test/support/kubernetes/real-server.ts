@@ -9,7 +9,9 @@ import { type ApiServer, type ServerFiles, type ServerProcess, serverUnderTest }
 
 export const TOOLS = '/var/cache/flannelette-test/kubernetes/bin'
 const RBAC = '/apis/rbac.authorization.k8s.io/v1'
-const PATIENT = { timeout: 120_000, interval: 100 }
+const PATIENT = { timeout: 120_000, interval: 250 }
+/** The programs collect garbage a quarter as often as by default. */
+const GO_ENVIRONMENT = { ...process.env, GOGC: '400' }
 
 export function realServerUnderTest(): () => ApiServer {
   const whyNot = `kube-apiserver is not in ${TOOLS}; npm run test:k8s installs it where micromamba is`
@@ -18,7 +20,7 @@ export function realServerUnderTest(): () => ApiServer {
 
 /** Runs kubectl or helm as an administrator, and returns its output. */
 export function runTool(server: ApiServer, program: 'kubectl' | 'helm', words: readonly string[], input = ''): string {
-  const env = { ...process.env, HOME: server.files.directory, KUBECONFIG: server.kubeconfig(undefined, ADMIN_TOKEN) }
+  const env = { ...GO_ENVIRONMENT, HOME: server.files.directory, KUBECONFIG: server.kubeconfig(undefined, ADMIN_TOKEN) }
   return execFileSync(`${TOOLS}/${program}`, words, { encoding: 'utf8', env, input, stdio: 'pipe' })
 }
 
@@ -54,7 +56,10 @@ function realServer(files: ServerFiles): ServerProcess {
   return {
     async start(server) {
       etcd ??= await EtcdServer.start()
-      child ??= spawn(`${TOOLS}/kube-apiserver`, serverArguments(files, etcd.url), { stdio: 'ignore' })
+      child ??= spawn(`${TOOLS}/kube-apiserver`, serverArguments(files, etcd.url), {
+        stdio: 'ignore',
+        env: GO_ENVIRONMENT,
+      })
       await vi.waitFor(async () => expect((await server.open('GET', '/readyz')).resume().statusCode).toBe(200), PATIENT)
     },
     stop,

@@ -1,7 +1,7 @@
 // A fresh Debian with a running systemd: a container on an overlay of the root that test/support/setup.sh installs.
-import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { onTestFinished, vi } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
@@ -130,7 +130,12 @@ export class CleanMachine {
   }
 }
 
+/** Returns the children of a process with one thread. */
 function childrenOf(pid: number): number[] {
-  const { stdout } = spawnSync('pgrep', ['--parent', String(pid)], { encoding: 'utf8' })
-  return linesOf(stdout).map(Number)
+  try {
+    return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ').filter(Boolean).map(Number)
+  } catch {
+    // The process has ended.
+    return []
+  }
 }

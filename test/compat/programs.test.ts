@@ -1,4 +1,7 @@
 // A program that was written against a release works with this build: both builds run the same script.
+import { createHash } from 'node:crypto'
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { release as kernelRelease } from 'node:os'
 import { describe, expect, test } from 'vitest'
 import { run } from '../../src/host/command.ts'
 import { jsonFacts, runScript } from '../support/compat/lab-script.ts'
@@ -15,7 +18,7 @@ import {
 } from '../support/compat/releases.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import { oneBenchmarkAtATime } from '../support/lab/one-benchmark.ts'
-import { ROOT } from '../support/rules/source-tree.ts'
+import { ROOT, textOf } from '../support/rules/source-tree.ts'
 
 const factsByScript = new Map<Release, Promise<string[]>>()
 
@@ -24,6 +27,23 @@ function factsOfThisBuild(release: Release): Promise<string[]> {
   const script = release === FIRST_RELEASE ? FIRST_RELEASE : LAST_RELEASE
   const facts = factsByScript.get(script) ?? runScript(script, ROOT, 'now')
   factsByScript.set(script, facts)
+  return facts
+}
+
+/**
+ * A release never changes, so its facts stay beside its build until the script, the kernel or Node changes. A fact may
+ * depend on the load of the machine, so the release runs the script again before a missing one fails the test.
+ */
+async function factsOfRelease(release: Release, root: string, offered: readonly string[]): Promise<string[]> {
+  const inputs = [textOf('test/support/compat/lab-script.ts'), kernelRelease(), process.version]
+  const path = `${root}/facts-${createHash('sha256').update(inputs.join()).digest('hex').slice(0, 16)}.txt`
+  if (existsSync(path)) {
+    const kept = readFileSync(path, 'utf8').split('\n')
+    if (brokenPromises(release, kept, offered).length === 0) return kept
+  }
+  const facts = await runScript(release, root, 'then')
+  writeFileSync(`${path}.part`, facts.join('\n'))
+  renameSync(`${path}.part`, path)
   return facts
 }
 
@@ -36,7 +56,8 @@ describe.each(RELEASES)('version $version', (release) => {
 
   test('has a script whose exit codes, JSON fields, routes and metrics are the same with this build', async (context) => {
     const root = requireBuild(release, context)
-    const [promised, offered] = await Promise.all([runScript(release, root, 'then'), factsOfThisBuild(release)])
+    const offered = await factsOfThisBuild(release)
+    const promised = await factsOfRelease(release, root, offered)
     expect(promised).toEqual(
       expect.arrayContaining([
         'status -o json: .status.peers[].publicIp is a string',

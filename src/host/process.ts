@@ -79,6 +79,16 @@ export function signal(identity: ProcessIdentity, name: NodeJS.Signals): boolean
   }
 }
 
+/** Kills a child that was started `detached`, and all that it has started. A child that could not be started has no pid. */
+export function killGroup({ pid }: { readonly pid?: number | undefined }): void {
+  if (pid === undefined) return
+  try {
+    process.kill(-pid, 'SIGKILL')
+  } catch {
+    // All its processes have ended.
+  }
+}
+
 /** Waits until all are gone; returns false when some still live after `limitMs`. */
 export async function waitGone(identities: readonly ProcessIdentity[], limitMs: number): Promise<boolean> {
   const deadline = performance.now() + limitMs

@@ -1,6 +1,6 @@
 // One daemon as its supervisor sees it: a child with the supervisor's command line, which is killed when it hangs.
 import { type ChildProcess, spawn } from 'node:child_process'
-import { activityOf } from '../../host/process.ts'
+import { activityOf, killGroup } from '../../host/process.ts'
 import { CHECK_MS, HangDetector } from './hang-detector.ts'
 import { type DaemonEvent, type DaemonMessage, HEARTBEAT_MS, SUCCESSION_VARIABLE, type Succession } from './link.ts'
 
@@ -52,7 +52,8 @@ export class SupervisedDaemon {
     child.on('error', (error) => {
       cause ??= `could not be started (${error.message})`
     })
-    child.on('exit', () => this.#killPrograms())
+    // Programs that the daemon has left in its group would change the host beside the next daemon.
+    child.on('exit', () => killGroup(child))
     this.exited = new Promise((resolve) => {
       child.on('close', (code, signal) => {
         clearTimeout(timer)
@@ -83,14 +84,5 @@ export class SupervisedDaemon {
   /** Passes SIGHUP on, except to a daemon that is starting, which may not handle it yet. */
   resync(): void {
     if (this.hasReported('started')) this.#child.kill('SIGHUP')
-  }
-
-  /** Kills the programs that the daemon has left in its group: they would change the host beside the next daemon. */
-  #killPrograms(): void {
-    try {
-      if (this.#child.pid !== undefined) process.kill(-this.#child.pid, 'SIGKILL')
-    } catch {
-      // The group is empty.
-    }
   }
 }

@@ -5,6 +5,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { constants } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
+import { killGroup } from '../../../host/process.ts'
 
 export interface ConfiguredCommand {
   readonly text: string
@@ -105,15 +106,6 @@ function collect(child: ChildProcess): () => Omit<CommandOutcome, 'failure'> {
     })
   }
   return () => ({ output: text.trim(), ...(isTruncated ? { isTruncated } : {}) })
-}
-
-function killGroup({ pid }: ChildProcess): void {
-  if (pid === undefined) return
-  try {
-    process.kill(-pid, 'SIGKILL')
-  } catch {
-    // it has just ended
-  }
 }
 
 function startFailure(program: string, error: Error): string {

@@ -9,6 +9,7 @@ import { orNull } from '../../../base/or-null.ts'
 import { maskSecrets } from '../../../base/secrets.ts'
 import { sanitize } from '../../../base/text.ts'
 import { decodeText } from '../../../base/text-input.ts'
+import { killGroup } from '../../../host/process.ts'
 import { AccessError } from './failure.ts'
 import type { ExecConfig, KubeCluster } from './kubeconfig.ts'
 
@@ -103,7 +104,7 @@ export class CredentialPlugin {
     let whyKilled: string | null = null
     const kill = (why: string) => {
       whyKilled ??= why
-      killGroup(child.pid!)
+      killGroup(child)
       child.stdout.destroy()
     }
     const end = () => kill('was ended')
@@ -153,12 +154,4 @@ export class CredentialPlugin {
 /** The error of the JSON parser is not reported, because it quotes the output. */
 function statusIn(output: string): Readonly<Record<string, unknown>> {
   return orNull(() => JSON.parse(output).status) ?? {}
-}
-
-function killGroup(leader: number): void {
-  try {
-    process.kill(-leader, 'SIGKILL')
-  } catch {
-    // All its processes have ended.
-  }
 }

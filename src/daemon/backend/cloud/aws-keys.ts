@@ -7,8 +7,7 @@ import { parseJsonObject } from '../../../base/json-object.ts'
 import { fileProblem } from '../../../base/own-file.ts'
 import { sanitize } from '../../../base/text.ts'
 import { readTextFile } from '../../../base/text-input.ts'
-import { condition } from '../../../model/status/conditions.ts'
-import { type CloudClientOptions, CloudError } from './cloud-client.ts'
+import { type CloudClientOptions, unusableCredentials } from './cloud-client.ts'
 import { textAt } from './documents.ts'
 import type { Ec2Metadata } from './ec2-metadata.ts'
 import type { IssuedCredentials } from './expiring-credentials.ts'
@@ -103,7 +102,7 @@ async function keysOfContainer(url: URL, options: CloudClientOptions): Promise<I
   if (issued !== null) return issued
   // The body is left out, because it may quote the token.
   const remedy = `check the role of the pod's service account or of the task, and ${TOKEN_FILE} or ${TOKEN}`
-  throw unusableKeys(`${service.name} gives no keys (HTTP status ${status})`, remedy)
+  throw unusableCredentials(`${service.name} gives no keys (HTTP status ${status})`, remedy)
 }
 
 /** Reads the file for each request, because the kubelet replaces the token in it. */
@@ -112,7 +111,7 @@ function authorizationToken(environment: NodeJS.ProcessEnv): string | null {
   const token = path === null ? variableOf(environment, TOKEN) : readTokenFile(path)
   if (token === null || /^[\x20-\x7e]*$/.test(token)) return token
   const cause = `the token of ${path === null ? TOKEN : TOKEN_FILE} is not one line of ASCII`
-  throw unusableKeys(cause, 'give the token alone')
+  throw unusableCredentials(cause, 'give the token alone')
 }
 
 function readTokenFile(path: string): string {
@@ -120,7 +119,7 @@ function readTokenFile(path: string): string {
     return readTextFile(path, 'secret').trim()
   } catch (error) {
     const cause = `the file of ${TOKEN_FILE} cannot be read: ${sanitize(fileProblem(error), 300)}`
-    throw unusableKeys(cause, 'mount the file into the container, or correct the variable')
+    throw unusableCredentials(cause, 'mount the file into the container, or correct the variable')
   }
 }
 
@@ -128,7 +127,7 @@ async function keysOfInstance(metadata: Ec2Metadata, clock: Clock): Promise<Issu
   const document = await metadata.roleDocument()
   const issued = document === null ? null : readKeyDocument(document, clock)
   if (issued !== null) return issued
-  throw unusableKeys(
+  throw unusableCredentials(
     document === null ? 'the instance has no IAM role' : "the instance's role has no keys",
     'attach an instance profile to the instance, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
   )
@@ -145,8 +144,4 @@ function readKeyDocument(text: string, clock: Clock): IssuedCredentials<AwsKeys>
   if (value.accessKeyId === '' || value.secretAccessKey === '') return null
   // Keys that seem expired are tried: this host's clock may be wrong, and AWS extends keys during its own outages.
   return { value, lifetimeMs: Date.parse(textAt(document, 'Expiration')) - clock.wallMs() || 0 }
-}
-
-function unusableKeys(cause: string, remedy: string): CloudError {
-  return new CloudError(condition('cloud-credentials-unusable', 'credentials', { cause, remedy }))
 }

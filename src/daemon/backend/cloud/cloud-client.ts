@@ -2,7 +2,7 @@
 import type { Ipv4Prefix } from '../../../../dataplane/index.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
-import { type Condition, messageOf, remedyOf } from '../../../model/status/conditions.ts'
+import { type Condition, condition, messageOf, remedyOf } from '../../../model/status/conditions.ts'
 
 export interface CloudRoute {
   /** ID of its table. */
@@ -100,4 +100,18 @@ export class CloudError extends FlanneletteError {
 
 export function failedWith(error: unknown, code: Condition['code']): boolean {
   return error instanceof CloudError && error.condition.code === code
+}
+
+export function unusableCredentials(cause: string, remedy: string): CloudError {
+  return new CloudError(condition('cloud-credentials-unusable', 'credentials', { cause, remedy }))
+}
+
+/** Resolves with `null` if the cloud refuses the call because its subject is gone. */
+export async function unlessGone<Result>(call: Promise<Result>): Promise<Result | null> {
+  try {
+    return await call
+  } catch (error) {
+    if (error instanceof CloudError && error.isOutdated) return null
+    throw error
+  }
 }

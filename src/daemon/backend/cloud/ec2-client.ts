@@ -14,6 +14,8 @@ import {
   type CloudRoute,
   type CloudView,
   failedWith,
+  unlessGone,
+  unusableCredentials,
 } from './cloud-client.ts'
 import { objectsAt, textAt, valueAt } from './documents.ts'
 import { Ec2Metadata } from './ec2-metadata.ts'
@@ -109,11 +111,7 @@ export class Ec2Client implements CloudClient {
   }
 
   async remove(route: CloudRoute): Promise<void> {
-    try {
-      await this.#call('DeleteRoute', routeForm(route))
-    } catch (error) {
-      if (!(error instanceof CloudError && error.isOutdated)) throw error
-    }
+    await unlessGone(this.#call('DeleteRoute', routeForm(route)))
   }
 
   async enableForwarding(target: string): Promise<void> {
@@ -124,13 +122,9 @@ export class Ec2Client implements CloudClient {
   async addressesOf(target: string): Promise<readonly string[]> {
     const instanceId = this.#instanceIds.get(target)
     if (!instanceId) return []
-    try {
-      return (await this.#interfacesOf(instanceId)).flatMap(addressesOfInterface)
-    } catch (error) {
-      // The instance is gone, or belongs to another account of a shared VPC.
-      if (error instanceof CloudError && error.isOutdated) return []
-      throw error
-    }
+    // An instance of another account of a shared VPC seems to be gone too.
+    const interfaces = (await unlessGone(this.#interfacesOf(instanceId))) ?? []
+    return interfaces.flatMap(addressesOfInterface)
   }
 
   removalCommand({ table, destination }: CloudRoute): readonly string[] {
@@ -194,8 +188,7 @@ export class Ec2Client implements CloudClient {
     if (UNAUTHENTICATED.includes(code)) {
       // The cloud's own words are left out: they may quote the signed request.
       const cause = `EC2 answers ${code} to the keys of ${holder}`
-      const remedy = `check this host's clock, and ${this.#keySource.remedy}`
-      return new CloudError(condition('cloud-credentials-unusable', 'credentials', { cause, remedy }))
+      return unusableCredentials(cause, `check this host's clock, and ${this.#keySource.remedy}`)
     }
     const cause = quoteCloud(`${code}: ${textAt(error, 'Message')}`, secrets)
     if (code === 'RouteLimitExceeded') {

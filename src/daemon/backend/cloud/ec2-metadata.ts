@@ -45,16 +45,8 @@ export class Ec2Metadata {
 
   async #openSession(): Promise<Session> {
     const ttl = { 'X-aws-ec2-metadata-token-ttl-seconds': String(SESSION_SECONDS) }
-    const token = await this.#request('PUT', 'api/token', ttl)
+    const token = await this.#service.readValue('PUT', 'latest/api/token', ttl)
     if (token === null) throw this.#service.failure('it does not offer IMDSv2')
-    return (path) => this.#request('GET', `meta-data/${path}`, { 'X-aws-ec2-metadata-token': token })
-  }
-
-  async #request(method: 'GET' | 'PUT', path: string, headers: Record<string, string>): Promise<string | null> {
-    const service = this.#service
-    const { status, body } = await service.exchange({ method, url: new URL(`latest/${path}`, service.url), headers })
-    if (status === 200) return body.trim()
-    if (status === 404) return null
-    throw service.unexpected(status)
+    return (path) => this.#service.readValue('GET', `latest/meta-data/${path}`, { 'X-aws-ec2-metadata-token': token })
   }
 }

@@ -4,7 +4,7 @@ import { Backoff } from '../../../base/backoff.ts'
 import { delay } from '../../../base/clock.ts'
 import { type JsonObject, parseJsonObject } from '../../../base/json-object.ts'
 import { condition } from '../../../model/status/conditions.ts'
-import { type CloudClientOptions, CloudError, type CloudRequest } from './cloud-client.ts'
+import { type CloudClientOptions, CloudError, type CloudRequest, unusableCredentials } from './cloud-client.ts'
 import { objectsAt, textAt, valueAt } from './documents.ts'
 import { ExpiringCredentials, type IssuedCredentials } from './expiring-credentials.ts'
 import { CloudService, endpointIn, type Listing, METADATA_ADDRESS, quoteCloud } from './service.ts'
@@ -121,10 +121,13 @@ export class GceApi {
     if (THROTTLED.includes(kind) || status === 429) return this.service.throttled()
     if (kind === 'quotaexceeded') return new CloudError(condition('cloud-quota-reached', call.path, { cause }))
     if (status === 401) {
-      return unusableToken('the API refuses the access token', "check that the instance's service account is enabled")
+      return unusableCredentials(
+        'the API refuses the access token',
+        "check that the instance's service account is enabled",
+      )
     }
     if (kind === 'insufficientpermissions') {
-      return unusableToken('the access token lacks a scope', 'give the instance the access scope compute-rw')
+      return unusableCredentials('the access token lacks a scope', 'give the instance the access scope compute-rw')
     }
     // A call may need several permissions, and only the explanation names the missing one.
     const named = /'(compute\.[\w.]{1,80})' permission/.exec(text)?.[1]
@@ -141,7 +144,7 @@ export class GceApi {
   async #issueToken(): Promise<IssuedCredentials<string>> {
     const answer = await this.#readMetadata('instance/service-accounts/default/token')
     if (answer === null) {
-      throw unusableToken('the instance has no service account', 'attach one, with the access scope compute-rw')
+      throw unusableCredentials('the instance has no service account', 'attach one, with the access scope compute-rw')
     }
     const document = parseJsonObject(answer)
     const value = textAt(document, 'access_token')
@@ -150,16 +153,7 @@ export class GceApi {
   }
 
   /** Resolves with `null` if the path does not exist. */
-  async #readMetadata(path: string): Promise<string | null> {
-    const service = this.#metadata
-    const url = new URL(`computeMetadata/v1/${path}`, service.url)
-    const { status, body } = await service.exchange({ method: 'GET', url, headers: { 'Metadata-Flavor': 'Google' } })
-    if (status === 200) return body.trim()
-    if (status === 404) return null
-    throw service.unexpected(status)
+  #readMetadata(path: string): Promise<string | null> {
+    return this.#metadata.readValue('GET', `computeMetadata/v1/${path}`, { 'Metadata-Flavor': 'Google' })
   }
-}
-
-function unusableToken(cause: string, remedy: string): CloudError {
-  return new CloudError(condition('cloud-credentials-unusable', 'credentials', { cause, remedy }))
 }

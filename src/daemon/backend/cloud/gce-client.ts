@@ -8,10 +8,10 @@ import { condition } from '../../../model/status/conditions.ts'
 import {
   type CloudClient,
   type CloudClientOptions,
-  CloudError,
   type CloudRoute,
   type CloudView,
   failedWith,
+  unlessGone,
 } from './cloud-client.ts'
 import { objectsAt, textAt, textsAt } from './documents.ts'
 import { GceApi } from './gce-api.ts'
@@ -98,23 +98,15 @@ export class GceClient implements CloudClient {
 
   async remove({ table, name }: CloudRoute): Promise<void> {
     const path = `${routesOf(table)}/${name}`
-    try {
-      await this.#api.write(projectOf(table), { method: 'DELETE', path, permission: 'compute.routes.delete' })
-    } catch (error) {
-      if (!(error instanceof CloudError && error.isOutdated)) throw error
-    }
+    await unlessGone(this.#api.write(projectOf(table), { method: 'DELETE', path, permission: 'compute.routes.delete' }))
   }
 
   async addressesOf(target: string): Promise<readonly string[]> {
     if (parseIpv4(target) !== null) return [target]
     if (!INSTANCE_PATH.test(target)) return []
-    try {
-      const call = { method: 'GET', path: target, permission: 'compute.instances.get', mayBeGone: true } as const
-      return objectsAt(await this.#api.call(call), 'networkInterfaces').flatMap(addressesOfInterface)
-    } catch (error) {
-      if (error instanceof CloudError && error.isOutdated) return []
-      throw error
-    }
+    const call = { method: 'GET', path: target, permission: 'compute.instances.get', mayBeGone: true } as const
+    const instance = await unlessGone(this.#api.call(call))
+    return objectsAt(instance, 'networkInterfaces').flatMap(addressesOfInterface)
   }
 
   removalCommand({ table, name }: CloudRoute): readonly string[] {

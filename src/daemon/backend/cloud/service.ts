@@ -73,6 +73,14 @@ export class CloudService {
     }
   }
 
+  /** Resolves with a value of a metadata service; with `null` if the path does not exist. @throws CloudError */
+  async readValue(method: 'GET' | 'PUT', path: string, headers: CloudRequest['headers']): Promise<string | null> {
+    const { status, body } = await this.exchange({ method, url: new URL(path, this.url), headers })
+    if (status === 200) return body.trim()
+    if (status === 404) return null
+    throw this.unexpected(status)
+  }
+
   /**
    * Returns the items of all pages.
    * @param read gets the token of a page, `null` for the first one, and passes `listing` to `exchange`

@@ -94,6 +94,18 @@ export function readDescriptor(fd: number, name: string, kind: InputKind): Buffe
   }
 }
 
+/** Resolves with the UTF-8 body of an HTTP answer. @throws InputTooLargeError as soon as it is past the limit */
+export async function readBody(body: AsyncIterable<Buffer>, name: string, kind: InputKind): Promise<string> {
+  const chunks: Buffer[] = []
+  let length = 0
+  for await (const chunk of body) {
+    length += chunk.length
+    refusePastLimit(name, kind, length)
+    chunks.push(chunk)
+  }
+  return Buffer.concat(chunks).toString()
+}
+
 /** Waits for data also where another process has made the descriptor non-blocking. */
 function readWaiting(fd: number, into: Buffer): number {
   for (;;) {

@@ -7,6 +7,7 @@ import { InputTooLargeError, refusePastLimit } from '../../../base/input-limits.
 import { memoizeLast } from '../../../base/memoize.ts'
 import { MASK } from '../../../base/secrets.ts'
 import { sanitize } from '../../../base/text.ts'
+import { readBody } from '../../../base/text-input.ts'
 import { condition } from '../../../model/status/conditions.ts'
 import { type CloudAnswer, type CloudClientOptions, CloudError, type CloudRequest } from './cloud-client.ts'
 
@@ -143,14 +144,7 @@ async function sendByHttp({ method, url, headers, body }: CloudRequest, signal: 
   const request = client.request(url, { method, headers, signal, agent: client.agent })
   request.on('error', () => {}) // after the head, the body reports the error
   const [response] = (await once(request.end(body), 'response')) as [IncomingMessage]
-  const chunks: Buffer[] = []
-  let bytes = 0
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    bytes += chunk.length
-    refusePastLimit('its answer', 'cloudAnswer', bytes)
-    chunks.push(chunk)
-  }
-  return { status: response.statusCode ?? 0, body: Buffer.concat(chunks).toString() }
+  return { status: response.statusCode ?? 0, body: await readBody(response, 'its answer', 'cloudAnswer') }
 }
 
 /** Returns the value of a variable; an empty one counts as unset. */

@@ -5,9 +5,9 @@ import { get as httpGet, type IncomingMessage } from 'node:http'
 import { get as httpsGet } from 'node:https'
 import { posix } from 'node:path'
 import { FlanneletteError } from '../../../base/errors.ts'
-import { refusePastLimit } from '../../../base/input-limits.ts'
 import { isJsonObject, parseJsonObject } from '../../../base/json-object.ts'
 import { sanitize } from '../../../base/text.ts'
+import { readBody } from '../../../base/text-input.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import { tlsTrust } from '../tls-trust.ts'
 import { readTlsMaterial } from './credentials.ts'
@@ -74,14 +74,8 @@ async function get(url: URL, options: EtcdOptions, signal: AbortSignal): Promise
   request.on('error', () => {}) // once there is a response, it reports the error
   try {
     const [response] = (await once(request, 'response')) as [IncomingMessage]
-    const chunks: Buffer[] = []
-    let size = 0
-    for await (const chunk of response as AsyncIterable<Buffer>) {
-      size += chunk.length
-      refusePastLimit(`the answer of ${url.origin}`, 'etcdV2Answer', size)
-      chunks.push(chunk)
-    }
-    return { status: response.statusCode ?? 0, body: Buffer.concat(chunks).toString() }
+    const body = await readBody(response, `the answer of ${url.origin}`, 'etcdV2Answer')
+    return { status: response.statusCode ?? 0, body }
   } finally {
     request.destroy()
   }

@@ -52,7 +52,7 @@ interface Metric {
   readonly prefix?: 'process'
   readonly name: string
   readonly help: string
-  readonly labelNames?: readonly string[]
+  /** All rows of a metric have the same names of labels. */
   readonly rows: (sources: MetricSources) => Row[]
 }
 
@@ -60,20 +60,17 @@ const METRICS: readonly Metric[] = [
   {
     name: 'build_info',
     help: 'Version of flannelette and of Node.',
-    labelNames: ['version', 'node'],
     rows: () => [[1, { version: packageVersion(), node: process.version }]],
   },
   {
     name: 'node_info',
     help: 'Public address, subnet and dataplane of this node.',
-    labelNames: ['node', 'subnet', 'dataplane'],
     rows: ({ status: { lease, dataplane } }) =>
       lease === null ? [] : [[1, { node: lease.publicIp, subnet: lease.subnet, dataplane }]],
   },
   {
     name: 'node_state',
     help: '1 for the state of this node, 0 for the other states.',
-    labelNames: ['state'],
     rows: ({ status }) => AGENT_STATES.map((state) => [Number(state === status.state), { state }]),
   },
   {
@@ -84,7 +81,6 @@ const METRICS: readonly Metric[] = [
   {
     name: 'peers',
     help: 'Peers by state.',
-    labelNames: ['state'],
     rows: ({ status: { peers } }) =>
       [...PEER_STATES, null].map((state) => [
         peers.filter((peer) => peer.state === state).length,
@@ -94,39 +90,33 @@ const METRICS: readonly Metric[] = [
   {
     name: 'peer_state',
     help: '1 for the state of the peer.',
-    labelNames: ['node', 'state'],
     rows: ({ status, perPeer }) =>
       perPeer ? status.peers.map(({ publicIp, state }) => [1, { node: publicIp, state: state ?? UNKNOWN }]) : [],
   },
   {
     name: 'packets_total',
     help: 'Packets of pods, by direction and by the side (overlay, underlay) at which they were counted.',
-    labelNames: ['direction', 'side'],
     rows: ({ status }) => sides(status, 'packets'),
   },
   {
     name: 'packet_bytes_total',
     help: 'Bytes of packets, by direction and by the side (overlay, underlay) at which they were counted.',
-    labelNames: ['direction', 'side'],
     rows: ({ status }) => sides(status, 'bytes'),
   },
   {
     name: 'dropped_packets_total',
     help: 'Dropped packets.',
-    labelNames: ['direction', 'reason'],
     rows: drops,
   },
   {
     name: 'probes_total',
     help: 'Probes of ping, doctor and keepalives that ended in this dataplane; they are not counted as drops.',
-    labelNames: ['direction'],
     rows: ({ status }) =>
       ['outbound', 'inbound'].flatMap((direction) => counterRow(status, `${direction}.probes`, { direction })),
   },
   {
     name: 'io_calls_total',
     help: 'System calls that moved packets.',
-    labelNames: ['call'],
     rows: ({ status }) => Object.entries(CALLS).flatMap(([call, name]) => counterRow(status, name, { call })),
   },
   {
@@ -157,7 +147,6 @@ const METRICS: readonly Metric[] = [
   {
     name: 'condition',
     help: '1 while the condition holds.',
-    labelNames: ['code', 'severity'],
     rows: ({ report, status }) => {
       const present = new Set([...report.conditions, ...noticesOf(status)].map(({ code }) => code))
       return NODE_CONDITIONS.map((code) => [present.has(code) ? 1 : 0, { code, severity: severityOf({ code }) }])
@@ -171,7 +160,6 @@ const METRICS: readonly Metric[] = [
   {
     name: 'peer_last_receive_timestamp_seconds',
     help: 'Time of the last packet from the peer, 0 for never.',
-    labelNames: ['node'],
     rows: ({ report, status, perPeer }) =>
       perPeer && report.backend.traffic !== null
         ? status.peers.map(({ publicIp, traffic }) => [secondsOf(traffic?.lastReceived), { node: publicIp }])
@@ -180,20 +168,17 @@ const METRICS: readonly Metric[] = [
   {
     name: 'peer_path_mtu_bytes',
     help: 'Largest pod packet that reaches the peer unfragmented, if that is less than the MTU.',
-    labelNames: ['node'],
     rows: ({ status, perPeer }) =>
       status.peers.flatMap(({ publicIp: node, pathMtu }) => (perPeer && pathMtu !== null ? [[pathMtu, { node }]] : [])),
   },
   {
     name: 'peer_last_handshake_timestamp_seconds',
     help: 'Time of the last WireGuard handshake with the peer, 0 for never.',
-    labelNames: ['node', 'subnet', 'device'],
     rows: (sources) => sessionRows(sources, ({ lastHandshake }, labels) => [[secondsOf(lastHandshake), labels]]),
   },
   {
     name: 'peer_bytes_total',
     help: 'Bytes of WireGuard messages to and from the peer.',
-    labelNames: ['node', 'subnet', 'device', 'direction'],
     rows: (sources) =>
       sessionRows(sources, ({ sentBytes, receivedBytes }, labels) => [
         [sentBytes, { ...labels, direction: 'outbound' }],
@@ -208,7 +193,6 @@ const METRICS: readonly Metric[] = [
   {
     name: 'store_requests_total',
     help: 'Requests to the lease store.',
-    labelNames: ['operation', 'result'],
     rows: ({ store }) =>
       store.operations.flatMap(({ operation, ok, failed }): Row[] => [
         [ok, { operation, result: 'ok' }],
@@ -218,13 +202,11 @@ const METRICS: readonly Metric[] = [
   {
     name: 'worker_restarts_total',
     help: 'Restarts of worker threads that died.',
-    labelNames: ['worker'],
     rows: ({ report }) => report.backend.workerRestarts.map((times, worker) => [times, { worker: String(worker) }]),
   },
   {
     name: 'worker_cpu_seconds_total',
     help: 'User and system time of the thread of a worker.',
-    labelNames: ['worker'],
     rows: ({ report }) =>
       report.backend.workerThreads.flatMap((threadId, worker): Row[] => {
         const seconds = threadId === null ? null : threadCpuSeconds(threadId)
@@ -267,12 +249,14 @@ const METRICS: readonly Metric[] = [
 /** Renders one scrape in Prometheus' text format. The values are counted elsewhere, so the registry is not reused. */
 export async function metricsPage(sources: MetricSources): Promise<{ readonly type: string; readonly text: string }> {
   const registry = new Registry()
-  for (const { prefix = 'flannelette', name, help, labelNames = [], rows } of METRICS) {
+  for (const { prefix = 'flannelette', name, help, rows } of METRICS) {
+    const found = rows(sources)
+    const labelNames = Object.keys(found[0]?.[1] ?? {})
     const settings = { name: `${prefix}_${name}`, help, labelNames, registers: [registry] }
     const metric = name.endsWith('_total') ? new Counter(settings) : new Gauge(settings)
     // A metric without labels starts with the value 0, but must be absent unless it has a row.
     if (labelNames.length === 0) metric.remove()
-    for (const [value, labels = {}] of rows(sources)) {
+    for (const [value, labels = {}] of found) {
       if (metric instanceof Gauge) metric.set(labels, value)
       else metric.inc(labels, value)
     }

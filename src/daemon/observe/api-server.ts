@@ -13,12 +13,11 @@
 
 import { once } from 'node:events'
 import type { Server, ServerResponse } from 'node:http'
-import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { getSystemErrorMap } from 'node:util'
 import { type UnixStream, unixSockets } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { MAX_SOCKET_PATH_BYTES } from '../../base/local-socket.ts'
+import { isListening, MAX_SOCKET_PATH_BYTES } from '../../base/local-socket.ts'
 import { fileProblem, kindAt, refuseForeignFile, removeOwnFile } from '../../base/own-file.ts'
 import { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
@@ -108,27 +107,13 @@ async function bind(path: string): Promise<number> {
   const { bindUnixSocket } = await unixSockets()
   if (Buffer.byteLength(path) > MAX_SOCKET_PATH_BYTES) throw new Error(`longer than ${MAX_SOCKET_PATH_BYTES} bytes`)
   refuseForeignFile(path, 'socket')
-  if (await isInUse(path)) throw new Error('another process uses it')
+  if (kindAt(path) !== null && (await isListening(path))) throw new Error('another process uses it')
   removeOwnFile(path, 'socket')
   const before = process.umask(0o177)
   const fd = bindUnixSocket(path)
   process.umask(before)
   if (fd < 0) throw new Error(getSystemErrorMap().get(fd)?.join(': '))
   return fd
-}
-
-/** The socket of a process that has ended refuses connections, unix(7). */
-async function isInUse(path: string): Promise<boolean> {
-  if (kindAt(path) === null) return false
-  const socket = connect(path)
-  try {
-    await once(socket, 'connect')
-    return true
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code !== 'ECONNREFUSED'
-  } finally {
-    socket.destroy()
-  }
 }
 
 function sendJson(response: ServerResponse, body: unknown): void {

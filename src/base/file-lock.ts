@@ -106,14 +106,3 @@ function isFileAt(path: string, fd: number): boolean {
   const current = statSync(path, { throwIfNoEntry: false })
   return current !== undefined && current.ino === open.ino && current.dev === open.dev
 }
-
-/** Runs synchronous `work` while holding the lock; returns `null` if the lock could not be taken within `timeoutMs`. */
-export async function withFileLock<T>(path: string, timeoutMs: number, work: () => T): Promise<{ value: T } | null> {
-  const release = await holdFileLock(path, timeoutMs)
-  if (release === null) return null
-  try {
-    return { value: work() }
-  } finally {
-    release()
-  }
-}

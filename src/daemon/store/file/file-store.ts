@@ -14,7 +14,7 @@ import { existsSync, rmSync, statSync } from 'node:fs'
 import { sweepTemporaryFiles, writeFileAtomically } from '../../../base/atomic-file.ts'
 import { makeDirectory } from '../../../base/directories.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
-import { LockError, withFileLock } from '../../../base/file-lock.ts'
+import { holdFileLock, LockError } from '../../../base/file-lock.ts'
 import { InputTooLargeError } from '../../../base/input-limits.ts'
 import { ForeignFileError, readOwnFile } from '../../../base/own-file.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
@@ -194,20 +194,23 @@ export class FileStore implements LeaseStore {
 
   async #change<T>(operation: (allocations: Allocations) => T): Promise<T> {
     this.#requireDirectory()
+    let release: (() => void) | null = null
     try {
       makeDirectory(`${this.#directory}/subnets`)
-      const done = await withFileLock(`${this.#directory}/lock`, LOCK_TIMEOUT_MS, () => {
-        const { allocations } = this.#read()
-        const result = operation(allocations)
-        if (allocations.changes.length > 0) this.#write(allocations.revision, allocations.changes)
-        return result
-      })
-      if (done !== null) return done.value
+      release = await holdFileLock(`${this.#directory}/lock`, LOCK_TIMEOUT_MS)
+      if (release === null) {
+        const remedy = `find that process with lslocks: it holds ${this.#directory}/lock`
+        throw this.#unreadable(`another process held its lock for ${LOCK_TIMEOUT_MS / 1000} s`, remedy)
+      }
+      const { allocations } = this.#read()
+      const result = operation(allocations)
+      if (allocations.changes.length > 0) this.#write(allocations.revision, allocations.changes)
+      return result
     } catch (error) {
       throw this.#asStoreError(error)
+    } finally {
+      release?.()
     }
-    const remedy = `find that process with lslocks: it holds ${this.#directory}/lock`
-    throw this.#unreadable(`another process held its lock for ${LOCK_TIMEOUT_MS / 1000} s`, remedy)
   }
 
   /** Writes the revision first: after a crash in between a number is skipped, never assigned twice. */

@@ -1,7 +1,6 @@
 // Writes files that other processes read at any time: a reader sees the old content or the new content, never a part of
 // it.
 import {
-  closeSync,
   fchmodSync,
   fsyncSync,
   lstatSync,
@@ -15,7 +14,7 @@ import {
 import { open, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { isDirectory, makeDirectory } from './directories.ts'
-import { kindAt, readOwnFile, refuseForeignFile, removeOwnFile } from './own-file.ts'
+import { closing, kindAt, readOwnFile, refuseForeignFile, removeOwnFile } from './own-file.ts'
 
 export interface AtomicWriteOptions {
   /** Permission bits, set regardless of the umask. */
@@ -35,14 +34,11 @@ export function writeFileAtomically(path: string, content: string | Uint8Array, 
   makeDirectory(dirname(path))
   const temporary = temporaryIn(dirname(path))
   try {
-    const fd = openSync(temporary, 'wx', options.mode)
-    try {
+    closing(openSync(temporary, 'wx', options.mode), (fd) => {
       writeFileSync(fd, content)
       fchmodSync(fd, options.mode)
       if (options.durable) fsyncSync(fd)
-    } finally {
-      closeSync(fd)
-    }
+    })
     renameSync(temporary, path)
     if (options.durable) syncDirectory(dirname(path))
   } catch (error) {
@@ -146,10 +142,5 @@ export function temporaryFilesIn(directory: string): string[] {
 
 /** Flushes a directory: a rename is on disk only after that. */
 function syncDirectory(directory: string): void {
-  const fd = openSync(directory, 'r')
-  try {
-    fsyncSync(fd)
-  } finally {
-    closeSync(fd)
-  }
+  closing(openSync(directory, 'r'), fsyncSync)
 }

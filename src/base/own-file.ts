@@ -115,7 +115,8 @@ function openRegular(path: string, flags: number, mode?: number): number {
   throw new ForeignFileError(path, found, 'regular file')
 }
 
-function closing<T>(fd: number, use: (fd: number) => T): T {
+/** Closes the descriptor after `use`, also if that throws. */
+export function closing<T>(fd: number, use: (fd: number) => T): T {
   try {
     return use(fd)
   } finally {

@@ -44,7 +44,6 @@ export class PolicyRoutingWatch {
   readonly #conditionLog: ConditionLog
   readonly #loop: Reconciler
   readonly #peerWatch: Watch | undefined
-  #conditions: readonly Condition[] = []
   /** Generation of the forwarding table in the last check; `null` while the host has no policy rules. */
   #generation: number | null = null
 
@@ -59,7 +58,7 @@ export class PolicyRoutingWatch {
   }
 
   get conditions(): readonly Condition[] {
-    return this.#conditions
+    return this.#conditionLog.conditions
   }
 
   /** Checks now. Never rejects. */
@@ -75,16 +74,15 @@ export class PolicyRoutingWatch {
   async #check(): Promise<CheckResult> {
     let hasRules = true
     try {
-      this.#conditions = conditionsOf(await this.#routedFlows())
+      this.#conditionLog.replace(conditionsOf(await this.#routedFlows()))
       hasRules = this.#generation !== null
     } catch (error) {
       // The backend raises the condition of a host on which `ip` cannot be started.
       const { failure, cause } = hostFailureOf(error)
-      if (failure === 'other') this.#conditions = [condition('check-failed', 'policy rules', { cause })]
       this.#options.log.debug('policy-rules-unreadable', `cannot check policy rules: ${inOneLine(error)}`)
+      if (failure === 'other') this.#conditionLog.replace([condition('check-failed', 'policy rules', { cause })])
     }
-    this.#conditionLog.replace(this.#conditions)
-    if (this.#conditions.some(({ code }) => code === 'check-failed')) return 'retry'
+    if (this.conditions.some(({ code }) => code === 'check-failed')) return 'retry'
     return hasRules ? { retryInMs: CHECKS.intervalMs } : 'in-sync'
   }
 

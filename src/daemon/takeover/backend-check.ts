@@ -8,7 +8,7 @@ import { FlanneletteError } from '../../base/errors.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
-import { tryPort } from '../backend/kernel/vtep-device.ts'
+import { tryPort, tryPortInBothFamilies } from '../backend/kernel/vtep-device.ts'
 import { mapTunnels, type NodePlan, vtepsOf } from '../backend/node.ts'
 import { type BackendHost, kernelObstacle, openBackend } from '../backend/open-backend.ts'
 import { TRIAL_DEVICE } from '../backend/userspace/overlay-device.ts'
@@ -42,7 +42,9 @@ export async function checkBackend({ config, node, running, host }: BackendCheck
     await backend.stop('keep')
   }
   if (dataplane === 'kernel') await checkKernelDevice(plan, host)
-  if (config.wireguard !== undefined) await checkWireguardPorts(plan)
+  if (config.wireguard === undefined) return
+  // The preparation leaves the port out if the device exists.
+  for (const { port } of vtepsOf(plan)) await tryPortInBothFamilies(port)
 }
 
 async function withSpares(node: NodePlan, running: BackendConfig): Promise<NodePlan> {
@@ -79,11 +81,4 @@ async function checkKernelDevice(plan: NodePlan, host: BackendHost): Promise<voi
   const devices = await showJson<LinkInfo>('ip', ['link', 'show', 'type', backend.linkKind!])
   const sharedPorts = devices.map(({ linkinfo }) => linkinfo?.info_data?.port)
   for (const vtep of vtepsOf(plan)) if (!sharedPorts.includes(vtep.port)) await tryPort(vtep)
-}
-
-/** The preparation leaves the port out if the device exists. A device listens in both families. */
-async function checkWireguardPorts(plan: NodePlan): Promise<void> {
-  for (const { port } of vtepsOf(plan)) {
-    for (const underlayAddress of [0, 0n]) await tryPort({ port, underlayAddress })
-  }
 }

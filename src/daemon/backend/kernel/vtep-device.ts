@@ -135,6 +135,11 @@ export async function tryPort(local: Pick<VtepPlan, 'port' | 'underlayAddress'>)
   }
 }
 
+/** A WireGuard device listens in both. @throws FlanneletteError `port-busy` */
+export async function tryPortInBothFamilies(port: number): Promise<void> {
+  for (const underlayAddress of [0, 0n]) await tryPort({ port, underlayAddress })
+}
+
 function portBusy(local: Pick<VtepPlan, 'port'>, cause: unknown): FlanneletteError {
   return new FlanneletteError('port-busy', `UDP port ${local.port} is in use by another program`, {
     remedy: `find it with: ${shellCommand('ss', '-lunp', `sport = :${local.port}`)}`,

@@ -1,6 +1,3 @@
-// One WireGuard device of the node, with its addresses, routes, key and peers. Each check reads the device and changes only
-// what differs, so a device of an earlier daemon keeps its sessions.
-import type { Clock } from '../../../base/clock.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import type { CheckResult } from '../../../base/reconciler.ts'
@@ -16,7 +13,7 @@ import { type Condition, condition } from '../../../model/status/conditions.ts'
 import type { PeerPaths } from '../../../model/status/peer-paths.ts'
 import type { BackendReport, PeerSession, TunnelBackend } from '../backend.ts'
 import { hostUnreadable, underlayGone } from '../host-conditions.ts'
-import { tryPort } from '../kernel/vtep-device.ts'
+import { tryPortInBothFamilies } from '../kernel/vtep-device.ts'
 import type { LocalVtep, VtepPlan } from '../node.ts'
 import { ReconciledBackend } from '../reconciled-backend.ts'
 import { emptyReport, mergeReports } from '../report.ts'
@@ -77,14 +74,16 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
     const { name, device } = this.#options
     device.requireTools()
     await refuseNetworkOverlap(plan)
-    if ((await readLink(name)) === null) await requireFreePort(plan.port)
+    if ((await readLink(name)) === null) await tryPortInBothFamilies(plan.port)
   }
 
   async start(node: LocalVtep): Promise<void> {
     const { name, device, tools } = this.#options
     const isNew = (await readLink(name)) === null
     try {
-      await this.#setUp(node)
+      await this.#repair(node)
+      const state = await device.read()
+      await this.#setKeyAndPort(node, state)
     } catch (error) {
       const isUnsuitable = error instanceof UnsuitableProgramError
       // The start reports its own failure, and the next one takes a device that is left.
@@ -134,12 +133,6 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
   /** The session of this device with the holder of a lease; empty without one. */
   sessionsOf(lease: Lease): PeerSession[] {
     return subnetTexts(lease).flatMap((subnet) => this.#table.sessionOf(subnet) ?? [])
-  }
-
-  async #setUp(node: LocalVtep): Promise<void> {
-    await this.#repair(node)
-    const state = await this.#options.device.read()
-    await this.#setKeyAndPort(node, state)
   }
 
   protected async check({ node }: Running): Promise<CheckResult> {
@@ -202,7 +195,7 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
     const { device, program } = this.#options
     const privateKey = this.#options.privateKey()
     if (state.port !== port) {
-      await requireFreePort(port)
+      await tryPortInBothFamilies(port)
       await device.apply({ port, removed: [], changed: [] })
     }
     if (state.privateKey === privateKey) return state.peers
@@ -221,7 +214,7 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
     if (hasChanged) await device.apply(change)
     this.#contactsAll = false
     const peers = hasChanged ? (await device.read()).peers : present
-    this.#table.record(wanted, peers, nowOf(tools.clock))
+    this.#table.record(wanted, peers, { bootMs: tools.clock.bootMs(), wallMs: tools.clock.wallMs() })
     return hasChanged
   }
 }
@@ -229,17 +222,8 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
 /** A failure of `wg` says nothing about the kernel's device, which forwards as before. */
 class UnreadableError extends Error {}
 
-function nowOf(clock: Clock) {
-  return { bootMs: clock.bootMs(), wallMs: clock.wallMs() }
-}
-
 function pendingPaths(reasons: readonly Condition[]): PeerPaths {
   return new Map(reasons.map((reason) => [reason.subject, { kind: 'none', reason }]))
-}
-
-/** A device listens on the port in both families. @throws FlanneletteError `port-busy` */
-async function requireFreePort(port: number): Promise<void> {
-  for (const underlayAddress of [0, 0n]) await tryPort({ port, underlayAddress })
 }
 
 function faultOf(device: string, error: unknown): Condition {

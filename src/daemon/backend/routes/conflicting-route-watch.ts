@@ -2,10 +2,10 @@
 // route takes packets of peers. Each check reads the lists of /proc/net, without starting a program; only when these have a
 // new route does it run `ip`, which shows the routing protocol. Conflicting routes are left alone and reported.
 import { readFileSync } from 'node:fs'
-import { containsPrefix, formatPrefix } from '../../../../dataplane/index.ts'
+import { formatPrefix } from '../../../../dataplane/index.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
 import type { Log } from '../../../base/log.ts'
-import { type ListedRoute, listedRoutes } from '../../../host/routes/proc-route.ts'
+import { listedRoutes } from '../../../host/routes/proc-route.ts'
 import type { RouteTable } from '../../../host/routes/route-table.ts'
 import type { Lease } from '../../../model/lease/lease.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
@@ -14,6 +14,7 @@ import { NO_PATHS, type PeerPaths } from '../../../model/status/peer-paths.ts'
 import { hostUnreadable } from '../host-conditions.ts'
 import type { LocalVtep } from '../node.ts'
 import {
+  isPartForPeers,
   type ParsedRoute,
   type PeerSubnet,
   parsedRoutes,
@@ -98,7 +99,7 @@ export class ConflictingRouteWatch {
     const subnets = suspects.length === 0 ? [] : peers.flatMap((peer) => subnetsOf(peer, local))
     const mayConflict = partialConflicts(subnets, suspects).size + wholeConflicts(subnets, suspects).size > 0
     const shown = mayConflict ? await this.#options.table.read(local.networks.map(({ network }) => network)) : []
-    const routes = moreSpecific(parsedRoutes(shown, local.deviceName), local)
+    const routes = parsedRoutes(shown, local.deviceName).filter(({ prefix }) => isPartForPeers(prefix, local.networks))
     const partial = partialConflicts(subnets, routes)
     const whole = wholeConflicts(subnets, routes)
     const texts = subnets.map(({ subnet }) => subnet)
@@ -115,25 +116,14 @@ function textOf(suspects: readonly ParsedRoute[]): string {
 
 /** Listed routes that are more specific than the network's. The lists do not show which process made them. */
 function suspectsIn(lists: string, local: LocalVtep): ParsedRoute[] {
-  return moreSpecific(listedRoutes(lists), local).map(({ prefix, device, ...via }) => {
+  const routes = listedRoutes(lists).filter(({ prefix }) => isPartForPeers(prefix, local.networks))
+  return routes.map(({ prefix, device, ...via }) => {
     return { prefix, isOurs: device === local.deviceName, info: { dst: formatPrefix(prefix), dev: device, ...via } }
   })
 }
 
 function readProcList(family: IpFamily): string {
   return readFileSync(`/proc/thread-self/net/${family === 'ipv4' ? 'route' : 'ipv6_route'}`, 'latin1')
-}
-
-/** Routes to parts of the networks, except those to this node's subnets, which lead to its pods. */
-function moreSpecific<Route extends ParsedRoute | ListedRoute>(
-  routes: readonly Route[],
-  { networks }: LocalVtep,
-): Route[] {
-  return routes.filter(({ prefix }) => {
-    return networks.some(({ network, subnet }) => {
-      return prefix.length > network.length && containsPrefix(network, prefix) && !containsPrefix(subnet, prefix)
-    })
-  })
 }
 
 function subnetsOf(peer: Lease, local: LocalVtep): PeerSubnet[] {

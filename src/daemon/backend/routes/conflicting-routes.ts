@@ -1,7 +1,7 @@
 // Conflicting routes: routes of other processes that are more specific than the daemon's, and the subnets of peers whose
 // packets they take. The kernel chooses the longest prefix, whichever process made the route (fib_table_lookup in
 // net/ipv4/fib_trie.c). A conflicting route is left alone and reported.
-import { formatPrefix, type Prefix, prefixAround } from '../../../../dataplane/index.ts'
+import { containsPrefix, formatPrefix, type Prefix, prefixAround } from '../../../../dataplane/index.ts'
 import type { RouteInfo } from '../../../host/ip.ts'
 import { parseDestination } from '../../../host/routes/network-overlap.ts'
 import { describeRoute, isOurRoute } from '../../../host/routes/route-entry.ts'
@@ -30,6 +30,13 @@ export function parsedRoutes(routes: readonly RouteInfo[], device?: string): Par
     const isOurs = isOurRoute(info.protocol) || (device !== undefined && info.dev === device)
     const prefix = parseDestination(info.dst)
     return prefix === null ? [] : [{ info, prefix, isOurs }]
+  })
+}
+
+/** Returns whether the prefix is a part of a pod network outside this node's subnet, which leads to its own pods. */
+export function isPartForPeers(prefix: Prefix, networks: readonly { network: Prefix; subnet: Prefix }[]): boolean {
+  return networks.some(({ network, subnet }) => {
+    return prefix.length > network.length && containsPrefix(network, prefix) && !containsPrefix(subnet, prefix)
   })
 }
 

@@ -3,7 +3,6 @@
 import {
   type AdmittedSource,
   containsAddress,
-  containsPrefix,
   type ForwardingEntry,
   type Prefix,
   prefixAround,
@@ -16,6 +15,7 @@ import { isOurRoute } from '../../../host/routes/route-entry.ts'
 import type { Lease } from '../../../model/lease/lease.ts'
 import { forwardingEntries, type OwnTunnel, peerVtep } from '../../../model/lease/peer-vtep.ts'
 import type { Condition } from '../../../model/status/conditions.ts'
+import { isPartForPeers } from './conflicting-routes.ts'
 import { followRoutes } from './followed-routes.ts'
 import { NOT_TUNNELLED } from './not-tunnelled.ts'
 
@@ -82,11 +82,6 @@ function hostSources(lease: Lease, local: OwnTunnel, networks: readonly Prefix[]
 function routedInside({ routes }: HostRouting, { networks }: TableOwner): Prefix[] {
   return routes.flatMap(({ dst, type = 'unicast', protocol }) => {
     const prefix = isOurRoute(protocol) || !['unicast', 'local'].includes(type) ? null : parseDestination(dst)
-    const isPart = ({ network, subnet }: TableOwner['networks'][number]) =>
-      prefix !== null &&
-      prefix.length > network.length &&
-      containsPrefix(network, prefix) &&
-      !containsPrefix(subnet, prefix)
-    return prefix !== null && networks.some(isPart) ? [prefix] : []
+    return prefix !== null && isPartForPeers(prefix, networks) ? [prefix] : []
   })
 }

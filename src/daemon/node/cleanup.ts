@@ -9,7 +9,7 @@ import { holdFileLock } from '../../base/file-lock.ts'
 import { isListening } from '../../base/local-socket.ts'
 import { isForeignFile, kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
 import { pathOperand, shellCommand } from '../../base/shell-command.ts'
-import type { CommandOptions } from '../../host/command.ts'
+import type { InNamespace } from '../../host/command.ts'
 import type { FirewallCommand } from '../../host/firewall/rules.ts'
 import { findFlanneld } from '../../host/ownership.ts'
 import { isNetworkAdmin } from '../../host/process.ts'
@@ -90,7 +90,7 @@ async function findAll(options: CleanupOptions): Promise<CleanupPlan> {
   if (inUse === null) throw daemonRunningError(instances.find(({ resources }) => resources === null)?.pid || null)
   // A flanneld takes over the device, and uses the same names for its rules and files.
   const hasFlanneld = findFlanneld() !== null
-  const found = hasFlanneld ? NO_ENTRIES : await findStaleEntries(namespaceOf(options), inUse)
+  const found = hasFlanneld ? NO_ENTRIES : await findStaleEntries({ namespace: options.namespace }, inUse)
   const usedSubnetFiles = instances.map(({ subnetFile }) => subnetFile)
   const left = await findLeftFiles(options, { stale: found, usedDevices: inUse.devices, usedSubnetFiles, hasFlanneld })
   const due = left.filter(({ isPersisted }) => options.state || !isPersisted)
@@ -175,9 +175,9 @@ function isRegistryFile(step: CleanupStep, options: CleanupOptions): boolean {
 }
 
 /** Runs every step, also after a failure, and resolves with the errors. */
-async function runAll(steps: readonly CleanupStep[], options: CleanupOptions): Promise<unknown[]> {
+async function runAll(steps: readonly CleanupStep[], { namespace }: CleanupOptions): Promise<unknown[]> {
   const failures: unknown[] = []
-  for (const step of steps) await runStep(step, namespaceOf(options)).catch((error: unknown) => failures.push(error))
+  for (const step of steps) await runStep(step, { namespace }).catch((error: unknown) => failures.push(error))
   return failures
 }
 
@@ -189,7 +189,7 @@ export function stepText(step: CleanupStep): string {
   return step.kind === 'call' || step.input === undefined ? words : `${words} <<'END'\n${step.input}END`
 }
 
-async function runStep(step: CleanupStep, where: Pick<CommandOptions, 'namespace'>): Promise<void> {
+async function runStep(step: CleanupStep, where: InNamespace): Promise<void> {
   if (step.kind === 'file') return rmSync(step.path, { force: true })
   if (step.kind === 'program-socket') return removeProgramSocket(step.path)
   if (step.kind === 'directory') return void removeEmptyDirectory(step.path)
@@ -229,8 +229,4 @@ function registryOf({ registryDirectory = REGISTRY_DIRECTORY }: CleanupOptions):
 
 function lockOf({ stateDirectory }: CleanupOptions): string {
   return `${stateDirectory}/lock`
-}
-
-function namespaceOf({ namespace }: CleanupOptions): Pick<CommandOptions, 'namespace'> {
-  return namespace === undefined ? {} : { namespace }
 }

@@ -48,9 +48,9 @@ export class PeerUpdates {
   readonly #countPendingHere = memoizeLast(countPendingHere)
   #generation = 0
   #wanted: { readonly peers: readonly Lease[]; readonly why: string } | null = null
-  /** Set when the last hand-over failed: it is not known to which peers the backend forwards. */
   /** All peers were programmed once: a later pending peer does not make the node unready. */
   #wasComplete = false
+  /** Set when the last hand-over failed: it is not known to which peers the backend forwards. */
   readonly #failures: ConditionLog
   #changedWallMs: number | null = null
   readonly #history = new TableHistory()

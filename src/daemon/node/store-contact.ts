@@ -45,10 +45,7 @@ export class StoreContact {
     if (!hasLease) return cause === '' ? [] : [condition('store-waiting', name, data)]
     if (isReachable) return []
     if (this.#error instanceof InvitationEndedError) return [condition('node-removed', this.#error.hostName, {})]
-    return [
-      this.#error?.code === 'store-refused'
-        ? condition('store-refused', name, data)
-        : condition('store-unreachable', name, data),
-    ]
+    const code = this.#error?.code === 'store-refused' ? 'store-refused' : 'store-unreachable'
+    return [condition(code, name, data)]
   }
 }

@@ -24,6 +24,7 @@ import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
+import { withPort } from '../../../base/text.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { localPortRange } from '../../../host/sysctl.ts'
 import type { VtepPlan } from '../node.ts'
@@ -213,8 +214,7 @@ async function refuseWithoutRawSocket(): Promise<void> {
 }
 
 function socketError(underlayAddress: UnderlayAddress, port: number, failure: number): FlanneletteError {
-  const address = formatAddress(underlayAddress)
-  const where = `UDP ${typeof underlayAddress === 'bigint' ? `[${address}]` : address}:${port}`
+  const where = `UDP ${withPort(formatAddress(underlayAddress), port)}`
   if (failure === errno.EADDRINUSE) {
     return new FlanneletteError('port-busy', `${where} is in use by another program or by a kernel vxlan device`, {
       remedy: `find it with "${shellCommand('ss', '-lunp', 'sport', '=', port)}" and "ip -d link show type vxlan", then stop or delete it`,

@@ -1,5 +1,5 @@
 // Keeps a node's list of the members of the store of `init` up to date, while the node watches the leases.
-import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
+import { inOneLine } from '../../../base/errors.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import type { LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
 import {
@@ -9,6 +9,7 @@ import {
   parseMemberEntry,
 } from '../../../model/state/store-members.ts'
 import { type EtcdCalls, keysUnder } from './calls.ts'
+import { isRefusal } from './failure.ts'
 
 /** As often as an idle watch asks for progress. A second watch would double the streams of the server. */
 const INTERVAL_MS = 10_000
@@ -49,7 +50,6 @@ async function listMembers(calls: Pick<EtcdCalls, 'range'>, known: KnownMembers,
     return 'in-sync'
   } catch (error) {
     log.debug('store-members-unread', `cannot learn the members of the store: ${inOneLine(error)}`)
-    const isRefused = error instanceof FlanneletteError && error.code === 'store-refused'
-    return { retryInMs: isRefused ? REFUSED_RETRY_MS : INTERVAL_MS }
+    return { retryInMs: isRefusal(error) ? REFUSED_RETRY_MS : INTERVAL_MS }
   }
 }

@@ -1,3 +1,5 @@
+// One WireGuard device of the node, with its addresses, routes, key and peers. Each check reads the device and changes only
+// what differs, so a device of an earlier daemon keeps its sessions.
 import { FlanneletteError } from '../../../base/errors.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import type { CheckResult } from '../../../base/reconciler.ts'

@@ -4,6 +4,7 @@ import { closeSync, existsSync, fsyncSync, mkdirSync, readdirSync, writeFileSync
 import { dirname, normalize } from 'node:path'
 import { isDirectory, makeDirectory } from '../base/directories.ts'
 import { type JsonObject, parseJsonObject } from '../base/json-object.ts'
+import { orNull } from '../base/or-null.ts'
 import { openOwnFile, readOwnFile, removeOwnFile } from '../base/own-file.ts'
 import { formatDelegateConfig } from './delegate-config.ts'
 import { type Attachment, CNI_CODE, CniError } from './protocol.ts'
@@ -41,12 +42,8 @@ export class SavedConfigs {
 
   /** Returns `null` if the file is missing, empty, cut off or past its limit. */
   read(attachment: Attachment): JsonObject | null {
-    try {
-      const config = parseJsonObject(readOwnFile(this.#pathOf(attachment), 'cniData'))
-      return typeof config?.type === 'string' ? config : null
-    } catch {
-      return null
-    }
+    const config = orNull(() => parseJsonObject(readOwnFile(this.#pathOf(attachment), 'cniData')))
+    return typeof config?.type === 'string' ? config : null
   }
 
   /** As with flannel's plugin, a file that stays on a read-only disk does not keep a pod from being deleted. */

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { formatAddress } from '../../dataplane/index.ts'
 import { memoizeForTurn } from '../base/memoize.ts'
+import { orNull } from '../base/or-null.ts'
 import { type InNamespace, parseToolJson, run } from './command.ts'
 
 /**
@@ -21,13 +22,7 @@ export function carriesAddress(address: number | bigint, interfaceName?: string)
  * Interfaces with their addresses, `null` if they cannot be read. Read once per turn of the event loop: a status asks
  * many times, and the kernel lists the links of all pods each time.
  */
-const listed = memoizeForTurn(() => {
-  try {
-    return networkInterfaces()
-  } catch {
-    return null
-  }
-})
+const listed = memoizeForTurn(() => orNull(networkInterfaces))
 
 /**
  * The columns of /proc/net/dev behind the name of a device of this process's namespace (proc_pid_net(5)): 0-7 received, 8-15

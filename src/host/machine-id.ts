@@ -2,6 +2,7 @@
 // containers get another one at each boot, which is a common cause of another DHCP address.
 import { createHmac } from 'node:crypto'
 import { readFileSync } from 'node:fs'
+import { orNull } from '../base/or-null.ts'
 
 const SOURCES = [
   // Tools that prepare an image empty this file (machine-id(5)). A plain copy of a disk keeps it.
@@ -23,10 +24,7 @@ export function readMachineId(root = ''): string | null {
 }
 
 function readSource(path: string): string {
-  try {
-    // Linux prints the UUID in upper case before version 4.17.
-    return readFileSync(path, 'latin1').trim().toLowerCase()
-  } catch {
-    return '' // no host has all sources
-  }
+  const text = orNull(() => readFileSync(path, 'latin1')) ?? '' // no host has all sources
+  // Linux prints the UUID in upper case before version 4.17.
+  return text.trim().toLowerCase()
 }

@@ -1,6 +1,7 @@
 // The evidence by which a device, a route or a neighbour entry of this host counts as ours. Code that deletes or replaces
 // one asks here first (docs/design/host.md, "Ownership").
 import { readdirSync, readFileSync } from 'node:fs'
+import { orNull } from '../base/or-null.ts'
 import type { InNamespace } from './command.ts'
 import { batchEach, type LinkInfo, type NeighborInfo, type RouteInfo, readLink } from './ip.ts'
 import { hasEnded, sharesNetwork } from './process.ts'
@@ -48,10 +49,6 @@ export function findFlanneld(): number | null {
 }
 
 function isFlanneld(pid: number): boolean {
-  try {
-    const hasName = readFileSync(`/proc/${pid}/comm`, 'latin1').startsWith('flanneld')
-    return hasName && sharesNetwork(pid) && !hasEnded(pid)
-  } catch {
-    return false // the process has ended
-  }
+  const name = orNull(() => readFileSync(`/proc/${pid}/comm`, 'latin1')) ?? '' // the process may have ended
+  return name.startsWith('flanneld') && sharesNetwork(pid) && !hasEnded(pid)
 }

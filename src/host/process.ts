@@ -3,6 +3,7 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { uptime } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../base/errors.ts'
+import { orNull } from '../base/or-null.ts'
 
 /** Identity of a process that differs from that of a later process with the same pid. */
 export interface ProcessIdentity {
@@ -16,13 +17,10 @@ const TICKS_PER_SECOND = 100
 
 /** Returns the fields of proc_pid_stat(5) from field 3 on; `null` if the process or thread is gone. */
 function statFields(directory: string): string[] | null {
-  try {
-    const stat = readFileSync(`${directory}/stat`, 'latin1')
-    // Field 2 is the program's name in brackets, which may contain brackets and blanks.
-    return stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  } catch {
-    return null
-  }
+  const stat = orNull(() => readFileSync(`${directory}/stat`, 'latin1'))
+  if (stat === null) return null
+  // Field 2 is the program's name in brackets, which may contain brackets and blanks.
+  return stat.slice(stat.lastIndexOf(')') + 2).split(' ')
 }
 
 /** Returns the process that has this pid now; `null` without one, and for a zombie. */
@@ -54,14 +52,10 @@ export interface ProcessActivity {
 /** Returns `null` if the process is gone. */
 export function activityOf(pid: number): ProcessActivity | null {
   const fields = statFields(`/proc/${pid}`)
-  if (fields === null) return null
+  const threads = orNull(() => readdirSync(`/proc/${pid}/task`))
+  if (fields === null || threads === null) return null
   const cpuMs = (1000 * (Number(fields[11]) + Number(fields[12]))) / TICKS_PER_SECOND
-  try {
-    const threads = readdirSync(`/proc/${pid}/task`)
-    return { cpuMs, threadStates: threads.flatMap((id) => statFields(`/proc/${pid}/task/${id}`)?.[0] ?? []) }
-  } catch {
-    return null
-  }
+  return { cpuMs, threadStates: threads.flatMap((id) => statFields(`/proc/${pid}/task/${id}`)?.[0] ?? []) }
 }
 
 /** Returns false also when another process has the pid. */
@@ -114,11 +108,7 @@ export function networkNamespaceOf(process: number | 'self'): string {
 
 /** Returns whether a process is in the network namespace of this process; true if that cannot be read. */
 export function sharesNetwork(pid: number): boolean {
-  try {
-    return networkNamespaceOf(pid) === networkNamespaceOf('self')
-  } catch {
-    return true
-  }
+  return orNull(() => networkNamespaceOf(pid) === networkNamespaceOf('self')) ?? true
 }
 
 /** Returns whether a process has ended, or is a zombie; false if that cannot be read. */

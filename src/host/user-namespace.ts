@@ -4,6 +4,7 @@
 import { lstatSync, readlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { resolve } from 'node:path'
+import { orNull } from '../base/or-null.ts'
 import { readOwnFile } from '../base/own-file.ts'
 import { isAlive, type ProcessIdentity } from './process.ts'
 
@@ -47,12 +48,8 @@ export function holderRecord(directory: string): string {
 export function runningHolder(): ProcessIdentity | null {
   const directory = userDirectory()
   if (directory === null) return null
-  try {
-    const holder = JSON.parse(readOwnFile(holderRecord(directory))) as ProcessIdentity
-    return isAlive(holder) ? holder : null
-  } catch {
-    return null
-  }
+  const holder = orNull((): ProcessIdentity => JSON.parse(readOwnFile(holderRecord(directory))))
+  return holder !== null && isAlive(holder) ? holder : null
 }
 
 /** Returns true if the files of a user's labs have outlived their namespaces, as after a reboot. */
@@ -81,15 +78,8 @@ export function withOwnNamespaces(argv: readonly string[], role: 'user' | 'creat
   const namespaces = [`--user=${user}`, `--mount=${files}/ns/mnt`, `--net=${files}/ns/net`]
   const enter = ['nsenter', ...namespaces, '--preserve-credentials']
   // Entering a mount namespace leads to its root directory.
-  return [...enter, 'sh', HOLDER_FILES.start, workingDirectory(), ...argv]
-}
-
-function workingDirectory(): string {
-  try {
-    return process.cwd()
-  } catch {
-    return '/'
-  }
+  const workingDirectory = orNull(() => process.cwd()) ?? '/'
+  return [...enter, 'sh', HOLDER_FILES.start, workingDirectory, ...argv]
 }
 
 /** Debian leaves these out of the PATH of an ordinary user. */

@@ -1,6 +1,7 @@
 // Flags and variables of a running daemon, read from its process.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { orNull } from '../../base/or-null.ts'
 import { API_SOCKET } from '../state/file-names.ts'
 
 /** Returns the command line of a process. @throws Error when there is no such process, or it may not be read */
@@ -24,11 +25,7 @@ export function optionOf(words: readonly string[], name: string): string | null 
 export function apiSocketOf(pid: number | null, stateDirectory: string): string {
   const standard = join(stateDirectory, API_SOCKET)
   if (pid === null) return standard
-  try {
-    return optionOf(wordsOf(pid), 'api-socket') ?? inEnvironment(pid) ?? standard
-  } catch {
-    return standard
-  }
+  return orNull(() => optionOf(wordsOf(pid), 'api-socket') ?? inEnvironment(pid)) ?? standard
 }
 
 function inEnvironment(pid: number): string | null {

@@ -9,6 +9,7 @@ import { parseIpPrefix } from '../../../dataplane/index.ts'
 import { isDirectory, removeEmptyDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { holdFileLock, openLockedWithDirectory } from '../../base/file-lock.ts'
+import { orNull } from '../../base/or-null.ts'
 import { isForeignFile, kindAt, readOwnFile, writeOwnFile } from '../../base/own-file.ts'
 import { shellWord } from '../../base/text.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
@@ -144,11 +145,8 @@ export async function readRecords(directory: string, sweep = false): Promise<rea
 
 /** Only a regular file can be a record or the guard. */
 function namesIn(directory: string): string[] {
-  try {
-    return readdirSync(directory).filter((name) => kindAt(`${directory}/${name}`) === 'regular file')
-  } catch {
-    return []
-  }
+  const names = orNull(() => readdirSync(directory)) ?? []
+  return names.filter((name) => kindAt(`${directory}/${name}`) === 'regular file')
 }
 
 /**

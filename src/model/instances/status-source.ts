@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { FlanneletteError } from '../../base/errors.ts'
 import { getFromSocket, isSocketDenied, localSocketError } from '../../base/local-socket.ts'
+import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { sanitize } from '../../base/text.ts'
 import { STATUS_FILE } from '../state/file-names.ts'
@@ -21,7 +22,7 @@ export interface StatusLocation {
 
 /** @throws FlanneletteError `daemon-unreachable` if there is neither a daemon nor a status file */
 export async function findStatus(location: StatusLocation): Promise<StatusFound> {
-  const last = lastStatus(location.stateDirectory)
+  const last = orNull(() => readStatusFile(location.stateDirectory))
   const socket = location.apiSocket ?? (await locateSocket(location.stateDirectory, last?.pid ?? null))
   try {
     return { isLive: true, status: await askStatus(socket) }
@@ -52,14 +53,6 @@ export async function askStatus(socketPath: string, limitMs = ANSWER_LIMIT_MS): 
   const body = await text(response)
   if (response.statusCode !== 200) throw new Error(body.trim())
   return statusIn(JSON.parse(body))
-}
-
-function lastStatus(directory: string): DaemonStatus | null {
-  try {
-    return readStatusFile(directory)
-  } catch {
-    return null
-  }
 }
 
 /**

@@ -5,6 +5,7 @@ import { statSync, watch } from 'node:fs'
 import { basename, dirname, resolve } from 'node:path'
 import { holdsAlready, writeFileAtomically, writingProblem } from '../../base/atomic-file.ts'
 import { INPUT_LIMITS } from '../../base/input-limits.ts'
+import { orNull } from '../../base/or-null.ts'
 import { fileProblem, kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
 import type { Watch } from '../../base/reconciler.ts'
 import { dockerOptions } from './docker-options.ts'
@@ -139,11 +140,8 @@ export function publishedFiles({ subnetFile, dockerOptsFile }: PublishedFiles): 
 
 /** Returns false also if a file is missing or invalid: any program may have written it. */
 function isDerived(dockerOptsFile: string, subnetFile: string): boolean {
-  try {
-    return holdsAlready(dockerOptsFile, optionsFor(withoutOptions(readOwnFile(subnetFile, 'subnetFile'))))
-  } catch {
-    return false
-  }
+  const options = orNull(() => optionsFor(withoutOptions(readOwnFile(subnetFile, 'subnetFile'))))
+  return options !== null && holdsAlready(dockerOptsFile, options)
 }
 
 /** The options as `flannelette docker-opts` without flags writes them. */

@@ -3,6 +3,7 @@
 
 import { resolve } from 'node:path'
 import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
+import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { SETUP_ROLES, type SetupRole } from '../status/setup-role.ts'
@@ -15,7 +16,8 @@ export const SETUP_RECORD_FILE = `${SETUP_DIRECTORY}/setup.json`
  * same host, such as one of a lab, has no role. Only root can read the record; other users find the role in the status.
  */
 export function readSetupRole(stateDirectory: string, path = SETUP_RECORD_FILE): SetupRole | null {
-  const { role, changes } = parseJsonObject(readRecordText(path)) ?? {}
+  // Most hosts have no record. `init`, `join` and `leave` report one that they cannot read; a daemon must start regardless.
+  const { role, changes } = orNull(() => parseJsonObject(readOwnFile(path))) ?? {}
   const isThisNode = (change: unknown): boolean =>
     isJsonObject(change) &&
     change.kind === 'node' &&
@@ -30,13 +32,4 @@ export function withSetupRole(options: RunOptions): RunOptions {
   const setupRole = readSetupRole(options.stateDirectory)
   if (setupRole === null || setupRole === 'external') return options
   return { ...options, etcd: { ...options.etcd, setupRole } }
-}
-
-function readRecordText(path: string): string {
-  try {
-    return readOwnFile(path)
-  } catch {
-    // Most hosts have no record. `init`, `join` and `leave` report one that they cannot read; a daemon must start regardless.
-    return ''
-  }
 }

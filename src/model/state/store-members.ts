@@ -4,6 +4,7 @@ import { isIP } from 'node:net'
 import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
+import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { parseEndpoints } from '../../config/etcd-options.ts'
 import { STORE_MEMBERS_FILE } from './file-names.ts'
@@ -57,7 +58,8 @@ export class KnownMembers {
   }
 
   read(): KnownEndpoints {
-    const { Version, Members, Former } = parseJsonObject(this.#text()) ?? {}
+    // Without the file the configured endpoints remain, and the daemon writes it again.
+    const { Version, Members, Former } = orNull(() => parseJsonObject(readOwnFile(this.#path))) ?? {}
     const urlsIn = (list: unknown): string[] =>
       Version === VERSION && Array.isArray(list) ? list.slice(0, MAX_ENDPOINTS).filter(isEndpoint) : []
     return { members: urlsIn(Members), former: urlsIn(Former) }
@@ -84,15 +86,6 @@ export class KnownMembers {
     const { members } = this.read()
     const current = configured.filter((url) => members.includes(url) || followsItsHost(url))
     return [...new Set([...current, ...members, ...configured])]
-  }
-
-  #text(): string {
-    try {
-      return readOwnFile(this.#path)
-    } catch {
-      // Without the file the configured endpoints remain, and the daemon writes it again.
-      return ''
-    }
   }
 }
 

@@ -15,6 +15,7 @@ import {
 import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { InputTooLargeError, refusePastLimit } from '../../base/input-limits.ts'
+import { orNull } from '../../base/or-null.ts'
 import { fileProblem, readOwnFile, writeOwnFile } from '../../base/own-file.ts'
 import { bridgeAddressIn, currentOptions, hasOnlyOptions, withoutOptions } from './options-in-subnet-file.ts'
 import {
@@ -82,11 +83,8 @@ export function readSubnetFile(path: string): ReadSubnets | null {
 
 /** Returns the text of the file; `null` when there is none, or it cannot be opened. */
 export function readSubnetText(path: string): string | null {
-  try {
-    return readOwnFile(path, 'subnetFile')
-  } catch {
-    return null // the daemon replaces such a file, or reports why it cannot
-  }
+  // The daemon replaces such a file, or reports why it cannot.
+  return orNull(() => readOwnFile(path, 'subnetFile'))
 }
 
 /** Reads the text of a subnet file. A text past the limit names no subnets, and Docker options alone name one by `--bip`. */

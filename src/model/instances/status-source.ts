@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { FlanneletteError } from '../../base/errors.ts'
+import { isJsonObject } from '../../base/json-object.ts'
 import { getFromSocket, isSocketDenied, localSocketError } from '../../base/local-socket.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
@@ -70,9 +71,9 @@ export class StatusProblem extends Error {}
 const PARTS: Readonly<Record<string, (part: unknown) => boolean>> = {
   pid: (part) => typeof part === 'number',
   state: (part) => typeof part === 'string',
-  store: isObject,
-  features: isObject,
-  counters: isObject,
+  store: isJsonObject,
+  features: isJsonObject,
+  counters: isJsonObject,
   peers: isListOfObjects,
   leftOut: isListOfObjects,
   offenders: isListOfObjects,
@@ -81,17 +82,13 @@ const PARTS: Readonly<Record<string, (part: unknown) => boolean>> = {
 
 /** Checks a status by its version and its parts. @throws StatusProblem */
 function statusIn(value: unknown): DaemonStatus {
-  if (!isObject(value)) throw new StatusProblem('is not a status')
+  if (!isJsonObject(value)) throw new StatusProblem('is not a status')
   if (value.version !== 1) throw new StatusProblem(`is a status of version ${sanitize(`${value.version}`)}, not 1`)
   const wrong = Object.entries(PARTS).find(([name, isRight]) => !isRight(value[name]))
   if (wrong !== undefined) throw new StatusProblem(`is a status without ${wrong[0]}`)
   return value as unknown as DaemonStatus
 }
 
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
-}
-
 function isListOfObjects(value: unknown): boolean {
-  return Array.isArray(value) && value.every(isObject)
+  return Array.isArray(value) && value.every(isJsonObject)
 }

@@ -12,7 +12,7 @@ const SUBNET = '10.244.2.0/24'
 
 const ROUTE = '10.244.2.0/24 dev eth1 proto static'
 
-const pendingPeer = (_: unknown, subnet: string, message: string): ConditionLines => ({
+export const pendingPeer = (_: unknown, subnet: string, message: string): ConditionLines => ({
   begins: ['peer-pending', `cannot send to ${subnet}: ${message}`],
   ends: ['peer-programmed', `programmed ${subnet}`],
   isPending: true,

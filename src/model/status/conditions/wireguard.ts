@@ -2,15 +2,10 @@
 
 import { pluralize } from '../../../base/text.ts'
 import { PEER_PUBLIC_IP } from '../setup-remedies.ts'
-import { type ConditionLines, type Failed, kind } from './kind.ts'
+import { type Failed, kind } from './kind.ts'
+import { pendingPeer } from './peers.ts'
 
 const SUBNET = '10.244.2.0/24'
-
-const pendingPeer = (_: unknown, subnet: string, message: string): ConditionLines => ({
-  begins: ['peer-pending', `cannot send to ${subnet}: ${message}`],
-  ends: ['peer-programmed', `programmed ${subnet}`],
-  isPending: true,
-})
 
 /** Deleting a lease is no cure: its node writes it again, or is cut off. */
 export const SHARED_KEY_REMEDY = 'remove the key file on the node that was set up later, and restart its daemon'

@@ -66,7 +66,7 @@ export function remedyOf({ code, subject, data }: Condition, role?: SetupRole): 
 }
 
 export function logLinesOf(one: Condition): ConditionLines | null {
-  return (CONDITIONS[one.code] as Kind<unknown>).log?.(one.data, one.subject, messageOf(one)) ?? null
+  return (CONDITIONS[one.code] as Kind<unknown>).log?.(one.data, one.subject, messageOf(one), one.code) ?? null
 }
 
 /** A code of a later version, which the status of another daemon may contain, has no traits. */

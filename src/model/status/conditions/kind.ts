@@ -72,7 +72,7 @@ export interface Kind<Data> extends Traits {
   /** Replaces `remedy` on a node that `init` or `join` has made. */
   readonly setupRemedy?: (role: SetupRole) => string
   /** Absent if the code that raises the condition logs it, or if it follows from other conditions. */
-  readonly log?: (data: NoInfer<Data>, subject: string, message: string) => ConditionLines
+  readonly log?: (data: NoInfer<Data>, subject: string, message: string, code: string) => ConditionLines
 }
 
 /** Infers the type of a row's data from its example. */

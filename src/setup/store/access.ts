@@ -100,12 +100,11 @@ export function refuseInterrupted(signal: AbortSignal | undefined): void {
 export async function putConfigIfAbsent(etcd: EtcdOptions, config: string): Promise<string> {
   const name = keyUnder(etcd.prefix, 'config')
   const key = { from: inBytes(name), to: null }
-  const connection = new EtcdConnection(etcd, silentLog)
-  try {
-    const [existing] = (await connection.range(key)).pairs
+  return withCalls(etcd, async (calls) => {
+    const [existing] = (await calls.range(key)).pairs
     if (existing !== undefined) return existing.value
     const puts = [{ key: key.from, value: config, leaseId: null }]
-    const { pairs } = await connection
+    const { pairs } = await calls
       .commit({ when: [{ ...key, version: 0 }], puts, readOtherwise: key })
       .catch((cause: unknown) => {
         if (!(cause instanceof FlanneletteError) || cause.code !== 'store-refused') throw cause
@@ -113,7 +112,5 @@ export async function putConfigIfAbsent(etcd: EtcdOptions, config: string): Prom
         throw new FlanneletteError('store-refused', `cannot write ${name}: ${cause.message}`, { remedy, cause })
       })
     return pairs[0]?.value ?? config
-  } finally {
-    connection.close()
-  }
+  })
 }

@@ -10,7 +10,7 @@ import { isInstalled, MissingProgramError, run } from '../../host/command.ts'
 import { setupError } from '../record.ts'
 import type { Report } from '../report.ts'
 import { clientOptions, retrying, withEtcd } from './access.ts'
-import { STORE_USERS } from './accounts.ts'
+import { hasSharedLogin, STORE_USERS } from './accounts.ts'
 import type { Backup } from './backup.ts'
 import { clientIdentity } from './client-identity.ts'
 import { readEtcdVersion, refuseOtherVersion } from './etcd-version.ts'
@@ -188,8 +188,7 @@ async function ask({ agrees }: RestorePlan, consequence: string): Promise<void> 
 /** The token in the backup may have been replaced since, and must not come back. */
 async function replaceStaleToken(directory: string, report: Report): Promise<void> {
   const root = rootOptions(directory)
-  const { users } = await withEtcd(root, ({ auth }) => auth.userList())
-  if (!users.includes(STORE_USERS.join)) return
+  if (!(await withEtcd(root, hasSharedLogin))) return
   const join = { ...root, username: STORE_USERS.join, password: readStoreRecord(directory).joinPassword }
   try {
     await withEtcd(join, async () => {})

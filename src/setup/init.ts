@@ -22,7 +22,7 @@ import { STORE_SERVICE } from './services/service.ts'
 import { isHiddenFromUnit } from './services/units.ts'
 import { putConfigIfAbsent } from './store/access.ts'
 import { DEFAULT_STORE_PORT, hasStore, readStoreRecord, STORE_DIRECTORY, storePorts } from './store/layout.ts'
-import { findEtcd, prepareStore } from './store/prepare.ts'
+import { findEtcd, prepareStore, type StorePlan } from './store/prepare.ts'
 import { provisionStore } from './store/provision.ts'
 import { startStoreServices } from './store-services.ts'
 import { preferOnlyInterface, readInterfaces, readIpv6Addresses } from './underlay.ts'
@@ -34,7 +34,6 @@ interface InitRequest extends SetupRequest {
   /** An IPv6 prefix in its usual form. */
   readonly ipv6Network: string | undefined
   readonly backend: string | undefined
-  readonly storePort: number | undefined
   /** True if the network must have no shared token. */
   readonly isInviteOnly?: boolean
 }
@@ -55,7 +54,7 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
       const addresses = await storeAddresses(setup, request)
       const wanted = await newConfig(setup, request, isNew)
       if (isNew) await setup.check(wanted, false)
-      await startStore(setup, request, { etcd, addresses, port, isNew })
+      await startStore(setup, request, { etcd, addresses, port }, isNew)
       const invitedLogin = () => firstNodeInvitation(STORE_DIRECTORY, setup.options.run)
       const provision = (signal: AbortSignal) =>
         provisionStore({ directory: STORE_DIRECTORY, networkConfig: wanted, invitedLogin, signal })
@@ -176,14 +175,7 @@ function refuseOtherConfig(rawConfig: string, { network, ipv6Network, backend }:
   differs('--backend', backend, backendType, `leave it out; to change the backend of all nodes, then run: ${change}`)
 }
 
-interface StorePlan {
-  readonly etcd: string
-  readonly addresses: string[]
-  readonly port: number
-  readonly isNew: boolean
-}
-
-async function startStore(setup: HostSetup, request: InitRequest, { isNew, ...plan }: StorePlan) {
+async function startStore(setup: HostSetup, request: InitRequest, plan: Omit<StorePlan, 'directory'>, isNew: boolean) {
   const { signal, report, isInviteOnly = false } = request
   if (isNew) setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
   const hasMoved = !isNew && readStoreRecord(STORE_DIRECTORY).address !== plan.addresses[0]

@@ -97,8 +97,8 @@ export function readFileEnd(path: string, bytes: number): string {
 }
 
 /** Writes in place, so that a lock on the file stays. @throws ForeignFileError, Error of open(2) and write(2) */
-export function writeOwnFile(path: string, text: string, purpose: 'append' | 'overwrite'): void {
-  closing(openOwnFile(path, purpose), (fd) => writeFileSync(fd, text))
+export function writeOwnFile(path: string, text: string, purpose: 'append' | 'overwrite', mode?: number): void {
+  closing(openOwnFile(path, purpose, mode), (fd) => writeFileSync(fd, text))
 }
 
 /** Removes a file of that kind, and leaves anything else. @throws Error of unlink(2) */

@@ -4,10 +4,10 @@
 //
 // The file is empty once the settings of its supervisor have worked. Until then it has a line of text, and the claim is unproven:
 // with a lock its supervisor is on trial, and without one it has failed.
-import { closeSync, readdirSync, statSync, writeFileSync } from 'node:fs'
+import { readdirSync, statSync } from 'node:fs'
 import { isDirectory } from '../../base/directories.ts'
 import { holdFileLock, isLocked } from '../../base/file-lock.ts'
-import { kindAt, openOwnFile, removeOwnFile, writeOwnFile } from '../../base/own-file.ts'
+import { kindAt, removeOwnFile, writeOwnFile } from '../../base/own-file.ts'
 
 const CLAIM = /^supervisor-(\d+)-(.+)$/
 /** Number of the latest claims that stay without a lock. A node has two pods at a time, rarely three. */
@@ -69,12 +69,7 @@ export class SupervisorClaims {
     this.withdraw()
     const path = `${this.#directory}/supervisor-${rank}-${this.#name}`
     // The text precedes the lock, so that no other supervisor takes the claim for a proven one.
-    const fd = openOwnFile(path, 'overwrite', 0o600)
-    try {
-      writeFileSync(fd, UNPROVEN)
-    } finally {
-      closeSync(fd)
-    }
+    writeOwnFile(path, UNPROVEN, 'overwrite', 0o600)
     await this.#lock(path, rank)
   }
 

@@ -151,10 +151,7 @@ export async function run(argv: readonly string[], options: CommandOptions = {})
 
 /** Returns the error for a program with an exit code other than 0; `code` and `remedy` are derived from its output. */
 export function commandFailure(argv: readonly string[], result: CommandResult, namespace?: string): FlanneletteError {
-  return failure(argv, firstLine(result.stderr) || `exit code ${result.exitCode}`, namespace)
-}
-
-function failure(argv: readonly string[], cause: string, namespace: string | undefined): FlanneletteError {
+  const cause = firstLine(result.stderr) || `exit code ${result.exitCode}`
   // The message that `ip netns exec` prints about a missing program.
   const missing = /^exec of "([^"]+)" failed: No such file/.exec(cause)?.[1]
   if (missing !== undefined) return new MissingProgramError(missing)

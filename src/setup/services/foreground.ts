@@ -138,7 +138,10 @@ export class Foreground implements ServiceManager {
 
 function follow(service: Service, spawned: ChildProcess): Child {
   const lines: string[] = []
-  const keep = (line: string) => lines.splice(0, lines.push(line) - MAX_LOG_LINES)
+  const keep = (line: string) => {
+    lines.push(line)
+    if (lines.length > MAX_LOG_LINES) lines.shift()
+  }
   if (spawned.stderr !== null) createInterface({ input: spawned.stderr }).on('line', keep)
   const ended = new Promise<void>((resolve) => {
     spawned.on('error', ({ message }) => keep(message))

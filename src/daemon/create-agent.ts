@@ -8,12 +8,11 @@ import { withoutFlagVariables } from '../config/flag-values.ts'
 import type { RunOptions } from '../config/options.ts'
 import { keyFileOf } from '../config/wireguard-options.ts'
 import { answersPing } from '../host/address-in-use.ts'
+import { deviceKindObstacle } from '../host/device-support.ts'
 import { readLink } from '../host/ip.ts'
-import { ipipObstacle } from '../host/ipip-support.ts'
 import { isRoute, isRouting, type sharedMonitor } from '../host/route-monitor.ts'
 import { routeTable } from '../host/routes/route-table.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
-import { vxlanObstacle } from '../host/vxlan-support.ts'
 import type { OwnInstance } from '../model/instances/own-instance.ts'
 import type { StateDirectory } from '../model/state/state-directory.ts'
 import type { LeaseStanding } from './backend/backend.ts'
@@ -133,8 +132,8 @@ function backendHost(
     userspace: (why) =>
       new UserspaceBackend({ settings, tools: routes, descriptors, liveness, why, onStall, onChange, replacesFlannel }),
     isDataplaneSet: options.isDataplaneSet,
-    vxlanObstacle,
-    ipipObstacle,
+    vxlanObstacle: () => deviceKindObstacle('vxlan'),
+    ipipObstacle: () => deviceKindObstacle('ipip'),
     isTakeover: inherited !== undefined,
     routes,
     wireguard: () => {

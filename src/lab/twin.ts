@@ -4,9 +4,9 @@ import { describeLayers, type FieldNote } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { IP_VERSIONS, type IpFamily } from '../base/ip-family.ts'
 import { run } from '../host/command.ts'
+import { deviceKindObstacle } from '../host/device-support.ts'
 import { loadRuleset, replaceTable } from '../host/firewall/nftables.ts'
 import { isRoot } from '../host/user-namespace.ts'
-import { vxlanObstacle } from '../host/vxlan-support.ts'
 import { Lab } from './lab.ts'
 import type { UpContext } from './lifecycle.ts'
 import { UNDERLAY_INTERFACE } from './plan.ts'
@@ -21,7 +21,7 @@ export interface TwinFrames {
 /** Uses a temporary lab of that name. @throws FlanneletteError `host-command` without vxlan or tcpdump, and as `Lab.up` */
 export async function captureTwins(name: string, family: IpFamily, context: UpContext): Promise<TwinFrames> {
   // Another user cannot ask the kernel yet; the daemon of host1 reports the obstacle later.
-  const obstacle = isRoot() ? await vxlanObstacle() : null
+  const obstacle = isRoot() ? await deviceKindObstacle('vxlan') : null
   if (obstacle !== null) throw new FlanneletteError('host-command', obstacle, { remedy: 'modprobe vxlan' })
   await run(['tcpdump', '--version'])
   // On a `wire` the sender completes its checksums.

@@ -5,7 +5,7 @@ import type { FlanneletteError } from '../../../src/base/errors.ts'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { silentLog } from '../../../src/base/log.ts'
 import { KernelVtep } from '../../../src/daemon/backend/kernel/kernel-vtep.ts'
-import { vxlanObstacle } from '../../../src/host/vxlan-support.ts'
+import { deviceKindObstacle } from '../../../src/host/device-support.ts'
 import { pendingIn } from '../../support/host/fake-backend.ts'
 import { localVtep, networkOf } from '../../support/host/local-vtep.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
@@ -163,7 +163,7 @@ describe('the device', () => {
     const namespace = ownNamespace()
     const links = () => shown(namespace, '-br', 'link', 'show')
     const before = links()
-    expect(await vxlanObstacle({ namespace })).toBeNull()
+    expect(await deviceKindObstacle('vxlan', { namespace })).toBeNull()
     expect(links()).toBe(before)
   })
 

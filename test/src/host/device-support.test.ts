@@ -1,8 +1,8 @@
 // Whether the kernel has VXLAN devices.
 import { describe, expect, test, vi } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
+import { deviceKindObstacle } from '../../../src/host/device-support.ts'
 import { isNetworkAdmin } from '../../../src/host/process.ts'
-import { vxlanObstacle } from '../../../src/host/vxlan-support.ts'
 
 vi.mock('../../../src/host/command.ts', { spy: true })
 vi.mock('../../../src/host/process.ts', { spy: true })
@@ -20,17 +20,17 @@ describe('the kernel’s answer to a request for a VXLAN device', () => {
     ['RTNETLINK answers: Invalid argument', null],
   ])('is understood: %s', async (stderr, obstacle) => {
     answer(stderr)
-    expect(await vxlanObstacle()).toBe(obstacle)
+    expect(await deviceKindObstacle('vxlan')).toBe(obstacle)
     expect(attempt).toHaveBeenLastCalledWith(['ip', 'link', 'add', 'type', 'vxlan'])
   })
 
   test('rejects without the right to ask, and when the answer is unknown', async () => {
     answer('RTNETLINK answers: Operation not permitted')
-    await expect(vxlanObstacle()).rejects.toMatchObject({ code: 'not-permitted' })
+    await expect(deviceKindObstacle('vxlan')).rejects.toMatchObject({ code: 'not-permitted' })
     answer('Cannot open network namespace "x"')
-    await expect(vxlanObstacle({ namespace: 'x' })).rejects.toMatchObject({ code: 'host-command' })
+    await expect(deviceKindObstacle('vxlan', { namespace: 'x' })).rejects.toMatchObject({ code: 'host-command' })
     vi.mocked(isNetworkAdmin).mockReturnValue(false)
-    await expect(vxlanObstacle()).rejects.toMatchObject({
+    await expect(deviceKindObstacle('vxlan')).rejects.toMatchObject({
       code: 'not-permitted',
       message: expect.stringContaining('CAP_NET_ADMIN'),
     })

@@ -8,8 +8,10 @@ import { isDirectory, makeDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { openLockedWithDirectory } from '../../base/file-lock.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
+import { parseJsonObject } from '../../base/json-object.ts'
 import type { Log } from '../../base/log.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
+import { orNull } from '../../base/or-null.ts'
 import { fileProblem, readOwnFile, refuseForeignFile, removeOwnFile } from '../../base/own-file.ts'
 import { maskSecrets } from '../../base/secrets.ts'
 import { SharedDescriptors } from '../../base/shared-descriptors.ts'
@@ -247,18 +249,11 @@ export class StateDirectory {
 
 /** Returns whether the JSON text of a state file has a newer `Version`. The reader of the file reports other problems. */
 export function warnIfNewer(path: string, text: () => string, log: Log): boolean {
-  try {
-    const { Version } = JSON.parse(text()) as { readonly Version?: unknown }
-    if (typeof Version !== 'number' || Version <= STATE_VERSION) return false
-    const problem = `${path} has version ${Version}, and this flannelette reads up to ${STATE_VERSION}`
-    log.warn(
-      'state-newer',
-      `${problem}: the file is neither used nor replaced; upgrade again, or delete it and restart`,
-    )
-    return true
-  } catch {
-    return false
-  }
+  const { Version } = orNull(() => parseJsonObject(text())) ?? {}
+  if (typeof Version !== 'number' || Version <= STATE_VERSION) return false
+  const problem = `${path} has version ${Version}, and this flannelette reads up to ${STATE_VERSION}`
+  log.warn('state-newer', `${problem}: the file is neither used nor replaced; upgrade again, or delete it and restart`)
+  return true
 }
 
 function writtenAddresses({ local, published }: AnnotatedAddresses): WrittenAddresses | undefined {

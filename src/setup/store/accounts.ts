@@ -32,7 +32,7 @@ const NETWORK_READS: readonly Grant[] = [
 const NAME_KEYS = keysUnder(keyUnder(NETWORK_PREFIX, 'names/'))
 
 /** By role. `upgradeStore` gives an existing store the rights that are added here. */
-const GRANTS: Readonly<Record<keyof typeof STORE_USERS | typeof INVITED_ROLE, readonly Grant[]>> = {
+export const GRANTS: Readonly<Record<keyof typeof STORE_USERS | typeof INVITED_ROLE, readonly Grant[]>> = {
   // etcd gives the role of this name every right.
   root: [],
   join: [['Read', { from: NODE_PASSWORD_KEY, to: null }]],
@@ -43,7 +43,13 @@ const GRANTS: Readonly<Record<keyof typeof STORE_USERS | typeof INVITED_ROLE, re
 /** Creates users and roles in an empty etcd, and switches authentication on. */
 export async function createAccounts(etcd: Etcd3, record: StoreRecord, isInviteOnly: boolean): Promise<void> {
   const { auth, kv } = etcd
-  await grantMissingRights(etcd)
+  for (const [name, grants] of Object.entries(GRANTS)) {
+    await auth.roleAdd({ name })
+    for (const [permType, { from, to }] of grants) {
+      const perm = { permType, key: Buffer.from(from), range_end: Buffer.from(to ?? '') }
+      await auth.roleGrantPermission({ name, perm })
+    }
+  }
   await addUser(etcd, STORE_USERS.root, record.rootPassword)
   if (!isInviteOnly) {
     const nodePassword = newPassword()
@@ -52,20 +58,6 @@ export async function createAccounts(etcd: Etcd3, record: StoreRecord, isInviteO
     await addUser(etcd, STORE_USERS.node, nodePassword)
   }
   await auth.authEnable()
-}
-
-/** Each change of a role ends the logins of all nodes, so a right that exists is not granted again. */
-export async function grantMissingRights({ auth }: Etcd3): Promise<void> {
-  const { roles } = await auth.roleList()
-  for (const [name, grants] of Object.entries(GRANTS)) {
-    if (!roles.includes(name)) await auth.roleAdd({ name })
-    const { perm: granted } = await auth.roleGet({ role: name })
-    for (const [permType, { from, to }] of grants) {
-      const perm = { permType, key: Buffer.from(from), range_end: Buffer.from(to ?? '') }
-      const exists = granted.some(({ key, range_end }) => key.equals(perm.key) && range_end.equals(perm.range_end))
-      if (!exists) await auth.roleGrantPermission({ name, perm })
-    }
-  }
 }
 
 /** Adds a user with the role of the same name. */

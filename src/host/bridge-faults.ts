@@ -1,6 +1,7 @@
 // Faults of the bridge of this node's pods, each with the command that cures it. The daemon and doctor share this verdict.
-import { containsAddress, formatAddress, formatPrefix, type Prefix, parseIpAddress } from '../../dataplane/index.ts'
+import { containsAddress, formatPrefix, type Prefix, parseIpAddress } from '../../dataplane/index.ts'
 import { linkOperand, shellCommand } from '../base/shell-command.ts'
+import { bridgeCidr } from '../config/subnet-addresses.ts'
 import type { LinkInfo } from './ip.ts'
 import { bridgesIn, isBridge } from './pod-bridge.ts'
 
@@ -83,14 +84,9 @@ function unusableFault({ ifname, flags }: LinkInfo, missing: readonly Prefix[]):
   if (!isDown && missing.length === 0) return null
   const commands = [
     ...(isDown ? [shellCommand('ip', 'link', 'set', ...linkOperand(ifname), 'up')] : []),
-    ...missing.map((subnet) => shellCommand('ip', 'address', 'add', gatewayOf(subnet), 'dev', ifname)),
+    ...missing.map((subnet) => shellCommand('ip', 'address', 'add', bridgeCidr(subnet), 'dev', ifname)),
   ]
   const state = isDown ? 'is down' : `has no address in ${missing.map(formatPrefix).join(' and ')}`
   const cause = `${ifname}, the bridge of the pods, ${state}: its pods are cut off`
   return { bridge: ifname, kind: 'unusable', cause, remedy: commands.join('; ') }
-}
-
-/** The address of the bridge, as subnet.env has it. */
-function gatewayOf({ address, length }: Prefix): string {
-  return `${formatAddress(typeof address === 'number' ? address + 1 : address + 1n)}/${length}`
 }

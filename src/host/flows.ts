@@ -5,6 +5,7 @@ import { formatAddress, formatPrefix, type Prefix, parseIpv6, prefixBehind } fro
 import type { IpFamily } from '../base/ip-family.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { ENCAPSULATIONS, type Encapsulation } from '../config/encapsulations.ts'
+import { podAddress } from '../config/subnet-addresses.ts'
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
 import { routingMark } from './firewall/verdict/verdict.ts'
 import { type DescribedPacket, describePacket, type NeededPacket } from './packet.ts'
@@ -125,7 +126,7 @@ export function podFlows(
   remote?: { readonly peer: string; readonly subnet: Prefix },
 ): Flow[] {
   const subnet = remote?.subnet ?? otherSubnet(pods)
-  const sent = fromPod(pods, subnet && firstPod(subnet), hop.device)
+  const sent = fromPod(pods, subnet && podAddress(subnet, 1), hop.device)
   const flow = { kind: 'pods', peer: remote?.peer, network: pods.network && formatPrefix(pods.network) } as const
   const bridge = remote === undefined || pods.bridge === undefined ? undefined : { device: pods.bridge, gateway: null }
   const flows = [
@@ -146,7 +147,7 @@ export function neighbourFlows({ family, subnet, bridge, pod }: LocalPods): Flow
     direction: 'input',
     protocol: 'icmp',
     state: 'new',
-    source: pod ?? firstPod(subnet),
+    source: pod ?? podAddress(subnet, 1),
     destination: formatAddress(BigInt(subnet.address) + 1n),
     inputDevice: bridge,
     hasReversePath: true,
@@ -177,7 +178,7 @@ function fromPod(
     direction: 'forward',
     protocol: 'tcp',
     state: 'new',
-    source: pod ?? (subnet && firstPod(subnet)),
+    source: pod ?? (subnet && podAddress(subnet, 1)),
     destination,
     sourcePort: LOCAL_PORTS[0],
     destinationPort: POD_PORT,
@@ -230,11 +231,6 @@ function reversed(packet: DescribedPacket): DescribedPacket {
     inputDevice: outputDevice,
     outputDevice: inputDevice,
   }
-}
-
-/** The addresses before it are those of the VTEP and the bridge. */
-function firstPod({ address }: Prefix): string {
-  return formatAddress(typeof address === 'number' ? address + 2 : address + 2n)
 }
 
 /** Returns a subnet of the network that is not this node's. */

@@ -7,6 +7,7 @@ import {
   parseIpAddress,
   parseIpPrefix,
 } from '../../dataplane/index.ts'
+import { offsetAddress } from '../config/subnet-addresses.ts'
 import type { LinkInfo } from './ip.ts'
 
 export function isBridge({ linkinfo }: LinkInfo): boolean {
@@ -33,7 +34,7 @@ export function bridgedPods(subnet: Prefix, links: readonly LinkInfo[]): Bridged
   return ranges.flatMap(({ bridge, range }) => {
     const smaller = ranges.filter((other) => other.range.length > range.length)
     // The first two addresses of a subnet are those of the VTEP and the bridge, the last one is for broadcasts.
-    const pod = [offset(range.address, 2), offset(lastAddress(range), -1)].find(
+    const pod = [offsetAddress(range.address, 2), offsetAddress(lastAddress(range), -1)].find(
       (address) => !smaller.some((other) => containsAddress(other.range, address)),
     )
     return pod === undefined ? [] : { bridge, pod: formatAddress(pod) }
@@ -44,8 +45,4 @@ export function bridgedPods(subnet: Prefix, links: readonly LinkInfo[]): Bridged
 function rangeOf({ addr_info = [] }: LinkInfo, subnet: Prefix): Prefix {
   const prefixes = addr_info.flatMap(({ local, prefixlen }) => parseIpPrefix(`${local}/${prefixlen}`) ?? [])
   return prefixes.find(({ address, length }) => length > subnet.length && containsAddress(subnet, address)) ?? subnet
-}
-
-function offset(address: number | bigint, by: number): number | bigint {
-  return typeof address === 'number' ? address + by : address + BigInt(by)
 }

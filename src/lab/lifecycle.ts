@@ -5,6 +5,7 @@ import { formatPrefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/inde
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { pluralize } from '../base/text.ts'
+import { podAddress } from '../config/subnet-addresses.ts'
 import { attempt, commandFailure } from '../host/command.ts'
 import { batch } from '../host/ip.ts'
 import { endProcesses, identify, isAlive } from '../host/process.ts'
@@ -33,7 +34,7 @@ import {
   writeLabState,
 } from './lab-state.ts'
 import { buildPodNetwork, buildUnderlay } from './network.ts'
-import { belongsToLab, LAB_DEFAULTS, type LabPlan, podAddress, UNDERLAY_INTERFACE } from './plan.ts'
+import { belongsToLab, LAB_DEFAULTS, type LabPlan, UNDERLAY_INTERFACE } from './plan.ts'
 import { namespaceRefusal } from './user-obstacles.ts'
 
 export interface UpContext {

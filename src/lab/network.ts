@@ -5,16 +5,15 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Prefix } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { bridgeAddress, podAddress } from '../config/subnet-addresses.ts'
 import { type Features, setFeatures } from '../host/interface.ts'
 import { batch, type RouteInfo, showJson } from '../host/ip.ts'
 import { writeSetting } from '../host/sysctl.ts'
 import {
-  bridgeAddress,
   type HostPlan,
   type LabOptions,
   type LabPlan,
   type PodPlan,
-  podAddress,
   routedLinks,
   SWITCHES,
   UNDERLAY_INTERFACE,

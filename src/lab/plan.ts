@@ -7,7 +7,6 @@ import {
   formatPrefix,
   type Ipv4Prefix,
   type Ipv6Prefix,
-  type Prefix,
   parseIpv4,
   parseIpv6,
 } from '../../dataplane/index.ts'
@@ -273,20 +272,6 @@ function namespaceOf(lab: string, member: string): string {
 export function belongsToLab(namespace: string, lab: string): boolean {
   const prefix = namespaceOf(lab, '')
   return namespace.startsWith(prefix) && /^(switch|host\d+|pod\d+\.\d+)$/.test(namespace.slice(prefix.length))
-}
-
-/** `10.244.1.1` of `10.244.1.0/24`, `fd00:10:244:1::1` of `fd00:10:244:1::/64`: the bridge. */
-export function bridgeAddress(subnet: Prefix): string {
-  return addressIn(subnet, 1)
-}
-
-/** Addresses of pods follow that of the bridge: number 1 has `.2`. */
-export function podAddress(subnet: Prefix, number: number): string {
-  return addressIn(subnet, 1 + number)
-}
-
-function addressIn({ address }: Prefix, index: number): string {
-  return formatAddress(typeof address === 'number' ? address + index : address + BigInt(index))
 }
 
 /** Each link of a lab with a router, as a prefix, and the router's address on it. */

@@ -1,9 +1,10 @@
 // `flannelette podman-network`: sets up or removes the Podman network whose containers are in the pod network.
 import { resolve } from 'node:path'
-import { formatAddress, parseIpPrefix } from '../../../dataplane/index.ts'
+import { parseIpPrefix } from '../../../dataplane/index.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { PODMAN_NETWORK, removePodmanNetwork, setUpPodmanNetwork } from '../../cni/containers/podman-network.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../../config/flag-table.ts'
+import { podAddress } from '../../config/subnet-addresses.ts'
 import { nodeFile } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
@@ -45,15 +46,9 @@ export function podmanNetworkCommand({ out, err }: Writers): CliCommand {
       report(changes)
       if (!isPersistent) err('flannelette.service does not run the daemon, so repeat this command after each boot\n')
       const { subnets, mtuBytes } = share
-      const first = subnets.map(firstContainerAddress).join(' and ')
+      const first = subnets.map((subnet) => podAddress(parseIpPrefix(subnet)!, 1)).join(' and ')
       const run = shellCommand('podman', 'run', '--network', PODMAN_NETWORK)
       const text = `${run} gives containers addresses from ${first} on\n`
       out(resultText(output, { network: PODMAN_NETWORK, subnets, mtuBytes, changes }, text))
     })
-}
-
-/** The address behind that of the bridge. */
-function firstContainerAddress(subnet: string): string {
-  const { address } = parseIpPrefix(subnet)!
-  return formatAddress(typeof address === 'number' ? address + 2 : address + 2n)
 }

@@ -1,5 +1,6 @@
 // The text of subnet.env, byte for byte as flannel writes it. The playground shows it, so this needs no Node.
-import { formatAddress, formatPrefix, type Ipv4Prefix, type Ipv6Prefix, type Prefix } from '../../../dataplane/index.ts'
+import { formatPrefix, type Ipv4Prefix, type Ipv6Prefix } from '../../../dataplane/index.ts'
+import { bridgeCidr } from '../../config/subnet-addresses.ts'
 
 /** The subnets of a node. */
 export interface NodeSubnets {
@@ -31,11 +32,7 @@ export function formatSubnetFile(file: SubnetFile): string {
     const prefix = file[name]
     if (prefix === null) return []
     const isSubnet = name === 'subnet' || name === 'ipv6Subnet'
-    return [`${SUBNET_VARIABLES[name]}=${isSubnet ? formatFirstHost(prefix) : formatPrefix(prefix)}`]
+    return [`${SUBNET_VARIABLES[name]}=${isSubnet ? bridgeCidr(prefix) : formatPrefix(prefix)}`]
   })
   return [...lines, `FLANNEL_MTU=${file.mtuBytes}`, `FLANNEL_IPMASQ=${file.ipMasq}`, ''].join('\n')
-}
-
-function formatFirstHost({ address, length }: Prefix): string {
-  return `${formatAddress(typeof address === 'number' ? address + 1 : address + 1n)}/${length}`
 }

@@ -6,6 +6,7 @@ import { formatAddress, type Prefix, parseIpPrefix, parseIpv6Prefix, prefixBehin
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import type { BackendRow } from '../../config/backend-rows.ts'
 import { overheadBytes, smallestOverlayBytes } from '../../config/mtu.ts'
+import { bridgeAddress } from '../../config/subnet-addresses.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import type { SessionStatus } from '../../model/status/wireguard-status.ts'
@@ -103,7 +104,6 @@ export function pathsTo(peer: PeerView, local: PathOrigin): Path[] {
   const family = familyOf(subnet.address)
   const tunnel = local.tunnels[family]
   const { isRoute, ...reach } = reachOf(peer, peer.subnet, tunnel)
-  const [vtepIp, bridgeIp] = addressesIn(subnet)
   const { publicIp } = peer
   const first: Path = {
     kind: isRoute ? 'route' : 'tunnel',
@@ -114,8 +114,8 @@ export function pathsTo(peer: PeerView, local: PathOrigin): Path[] {
     tunnel,
     port: local.port,
     publicIp,
-    answeringIp: isRoute ? publicIp : vtepIp,
-    bridgeIp,
+    answeringIp: isRoute ? publicIp : formatAddress(subnet.address),
+    bridgeIp: bridgeAddress(subnet),
     subnet: peer.subnet,
     ...reach,
     ...sessionOf(peer, tunnel),
@@ -141,15 +141,14 @@ function ipv6PathBeside(first: Path, peer: PeerView): Path | null {
   if (!local.carriesIpv6 || ipv6Subnet === null || prefix === null || ipv6Subnet === peer.subnet) return null
   const { ipv4, ipv6 } = local.tunnels
   const { isRoute, ...reach } = reachOf(peer, ipv6Subnet, ipv4)
-  const [vtepIp, bridgeIp] = addressesIn(prefix)
   const shared: Path = {
     ...first,
     kind: 'tunnel',
     family: 'ipv6',
     steps: kind === 'tunnel' ? ['vtep'] : ['vtep', 'sizes'],
     suffix: '-ipv6',
-    answeringIp: vtepIp,
-    bridgeIp,
+    answeringIp: formatAddress(prefix.address),
+    bridgeIp: bridgeAddress(prefix),
     subnet: ipv6Subnet,
     ...reach,
     beside: first,
@@ -180,15 +179,10 @@ function reachOf({ ways }: PeerView, subnet: string, tunnel: TunnelDevice) {
   return { isPending: way === 'none', isRoute: way !== 'tunnel' || tunnel.device === '', why, remedy }
 }
 
-/** The first addresses of a subnet: those of the VTEP and of the pods' bridge. */
-function addressesIn({ address }: Prefix): [vtep: string, bridge: string] {
-  return [formatAddress(address), formatAddress(typeof address === 'number' ? address + 1 : address + 1n)]
-}
-
 /** Returns the address of the bridge that `podman-network` creates in the upper half of a peer's subnet. */
 export function podmanBridgeIp(path: Path): string {
   const subnet = subnetOf(path.subnet)!
-  return addressesIn(prefixBehind({ ...subnet, length: subnet.length + 1 }))[1]
+  return bridgeAddress(prefixBehind({ ...subnet, length: subnet.length + 1 }))
 }
 
 /** This node as in the daemon's status; `null` if the backend has neither tunnels nor routes to peers. */

@@ -1,8 +1,9 @@
 // What a lab will consist of, from its options alone.
 import { describe, expect, test } from 'vitest'
 import { formatPrefix } from '../../../dataplane/wire/prefix.ts'
+import { podAddress } from '../../../src/config/subnet-addresses.ts'
 import { linkCommands } from '../../../src/lab/network.ts'
-import { belongsToLab, LAB_DEFAULTS, networkConfigJson, planLab, podAddress } from '../../../src/lab/plan.ts'
+import { belongsToLab, LAB_DEFAULTS, networkConfigJson, planLab } from '../../../src/lab/plan.ts'
 import { refusalOf } from '../../support/commands/operator-input.ts'
 
 const plan = (options: Partial<typeof LAB_DEFAULTS> = {}) => planLab({ ...LAB_DEFAULTS, ...options })

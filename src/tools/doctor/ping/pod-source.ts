@@ -2,8 +2,8 @@
 // route the hosts then reach each other, and their pods do not. The probes go to the peer's subnet, because this host
 // would masquerade a packet from a pod's address to the peer's own.
 
-import { formatAddress } from '../../../../dataplane/index.ts'
 import { withNetworkSet } from '../../../config/network-set-advice.ts'
+import { podAddress } from '../../../config/subnet-addresses.ts'
 import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import type { NodeView } from '../node-view.ts'
 import { type Path, type PathOrigin, probedPaths, subnetOf } from '../path.ts'
@@ -56,15 +56,11 @@ async function askSubnet(path: Path, { echo }: SourceProbes, series: EchoOptions
   const isFromPeer = (result: EchoResult) => result.received > 0 || forwardedBy(result) === path.publicIp
   const ofBridge = await echo(path.bridgeIp, series)
   if (isFromPeer(ofBridge)) return 'passes'
+  const firstPod = podAddress(subnetOf(path.subnet)!, 1)
   // The router of a cloud may count as a hop.
-  const expired = await echo(firstPodIp(path), { ...series, ttl: path.local.backend.carrier === 'cloud' ? 2 : 1 })
+  const expired = await echo(firstPod, { ...series, ttl: path.local.backend.carrier === 'cloud' ? 2 : 1 })
   if (isFromPeer(expired)) return 'passes'
   return ofBridge.refusal === '' && expired.refusal === '' ? 'silent' : 'refused'
-}
-
-function firstPodIp({ subnet }: Path): string {
-  const { address } = subnetOf(subnet)!
-  return formatAddress(typeof address === 'number' ? address + 2 : address + 2n)
 }
 
 /** The probe of plain `doctor`, along the direct routes to the hosts that have answered. */

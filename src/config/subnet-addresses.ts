@@ -1,0 +1,21 @@
+// The places in a node's subnet: the VTEP has its first address, the bridge the next one, and pods those that follow.
+import { formatAddress, type Prefix } from '../../dataplane/index.ts'
+
+export function offsetAddress(address: number | bigint, by: number): number | bigint {
+  return typeof address === 'number' ? address + by : address + BigInt(by)
+}
+
+/** `10.244.1.1` of `10.244.1.0/24`, `fd00:10:244:1::1` of `fd00:10:244:1::/64`. */
+export function bridgeAddress({ address }: Prefix): string {
+  return formatAddress(offsetAddress(address, 1))
+}
+
+/** `10.244.1.1/24`, as subnet.env and the bridge have it. */
+export function bridgeCidr(subnet: Prefix): string {
+  return `${bridgeAddress(subnet)}/${subnet.length}`
+}
+
+/** The pod with number 1 has `.2`. */
+export function podAddress({ address }: Prefix, number: number): string {
+  return formatAddress(offsetAddress(address, 1 + number))
+}

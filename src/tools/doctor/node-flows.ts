@@ -1,5 +1,6 @@
 // The flows (host/flows.ts) of the node in a daemon's status, and the firewall and routes that they meet on this host.
 
+import { parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import {
@@ -19,7 +20,7 @@ import { isLoopback } from '../../host/underlay/topology.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import { type CarriedNetwork, carriedNetworks } from './family.ts'
 import type { NodeView } from './node-view.ts'
-import { type Path, pathOriginOf, pathsTo, subnetOf } from './path.ts'
+import { type Path, pathOriginOf, pathsTo } from './path.ts'
 
 /** @throws FlanneletteError `host-command` */
 export async function readHostFlows(view: NodeView, paths = judgedPaths(view)): Promise<HostFlows> {
@@ -45,7 +46,7 @@ export function flowsAlong(paths: readonly Path[], view: NodeView, links: readon
     return paths
       .filter(({ family, isPending }) => family === carried.family && !isPending)
       .flatMap(({ kind, publicIp: peer, subnet, local }) => {
-        const remote = { peer, subnet: subnetOf(subnet)! }
+        const remote = { peer, subnet: parseIpPrefix(subnet)! }
         const ofPods = (hop: Hop) => bridges.flatMap((pods) => podFlows(pods, hop, remote))
         if (kind === 'route')
           return ofPods({ device: local.underlayInterface, gateway: local.backend.carrier === 'cloud' ? null : peer })

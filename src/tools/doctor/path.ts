@@ -81,11 +81,6 @@ export interface Path {
 const TUNNEL_STEPS = ['underlay', 'vtep', 'sizes', 'pod-side'] as const
 const ROUTE_STEPS = ['underlay', 'route', 'sizes', 'pod-side'] as const
 
-/** Parses a subnet of either family; `null` for text that is not a subnet. */
-export function subnetOf(text: string | null): Prefix | null {
-  return parseIpPrefix(text ?? '')
-}
-
 /** The subnets of a lease in text form; a lease with IPv6 alone has the same in both fields. */
 export interface Subnets {
   readonly subnet: string
@@ -94,12 +89,12 @@ export interface Subnets {
 
 /** Returns the subnets of a lease that can be parsed. */
 export function leaseSubnets({ subnet, ipv6Subnet = null }: Subnets): Prefix[] {
-  return [subnet, ipv6Subnet].flatMap((text) => subnetOf(text) ?? [])
+  return [subnet, ipv6Subnet].flatMap((text) => parseIpPrefix(text ?? '') ?? [])
 }
 
 /** The paths of packets to the peer, IPv4 first; empty for a peer whose subnet cannot be parsed. */
 export function pathsTo(peer: PeerView, local: PathOrigin): Path[] {
-  const subnet = subnetOf(peer.subnet)
+  const subnet = parseIpPrefix(peer.subnet)
   if (subnet === null) return []
   const family = familyOf(subnet.address)
   const tunnel = local.tunnels[family]
@@ -181,7 +176,7 @@ function reachOf({ ways }: PeerView, subnet: string, tunnel: TunnelDevice) {
 
 /** Returns the address of the bridge that `podman-network` creates in the upper half of a peer's subnet. */
 export function podmanBridgeIp(path: Path): string {
-  const subnet = subnetOf(path.subnet)!
+  const subnet = parseIpPrefix(path.subnet)!
   return bridgeAddress(prefixBehind({ ...subnet, length: subnet.length + 1 }))
 }
 

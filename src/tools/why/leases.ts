@@ -1,5 +1,5 @@
 // What a node's leases say about an address: its peer, or the nearest subnets and what happened to its own.
-import { containsAddress, lastAddress } from '../../../dataplane/index.ts'
+import { containsAddress, lastAddress, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { type BridgeFault, bridgeFaults } from '../../host/bridge-faults.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
@@ -7,7 +7,7 @@ import { historyOfAddress } from '../../model/api/history.ts'
 import type { LeaseStatus } from '../../model/status/lease-status.ts'
 import { addressAndName } from '../../model/status/node-names.ts'
 import type { PeerView } from '../doctor/node-view.ts'
-import { leaseSubnets, subnetOf } from '../doctor/path.ts'
+import { leaseSubnets } from '../doctor/path.ts'
 import type { Decision } from './course.ts'
 import { addressValue } from './packet.ts'
 import type { Stack } from './stack.ts'
@@ -67,7 +67,9 @@ function nearestSubnets(peers: readonly LeaseStatus[], address: string): string[
   const subnets = peers
     .flatMap((peer) => {
       const text = familyOf(address) === 'ipv6' ? peer.ipv6Subnet : peer.subnet
-      return text === null ? [] : { last: lastAddress(subnetOf(text)!), text: `${text} at ${addressAndName(peer)}` }
+      return text === null
+        ? []
+        : { last: lastAddress(parseIpPrefix(text)!), text: `${text} at ${addressAndName(peer)}` }
     })
     .sort((a, b) => (a.last < b.last ? -1 : 1))
   const around = [subnets.findLast(({ last }) => last < value), subnets.find(({ last }) => last > value)]

@@ -1,12 +1,12 @@
 // Routes of flows as a real kernel decides them, with the rule and the table that are named for them.
 import { expect, test } from 'vitest'
+import { parseIpPrefix } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { run } from '../../../src/host/command.ts'
 import { echo } from '../../../src/host/echo.ts'
 import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { misroutingOf, podFlows, routeFlows, tunnelFlows } from '../../../src/host/flows.ts'
 import { readPolicyRules } from '../../../src/host/routes/policy-rules.ts'
-import { subnetOf } from '../../../src/tools/doctor/path.ts'
 import { savedRules } from '../../support/firewall/described-host.ts'
 import { ADDRESSES } from '../../support/firewall/firewall-host.ts'
 import { readyHost } from '../../support/firewall/kernel-comparison.ts'
@@ -20,9 +20,9 @@ async function hostOf(family: IpFamily) {
   const peer = `${eth0}2`
   const flows = [
     ...podFlows(
-      { family, subnet: subnetOf(own!)!, bridge: 'cni0' },
+      { family, subnet: parseIpPrefix(own!)!, bridge: 'cni0' },
       { device: 'flannel.1', gateway: null },
-      { peer, subnet: subnetOf(remote!)! },
+      { peer, subnet: parseIpPrefix(remote!)! },
     ),
     ...tunnelFlows({
       encapsulation: 'vxlan',

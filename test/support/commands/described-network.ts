@@ -1,13 +1,14 @@
 // A simulated network: which addresses answer, how large packets pass, and who reports a limit. Doctor and
 // ping are given it in place of the real one.
 
+import { parseIpPrefix } from '../../../dataplane/index.ts'
 import { BACKENDS } from '../../../src/config/backend-rows.ts'
 import type { EchoOptions, EchoResult } from '../../../src/host/echo.ts'
 import { type Flow, podFlows } from '../../../src/host/flows.ts'
 import type { Hop } from '../../../src/host/routes/route-lookup.ts'
 import { tunnelFlowsOf } from '../../../src/tools/doctor/node-flows.ts'
 import type { NodeView } from '../../../src/tools/doctor/node-view.ts'
-import { type Path, type PathOrigin, subnetOf, type TunnelDevice } from '../../../src/tools/doctor/path.ts'
+import type { Path, PathOrigin, TunnelDevice } from '../../../src/tools/doctor/path.ts'
 import { checkPaths } from '../../../src/tools/doctor/ping/check-paths.ts'
 import type { StepName, StepResult } from '../../../src/tools/doctor/ping/outcome.ts'
 import type { Probes } from '../../../src/tools/doctor/ping/probes.ts'
@@ -117,7 +118,7 @@ function flowsOf({ kind, family, publicIp: peer, subnet, local }: Path, { hopTo 
     kind === 'route'
       ? { device: 'eth0', gateway: local.backend.carrier === 'cloud' ? null : peer }
       : into(local.tunnels[family].device)
-  const pods = podFlows({ family }, hop, { peer, subnet: subnetOf(subnet)! }).map((flow) => {
+  const pods = podFlows({ family }, hop, { peer, subnet: parseIpPrefix(subnet)! }).map((flow) => {
     return hopTo ? routed(flow, { hops: [hopTo(flow.packet.destination ?? '') ?? []].flat() }) : flow
   })
   return kind === 'route' ? pods : [...pods, ...tunnelFlowsOf(withIpv6().view, peer)]

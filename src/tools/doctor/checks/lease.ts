@@ -1,6 +1,6 @@
 // Checks of the cluster's view of this node: store, own lease, and subnet.env that is derived from it.
 
-import { containsPrefix, formatPrefix, samePrefix } from '../../../../dataplane/index.ts'
+import { containsPrefix, formatPrefix, parseIpPrefix, samePrefix } from '../../../../dataplane/index.ts'
 import { nameOperand, pathOperand, shellCommand } from '../../../base/shell-command.ts'
 import { formatSpan, sanitize } from '../../../base/text.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../../config/flag-table.ts'
@@ -17,7 +17,6 @@ import { unreadableCondition } from '../../../model/status/unreadable-leases.ts'
 import { type Check, type Facts, readableLinks } from '../facts.ts'
 import { carriedNetworks } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
-import { subnetOf } from '../path.ts'
 import { storePortsOpen } from './flows.ts'
 import { optionsFile } from './options-file.ts'
 import { nextStart } from './start.ts'
@@ -166,7 +165,7 @@ function judgeSubnetFile({ view, subnetFilePath: path }: Facts, text: string): F
   if (status?.lease == null) return [ok(`${path} says ${lineOf(named[0]!.name)}`)]
   const found: Finding[] = []
   for (const { name, has, wanted } of new Set([...named, ...ipv6])) {
-    const prefix = subnetOf(wanted ?? null)
+    const prefix = parseIpPrefix(wanted ?? '')
     if (prefix === null || has.some((one) => samePrefix(one, prefix))) continue
     const message = `${path} says ${name} ${lineOf(name) || 'nothing'}, the daemon ${wanted}: new pods get addresses of another node`
     found.push(error(message, `${RESTORED}; then restart the pods created meanwhile`))

@@ -4,6 +4,7 @@ import {
   lastAddress,
   overlaps,
   type Prefix,
+  parseIpPrefix,
   parsePrefix,
   samePrefix,
 } from '../../../../dataplane/index.ts'
@@ -12,7 +13,6 @@ import type { LinkInfo } from '../../../host/ip.ts'
 import { type Check, type CniConfig, type Facts, overlayNames } from '../facts.ts'
 import { carriedNetworks } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
-import { subnetOf } from '../path.ts'
 import { podsMasqueraded, podsOutside } from './flows.ts'
 import { ownSubnets } from './pod-bridges.ts'
 import { podReservations } from './reservations.ts'
@@ -39,7 +39,7 @@ function addressesOf(links: readonly LinkInfo[], subnet: Prefix): InterfaceAddre
   return links.flatMap(({ ifname, addr_info }) =>
     (addr_info ?? []).flatMap(({ local, prefixlen, scope }) => {
       const text = `${local}/${prefixlen}`
-      const prefix = subnetOf(text)
+      const prefix = parseIpPrefix(text)
       return prefix === null || scope === 'link' || typeof prefix.address !== typeof subnet.address
         ? []
         : [{ ifname, text, prefix }]

@@ -2,11 +2,12 @@
 // route the hosts then reach each other, and their pods do not. The probes go to the peer's subnet, because this host
 // would masquerade a packet from a pod's address to the peer's own.
 
+import { parseIpPrefix } from '../../../../dataplane/index.ts'
 import { withNetworkSet } from '../../../config/network-set-advice.ts'
 import { podAddress } from '../../../config/subnet-addresses.ts'
 import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import type { NodeView } from '../node-view.ts'
-import { type Path, type PathOrigin, probedPaths, subnetOf } from '../path.ts'
+import { type Path, type PathOrigin, probedPaths } from '../path.ts'
 import type { LargePacketProbe } from './large-packets.ts'
 import type { Probes } from './probes.ts'
 
@@ -56,7 +57,7 @@ async function askSubnet(path: Path, { echo }: SourceProbes, series: EchoOptions
   const isFromPeer = (result: EchoResult) => result.received > 0 || forwardedBy(result) === path.publicIp
   const ofBridge = await echo(path.bridgeIp, series)
   if (isFromPeer(ofBridge)) return 'passes'
-  const firstPod = podAddress(subnetOf(path.subnet)!, 1)
+  const firstPod = podAddress(parseIpPrefix(path.subnet)!, 1)
   // The router of a cloud may count as a hop.
   const expired = await echo(firstPod, { ...series, ttl: path.local.backend.carrier === 'cloud' ? 2 : 1 })
   if (isFromPeer(expired)) return 'passes'

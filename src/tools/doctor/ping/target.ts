@@ -1,10 +1,16 @@
 // Finds the node for a word on the command line: by public address, by subnet, by any address in the subnet, or by the
 // name of a node or of a lab's host.
-import { containsAddress, formatPrefix, parseIpAddress, samePrefix } from '../../../../dataplane/index.ts'
+import {
+  containsAddress,
+  formatPrefix,
+  parseIpAddress,
+  parseIpPrefix,
+  samePrefix,
+} from '../../../../dataplane/index.ts'
 import type { LeaseStatus } from '../../../model/status/lease-status.ts'
 import { addressAndName, nodeNamed } from '../../../model/status/node-names.ts'
 import type { NodeView, PeerView } from '../node-view.ts'
-import { leaseSubnets, type Subnets, subnetOf } from '../path.ts'
+import { leaseSubnets, type Subnets } from '../path.ts'
 import { endpointOf } from '../wireguard-session.ts'
 
 /** Name → public address, as text. */
@@ -24,7 +30,7 @@ export function findTarget(word: string, view: NodeView, names: NodeNames = new 
   const named = nodeNamed(word, [...(own === null ? [] : [own]), ...view.peers, ...leftOut])
   const text = named?.subnet ?? names.get(word) ?? word
   const address = parseIpAddress(text)
-  const subnet = subnetOf(text)
+  const subnet = parseIpPrefix(text)
   const matches = (one: Subnets & Pick<LeaseStatus, 'publicIp' | 'publicIpv6' | 'nodeName'>): boolean => {
     if (named) return one === named
     if (one.publicIp === text || one.publicIpv6 === text) return true

@@ -5,6 +5,12 @@ export function pluralize(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
+/** `a, b and 3 more`: names the first `max` items, and counts the rest. */
+export function namedFew(items: readonly string[], max = 5): string {
+  const more = items.length > max ? ` and ${items.length - max} more` : ''
+  return items.slice(0, max).join(', ') + more
+}
+
 /** Returns indented JSON with a final line feed. */
 export function jsonText(value: unknown): string {
   return `${JSON.stringify(value, null, 2)}\n`

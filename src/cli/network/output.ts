@@ -3,12 +3,11 @@ import { isJsonObject, type JsonObject, parseJsonObject } from '../../base/json-
 import { MASK } from '../../base/secrets.ts'
 import { table } from '../../base/table.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import { pluralize } from '../../base/text.ts'
+import { namedFew, pluralize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import { type ConfigChange, changeInWords, configChanges } from '../../config/config-changes.ts'
 import type { ChangePlan, ChangeResult } from '../../setup/network/change.ts'
-import { namedFew } from '../../setup/network/stranded-leases.ts'
 
 interface ConfigData {
   /** `null` for a text that is not a JSON object. */

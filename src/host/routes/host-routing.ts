@@ -1,6 +1,7 @@
 // The routes of all tables and the policy rules that select the tables: what decides which packets enter an overlay device,
 // and for which next hop.
 import { readFileSync } from 'node:fs'
+import { namedFew } from '../../base/text.ts'
 import type { InNamespace } from '../command.ts'
 import { ipFamilies, type RouteInfo, showJson } from '../ip.ts'
 import { type PolicyRule, readPolicyRules } from './policy-rules.ts'
@@ -88,7 +89,5 @@ export async function lostRoutesClause(device: string, where: InNamespace = {}):
     table === 'main' && dst.startsWith(`${gateway}/`)
   const lost = routes.filter((route) => isAddedInto(device, route) && !isOfFlannel(route)).map(describeTableRoute)
   if (lost.length === 0) return ''
-  const more = lost.length > NAMED_ROUTES ? ` and ${lost.length - NAMED_ROUTES} more` : ''
-  const named = lost.slice(0, NAMED_ROUTES).join(', ')
-  return `; the kernel deletes the routes of other programs with it, add them again: ${named}${more}`
+  return `; the kernel deletes the routes of other programs with it, add them again: ${namedFew(lost, NAMED_ROUTES)}`
 }

@@ -1,20 +1,12 @@
 // Refuses a network config under which a node would not keep its lease, and so its containers not their addresses.
 
 import { formatPrefix } from '../../../dataplane/index.ts'
-import { pluralize } from '../../base/text.ts'
+import { namedFew, pluralize } from '../../base/text.ts'
 import { fitsNetwork, type NetworkRanges } from '../../model/lease/allocate.ts'
 import { holderOf, type Lease, nameOf } from '../../model/lease/lease.ts'
 import { keepsSubnets, strandedSubnets } from '../../model/lease/stranded.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { setupError } from '../record.ts'
-
-/** Items of a list that a message names; the rest is counted. */
-const MAX_NAMED = 5
-
-export function namedFew(items: readonly string[]): string {
-  const more = items.length > MAX_NAMED ? ` and ${items.length - MAX_NAMED} more` : ''
-  return items.slice(0, MAX_NAMED).join(', ') + more
-}
 
 interface RangeChange {
   /** `null` for a config that is not valid. */

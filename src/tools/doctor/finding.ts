@@ -1,4 +1,5 @@
 // The output of `flannelette doctor`: findings, each with a severity, one sentence and a remedy.
+import { namedFew } from '../../base/text.ts'
 
 /**
  * `ok`: checked and fine. `note`: worth knowing, nothing to do. `unseen`: could not be checked; the sentence says why.
@@ -51,7 +52,7 @@ export interface PeerFinding {
 }
 
 /** Most peers that a finding names besides the first. */
-const MOST_NAMED = 4
+const MAX_NAMED = 4
 
 /** Returns one finding for each key: that of the first peer, with the names of the others. */
 export function oneForAllPeers(all: readonly PeerFinding[]): Finding[] {
@@ -63,10 +64,6 @@ export function oneForAllPeers(all: readonly PeerFinding[]): Finding[] {
   }
   return [...groups.values()].map(({ first: { finding }, others }) => {
     if (others.size === 0) return finding
-    const more = others.size > MOST_NAMED ? ` and ${others.size - MOST_NAMED} more` : ''
-    return {
-      ...finding,
-      message: `${finding.message}; the same for ${[...others].slice(0, MOST_NAMED).join(', ')}${more}`,
-    }
+    return { ...finding, message: `${finding.message}; the same for ${namedFew([...others], MAX_NAMED)}` }
   })
 }

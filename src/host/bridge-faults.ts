@@ -1,6 +1,6 @@
 // Faults of the bridge of this node's pods, each with the command that cures it. The daemon and doctor share this verdict.
 import { containsAddress, formatPrefix, type Prefix, parseIpAddress } from '../../dataplane/index.ts'
-import { linkOperand, shellCommand } from '../base/shell-command.ts'
+import { linkOperand, linkSetCommand, shellCommand } from '../base/shell-command.ts'
 import { bridgeCidr } from '../config/subnet-addresses.ts'
 import type { LinkInfo } from './ip.ts'
 import { bridgesIn, isBridge } from './pod-bridge.ts'
@@ -83,7 +83,7 @@ function unusableFault({ ifname, flags }: LinkInfo, missing: readonly Prefix[]):
   const isDown = !flags.includes('UP')
   if (!isDown && missing.length === 0) return null
   const commands = [
-    ...(isDown ? [shellCommand('ip', 'link', 'set', ...linkOperand(ifname), 'up')] : []),
+    ...(isDown ? [linkSetCommand(ifname, 'up')] : []),
     ...missing.map((subnet) => shellCommand('ip', 'address', 'add', bridgeCidr(subnet), 'dev', ifname)),
   ]
   const state = isDown ? 'is down' : `has no address in ${missing.map(formatPrefix).join(' and ')}`

@@ -1,5 +1,5 @@
 // Whether a device passes a packet.
-import { linkOperand, shellCommand } from '../../base/shell-command.ts'
+import { linkSetCommand, shellCommand } from '../../base/shell-command.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
 import type { LinkInfo } from '../../host/ip.ts'
@@ -13,8 +13,7 @@ import { arrive } from './way/hops.ts'
 /** Checks that a device passes packets. A TUN without its daemon has no carrier, which tunnel.ts explains. */
 export function checkDevice(course: Course, stack: Stack, { ifname, flags, xdp, linkinfo }: LinkInfo): void {
   const record = course.at(stack.name, 'device', 'link-down')
-  if (!flags.includes('UP'))
-    record.stop(`${ifname} is down`, { remedy: shellCommand('ip', 'link', 'set', ...linkOperand(ifname), 'up') })
+  if (!flags.includes('UP')) record.stop(`${ifname} is down`, { remedy: linkSetCommand(ifname, 'up') })
   if (!flags.includes('LOWER_UP') && linkinfo?.info_kind !== 'tun') {
     record.stop(`${ifname} has no carrier`, { remedy: 'bring up the other end of its link' })
   }

@@ -1,7 +1,7 @@
 // Checks of the daemon by its status: running, drops, unused peers.
 
 import type { DropReason } from '../../../../dataplane/index.ts'
-import { linkOperand, pathOperand, shellCommand } from '../../../base/shell-command.ts'
+import { linkSetCommand, pathOperand, shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import type { ConditionStatus } from '../../../model/status/condition-status.ts'
@@ -357,7 +357,7 @@ function macTaken({ view, links }: Facts): Finding[] {
   if (!links.readable || node === null || node.mac === NO_MAC) return []
   const same = links.value.filter(({ address, ifname }) => address === node.mac && ifname !== node.device)
   return same.map(({ ifname }) => {
-    const remedy = `${shellCommand('ip', 'link', 'set', ...linkOperand(ifname), 'address', 'another')}, or delete it`
+    const remedy = `${linkSetCommand(ifname, 'address', 'another')}, or delete it`
     return error(`the interface ${ifname} has the VTEP's MAC ${node.mac}`, remedy)
   })
 }

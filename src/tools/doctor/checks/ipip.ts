@@ -1,6 +1,6 @@
 // Checks of the backend `ipip`: the kernel's modules, the right to open raw sockets, and other devices that take its packets.
 
-import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
+import { linkSetCommand } from '../../../base/shell-command.ts'
 import type { BackendRow } from '../../../config/backend-rows.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import type { Check, Facts } from '../facts.ts'
@@ -56,10 +56,7 @@ function otherDevices({ view, links }: Facts): Finding[] {
   if (rivals.length === 0) return [ok('no device of the kernel takes the packets of peers as well')]
   return rivals.map(({ ifname }) => {
     const message = `the kernel's device ${ifname} takes the packets of peers too: pods may get them twice, and without the source check`
-    return error(
-      message,
-      `${USE_KERNEL}; or, if no program needs the device: ${shellCommand('ip', 'link', 'set', ...linkOperand(ifname), 'down')}`,
-    )
+    return error(message, `${USE_KERNEL}; or, if no program needs the device: ${linkSetCommand(ifname, 'down')}`)
   })
 }
 

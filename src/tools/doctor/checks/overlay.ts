@@ -9,7 +9,7 @@ import {
   samePrefix,
 } from '../../../../dataplane/index.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
-import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
+import { linkOperand, linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
 import type { LinkInfo, RouteInfo } from '../../../host/ip.ts'
 import { judgeOverlayDevice } from '../../../host/overlay-link.ts'
 import { findNetworkOverlap, parseDestination } from '../../../host/routes/network-overlap.ts'
@@ -58,8 +58,7 @@ function judgeDevice(name: string, links: readonly LinkInfo[], { alive, status }
     if (!alive) return note(`${name} does not exist: the daemon creates it at its start`)
     return error(`the overlay device ${name} is gone`, 'the daemon creates it again within seconds; else restart it')
   }
-  if (!link.flags.includes('UP'))
-    return error(`${name} is down`, shellCommand('ip', 'link', 'set', ...linkOperand(name), 'up'))
+  if (!link.flags.includes('UP')) return error(`${name} is down`, linkSetCommand(name, 'up'))
   if (!link.flags.includes('LOWER_UP') && status?.dataplane === 'userspace') {
     const message = `no process holds ${name}: packets of pods are lost (IPv4) or refused (IPv6)`
     return error(message, commandsOf(status.launch).start)

@@ -2,7 +2,7 @@
 
 import { formatAddress } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
-import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
+import { linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
 import { withNetworkSet } from '../../../config/network-set-advice.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
@@ -67,11 +67,7 @@ function judgeUnderlayInterface(node: Node, links: readonly LinkInfo[], role: Se
       role === undefined ? 'restart with another --iface' : `choose another: ${repeatedSetup(role, '--iface NAME')}`
     return error(`the underlay interface ${name} is gone`, `restore it, or ${another}`)
   }
-  if (!link.flags.includes('UP'))
-    return error(
-      `the underlay interface ${name} is down`,
-      shellCommand('ip', 'link', 'set', ...linkOperand(name), 'up'),
-    )
+  if (!link.flags.includes('UP')) return error(`the underlay interface ${name} is down`, linkSetCommand(name, 'up'))
   if (!link.flags.includes('LOWER_UP')) {
     return error(`the underlay interface ${name} has no carrier`, 'check cable or hypervisor')
   }
@@ -98,12 +94,7 @@ function mtu(facts: Facts): Finding[] {
   for (const { device, mtu: set } of [node, ...(node.ipv6Device ? [node.ipv6Device] : [])]) {
     const has = mtuOf(device)
     if (has === undefined || has === set) continue
-    found.push(
-      warning(
-        `${device} has MTU ${has}, the daemon set ${set}`,
-        shellCommand('ip', 'link', 'set', ...linkOperand(device), 'mtu', set),
-      ),
-    )
+    found.push(warning(`${device} has MTU ${has}, the daemon set ${set}`, linkSetCommand(device, 'mtu', set)))
   }
   const sum = `underlay ${underlay} − overhead ${overhead}`
   if (underlay !== undefined && node.mtu + overhead > underlay) {
@@ -138,7 +129,7 @@ function bridgeMtuRemedy(bridge: string, mtuBytes: number): string {
   if (PODMAN_BRIDGE.test(bridge)) {
     return "remove the containers of Podman's network, run flannelette podman-network, and create them again"
   }
-  return `${shellCommand('ip', 'link', 'set', ...linkOperand(bridge), 'mtu', mtuBytes)} # new pods get FLANNEL_MTU of subnet.env`
+  return `${linkSetCommand(bridge, 'mtu', mtuBytes)} # new pods get FLANNEL_MTU of subnet.env`
 }
 
 /** Reports MTU black holes. The remedy names the slower commands that measure the size that passes. */

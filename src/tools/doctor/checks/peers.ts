@@ -59,44 +59,26 @@ function isGone({ refused, vtepMs, underlayMs }: TunnelRow): boolean {
 function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin): Finding[] {
   const { publicIp } = row
   const name = `${publicIp} (${row.subnet})`
+  const ping = shellCommand('flannelette', 'ping', publicIp)
   if (row.refused) {
     const remedy = `on ${publicIp}, check that the daemon runs: flannelette doctor`
-    return [
-      error(
-        `${name} refuses ${local.backend.protocol === 'udp' ? 'UDP' : local.backend.title}: no program listens there`,
-        remedy,
-      ),
-    ]
+    const protocol = local.backend.protocol === 'udp' ? 'UDP' : local.backend.title
+    return [error(`${name} refuses ${protocol}: no program listens there`, remedy)]
   }
   if (row.direct && row.vtepMs === null) {
-    return [
-      {
-        ...error(`${name} does not answer on its direct route`, shellCommand('flannelette', 'ping', publicIp)),
-        causes: PATH_CHECKS,
-      },
-    ]
+    return [{ ...error(`${name} does not answer on its direct route`, ping), causes: PATH_CHECKS }]
   }
   if (isGone(row)) {
-    const isDown = `check that it is up: ${shellCommand('flannelette', 'ping', publicIp)}`
+    const isDown = `check that it is up: ${ping}`
     const remedy = row.natEndpoint === undefined ? isDown : `${natCause(row.natEndpoint)}; otherwise ${isDown}`
     return [{ ...error(`${name} answers neither ICMP nor through the tunnel`, remedy), causes: PATH_CHECKS }]
   }
   if (row.vtepMs === null) {
     const port = tunnel.port ?? local.port
-    const finding = silentTunnel(
-      'error',
-      `${name} answers ICMP, but not through the tunnel`,
-      tunnelTransport(local.backend, port),
-      publicIp,
-    )
+    const transport = tunnelTransport(local.backend, port)
+    const finding = silentTunnel('error', `${name} answers ICMP, but not through the tunnel`, transport, publicIp)
     if (local.backend.nextHop !== 'key') return [finding]
-    return [
-      {
-        ...finding,
-        remedy: shellCommand('flannelette', 'ping', publicIp),
-        guesses: silenceCauses(port, row.natEndpoint),
-      },
-    ]
+    return [{ ...finding, remedy: ping, guesses: silenceCauses(port, row.natEndpoint) }]
   }
   if (!row.whole) return [judgeSmallPath(row, name, tunnel, local)]
   if (!row.fragmented) {

@@ -5,7 +5,7 @@ import type { PeerView } from './node-view.ts'
 
 /** Returns the facts, in which the answers to doctor's probes count as the latest packets of their peers. */
 export function withProbeAnswers(facts: Facts): Facts {
-  const answers = answersBySubnet(facts)
+  const answers = answersBy('subnet', facts)
   const lastReceived = new Date(facts.now).toISOString()
   const peers = facts.view.peers.map((peer): PeerView => {
     const ofPaths = [answers.get(peer.subnet), answers.get(peer.ipv6Subnet ?? peer.subnet)]
@@ -17,17 +17,16 @@ export function withProbeAnswers(facts: Facts): Facts {
 }
 
 export function hasAnsweredProbe(facts: Facts): boolean {
-  return [...answersBySubnet(facts).values()].includes(true)
+  return [...answersBy('subnet', facts).values()].includes(true)
 }
 
-/** Returns whether the probes along the path to each subnet were answered. A subnet without probes is absent. */
-function answersBySubnet({ largePackets, peerMatrix }: Facts): Map<string, boolean> {
+/** Returns whether the probes along each path were answered, by its subnet or its host. A path without probes is absent. */
+export function answersBy(key: 'subnet' | 'publicIp', { largePackets, peerMatrix }: Facts): Map<string, boolean> {
   const answers = new Map<string, boolean>()
-  for (const { subnet, smallPasses } of largePackets?.readable ? largePackets.value : [])
-    answers.set(subnet, smallPasses)
-  for (const { subnet, vtepMs, ipv6Tunnel } of peerMatrix?.rows ?? []) {
-    answers.set(subnet, vtepMs !== null)
-    if (ipv6Tunnel !== undefined) answers.set(ipv6Tunnel.subnet, ipv6Tunnel.vtepMs !== null)
+  for (const probe of largePackets?.readable ? largePackets.value : []) answers.set(probe[key], probe.smallPasses)
+  for (const row of peerMatrix?.rows ?? []) {
+    answers.set(row[key], row.vtepMs !== null)
+    if (row.ipv6Tunnel !== undefined) answers.set(row.ipv6Tunnel[key], row.ipv6Tunnel.vtepMs !== null)
   }
   return answers
 }

@@ -15,6 +15,7 @@ import {
 } from '../../../host/flows.ts'
 import { describePacket } from '../../../host/packet.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
+import { answersBy } from '../answering-peers.ts'
 import { type Facts, overlayName, readableLinks, tunnelPort } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { type Finding, note, ok, unreadable, warning } from '../finding.ts'
@@ -143,23 +144,13 @@ export function routeLookup(facts: Facts): Finding[] {
     return direction !== 'forward' || settings.get(FAMILY_TOOLS[family].forwarding.replaceAll('.', '/')) !== '0'
   })
   if (flows.length === 0) return []
-  const found = routeObstacles(flows, answersOf(facts))
+  const found = routeObstacles(flows, answersBy('publicIp', facts))
   const rest = view.peers.length - MOST_JUDGED_PEERS
   if (rest > 0 && facts.peerMatrix === null)
     found.push(
       note(`routes and firewall for ${rest} more peers are not checked: flannelette ping NODE checks any peer`),
     )
   return found.length > 0 ? found : [ok('the kernel routes packets from and to peers as the daemon intends')]
-}
-
-/** Returns by public address whether a probed peer has answered. */
-function answersOf({ largePackets, peerMatrix }: Facts): Map<string, boolean> {
-  const probes = largePackets?.readable ? largePackets.value : []
-  const rows = (peerMatrix?.rows ?? []).flatMap((row) => [row, row.ipv6Tunnel ?? row])
-  return new Map([
-    ...probes.map(({ publicIp, smallPasses }) => [publicIp, smallPasses] as const),
-    ...rows.map(({ publicIp, vtepMs }) => [publicIp, vtepMs !== null] as const),
-  ])
 }
 
 /** Without a running daemon no packet is lost yet, and its rules may still be missing. */

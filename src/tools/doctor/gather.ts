@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Prefix } from '../../../dataplane/index.ts'
 import { inOneLine } from '../../base/errors.ts'
+import { orNull } from '../../base/or-null.ts'
 import { readRegularFile } from '../../base/own-file.ts'
 import { isCniConfigName, pluginsIn } from '../../host/cni-config.ts'
 import { attempt, firstLine, isInstalled, MissingProgramError, run, TimeLimitError } from '../../host/command.ts'
@@ -101,7 +102,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     ...(await readFor('start', 'the next start', () => readStart(options, pid))),
     foreignNetworks: (await readFor('bridge-address', 'other daemons', () => readForeignNetworks(pid))) ?? [],
     subnetFilePath: options.subnetFile,
-    subnetFile: await attemptRead(async () => readOrNull(options.subnetFile)),
+    subnetFile: await attemptRead(async () => readIfPresent(options.subnetFile)),
     engineOptions: await readFor('engine-options', 'engine options', async () =>
       readEngineOptions(daemonArguments, options.subnetFile),
     ),
@@ -354,7 +355,7 @@ function readSettings(links: Facts['links']): Map<string, string> {
   const paths = ['all', ...names].flatMap((name) => DEVICE_SETTINGS.map((one) => one.replace('*', name)))
   const settings = new Map<string, string>()
   for (const path of [...SETTINGS, ...paths]) {
-    const value = readOrNull(`/proc/sys/${path}`, true)
+    const value = orNull(() => readRegularFile(`/proc/sys/${path}`))
     if (value !== null) settings.set(path, value.trim())
   }
   return settings
@@ -362,12 +363,12 @@ function readSettings(links: Facts['links']): Map<string, string> {
 
 // Files for pods.
 
-/** `null` when there is no such file. @throws Error when it cannot be read, unless `quiet` */
-function readOrNull(path: string, quiet = false): string | null {
+/** `null` when there is no such file. @throws Error when it cannot be read */
+function readIfPresent(path: string): string | null {
   try {
     return readRegularFile(path)
   } catch (error) {
-    if (quiet || (error as NodeJS.ErrnoException).code === 'ENOENT') return null
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
     throw error
   }
 }
@@ -377,7 +378,7 @@ function readEngineOptions(daemonArguments: Facts['daemonArguments'], subnetFile
   const named = daemonArguments.readable ? optionOf(daemonArguments.value, 'docker-opts-file') : null
   const usual = readSubnetText(subnetFile)?.includes('--bip=') ? [subnetFile] : ENGINE_OPTION_FILES
   for (const path of named === null ? usual : [named]) {
-    const text = readOrNull(path)
+    const text = readIfPresent(path)
     if (text !== null) return { path, text }
   }
   return null
@@ -386,7 +387,7 @@ function readEngineOptions(daemonArguments: Facts['daemonArguments'], subnetFile
 function readCniConfigs(directory: string): CniConfig[] | null {
   try {
     const files = readdirSync(directory).filter(isCniConfigName)
-    return files.sort().map((file) => ({ file, types: pluginTypes(readOrNull(join(directory, file)) ?? '') }))
+    return files.sort().map((file) => ({ file, types: pluginTypes(readIfPresent(join(directory, file)) ?? '') }))
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
     throw error

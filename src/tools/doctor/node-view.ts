@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs'
 import { inOneLine } from '../../base/errors.ts'
 import { getFromSocket, isSocketDenied } from '../../base/local-socket.ts'
 import { silentLog } from '../../base/log.ts'
+import { orNull } from '../../base/or-null.ts'
 import { apiSocketOf } from '../../model/instances/daemon-arguments.ts'
 import { instanceOf } from '../../model/instances/registry.ts'
 import { askStatus, locateSocket, readStatusFile, StatusProblem } from '../../model/instances/status-source.ts'
@@ -66,11 +67,8 @@ function readNodeView(stateDirectory: string): NodeView {
 
 /** Returns whether the process exists and looks like a daemon: the kernel reuses pids after a crash. */
 function isDaemon(pid: number): boolean {
-  try {
-    return /\brun\b/.test(readFileSync(`/proc/${pid}/cmdline`, 'latin1').replaceAll('\0', ' '))
-  } catch {
-    return false
-  }
+  const commandLine = orNull(() => readFileSync(`/proc/${pid}/cmdline`, 'latin1')) ?? ''
+  return /\brun\b/.test(commandLine.replaceAll('\0', ' '))
 }
 
 /**

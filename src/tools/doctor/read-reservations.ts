@@ -1,6 +1,7 @@
 // Reads which addresses host-local has reserved: in its default directory, and where a CNI config of the flannel plugin says.
 import { join } from 'node:path'
 import { isJsonObject } from '../../base/json-object.ts'
+import { orNull } from '../../base/or-null.ts'
 import { readRegularFile } from '../../base/own-file.ts'
 import { isCniConfigName, pluginsIn } from '../../host/cni-config.ts'
 import { bridgeOf, HOST_LOCAL_DIRECTORY, namesIn, reservationFolder } from '../../host/reservations.ts'
@@ -17,19 +18,12 @@ export interface ReservationFolder {
 export function readReservations(cniDirectory: string, standard = HOST_LOCAL_DIRECTORY): ReservationFolder[] {
   const usesBridge = new Map(namesIn(standard).map((name) => [join(standard, name), true]))
   for (const file of namesIn(cniDirectory).filter(isCniConfigName)) {
-    for (const { name, type, ipam, delegate } of pluginsIn(readConfig(join(cniDirectory, file)))) {
+    // The check `cni-order` reports a config that cannot be read.
+    const text = orNull(() => readRegularFile(join(cniDirectory, file), 'cniInput')) ?? ''
+    for (const { name, type, ipam, delegate } of pluginsIn(text)) {
       const path = type === 'flannel' || type === 'flannelette-cni' ? reservationFolder(String(name), ipam) : null
       if (path !== null) usesBridge.set(path, bridgeOf(isJsonObject(delegate) ? delegate : {}) !== null)
     }
   }
   return [...usesBridge].map(([path, bridged]) => ({ path, names: namesIn(path), usesBridge: bridged }))
-}
-
-/** The check `cni-order` reports a config that cannot be read. */
-function readConfig(path: string): string {
-  try {
-    return readRegularFile(path, 'cniInput')
-  } catch {
-    return ''
-  }
 }

@@ -113,7 +113,7 @@ export interface Facts {
   /** The steps of `ping` that did not pass; absent when the peers were not probed. */
   readonly peerSteps?: readonly PeerStep[]
   /** What the next start would meet; absent without `--preflight`, or when the running daemon is judged. */
-  readonly start?: StartFacts
+  readonly start?: StartFacts | undefined
   /** The TCP ports of the store's member on this host; absent without one. */
   readonly storePorts?: readonly [client: number, peer: number]
   /** The environment file of the unit; absent or `null` if there is none that doctor may read. */

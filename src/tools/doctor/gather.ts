@@ -99,7 +99,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     ...(await readFor('source-filter', 'probes from addresses of pods', () => askFromPodAddress(view, largePackets))),
     peerMatrix: null,
     ...(probesAll ? await readFor('peer-matrix', 'probes of peers', () => askEveryPeer(view, network.hostFlows)) : {}),
-    ...(await readFor('start', 'the next start', () => readStart(options, pid))),
+    start: (await readFor('start', 'the next start', async () => options.readNextStart?.(pid))) ?? undefined,
     foreignNetworks: (await readFor('bridge-address', 'other daemons', () => readForeignNetworks(pid))) ?? [],
     subnetFilePath: options.subnetFile,
     subnetFile: await attemptRead(async () => readIfPresent(options.subnetFile)),
@@ -132,11 +132,6 @@ function readerFor(failures: Map<string, string>) {
     failures.set(check, `${what}: ${reading.why}`)
     return null
   }
-}
-
-async function readStart({ readNextStart }: GatherOptions, daemon: number | null): Promise<Pick<Facts, 'start'>> {
-  const start = (await readNextStart?.(daemon)) ?? null
-  return start === null ? {} : { start }
 }
 
 async function readForeignNetworks(daemon: number | null): Promise<readonly Prefix[]> {

@@ -6,7 +6,7 @@ import type { NodeView } from './node-view.ts'
 
 interface KnownNode {
   readonly view: NodeView
-  readonly start?: StartFacts
+  readonly start?: StartFacts | undefined
 }
 
 export const hasTunnel = ({ carrier }: BackendRow): boolean => carrier === 'tunnel'

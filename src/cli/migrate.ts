@@ -1,5 +1,5 @@
 // `flannelette migrate etcd-v2`: copies the network config and the leases from etcd's v2 key space to that of v3.
-import { EXIT, usageError } from '../base/errors.ts'
+import { EXIT } from '../base/errors.ts'
 import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { formatSpan, pluralize, sanitize } from '../base/text.ts'
@@ -8,7 +8,7 @@ import { type EtcdOptions, etcdOptions } from '../config/etcd-options.ts'
 import { FLAGS } from '../config/flag-table.ts'
 import { type Environment, FlagValues } from '../config/flag-values.ts'
 import type { CopyState, KeyCopy } from '../daemon/store/migration.ts'
-import { confirm } from './confirm.ts'
+import { agreement } from './confirm.ts'
 import { addRunFlags, FLAG_NOTES, givenFlags } from './run.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
@@ -57,13 +57,14 @@ async function migrate(etcd: EtcdOptions, flags: Flags, output: Writers): Promis
   const isText = flags.output === 'text'
   const write = isText ? output.out : output.err
   const terminal = terminalOf(isText ? process.stdout : process.stderr)
+  const agrees = agreement('migrate asks before it writes', flags.yes, 'use --yes, or --dry-run to print the plan')
   const migration = openMigration(etcd)
   try {
     const plan = await migration.plan()
     const planned = count(plan.copies, 'copy')
     write(copyTable(plan.copies, terminal))
     if (planned === 0) write('nothing to copy\n')
-    if (planned === 0 || flags.dryRun || !(flags.yes || (await agrees(planned)))) return plan.copies
+    if (planned === 0 || flags.dryRun || !(await agrees(`Copy ${pluralize(planned, 'key')}?`))) return plan.copies
     const copies = await migration.run(plan)
     const failed = copies.filter(({ state }, index) => state !== 'copied' && plan.copies[index]!.state === 'copy')
     if (failed.length > 0) write(`\n${copyTable(failed, terminal)}`)
@@ -86,13 +87,4 @@ function copyTable(copies: readonly KeyCopy[], terminal: Terminal): string {
     why === '' ? state : `${state}: ${why}`,
   ])
   return table(['KEY', 'NODE', 'EXPIRES', { title: 'PLAN', wrap: true }], rows, terminal)
-}
-
-/** @throws FlanneletteError `usage` without a terminal */
-function agrees(keys: number): Promise<boolean> {
-  if (process.stdin.isTTY) return confirm(`Copy ${pluralize(keys, 'key')}?`)
-  throw usageError(
-    'migrate asks before it writes, and there is no terminal',
-    'use --yes, or --dry-run to print the plan',
-  )
 }

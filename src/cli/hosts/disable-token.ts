@@ -5,11 +5,11 @@ import { NodeOptions } from '../../setup/node-options.ts'
 import { SetupRecord } from '../../setup/record.ts'
 import type { Login } from '../../setup/store/access.ts'
 import { readStoreRecord, STORE_DIRECTORY } from '../../setup/store/layout.ts'
+import { agreement } from '../confirm.ts'
 import { setupRequestOf } from '../setup/new-node.ts'
 import { printedProgress } from '../setup/progress.ts'
 import { unitStartOf } from '../start-flags.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
-import { agreement } from './agreement.ts'
 
 interface Flags {
   readonly output: OutputForm
@@ -34,7 +34,7 @@ export async function disableToken({ output, force, yes }: Flags, writers: Write
     changeFirstNodeLogin(login, { ...setupRequestOf({ timeout: READY_LIMIT_MS, output }, writers), report })
   const hasNode = directory === STORE_DIRECTORY && SetupRecord.read()?.kind.role === 'first'
   const ownNode = hasNode ? { options: new NodeOptions(unitStartOf).run, useLogin } : null
-  const agrees = agreement('token --disable', yes)
+  const agrees = agreement('token --disable asks before it removes anything', yes)
   const outcome = await disableSharedLogin({ directory, ownNode, isForced: force === true, agrees, report })
   writers.out(resultText(output, { outcome, changes: report.changes, warnings: report.warnings }, OUTCOMES[outcome]))
 }

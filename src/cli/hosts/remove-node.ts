@@ -5,10 +5,10 @@ import { sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import type { Removal } from '../../setup/hosts/remove-node.ts'
 import type { Admission } from '../../setup/store/node-list.ts'
+import { agreement } from '../confirm.ts'
 import { printedProgress } from '../setup/progress.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
-import { agreement } from './agreement.ts'
 import { addNetworkFlags, networkOfCommand } from './network-flags.ts'
 
 interface Flags {
@@ -41,7 +41,8 @@ export function removeNodeCommand(
     const { removeOtherNode } = await import('../../setup/hosts/remove-node.ts')
     const report = printedProgress(err)
     const network = await networkOf(command)
-    const { outcome, node } = await removeOtherNode({ network, word, agrees: agreement('remove-node', yes), report })
+    const agrees = agreement('remove-node asks before it removes anything', yes)
+    const { outcome, node } = await removeOtherNode({ network, word, agrees, report })
     const sentence = outcomeText(outcome, sanitize(word, 300), node?.admitted ?? null)
     const result = { outcome, node: word, changes: report.changes, warnings: report.warnings }
     out(resultText(output, result, paragraph(sentence, terminalOf(process.stdout))))

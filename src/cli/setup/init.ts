@@ -13,11 +13,11 @@ import { type FirstNode, initWithEtcd, initWithOwnStore } from '../../setup/init
 import { ETCD_FLAGS, type NodeFlags } from '../../setup/node-options.ts'
 import { restoreFirstHost } from '../../setup/restore-first.ts'
 import { DEFAULT_STORE_PORT } from '../../setup/store/layout.ts'
+import { agreement } from '../confirm.ts'
 import { wholeNumber } from '../option-values.ts'
 import { addRunFlags, givenFlags } from '../run.ts'
 import { CliCommand } from '../usage/command.ts'
 import type { Writers } from '../usage/result.ts'
-import { ask } from './leave.ts'
 import { addNewNodeFlags, finishSetup, type NewNodeFlags, setupRequestOf } from './new-node.ts'
 
 interface Flags extends NewNodeFlags {
@@ -78,7 +78,7 @@ export function initCommand(writers: Writers): CliCommand {
       isInviteOnly: flags.inviteOnly === true,
       isAfterRestore: flags.restore !== undefined,
     }
-    const agrees = async (question: string) => flags.yes === true || ask('init --restore', question)
+    const agrees = agreement('init --restore asks before it changes anything', flags.yes)
     if (flags.restore !== undefined) await restoreFirstHost(request, flags.restore, agrees)
     const node = await (etcd === null ? initWithOwnStore(request) : initWithEtcd(request, etcd))
     const line = node.join === null ? initLine(etcd ?? {}) : joinLine(node.join)

@@ -1,7 +1,6 @@
 // `flannelette leave`: takes this host out of its network, and undoes what `init` or `join` has changed.
-import { usageError } from '../../base/errors.ts'
 import { leaveNetwork } from '../../setup/leave.ts'
-import { confirm } from '../confirm.ts'
+import { agreement } from '../confirm.ts'
 import { unitStartOf } from '../start-flags.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
@@ -37,16 +36,11 @@ export function leaveCommand({ out, err }: Writers): CliCommand {
     )
     .option('--delete-store', "on the first host: also delete the store's data, CA and token")
     .outputForms()
-    .action(async ({ yes = false, force = false, deleteStore = false, output }: Flags) => {
+    .action(async ({ yes, force = false, deleteStore = false, output }: Flags) => {
       const report = printedProgress(err)
-      const agrees = async (question: string) => yes || ask('leave', question)
+      const agrees = agreement('leave asks before it changes anything', yes)
       const request = { deletesStore: deleteStore, isForced: force, agrees, report, readUnitStart: unitStartOf }
       const outcome = await leaveNetwork(request)
       out(resultText(output, { outcome, changes: report.changes, warnings: report.warnings }, OUTCOMES[outcome]))
     })
-}
-
-export function ask(command: string, question: string): Promise<boolean> {
-  if (process.stdin.isTTY) return confirm(question)
-  throw usageError(`${command} asks before it changes anything, and there is no terminal`, 'use --yes')
 }

@@ -7,7 +7,7 @@ import { readDescriptor, readFileBytes } from '../base/text-input.ts'
 import { paragraph } from '../base/wrap.ts'
 import { type ConfigReport, checkConfigFile } from '../config/check-network-config.ts'
 import { FLAGS, KUBERNETES_FLAGS } from '../config/flag-table.ts'
-import { type Environment, FlagValues, shownValues } from '../config/flag-values.ts'
+import { FlagValues, shownValues } from '../config/flag-values.ts'
 import { type RunOptions, runOptions } from '../config/options.ts'
 import type { HostChoice } from '../model/status/start-facts.ts'
 import { addRunFlags, FLAG_NOTES, givenFlags } from './run.ts'
@@ -17,17 +17,13 @@ import { type OutputForm, resultText } from './usage/result.ts'
 const VALUE = { title: 'VALUE', wrap: true }
 
 /** The command with its subcommands; `write` receives standard output. */
-export function configCommand(
-  write: (text: string) => void,
-  exit: (code: number) => void,
-  environment: Environment = process.env,
-): CliCommand {
+export function configCommand(write: (text: string) => void, exit: (code: number) => void): CliCommand {
   return new CliCommand('config')
     .description('check and print configuration; nothing is changed')
     .example('flannelette config check net-conf.json', 'check a network config before it goes into the store')
     .example('flannelette config show', 'print the settings that a daemon would start with')
-    .addCommand(checkCommand(write, exit, environment))
-    .addCommand(showCommand(write, environment))
+    .addCommand(checkCommand(write, exit))
+    .addCommand(showCommand(write))
 }
 
 /** The flags of `run` on which the choice of the underlay depends. */
@@ -49,11 +45,7 @@ const WITHOUT_HOST =
 /** The choice on this host, or the error with which a start would end. */
 type HostOutcome = HostChoice | { readonly error: Pick<FlanneletteError, 'code' | 'message' | 'remedy'> }
 
-function checkCommand(
-  write: (text: string) => void,
-  exit: (code: number) => void,
-  environment: Environment,
-): CliCommand {
+function checkCommand(write: (text: string) => void, exit: (code: number) => void): CliCommand {
   const command = new CliCommand('check')
     .description('print the derived values of a network config, and all its errors')
     .argument('<file>', 'the config as JSON; - for standard input')
@@ -71,7 +63,7 @@ function checkCommand(
     const given = givenFlags(command)
     const [unused] = flags.host ? [] : given.keys()
     if (unused !== undefined) throw usageError(`--${unused} has no effect without --host`, 'add --host')
-    const options = flags.host ? runOptions(new FlagValues(given, environment)) : null
+    const options = flags.host ? runOptions(new FlagValues(given, process.env)) : null
     const { text: rawConfig, findings, derived } = checkConfigFile(readBytes(file))
     const host = options === null || derived === null ? null : await hostOutcome(rawConfig, options)
     const valid = derived !== null && !(host !== null && 'error' in host)
@@ -127,7 +119,7 @@ function checkText(name: string, { findings, derived }: ConfigReport, terminal: 
   return lines.join('') + meaning
 }
 
-function showCommand(write: (text: string) => void, environment: Environment): CliCommand {
+function showCommand(write: (text: string) => void): CliCommand {
   const command = new CliCommand('show')
     .description('print the value of every flag of `run`; it takes the same flags and reads the same environment')
     .option('--origin', 'print the source of each value', false)
@@ -136,7 +128,7 @@ function showCommand(write: (text: string) => void, environment: Environment): C
     .example('flannelette config show --origin', 'find the variable that sets a value')
     .example('flannelette config show -iface=eth1 --ip-masq', "check flanneld's flags without starting a daemon")
   return addRunFlags(command).action(({ origin, output }: { origin: boolean; output: OutputForm }) => {
-    const values = new FlagValues(givenFlags(command), environment)
+    const values = new FlagValues(givenFlags(command), process.env)
     runOptions(values)
     write(resultText(output, asData(values), asTable(values, origin, terminalOf(process.stdout))))
   })

@@ -6,7 +6,7 @@ import { formatSpan, pluralize, sanitize } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import { type EtcdOptions, etcdOptions } from '../config/etcd-options.ts'
 import { FLAGS } from '../config/flag-table.ts'
-import { type Environment, FlagValues } from '../config/flag-values.ts'
+import { FlagValues } from '../config/flag-values.ts'
 import type { CopyState, KeyCopy } from '../daemon/store/migration.ts'
 import { agreement } from './confirm.ts'
 import { addRunFlags, FLAG_NOTES, givenFlags } from './run.ts'
@@ -23,11 +23,7 @@ const ETCD_FLAGS = FLAGS.map(({ name }) => name).filter((name) => name.startsWit
 const MOVE_ALL =
   'Nodes that use v2 and nodes that use v3 do not see changes of each other: move all nodes before a new one joins.'
 
-export function migrateCommand(
-  output: Writers,
-  exit: (code: number) => void,
-  environment: Environment = process.env,
-): CliCommand {
+export function migrateCommand(output: Writers, exit: (code: number) => void): CliCommand {
   const command = new CliCommand('etcd-v2')
     .description("copy the network config and the leases from etcd's API v2, which flannel used up to 0.17, to v3")
     .note(`Leases keep their remaining time. Only empty keys are written, and nothing changes in v2. ${MOVE_ALL}`)
@@ -39,7 +35,7 @@ export function migrateCommand(
     .option('-n, --dry-run', 'only print the plan')
     .outputForms()
   addRunFlags(command, ETCD_FLAGS).action(async (flags: Flags) => {
-    const copies = await migrate(etcdOptions(new FlagValues(givenFlags(command), environment)), flags, output)
+    const copies = await migrate(etcdOptions(new FlagValues(givenFlags(command), process.env)), flags, output)
     const keys = copies.map(({ key, holder, ttlSeconds, state, why }) => ({ key, holder, ttlSeconds, state, why }))
     output.out(resultText(flags.output, { dryRun: flags.dryRun === true, keys }))
     exit(count(copies, 'conflict') > 0 ? EXIT.failed : EXIT.ok)

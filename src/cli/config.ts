@@ -6,7 +6,7 @@ import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { readDescriptor, readFileBytes } from '../base/text-input.ts'
 import { paragraph } from '../base/wrap.ts'
 import { type ConfigReport, checkConfigFile } from '../config/check-network-config.ts'
-import { FLAGS, KUBERNETES_FLAGS } from '../config/flag-table.ts'
+import { flagNames } from '../config/flag-table.ts'
 import { FlagValues, shownValues } from '../config/flag-values.ts'
 import { type RunOptions, runOptions } from '../config/options.ts'
 import type { HostChoice } from '../model/status/start-facts.ts'
@@ -27,18 +27,7 @@ export function configCommand(write: (text: string) => void, exit: (code: number
 }
 
 /** The flags of `run` on which the choice of the underlay depends. */
-const HOST_FLAGS = [
-  'iface',
-  'iface-regex',
-  'iface-can-reach',
-  'public-ip',
-  'public-ipv6',
-  'state-dir',
-  'subnet-file',
-  'store',
-  ...FLAGS.map(({ name }) => name).filter((name) => name.startsWith('etcd-')),
-  ...KUBERNETES_FLAGS.map(({ name }) => name).filter((name) => name.startsWith('kube')),
-]
+const HOST_FLAGS = flagNames(/^(iface|public-ip|state-dir$|subnet-file$|store$|etcd-|kube)/)
 const WITHOUT_HOST =
   'not checked: whether a node has a usable interface and MTU, and whether the pod network overlaps its addresses and routes; add --host on a node'
 

@@ -2,7 +2,12 @@
 
 import { EXIT, usageError } from '../base/errors.ts'
 import { terminalOf } from '../base/terminal.ts'
-import { DEFAULT_ENVIRONMENT_FILE, DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE, FLAGS } from '../config/flag-table.ts'
+import {
+  DEFAULT_ENVIRONMENT_FILE,
+  DEFAULT_STATE_DIRECTORY,
+  DEFAULT_SUBNET_FILE,
+  flagNames,
+} from '../config/flag-table.ts'
 import type { GivenFlags } from '../config/flag-values.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
@@ -36,8 +41,8 @@ interface Flags {
 }
 
 /** The flags of `run` that `--preflight` takes: those of store, underlay and listeners. */
-const START_FLAGS = FLAGS.map(({ name }) => name).filter((name) =>
-  /^(store$|etcd-|kube|net-config-path|iface|public-ip|healthz-|metrics-address|web-listen)/.test(name),
+const START_FLAGS = flagNames(
+  /^(store$|etcd-|kube|net-config-path|iface|public-ip|healthz-|metrics-address|web-listen)/,
 )
 
 /** Names of `--bundle` for standard output. */
@@ -84,7 +89,7 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
     )
     .outputForms()
   return addRunFlags(command, START_FLAGS).action(async (flags: Flags) => {
-    const given = new Map([...givenFlags(command)].filter(([name]) => START_FLAGS.includes(name)))
+    const given = givenFlags(command, START_FLAGS)
     refuseContradictions(flags, given)
     exit(await doctor(flags, given))
   })

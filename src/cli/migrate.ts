@@ -5,7 +5,7 @@ import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { formatSpan, pluralize, sanitize } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import { type EtcdOptions, etcdOptions } from '../config/etcd-options.ts'
-import { FLAGS } from '../config/flag-table.ts'
+import { ETCD_FLAGS } from '../config/flag-table.ts'
 import { FlagValues } from '../config/flag-values.ts'
 import type { CopyState, KeyCopy } from '../daemon/store/migration.ts'
 import { agreement } from './confirm.ts'
@@ -19,7 +19,6 @@ interface Flags {
   readonly dryRun?: true
 }
 
-const ETCD_FLAGS = FLAGS.map(({ name }) => name).filter((name) => name.startsWith('etcd-'))
 const MOVE_ALL =
   'Nodes that use v2 and nodes that use v3 do not see changes of each other: move all nodes before a new one joins.'
 

@@ -54,10 +54,10 @@ export function addRunFlags(command: CliCommand, names?: readonly string[]): Cli
   return command
 }
 
-/** Values that the command line gave, by flag. */
-export function givenFlags(command: CliCommand): GivenFlags {
+/** Values that the command line gave to flags of the table; default: to all. */
+export function givenFlags(command: CliCommand, names?: readonly string[]): GivenFlags {
   const given = new Map<string, readonly string[]>()
-  for (const flag of FLAGS) {
+  for (const flag of FLAGS.filter(({ name }) => names?.includes(name) ?? true)) {
     const name = optionOf(flag).attributeName()
     if (command.getOptionValueSource(name) === 'cli') given.set(flag.name, command.getOptionValue(name) as string[])
   }

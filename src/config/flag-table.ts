@@ -329,6 +329,13 @@ export const FLAG_GROUPS: Readonly<Record<string, readonly Flag[]>> = {
 
 export const FLAGS: readonly Flag[] = Object.values(FLAG_GROUPS).flat()
 
+export function flagNames(pattern: RegExp): string[] {
+  return FLAGS.map(({ name }) => name).filter((name) => pattern.test(name))
+}
+
+/** The flags that lead to an etcd. */
+export const ETCD_FLAGS: readonly string[] = flagNames(/^etcd-/)
+
 export function flagOf(name: string): Flag | undefined {
   return FLAGS.find((flag) => flag.name === name)
 }

@@ -2,7 +2,7 @@
 // that FLANNELETTE_OPTS and every other line remain the operator's.
 import { usageError } from '../base/errors.ts'
 import { hasControls } from '../base/text.ts'
-import { DEFAULT_ENVIRONMENT_FILE, FLAGS, flagOf, variablesOf } from '../config/flag-table.ts'
+import { DEFAULT_ENVIRONMENT_FILE, flagOf, variablesOf } from '../config/flag-table.ts'
 import type { FlagValues } from '../config/flag-values.ts'
 import { type RunOptions, runOptions } from '../config/options.ts'
 import { parseUnitEnvironment } from '../host/unit-environment.ts'
@@ -104,6 +104,3 @@ export class NodeOptions {
 function setFlags({ settings }: FlagValues): string[] {
   return settings.filter(({ origin, values }) => origin !== 'default' && values.length > 0).map(({ flag }) => flag.name)
 }
-
-/** The flags of `run` that lead to an etcd. */
-export const ETCD_FLAGS: readonly string[] = FLAGS.map(({ name }) => name).filter((name) => name.startsWith('etcd-'))

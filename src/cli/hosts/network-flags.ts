@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import { FlanneletteError } from '../../base/errors.ts'
-import { DEFAULT_ENVIRONMENT_FILE, DEFAULT_STATE_DIRECTORY, FLAGS } from '../../config/flag-table.ts'
+import { DEFAULT_ENVIRONMENT_FILE, DEFAULT_STATE_DIRECTORY, flagNames } from '../../config/flag-table.ts'
 import { FlagValues, fromGoFlags } from '../../config/flag-values.ts'
 import { type RunOptions, runOptions } from '../../config/options.ts'
 import { wordsOf } from '../../model/instances/daemon-arguments.ts'
@@ -16,8 +16,7 @@ import { addRunFlags, givenFlags } from '../run.ts'
 import { startRequestOf } from '../start-flags.ts'
 import { CliCommand } from '../usage/command.ts'
 
-const STORE_FLAG = /^(store$|etcd-|kube-(subnet-mgr|api-url|annotation-prefix)$|kubeconfig-file$)/
-const STORE_FLAGS = FLAGS.map(({ name }) => name).filter((name) => STORE_FLAG.test(name))
+const STORE_FLAGS = flagNames(/^(store$|etcd-|kube-(subnet-mgr|api-url|annotation-prefix)$|kubeconfig-file$)/)
 
 export function addNetworkFlags(command: CliCommand): CliCommand {
   command
@@ -31,7 +30,7 @@ export async function networkOfCommand(command: CliCommand): Promise<NetworkHand
   // Keeps a password on the command line out of the process list.
   process.title = `flannelette ${command.name()}`
   const stateDirectory = resolve(await chooseStateDirectory(command.getOptionValue('stateDir') as string | undefined))
-  const given = new Map([...givenFlags(command)].filter(([name]) => STORE_FLAGS.includes(name)))
+  const given = givenFlags(command, STORE_FLAGS)
   const role = given.size > 0 ? null : readSetupRole(stateDirectory)
   const found = given.size > 0 ? runOptions(new FlagValues(given, process.env)) : await optionsOfNode(stateDirectory)
   // Listing needs no Node of its own, but the store is opened with the name of one.

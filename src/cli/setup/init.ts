@@ -7,10 +7,11 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { backendsWith } from '../../config/backend-rows.ts'
+import { ETCD_FLAGS } from '../../config/flag-table.ts'
 import { FlagValues } from '../../config/flag-values.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import { type FirstNode, initWithEtcd, initWithOwnStore } from '../../setup/init.ts'
-import { ETCD_FLAGS, type NodeFlags } from '../../setup/node-options.ts'
+import type { NodeFlags } from '../../setup/node-options.ts'
 import { restoreFirstHost } from '../../setup/restore-first.ts'
 import { DEFAULT_STORE_PORT } from '../../setup/store/layout.ts'
 import { agreement } from '../confirm.ts'
@@ -89,7 +90,7 @@ export function initCommand(writers: Writers): CliCommand {
 
 /** Returns `null` without `--etcd-endpoints`. Variables complete the flags, as for `run`. */
 function etcdFlagsOf(command: CliCommand, { storePort, inviteOnly }: Flags): NodeFlags | null {
-  const given = new Map([...givenFlags(command)].filter(([name]) => ETCD_FLAGS.includes(name)))
+  const given = givenFlags(command, ETCD_FLAGS)
   if (!given.has('etcd-endpoints')) {
     const [unused] = given.keys()
     if (unused === undefined) return null

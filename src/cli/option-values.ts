@@ -35,10 +35,13 @@ export function nodeFile(command: Command, flag: string, inLab: (context: LabCon
  * Returns `--state-dir`, else the directory of the current lab host, else that of this machine's daemon; a line on
  * standard error then lists the other daemons. @throws FlanneletteError
  */
-export async function chooseStateDirectory(stateDir: string | undefined): Promise<string> {
+export async function chooseStateDirectory(
+  stateDir: string | undefined,
+  err = (text: string): void => void process.stderr.write(text),
+): Promise<string> {
   const given = stateDir ?? currentLabHost()?.stateDirectory
   if (given !== undefined) return given
   const { stateDirectory, notice } = await selectDaemon()
-  if (notice !== '') process.stderr.write(`${notice}\n`)
+  if (notice !== '') err(`${notice}\n`)
   return stateDirectory
 }

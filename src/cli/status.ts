@@ -9,13 +9,12 @@ import { terminalOf } from '../base/terminal.ts'
 import { pluralize } from '../base/text.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
-import { selectDaemon } from '../model/instances/registry.ts'
 import { findStatus, type StatusLocation } from '../model/instances/status-source.ts'
 import { isForwarding } from '../model/status/status-line.ts'
 import { exitCodeOf, reportOf, type StatusReport } from '../model/status/status-report.ts'
 import { peerNames, statusText } from '../model/status/status-text.ts'
 import { drain, interruption } from './interruption.ts'
-import { parseDuration } from './option-values.ts'
+import { chooseStateDirectory, parseDuration } from './option-values.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 
@@ -60,7 +59,7 @@ export function statusCommand({ out, err }: Writers, exit: (code: number) => voi
     .addOption(new Option('--timeout <duration>', 'longest wait').argParser(parseDuration).default(60_000, '60s'))
     .action(async (flags: Flags) => {
       const location: StatusLocation = {
-        stateDirectory: flags.stateDir ?? currentLabHost()?.stateDirectory ?? (await selectStateDirectory(err)),
+        stateDirectory: await chooseStateDirectory(flags.stateDir, err),
         ...(flags.apiSocket === undefined ? {} : { apiSocket: flags.apiSocket }),
       }
       const form = flags.output
@@ -68,13 +67,6 @@ export function statusCommand({ out, err }: Writers, exit: (code: number) => voi
       else if (flags.watch === true) await watch(location, form, { out, err })
       else exit(await once(location, form, out))
     })
-}
-
-/** Returns the state directory of the daemon that a command without flags is about; a notice lists other daemons. */
-async function selectStateDirectory(err: (text: string) => void): Promise<string> {
-  const { stateDirectory, notice } = await selectDaemon()
-  if (notice !== '') err(`${notice}\n`)
-  return stateDirectory
 }
 
 function goalOption(): Option {

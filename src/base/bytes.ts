@@ -21,10 +21,6 @@ export function bytesOfHex(hex: string): Uint8Array {
   return native?.from(hex, 'hex') ?? Uint8Array.from(hex.match(/[\da-f]{2}/giy) ?? [], (pair) => Number(`0x${pair}`))
 }
 
-export function hexOf(bytes: Uint8Array): string {
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
-}
-
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return native ? native.compare(a, b) === 0 : a.length === b.length && a.every((byte, at) => byte === b[at])
 }

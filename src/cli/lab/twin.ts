@@ -1,4 +1,6 @@
 // `flannelette lab twin`: the frames of both dataplanes for one packet, side by side.
+
+import { hexOf } from '../../../dataplane/index.ts'
 import { EXIT } from '../../base/errors.ts'
 import { table } from '../../base/table.ts'
 import { type Terminal, terminalOf } from '../../base/terminal.ts'
@@ -21,8 +23,7 @@ export function twinCommand(): CliCommand {
       const progress = (line: string) => void process.stderr.write(`${line}\n`)
       const frames = await captureTwins(flags.name, flags[6] ? 'ipv6' : 'ipv4', { progress, signal: interruption() })
       const differences = compareTwins(frames)
-      const hex = (frame: Uint8Array) => Buffer.from(frame).toString('hex')
-      const data = { kernel: hex(frames.kernel), userspace: hex(frames.userspace), differences }
+      const data = { kernel: hexOf(frames.kernel), userspace: hexOf(frames.userspace), differences }
       printResult(flags, data, twinText(frames, differences, terminalOf(process.stdout)))
       if (differences.some(({ kind }) => kind === 'unexpected')) process.exitCode = EXIT.failed
     })

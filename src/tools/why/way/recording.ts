@@ -6,10 +6,10 @@ import {
   formatAddress,
   formatMac,
   formatPrefix,
+  hexOf,
   type Step,
   type TunnelName,
 } from '../../../../dataplane/index.ts'
-import { hexOf } from '../../../base/bytes.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import type { Journey } from '../../trace/journey/journey.ts'
 import { behindTunnelHeader, type PacketTrace, stepsOfKind, tunnelTowards } from '../../trace/packet-trace.ts'

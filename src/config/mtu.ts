@@ -9,8 +9,7 @@ import {
   type TunnelName,
 } from '../../dataplane/index.ts'
 import type { IpFamily } from '../base/ip-family.ts'
-import type { Encapsulation } from './encapsulations.ts'
-import { ENCAPSULATIONS } from './encapsulations.ts'
+import { ENCAPSULATIONS, type Encapsulation } from './encapsulations.ts'
 
 /** Outer IPv6 40, UDP 8, WireGuard's header 16 and tag 16. flannel subtracts as much over IPv4. */
 const WIREGUARD_OVERHEAD_BYTES = 80

@@ -6,8 +6,6 @@ import type { CapturedPacket } from './captured-packet.ts'
 import { PcapReader } from './pcap-reader.ts'
 import { PcapngReader } from './pcapng-reader.ts'
 
-export type { CapturedPacket }
-
 const MAGIC_BYTES = 4
 /** libpcap's limit for a block; a longer record has a damaged length field. */
 const MAX_RECORD_BYTES = 16 * 1024 * 1024

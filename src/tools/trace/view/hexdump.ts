@@ -16,17 +16,13 @@ const SHOWN_PAYLOAD_BYTES = 128
  * Returns lines with line feeds: each header with its writer, then each field with its offset, bytes, value and problem.
  * `meanings` adds what each field is for.
  */
-export function annotatedHexdump(
-  frame: Frame,
-  terminal: Terminal,
-  { indent = '', meanings = false }: { readonly indent?: string; readonly meanings?: boolean } = {},
-): string {
+export function annotatedHexdump(frame: Frame, terminal: Terminal, { meanings = false } = {}): string {
   const valueColumns = (terminal.columns ?? Infinity) >= 120 ? 'ff:ff:ff:ff:ff:ff'.length : '0xffff'.length
   const fieldText = (header: Header, field: FieldNote) => {
     const end = Math.min(field.at + field.length, header.at + header.length)
     const bytesAt = (at: number) => {
       const hex = hexOf(frame.bytes.subarray(at, Math.min(at + FIELD_BYTES_PER_LINE, end)), ' ')
-      return `${indent}  ${paint('dim', offsetText(at), terminal)}  ${hex.padEnd(FIELD_BYTES_PER_LINE * 3)}`
+      return `  ${paint('dim', offsetText(at), terminal)}  ${hex.padEnd(FIELD_BYTES_PER_LINE * 3)}`
     }
     const meaning = meanings ? `  ${paint('dim', fieldMeaning(header, field), terminal)}` : ''
     const problem = field.problem === undefined ? [] : [`${mark(false, terminal)} ${field.problem}`]
@@ -44,9 +40,9 @@ export function annotatedHexdump(
     return text
   }
   const headerText = (header: Header) => {
-    const title = `${indent}${paint('bold', headerTitle(header), terminal)}  `
+    const title = `${paint('bold', headerTitle(header), terminal)}  `
     const body = isOfKind(header, 'rest')
-      ? payloadLines(frame.bytes, header).map((line) => `${indent}  ${line}\n`)
+      ? payloadLines(frame.bytes, header).map((line) => `  ${line}\n`)
       : header.fields.map((field) => fieldText(header, field))
     return paragraph(`${headerSummary(header)}, written by ${WRITERS[header.writer]}`, terminal, title) + body.join('')
   }

@@ -1,7 +1,8 @@
 // The reader of capture files, against tshark and on damaged files.
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import { type CapturedPacket, isCapture } from '../../../../../src/tools/trace/capture/read-capture.ts'
+import type { CapturedPacket } from '../../../../../src/tools/trace/capture/captured-packet.ts'
+import { isCapture } from '../../../../../src/tools/trace/capture/read-capture.ts'
 import { IPV6, icmpEcho } from '../../../../support/engine/packets.ts'
 import {
   captureFile,

@@ -1,6 +1,5 @@
 // What a node's leases say about an address: its peer, or the nearest subnets and what happened to its own.
-import { containsAddress, lastAddress, parseIpPrefix } from '../../../dataplane/index.ts'
-import { familyOf } from '../../base/ip-family.ts'
+import { containsAddress, formatPrefix } from '../../../dataplane/index.ts'
 import { type BridgeFault, bridgeFaults } from '../../host/bridge-faults.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { historyOfAddress } from '../../model/api/history.ts'
@@ -8,6 +7,7 @@ import type { LeaseStatus } from '../../model/status/lease-status.ts'
 import { addressAndName } from '../../model/status/node-names.ts'
 import type { PeerView } from '../doctor/node-view.ts'
 import { leaseSubnets } from '../doctor/path.ts'
+import { nearestSubnets } from '../doctor/ping/target.ts'
 import type { Decision } from './course.ts'
 import { addressValue } from './packet.ts'
 import type { Stack } from './stack.ts'
@@ -43,8 +43,10 @@ export function missingLease(stack: Stack, address: string): Pick<Decision, 'not
   const isOfPods = isInPodNetwork(stack, address)
   if (!status || !isOfPods || isInOwnSubnet(stack, address) || peerHolding(stack, address)) return undefined
   const leftOut = status.leftOut.filter(({ subnet }) => covers(subnet, address))
+  const around = nearestSubnets(status.peers, addressValue(address))
+  const nearest = around.map(({ subnet, peer }) => `${formatPrefix(subnet)} at ${addressAndName(peer)}`)
   const notes = [
-    `nearest peers: ${nearestSubnets(status.peers, address).join(', ') || 'none'}`,
+    `nearest peers: ${nearest.join(', ') || 'none'}`,
     ...lastChange(stack, address),
     ...leftOut.map(({ subnet, publicIp, detail }) => `${subnet} at ${publicIp} is left out: ${detail}`),
     ...(status.store.reachable ? [] : [`the table may be out of date: ${status.store.why}`]),
@@ -59,19 +61,4 @@ export function lastChange({ name, history }: Stack, address: string): string[] 
   return (last?.changes ?? [])
     .filter(({ kind }) => kind !== 'added')
     .map(({ kind, subnets, detail }) => `${name} ${kind} ${subnets.join(' and ')} at ${last?.time}: ${detail}`)
-}
-
-/** The subnet before the address, and the one after it. */
-function nearestSubnets(peers: readonly LeaseStatus[], address: string): string[] {
-  const value = addressValue(address)
-  const subnets = peers
-    .flatMap((peer) => {
-      const text = familyOf(address) === 'ipv6' ? peer.ipv6Subnet : peer.subnet
-      return text === null
-        ? []
-        : { last: lastAddress(parseIpPrefix(text)!), text: `${text} at ${addressAndName(peer)}` }
-    })
-    .sort((a, b) => (a.last < b.last ? -1 : 1))
-  const around = [subnets.findLast(({ last }) => last < value), subnets.find(({ last }) => last > value)]
-  return around.flatMap((one) => one?.text ?? [])
 }

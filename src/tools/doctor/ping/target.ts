@@ -7,6 +7,7 @@ import {
   parseIpPrefix,
   samePrefix,
 } from '../../../../dataplane/index.ts'
+import { familyOf } from '../../../base/ip-family.ts'
 import type { LeaseStatus } from '../../../model/status/lease-status.ts'
 import { addressAndName, nodeNamed } from '../../../model/status/node-names.ts'
 import type { NodeView, PeerView } from '../node-view.ts'
@@ -51,18 +52,19 @@ export function findTarget(word: string, view: NodeView, names: NodeNames = new 
   if (address === null) return { kind: 'unknown', publicIp: null, nearest: '' }
   const networks = leaseSubnets({ subnet: node?.network ?? '', ipv6Subnet: node?.ipv6Network ?? null })
   const isOfPod = networks.some((network) => containsAddress(network, address))
-  return { kind: 'unknown', publicIp: isOfPod ? null : text, nearest: isOfPod ? nearestOf(view.peers, address) : '' }
+  if (!isOfPod) return { kind: 'unknown', publicIp: text, nearest: '' }
+  const around = nearestSubnets(view.peers, address)
+  const nearest = around.map((found) => `${formatPrefix(found.subnet)} of ${addressAndName(found.peer)}`).join(', ')
+  return { kind: 'unknown', publicIp: null, nearest }
 }
 
-function nearestOf(peers: readonly LeaseStatus[], address: number | bigint): string {
-  const all = peers.flatMap((peer) => {
-    return leaseSubnets(peer).map((its) => ({
-      at: its.address,
-      text: `${formatPrefix(its)} of ${addressAndName(peer)}`,
-    }))
-  })
-  const inOrder = all.filter(({ at }) => typeof at === typeof address).sort((a, b) => (a.at < b.at ? -1 : 1))
-  const below = inOrder.findLast(({ at }) => at <= address)
-  const above = inOrder.find(({ at }) => at > address)
-  return [below, above].flatMap((one) => one?.text ?? []).join(', ')
+/** Returns the subnet of a peer before an address that no peer holds, and the one after it. */
+export function nearestSubnets(peers: readonly LeaseStatus[], address: number | bigint) {
+  const inOrder = peers
+    .flatMap((peer) => leaseSubnets(peer).map((subnet) => ({ subnet, peer })))
+    .filter(({ subnet }) => familyOf(subnet.address) === familyOf(address))
+    .sort((a, b) => (a.subnet.address < b.subnet.address ? -1 : 1))
+  const below = inOrder.findLast(({ subnet }) => subnet.address <= address)
+  const above = inOrder.find(({ subnet }) => subnet.address > address)
+  return [below, above].filter((found) => found !== undefined)
 }

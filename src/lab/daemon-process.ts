@@ -5,6 +5,7 @@ import { closeSync, existsSync, rmSync, statSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { makeDirectory } from '../base/directories.ts'
 import { FlanneletteError, withRemedy } from '../base/errors.ts'
+import { orNull } from '../base/or-null.ts'
 import { openOwnFile, readOwnFile } from '../base/own-file.ts'
 import { mainProgram } from '../base/own-program.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
@@ -93,11 +94,7 @@ export function startInNamespace(namespace: string, command: readonly string[], 
 
 /** Returns the last status of a host's daemon; `null` before it has written one. */
 export function readStatus(lab: string, host: string): DaemonStatus | null {
-  try {
-    return readStatusFile(hostFiles(lab, host).stateDirectory)
-  } catch {
-    return null
-  }
+  return orNull(() => readStatusFile(hostFiles(lab, host).stateDirectory))
 }
 
 /** Returns the daemon that the lab has started on a host, or its successor after a takeover; `null` if neither runs. */

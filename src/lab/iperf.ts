@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process'
 import { checkCount } from '../base/check-count.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import type { IpFamily } from '../base/ip-family.ts'
+import { orNull } from '../base/or-null.ts'
 import { attempt, commandFailure, inNamespace, run } from '../host/command.ts'
 import type { Endpoint } from './ping.ts'
 
@@ -200,11 +201,7 @@ export interface IperfReport {
 
 /** Parses the output of `iperf3 --json`; `null` for text that is not JSON, for example when it cannot start. */
 export function parseReport(output: string): IperfReport | null {
-  try {
-    return JSON.parse(output) as IperfReport
-  } catch {
-    return null
-  }
+  return orNull(() => JSON.parse(output) as IperfReport)
 }
 
 /**

@@ -5,6 +5,7 @@ import { dirname } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { orNull } from '../base/or-null.ts'
 import { readOwnFile } from '../base/own-file.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { jsonText } from '../base/text.ts'
@@ -151,11 +152,7 @@ export function readLabStateFile(path: string): LabState | null {
 }
 
 function readAnyVersion(path: string): { readonly version?: unknown } | null {
-  try {
-    return JSON.parse(readOwnFile(path))
-  } catch {
-    return null
-  }
+  return orNull(() => JSON.parse(readOwnFile(path)))
 }
 
 /** Returns a sentence if a later release wrote the state of this lab, else `null`. */
@@ -224,7 +221,6 @@ export function requireLabState(name: string): LabState {
   throw new FlanneletteError('lab-state', what, { remedy })
 }
 
-/** The lab's host on which a process runs. */
 /** @throws FlanneletteError `lab-state` if the lab runs an exercise that was started with `--no-why` */
 export function refuseWhyIfOff(lab: string): void {
   if (readLabState(lab)?.exercise?.isWhyOff !== true) return
@@ -233,6 +229,7 @@ export function refuseWhyIfOff(lab: string): void {
   })
 }
 
+/** The lab's host on which a process runs. */
 export interface LabContext {
   readonly lab: string
   readonly stateDirectory: string

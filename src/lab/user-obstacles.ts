@@ -3,6 +3,7 @@
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { MAX_SOCKET_PATH_BYTES } from '../base/local-socket.ts'
+import { orNull } from '../base/or-null.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { pluralize } from '../base/text.ts'
 import { firstLine } from '../host/command.ts'
@@ -20,11 +21,7 @@ const AMPLE_LIMIT = 10_000
 type ReadProc = (path: string) => string
 
 function readProc(path: string): string {
-  try {
-    return readFileSync(path, 'latin1')
-  } catch {
-    return ''
-  }
+  return orNull(() => readFileSync(path, 'latin1')) ?? ''
 }
 
 /** Returns the error for a program that could not create a namespace, or mount in it. `stderr` is in the C locale. */

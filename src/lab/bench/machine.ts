@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { availableParallelism, cpus, release } from 'node:os'
 import { fileURLToPath } from 'node:url'
+import { orNull } from '../../base/or-null.ts'
 import { packageVersion } from '../../base/version.ts'
 import { type InNamespace, run } from '../../host/command.ts'
 import { readFeatures } from '../../host/interface.ts'
@@ -94,9 +95,5 @@ function readTimes(pids: readonly number[]) {
 }
 
 function textOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, 'utf8')
-  } catch {
-    return ''
-  }
+  return orNull(() => readFileSync(path, 'utf8')) ?? ''
 }

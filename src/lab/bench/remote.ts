@@ -5,6 +5,7 @@ import { addAbortListener, once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { createInterface } from 'node:readline'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { parseJsonObject } from '../../base/json-object.ts'
 import { sanitize, withPort } from '../../base/text.ts'
 import type { OpenContestant } from './contestants.ts'
 import { describeMachine, linkTowards } from './machine.ts'
@@ -81,7 +82,8 @@ async function ask<T>(server: BenchServer, request: ResponderKind | 'describe', 
   const nextLine = lineReader(socket.on('close', () => listener[Symbol.dispose]()))
   const read = async (): Promise<T> => {
     socket.setTimeout(ANSWER_LIMIT_MS)
-    const { value, error = socket.errored?.message ?? 'not an answer of bench serve' } = parseAnswer(await nextLine())
+    const reply = parseJsonObject((await nextLine()) ?? '') ?? {}
+    const { value, error = socket.errored?.message ?? 'not an answer of bench serve' } = reply
     socket.setTimeout(0)
     if (value !== undefined) return value as T
     socket.destroy()
@@ -104,14 +106,6 @@ async function ask<T>(server: BenchServer, request: ResponderKind | 'describe', 
     return last
   }
   return { value, address, end }
-}
-
-function parseAnswer(line = ''): { value?: unknown; error?: unknown } {
-  try {
-    return JSON.parse(line) ?? {}
-  } catch {
-    return {}
-  }
 }
 
 /** Opens the path to `server`. Its links are those towards `underlay`. @throws FlanneletteError `host-command` */

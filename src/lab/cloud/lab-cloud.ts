@@ -1,6 +1,7 @@
 // The cloud of a lab as its commands see it: starts the stand-in, waits for the routes of the daemons, and reports both.
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../../base/errors.ts'
+import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
 import { isAlive, type ProcessIdentity } from '../../host/process.ts'
@@ -23,12 +24,8 @@ export function labCloudReport(lab: string): LabCloudReport {
 }
 
 function runningStandIn(lab: string): ProcessIdentity | null {
-  try {
-    const identity: ProcessIdentity = JSON.parse(readOwnFile(cloudFiles(lab).process))
-    return isAlive(identity) ? identity : null
-  } catch {
-    return null
-  }
+  const identity = orNull((): ProcessIdentity => JSON.parse(readOwnFile(cloudFiles(lab).process)))
+  return identity !== null && isAlive(identity) ? identity : null
 }
 
 /** Starts the stand-in unless it runs, and waits until it listens. @throws FlanneletteError `lab-state` */

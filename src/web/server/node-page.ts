@@ -3,6 +3,7 @@ import { addAbortListener } from 'node:events'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { usageError } from '../../base/errors.ts'
+import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { apiSocketPath, type PageSources, type ServePage } from '../../daemon/observe/operations.ts'
 import { WEB_URL_FILE } from '../../model/state/file-names.ts'
@@ -45,11 +46,8 @@ export const serveNodePage: ServePage = async (address, sources) => {
 }
 
 function publishedToken(stateDirectory: string): string | undefined {
-  try {
-    return /\/([\da-f]{32})\//.exec(readOwnFile(join(stateDirectory, WEB_URL_FILE)))?.[1]
-  } catch {
-    return undefined
-  }
+  const url = orNull(() => readOwnFile(join(stateDirectory, WEB_URL_FILE))) ?? ''
+  return /\/([\da-f]{32})\//.exec(url)?.[1]
 }
 
 function nodeReader({ run, status }: PageSources): ClusterReader {

@@ -1,6 +1,7 @@
 // Checks the recording that a page sends back, because `why` hands its addresses to `ip`.
 import { DROP_REASON_NAMES, parseIpAddress, parseIpPrefix, parseMac, TUNNEL_HEADERS } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
+import { parseJsonObject } from '../../base/json-object.ts'
 import { MAX_RECORDED_BYTES, type RecordedPass, type Recording } from '../../tools/why/way/recording.ts'
 
 type Check = (value: unknown) => boolean
@@ -52,11 +53,7 @@ const isRecording = object({
 
 /** @throws FlanneletteError `usage` */
 export function parseRecording(json: string): Recording {
-  try {
-    const value: unknown = JSON.parse(json)
-    if (isRecording(value)) return value as Recording
-  } catch {
-    // Text that is no JSON gets the same answer as JSON of another form.
-  }
+  const value: unknown = parseJsonObject(json)
+  if (isRecording(value)) return value as Recording
   throw usageError('"recording" is not a recorded packet', 'reload the page, and choose the packet again')
 }

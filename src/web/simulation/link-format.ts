@@ -1,6 +1,8 @@
 // The `scenario` of a link: `{ version, scenario, position }` as JSON in base64url (RFC 4648). It is not compressed, so
 // its length limits the work of reading it. Version 1 has the name of an exercise, which tells the cause; version 2 its number.
 import { INPUT_LIMITS } from '../../base/input-limits.ts'
+import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
+import { orNull } from '../../base/or-null.ts'
 import { SIMULATED_EXERCISES } from './exercises.ts'
 import { parseScenario } from './parse-scenario.ts'
 import type { Scenario } from './scenario.ts'
@@ -28,8 +30,9 @@ export function encodeLink({ scenario, position }: LinkContent): string {
 /** @throws FlanneletteError `usage` for a scenario that is not valid */
 export function decodeLink(text: string): LinkContent | LinkRefusal {
   if (text.length > INPUT_LIMITS.playgroundLink.most) return 'tooLong'
-  const content = parsedJson(text)
-  if (!isRecord(content)) return 'damaged'
+  const json = orNull(() => atob(text.replaceAll('-', '+').replaceAll('_', '/')))
+  const content = parseJsonObject(json ?? '')
+  if (content === null) return 'damaged'
   const { version, position } = content
   if (version !== 1 && version !== LINK_VERSION) return 'otherVersion'
   if (typeof position !== 'number' || !Number.isInteger(position)) return 'badPosition'
@@ -37,23 +40,10 @@ export function decodeLink(text: string): LinkContent | LinkRefusal {
   return { scenario, position: Math.max(0, Math.min(position, scenario.actions.length)) }
 }
 
-function parsedJson(text: string): unknown {
-  try {
-    return JSON.parse(atob(text.replaceAll('-', '+').replaceAll('_', '/')))
-  } catch {
-    return null
-  }
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
-}
-
 /** Leaves anything else to `parseScenario`. */
 function withExerciseName(scenario: unknown): unknown {
-  if (!isRecord(scenario) || !isRecord(scenario.setup) || typeof scenario.setup.exercise !== 'number') return scenario
-  return {
-    ...scenario,
-    setup: { ...scenario.setup, exercise: SIMULATED_EXERCISES[scenario.setup.exercise - 1] ?? null },
-  }
+  if (!isJsonObject(scenario)) return scenario
+  const { setup } = scenario
+  if (!isJsonObject(setup) || typeof setup.exercise !== 'number') return scenario
+  return { ...scenario, setup: { ...setup, exercise: SIMULATED_EXERCISES[setup.exercise - 1] ?? null } }
 }

@@ -1,6 +1,7 @@
 // Checks scenarios, which come from links and forms: shapes, ranges, names, and the work that a replay costs.
 import { parseIpv4, parseMac, parsePrefix } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
+import { isJsonObject } from '../../base/json-object.ts'
 import { sanitize } from '../../base/text.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { type ClusterState, initialState } from './cluster-state.ts'
@@ -29,10 +30,7 @@ function parsable(expected: string, parse: (text: string) => unknown): Check {
   return { expected, accepts: (value) => typeof value === 'string' && parse(value) !== null }
 }
 
-const OBJECT: Check = {
-  expected: 'an object',
-  accepts: (value) => typeof value === 'object' && value !== null && !Array.isArray(value),
-}
+const OBJECT: Check = { expected: 'an object', accepts: isJsonObject }
 const LIST: Check = { expected: 'a list', accepts: Array.isArray }
 const BOOLEAN = oneOf([true, false])
 const PERCENT = integer(RANGES.percent)

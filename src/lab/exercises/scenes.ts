@@ -5,7 +5,7 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { run } from '../../host/command.ts'
 import { signal } from '../../host/process.ts'
 import type { ExerciseName } from '../exercise-catalog.ts'
-import { HIDDEN_TABLE, loadHiddenChains, portChain } from '../faults/rules.ts'
+import { HIDDEN_TABLE, loadChains, portChain } from '../faults/rules.ts'
 import type { Lab } from '../lab.ts'
 import { hostFiles, labFiles } from '../lab-state.ts'
 import { type LabOptions, UNDERLAY_INTERFACE } from '../plan.ts'
@@ -105,7 +105,7 @@ export const SCENES: Readonly<Record<ExerciseName, Scene>> = {
   },
   checksum: async (lab, { host }) => {
     const port = { namespace: lab.namespace('switch'), device: host }
-    await loadHiddenChains([portChain(port, 'ingress', faultyCardRules(lab, host))])
+    await loadChains(HIDDEN_TABLE, [portChain(port, 'ingress', faultyCardRules(lab, host))])
     return [execLine(lab, host, 'ethtool', '-K', DEVICE, 'tx-checksum-ip-generic', 'off')]
   },
 }

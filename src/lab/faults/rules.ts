@@ -48,19 +48,11 @@ export function protocolOf(address: string): 'ip' | 'ip6' {
   return address.includes(':') ? 'ip6' : 'ip'
 }
 
+/** Holds the chains of an exercise: its name says nothing. */
 export const HIDDEN_TABLE = 'site'
 
 /** Creates or replaces the tables of that name. @throws FlanneletteError `host-command` */
-export function loadChains(name: string, chains: readonly FaultChain[]): Promise<void> {
-  return loadTables(`fault-${name}`, chains)
-}
-
-/** Loads the chains of an exercise, into tables whose name says nothing. @throws FlanneletteError `host-command` */
-export function loadHiddenChains(chains: readonly FaultChain[]): Promise<void> {
-  return loadTables(HIDDEN_TABLE, chains)
-}
-
-async function loadTables(table: string, chains: readonly FaultChain[]): Promise<void> {
+export async function loadChains(table: string, chains: readonly FaultChain[]): Promise<void> {
   for (const { namespace, family, members } of tablesOf(chains)) {
     const body = members.map(({ hook, rules }, index) =>
       [`chain chain${index} {`, `type filter hook ${hook};`, ...rules, '}'].join('\n'),
@@ -70,9 +62,9 @@ async function loadTables(table: string, chains: readonly FaultChain[]): Promise
 }
 
 /** Removes the tables of {@link loadChains}, if they exist. */
-export async function removeChains(name: string, chains: readonly FaultChain[]): Promise<void> {
+export async function removeChains(table: string, chains: readonly FaultChain[]): Promise<void> {
   for (const { namespace, family } of tablesOf(chains)) {
-    await loadRuleset(replaceTable(family, `fault-${name}`, ''), { namespace })
+    await loadRuleset(replaceTable(family, table, ''), { namespace })
   }
 }
 
@@ -84,10 +76,10 @@ interface Listing {
 }
 
 /** Returns the sum of the counters of each chain; 0 for a chain that the operator has deleted. */
-export async function countChains(name: string, chains: readonly FaultChain[]): Promise<FaultCount[]> {
+export async function countChains(table: string, chains: readonly FaultChain[]): Promise<FaultCount[]> {
   const tables = tablesOf(chains).map(async ({ namespace, family, members }) => {
     const listing = JSON.parse(await run(['nft', '--json', 'list', 'ruleset', family], { namespace })) as Listing
-    const rules = listing.nftables.flatMap(({ rule }) => (rule?.table === `fault-${name}` ? rule : []))
+    const rules = listing.nftables.flatMap(({ rule }) => (rule?.table === table ? rule : []))
     return members.flatMap(({ counts }, index) => {
       const statements = rules.flatMap(({ chain, expr }) => (chain === `chain${index}` ? expr : []))
       const packets = statements.reduce((sum, { counter }) => sum + (counter?.packets ?? 0), 0)

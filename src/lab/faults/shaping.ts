@@ -34,6 +34,7 @@ const FRAME_BITS = 1514 * 8
 const START_LIMIT_MS = 60_000
 const POLL_MS = 20
 const STOP_LIMIT_MS = 1000
+const REDIRECTING_TABLE = 'fault-delay-line'
 
 /** The ports in one namespace, and the files of their delay line. */
 interface PortGroup {
@@ -143,7 +144,7 @@ async function startDelayLine(group: PortGroup, shape: Shape): Promise<void> {
     `link set dev ${tap} txqueuelen ${MOST_FRAMES} up`,
   ])
   await batch('ip', commands, { namespace })
-  await loadChains('delay-line', redirections(group))
+  await loadChains(REDIRECTING_TABLE, redirections(group))
 }
 
 async function stopDelayLine(group: PortGroup): Promise<void> {
@@ -152,5 +153,5 @@ async function stopDelayLine(group: PortGroup): Promise<void> {
   const commands = group.ports.map(({ tap }) => `link delete ${tap}`)
   await batchEach('ip', commands, { namespace: group.namespace })
   for (const file of [group.processFile, group.dropsFile]) rmSync(file, { force: true })
-  await removeChains('delay-line', redirections(group))
+  await removeChains(REDIRECTING_TABLE, redirections(group))
 }

@@ -10,7 +10,7 @@ import { CLOUD_FAULTS } from './cloud-faults.ts'
 import { type FaultKind, type FaultRow, type FaultRows, type FaultTarget, faultName, hostsOf } from './fault.ts'
 import { HOST_FAULTS } from './host-faults.ts'
 import { LINK_FAULTS } from './link-faults.ts'
-import { countChains, type FaultCount, loadChains, loadHiddenChains, removeChains } from './rules.ts'
+import { countChains, type FaultCount, HIDDEN_TABLE, loadChains, removeChains } from './rules.ts'
 import { countQueueDrops, shapeLinks } from './shaping.ts'
 import { STORE_FAULTS } from './store-faults.ts'
 
@@ -23,6 +23,10 @@ export type CountedFault = Fault & { readonly counts: readonly FaultCount[] }
 
 function rowOf({ kind }: Fault): FaultRow {
   return FAULTS[kind]
+}
+
+function tableOf(fault: Fault): string {
+  return `fault-${faultName(fault)}`
 }
 
 /** `1 % loss`, `host1 cut off`, … */
@@ -54,7 +58,7 @@ function isOnHost(fault: Fault, host: string): boolean {
 export async function injectFault(lab: FaultTarget, fault: Fault, active: readonly Fault[]): Promise<void> {
   const row = rowOf(fault)
   if (isOnlyLinkFault(fault, active)) await setSegmentation(lab, true)
-  await loadChains(faultName(fault), row.chains?.(fault, lab) ?? [])
+  await loadChains(tableOf(fault), row.chains?.(fault, lab) ?? [])
   if (row.shape) await reshape(lab, [...active, fault])
   await row.inject?.(fault, lab)
   await awaitSeen(lab, fault, true)
@@ -66,15 +70,15 @@ export async function healFault(lab: FaultTarget, fault: Fault, active: readonly
   await row.heal?.(fault, lab)
   if (isOnlyLinkFault(fault, active)) await setSegmentation(lab, false)
   if (row.shape) await reshape(lab, active)
-  await removeChains(faultName(fault), row.chains?.(fault, lab) ?? [])
+  await removeChains(tableOf(fault), row.chains?.(fault, lab) ?? [])
   await awaitSeen(lab, fault, false)
 }
 
 /** Keeps the only fault of a lab in effect, and removes what names it or serves to heal it. */
 export async function hideFault(lab: FaultTarget, fault: Fault): Promise<void> {
   const chains = rowOf(fault).chains?.(fault, lab) ?? []
-  await loadHiddenChains(chains)
-  await removeChains(faultName(fault), chains)
+  await loadChains(HIDDEN_TABLE, chains)
+  await removeChains(tableOf(fault), chains)
   for (const host of hostsOf(fault)) rmSync(hostFiles(lab.name, host).savedLease, { force: true })
 }
 
@@ -84,7 +88,7 @@ export function countFaults(lab: FaultTarget, faults: readonly Fault[]): Promise
   const counted = faults.map(async (fault) => {
     const row = rowOf(fault)
     const counts = await Promise.all([
-      countChains(faultName(fault), row.chains?.(fault, lab) ?? []),
+      countChains(tableOf(fault), row.chains?.(fault, lab) ?? []),
       row.count?.(fault, lab) ?? [],
       fault === queueOwner ? countQueueDrops(lab) : [],
     ])

@@ -331,7 +331,7 @@ export class Lab {
 
   /** Starts a host's daemon (again) without waiting for it. */
   startDaemon(name: string): void {
-    this.#setDaemon(name, startDaemon(this.#state.options, this.host(name)))
+    this.#updateHost(name, { daemon: startDaemon(this.#state.options, this.host(name)) })
   }
 
   /** Starts a host's daemon again and waits until it is ready and has its peers, as far as faults allow. */
@@ -345,8 +345,7 @@ export class Lab {
 
   /** Replaces a host's running daemon by one with that dataplane; lease and VTEP MAC stay. */
   setDataplane(name: string, dataplane: LabHost['dataplane']): Promise<void> {
-    const hosts = this.#state.hosts.map((host) => (host.name === name ? { ...host, dataplane } : host))
-    this.#save({ ...this.#state, hosts })
+    this.#updateHost(name, { dataplane })
     return this.#replaceDaemon(name)
   }
 
@@ -391,7 +390,7 @@ export class Lab {
       })
     }
     await waitGone([daemon], 2_000)
-    this.#setDaemon(name, null)
+    this.#updateHost(name, { daemon: null })
   }
 
   async #heal(fault: Fault): Promise<void> {
@@ -400,8 +399,8 @@ export class Lab {
     this.#save({ ...this.#state, faults })
   }
 
-  #setDaemon(name: string, daemon: LabHost['daemon']): void {
-    const hosts = this.#state.hosts.map((host) => (host.name === name ? { ...host, daemon } : host))
+  #updateHost(name: string, fields: Partial<LabHost>): void {
+    const hosts = this.#state.hosts.map((host) => (host.name === name ? { ...host, ...fields } : host))
     this.#save({ ...this.#state, hosts })
   }
 

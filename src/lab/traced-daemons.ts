@@ -9,6 +9,9 @@ import type { AddressNames } from '../tools/trace/packet-trace.ts'
 import { currentLabHost, currentNamespace, hostFiles, type LabState, labNames, requireLabState } from './lab-state.ts'
 import { impliedLab } from './lifecycle.ts'
 
+/** How the packets of a lab are followed. `snapBytes` holds a whole frame of its links. */
+export const LAB_TRACING = { snapBytes: 1536, maxDelayMs: 1000 } as const
+
 export interface DaemonFlags {
   readonly lab?: string
   readonly stateDir?: string

@@ -3,11 +3,8 @@ import { hasFailed, isDamaged, type Journey } from '../../tools/trace/journey/jo
 import { followJourneys } from '../../tools/trace/journey/live.ts'
 import { summarizePacket } from '../../tools/trace/packet-summary.ts'
 import type { AddressNames } from '../../tools/trace/packet-trace.ts'
-import { labDaemons } from '../traced-daemons.ts'
+import { LAB_TRACING, labDaemons } from '../traced-daemons.ts'
 
-/** Holds a whole frame of the lab's links. */
-const SNAP_BYTES = 1536
-const MAX_DELAY_MS = 1000
 /** The check sends a few hundred packets. A learner's own traffic beside it must not fill the memory. */
 const MAX_JOURNEYS = 5000
 
@@ -36,7 +33,7 @@ export async function whileTracing<T>(lab: string, work: () => Promise<T>): Prom
 
 async function openTraces(lab: string, signal: AbortSignal) {
   const { daemons, names, skipped } = await labDaemons(lab)
-  const source = await followJourneys(daemons, names, { snapBytes: SNAP_BYTES, maxDelayMs: MAX_DELAY_MS, signal })
+  const source = await followJourneys(daemons, names, { ...LAB_TRACING, signal })
   return { source, skipped }
 }
 

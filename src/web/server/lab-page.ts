@@ -8,7 +8,7 @@ import { describeFault } from '../../lab/faults/table.ts'
 import { type HostReport, Lab } from '../../lab/lab.ts'
 import { hostFiles } from '../../lab/lab-state.ts'
 import { UNDERLAY_INTERFACE } from '../../lab/plan.ts'
-import { labDaemons } from '../../lab/traced-daemons.ts'
+import { LAB_TRACING, labDaemons } from '../../lab/traced-daemons.ts'
 import { askLab, followInLab } from '../../lab/why.ts'
 import { askStatus } from '../../model/instances/status-source.ts'
 import { socketOfView } from '../../tools/doctor/node-view.ts'
@@ -21,9 +21,6 @@ import { distinct, hostOfLease, hostOfStatus, leaseRow, readTables } from './hos
 import { readLabNetwork } from './lab-network.ts'
 import { WebServer } from './web-server.ts'
 
-/** Holds a whole frame of the lab's links. */
-const SNAP_BYTES = 1536
-const MAX_DELAY_MS = 1000
 const STATUS_LIMIT_MS = 2000
 /** Interval at which a trace checks for daemons that have started or ended, milliseconds. */
 const DAEMON_CHECK_MS = 1000
@@ -101,7 +98,7 @@ async function traceLab(name: string, filter: string, signal: AbortSignal): Prom
   const { daemons, names } = await labDaemons(name)
   const { program } = await selectJourneys(filter, {}, names, (expression) => compileWithTcpdump(expression, signal))
   const stop = new AbortController()
-  const options = { snapBytes: SNAP_BYTES, maxDelayMs: MAX_DELAY_MS, signal: stop.signal }
+  const options = { ...LAB_TRACING, signal: stop.signal }
   const source = await followJourneys(daemons, names, program === null ? options : { ...options, filter: program })
   async function* untilChange(): AsyncGenerator<Journey | 'gap'> {
     const abort = () => stop.abort()

@@ -47,16 +47,9 @@ function setupOf(encapsulation: SimulatedBackend, { hasRouter, directRouting, is
   }
 }
 
-/** The props are the first positions of the switches. */
-export function Backends({
-  hasRouter = false,
-  directRouting = false,
-}: {
-  hasRouter?: boolean
-  directRouting?: boolean
-}) {
+export function Backends() {
   const { backends, controls } = useTexts().map
-  const [switches, setSwitches] = useState<Switches>({ hasRouter, directRouting, isUserspace: false })
+  const [switches, setSwitches] = useState<Switches>({ hasRouter: false, directRouting: false, isUserspace: false })
   const trips = useMemo(() => COMPARED.map((backend) => tripIn(setupOf(backend, switches), FIRST_PING)), [switches])
   // Position 0 shows every packet on the wire, or where it dies. Position N is stop N of each.
   const count = 1 + Math.max(...trips.map(({ ways }) => ways[0]!.stops.length))

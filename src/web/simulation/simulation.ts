@@ -2,7 +2,7 @@
 import { ENGINE_MEMORY_BYTES, formatIpv4, PacketMemory } from '../../../dataplane/index.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
 import { byStart, type Journey } from '../../tools/trace/journey/journey.ts'
-import type { AddressNames, TracedNode } from '../../tools/trace/packet-trace.ts'
+import type { AddressNames } from '../../tools/trace/packet-trace.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables, WhyQuestion } from '../cluster.ts'
 import { LANGUAGES, type Texts } from '../texts/languages.ts'
@@ -16,14 +16,7 @@ import { exerciseFault, exerciseProbes } from './exercises.ts'
 import { type ActionOutcome, outcomeOfSend } from './outcome.ts'
 import { parseAction, parseScenario } from './parse-scenario.ts'
 import { drawsOf } from './random.ts'
-import {
-  type Action,
-  HEALTHY_LINK,
-  type HostSettings,
-  type LinkSettings,
-  type Scenario,
-  type Send,
-} from './scenario.ts'
+import type { Action, HostSettings, LinkSettings, Scenario, Send } from './scenario.ts'
 import { SimulatedCluster } from './simulated-cluster.ts'
 import { listedJourneys, tripOfSend } from './transit.ts'
 import { askCluster } from './why-answer.ts'
@@ -93,10 +86,6 @@ export class Simulation {
     return simulatedNames(this.#run.cluster.state)
   }
 
-  get nodes(): TracedNode[] {
-    return this.#run.cluster.hosts.filter(({ state }) => state.dataplane === 'userspace').map(({ node }) => node)
-  }
-
   load(scenario: Scenario, position = Infinity): void {
     this.#scenario = parseScenario(scenario)
     this.#run = this.#start()
@@ -148,12 +137,9 @@ export class Simulation {
     return this.#run.cluster.host(host).state.settings
   }
 
-  /** With `*`: the first link that matches. */
+  /** `from` and `to` are two different hosts. */
   linkOf(from: string, to: string): LinkSettings {
-    const links = this.#run.cluster.state.flatMap(({ name, links }) =>
-      from === '*' || from === name ? [...links] : [],
-    )
-    return links.find(([peer]) => to === '*' || to === peer)?.[1] ?? HEALTHY_LINK
+    return this.#run.cluster.host(from).state.links.get(to)!
   }
 
   sourceOf(pod: string): string {

@@ -24,7 +24,8 @@ it.each(SIMULATED_EXERCISES)('%s fails until it is solved, and differs by seed',
 
 it('does not accept a disabled source check for a spoofed source', () => {
   const simulation = new Simulation(exerciseScenario('spoof', 1))
-  for (const { name } of simulation.nodes) simulation.apply({ kind: 'configure', host: name, sourceCheck: 'off' })
+  for (const { name } of simulation.snapshot().hosts)
+    simulation.apply({ kind: 'configure', host: name, sourceCheck: 'off' })
   expect(simulation.check().passed).toBe(false)
 })
 

@@ -43,3 +43,12 @@ export interface RecentJourneys {
 }
 
 export const NO_JOURNEYS: RecentJourneys = { journeys: [], omitted: 0 }
+
+const MAX_JOURNEYS = 200
+
+/** Appends journeys, and counts those that no longer fit as omitted. */
+export function withJourneys(recent: RecentJourneys, added: RecentJourneys): RecentJourneys {
+  const all = recent.journeys.concat(added.journeys)
+  const journeys = all.slice(-MAX_JOURNEYS)
+  return { journeys, omitted: recent.omitted + added.omitted + all.length - journeys.length }
+}

@@ -5,11 +5,10 @@ import type { WhyAnswer } from '../../tools/why/walk.ts'
 import { recordingOf } from '../../tools/why/way/recording.ts'
 import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'
 import { decodeEvents } from '../events.ts'
-import { type ClusterSource, NO_JOURNEYS, type RecentJourneys, type Watcher } from '../source.ts'
+import { type ClusterSource, NO_JOURNEYS, type RecentJourneys, type Watcher, withJourneys } from '../source.ts'
 import type { Network } from '../way/network.ts'
 import { tripOfAnswer, tripOfJourney } from '../way/trip.ts'
 
-const MAX_JOURNEYS = 200
 const RETRY_MS = 1000
 /** Time for which a hidden tab still traces, milliseconds: its user may be sending packets from a terminal. */
 const HIDDEN_TRACE_MS = 600_000
@@ -27,25 +26,18 @@ export function liveSource(): ClusterSource {
         if (latest.timeMs !== lastMs) watcher.onValue(latest)
         lastMs = latest.timeMs
       }
-      return whileVisible(0, (signal) =>
-        follow('cluster', { onValue, onProblem: (text) => watcher.onProblem(text) }, signal),
-      )
+      return whileVisible(0, (signal) => follow('cluster', { ...watcher, onValue }, signal))
     },
     watchJourneys(filter, watcher) {
       if (filter !== recentFilter) recent = NO_JOURNEYS
       recentFilter = filter
       watcher.onValue(recent)
       const onValue = (added: RecentJourneys[]) => {
-        const all = recent.journeys.concat(added.flatMap(({ journeys }) => journeys))
-        const skipped = added.reduce((sum, { omitted }) => sum + omitted, 0)
-        const journeys = all.slice(-MAX_JOURNEYS)
-        recent = { journeys, omitted: recent.omitted + skipped + all.length - journeys.length }
+        recent = added.reduce(withJourneys, recent)
         watcher.onValue(recent)
       }
       const path = `journeys?${new URLSearchParams({ filter })}`
-      return whileVisible(HIDDEN_TRACE_MS, (signal) =>
-        follow(path, { onValue, onProblem: (text) => watcher.onProblem(text) }, signal),
-      )
+      return whileVisible(HIDDEN_TRACE_MS, (signal) => follow(path, { ...watcher, onValue }, signal))
     },
     tables: (host) => ask('tables', { host }),
     why: askWhy,

@@ -1,10 +1,11 @@
 // A scenario and a position in it. Stepping forward runs an action; stepping back replays the scenario from its start.
 import { ENGINE_MEMORY_BYTES, formatIpv4, PacketMemory } from '../../../dataplane/index.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
-import { byStart, type Journey } from '../../tools/trace/journey/journey.ts'
+import { byStart } from '../../tools/trace/journey/journey.ts'
 import type { AddressNames } from '../../tools/trace/packet-trace.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables, WhyQuestion } from '../cluster.ts'
+import { NO_JOURNEYS, type RecentJourneys, withJourneys } from '../source.ts'
 import { LANGUAGES, type Texts } from '../texts/languages.ts'
 import { type Sample, withSample } from '../traffic-rates.ts'
 import type { Network } from '../way/network.ts'
@@ -32,10 +33,8 @@ interface Run {
   /** Makes the trip of the last traffic: a replay needs only the last one. */
   lastTrip: (() => Trip) | null
   samples: readonly Sample[]
-  recent: { readonly journeys: readonly Journey[]; readonly omitted: number }
+  recent: RecentJourneys
 }
-
-const MAX_JOURNEYS = 200
 
 const madeOnce = memoizeByObject((make: () => Trip) => make())
 
@@ -129,7 +128,7 @@ export class Simulation {
   }
 
   /** Returns the last 200 journeys, the oldest first, and the number of earlier ones. */
-  journeys(): Run['recent'] {
+  journeys(): RecentJourneys {
     return this.#run.recent
   }
 
@@ -172,8 +171,7 @@ export class Simulation {
     const cluster = new SimulatedCluster(initialState(scenario), this.#memoriesFor('cluster'), drawsOf(scenario.seed))
     for (const change of exerciseFault(scenario)) cluster.change(change)
     const samples = withCounters([], cluster)
-    const recent = { journeys: [], omitted: 0 }
-    return { cluster, position: 0, work: 0, outcome: null, lastTrip: null, samples, recent }
+    return { cluster, position: 0, work: 0, outcome: null, lastTrip: null, samples, recent: NO_JOURNEYS }
   }
 
   #perform(action: Action): void {
@@ -184,9 +182,8 @@ export class Simulation {
       const { network } = run.cluster
       const report = run.cluster.send(action)
       run.lastTrip = () => tripOfSend(network, report)
-      const all = run.recent.journeys.concat(report.transits.flatMap(listedJourneys).sort(byStart))
-      const journeys = all.slice(-MAX_JOURNEYS)
-      run.recent = { journeys, omitted: run.recent.omitted + all.length - journeys.length }
+      const journeys = report.transits.flatMap(listedJourneys).sort(byStart)
+      run.recent = withJourneys(run.recent, { journeys, omitted: 0 })
       run.outcome = (texts) => outcomeOfSend(action, report, this.names, texts)
     } else {
       run.cluster.change(action)

@@ -29,6 +29,12 @@ export interface ClusterSource {
   tripOf?(journey: Journey): Promise<Trip>
 }
 
+/** What a view of the page is given. */
+export interface ViewProps {
+  readonly source: ClusterSource
+  readonly cluster: ClusterSnapshot
+}
+
 export interface Watcher<T> {
   onValue(value: T): void
   /** A sentence for the user, which holds until the next value. */

@@ -4,7 +4,7 @@ import './views.css'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { ClusterSnapshot } from '../cluster.ts'
-import type { ClusterSource } from '../source.ts'
+import type { ClusterSource, ViewProps } from '../source.ts'
 import type { Texts } from '../texts/languages.ts'
 import { type Sample, withSample } from '../traffic-rates.ts'
 import { KeyHint, Problem } from './elements.tsx'
@@ -19,11 +19,7 @@ import { WhyView } from './why.tsx'
 
 interface ViewEntry {
   readonly id: keyof Texts['frame']['views']
-  readonly View: (props: {
-    source: ClusterSource
-    cluster: ClusterSnapshot
-    samples: readonly Sample[]
-  }) => ComponentChildren
+  readonly View: (props: ViewProps & { samples: readonly Sample[] }) => ComponentChildren
   /** True for a view that the sidebar does not act on, and that takes its room. */
   readonly isWide?: boolean
   /** True if the view shows a heading of its own, so that the question is left to screen readers. */

@@ -2,7 +2,7 @@
 import { formatSpan } from '../../base/text.ts'
 import type { History } from '../../model/api/history.ts'
 import { type ClusterSnapshot, type HostTables, type LeaseRow, tunnelHolderOf } from '../cluster.ts'
-import type { ClusterSource } from '../source.ts'
+import type { ViewProps } from '../source.ts'
 import { wordFor } from '../texts/translation.ts'
 import { Card, Choice, Problem, Table } from './elements.tsx'
 import { revisionOf, setHash, useAnswer, useHash } from './hooks.ts'
@@ -12,7 +12,7 @@ import { DAEMON_TABLE_COMMAND } from './map/terminal.ts'
 /** A kernel's tables can change without any change in the snapshot. */
 const REFRESH_MS = 5000
 
-export function TablesView({ source, cluster }: { source: ClusterSource; cluster: ClusterSnapshot }) {
+export function TablesView({ source, cluster }: ViewProps) {
   const { tables: texts, terms } = useTexts()
   const hash = useHash()
   const names = cluster.hosts.filter(({ dataplane }) => dataplane !== '').map(({ name }) => name)

@@ -3,8 +3,7 @@ import { useState } from 'preact/hooks'
 import type { Decision } from '../../tools/why/course.ts'
 import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
 import { conclusionOf, decisionPlace, headingOf } from '../../tools/why/wording.ts'
-import type { ClusterSnapshot } from '../cluster.ts'
-import type { ClusterSource } from '../source.ts'
+import type { ViewProps } from '../source.ts'
 import { wordFor } from '../texts/translation.ts'
 import { Card, Problem } from './elements.tsx'
 import { revisionOf, useAnswer, useHash, useIsWhyOff } from './hooks.ts'
@@ -15,17 +14,12 @@ const SIGNS = { passed: '✓', stopped: '✗', unknown: '?', 'out-of-sight': '�
 const WORST_FIRST = ['stopped', 'unknown', 'out-of-sight', 'passed'] as const
 const RESULTS = { yes: 'passed', no: 'stopped', unknown: 'unknown', 'not-here': 'out-of-sight' } as const
 
-interface WhyProps {
-  readonly source: ClusterSource
-  readonly cluster: ClusterSnapshot
-}
-
-export function WhyView(props: WhyProps) {
+export function WhyView(props: ViewProps) {
   const { why } = useTexts()
   return useIsWhyOff() ? <p>{why.switchedOff}</p> : <Inquiry {...props} />
 }
 
-function Inquiry({ source, cluster }: WhyProps) {
+function Inquiry({ source, cluster }: ViewProps) {
   const { why } = useTexts()
   const question = questionOf(useHash(), cluster)
   const { from, to } = question

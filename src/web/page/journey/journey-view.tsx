@@ -3,7 +3,7 @@ import { useEffect, useState } from 'preact/hooks'
 import { hasFailed, type Journey } from '../../../tools/trace/journey/journey.ts'
 import { journeyTitle, journeyVerdictText } from '../../../tools/trace/view/journey-text.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
-import type { ClusterSource, RecentJourneys } from '../../source.ts'
+import type { RecentJourneys, ViewProps } from '../../source.ts'
 import { Problem } from '../elements.tsx'
 import { setHash, useHash } from '../hooks.ts'
 import { useTexts } from '../language.tsx'
@@ -16,7 +16,7 @@ import './journey.css'
 /** Packets that start this close together are taken for a request and its answers. */
 const EXCHANGE_NS = 100_000_000n
 
-export function JourneyView({ source, cluster }: { source: ClusterSource; cluster: ClusterSnapshot }) {
+export function JourneyView({ source, cluster }: ViewProps) {
   const { journey: texts, terms, engine } = useTexts()
   const filter = useHash().get('filter') ?? ''
   const { recent, problem, hasEngine } = useJourneys(source, cluster, filter)

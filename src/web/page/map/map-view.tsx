@@ -1,8 +1,7 @@
 // The Map view. The playground shows the packet that was sent last; a lab or a node an imagined or a recorded one.
 import { useRef, useState } from 'preact/hooks'
 import type { Journey } from '../../../tools/trace/journey/journey.ts'
-import type { ClusterSnapshot } from '../../cluster.ts'
-import type { ClusterSource } from '../../source.ts'
+import type { ViewProps } from '../../source.ts'
 import type { Trip, Way } from '../../way/trip.ts'
 import { Card, Problem } from '../elements.tsx'
 import { revisionOf, useAnswer, useHash } from '../hooks.ts'
@@ -13,11 +12,6 @@ import { QuestionFields, questionOf } from '../question.tsx'
 import { END_SIGNS } from './packet.tsx'
 import { PacketMap } from './packet-map.tsx'
 import { useStopTitle } from './stop-card.tsx'
-
-interface ViewProps {
-  readonly source: ClusterSource
-  readonly cluster: ClusterSnapshot
-}
 
 export function MapView({ source, cluster }: ViewProps) {
   const { lastTrip } = source

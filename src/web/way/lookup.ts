@@ -1,7 +1,7 @@
 // Finds rows, devices and owners of addresses in the tables of a network.
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
 import type { Device, NeighbourRow, RouteRow } from '../../tools/why/way/tables.ts'
-import type { Network, NetworkHost, NetworkStack, Pod } from './network.ts'
+import type { Network, NetworkStack } from './network.ts'
 
 /** Returns -1 unless the subnet holds the address. */
 function matchedBits(subnet: string, address: string): number {
@@ -15,18 +15,12 @@ export function isInSubnet(subnet: string, address: string): boolean {
   return matchedBits(subnet, address) >= 0
 }
 
-/** Returns the row with the longest prefix; of equal ones the first, as `ip` lists them by metric. */
-function longestMatch(routes: readonly RouteRow[], address: string): RouteRow | undefined {
+/** Returns the kernel's row with the longest prefix; of equal ones the first, as `ip` lists them by metric. */
+export function kernelRoute(stack: NetworkStack, address: string): RouteRow | undefined {
+  const routes = stack.routes.filter(({ holder }) => holder === 'kernel')
   const bits = routes.map(({ subnet }) => matchedBits(subnet, address))
   const most = Math.max(-1, ...bits)
   return most < 0 ? undefined : routes[bits.indexOf(most)]
-}
-
-export function kernelRoute({ routes }: NetworkStack, address: string): RouteRow | undefined {
-  return longestMatch(
-    routes.filter(({ holder }) => holder === 'kernel'),
-    address,
-  )
 }
 
 export function findNeighbour({ neighbours }: NetworkStack, device: string, address: string): NeighbourRow | undefined {
@@ -50,19 +44,13 @@ export function hasAddress({ devices }: NetworkStack, address: string): boolean 
   return devices.some((device) => addressesOf(device).includes(address))
 }
 
-interface NetworkMember {
-  readonly host: NetworkHost
-  /** Absent for the host itself. */
-  readonly pod?: Pod
-}
-
 /** Finds a pod or a host by its name or one of its addresses. */
-export function memberIn({ hosts }: Network, text: string): NetworkMember | undefined {
+export function memberIn({ hosts }: Network, text: string): NetworkStack | undefined {
   const isMeant = (stack: NetworkStack) => stack.name === text || hasAddress(stack, text)
   for (const host of hosts) {
-    if (isMeant(host) || host.addresses.includes(text)) return { host }
+    if (isMeant(host) || host.addresses.includes(text)) return host
     const pod = host.pods.find(isMeant)
-    if (pod !== undefined) return { host, pod }
+    if (pod !== undefined) return pod
   }
   return undefined
 }

@@ -29,10 +29,7 @@ export function wayOf(network: Network, leg: Way['leg'], { stops, end }: Followe
   // A way that begins at an encrypted datagram shows its addresses only later.
   const headers = stops.flatMap((stop) => stop.headers.filter(({ part }) => part === 'packet'))
   const { source = '', destination = '' } = ipOf(headers) ?? {}
-  const nameOf = (address: string) => {
-    const member = memberIn(network, address)
-    return (member?.pod ?? member?.host)?.name ?? address
-  }
+  const nameOf = (address: string) => memberIn(network, address)?.name ?? address
   return { leg, from: stops[0]!.pod ?? nameOf(source), to: nameOf(destination), stops, end, journey }
 }
 

@@ -32,11 +32,11 @@ const POOL = {
   maxWorkers: 6,
   setupFiles: [SETUP, 'test/support/wait-for-idle-cpu.ts'],
   expect: { poll: { timeout: 60_000 } },
-  sequence: { groupOrder: 100 },
+  sequence: { groupOrder: 3 },
 }
 
-/** Tests in network namespaces mostly wait, so three files share two cores. Their pool follows `lossless`. */
-const NAMESPACES = { maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000, sequence: { groupOrder: 4 } }
+/** Tests in network namespaces mostly wait, so three files share two cores. */
+const NAMESPACES = { maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000, sequence: { groupOrder: 2 } }
 
 /** In the order in which they run. The time limits catch hangs: a busy machine alone never reaches them. */
 const PROJECTS: Record<string, TestUserConfig> = {
@@ -50,16 +50,10 @@ const PROJECTS: Record<string, TestUserConfig> = {
   },
   // Unit tests with a process for each file.
   isolated: { include: ISOLATED, exclude: NOT_UNIT, maxWorkers: 2, setupFiles: UNIT_SETUP },
-  // Each needs a core for itself: counts of garbage collections and wake-ups, and an emulated guest.
-  measured: { include: [MEASURED], exclude: LOSSLESS, maxWorkers: 2, testTimeout: 1_200_000 },
-  // Each needs both cores, because it counts the packets that are lost under load.
-  lossless: { include: LOSSLESS, maxWorkers: 1, testTimeout: 1_200_000 },
   // Real devices and kernel peers in network namespaces.
   netns: { ...NAMESPACES, include: [NETNS], exclude: [SLOW, ...LONG] },
   // More of those, for which the ten minutes of `npm test` have no room.
   slow: { ...NAMESPACES, include: [SLOW] },
-  // A cluster with real kubelets for each file. Four at a time leave a daemon without the CPU for seconds.
-  cluster: { include: [CLUSTER], maxWorkers: 3, testTimeout: 900_000, hookTimeout: 900_000 },
   // A second kernel as a process, which is slow.
   uml: { ...POOL, include: [UML], testTimeout: 600_000, hookTimeout: 300_000 },
   // A real API server for each file.
@@ -68,6 +62,12 @@ const PROJECTS: Record<string, TestUserConfig> = {
   compat: { ...POOL, include: [COMPAT], testTimeout: 600_000, hookTimeout: 300_000 },
   // Up to minutes each: outages, browsers, packages, labs for pairs of settings.
   long: { ...POOL, include: LONG, testTimeout: 1_200_000, hookTimeout: 300_000 },
+  // A cluster with real kubelets for each file. Four at a time leave a daemon without the CPU for seconds.
+  cluster: { include: [CLUSTER], maxWorkers: 3, testTimeout: 900_000, hookTimeout: 900_000 },
+  // Each needs a core for itself: counts of garbage collections and wake-ups, and an emulated guest.
+  measured: { include: [MEASURED], exclude: LOSSLESS, maxWorkers: 2, testTimeout: 1_200_000 },
+  // Each needs both cores, because it counts the packets that are lost under load.
+  lossless: { include: LOSSLESS, maxWorkers: 1, testTimeout: 1_200_000 },
   // Millions of random inputs, and gigabytes. Each file has a short form in another project.
   fuzz: { include: [FUZZ], maxWorkers: 2, testTimeout: 3_600_000, hookTimeout: 300_000 },
   // Writes the pictures and output of the docs. Only `npm run picture` runs it.

@@ -154,9 +154,10 @@ async function findPeer(course: Course, { stack, link }: Departure, address: str
   const { publicKey: key, lastHandshake } = session
   if (route?.prefsrc !== undefined) return { key, subnet, lastHandshake, endpoint, localAddress: route.prefsrc }
   const remedy = `correct the route; check it with: ${shellCommand('ip', 'route', 'get', endpoint.address)}`
-  return course
-    .at(stack.name, 'route', 'unroutable')
-    .stop(`no route leads to the endpoint ${endpoint.address}`, { remedy })
+  const text = `no route leads to the endpoint ${endpoint.address}`
+  // wireguard-go names the interface on which it last heard the peer, and the kernel then sends without a route.
+  if (link.linkinfo?.info_kind === 'tun') course.doubt(`${text}, but the program may still use its last interface`)
+  return course.at(stack.name, 'route', 'unroutable').stop(text, { remedy })
 }
 
 /** Hands a message that a stack has accepted to its device. Returns `null` if the course has ended. */

@@ -154,6 +154,9 @@ async function fitToPort(
   const record = course.at(owner.name, 'size', 'mtu')
   const text = `${port.ifname} has the MTU ${port.mtu}`
   if (packet.mayFragment && packet.family === 'ipv4') {
+    // wireguard-go sets DF on a datagram that fits its own link, and the kernel's WireGuard does not.
+    const isDfUnknown = course.trail.headers.some(({ layer }) => layer === 'wireguard')
+    if (isDfUnknown) record.mayStop(`${text}, and drops these ${packet.sizeBytes} bytes if they have DF set`)
     record.pass(`${text}: the bridge fragments the packet; the largest fragment is followed`)
     return { ...packet, sizeBytes: bridge.mtu - ((bridge.mtu - IP_HEADER_BYTES.ipv4) % 8) }
   }

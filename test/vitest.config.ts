@@ -82,15 +82,26 @@ const DEFAULTS = {
   setupFiles: [SETUP],
 }
 
-/** Files that take several minutes. One that started late would run on alone at the end. */
-const LONGEST =
-  /\/(network-life|install|two-hosts|soak|scale|rollout|rollout-migration|wireguard-kernel|garbage)(\.long)?\.test\.ts$/
+/** Files that take several minutes, the longest first. One that started late would run on alone at the end. */
+const LONGEST = [
+  'map-referee.long',
+  'network-life.long',
+  'soak.long',
+  'scale',
+  'install.long',
+  'two-hosts.long',
+  'rollout',
+  'rollout-migration',
+  'wireguard-kernel',
+  'garbage',
+]
 
 /** The longest files come first, then the guests. The short scenarios fill the time at the end. */
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification) => {
-      if (LONGEST.test(moduleId)) return 0
+      const place = LONGEST.findIndex((name) => moduleId.endsWith(`/${name}.test.ts`))
+      if (place >= 0) return place - LONGEST.length
       const source = readFileSync(moduleId, 'utf8')
       if (source.includes('support/uml/')) return 1
       return source.includes('support/scenarios/') ? 3 : 2

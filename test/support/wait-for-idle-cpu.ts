@@ -13,13 +13,15 @@ function idleMs(): number {
   return cpus().reduce((sum, { times }) => sum + times.idle, 0)
 }
 
-async function idleCores(): Promise<number> {
+async function idleCores(windowMs: number): Promise<number> {
   const before = idleMs()
-  await pause(WINDOW_MS)
-  return (idleMs() - before) / WINDOW_MS
+  await pause(windowMs)
+  return (idleMs() - before) / windowMs
 }
 
-if (Number(process.env.VITEST_POOL_ID) > STEADY_WORKERS) {
+const placeInLine = Number(process.env.VITEST_POOL_ID) - STEADY_WORKERS
+if (placeInLine > 0) {
+  // Each looks for longer than the one before it, so that one idle moment does not start a file in all of them.
   let idle = 0
-  while (idle < MIN_IDLE_CORES) idle = await idleCores()
+  while (idle < MIN_IDLE_CORES) idle = await idleCores(placeInLine * WINDOW_MS)
 }

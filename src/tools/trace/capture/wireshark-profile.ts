@@ -85,9 +85,7 @@ export function profileFiles(tunnels: readonly TunnelPort[]): Record<string, str
 
 /** Returns one or two lines on how to read the file without the profile. */
 export function decodeHint(tunnels: readonly TunnelPort[], file: string): string {
-  const rules = new Set(
-    overUdp(tunnels).map(({ port, dissector }) => `udp.port==${port},${dissector.name}`),
-  )
+  const rules = new Set(overUdp(tunnels).map(({ port, dissector }) => `udp.port==${port},${dissector.name}`))
   const options = [...rules].flatMap((rule) => ['-d', rule])
   const command = `decode the tunnel with: ${shellCommand('tshark', ...options, '-r', file)}`
   const isOtv = tunnels.some(({ port }) => port === OTV_PORT)

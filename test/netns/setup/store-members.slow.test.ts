@@ -86,6 +86,8 @@ test('a store follows its hosts, grows to three members, outlives the first, and
   logs.push(await third.startNode(`${line.replace('192.0.2.1', '192.0.2.11')} --member ${files}/third`))
   expect(await first.sh(`ls ${files}`)).toBe('')
   expect(await membersAt(first)).toEqual(['192.0.2.11', '192.0.2.2', '192.0.2.3'])
+  // A node that has not yet read the list knows only the first host, and would lose the store when that moves.
+  await expect.poll(() => knownTo(second), PATIENCE).toEqual(urls(11, 2, 3))
 
   await move(first, '192.0.2.21')
   await expect.poll(() => membersAt(first), PATIENCE).toEqual(['192.0.2.2', '192.0.2.21', '192.0.2.3'])
@@ -147,6 +149,7 @@ test('a store of invited hosts restarts at other addresses, expels a member, and
   await move(third, '192.0.2.13')
   const thirdAgain = await start(third, 'join')
   await expect.poll(() => membersAt(first), PATIENCE).toEqual(['192.0.2.1', '192.0.2.13', '192.0.2.2'])
+  for (const host of [second, third]) await expect.poll(() => knownTo(host), PATIENCE).toEqual(urls(13, 1, 2))
   await init.interrupt()
   await move(first, '192.0.2.11')
   const initAgain = await start(first, 'init')

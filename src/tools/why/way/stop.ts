@@ -168,7 +168,7 @@ export const PATH_DEATHS = [
   'no-fdb-entry',
   /** No engine runs behind a TUN. */
   'no-daemon',
-  /** No WireGuard peer has the destination among its allowed IPs. */
+  /** The sender has no WireGuard peer for the destination, or the receiver does not allow the source for the sender's key. */
   'no-peer',
   /** The TTL runs out in a kernel, as it does in a routing loop. */
   'ttl',

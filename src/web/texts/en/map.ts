@@ -79,8 +79,8 @@ const deaths: Readonly<Record<(typeof PATH_DEATHS)[number], string>> = {
   'no-daemon': 'no engine runs behind the tunnel device',
   refused: 'the packet arrives, but is not accepted',
   'no-fdb-entry': 'the FDB does not say on which host this MAC is',
-  'no-peer': 'no WireGuard peer has the destination among its allowed IPs',
-  ttl: 'the TTL has run out',
+  'no-peer': 'the allowed IPs and keys of WireGuard admit no packet with this source and destination',
+  ttl: 'the TTL has run out, as it does in a routing loop',
   mtu: 'the packet is longer than the MTU',
   firewall: 'a firewall refuses the packet',
   lost: 'the underlay loses the packet',
@@ -148,7 +148,7 @@ export const map = {
   outOfSight: 'Not known beyond here: what follows cannot be seen from here.',
   evidence: {
     observed: 'Observed: recorded by the engine.',
-    derived: 'Derived from the state of the hosts, not observed.',
+    derived: 'Derived from the hosts as they are now, not observed.',
     unknown: 'Not known: neither observed nor derived.',
   },
   packet: {
@@ -187,7 +187,8 @@ export const map = {
   },
   recorded: {
     title: 'A real packet',
-    about: 'Ping a pod on another host. Packets that pass a userspace engine appear here, with their bytes.',
+    about:
+      'Ping a pod on another host. Packets that pass a userspace engine appear here, with their bytes. “Lost between” two hosts means that the second engine did not get the packet. Outside the engines, the map shows what the hosts would do with the packet now.',
     noEngine:
       'No host here forwards with flannelette’s engine, which alone records packets. To see a real one, ping a pod and run the tcpdump command of a stop.',
   },

@@ -108,8 +108,8 @@ export const map: Translation<typeof english> = {
     'no-daemon': '隧道设备后面没有运行中的引擎',
     refused: '包已到达，但未被接收',
     'no-fdb-entry': 'FDB 表里没有这个 MAC 所在的宿主机',
-    'no-peer': '没有哪个 WireGuard 对端的 AllowedIPs 包含目的地址',
-    ttl: 'TTL 已耗尽',
+    'no-peer': 'WireGuard 的 AllowedIPs 和密钥不接受具有这一源地址和目的地址的数据包',
+    ttl: 'TTL 已耗尽，路由环路就会造成这种情况',
     mtu: '数据包超过了 MTU',
     firewall: '防火墙拦截了数据包',
     lost: '数据包在底层网络中丢失',
@@ -123,7 +123,7 @@ export const map: Translation<typeof english> = {
   outOfSight: '此后的情况未知：之后的路径从这里看不到。',
   evidence: {
     observed: '实际观测：转发引擎在这里记录了数据包。',
-    derived: '根据宿主机的状态推导，并非实际观测。',
+    derived: '根据宿主机当前的状态推导，并非实际观测。',
     unknown: '未知：既没有观测到，也无法推导。',
   },
   packet: {
@@ -161,7 +161,8 @@ export const map: Translation<typeof english> = {
   },
   recorded: {
     title: '真实的数据包',
-    about: 'ping 另一台宿主机上的 Pod。经过用户态转发引擎的数据包会出现在这里，可以查看其字节内容。',
+    about:
+      'ping 另一台宿主机上的 Pod。经过用户态转发引擎的数据包会出现在这里，可以查看其字节内容。“在两台宿主机之间丢失”是指第二个转发引擎没有收到数据包。在转发引擎之外，图中显示的是宿主机现在会如何处理该数据包。',
     noEngine:
       '只有 flannelette 的转发引擎才记录数据包，而这里没有宿主机用它转发。要看真实的数据包，请 ping 一个 Pod，并运行某一站给出的 tcpdump 命令。',
   },

@@ -32,14 +32,18 @@ const POOL = {
   maxWorkers: 6,
   setupFiles: [SETUP, 'test/support/wait-for-idle-cpu.ts'],
   expect: { poll: { timeout: 60_000 } },
-  sequence: { groupOrder: 3 },
+  sequence: { groupOrder: 5 },
 }
 
 /** Tests in network namespaces mostly wait, so three files share two cores. */
-const NAMESPACES = { maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000, sequence: { groupOrder: 2 } }
+const NAMESPACES = { maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000, sequence: { groupOrder: 4 } }
 
 /** In the order in which they run. The time limits catch hangs: a busy machine alone never reaches them. */
 const PROJECTS: Record<string, TestUserConfig> = {
+  // Each needs a core for itself: counts of garbage collections and wake-ups, and an emulated guest.
+  measured: { include: [MEASURED], exclude: LOSSLESS, maxWorkers: 2, testTimeout: 1_200_000 },
+  // Each needs both cores, because it counts the packets that are lost under load.
+  lossless: { include: LOSSLESS, maxWorkers: 1, testTimeout: 1_200_000 },
   // Needs no privilege. Files share their process, whose start would take longer than most of them do.
   unit: {
     include: ['test/**/*.test.ts'],
@@ -64,10 +68,6 @@ const PROJECTS: Record<string, TestUserConfig> = {
   long: { ...POOL, include: LONG, testTimeout: 1_200_000, hookTimeout: 300_000 },
   // A cluster with real kubelets for each file. Four at a time leave a daemon without the CPU for seconds.
   cluster: { include: [CLUSTER], maxWorkers: 3, testTimeout: 900_000, hookTimeout: 900_000 },
-  // Each needs a core for itself: counts of garbage collections and wake-ups, and an emulated guest.
-  measured: { include: [MEASURED], exclude: LOSSLESS, maxWorkers: 2, testTimeout: 1_200_000 },
-  // Each needs both cores, because it counts the packets that are lost under load.
-  lossless: { include: LOSSLESS, maxWorkers: 1, testTimeout: 1_200_000 },
   // Millions of random inputs, and gigabytes. Each file has a short form in another project.
   fuzz: { include: [FUZZ], maxWorkers: 2, testTimeout: 3_600_000, hookTimeout: 300_000 },
   // Writes the pictures and output of the docs. Only `npm run picture` runs it.

@@ -1,12 +1,10 @@
 // Two engines on the memory driver (whose copies are in the figures): how fast each direction is for one kind of
 // packet, what is left to the garbage collector, and whether every packet is accounted for.
-
 import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
 import { SLOT_BYTES } from '../../dataplane/driver/receive-slots.ts'
 import type { UnderlaySocket } from '../../dataplane/driver/underlay-socket.ts'
-import { UdpEncapsulation } from '../../dataplane/encap/udp.ts'
-import { VxlanEncapsulation } from '../../dataplane/encap/vxlan.ts'
+import { encapsulationOf } from '../../dataplane/encap/choose.ts'
 import { Counters } from '../../dataplane/engine/accounting/counters.ts'
 import { ENGINE_MEMORY_BYTES, Engine } from '../../dataplane/engine/engine.ts'
 import { encodeForwardingTable } from '../../dataplane/forwarding/forwarding-table.ts'
@@ -15,7 +13,6 @@ import { MemoryUnderlay } from '../../dataplane/io/memory/memory-socket.ts'
 import { PacketMemory } from '../../dataplane/memory/packet-memory.ts'
 import { DEFAULT_ENGINE_SETTINGS } from '../../dataplane/settings.ts'
 import { prefixAround } from '../../dataplane/wire/prefix.ts'
-import { ENCAPSULATIONS } from '../../src/config/encapsulations.ts'
 import { fromTun, IPV6, ip, ip6, superFromTun, tcpPacket, udpPacket } from '../../test/support/engine/packets.ts'
 
 export interface Scenario {
@@ -156,7 +153,6 @@ export function buildNode(
   socket: UnderlaySocket,
   encapsulation: 'vxlan' | 'udp' = 'vxlan',
 ) {
-  const isVxlan = ENCAPSULATIONS[encapsulation].headers.includes('vxlan')
   const device = new MemoryDevice(memory)
   const counters = new Counters()
   const engine = new Engine({
@@ -164,7 +160,7 @@ export function buildNode(
     device,
     socket,
     counters,
-    encapsulation: isVxlan ? new VxlanEncapsulation({ vni: VNI, mac: self.mac }) : new UdpEncapsulation(),
+    encapsulation: encapsulationOf({ encapsulation, vni: VNI, mac: self.mac }),
     settings: {
       ...DEFAULT_ENGINE_SETTINGS,
       overlayAddress: self.subnet.address,

@@ -76,13 +76,18 @@ export function deviceBusy(name: string): FlanneletteError {
   })
 }
 
+/** Linux before 4.17 does not report the mode. Only a TAP has a MAC. */
+function tunMode(link: LinkInfo): unknown {
+  return link.linkinfo?.info_data?.type ?? (link.address === undefined ? 'tun' : 'tap')
+}
+
 /** A device is ours if it is a TUN (not a TAP) with our alias. */
 export function judgeOverlayDevice(name: string, link: LinkInfo | null): OverlayDevice {
   if (link === null) return { kind: 'absent' }
   const kind = link.linkinfo?.info_kind
-  const mode = link.linkinfo?.info_data?.type
+  const mode = tunMode(link)
   if (kind === 'tun' && mode === 'tun' && isOurDevice(link)) return { kind: 'ours', link }
-  const type = kind === 'tun' ? String(mode ?? 'tun') : (kind ?? 'physical')
+  const type = kind === 'tun' ? String(mode) : (kind ?? 'physical')
   const alias = kind === 'tun' && mode === 'tun' ? ` without the alias "${DEVICE_ALIAS}"` : ''
   return {
     kind: 'foreign',

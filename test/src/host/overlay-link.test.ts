@@ -188,6 +188,13 @@ describe('a device under the overlay’s name', () => {
     expect(judgeOverlayDevice('flannel.1', DONE)).toEqual({ kind: 'ours', link: DONE })
   })
 
+  test('is ours also on Linux before 4.17, which reports no mode of a TUN', () => {
+    const link = { ...DONE, linkinfo: { info_kind: 'tun' } }
+    expect(judgeOverlayDevice('flannel.1', link)).toEqual({ kind: 'ours', link })
+    const tap = { ...link, address: '02:00:00:00:00:01' }
+    expect(judgeOverlayDevice('flannel.1', tap)).toMatchObject({ kind: 'foreign', what: 'a tap device' })
+  })
+
   test.each([
     ['a vxlan device', device('vxlan', undefined)],
     ['a vxlan device', device('vxlan', undefined, 'flannelette')],

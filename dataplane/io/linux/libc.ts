@@ -7,12 +7,22 @@ import { AF_UNIX, SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET } from './
 // The launcher refuses such a Node earlier, but a user of the library does not pass through it.
 if (koffi.sizeof('void *') !== 8) throw new Error('the dataplane needs 64-bit pointers; use a 64-bit Node')
 
+// musl's loader answers to this name too.
 const library = koffi.load('libc.so.6')
 
 const EPOLL_CLOEXEC = 0x80000
 const F_DUPFD_CLOEXEC = 1030
-/** glibc before 2.41 has no wrapper. The second number is that of arm64 and all newer architectures. */
-const SYS_SCHED_SETATTR = process.arch === 'x64' ? 314 : 274
+/**
+ * Numbers of the calls that go through syscall(2). glibc before 2.41 has no sched_setattr. In musl sched_setscheduler
+ * always fails, sendmmsg makes one system call for each message, and recvmmsg writes to each header first.
+ */
+const CALL_NUMBERS = {
+  x64: { schedSetscheduler: 144, schedSetattr: 314, recvmmsg: 299, sendmmsg: 307 },
+  ppc64: { schedSetscheduler: 156, schedSetattr: 355, recvmmsg: 343, sendmmsg: 349 },
+  /** arm64 and all newer architectures (asm-generic/unistd.h). */
+  generic: { schedSetscheduler: 119, schedSetattr: 274, recvmmsg: 243, sendmmsg: 269 },
+} as const
+const SYS = CALL_NUMBERS[process.arch === 'x64' || process.arch === 'ppc64' ? process.arch : 'generic']
 const PR_SET_NAME = 15
 const SO_ATTACH_FILTER = 26
 const SO_SNDBUFFORCE = 32
@@ -49,12 +59,12 @@ const calls = {
   getsockname: declare('int getsockname(int, void *, void *)'),
   setsockopt: declare('int setsockopt(int, int, int, void *, unsigned int)'),
   getsockopt: declare('int getsockopt(int, int, int, void *, void *)'),
-  sendmmsg: declare('int sendmmsg(int, uintptr_t, unsigned int, int)'),
-  recvmmsg: declare('int recvmmsg(int, uintptr_t, unsigned int, int, uintptr_t)'),
+  sendmmsg: declare('int syscall(long, long, uintptr_t, long, long)'),
+  recvmmsg: declare('int syscall(long, long, uintptr_t, long, long, uintptr_t)'),
   sendto: declare('long sendto(int, void *, size_t, int, void *, unsigned int)'),
   recvfrom: declare('long recvfrom(int, void *, size_t, int, void *, void *)'),
   prctl: declare('int prctl(int, const char *)'),
-  schedSetscheduler: declare('int sched_setscheduler(int, int, void *)'),
+  schedSetscheduler: declare('int syscall(long, long, long, void *)'),
   schedSetattr: declare('long syscall(long, long, void *, long)'),
   schedYield: declare('int sched_yield()'),
   clockGettime: declare('int clock_gettime(int, uintptr_t)'),
@@ -137,12 +147,13 @@ export function setThreadName(name: string): number {
 
 /** Sets policy and priority of the calling thread. */
 export function schedSetscheduler(policy: number, priority: number): number {
-  return orErrno(calls.schedSetscheduler(0, policy, new Uint8Array(Int32Array.of(priority).buffer)))
+  const parameters = new Uint8Array(Int32Array.of(priority).buffer)
+  return orErrno(calls.schedSetscheduler(SYS.schedSetscheduler, 0, policy, parameters))
 }
 
 /** Sets a `struct sched_attr` for the calling thread. */
 export function schedSetattr(attributes: Uint8Array): number {
-  return orErrno(calls.schedSetattr(SYS_SCHED_SETATTR, 0, attributes, 0))
+  return orErrno(calls.schedSetattr(SYS.schedSetattr, 0, attributes, 0))
 }
 
 export function schedYield(): number {
@@ -226,12 +237,12 @@ export function socketDrops(fd: number): number {
 
 /** `messages` is the address of an array of `struct mmsghdr`. Returns how many were sent. */
 export function sendmmsg(fd: number, messages: number, count: number, flags: number): number {
-  return orErrno(calls.sendmmsg(fd, messages, count, flags))
+  return orErrno(calls.sendmmsg(SYS.sendmmsg, fd, messages, count, flags))
 }
 
 /** Never with a timeout: the kernel checks it only after a datagram has arrived (recvmmsg(2), BUGS). */
 export function recvmmsg(fd: number, messages: number, count: number, flags: number): number {
-  return orErrno(calls.recvmmsg(fd, messages, count, flags, 0))
+  return orErrno(calls.recvmmsg(SYS.recvmmsg, fd, messages, count, flags, 0))
 }
 
 /** Bytes sent to `address` (a structure of its family), or -errno. */

@@ -13,7 +13,7 @@ RUN npm ci --ignore-scripts --no-audit --no-fund
 FROM modules AS build
 COPY . .
 # Node.js comes with a symbol table that only a debugger reads. Each node also keeps a copy of it for the CNI plugin.
-RUN npm run dist -- --out /release \
+RUN npm run dist -- --out /release --node "$(node -p process.execPath)" \
  && mkdir /tree && tar -xzf /release/*.tar.gz -C /tree --strip-components=1 \
  && rm -r /tree/install /tree/share /tree/lib/systemd \
  && strip /tree/lib/flannelette/node

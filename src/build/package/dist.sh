@@ -1,16 +1,18 @@
 #!/usr/bin/env bash
-# `npm run dist`: packs the build, its npm packages and a Node runtime into a tarball and a .deb. The runtime decides the
-# architecture. Needs no privilege. The same commit and runtime give the same bytes.
+# `npm run dist`: packs the build and its npm packages. With a Node runtime, which decides the platform, that makes a
+# tarball and for glibc a .deb. Without one it makes a tarball that runs on the host's Node. Needs no privilege. The same
+# commit and runtime give the same bytes.
 set -euo pipefail
 shopt -s inherit_errexit
 umask 022
 export LC_ALL=C
 
-USAGE='usage: npm run dist -- [--out DIRECTORY] [--node PATH/bin/node]...'
+USAGE='usage: npm run dist -- [--out DIRECTORY] [--node PATH/bin/node]... [--without-node PLATFORM]...'
+PLATFORMS=(amd64 arm64 amd64-musl arm64-musl)
 HERE=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
 PROJECT=$(realpath "$HERE/../../..")
-# What the builds of nodejs.org link, and debian/control depends on.
-SYSTEM_LIBRARIES='^(ld-linux.*|lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+))\.so'
+# What the builds of nodejs.org and those for musl link, and debian/control depends on.
+SYSTEM_LIBRARIES='^(ld-linux.*|lib(c|c\.musl-.*|m|dl|rt|pthread|gcc_s|stdc\+\+))\.so'
 OTHER_RUNTIME='unpack Node 22 for Linux from nodejs.org, and add: -- --node PATH/bin/node'
 
 fail() { # message, remedy
@@ -20,10 +22,14 @@ fail() { # message, remedy
 
 flannelette() { node "$PROJECT/dist/src/launcher.cjs" "$@"; }
 
-architecture_of() { # runtime → Debian's name
-  case $(readelf --file-header "$1" 2>/dev/null) in
-    *X86-64*) echo amd64 ;;
-    *AArch64*) echo arm64 ;;
+platform_of() { # runtime → Debian's name of the architecture, and -musl for that libc
+  local headers libc=''
+  headers=$(readelf --file-header --program-headers "$1" 2>/dev/null) || true
+  [[ $headers != *ld-musl-* ]] || libc=-musl
+  case $headers in
+    *ELF32*) fail "$1 is a 32-bit program, and flannelette needs 64-bit pointers for its system calls" "$OTHER_RUNTIME" ;;
+    *X86-64*) echo "amd64$libc" ;;
+    *AArch64*) echo "arm64$libc" ;;
     *) fail "$1 is not a program for amd64 or arm64" "$OTHER_RUNTIME" ;;
   esac
 }
@@ -41,20 +47,32 @@ add_runtime() { # runtime, directory
   fail "the license of $1 is not in ${1%/bin/*}" "$OTHER_RUNTIME"
 }
 
-add_modules() { # architecture, directory
-  cp "$PROJECT/package-lock.json" "$2"
+install_modules() { # architecture, directory
+  mkdir "$2"
+  cp "$PROJECT"/package{,-lock}.json "$2"
   npm ci --prefix "$2" --cpu "${1/amd64/x64}" --omit=dev --include=optional --ignore-scripts --no-bin-links \
     --prefer-offline --no-audit --no-fund --loglevel=error >/dev/null
   # npm skips an optional package that it cannot download.
   [ -d "$2/node_modules/@koromix/koffi-linux-${1/amd64/x64}" ] ||
     fail "npm did not install koffi for $1" 'check the connection to the npm registry'
   # raw-socket would need a compiler for the target. The daemon loads none of the other files.
-  rm -rf "$2"/package-lock.json "$2"/node_modules/{.package-lock.json,raw-socket,nan,@types,koffi/doc,@koromix/*/musl_*}
+  rm -rf "$2"/package-lock.json "$2"/node_modules/{.package-lock.json,raw-socket,nan,@types,koffi/doc}
   find "$2" -type f \( -name '*.ts' -o -name '*.map' \) -delete
   find "$2" -type d -empty -delete
 }
 
-# Lays out what all architectures share, relative to /usr or /usr/local.
+add_modules() { # platform, directory
+  local modules=$work/modules-${1%-musl} other_libc=musl
+  [ -d "$modules" ] || install_modules "${1%-musl}" "$modules"
+  cp -al "$modules/node_modules" "$2"
+  # koffi has a build for each libc.
+  [[ $1 != *-musl ]] || other_libc=linux
+  rm -r "$2"/node_modules/@koromix/*/"$other_libc"_*
+  compgen -G "$2/node_modules/@koromix/*/*/koffi.node" >/dev/null ||
+    fail "koffi has no build for $1" 'use a version of koffi that has one'
+}
+
+# Lays out what all platforms share, relative to /usr or /usr/local.
 lay_out() { # directory
   local lib=$1/lib/flannelette doc=$1/share/doc/flannelette
   mkdir -p "$lib" "$doc" "$1/share/man/man1"
@@ -74,22 +92,32 @@ add_completion() { # shell, file
   flannelette completion "$1" >"$2"
 }
 
-pack_tarball() { # tree, architecture
-  local name=flannelette-$version-linux-$2
+make_tree() { # directory, platform, runtime or nothing
+  [ ! -e "$1" ] || fail "two packages are for $2" 'name each platform once'
+  cp -al "$work/shared" "$1"
+  [ -z "${3:-}" ] || add_runtime "$3" "$1/lib/flannelette"
+  add_modules "$2" "$1/lib/flannelette"
+  chmod -R u+w,go=rX "$1"
+}
+
+pack_tarball() { # tree, platform, folder in the output with its slash, or nothing
+  local name=flannelette-$version-linux-$2 folder=${3:-}
   cp -al "$1" "$work/$name"
-  add_completion zsh "$work/$name/share/zsh/site-functions/_flannelette"
+  install -D -m 644 "$work/completion.zsh" "$work/$name/share/zsh/site-functions/_flannelette"
   install "$HERE/install.sh" "$work/$name/install"
   install "$HERE/uninstall.sh" "$work/$name/lib/flannelette/uninstall"
-  tar -czf "$out/$name.tar.gz" -C "$work" --sort=name --hard-dereference --mtime="@$SOURCE_DATE_EPOCH" \
+  mkdir -p "$out/$folder"
+  tar -czf "$out/$folder$name.tar.gz" -C "$work" --sort=name --hard-dereference --mtime="@$SOURCE_DATE_EPOCH" \
     --owner=0 --group=0 --numeric-owner "$name"
-  echo "$name.tar.gz"
+  rm -r "${work:?}/$name"
+  echo "$folder$name.tar.gz"
 }
 
 pack_deb() { # tree, architecture
   local name=flannelette_${version}_$2 root=$work/deb-$2 size_kib
   install -D -m 600 docs/deploy/flannelette.default "$root/etc/default/flannelette"
   cp -al "$1" "$root/usr"
-  add_completion zsh "$root/usr/share/zsh/vendor-completions/_flannelette"
+  install -D -m 644 "$work/completion.zsh" "$root/usr/share/zsh/vendor-completions/_flannelette"
   size_kib=$(find "$root" -type f -printf '%s\n' | awk '{ sum += int(($1 + 1023) / 1024) } END { print sum }')
   install -D -t "$root/DEBIAN" "$HERE"/debian/{postinst,prerm,postrm}
   # Debian sorts 1.0.0~rc.1 before 1.0.0.
@@ -97,21 +125,30 @@ pack_deb() { # tree, architecture
   echo /etc/default/flannelette >"$root/DEBIAN/conffiles"
   (cd "$root" && find usr -type f -print0 | sort -z | xargs -0 md5sum >DEBIAN/md5sums)
   find "$root" -exec touch --date="@$SOURCE_DATE_EPOCH" {} +
-  dpkg-deb --root-owner-group -Zzstd -z9 --build "$root" "$out/$name.deb" >/dev/null
+  # The dpkg of Debian 11 cannot unpack zstd, and xz is slow on a small board.
+  dpkg-deb --root-owner-group -Zgzip -z6 --build "$root" "$out/$name.deb" >/dev/null
   echo "$name.deb"
 }
 
 out=$PROJECT/dist/release
 runtimes=()
+without_node=()
 while [ $# -gt 0 ]; do
   case $1:${2:+value} in
     --out:value) out=$(realpath -m "$2") ;;
     --node:value) runtimes+=("$(realpath -m "$2")") ;;
+    --without-node:value)
+      [[ " ${PLATFORMS[*]} " == *" $2 "* && $2 != *' '* ]] || fail "'$2' is not a platform" "use one of: ${PLATFORMS[*]}"
+      without_node+=("$2")
+      ;;
     *) fail "cannot use the argument '$1'" "$USAGE" ;;
   esac
   shift 2
 done
-[ ${#runtimes[@]} -gt 0 ] || runtimes=("$(node -p process.execPath)")
+if [ ${#runtimes[@]} = 0 ] && [ ${#without_node[@]} = 0 ]; then
+  runtimes=("$(node -p process.execPath)")
+  without_node=("${PLATFORMS[@]}")
+fi
 hash readelf dpkg-deb 2>/dev/null || fail 'readelf or dpkg-deb is missing' 'install the packages binutils and dpkg'
 
 cd "$PROJECT"
@@ -125,17 +162,17 @@ mkdir -p "$out"
 lay_out "$work/shared"
 add_completion bash "$work/shared/share/bash-completion/completions/flannelette"
 add_completion fish "$work/shared/share/fish/vendor_completions.d/flannelette.fish"
+add_completion zsh "$work/completion.zsh"
 files=()
 for runtime in "${runtimes[@]}"; do
-  architecture=$(architecture_of "$runtime")
-  tree=$work/$architecture
-  [ ! -e "$tree" ] || fail "two runtimes are for $architecture" 'give one --node for each architecture'
-  cp -a "$work/shared" "$tree"
-  add_runtime "$runtime" "$tree/lib/flannelette"
-  add_modules "$architecture" "$tree/lib/flannelette"
-  chmod -R u+w,go=rX "$tree"
-  files+=("$(pack_tarball "$tree" "$architecture")")
-  files+=("$(pack_deb "$tree" "$architecture")")
+  platform=$(platform_of "$runtime")
+  make_tree "$work/$platform" "$platform" "$runtime"
+  files+=("$(pack_tarball "$work/$platform" "$platform")")
+  [[ $platform == *-musl ]] || files+=("$(pack_deb "$work/$platform" "$platform")")
+done
+for platform in "${without_node[@]}"; do
+  make_tree "$work/without-node-$platform" "$platform"
+  files+=("$(pack_tarball "$work/without-node-$platform" "$platform" without-node/)")
 done
 (cd "$out" && sha256sum "${files[@]}" >SHA256SUMS)
 du -h "${files[@]/#/$out/}" "$out/SHA256SUMS"

@@ -1,5 +1,12 @@
 #!/bin/sh
-# Runs flannelette with the Node runtime of its package, wherever the package is unpacked.
-self=$(readlink -f "$0")
-lib=${self%/bin/*}/lib/flannelette
-exec "$lib/node" "$lib/dist/src/launcher.cjs" "$@"
+# Runs flannelette with the Node runtime of its package, wherever the package is unpacked. A package without one uses the host's.
+self=$0
+[ ! -L "$self" ] || self=$(readlink -f "$self")
+case $self in */*) ;; *) self=./$self ;; esac
+lib=$(CDPATH='' cd -P -- "${self%/*}/../lib/flannelette" && pwd -P) || exit 1
+node=$lib/node
+[ -e "$node" ] || node=$(command -v node) || {
+  echo 'flannelette: this package has no Node, and none is in PATH; install the package nodejs, version 20.19 or newer' >&2
+  exit 127
+}
+exec "$node" "$lib/dist/src/launcher.cjs" "$@"

@@ -7,7 +7,11 @@ prefix=${0%/lib/*}
 
 has_systemd() { [ -d /run/systemd/system ]; }
 
-is_older() { ! printf '%s\n' "$2" "$1" | sed 's/-/~/' | sort -CV; }
+# 1.0.0-rc.1, which dpkg calls 1.0.0~rc.1, is sorted as 1.0.0.0.rc.1, and 1.0.0 as 1.0.0.1.
+is_older() { # version, other version
+  ! printf '%s\n' "$2" "$1" | sed -e '/[-~]/!s/$/.1/' -e 's/[-~]/.0./' |
+    sort -c -t . -k 1,1n -k 2,2n -k 3,3n -k 4,4n -k 5,5 -k 6,6n 2>/dev/null
+}
 
 # A start waits for the store without a time limit.
 restart() { systemctl restart --no-block flannelette; }

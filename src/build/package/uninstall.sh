@@ -15,7 +15,11 @@ remove_files() {
   rm -rf "$LIB"
   # A directory follows its contents in the list.
   echo "$paths" | while read -r path; do
-    if [ -d "$path" ]; then rmdir --ignore-fail-on-non-empty "$path"; else rm -f "$path"; fi
+    if [ -d "$path" ]; then
+      rmdir "$path" 2>/dev/null || true # another program has put files there
+    else
+      rm -f "$path"
+    fi
   done
 }
 

@@ -7,8 +7,8 @@ import { ROOT } from '../rules/source-tree.ts'
 /** Each run of the tests has its own /run. */
 const PACKAGES_OF_RUN = '/run/flannelette-test-packages'
 
-/** Arguments: root of a build, directory. dist.sh writes the checksums last. */
-const PACK_ONCE = '[ -s "$2/SHA256SUMS" ] || bash "$1/src/build/package/dist.sh" --out "$2"'
+/** Arguments: root of a build, directory, Node. dist.sh writes the checksums last. */
+const PACK_ONCE = '[ -s "$2/SHA256SUMS" ] || bash "$1/src/build/package/dist.sh" --out "$2" --node "$3"'
 
 /** Returns why the packages cannot be tried in these roots; `null` if they can. */
 export function packageObstacle(...roots: string[]): string | null {
@@ -36,6 +36,8 @@ export async function packDeb(root: string): Promise<string> {
  */
 async function packagesOf(root: string): Promise<string> {
   const directory = root === ROOT ? PACKAGES_OF_RUN : join(root, 'dist/release')
-  await run(['flock', `${directory}.lock`, 'sh', '-c', PACK_ONCE, 'pack', root, directory], { timeoutMs: 600_000 })
+  await run(['flock', `${directory}.lock`, 'sh', '-c', PACK_ONCE, 'pack', root, directory, process.execPath], {
+    timeoutMs: 600_000,
+  })
   return directory
 }

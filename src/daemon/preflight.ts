@@ -33,11 +33,11 @@ export async function readStartFacts(request: StartRequest, daemon: number | nul
   const namesInterface = options.ifaces.length + options.ifaceRegexes.length > 0 || options.ifaceCanReach !== undefined
   let network: StartFacts['network'] = null
   let underlay: HostChoice | null = null
-  let appendsForwardRules = options.iptablesForwardRules && isInstalled('iptables')
+  let usesNftables = false
   try {
     const rawConfig = request.rawConfig ?? (await readStoredConfig(options))
     const config = parseNetworkConfig(rawConfig)
-    if (config.enableNftables) appendsForwardRules = false
+    usesNftables = config.enableNftables
     const families = IP_FAMILIES.filter((family) => config[family] !== null)
     const { type, port, ipv6Port } = decodeBackend(config)
     network = { type, port, families, ...(ipv6Port === undefined ? {} : { ipv6Port }) }
@@ -49,7 +49,8 @@ export async function readStartFacts(request: StartRequest, daemon: number | nul
   const { program } = options.wireguard
   const dataplane = options.isDataplaneSet ? options.dataplane : 'auto'
   const wireguard = { dataplane, program, hasProgram: isInstalled(program), hasWg: isInstalled('wg') }
-  return { origin, obstacles, network, underlay, namesInterface, wireguard, appendsForwardRules }
+  const appendsForwardRules = options.iptablesForwardRules && isInstalled('iptables') && !usesNftables
+  return { origin, obstacles, network, underlay, namesInterface, wireguard, appendsForwardRules, usesNftables }
 }
 
 /** @throws FlanneletteError of the store */

@@ -279,7 +279,7 @@ export async function removeOverlayLink(name: string, where: InNamespace = {}): 
 export async function allowIpv6(name: string, where: InNamespace = {}): Promise<void> {
   if (!kernelHasIpv6()) {
     throw new FlanneletteError('host-command', 'EnableIPv6 is true, but this kernel has no IPv6', {
-      remedy: 'start the kernel without ipv6.disable=1, or set EnableIPv6 to false',
+      remedy: 'start a kernel with CONFIG_IPV6 and without ipv6.disable=1, or set EnableIPv6 to false',
     })
   }
   await writeSetting(`net/ipv6/conf/${name}/disable_ipv6`, 0, where).catch(() => {})

@@ -1,5 +1,6 @@
 // What the commands `init` and `join` share: flags, exit codes, the result, and the time in the foreground.
 import { Option } from 'commander'
+import { withRemedy } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
@@ -32,7 +33,7 @@ export function addNewNodeFlags(command: CliCommand, defaultInterface: string, l
   const timeout = new Option('--timeout <duration>', 'longest wait for a service to become ready')
   return command
     .exitCodes({
-      ok: 'the node is ready; in the foreground: it was stopped',
+      ok: 'the node is ready, also if it is degraded; in the foreground: it was stopped',
       failed: `refused or failed; ${undone}`,
       timeout: `not ready within --timeout; ${undone}`,
       notPermitted: 'not run as root',
@@ -72,9 +73,12 @@ interface Ending {
 /** Prints the result. In the foreground it then runs the services until they are stopped. */
 export async function finishSetup(node: ReadyNode, { report, signal }: Request, { out }: Writers, ending: Ending) {
   const { command, form, data, text = '', isCutOff = false } = ending
+  const faults = (node.status.conditions ?? []).filter(({ severity }) => severity === 'degraded')
+  for (const { message, remedy } of faults) report.warn(withRemedy(message, remedy))
   const { changes, warnings } = report
   const result = { ...summaryOf(node), changes, warnings, ...data }
-  const verdict = isCutOff ? 'runs, but no packet passes its tunnel' : 'is ready'
+  const health = faults.length > 0 ? 'forwards, but is degraded' : 'is ready'
+  const verdict = isCutOff ? 'runs, but no packet passes its tunnel' : health
   const state = `${verdict}: it has ${result.subnet} of ${result.network} (${result.backend}), at ${result.publicIp}.`
   const sentence =
     changes.length > 0 ? `This node ${state}` : `Nothing was changed. This node exists already and ${state}`
@@ -88,6 +92,12 @@ export async function finishSetup(node: ReadyNode, { report, signal }: Request, 
   if (failed !== null) throw await serviceFailure(failed, node.foreground, report)
 }
 
-function summaryOf({ status: { lease, node } }: ReadyNode) {
-  return { network: node?.network, subnet: lease?.subnet, backend: lease?.backendType, publicIp: lease?.publicIp }
+function summaryOf({ status: { lease, node, state } }: ReadyNode) {
+  return {
+    network: node?.network,
+    subnet: lease?.subnet,
+    backend: lease?.backendType,
+    publicIp: lease?.publicIp,
+    state,
+  }
 }

@@ -177,7 +177,7 @@ export class HostIntegration implements HostWork {
 
   /** Resolves with the rules that are missing. Most hosts forward even without forward rules. */
   async #checkRules(rules: FirewallRules): Promise<readonly Condition[]> {
-    const { log, ipMasq } = this.#options
+    const { log } = this.#options
     const { repaired, failures } = await rules.sync()
     if (repaired.length > 0) {
       const faults = { faults: repaired.join('; ') }
@@ -185,10 +185,16 @@ export class HostIntegration implements HostWork {
       else log.warn('firewall-repaired', 'another process changed firewall rules; restored', faults)
     }
     if (failures.length === 0) this.#wasComplete = true
-    return failures.map(({ program, error }) => {
+    // A program has one condition, so that its log lines have one beginning and one end.
+    const missing = new Map<string, Condition>()
+    for (const { program, error, sets } of failures) {
       const data = { cause: error.message, remedy: remedyIn(error) }
-      return condition(ipMasq ? 'masquerade-missing' : 'forward-rules-missing', program, data)
-    })
+      if (sets.includes('masquerade')) missing.set(program, condition('masquerade-missing', program, data))
+      else if (!missing.has(program)) missing.set(program, condition('forward-rules-missing', program, data))
+    }
+    const { avoided, programs } = rules
+    const lacks = avoided.map((feature) => condition('kernel-feature-missing', feature, { feature, programs }))
+    return [...missing.values(), ...lacks]
   }
 
   async #checkContainerRules(): Promise<readonly Condition[]> {

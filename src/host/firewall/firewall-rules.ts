@@ -4,8 +4,11 @@ import type { Prefix } from '../../../dataplane/index.ts'
 import { nftGeneration } from '../../../dataplane/internal.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { type InNamespace, isInstalled, run } from '../command.ts'
+import type { KernelFeatureName } from '../kernel-features.ts'
+import { type Arrangement, arrangeRules, type Placement } from './arrangement.ts'
 import { Iptables } from './iptables.ts'
 import { Nftables, tableRemovals } from './nftables.ts'
+import { KernelRefusal, lacksNfTables } from './program-failure.ts'
 import {
   type FamilyNetworks,
   type Firewall,
@@ -17,10 +20,14 @@ import {
   masqueradeRules,
   NETFILTER_NAMES,
   type RuleSet,
+  type RuleSetName,
 } from './rules.ts'
 
 /** Syncs in a row that trust an unchanged generation. The next one notices if the host has replaced its iptables. */
 const MOST_SKIPPED_SYNCS = 59
+
+/** Most syncs between two searches for a way to write rules that the kernel refuses. The pause doubles up to this. */
+const MAX_SEARCH_PAUSE = 60
 
 export interface FirewallOptions extends FirewallSettings {
   readonly mode: FirewallMode
@@ -48,11 +55,16 @@ interface RemovalResult extends Removals {
   readonly failures: readonly ProgramFailure[]
 }
 
+interface SyncFailure extends ProgramFailure {
+  /** The rule sets that are not in place. */
+  readonly sets: readonly RuleSetName[]
+}
+
 export interface SyncResult {
   /** The faults that were repaired, in phrases. */
   readonly repaired: readonly string[]
   /** Errors for which the rules of a program could not be repaired. */
-  readonly failures: readonly ProgramFailure[]
+  readonly failures: readonly SyncFailure[]
 }
 
 /** Returns the mode of the network config, or `nftables` on a host that has nft and no iptables. */
@@ -63,7 +75,14 @@ export function usableMode(configured: FirewallMode): FirewallMode {
 export class FirewallRules {
   readonly #options: FirewallOptions
   readonly #where: InNamespace
-  readonly #firewalls: readonly { readonly firewall: Firewall; readonly wanted: readonly RuleSet[] }[]
+  readonly #wanted: readonly RuleSet[]
+  #placements: readonly Placement[]
+  /** A program that has written its rules is not replaced: the kernel has what it needs. */
+  readonly #proven = new WeakSet<Placement>()
+  /** The families whose rules the selected program could not write as they are. */
+  readonly #arrangements = new Map<IpFamily, Arrangement>()
+  #searchPause = 0
+  #syncsSinceSearch = 0
   /** Generation of nf_tables before the last comparison; `null` if it is unknown or the comparison failed. */
   #syncedGeneration: number | null = null
   #skippedSyncs = 0
@@ -71,12 +90,23 @@ export class FirewallRules {
   constructor(options: FirewallOptions, where: InNamespace = {}) {
     this.#options = options
     this.#where = where
-    this.#firewalls = firewallsOf(options, where)
+    this.#wanted = wantedRules(options)
+    this.#placements = usualPlacements(this.#wanted, options, where)
   }
 
   /** True if any rules are wanted. */
   get isWanted(): boolean {
-    return this.#firewalls.length > 0
+    return this.#wanted.length > 0
+  }
+
+  /** What the kernel lacks although the rules were written without it. */
+  get avoided(): readonly KernelFeatureName[] {
+    return [...new Set([...this.#arrangements.values()].flatMap(({ avoided }) => avoided))]
+  }
+
+  /** The programs that write rules, such as `iptables-legacy`. */
+  get programs(): readonly string[] {
+    return [...new Set(this.#placements.map(({ firewall }) => firewall.program))]
   }
 
   /**
@@ -87,14 +117,39 @@ export class FirewallRules {
     const generation = await this.#generation()
     const isUnchanged = generation !== null && generation === this.#syncedGeneration
     if (isUnchanged && this.#skippedSyncs++ < MOST_SKIPPED_SYNCS) return { repaired: [], failures: [] }
-    const results = await Promise.allSettled(this.#firewalls.map(({ firewall, wanted }) => firewall.sync(wanted)))
-    const failures = results.flatMap((result, index) => {
-      if (result.status === 'fulfilled') return []
-      return [{ program: this.#firewalls[index]!.firewall.program, error: result.reason as Error }]
-    })
+    const { repaired, failures } = await this.#repair()
+    for (const { set, program, error } of [...this.#arrangements.values()].flatMap(({ refused }) => refused)) {
+      failures.push({ program, error, sets: [set.name] })
+    }
     this.#syncedGeneration = failures.length === 0 ? generation : null
     this.#skippedSyncs = 0
-    return { repaired: results.flatMap((result) => (result.status === 'fulfilled' ? result.value : [])), failures }
+    return { repaired, failures }
+  }
+
+  /** Searches for other ways to write rules only after the kernel has refused them. */
+  async #repair(): Promise<{ repaired: string[]; failures: SyncFailure[] }> {
+    const repaired: string[] = []
+    const failures: SyncFailure[] = []
+    const noteFailure = ({ firewall, wanted }: Placement, error: Error) => {
+      failures.push({ program: firewall.program, error, sets: wanted.map(({ name }) => name) })
+    }
+    const placements = this.#placements
+    const again = this.#familiesToSearchAgain()
+    const results = await Promise.allSettled(placements.map((placement) => this.#write(placement)))
+    for (const [index, result] of results.entries()) {
+      const placement = placements[index]!
+      if (result.status === 'fulfilled') repaired.push(...result.value)
+      else if (result.reason instanceof KernelRefusal && !this.#proven.has(placement)) {
+        const families = [...new Set(placement.wanted.map(({ family }) => family))]
+        await this.#rearrange(families).then(
+          (faults) => repaired.push(...faults),
+          (error: Error) => noteFailure(placement, error),
+        )
+      } else noteFailure(placement, result.reason as Error)
+    }
+    // After a search that fails, the earlier refusals are still reported.
+    repaired.push(...(await this.#rearrange(again).catch(() => [])))
+    return { repaired, failures }
   }
 
   /**
@@ -116,16 +171,50 @@ export class FirewallRules {
     if (failure !== undefined) throw failure.error
   }
 
+  /** Returns the families with refused rules if their pause is over: the operator may have loaded a module. */
+  #familiesToSearchAgain(): IpFamily[] {
+    const incomplete = [...this.#arrangements].filter(([, { refused }]) => refused.length > 0)
+    if (incomplete.length === 0) return []
+    this.#syncsSinceSearch++
+    if (this.#syncsSinceSearch <= this.#searchPause) return []
+    this.#syncsSinceSearch = 0
+    this.#searchPause = Math.min(2 * this.#searchPause + 1, MAX_SEARCH_PAUSE)
+    return incomplete.map(([family]) => family)
+  }
+
+  /** Replaces the placements of these families by those that work; resolves with the repaired faults. */
+  async #rearrange(families: readonly IpFamily[]): Promise<string[]> {
+    const repaired: string[] = []
+    const write = async (placement: Placement) => {
+      repaired.push(...(await this.#write(placement)))
+    }
+    const found = new Map<IpFamily, Arrangement>()
+    for (const family of families) {
+      const wanted = this.#wanted.filter((set) => set.family === family)
+      found.set(family, await arrangeRules({ ...this.#options, family, wanted, where: this.#where, write }))
+    }
+    const kept = this.#placements.filter(({ wanted }) => !wanted.some(({ family }) => found.has(family)))
+    this.#placements = [...kept, ...[...found.values()].flatMap(({ placements }) => placements)]
+    for (const [family, arrangement] of found) this.#arrangements.set(family, arrangement)
+    return repaired
+  }
+
+  async #write(placement: Placement): Promise<readonly string[]> {
+    const faults = await placement.firewall.sync(placement.wanted)
+    this.#proven.add(placement)
+    return faults
+  }
+
   /** Resolves with `null` unless all rules are in nf_tables of this process's namespace. */
   async #generation(): Promise<number | null> {
     if (!this.isWanted || this.#where.namespace !== undefined) return null
-    if (!this.#firewalls.every(({ firewall }) => isInstalled(firewall.program))) return null
+    if (!this.#placements.every(({ firewall }) => isInstalled(firewall.program))) return null
     const programs = await this.#currentPrograms()
     return programs.every((program) => program?.endsWith('nft')) ? nftGeneration() : null
   }
 
   #currentPrograms(): Promise<(string | null)[]> {
-    return Promise.all(this.#firewalls.map(({ firewall }) => programWithVariant(firewall)))
+    return Promise.all(this.#placements.map(({ firewall }) => programWithVariant(firewall)))
   }
 
   async #remove(isRemoved: IsRemoved): Promise<RemovalResult> {
@@ -145,16 +234,20 @@ export class FirewallRules {
 /** `nft`, `iptables-nft`, `ip6tables-legacy`, …; `null` for a missing program, which wrote no rules. */
 async function programWithVariant(firewall: Firewall): Promise<string | null> {
   if (!(firewall instanceof Iptables)) return firewall.program
+  if (/-(nft|legacy)$/.test(firewall.program)) return firewall.program
   const variant = await firewall.variant().catch(() => null)
   return variant === null ? null : `${firewall.program}-${variant}`
 }
 
-function firewallsOf(options: FirewallOptions, where: InNamespace) {
-  const { mode, networks, masquerade, unmasqueraded, forward } = options
-  const wanted = networks.flatMap((each) => [
+function wantedRules({ networks, masquerade, unmasqueraded, forward }: FirewallOptions): RuleSet[] {
+  return networks.flatMap((each) => [
     ...(masquerade ? [masqueradeRules(each, unmasqueraded)] : []),
     ...(forward ? [forwardRules(each)] : []),
   ])
+}
+
+function usualPlacements(wanted: readonly RuleSet[], options: FirewallOptions, where: InNamespace): Placement[] {
+  const { mode, networks } = options
   if (wanted.length === 0) return []
   if (mode === 'nftables') return [{ firewall: new Nftables(options, where), wanted }]
   return networks.map(({ family }) => ({
@@ -177,7 +270,8 @@ type IsRemoved = (program: string, instance: number) => boolean
 async function removals(where: InNamespace, isRemoved: IsRemoved): Promise<Removals> {
   const unlisted: ProgramFailure[] = []
   const noteFailure = (program: string) => (error: Error) => {
-    unlisted.push({ program, error })
+    // A kernel without nf_tables has no rules there.
+    if (!lacksNfTables(error.message)) unlisted.push({ program, error })
     return []
   }
   const pending: Promise<readonly FirewallCommand[]>[] = kernelFamilies().flatMap((family) => {

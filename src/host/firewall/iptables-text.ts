@@ -41,22 +41,34 @@ export interface ChainText {
   readonly rules: readonly string[]
 }
 
+/** A part of the rules that needs more of the kernel than the rest, and without which the rules still work. */
+export type OptionalPart = 'comment' | 'mark' | 'random-fully'
+
 /** `randomFully`: masqueraded source ports are chosen at random. */
-export function chainText({ name, rules }: RuleSet, randomFully: boolean, chains = chainsOf(1)): ChainText {
+export function chainText(
+  { name, rules }: RuleSet,
+  randomFully: boolean,
+  chains = chainsOf(1),
+  omitted: readonly OptionalPart[] = [],
+): ChainText {
   const chain = chains[name]
+  const comment = omitted.includes('comment') ? [] : [`-m comment --comment "${chain.comment}"`]
+  const isRandom = randomFully && !omitted.includes('random-fully')
+  // Without its match the rule for marked packets would apply to all.
+  const written = rules.filter(({ marked }) => !(marked && omitted.includes('mark')))
   return {
-    jump: `-A ${chain.hook} -m comment --comment "${chain.comment}" -j ${chain.name}`,
-    rules: rules.map((rule) => `-A ${chain.name} ${ruleWords(chain, rule, randomFully)}`),
+    jump: ['-A', chain.hook, ...comment, '-j', chain.name].join(' '),
+    rules: written.map((rule) => `-A ${chain.name} ${ruleWords(rule, comment, isRandom)}`),
   }
 }
 
-function ruleWords({ comment }: Chain, rule: Rule, randomFully: boolean): string {
+function ruleWords(rule: Rule, comment: readonly string[], randomFully: boolean): string {
   const { marked, source, destination, verdict } = rule
   const words: string[] = []
   if (source !== undefined) words.push(`${source.not ? '! ' : ''}-s ${source.prefix}`)
   if (destination !== undefined) words.push(`${destination.not ? '! ' : ''}-d ${destination.prefix}`)
   if (marked) words.push(`-m mark --mark ${MASQUERADE_MARK}/${MASQUERADE_MARK}`)
-  words.push(`-m comment --comment "${comment}"`, `-j ${verdict.toUpperCase()}`)
+  words.push(...comment, `-j ${verdict.toUpperCase()}`)
   if (verdict === 'masquerade' && randomFully) words.push('--random-fully')
   return words.join(' ')
 }

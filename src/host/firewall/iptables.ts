@@ -12,11 +12,12 @@ import {
   chainsOf,
   chainText,
   instancesInListing,
+  type OptionalPart,
   planRepair,
   printedForm,
   type Repair,
 } from './iptables-text.ts'
-import { programFailure, runProgram } from './program-failure.ts'
+import { KernelRefusal, programFailure, runProgram } from './program-failure.ts'
 import {
   type Firewall,
   type FirewallCommand,
@@ -61,6 +62,8 @@ export function parseIptablesVersion(line: string): IptablesVersion | null {
 export interface IptablesOptions extends FirewallSettings {
   /** Suffix of the program's name that selects a variant; default: the variant that the host has selected. */
   readonly alternative?: '' | '-nft' | '-legacy'
+  /** Parts of the rules that are left out; default: none. */
+  readonly omitted?: readonly OptionalPart[]
 }
 
 type ChainRepair = Repair & { readonly chain: Chain; readonly wanted: ChainText | null }
@@ -101,9 +104,9 @@ export class Iptables implements Firewall {
   }
 
   async sync(wanted: readonly RuleSet[]): Promise<readonly string[]> {
-    const randomFully = this.#options.randomFully === true && (await this.#identify())?.randomFully === true
-    const texts = new Map(wanted.map((set) => [set.name, chainText(set, randomFully, this.#chains)]))
-    const repairs = await this.#repairs(this.#areUnwantedRemoved ? [...texts.keys()] : RULE_SETS, texts)
+    const texts = await this.#texts(wanted)
+    const repairs = await this.#repairs([...texts.keys()], texts)
+    if (!this.#areUnwantedRemoved) repairs.push(...(await this.#removalOfUnwanted(texts)))
     if (repairs.length > 0) {
       const { argv, input } = await this.#command(repairs)
       await runProgram(argv, { ...this.#where, input })
@@ -113,10 +116,34 @@ export class Iptables implements Firewall {
     return repairs.flatMap(({ faults }) => faults.map((fault) => `${this.program}: ${fault}`))
   }
 
+  async creation(wanted: readonly RuleSet[]): Promise<FirewallCommand> {
+    const repairs = [...(await this.#texts(wanted))].map(([name, text]) => {
+      const chain = this.#chains[name]
+      return { ...planRepair(chain, text, { hook: [], chain: null }), chain, wanted: text }
+    })
+    return this.#command(repairs)
+  }
+
   /** Returns the commands that remove all rules of the instance; empty when there are none. Changes nothing. */
   async removal(): Promise<readonly FirewallCommand[]> {
     const repairs = await this.#repairs(RULE_SETS, new Map())
     return repairs.length === 0 ? [] : [await this.#command(repairs)]
+  }
+
+  async #texts(wanted: readonly RuleSet[]): Promise<Map<RuleSetName, ChainText>> {
+    const randomFully = this.#options.randomFully === true && (await this.#identify())?.randomFully === true
+    return new Map(wanted.map((set) => [set.name, chainText(set, randomFully, this.#chains, this.#options.omitted)]))
+  }
+
+  async #removalOfUnwanted(texts: ReadonlyMap<RuleSetName, ChainText>): Promise<ChainRepair[]> {
+    const unwanted = RULE_SETS.filter((name) => !texts.has(name))
+    try {
+      return await this.#repairs(unwanted, texts)
+    } catch (error) {
+      // A table that the kernel lacks has no rules.
+      if (error instanceof KernelRefusal) return []
+      throw error
+    }
   }
 
   async #identify(): Promise<IptablesVersion | null> {

@@ -103,31 +103,33 @@ function matchText(family: IpFamily, field: string, { not, prefix }: AddressMatc
   return `${NETFILTER_NAMES[family]} ${field} ${not ? '!= ' : ''}${prefix}`
 }
 
+interface NftablesOptions extends FirewallSettings {
+  /** The families that get a table; default: those of the kernel. */
+  readonly families?: readonly IpFamily[]
+}
+
 export class Nftables implements Firewall {
   readonly program = 'nft'
-  readonly #options: FirewallSettings
+  readonly #options: NftablesOptions
   readonly #where: InNamespace
   /** nft's listing of a table right after it was written: it may differ from the loaded text. */
   readonly #listed = new Map<IpFamily, string>()
   #dialect: Dialect | null = null
 
-  constructor(options: FirewallSettings, where: InNamespace = {}) {
+  constructor(options: NftablesOptions, where: InNamespace = {}) {
     this.#options = options
     this.#where = where
   }
 
   async sync(wanted: readonly RuleSet[]): Promise<readonly string[]> {
-    this.#dialect ??= {
-      isCurrent: !/ v0\.([0-8]\b|9(\.[0-6]\b|(?!\.)))/.test(await runProgram(['nft', '--version'], this.#where)),
-      randomFully: this.#options.randomFully === true && (await this.#knowsFullyRandom()),
-    }
+    const dialect = await this.#identify()
     const faults: string[] = []
     const texts: string[] = []
-    const families = kernelFamilies()
+    const families = this.#options.families ?? kernelFamilies()
     for (const family of families) {
       const nftFamily = NETFILTER_NAMES[family]
       const table = tableName(family, this.#options.instance)
-      const body = tableBody(family, table, wanted, this.#dialect)
+      const body = tableBody(family, table, wanted, dialect)
       const present = await this.#list(family)
       const right = this.#listed.get(family) ?? normalized(`table ${nftFamily} ${table} {\n${body}\n}`)
       if (present === right) continue
@@ -141,6 +143,23 @@ export class Nftables implements Firewall {
       if (listing !== null) this.#listed.set(family, listing)
     }
     return faults
+  }
+
+  async creation(wanted: readonly RuleSet[]): Promise<FirewallCommand> {
+    const dialect = await this.#identify()
+    const tables = (this.#options.families ?? kernelFamilies()).map((family) => {
+      const table = tableName(family, this.#options.instance)
+      return replaceTable(NETFILTER_NAMES[family], table, tableBody(family, table, wanted, dialect))
+    })
+    return { argv: ['nft', '-f', '-'], input: tables.join('') }
+  }
+
+  async #identify(): Promise<Dialect> {
+    this.#dialect ??= {
+      isCurrent: !/ v0\.([0-8]\b|9(\.[0-6]\b|(?!\.)))/.test(await runProgram(['nft', '--version'], this.#where)),
+      randomFully: this.#options.randomFully === true && (await this.#knowsFullyRandom()),
+    }
+    return this.#dialect
   }
 
   /** Returns a table as nft lists it, `null` when there is none. */

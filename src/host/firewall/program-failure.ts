@@ -14,14 +14,39 @@ export function programFailure(argv: readonly string[], result: CommandResult, n
   const described = signal === undefined ? result : { ...result, stderr: `the program crashed (${signal})` }
   const failure = commandFailure(argv, described, namespace)
   if (failure.remedy !== '' || failure.code !== 'host-command') return failure
+  if (isRefusal(described.stderr)) return new KernelRefusal(argv, failure.message, described.stderr)
   return new FlanneletteError('host-command', failure.message, { remedy: remedyFor(argv[0]!, described.stderr) })
+}
+
+/** The kernel lacks a table, a match or a target that a program has asked for. */
+export class KernelRefusal extends FlanneletteError {
+  /** False if the program failed before it passed any rule to the kernel, so that other rules would fail too. */
+  readonly concernsRules: boolean
+
+  constructor(argv: readonly string[], message: string, stderr: string) {
+    const program = argv[0]!
+    super('host-command', message, { remedy: `check that the kernel has the netfilter modules that ${program} needs` })
+    this.concernsRules = program.endsWith('-restore') && !/initialize/i.test(stderr)
+  }
+}
+
+/** The programs have no exit code for a missing module, and each version has other words. */
+const REFUSALS = [
+  /initiali[sz]|insmod|not supported|No such file|does not exist|Invalid argument/i,
+  /line \d+ failed|No chain\/target\/match|unknown option "--/,
+]
+
+function isRefusal(stderr: string): boolean {
+  return !/xtables.lock/.test(stderr) && REFUSALS.some((pattern) => pattern.test(stderr))
+}
+
+/** Returns whether nft or iptables-nft has failed because the kernel has no netlink for netfilter, or no nf_tables behind it. */
+export function lacksNfTables(output: string): boolean {
+  return /Protocol not supported|(generation id|cache initialization failed|from kernel): Invalid argument/.test(output)
 }
 
 function remedyFor(program: string, stderr: string): string {
   if (/xtables lock|temporarily unavailable/i.test(stderr)) return 'find the program that holds /run/xtables.lock'
-  if (/initialize|not supported|insmod|No such file/i.test(stderr)) {
-    return `check that the kernel has the netfilter modules that ${program} needs`
-  }
   const name = program === 'nft' ? 'nft' : 'iptables'
   return `use a current ${name}, at least as new as the one that wrote the rules of this host (in a container: a newer image)`
 }

@@ -65,6 +65,8 @@ export interface Firewall {
    * @throws FlanneletteError `host-command`, `not-permitted`
    */
   sync(wanted: readonly RuleSet[]): Promise<readonly string[]>
+  /** Returns the command that writes `wanted` where there are no rules yet. Changes nothing. */
+  creation(wanted: readonly RuleSet[]): Promise<FirewallCommand>
 }
 
 /** A program with its arguments and its input: enough to run it, and to show it to an operator. */

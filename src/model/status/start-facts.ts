@@ -39,6 +39,8 @@ export interface StartFacts {
   readonly underlay: HostChoice | null
   /** True if the daemon would add its forward rules to the chain FORWARD of iptables; absent if that is not known. */
   readonly appendsForwardRules?: boolean
+  /** `EnableNFTables` of the network config; absent if that is not known. */
+  readonly usesNftables?: boolean
   /** True if a flag selects the underlay interface. */
   readonly namesInterface: boolean
 }

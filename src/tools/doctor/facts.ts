@@ -8,6 +8,7 @@ import type { LineProblem } from '../../config/environment-file.ts'
 import type { CpuLimit } from '../../host/cpu-limits.ts'
 import type { HostFlows } from '../../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
+import type { KernelTrial } from '../../host/kernel-trial.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
 import type { Finding } from './finding.ts'
 import { tunnelPorts } from './known-backend.ts'
@@ -62,6 +63,8 @@ export interface Facts {
   readonly installed: Readonly<Record<'ip' | 'iptables' | 'nft', boolean>>
   /** `null` when /dev/net/tun opens; else the code of the error (`ENOENT`, `EACCES`, …). */
   readonly tunProblem: string | null
+  /** What the kernel accepts of rules and devices; absent or `null` if that is not known. */
+  readonly kernel?: KernelTrial | null
   /** Support of this kernel for VXLAN devices. */
   readonly vxlan: ModuleSupport
   /** Support of this kernel for WireGuard devices. Default: `unknown`. */

@@ -4,10 +4,11 @@
 import { accessSync, closeSync, constants, existsSync, openSync, readdirSync, readFileSync, statfsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { release } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Prefix } from '../../../dataplane/index.ts'
 import { inOneLine } from '../../base/errors.ts'
+import type { IpFamily } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readRegularFile } from '../../base/own-file.ts'
 import { isCniConfigName, pluginsIn } from '../../host/cni-config.ts'
@@ -15,6 +16,7 @@ import { attempt, firstLine, isInstalled, MissingProgramError, run, TimeLimitErr
 import { cpuLimitReader } from '../../host/cpu-limits.ts'
 import { readFeatures } from '../../host/interface.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
+import { type KernelTrial, tryKernel } from '../../host/kernel-trial.ts'
 import { mayConfigureNetwork, mayOpenRawSockets, sharesNetwork } from '../../host/process.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { inUseBy, listInstances } from '../../model/instances/registry.ts'
@@ -83,6 +85,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   const probesAll = options.askEveryPeer && !inOtherNamespace
   // After the counters were read: otherwise these packets would count as traffic of pods.
   const largePackets = probesSomePeers ? await readHere(() => askForLargePackets(view)) : null
+  const start = (await readFor('start', 'the next start', async () => options.readNextStart?.(pid))) ?? undefined
   return {
     ...system,
     ...network,
@@ -99,7 +102,8 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     ...(await readFor('source-filter', 'probes from addresses of pods', () => askFromPodAddress(view, largePackets))),
     peerMatrix: null,
     ...(probesAll ? await readFor('peer-matrix', 'probes of peers', () => askEveryPeer(view, network.hostFlows)) : {}),
-    start: (await readFor('start', 'the next start', async () => options.readNextStart?.(pid))) ?? undefined,
+    start,
+    kernel: await readFor('kernel-features', 'trial of the kernel', () => tryKernelFor(view, start)),
     foreignNetworks: (await readFor('bridge-address', 'other daemons', () => readForeignNetworks(pid))) ?? [],
     subnetFilePath: options.subnetFile,
     subnetFile: await attemptRead(async () => readIfPresent(options.subnetFile)),
@@ -112,6 +116,12 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     optionsFile: await readUnitOptions(options, view, pid),
     failures,
   }
+}
+
+/** The status of a daemon does not say whether it uses nftables; its conditions say what it lacks. */
+function tryKernelFor({ status }: NodeView, start: StartFacts | undefined): Promise<KernelTrial> {
+  const running: readonly IpFamily[] = status?.node?.ipv6Network ? ['ipv4', 'ipv6'] : ['ipv4']
+  return tryKernel(start?.usesNftables ? 'nftables' : 'iptables', start?.network?.families ?? running)
 }
 
 /** The file concerns a daemon of systemd, and the next start. Most users may not read it, which is no finding. */
@@ -247,7 +257,9 @@ function storageProblem(directory: string, root: boolean): string | null {
     return files > 0 && ffree === 0 ? 'its file system has no inode left' : null
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
-    if (code === 'ENOENT' || (code === 'EACCES' && !root)) return null
+    // A start creates the directory in the nearest one that exists.
+    if (code === 'ENOENT') return dirname(directory) === directory ? null : storageProblem(dirname(directory), root)
+    if (code === 'EACCES' && !root) return null
     return code === 'EROFS' ? 'it is on a read-only file system' : `it is not writable (${code})`
   }
 }

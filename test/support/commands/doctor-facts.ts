@@ -242,6 +242,7 @@ export function healthy(more: Partial<Facts> = {}): Facts {
     koffiProblem: '',
     installed: { ip: true, iptables: true, nft: true },
     tunProblem: null,
+    kernel: { whyUntried: null, lacking: [], writers: [{ program: 'iptables', sets: ['masquerade', 'forward'] }] },
     vxlan: 'present',
     mayConfigure: readable(true),
     openFileLimit: readable(65536),

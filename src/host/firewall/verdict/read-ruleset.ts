@@ -1,12 +1,14 @@
 // Reads all firewall rules of a host: nf_tables and the legacy tables of both families, which the kernel applies side by
 // side whichever variant `iptables` is. Reading creates no table.
 import { existsSync, readFileSync } from 'node:fs'
+import { nftGeneration } from '../../../../dataplane/internal.ts'
 import { inOneLine } from '../../../base/errors.ts'
 import { IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
-import { attempt, type InNamespace, run } from '../../command.ts'
+import { attempt, type InNamespace, isInstalled, run } from '../../command.ts'
 import { type LinkInfo, showJson } from '../../ip.ts'
+import { isNetworkAdmin } from '../../process.ts'
 import { Iptables, type IptablesVersion } from '../iptables.ts'
-import { programFailure, runProgram } from '../program-failure.ts'
+import { lacksNfTables, programFailure, runProgram } from '../program-failure.ts'
 import { NETFILTER_NAMES } from '../rules.ts'
 import { iptablesChains, parseIptablesSave, type SavedChain } from './iptables-save.ts'
 import { nftChains } from './nft-listing.ts'
@@ -38,6 +40,9 @@ export async function readRuleset(where: InNamespace = {}): Promise<HostRuleset>
 }
 
 async function readNfTables(where: InNamespace): Promise<BaseChain[]> {
+  // Without nft the kernel is asked whether it has nf_tables at all. It answers only an administrator.
+  const mayAsk = !isInstalled('nft') && where.namespace === undefined && isNetworkAdmin()
+  if (mayAsk && (await nftGeneration()) === null) return []
   let argv = ['nft', '--handle', '--stateless', '--terse', 'list', 'ruleset']
   let result = await attempt(argv, where)
   // An old nft lacks this option, which only leaves out the elements of sets.
@@ -45,7 +50,7 @@ async function readNfTables(where: InNamespace): Promise<BaseChain[]> {
     argv = argv.filter((word) => word !== '--terse')
     result = await attempt(argv, where)
   }
-  if (/Protocol not supported/.test(result.stderr)) return [] // a kernel without nf_tables
+  if (lacksNfTables(result.stderr)) return []
   // nft exits with 0 after it has left out an expression that it does not know.
   if (result.exitCode !== 0 || /\bError: /.test(result.stderr)) throw programFailure(argv, result)
   const text = result.stdout

@@ -3,6 +3,7 @@ import { withRemedy } from '../../../base/errors.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { shellWord } from '../../../base/text.ts'
 import type { HostFailure } from '../../../host/command.ts'
+import { featureRemedy, type KernelFeatureName, lackInWords } from '../../../host/kernel-features.ts'
 import { type Failed, kind } from './kind.ts'
 
 /** `pid` is that of the daemon. */
@@ -70,6 +71,17 @@ export const HOST_CONDITIONS = {
     log: ({ remedy }, program, message) => ({
       begins: ['firewall-failed', withRemedy(message, remedy)],
       ends: ['firewall-recovered', `the forward rules of ${program} are in place again`],
+    }),
+  }),
+  'kernel-feature-missing': kind<{ readonly feature: KernelFeatureName; readonly programs: readonly string[] }>({
+    severity: 'notice',
+    about: 'host',
+    example: ['nftables', { feature: 'nftables', programs: ['iptables-legacy'] }],
+    message: ({ feature, programs }) => `${lackInWords(feature)}; the rules are written with ${programs.join(' and ')}`,
+    remedy: ({ feature }) => `${featureRemedy(feature)}; then restart the daemon`,
+    log: ({ feature }, _name, message) => ({
+      begins: ['kernel-feature-missing', withRemedy(message, featureRemedy(feature))],
+      ends: null,
     }),
   }),
   'blackhole-route-missing': kind<Failed>({

@@ -140,8 +140,14 @@ function stateDirectory({ view, stateProblem }: Facts): Finding[] {
   if (stateProblem === null) return view.status === null ? [] : [ok(`${path} is writable`)]
   const word = pathOperand(path)
   const looks = [shellCommand('df', '-h', word), shellCommand('df', '-i', word), shellCommand('findmnt', '-T', word)]
-  const message = `${path}: ${stateProblem}: the daemon cannot persist its lease, and status.json is out of date`
-  return [error(message, `make room, or choose another --state-dir: ${looks.join('; ')}`)]
+  const stale = view.status === null ? '' : ', and status.json is out of date'
+  const message = `${path}: ${stateProblem}: the daemon cannot persist its lease${stale}`
+  return [
+    error(
+      message,
+      `make room or mount a writable file system there, or choose another --state-dir: ${looks.join('; ')}`,
+    ),
+  ]
 }
 
 function drops({ view, laterCounters }: Facts): Finding[] {

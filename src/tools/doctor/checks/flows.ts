@@ -60,14 +60,14 @@ export function storePortsOpen(facts: Facts): Finding[] {
  * The daemon appends its forward rules to the chain FORWARD of iptables. They accept the packets of pods in front of the
  * policy that Docker and ufw set, so that policy is no obstacle of a start.
  */
-function withRulesToCome(ruleset: HostRuleset, { view, start, installed }: Facts): HostRuleset {
+function withRulesToCome(ruleset: HostRuleset, { view, start, installed, kernel }: Facts): HostRuleset {
   const willAppendRules = start?.appendsForwardRules ?? installed.iptables
   if (view.status?.node != null || !willAppendRules) return ruleset
+  const writers = (kernel?.writers ?? []).filter(({ sets }) => sets.includes('forward')).map(({ program }) => program)
+  const isOurs = (program: string) => /^ip6?tables$/.test(program) || writers.includes(program)
   const chains = ruleset.chains.map((base): BaseChain => {
     const { program, table, chain } = base.name
-    return /^ip6?tables$/.test(program) && table === 'filter' && chain === 'FORWARD'
-      ? { ...base, policy: 'accept' }
-      : base
+    return isOurs(program) && table === 'filter' && chain === 'FORWARD' ? { ...base, policy: 'accept' } : base
   })
   return { ...ruleset, chains }
 }

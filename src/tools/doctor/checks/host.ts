@@ -3,6 +3,7 @@
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { closedSettings } from '../../../host/forwarding.ts'
+import { featureRemedy, KERNEL_FEATURES } from '../../../host/kernel-features.ts'
 import { type Check, type Facts, overlayNames } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
@@ -60,8 +61,9 @@ function bridgeNetfilter({ settings, cniConfigs, inOtherNamespace }: Facts): Fin
   if (inOtherNamespace) return [unreadable('bridge-nf-call-iptables: the daemon runs in another network namespace')]
   if (value === '1') return [ok('bridged packets pass iptables (br_netfilter)')]
   const what = value === undefined ? 'the module br_netfilter is not loaded' : 'net.bridge.bridge-nf-call-iptables is 0'
-  const message = `${what}: services may fail between pods of this host`
-  const remedy = 'modprobe br_netfilter; sysctl -w net.bridge.bridge-nf-call-iptables=1'
+  const message = `${what}: ${KERNEL_FEATURES['bridge-netfilter'].lost}`
+  const enable = 'sysctl -w net.bridge.bridge-nf-call-iptables=1'
+  const remedy = value === undefined ? `${featureRemedy('bridge-netfilter')}; then ${enable}` : enable
   return [(cniConfigs ?? []).length > 0 ? warning(message, remedy) : note(message, remedy)]
 }
 

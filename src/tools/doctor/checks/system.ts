@@ -1,17 +1,21 @@
 // Checks of kernel, Node, programs and permissions.
 
 import { isKernelAtLeast } from '../../../../dataplane/linux.ts'
+import { featureRemedy, KERNEL_FEATURES } from '../../../host/kernel-features.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import type { Check, Facts } from '../facts.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { hasEngine, hasTunnel, hasUdpEngine } from '../known-backend.ts'
 import { cpuLimit } from './cpu-limit.ts'
+import { kernelFeatures } from './kernel-features.ts'
 
 export const SYSTEM_CHECKS: readonly Check[] = [
+  // First, because no other remedy helps a host without TUN.
+  { id: 'tun-device', preflight: true, appliesTo: hasEngine, judge: tunDevice },
   { id: 'node-version', preflight: true, judge: nodeVersion },
   { id: 'koffi', preflight: true, judge: koffi },
   { id: 'programs', preflight: true, judge: programs },
-  { id: 'tun-device', preflight: true, appliesTo: hasEngine, judge: tunDevice },
+  { id: 'kernel-features', preflight: true, judge: kernelFeatures },
   { id: 'vxlan-module', preflight: true, appliesTo: hasUdpEngine, judge: vxlanModule },
   { id: 'dataplane', judge: dataplane },
   { id: 'capability', preflight: true, judge: capability },
@@ -49,16 +53,17 @@ function tunDevice({ tunProblem, root }: Facts): Finding[] {
     if (!root) return [unreadable('/dev/net/tun may not be opened by this user: run doctor as root')]
     return [error('/dev/net/tun may not be opened', 'in a container: --device /dev/net/tun; systemd: DeviceAllow=')]
   }
-  const remedy = 'modprobe tun; in a container: --device /dev/net/tun'
-  return [error(`/dev/net/tun cannot be opened (${tunProblem})`, remedy)]
+  const remedy = `${featureRemedy('tun')}; in a container: --device /dev/net/tun`
+  return [error(`/dev/net/tun cannot be opened (${tunProblem}): ${KERNEL_FEATURES.tun.lost}`, remedy)]
 }
 
 function vxlanModule({ vxlan, view, kernelRelease }: Facts): Finding[] {
   const kind = view.status?.dataplane ?? null
   if (vxlan === 'present' || vxlan === 'loadable') return [ok(`the kernel can make VXLAN devices (${vxlan})`)]
+  const forKernel = `for the kernel dataplane: ${featureRemedy('vxlan')}`
   if (kind === 'userspace') {
     const has = vxlan === 'absent' ? 'has no' : 'may have no'
-    return [note(`the kernel ${has} vxlan; the userspace dataplane does not need it`)]
+    return [note(`the kernel ${has} vxlan; the userspace dataplane does not need it`, forKernel)]
   }
   const sign = '"ip link add … type vxlan" says "operation not supported" or "unknown device type"'
   if (vxlan === 'unknown') {
@@ -67,7 +72,7 @@ function vxlanModule({ vxlan, view, kernelRelease }: Facts): Finding[] {
     return [note(`it is not known whether the kernel has vxlan: ${where}; ${otherwise}`)]
   }
   const message = `kernel ${kernelRelease} has no vxlan module: ${sign}`
-  const remedy = 'run with --dataplane userspace (the default), which needs only /dev/net/tun'
+  const remedy = `run with --dataplane userspace (the default), which needs only /dev/net/tun; ${forKernel}`
   return [kind === 'kernel' ? error(message, remedy) : note(message, remedy)]
 }
 

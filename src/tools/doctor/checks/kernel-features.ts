@@ -1,0 +1,43 @@
+// The check of what the kernel lacks, from a trial and from the conditions of a running daemon.
+import { withRemedy } from '../../../base/errors.ts'
+import { featureRemedy, KERNEL_FEATURES, type KernelFeatureName, lackInWords } from '../../../host/kernel-features.ts'
+import type { KernelTrial } from '../../../host/kernel-trial.ts'
+import type { Facts } from '../facts.ts'
+import { error, type Finding, note, ok, warning } from '../finding.ts'
+
+/** Their lack costs a node nothing that it needs. */
+const UNNEEDED: readonly KernelFeatureName[] = ['ipv6', 'policy-routing', 'filter', 'ipv6-filter']
+
+/** The daemon uses another program in place of one that needs them. */
+const OF_PROGRAMS: readonly KernelFeatureName[] = ['nftables', 'nft-nat', 'nft-compat', 'legacy-tables']
+
+export function kernelFeatures(facts: Facts): Finding[] {
+  const { kernel, view } = facts
+  if (kernel == null) return []
+  const conditions = view.alive ? (view.status?.conditions ?? []) : []
+  const reported = conditions
+    .filter(({ code, subject }) => code === 'kernel-feature-missing' && Object.hasOwn(KERNEL_FEATURES, subject))
+    .map(({ subject }) => subject as KernelFeatureName)
+  const found = [...new Set([...kernel.lacking, ...reported])].map((name) => judgeLack(name, kernel, facts))
+  if (kernel.whyUntried !== null) {
+    return [...found, note(`rules and devices were not tried in a network namespace: ${kernel.whyUntried}`)]
+  }
+  if (found.length > 0) return found
+  const programs = kernel.writers.map(({ program }) => program).join(' and ')
+  return [ok(`the kernel accepts bridges and veth devices${programs === '' ? '' : `, and the rules of ${programs}`}`)]
+}
+
+function judgeLack(name: KernelFeatureName, { writers }: KernelTrial, { start }: Facts): Finding {
+  const message = lackInWords(name)
+  const remedy = featureRemedy(name)
+  if (name === 'ipv6' && start?.network?.families.includes('ipv6')) {
+    return error(
+      message,
+      withRemedy('remove ipv6.disable=1 from the command line of the kernel, if it is there', remedy),
+    )
+  }
+  if (UNNEEDED.includes(name)) return note(message, remedy)
+  if (!OF_PROGRAMS.includes(name) || writers.length === 0) return warning(message, remedy)
+  const uses = writers.map(({ program, sets }) => `its ${sets.join(' and ')} rules with ${program}`)
+  return warning(`${message}; the daemon writes ${uses.join(', and ')}`, remedy)
+}

@@ -1,5 +1,5 @@
 // What a node and its pods use of the kernel, and what is lost without each part. Messages of the daemon and of `doctor` are
-// made from this table, and docs/requirements.md is held against it.
+// made from this table, and the manual's table of requirements is held against it.
 import { shellCommand } from '../base/shell-command.ts'
 
 export interface KernelFeature {

@@ -32,6 +32,20 @@ const FEATURES = {
     packages: { 'Ubuntu 22.04 for Raspberry Pi': 'linux-modules-extra-raspi', OpenWrt: 'kmod-vxlan' },
     lost: 'only the userspace dataplane can carry VXLAN',
   },
+  ipip: {
+    feature: 'ipip devices',
+    options: ['CONFIG_NET_IPIP'],
+    module: 'ipip',
+    packages: { OpenWrt: 'kmod-ipip' },
+    lost: 'only the userspace dataplane can carry ipip',
+  },
+  wireguard: {
+    feature: 'WireGuard devices',
+    options: ['CONFIG_WIREGUARD'],
+    module: 'wireguard',
+    packages: { OpenWrt: 'kmod-wireguard' },
+    lost: 'the backend wireguard needs the program wireguard-go',
+  },
   bridge: {
     feature: 'bridges',
     options: ['CONFIG_BRIDGE'],

@@ -12,6 +12,7 @@ import { type Lack, poorKernel } from '../../support/firewall/poor-kernel.ts'
 import { IPV4, IPV6 } from '../../support/host/firewall-listings.ts'
 import { enterNetwork } from '../../support/host/namespace-socket.ts'
 import { execIn, ownNamespace } from '../../support/host/own-namespace.ts'
+import { twoPrivateHosts } from '../../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { temporaryPath } from '../../support/host/this-process.ts'
 import { findingsIn } from '../../support/lab/ask-in-host.ts'
@@ -240,4 +241,18 @@ test('the preflight names a state directory that cannot be created on a read-onl
   const { stdout } = await attempt([...readOnly, ...argv], { namespace: ownNamespace(), timeoutMs: 60_000 })
   const finding = findingsIn(JSON.parse(stdout)).errors.find(({ check }) => check === 'state-directory')
   expect(finding?.message).toContain('/lib/state: it is on a read-only file system')
+})
+
+test('init on a kernel without netfilter warns before it changes anything, and reports a degraded node', {
+  timeout: 300_000,
+}, async () => {
+  const [host] = await twoPrivateHosts()
+  const variables = [`PATH=${poorKernel(['nftables', 'legacy'])}:${REAL_PATH}`]
+  const { output } = await host.startNode('init -o json', variables)
+  const { state, warnings } = JSON.parse(output.stdout)
+  expect(state).toBe('degraded')
+  expect(warnings).toContainEqual(expect.stringMatching(/^this kernel has no NAT for IPv4.*CONFIG_IP_NF_NAT/))
+  expect(warnings.at(-1)).toMatch(/^pods are not masqueraded/)
+  const again = await host.command('init', variables)
+  expect(again.stdout.replaceAll('\n', ' ')).toContain('forwards, but is degraded')
 })

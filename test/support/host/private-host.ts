@@ -73,8 +73,9 @@ export class PrivateHost {
     return attempt([...this.#enter, 'env', ...variables, ...this.#program, ...line.split(' ')], { timeoutMs: LIMIT_MS })
   }
 
-  start(line: string): Started {
-    const child = spawn(this.#enter[0]!, [...this.#enter.slice(1), ...this.#program, ...line.split(' ')])
+  start(line: string, variables: readonly string[] = []): Started {
+    const words = [...this.#enter.slice(1), 'env', ...variables, ...this.#program, ...line.split(' ')]
+    const child = spawn(this.#enter[0]!, words)
     const output = { stdout: '', stderr: '' }
     for (const name of ['stdout', 'stderr'] as const) {
       child[name].setEncoding('utf8').on('data', (text: string) => {
@@ -91,8 +92,8 @@ export class PrivateHost {
   }
 
   /** Starts `init` or `join`, and resolves when it runs a ready node. */
-  async startNode(line: string): Promise<Started> {
-    const started = this.start(line)
+  async startNode(line: string, variables: readonly string[] = []): Promise<Started> {
+    const started = this.start(line, variables)
     const isOver = () => /running in the foreground|^flannelette: /m.test(started.output.stderr)
     await expect.poll(isOver, { timeout: LIMIT_MS }).toBe(true)
     expect(started.output.stderr).toContain('running in the foreground')

@@ -3,6 +3,7 @@
 import { linkSetCommand } from '../../../base/shell-command.ts'
 import type { BackendRow } from '../../../config/backend-rows.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
+import { featureRemedy } from '../../../host/kernel-features.ts'
 import type { Check, Facts } from '../facts.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 
@@ -27,7 +28,10 @@ function modules(facts: Facts): Finding[] {
   }
   const found = hasDevices(facts)
     ? note('the kernel can make ipip devices, which are faster than the userspace dataplane', USE_KERNEL)
-    : note(`the kernel ${facts.ipip?.module === 'absent' ? 'has' : 'may have'} no ipip; raw sockets need none`)
+    : note(
+        `the kernel ${facts.ipip?.module === 'absent' ? 'has' : 'may have'} no ipip; raw sockets need none`,
+        `for the kernel dataplane: ${featureRemedy('ipip')}`,
+      )
   if (facts.ipip?.hasTunnel4 !== true) return [found]
   const effect = 'the kernel answers packets of peers with ICMP "port unreachable", although the daemon gets them'
   return [found, note(`the module tunnel4 is loaded: ${effect}; peers ignore these errors`)]

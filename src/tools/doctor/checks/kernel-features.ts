@@ -27,7 +27,7 @@ export function kernelFeatures(facts: Facts): Finding[] {
   return [ok(`the kernel accepts bridges and veth devices${programs === '' ? '' : `, and the rules of ${programs}`}`)]
 }
 
-function judgeLack(name: KernelFeatureName, { writers }: KernelTrial, { start }: Facts): Finding {
+function judgeLack(name: KernelFeatureName, { writers }: KernelTrial, { start, view }: Facts): Finding {
   const message = lackInWords(name)
   const remedy = featureRemedy(name)
   if (name === 'ipv6' && start?.network?.families.includes('ipv6')) {
@@ -37,7 +37,8 @@ function judgeLack(name: KernelFeatureName, { writers }: KernelTrial, { start }:
     )
   }
   if (UNNEEDED.includes(name)) return note(message, remedy)
-  if (!OF_PROGRAMS.includes(name) || writers.length === 0) return warning(message, remedy)
+  // A running daemon may have chosen before a module came or went; its status names its programs.
+  if (!OF_PROGRAMS.includes(name) || writers.length === 0 || view.alive) return warning(message, remedy)
   const uses = writers.map(({ program, sets }) => `its ${sets.join(' and ')} rules with ${program}`)
-  return warning(`${message}; the daemon writes ${uses.join(', and ')}`, remedy)
+  return warning(`${message}; the daemon will write ${uses.join(', and ')}`, remedy)
 }

@@ -4,6 +4,7 @@ import { shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
 import type { BackendRow } from '../../../config/backend-rows.ts'
 import { withNetworkSet } from '../../../config/network-set-advice.ts'
+import { featureRemedy } from '../../../host/kernel-features.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { WireguardDeviceStatus } from '../../../model/status/wireguard-status.ts'
 import { PATH_CHECKS } from '../explain.ts'
@@ -43,9 +44,12 @@ function nextImplementation({ start, wireguardModule = 'unknown', tunProblem, ro
     wireguardModule === 'absent' ? 'the kernel has no wireguard module' : hasWg ? null : 'the program wg is missing'
   const tunLacks = tunProblem === null ? null : `/dev/net/tun cannot be opened (${tunProblem})`
   const programLacks = hasProgram ? tunLacks : `the program ${name} is missing`
-  const forKernel = wireguardModule === 'absent' ? 'leave --dataplane out' : 'apt-get install wireguard-tools'
+  const forKernel =
+    wireguardModule === 'absent'
+      ? `leave --dataplane out, or ${featureRemedy('wireguard')}`
+      : 'apt-get install wireguard-tools'
   const forProgram = hasProgram
-    ? 'modprobe tun; in a container: --device /dev/net/tun'
+    ? `${featureRemedy('tun')}; in a container: --device /dev/net/tun`
     : 'apt-get install wireguard-go, or name another program with --wireguard-program'
   const mayUseKernel = dataplane !== 'userspace' && kernelLacks === null
   if (mayUseKernel && wireguardModule !== 'unknown') return [ok("a start would use the kernel's WireGuard")]

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { parse } from 'yaml'
 import type { BackendType } from '../../../src/config/backend-rows.ts'
 import { run } from '../../../src/host/command.ts'
-import { identify, isAlive } from '../../../src/host/process.ts'
+import { identify, isAlive, signal } from '../../../src/host/process.ts'
 import { execIn, ip, linesOf } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette, type Host, RunningDaemon, twoHosts, writeConfig } from '../../support/lab/daemon-under-test.ts'
@@ -64,7 +64,7 @@ function withOwnFiles(host: Host) {
 /** The namespace is the test's, and so is each process in it. */
 async function killProcessesOf({ namespace }: Host): Promise<void> {
   const processes = linesOf(ip('netns', 'pids', namespace)).flatMap((pid) => identify(Number(pid)) ?? [])
-  for (const { pid } of processes.filter(isAlive)) process.kill(pid, 'SIGKILL')
+  for (const identity of processes) signal(identity, 'SIGKILL')
   await expect.poll(() => processes.filter(isAlive), { timeout: 30_000 }).toEqual([])
 }
 

@@ -31,7 +31,7 @@ export const FIELDS = [
     name: 'ttl',
     bit: 64,
     bits: 8,
-    about: 'hops left; decremented by kernels, not by VXLAN, by plain UDP at both ends',
+    about: 'hops left: each host or router that routes the packet takes one',
   },
   { name: 'protocol', bit: 72, bits: 8, about: 'what follows: 1 ICMP, 6 TCP, 17 UDP' },
   { name: 'checksum', bit: 80, bits: 16, show: 'hex', about: 'Internet checksum of the header alone' },

@@ -29,7 +29,7 @@ export const FIELDS = [
     name: 'hopLimit',
     bit: 56,
     bits: 8,
-    about: 'hops left; decremented by kernels, not by VXLAN, by plain UDP at both ends',
+    about: 'hops left: each host or router that routes the packet takes one',
   },
   { name: 'source', bit: 64, bits: 128, show: 'ipv6', about: 'address of the sender' },
   { name: 'destination', bit: 192, bits: 128, show: 'ipv6', about: 'address of the receiver' },

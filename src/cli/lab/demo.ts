@@ -1,5 +1,5 @@
-// `flannelette lab demo`: brings a lab up, pings every pair of pods, measures throughput, prints leases and the steps
-// of one ping, suggests the next commands, and serves the web page until Ctrl-C.
+// `flannelette lab demo`: brings a lab up, pings every pair of pods, tells the way of one packet, suggests three commands,
+// and serves the web page until Ctrl-C. With -v it also prints throughput, leases, and each step and byte of that packet.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { EXIT } from '../../base/errors.ts'
@@ -15,7 +15,8 @@ import { summarizePacket } from '../../tools/trace/packet-summary.ts'
 import { journeyTree } from '../../tools/trace/view/journey-text.ts'
 import { interruption } from '../interruption.ts'
 import { CliCommand } from '../usage/command.ts'
-import { iperfText, labStatusText, pingMatrix, suggestions } from './output.ts'
+import { hostsText, thingsToTry, wayText } from './demo-story.ts'
+import { answeredText, iperfText, labStatusText, pingMatrix } from './output.ts'
 import { type LabFlags, printResult } from './subcommand.ts'
 import { serveUntil } from './web.ts'
 
@@ -26,11 +27,13 @@ const TRACE_LIMIT_MS = 10_000
 /** Where the tour is printed. */
 interface Screen {
   readonly terminal: Terminal
+  readonly isVerbose: boolean
   show(text: string): void
 }
 
 interface DemoFlags extends LabFlags {
   readonly once?: boolean
+  readonly verbose: boolean
 }
 
 export function demoCommand(): CliCommand {
@@ -39,6 +42,7 @@ export function demoCommand(): CliCommand {
       'bring up a lab of three hosts, one of them with the kernel dataplane if possible, and show it step by step',
     )
     .option('--once', 'clean up and end after the tour')
+    .option('-v, --verbose', 'also show throughput, leases, and each step and byte of the packet', false)
     .option('--name <name>', 'name of the lab', 'demo')
     .example('flannelette lab demo', 'stay up until Ctrl-C; try the other lab commands meanwhile')
     .example('flannelette lab demo --once', 'clean up at the end; exit code 0 only if everything worked')
@@ -60,12 +64,20 @@ async function runDemo(flags: DemoFlags): Promise<number> {
   let isTourComplete = false
   try {
     const stream = flags.output === 'text' ? process.stdout : process.stderr
-    worked = await tour(lab, { terminal: terminalOf(stream), show: (text) => stream.write(text) }, signal)
+    const screen: Screen = {
+      terminal: terminalOf(stream),
+      isVerbose: flags.verbose,
+      show: (text) => stream.write(text),
+    }
+    worked = await tour(lab, screen, signal)
     isTourComplete = !signal.aborted
     if (isTourComplete) printResult(flags, { name: lab.name, worked }, '')
     if (flags.once !== true && isTourComplete) {
       await serveUntil(signal, lab, {}, (url) =>
-        progress(`\n${suggestions(lab.report())}\nopen in a browser: ${url}\nthe lab stays up until Ctrl-C`),
+        progress(
+          `\nWatch the packets in a browser: ${url}\n\nThree things to try in a second terminal:\n` +
+            `${thingsToTry(lab.report())}\nThe lab stays up until Ctrl-C.`,
+        ),
       )
     }
   } catch (error) {
@@ -79,14 +91,19 @@ async function runDemo(flags: DemoFlags): Promise<number> {
   return worked ? EXIT.ok : EXIT.failed
 }
 
-/** Each part prints its result and returns whether it succeeded. */
+/** A title, and a function that prints its result and returns whether it succeeded. */
+type Part = readonly [title: string, run: () => Promise<boolean>]
+
 async function tour(lab: Lab, screen: Screen, signal: AbortSignal): Promise<boolean> {
-  const parts: readonly (readonly [string, () => Promise<boolean>])[] = [
-    ['Hosts and pods', async () => showMembers(lab, screen)],
-    ['Every pod pings every other pod', () => pingEveryPair(lab, screen)],
+  const details: readonly Part[] = [
     ['Throughput, TCP, from host to host', () => measure(lab, screen, signal)],
     ['Leases, and the forwarding table of host1', async () => showLeases(lab, screen)],
-    ['One ping from pod1.1 to pod3.1, step by step', () => followPing(lab, screen)],
+  ]
+  const parts: readonly Part[] = [
+    ['Three hosts with two pods each, in network namespaces of this machine', async () => showMembers(lab, screen)],
+    ['Every pod pings every other pod', () => pingEveryPair(lab, screen)],
+    ...(screen.isVerbose ? details : []),
+    ['The way of one ping from pod1.1 to pod3.1', () => followPing(lab, screen)],
   ]
   let worked = true
   for (const [title, part] of parts) {
@@ -97,15 +114,16 @@ async function tour(lab: Lab, screen: Screen, signal: AbortSignal): Promise<bool
   return worked
 }
 
-function showMembers(lab: Lab, { terminal, show }: Screen): boolean {
-  show(labStatusText(lab.report(), terminal))
+function showMembers(lab: Lab, { terminal, isVerbose, show }: Screen): boolean {
+  show(isVerbose ? labStatusText(lab.report(), terminal) : hostsText(lab.report(), terminal))
   return true
 }
 
-async function pingEveryPair(lab: Lab, { terminal, show }: Screen): Promise<boolean> {
+async function pingEveryPair(lab: Lab, { terminal, isVerbose, show }: Screen): Promise<boolean> {
   const results = await lab.pingAll({ count: 2 })
-  show(pingMatrix(results, terminal))
-  return results.every((result) => result.received === result.sent)
+  const areAnswered = results.every((result) => result.received === result.sent)
+  show(isVerbose || !areAnswered ? pingMatrix(results, terminal) : answeredText(results))
+  return areAnswered
 }
 
 async function measure(lab: Lab, { terminal, show }: Screen, signal: AbortSignal): Promise<boolean> {
@@ -146,7 +164,7 @@ function showLeases(lab: Lab, { terminal, show }: Screen): boolean {
 }
 
 /** Prints the last of several echo requests: the first ones are slow, because Node still compiles code. */
-async function followPing(lab: Lab, { terminal, show }: Screen): Promise<boolean> {
+async function followPing(lab: Lab, { terminal, isVerbose, show }: Screen): Promise<boolean> {
   const { daemons, names } = await labDaemons(lab.name)
   const limit = new AbortController()
   const source = await followJourneys(daemons, names, { maxDelayMs: TRACE_LIMIT_MS, signal: limit.signal })
@@ -158,7 +176,9 @@ async function followPing(lab: Lab, { terminal, show }: Screen): Promise<boolean
     const isRequest = node.name === 'host1' && summarizePacket(inner)?.echo != null
     if (isRequest) requests += 1
     if (requests < TRACED_PINGS) continue
-    show(journeyTree(journey, { names, verbosity: 3 }, terminal))
+    const way = wayText(journey, names, terminal)
+    if (way !== null) show(way)
+    if (way === null || isVerbose) show(`\n${journeyTree(journey, { names, verbosity: 3 }, terminal)}`)
     return received === TRACED_PINGS && journey.verdict === 'delivered'
   }
   return false

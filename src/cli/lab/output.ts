@@ -172,9 +172,13 @@ export function pingMatrix(results: readonly PingResult[], terminal: Terminal): 
       return `${mark(result.received === result.sent, terminal)}${time}`
     }),
   ])
+  return table(['ms', ...names], rows, terminal) + answeredText(results)
+}
+
+export function answeredText(results: readonly PingResult[]): string {
   const sent = results.reduce((sum, result) => sum + result.sent, 0)
   const received = results.reduce((sum, result) => sum + result.received, 0)
-  return `${table(['ms', ...names], rows, terminal)}${received} of ${sent} pings answered\n`
+  return `${received} of ${sent} pings answered\n`
 }
 
 export function pingText(result: PingResult, terminal: Terminal): string {

@@ -16,7 +16,7 @@ const POLL = { timeout: 30_000 }
 
 test('the demo passes, and leaves nothing', async () => {
   const { says, leftovers } = labUser()
-  const tour = await says('lab demo --once')
+  const tour = await says('lab demo --once -v')
   expect(tour).toContain('60 of 60 pings answered')
   expect(tour).toMatch(/bit\/s.*which overlay network/s)
   expect(await leftovers()).toEqual([])

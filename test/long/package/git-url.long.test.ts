@@ -33,7 +33,7 @@ test('a git URL gives a library, and a command whose demo runs', (context) => {
   const script = "import('flannelette/dataplane/linux').then(({ errno }) => console.log(String(errno.EIO)))"
   expect(run('node', '-e', script)).toMatchObject({ stdout: '5\n', status: 0 })
   const demo = run('node_modules/.bin/flannelette', 'lab', 'demo', '--once', '--name', 'fromgit')
-  expect(demo).toMatchObject({ stdout: expect.stringContaining('delivered on host3'), status: 0 })
+  expect(demo).toMatchObject({ stdout: expect.stringContaining('Wrapped for host3'), status: 0 })
 })
 
 test('a global installation names the flag that npm needs, and leaves nothing', (context) => {

@@ -121,7 +121,7 @@ test('the demo runs from the .deb, on a machine without Node and iperf3', async 
   if (obstacle() !== null) context.skip(obstacle()!)
   const machine = await CleanMachine.boot(joinedNamespaces()[0], release)
   await machine.run(step('Install'))
-  expect(await machine.run('flannelette lab demo --once')).toMatch(/iperf3 is missing.*delivered on host3/s)
+  expect(await machine.run('flannelette lab demo --once')).toContain('Wrapped for host3')
 })
 
 test('without a packaged unit init writes one, also for a program in a home directory', async (context) => {

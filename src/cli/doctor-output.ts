@@ -1,11 +1,13 @@
 // Renders doctor's report: as text, short if there are no problems, or as data.
 
+import { diagnosisText } from '../base/diagnosis.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { table } from '../base/table.ts'
 import { mark, markColumn, paint, type Terminal } from '../base/terminal.ts'
 import { escapeControls, pluralize } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import type { BundledFile } from '../tools/doctor/bundle.ts'
+import { type DoctorDiagnosis, diagnoseHost } from '../tools/doctor/diagnosis.ts'
 import type { ReportedFinding, Severity } from '../tools/doctor/finding.ts'
 import type { MatrixRow, TunnelRow } from '../tools/doctor/ping/peer-matrix.ts'
 
@@ -15,6 +17,8 @@ export interface DoctorReport {
   readonly findings: readonly ReportedFinding[]
   /** `null` without --peers. */
   readonly peers: readonly MatrixRow[] | null
+  /** The names of the peers that have not answered a probe. */
+  readonly silentHosts: readonly string[]
   /** True if warnings make the host unhealthy. */
   readonly strict: boolean
 }
@@ -41,15 +45,35 @@ export function doctorData(report: DoctorReport) {
 /** In the order of the output. */
 const PROBLEMS: readonly Severity[] = ['error', 'unseen', 'warning']
 
+/** The verdict and the next step, then the other findings. With `verbose` these are all findings. */
 export function doctorText(report: DoctorReport, terminal: Terminal, verbose: boolean): string {
-  const findings = inOrder(verbose ? report.findings : problemsOf(report.findings))
+  const problems = inOrder(problemsOf(report.findings))
+  const diagnosis = diagnoseHost(problems, report.silentHosts, countChecks(report.findings))
+  const findings = verbose ? inOrder(report.findings) : problems.filter((finding) => finding !== diagnosis.lead)
   const lines = findings.map((finding, index) => {
     const text = findingText(finding, terminal, verbose)
     if (findings[index - 1]?.group === finding.group) return text
     return `${index === 0 ? '' : '\n'}${paint('bold', finding.group, terminal)}\n${text}`
   })
   const matrix = report.peers === null ? [] : [matrixText(report.peers, terminal)]
-  return [lines.join(''), ...matrix, paragraph(closingLine(report), terminal)].filter(Boolean).join('\n')
+  const opening = diagnosisText(diagnosis, terminal) + (verbose ? '' : leadText(diagnosis, terminal))
+  const closing = problems.length === 0 ? '' : paragraph(closingLine(report), terminal)
+  return [opening, lines.join(''), ...matrix, closing].filter(Boolean).join('\n')
+}
+
+/** Returns those parts of the leading finding that verdict and next step lack. */
+function leadText({ lead, quotesLead }: DoctorDiagnosis, terminal: Terminal): string {
+  if (lead === null) return ''
+  const { severity, message, guesses = [], docs } = lead
+  return [
+    quotesLead ? '' : paragraph(message, terminal, 'found: '),
+    ...guesses.map((guess) => paragraph(guess, terminal, 'or else: ')),
+    severity === 'unseen' ? '' : `${paint('dim', docs, terminal)}\n`,
+  ].join('')
+}
+
+function countChecks(findings: readonly ReportedFinding[]): number {
+  return new Set(findings.map(({ check }) => check)).size
 }
 
 /** Several checks may lack the same fact: its reason is printed once. */
@@ -113,12 +137,11 @@ function matrixText(peers: readonly MatrixRow[], terminal: Terminal): string {
 
 function closingLine(report: DoctorReport): string {
   const { errors, warnings } = summaryOf(report)
-  const namesOf = (findings: readonly ReportedFinding[]) => new Set(findings.map(({ check }) => check))
-  const checks = namesOf(report.findings).size
-  const failed = namesOf(report.findings.filter(({ severity }) => severity === 'unseen')).size
+  const checks = countChecks(report.findings)
+  const failed = countChecks(report.findings.filter(({ severity }) => severity === 'unseen'))
   const counts = `${pluralize(errors, 'error')}, ${pluralize(warnings, 'warning')}`
   if (failed > 0) return `incomplete: ${failed} of ${checks} checks could not run; ${counts} in the others`
-  return errors + warnings === 0 ? `nothing wrong found in ${checks} checks` : `${counts} in ${checks} checks`
+  return `${counts} in ${checks} checks`
 }
 
 /** The contents of a bundle, so that the operator can read it before sending it. `path`: `null` for standard output. */

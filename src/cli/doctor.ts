@@ -18,6 +18,7 @@ import { storePorts } from '../setup/store/layout.ts'
 import { readMemberPort } from '../setup/store-ports.ts'
 import { writeBundle } from '../tools/doctor/bundle.ts'
 import { examine } from '../tools/doctor/checks/all.ts'
+import { silentHosts } from '../tools/doctor/diagnosis.ts'
 import { gatherFacts } from '../tools/doctor/gather.ts'
 import { bundleText, type DoctorReport, doctorData, doctorText, summaryOf } from './doctor-output.ts'
 import { addRunFlags, givenFlags } from './run.ts'
@@ -152,6 +153,7 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
     at: new Date(facts.now).toISOString(),
     findings: examine(facts, { preflight }).filter(({ check }) => !(flags.hostOnly && check === 'start')),
     peers: flags.peers ? (facts.peerMatrix?.rows ?? []) : null,
+    silentHosts: silentHosts(facts),
     strict: flags.strict,
   }
   const isPiped = STANDARD_OUTPUT.includes(flags.bundle ?? '')

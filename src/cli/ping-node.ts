@@ -1,8 +1,9 @@
-// `flannelette ping NODE`: checks the paths to a node step by step, each step with its verdict and remedy.
+// `flannelette ping NODE`: checks the paths to a node step by step. It prints the verdict and the next step, then each step.
 
 import { setMaxListeners } from 'node:events'
 import { InvalidArgumentError, Option } from 'commander'
 import { checkCount } from '../base/check-count.ts'
+import { diagnosisText } from '../base/diagnosis.ts'
 import { EXIT, type FlanneletteError, usageError } from '../base/errors.ts'
 import { nameOperand, shellCommand } from '../base/shell-command.ts'
 import { markColumn, type Terminal, terminalOf } from '../base/terminal.ts'
@@ -10,12 +11,14 @@ import { paragraph } from '../base/wrap.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { sharesNetwork } from '../host/process.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
+import { nameOfNode } from '../model/status/node-names.ts'
 import { storeTermsOf } from '../model/status/store-terms.ts'
 import { askNodeView } from '../tools/doctor/node-view.ts'
 import { checkPaths } from '../tools/doctor/ping/check-paths.ts'
+import { diagnosePing } from '../tools/doctor/ping/diagnosis.ts'
 import type { StepName, StepResult } from '../tools/doctor/ping/outcome.ts'
 import { networkProbes, readPathOrigin } from '../tools/doctor/ping/probes.ts'
-import { findTarget } from '../tools/doctor/ping/target.ts'
+import { findTarget, type Target } from '../tools/doctor/ping/target.ts'
 import { chooseStateDirectory, parseDuration, wholeNumber } from './option-values.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText } from './usage/result.ts'
@@ -73,10 +76,11 @@ async function pingNode(word: string, flags: Flags): Promise<number> {
   const local = await readPathOrigin(view.status)
   const probes = networkProbes(view)
   let timedOut = false
+  // The verdict comes first, so nothing else is printed for some seconds.
+  if (text && process.stderr.isTTY) process.stderr.write('probing …\n')
   try {
     for await (const result of checkPaths(target, view, { count: flags.count, local, probes, signal })) {
       results.push(result)
-      if (text) process.stdout.write(pingStepText(result, terminal))
     }
   } catch (error) {
     if (!signal.aborted) throw error
@@ -84,8 +88,10 @@ async function pingNode(word: string, flags: Flags): Promise<number> {
   }
   const failed = results.find(({ verdict }) => verdict === 'bad')
   const result = timedOut ? 'timeout' : failed === undefined ? 'reached' : 'failed'
-  if (!text) process.stdout.write(resultText(flags.output, { node: word, result, rungs: results }))
-  else if (timedOut) process.stderr.write(`no result within ${flags.timeout / 1000} s\n`)
+  const isUndecided = timedOut && failed === undefined
+  const report = isUndecided ? stepsText(results, null, terminal) : nodePingText(word, target, results, terminal)
+  process.stdout.write(resultText(flags.output, { node: word, result, rungs: results }, report))
+  if (text && timedOut) process.stderr.write(`no result within ${flags.timeout / 1000} s\n`)
   return timedOut ? EXIT.timeout : failed === undefined ? EXIT.ok : EXIT.failed
 }
 
@@ -121,6 +127,18 @@ const NAMES: Readonly<Record<StepName, string>> = {
   'sizes-ipv6': 'sizes6',
   'pod-side': 'pod side',
   'pod-side-ipv6': 'pod side6',
+}
+
+/** @param word the node as the operator gave it */
+export function nodePingText(word: string, target: Target, steps: readonly StepResult[], terminal: Terminal): string {
+  const name = 'lease' in target ? nameOfNode(target.lease) : undefined
+  const diagnosis = diagnosePing(name ?? word, target.kind, steps)
+  return `${diagnosisText(diagnosis, terminal)}\n${stepsText(steps, diagnosis.next, terminal)}`
+}
+
+/** Leaves out the advice that was `given` above. */
+function stepsText(steps: readonly StepResult[], given: string | null, terminal: Terminal): string {
+  return steps.map((step) => pingStepText(step.next === given ? { ...step, next: null } : step, terminal)).join('')
 }
 
 /** Each step as one line, and one more line with the remedy if it did not pass. */

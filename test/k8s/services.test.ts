@@ -158,7 +158,7 @@ test.for(['iptables', 'nftables'])(
         return (stdout + stderr).replace(/\s+/g, ' ')
       }
       expect(await onNode('pod1.1')).toMatch(
-        /:80 becomes .*restores the source.* NOT HERE .*only the endpoint \S+ was followed/,
+        /Not here: .*only the endpoint \S+ was followed.*:80 becomes .*restores the source/,
       )
       expect(await onNode('pod2.1')).toContain('run the command on the node of one of them')
     }

@@ -1,9 +1,11 @@
 // The answer of `flannelette why` for terminals, programs and browsers.
 
-import { markColumn, paint, type Terminal } from '../../base/terminal.ts'
+import { diagnosisText } from '../../base/diagnosis.ts'
+import { markColumn, type Terminal } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import type { Block, Page } from '../../tools/trace/html/page.ts'
+import { diagnoseWhy } from '../../tools/why/diagnosis.ts'
 import { packetData } from '../../tools/why/packet.ts'
 import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
 import { conclusionOf, headingOf, WHY_WORDS } from '../../tools/why/wording.ts'
@@ -17,19 +19,25 @@ export function whyData({ legs, ...answer }: WhyAnswer) {
   }
 }
 
-/** The verdict comes last, where it stays on the screen. */
-export function whyText(answer: WhyAnswer, terminal: Terminal): string {
+/** The verdict and the next step, the obstacle in its own words, and then each decision on the way. */
+export function whyText(answer: WhyAnswer, from: string, to: string, terminal: Terminal): string {
+  const diagnosis = diagnoseWhy(answer, from, to)
+  const said = [WHY_WORDS.arrives, WHY_WORDS.notHere, `→ ${diagnosis.next}`]
+  const reasons = conclusionOf(answer).filter((line) => !said.includes(line))
+  const parts = [diagnosisText(diagnosis, terminal), paragraph(reasons, terminal), ...legTexts(answer, terminal)]
+  return parts.filter(Boolean).join('\n')
+}
+
+function legTexts(answer: WhyAnswer, terminal: Terminal): string[] {
   const all = answer.legs.flatMap(({ decisions }) => decisions)
   const width = (column: 'where' | 'step') => Math.max(...all.map((decision) => decision[column].length))
-  const legs = answer.legs.map((leg) => {
+  return answer.legs.map((leg) => {
     const lines = leg.decisions.map(({ where, step, result, text }) => {
       const label = `  ${where.padEnd(width('where'))}  ${step.padEnd(width('step'))} `
       return paragraph(text, terminal, `${label}${markColumn(SIGNS[result], terminal)} `)
     })
-    return `${paragraph(headingOf(leg), terminal)}${lines.join('')}\n`
+    return paragraph(headingOf(leg), terminal) + lines.join('')
   })
-  const verdict = `${paint('bold', WHY_WORDS.verdicts[answer.verdict], terminal)}  `
-  return legs.join('') + paragraph(conclusionOf(answer), terminal, verdict)
 }
 
 /** `ends` names both ends as the operator did. */

@@ -50,7 +50,7 @@ export function whyCommand({ out }: Writers, exit: (code: number) => void): CliC
       const answer = isLab
         ? await askNamedLab(from, to, flags)
         : await askNode(await chooseStateDirectory(flags.stateDir), from, to, flags)
-      out(resultText(flags.output, whyData(answer), whyText(answer, terminalOf(process.stdout))))
+      out(resultText(flags.output, whyData(answer), whyText(answer, from, to, terminalOf(process.stdout))))
       if (flags.html !== undefined) writePage(flags.html, whyPage(answer, `${from} to ${to}`))
       exit(answer.obstacle === null ? EXIT.ok : EXIT.failed)
     })

@@ -1,5 +1,6 @@
 // A status report as text, on one screen; details only for items that need attention.
 
+import { diagnosisText } from '../../base/diagnosis.ts'
 import { table } from '../../base/table.ts'
 import { mark, paint, shown, type Terminal } from '../../base/terminal.ts'
 import { formatBytes, formatSpan, pluralize, withEscapedStrings } from '../../base/text.ts'
@@ -12,6 +13,7 @@ import { localStoreNote } from './local-store.ts'
 import { nameOfNode } from './node-names.ts'
 import { isSilent, type PeerState } from './peer-watch.ts'
 import { backendOf } from './status-backend.ts'
+import { diagnoseStatus } from './status-diagnosis.ts'
 import { answerInWords, endOf, outageInWords, stateInWords } from './status-line.ts'
 import type { StatusReport } from './status-report.ts'
 import { sessionTotals } from './wireguard-status.ts'
@@ -20,18 +22,19 @@ import { sessionTotals } from './wireguard-status.ts'
 const PEERS_SHOWN = 15
 const DROPS_SHOWN = 8
 const WARNINGS_SHOWN = 8
+/** Width of the names in front of the node's facts. */
+const NAME_COLUMNS = 11
 
 /** `nowMs` is the wall clock; `wide` shows everything. */
 export function statusText(given: StatusReport, terminal: Terminal, nowMs: number, wide: boolean): string {
   const report = withEscapedStrings(given)
   const parts = [
-    heading(report, terminal),
-    facts(report, terminal, nowMs),
+    diagnosisText(diagnoseStatus(report), terminal),
+    warningsText(report, terminal, wide),
+    heading(report, terminal) + facts(report, terminal, nowMs),
     peersText(report, terminal, nowMs, wide),
     dropsText(report, terminal, wide) + probesText(report),
     wide ? featuresText(report, terminal) : '',
-    warningsText(report, terminal, wide),
-    paragraph(report.next, terminal, `${paint('bold', 'next', terminal)}: `),
   ]
   return shown(parts.filter(Boolean).join('\n'), terminal)
 }
@@ -41,14 +44,13 @@ export function peerNames({ status }: StatusReport): string {
   return status.peers.map(({ publicIp }) => `peer/${publicIp}\n`).join('')
 }
 
-function heading({ daemon, ready, status }: StatusReport, terminal: Terminal): string {
+function heading({ daemon, status }: StatusReport, terminal: Terminal): string {
   const state = daemon === 'dead' ? (endOf(status)?.replace('-', ' ') ?? 'not answering') : stateInWords(status)
   // A newer daemon may have a dataplane that this version lacks.
   const how = DATAPLANES_IN_WORDS[status.dataplane]?.(status) ?? `${status.dataplane} dataplane, ${status.driver}`
   const why = status.dataplaneWhy == null ? '' : ` (${status.dataplaneWhy})`
   const who = status.lease?.nodeName ?? status.lease?.publicIp ?? status.node?.underlayAddress ?? 'this node'
-  const text = `${paint('bold', `${who} ${state}`, terminal)} · ${how}${why} · pid ${status.pid}`
-  return paragraph(text, terminal, `${mark(ready, terminal)} `)
+  return paragraph(`${who} ${state} · ${how}${why} · pid ${status.pid}`, terminal, 'node'.padEnd(NAME_COLUMNS))
 }
 
 const DATAPLANES_IN_WORDS: Readonly<Record<DataplaneName, (status: DaemonStatus) => string>> = {
@@ -79,6 +81,7 @@ function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): str
           ['expires', until(lease.expiresAt)],
           ['renewal', until(lease.renewsAt)],
         ]
+  if (node !== null) lines.push(['backend', backendOf(status).type])
   if (node !== null) lines.push(['device', deviceInWords(node, backendOf(status))])
   if (node?.ipv6Device) lines.push(['IPv6', `${node.ipv6Device.device}, MTU ${node.ipv6Device.mtu}`])
   const workers = workersInWords(status)
@@ -91,7 +94,7 @@ function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): str
     'table',
     `generation ${status.generation}, ${pluralize(status.peers.length, 'peer')}, ${status.pendingPeers} pending`,
   ])
-  return lines.map(([name, text]) => paragraph(text!, terminal, name!.padEnd(11))).join('')
+  return lines.map(([name, text]) => paragraph(text!, terminal, name!.padEnd(NAME_COLUMNS))).join('')
 }
 
 /** `null` for the default: one worker that sleeps at normal priority. */

@@ -49,10 +49,13 @@ function verdictLines({ verdict, obstacle, legs }: WhyAnswer, words: WhyWords): 
   return [...lines, words.earlierStep, ...obstacleLines(doubt, legs, words)]
 }
 
+export function legOf(obstacle: Decision, legs: readonly WhyLeg[]): WhyLeg {
+  // An obstacle is the first decision with its result. After JSON it is no longer the same object.
+  return legs.find(({ decisions }) => decisions.some(({ result }) => result === obstacle.result))!
+}
+
 function obstacleLines(obstacle: Decision, legs: readonly WhyLeg[], words: WhyWords): string[] {
   const { text, notes = [], remedy } = obstacle
-  // An obstacle is the first decision with its result. After JSON it is no longer the same object.
-  const leg = legs.find(({ decisions }) => decisions.some(({ result }) => result === obstacle.result))!
-  const line = words.obstacle(words.legs[leg.name], decisionPlace(obstacle, words), text)
+  const line = words.obstacle(words.legs[legOf(obstacle, legs).name], decisionPlace(obstacle, words), text)
   return [line, ...notes, ...(remedy === undefined ? [] : [`→ ${remedy}`])]
 }

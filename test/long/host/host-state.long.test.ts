@@ -51,7 +51,7 @@ describe('on a host with pods of both families', () => {
     const { stdout, exitCode } = await lab().exec('host1', flannelette('doctor'))
     expect([/#doctor-(.*)/.exec(stdout)?.[1], exitCode]).toEqual([check, 1])
     expect(stdout).toContain(' 0 warnings')
-    await shell(/(?:→|->) (.*)/.exec(stdout)![1]!)
+    await shell(/^next: (.*)/m.exec(stdout)![1]!)
     expect(await waitHealthy('30s')).toBe(0)
     await expect.poll(() => podsAnswer(1000), POLL).toBe(true)
   })
@@ -78,7 +78,7 @@ describe('on a host with pods of both families', () => {
     writeFileSync(`${directory}/${program}`, '#!/bin/sh\nexit 139\n', { mode: 0o755 })
     const argv = ['env', `PATH=${directory}:${process.env.PATH}`, ...flannelette('doctor')]
     const { stdout, exitCode } = await lab().exec('host1', argv)
-    expect(stdout).toMatch(new RegExp(`not checked: .*${program}.*\nincomplete: `, 's'))
+    expect(stdout).toMatch(new RegExp(`[Nn]ot checked: .*${program}.*\nincomplete: `, 's'))
     expect(exitCode).toBe(1)
   })
 

@@ -162,9 +162,9 @@ describe('changes by hand', () => {
     const text = async (...ends: string[]) =>
       (await runMain('why', ...ends, '--tcp', '81', '--name', lab().name)).out.replace(/\s+/g, ' ')
     expect(await text('pod2.1', 'pod1.1')).toMatch(
-      /NO .*no socket.*earlier step.*length > 140.*nft list table bridge t/,
+      /No: .*no socket.*earlier step.*length > 140.*nft list table bridge t/,
     )
-    expect(await text('pod1.1', 'pod2.1')).toMatch(/NO .*no socket.*reply was not checked $/)
+    expect(await text('pod1.1', 'pod2.1')).toMatch(/No: .*no socket.*reply was not checked request: /)
   })
 
   test('hosts, and pods of one host, are ends too', async () => {

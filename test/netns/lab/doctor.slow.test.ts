@@ -25,7 +25,7 @@ describe('why', () => {
     const page = `${hostFiles('doctor', 'host1').directory}/why.html`
     const { out, code } = await runMain('why', 'pod1.1', 'pod2.1', '--name', 'doctor', '--html', page)
     expect(readFileSync(page, 'utf8')).toMatch(/YES.*lookup.*VXLAN.*fdb/s)
-    expect(out).toMatch(/host1 +lookup .*host2 +decap .*host2 +fdb .*host1 +source-check .*YES/s)
+    expect(out).toMatch(/^\S+ Yes: .*host1 +lookup .*host2 +decap .*host2 +fdb .*host1 +source-check /s)
     expect(code).toBe(0)
   })
 

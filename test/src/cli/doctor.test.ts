@@ -1,7 +1,7 @@
 // What doctor and ping print, and what their command lines refuse.
 import { describe, expect, test } from 'vitest'
 import { type DoctorReport, doctorData, doctorText, summaryOf } from '../../../src/cli/doctor-output.ts'
-import { pingStepText } from '../../../src/cli/ping-node.ts'
+import { nodePingText, pingStepText } from '../../../src/cli/ping-node.ts'
 import { resultText } from '../../../src/cli/usage/result.ts'
 import type { Finding, ReportedFinding } from '../../../src/tools/doctor/finding.ts'
 import { error, note, ok, unreadable, warning } from '../../../src/tools/doctor/finding.ts'
@@ -12,7 +12,7 @@ const finding = (group: ReportedFinding['group'], check: string, found: Finding)
   return { check, group, ...found, docs: `docs/troubleshooting/doctor.md#doctor-${check}` }
 }
 const report = (findings: readonly ReportedFinding[], more: Partial<DoctorReport> = {}): DoctorReport => {
-  return { at: '2026-03-01T12:00:00.000Z', findings, peers: null, strict: false, ...more }
+  return { at: '2026-03-01T12:00:00.000Z', findings, peers: null, silentHosts: [], strict: false, ...more }
 }
 const GOOD = finding('system', 'koffi', ok('the koffi library loads'))
 const NOTE = finding('underlay', 'offloads', note('GRO is off', 'turn it on'))
@@ -22,14 +22,15 @@ const BAD = finding('host', 'ip-forward', error('ip_forward is 0 − off', 'sysc
 
 describe("doctor's report", () => {
   test('is one line when all is well', () => {
-    expect(doctorText(report([GOOD, NOTE]), TERMINAL, false)).toBe('nothing wrong found in 2 checks\n')
+    expect(doctorText(report([GOOD, NOTE]), TERMINAL, false)).toBe(
+      '✓ This host is in order: nothing wrong found in 2 checks.\n',
+    )
   })
 
   test('says once what could not be checked, and does not call the host well', () => {
     expect(doctorText(report([GOOD, UNREADABLE, { ...UNREADABLE, check: 'pods-outside' }]), TERMINAL, false)).toBe(
       [
-        'host',
-        '  ?    not checked: firewall: not permitted',
+        '? Not checked: firewall: not permitted',
         '',
         'incomplete: 2 of 3 checks could not run; 0 errors, 0 warnings in the others',
         '',
@@ -40,6 +41,9 @@ describe("doctor's report", () => {
   test('prints a cause before the error that follows from it, and guesses as a list', () => {
     const silent = finding('daemon', 'silence', { ...error('no answer', 'look there'), guesses: ['NAT', 'a firewall'] })
     expect(doctorText(report([silent]), TERMINAL, false)).toContain(
+      'next: look there\nor else: NAT\nor else: a firewall\n',
+    )
+    expect(doctorText(report([silent]), TERMINAL, true)).toContain(
       '       → look there; other causes:\n         - NAT\n         - a firewall\n',
     )
     expect(doctorText(report([{ ...silent, explainedBy: 'ip-forward' }, BAD]), TERMINAL, false)).toMatch(
@@ -50,10 +54,9 @@ describe("doctor's report", () => {
   test('prints errors before warnings, each with group, remedy and docs', () => {
     expect(doctorText(report([GOOD, WARNING, BAD]), TERMINAL, false)).toBe(
       [
-        'host',
-        '  ✗    ip_forward is 0 − off',
-        '       → sysctl -w net.ipv4.ip_forward=1',
-        '       docs/troubleshooting/doctor.md#doctor-ip-forward',
+        '✗ Something is wrong: ip_forward is 0 − off',
+        'next: sysctl -w net.ipv4.ip_forward=1',
+        'docs/troubleshooting/doctor.md#doctor-ip-forward',
         '',
         'lease',
         '  !    the store is away',
@@ -64,6 +67,31 @@ describe("doctor's report", () => {
         '',
       ].join('\n'),
     )
+  })
+
+  test('names the hosts that do not answer first, also without an error', () => {
+    const lines = doctorText(report([WARNING], { silentHosts: ['host2', 'host3'] }), TERMINAL, false).split('\n')
+    expect(lines.slice(0, 2)).toEqual([
+      "✗ host2 and host3 do not answer this host's probes.",
+      'next: flannelette ping host2',
+    ])
+    expect(lines).toContain('  !    the store is away')
+  })
+
+  test('keeps a rule out of the verdict, and prints its remedy once', () => {
+    const rule = finding('underlay', 'firewall-port', error('UDP 8472 is dropped by nft inet t c', 'nft insert rule'))
+    const silentHosts = ['a', 'b', 'c', 'd', 'e']
+    expect(
+      doctorText(report([rule], { silentHosts }), TERMINAL, false)
+        .split('\n')
+        .slice(0, 5),
+    ).toEqual([
+      "✗ a, b and 3 other hosts do not answer this host's probes. A firewall rule on this host drops the packets of the tunnel.",
+      'next: nft insert rule',
+      'found: UDP 8472 is dropped by nft inet t c',
+      'docs/troubleshooting/doctor.md#doctor-firewall-port',
+      '',
+    ])
   })
 
   test('lists everything with -v, in ASCII where need be', () => {
@@ -123,4 +151,41 @@ test('a step is a line, and one more for what to do', () => {
     '  VTEP      OK   ICMP 10.244.2.0: no answer  0.31 ms\n',
   )
   expect(pingStepText({ ...step, verdict: 'unproven', next: null }, TERMINAL)).toMatch(/^ {2}VTEP {6}\? {4}ICMP/)
+})
+
+describe("ping's verdict", () => {
+  const TARGET = { kind: 'peer', lease: { publicIp: '192.0.2.3', hostName: 'host3' } } as never
+  const step = (name: string, verdict: string, more = {}) => {
+    return { name, verdict, text: name, averageMs: null, next: verdict === 'good' ? null : `mend ${name}`, ...more }
+  }
+  const REACHED = [step('store', 'good'), step('underlay', 'good'), step('vtep', 'good')]
+  const textOf = (...steps: unknown[]) => nodePingText('192.0.2.3', TARGET, steps as never, TERMINAL)
+
+  test.each([
+    [REACHED, '✓ host3 answers through the tunnel.'],
+    [[step('underlay', 'good'), step('vtep', 'bad')], '✗ host3 answers, but not through the tunnel.'],
+    [[step('underlay', 'bad'), step('vtep', 'bad')], '✗ host3 does not answer on the network between the hosts.'],
+    [
+      [step('underlay', 'bad', { averageMs: 1 })],
+      '✗ host3 answers, but no daemon there accepts the packets of the tunnel.',
+    ],
+    [[...REACHED, step('vtep-ipv6', 'bad')], '✗ Over IPv6: host3 answers, but not through the tunnel.'],
+    [[step('underlay', 'warning'), step('sizes', 'bad')], '✗ Small packets reach host3, but large ones are lost.'],
+    [[step('underlay', 'warning'), step('vtep', 'good')], '! host3 answers, but some packets are lost.'],
+    [
+      [step('underlay', 'unproven'), step('route', 'good')],
+      '✓ No step failed, but host3 has not answered a probe either.',
+    ],
+  ])('is the first line: %#', (steps, verdict) => {
+    expect(textOf(...steps).split('\n')[0]).toBe(verdict)
+  })
+
+  test('is followed by the advice of the step that failed, which the details do not repeat', () => {
+    expect(textOf(step('vtep', 'bad')).split('\n').slice(1)).toEqual([
+      'next: mend vtep',
+      '',
+      '  VTEP      ✗    vtep',
+      '',
+    ])
+  })
 })

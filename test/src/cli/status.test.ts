@@ -103,13 +103,14 @@ describe('where the daemon is found', () => {
 describe('one screen', () => {
   test('summarizes a healthy node', () => {
     const text = textOf(HEALTHY)
-    expect(text).toContain('✓ 192.0.2.1 ready · userspace dataplane, offload · pid 4242\n')
+    expect(text).toMatch(/^✓ This host is ready, and knows 1 other host\.\nnext: flannelette ping 192\.0\.2\.2\n\n/)
+    expect(text).toContain('node       192.0.2.1 ready · userspace dataplane, offload · pid 4242\n')
+    expect(text).toContain('backend    vxlan\n')
     expect(text).toContain('lease      10.244.1.0/24, held\n')
     expect(text).toContain('expires    in 23h (2026-01-02T11:00:00.000Z)\n')
     expect(text).toContain('renewal    in 22h (2026-01-02T10:00:00.000Z)\n')
     expect(text).toMatch(/192\.0\.2\.2 +10\.244\.2\.0\/24 +✓ active +2s ago +3s ago +12 +11\n/)
     expect(text).toContain('no packet dropped\n')
-    expect(text).toMatch(/\nnext: flannelette ping 192\.0\.2\.2\n$/)
   })
 
   test('tells by which path peers are reached where there are several, and which routes conflict', () => {
@@ -188,7 +189,15 @@ describe('one screen', () => {
     expect(text).toContain(
       'warning: sending to 192.0.2.3 (10.244.3.0/24), but it does not answer; flannelette ping 192.0.2.3\n',
     )
-    expect(text).toMatch(/next: flannelette ping 192\.0\.2\.3\n$/)
+    expect(text).toMatch(
+      /^! This host is ready, but 192\.0\.2\.3 does not answer\.\nnext: flannelette ping 192\.0\.2\.3\n/,
+    )
+  })
+
+  test('calls the hosts by their names in the verdict', () => {
+    const lease = { ...HEALTHY.lease!, hostName: 'web1' }
+    const text = textOf({ lease, peers: [{ ...SILENT_PEER, hostName: 'db1' }] })
+    expect(text.split('\n')[0]).toBe('! web1 is ready, but db1 does not answer.')
   })
 
   test('tells drops with their sentence, most packets first, and every kind of trouble', () => {
@@ -229,7 +238,7 @@ describe('one screen', () => {
 
   test('is ASCII where nothing else can be shown', () => {
     const text = statusText(live(TROUBLED), { colour: false, unicode: false }, TAKEN_MS, true)
-    expect(text).toMatch(/^FAIL 192/)
+    expect(text).toMatch(/^(FAIL|!) This host /)
     expect([...text].filter((character) => character > '\x7f')).toEqual([])
   })
 
@@ -281,7 +290,8 @@ describe('the command', () => {
   ] as const)('reports a daemon that %s, and the next command', async (_, last, heading, words, next) => {
     const { out, code } = await run(withStatusFile(JSON.stringify({ ...HEALTHY, ...last })))
     expect(code).toBe(4)
-    expect(out).toMatch(new RegExp(`^✗ .* ${heading} · `))
+    expect(out.split('\n')[0]).toBe(`✗ The daemon of this host ${words}.`)
+    expect(out).toMatch(new RegExp(`\\nnode .* ${heading} · `))
     expect(out).toContain(`warning: the daemon (pid 4242) ${words}: this is its last status\n`)
     expect(out).toContain(`\nnext: ${next}\n`)
   })

@@ -35,7 +35,7 @@ export function nodeLifeScenarios(server: Server): void {
     await server().call('DELETE', 'nodes/node3')
     await expect.poll(() => peersOf(one), within(CHANGE_MS)).toEqual(['node2'])
     expect((await commandOn(first, 'status')).output).toMatch(
-      /node1 ready .* NODE PEER .* node2 192\.0\.2\.2 .* flannelette ping node2/,
+      /node1 is ready.* flannelette ping node2 .* NODE PEER .* node2 192\.0\.2\.2 /,
     )
     expect(await commandOn(first, 'ping', 'node2', '-c', '1')).toMatchObject({ exitCode: 0 })
     expect((await commandOn(first, 'ping', 'bare')).output).toContain('kubectl describe node bare')

@@ -118,14 +118,14 @@ export function silentTunnel(
 ): Finding {
   const port = transport.packet.destinationPort
   const guesses = [
-    `a firewall on the path: ${shellCommand('tcpdump', '-ni', 'any', ...transport.capture)} there shows nothing`,
+    `a firewall on the path drops the packets; then this shows nothing on the peer: ${shellCommand('tcpdump', '-ni', 'any', ...transport.capture)}`,
     port === undefined
       ? withNetworkSet(
           'a cloud or a NAT that passes only TCP, UDP and ICMP: use the backend vxlan there',
           'Backend.Type=vxlan',
         )
-      : `a hypervisor that takes UDP ${port}: only plain bytes arrive (echo x | ${shellCommand('nc', '-u', peer, port)})`,
-    'NAT: flannelette why POD_IP PEER_POD_IP on both nodes',
+      : `a hypervisor takes UDP ${port} for its own overlay; then plain text to that port still arrives (echo x | ${shellCommand('nc', '-u', peer, port)})`,
+    'a NAT rule changes the packets; to find it, run this on both nodes: flannelette why POD_IP PEER_POD_IP',
   ]
   const remedy = `flannelette doctor on ${peer} checks its firewall${port === undefined ? '' : ', port and VNI'}`
   return { severity, message, remedy, guesses, causes: PATH_CHECKS }

@@ -150,7 +150,7 @@ export function judgeLinkSizes(
 
 /** A probe and its reply have the same size, so a missing reply does not show which of them was lost. */
 export const DIRECTION_ADVICE =
-  'find the direction: repeat this while flannelette trace runs on both nodes (tcpdump with other dataplanes)'
+  'to see whether the request or the reply is lost, repeat this while flannelette trace or tcpdump runs on both hosts'
 
 /** Names what lowers the size of tunnel packets. */
 export function mtuSetting({ backend }: Pick<PathOrigin, 'backend'>): string {

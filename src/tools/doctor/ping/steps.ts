@@ -70,9 +70,12 @@ export async function askHost(host: PeerHost, ask: Ask, probes: Probes): Promise
   const text = `ICMP ${publicIp}: `
   if (transport !== null && udp === 'refused') {
     const refused = `${text}${transport.name} is refused: no program listens there`
-    const look =
-      transport.packet.protocol === 'udp' ? shellCommand('ss', '-lunp', 'sport', '=', `:${port}`) : 'flannelette status'
-    return { ...outcome('bad', refused, `on ${publicIp}: ${look}`), averageMs: echoes.averageMs }
+    const isUdp = transport.packet.protocol === 'udp'
+    const listeners = isUdp
+      ? `; this lists the port's listeners: ${shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)}`
+      : ''
+    const next = `check on ${publicIp} that the daemon runs: flannelette status${listeners}`
+    return { ...outcome('bad', refused, next), averageMs: echoes.averageMs }
   }
   if (echoes.received > 0) return answered(text, echoes, publicIp)
   if (echoes.refusal === '') return outcome('unproven', `${text}no answer (ICMP may be blocked: not proven)`)
@@ -126,11 +129,11 @@ async function silentTunnelAdvice(path: Path, run: PingRun, isUnderlayBad: boole
     return `${handshakeInWords(session)}; possible causes: ${silenceCauses(port, path.natEndpoint).join('; or ')}`
   }
   if (beside === null) {
-    if (isUnderlayBad) return 'see the underlay first'
-    const { backend } = path.local
-    const { capture, shortName } = tunnelTransport(backend, port)
-    const here = `(here: ${shellCommand('tcpdump', '-ni', await egressDevice(path, run), ...capture)})`
-    return `on ${publicIp}: ${shellCommand('tcpdump', '-ni', 'any', ...capture)}; nothing seen there: a firewall or a hypervisor drops ${shortName} ${here}; seen: its own firewall, ${backend.nextHop === 'vtep-mac' ? 'VNI, VTEP MAC, ' : ''}source check (flannelette doctor there)`
+    if (isUnderlayBad) return 'repair the underlay first: the tunnel runs over it'
+    const { capture, shortName } = tunnelTransport(path.local.backend, port)
+    const here = shellCommand('tcpdump', '-ni', await egressDevice(path, run), ...capture)
+    const there = shellCommand('tcpdump', '-ni', 'any', ...capture)
+    return `run flannelette doctor on ${publicIp}. If it finds nothing, check that the network passes ${shortName}: the packets that leave here (${here}) must arrive there (${there})`
   }
   const isRoute = beside.kind === 'route'
   const capture = (...filter: string[]) =>

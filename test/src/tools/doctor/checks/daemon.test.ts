@@ -211,7 +211,7 @@ test('each cause of silence is an item of a short list, with a way to tell it ap
   const [finding] = findingsOf('silence', withStatus({ counters: passed(200, 0) }, { largePackets: null }))
   expect(finding).toMatchObject({
     remedy: 'flannelette doctor on 192.0.2.2 checks its firewall, port and VNI',
-    guesses: [/firewall .*tcpdump/, /hypervisor .*nc -u 192\.0\.2\.2 8472/, /NAT: flannelette why/].map((one) =>
+    guesses: [/firewall .*tcpdump/, /hypervisor .*nc -u 192\.0\.2\.2 8472/, /NAT .*flannelette why/].map((one) =>
       expect.stringMatching(one),
     ),
   })

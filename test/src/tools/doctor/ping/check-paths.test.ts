@@ -69,7 +69,7 @@ describe('ping', () => {
   })
 
   test.each([
-    ['the tunnel is blocked', into('flannel.1'), 'firewall or a hypervisor'],
+    ['the tunnel is blocked', into('flannel.1'), 'check that the network passes UDP 8472'],
     ['a route bypasses it', into('eth0'), 'goes to eth0, not to flannel.1; correct the route'],
     ['there is no route', null, 'to 10.244.2.2 has no route'],
   ])('fails at the VTEP if %s', async (_, hop, next) => {
@@ -108,7 +108,7 @@ describe('ping', () => {
 
   test.each([
     ['userspace', /without its daemon: flannelette lab heal host3/],
-    ['kernel', /firewall or a hypervisor/],
+    ['kernel', /check that the network passes UDP 8472/],
   ] as const)('explains a silent %s tunnel after the daemon has ended', async (dataplane, next) => {
     const view = { ...withStatus({ dataplane, launch: { by: 'lab', lab: 'a', host: 'host3' } }).view, alive: false }
     expect(stepOf(await ping({ answers: ALL.slice(0, 1) }, '192.0.2.2', view), 'vtep').next).toMatch(next)

@@ -175,7 +175,11 @@ describe('ping', () => {
 
 describe('the peer matrix', () => {
   const tableOf = (peers: MatrixRow[]) =>
-    doctorText({ at: '', findings: [], peers, strict: false }, { colour: false, unicode: true }, false)
+    doctorText(
+      { at: '', findings: [], peers, silentHosts: [], strict: false },
+      { colour: false, unicode: true },
+      false,
+    ).split('\n\n')[1]!
   const facts = withIpv6({}, { peers: withIpv6().view.peers.slice(0, 1) as never })
   const ask = (network: Network, local = TWO_TUNNELS) => askPeers(facts.view, local, probesOf(network))
   const judged = async (network: Network, local = TWO_TUNNELS) => {
@@ -203,7 +207,7 @@ describe('the peer matrix', () => {
       TWO_TUNNELS,
       'error',
       /^2001:db8::2 \(fd00:10:244:2::\/64\) answers packets of pods up to 1330 bytes, those of 1331 to 1430 are lost/,
-      /^find the direction: .*flannelette trace .* or else set Backend\.MTU to 1400 .*; or let ICMPv6 .*; flannelette ping 2001:db8::2$/,
+      /^to see whether the request or the reply is lost, .*flannelette trace .* or else set Backend\.MTU to 1400 .*; or let ICMPv6 .*; flannelette ping 2001:db8::2$/,
     ],
     [
       'a small path, reported',

@@ -1,0 +1,74 @@
+// The result of `doctor` in one plain sentence: what does not work, and the finding with which the operator should begin.
+import { type Diagnosis, notAnswering } from '../../base/diagnosis.ts'
+import { nameOperand, shellCommand } from '../../base/shell-command.ts'
+import { uniqueNames } from '../../model/status/node-names.ts'
+import { answersBy } from './answering-peers.ts'
+import { PATH_CHECKS } from './explain.ts'
+import type { Facts } from './facts.ts'
+import type { ReportedFinding } from './finding.ts'
+
+/** Returns the names of the peers that have not answered the probes of this run. */
+export function silentHosts(facts: Facts): string[] {
+  const answers = answersBy('subnet', facts)
+  const nameOf = uniqueNames(facts.view.peers)
+  return facts.view.peers
+    .filter(({ subnet }) => answers.get(subnet) === false)
+    .map(nameOf)
+    .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
+}
+
+/** By check, for errors whose message quotes a rule or a route, and is therefore no first sentence. */
+const PLAIN_ERRORS: Readonly<Record<string, string>> = {
+  'firewall-port': 'A firewall rule on this host drops the packets of the tunnel.',
+  'forward-policy': 'A firewall rule on this host drops packets of pods.',
+  'route-lookup': 'The routes of this host send packets of the overlay the wrong way.',
+  'large-packets': 'Small packets reach the other hosts, but large ones are lost.',
+}
+
+/** Checks that report the silence of a peer, and not its cause. */
+const SILENCE_CHECKS = ['silence', 'large-packets', 'peer-matrix', 'wireguard-handshakes']
+
+export interface DoctorDiagnosis extends Diagnosis {
+  /** The finding whose remedy is the next step; `null` if there is none. */
+  readonly lead: ReportedFinding | null
+  /** True if the sentence contains the message of that finding. */
+  readonly quotesLead: boolean
+}
+
+/** @param problems errors, checks that could not run and warnings, the most important first */
+export function diagnoseHost(
+  problems: readonly ReportedFinding[],
+  silent: readonly string[],
+  checks: number,
+): DoctorDiagnosis {
+  const [first] = problems
+  if (silent.length > 0) return diagnoseSilence(problems, silent)
+  if (first === undefined) {
+    const sentence = `This host is in order: nothing wrong found in ${checks} checks.`
+    return { sign: 'good', sentence, next: null, lead: null, quotesLead: false }
+  }
+  return diagnoseFinding(first)
+}
+
+function diagnoseFinding(lead: ReportedFinding): DoctorDiagnosis {
+  const { severity, check, message, remedy: next } = lead
+  const plain = severity === 'error' ? PLAIN_ERRORS[check] : undefined
+  if (plain !== undefined) return { sign: 'bad', sentence: plain, next, lead, quotesLead: false }
+  const quoted = { next, lead, quotesLead: true }
+  if (severity === 'error') return { sign: 'bad', sentence: `Something is wrong: ${message}`, ...quoted }
+  if (severity === 'unseen') return { sign: '?', sentence: `Not checked: ${message}`, ...quoted }
+  return { sign: '!', sentence: `Something needs attention: ${message}`, ...quoted }
+}
+
+/** An error of this host that stops packets to peers comes before the advice to test the path. */
+function diagnoseSilence(problems: readonly ReportedFinding[], silent: readonly string[]): DoctorDiagnosis {
+  const effect = `${notAnswering(silent)} this host's probes.`
+  const errors = problems.filter(({ severity, check }) => severity === 'error' && !SILENCE_CHECKS.includes(check))
+  const cause = errors.find(({ check }) => PATH_CHECKS.includes(check)) ?? errors[0]
+  if (cause === undefined) {
+    const next = shellCommand('flannelette', 'ping', ...nameOperand(silent[0]!))
+    return { sign: 'bad', sentence: effect, next, lead: null, quotesLead: false }
+  }
+  const found = diagnoseFinding(cause)
+  return { ...found, sentence: `${effect} ${found.sentence}` }
+}

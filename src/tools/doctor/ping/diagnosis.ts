@@ -1,0 +1,58 @@
+// The result of `ping` in one plain sentence, from the first step that did not pass.
+import type { Diagnosis } from '../../../base/diagnosis.ts'
+import type { StepName, StepResult } from './outcome.ts'
+import type { Target } from './target.ts'
+
+/** Returns the step that decides the verdict: the first that failed, else the first with a warning. */
+function decidingStep(steps: readonly StepResult[]): StepResult | undefined {
+  return steps.find(({ verdict }) => verdict === 'bad') ?? steps.find(({ verdict }) => verdict === 'warning')
+}
+
+/** @param host the name of the target, or the word by which the operator gave it */
+export function diagnosePing(host: string, target: Target['kind'], steps: readonly StepResult[]): Diagnosis {
+  const step = decidingStep(steps)
+  if (step === undefined) return { sign: 'good', sentence: successSentence(host, steps), next: null }
+  const family = step.name.endsWith('-ipv6') ? 'Over IPv6: ' : ''
+  if (step.verdict === 'warning') return { sign: '!', sentence: family + warningSentence(host, step), next: step.next }
+  const sentence = step.name === 'store' ? LEASE_FAILURES[target](host) : failureSentence(host, step, steps)
+  return { sign: 'bad', sentence: family + sentence, next: step.next }
+}
+
+function hasPassed(steps: readonly StepResult[], ...names: StepName[]): boolean {
+  return steps.some(({ name, verdict }) => names.includes(name) && verdict === 'good')
+}
+
+function successSentence(host: string, steps: readonly StepResult[]): string {
+  if (hasPassed(steps, 'vtep', 'vtep-ipv6')) return `${host} answers through the tunnel.`
+  if (hasPassed(steps, 'underlay', 'pod-side')) return `${host} answers.`
+  return `No step failed, but ${host} has not answered a probe either.`
+}
+
+const LEASE_FAILURES: Readonly<Record<Target['kind'], (host: string) => string>> = {
+  unknown: (host) => `This host knows no lease for ${host}, so it sends no packets of pods there.`,
+  'left-out': (host) => `This host does not use the lease of ${host}, so it sends no packets of pods there.`,
+  self: (host) => `${host} is this host itself.`,
+  peer: (host) => `The lease of ${host} does not let the two hosts exchange packets.`,
+}
+
+function failureSentence(host: string, { name, averageMs }: StepResult, steps: readonly StepResult[]): string {
+  if (name.startsWith('underlay')) {
+    // The only failure of this step with an answer is a refusal of the tunnel's packets.
+    if (averageMs !== null) return `${host} answers, but no daemon there accepts the packets of the tunnel.`
+    return `${host} does not answer on the network between the hosts.`
+  }
+  if (name.startsWith('vtep')) {
+    if (hasPassed(steps, 'underlay')) return `${host} answers, but not through the tunnel.`
+    return `${host} does not answer through the tunnel.`
+  }
+  if (name.startsWith('route')) return `This host has no working route to the pods of ${host}.`
+  if (name.startsWith('sizes')) return `Small packets reach ${host}, but large ones are lost.`
+  return `Packets do not get through between the pods of this host and those of ${host}.`
+}
+
+function warningSentence(host: string, { name, obstacle }: StepResult): string {
+  if (name === 'store') return `What this host knows of ${host} may be out of date.`
+  if (name.startsWith('sizes')) return `${host} answers, but packets of the full size do not get there in one piece.`
+  if (obstacle !== undefined) return `${host} answers, but a rule on this host may stop the packets of pods.`
+  return `${host} answers, but some packets are lost.`
+}

@@ -1,0 +1,44 @@
+// The first sentence of `why`.
+import { expect, test } from 'vitest'
+import { diagnoseWhy } from '../../../../src/tools/why/diagnosis.ts'
+import { judge } from '../../../../src/tools/why/judge.ts'
+
+const PASSED = { where: 'host1', step: 'route', result: 'passed', text: 'routed' }
+
+function diagnose(request: object[], reply: object[] = []) {
+  const legs = [
+    { name: 'request', decisions: request },
+    { name: 'reply', decisions: reply },
+  ] as never
+  return diagnoseWhy({ ...judge(legs), legs }, 'pod1.1', 'pod3.1')
+}
+
+test('says yes with the names that the operator gave', () => {
+  const sentence = 'Yes: a packet from pod1.1 reaches pod3.1, and the reply comes back.'
+  expect(diagnose([PASSED])).toEqual({ sign: 'good', sentence, next: null })
+})
+
+test('names the host and the direction, and leaves the rule to the details', () => {
+  const rule = { where: 'host1', step: 'firewall', result: 'stopped', text: 'dropped by nft inet t c', remedy: 'nft' }
+  const sentence = 'No: a firewall rule on host1 drops the reply.'
+  expect(diagnose([PASSED], [rule])).toEqual({ sign: 'bad', sentence, next: 'nft' })
+})
+
+test.each([
+  [
+    { step: 'decap', result: 'stopped', reason: 'vni-unknown' },
+    'No: host3 drops the request, because the two hosts use different VNIs.',
+  ],
+  [{ step: 'decap', result: 'stopped', reason: 'bad-checksum' }, 'No: the request is dropped at host3.'],
+  [{ step: 'firewall', result: 'unknown' }, 'Not sure: a firewall rule on host3 may drop or change the request.'],
+  [{ step: 'cloud', result: 'unknown' }, 'Not sure: the request may be lost at host3.'],
+])('has a sentence for %o', (decision, sentence) => {
+  expect(diagnose([{ where: 'host3', text: '', ...decision }]).sentence).toBe(sentence)
+})
+
+test('sends the operator to the other node if only this one was read', () => {
+  expect(diagnose([{ ...PASSED, result: 'out-of-sight' }])).toMatchObject({
+    sentence: expect.stringMatching(/^Not here: /),
+    next: expect.stringContaining('ask the other node too'),
+  })
+})

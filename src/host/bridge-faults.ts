@@ -2,6 +2,7 @@
 import { containsAddress, formatPrefix, type Prefix, parseIpAddress } from '../../dataplane/index.ts'
 import { linkOperand, linkSetCommand, shellCommand } from '../base/shell-command.ts'
 import { bridgeCidr } from '../config/subnet-addresses.ts'
+import { engineNetworkRemedy } from './engine-bridges.ts'
 import type { LinkInfo } from './ip.ts'
 import { bridgesIn, isBridge } from './pod-bridge.ts'
 
@@ -68,11 +69,14 @@ function staleFault({ ifname, addr_info = [] }: LinkInfo, subnets: readonly PodS
       : held
     const wrong = suspects.find(({ isRight }) => !isRight)
     if (wrong === undefined) continue
+    const deletion = shellCommand('ip', 'link', 'delete', ...linkOperand(ifname))
     return {
       bridge: ifname,
       kind: 'stale',
       cause: `${ifname} has ${wrong.text}, but the subnet of this node is ${formatPrefix(subnet)}: other nodes do not reach its pods, and new pods cannot be created`,
-      remedy: `drain the node, then: ${shellCommand('ip', 'link', 'delete', ...linkOperand(ifname))} (the CNI plugin or container engine creates it again)`,
+      remedy:
+        engineNetworkRemedy(ifname) ??
+        `drain the node, then: ${deletion} (the CNI plugin or container engine creates it again)`,
     }
   }
   return null

@@ -61,6 +61,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   etcdctl: 'etcd-client',
   ping: 'iputils-ping',
   podman: 'podman',
+  docker: 'docker.io',
   nsenter: 'util-linux',
   unshare: 'util-linux',
   flock: 'util-linux',

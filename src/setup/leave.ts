@@ -1,5 +1,6 @@
 // `flannelette leave`: undoes what `init` or `join` has recorded. A further member leaves the store first, and its
 // data go. The data of the first host go only on request.
+import { inOneLine } from '../base/errors.ts'
 import { pluralize } from '../base/text.ts'
 import { refuseContainersInUse, removeContainerNetworks } from '../cni/containers/removal.ts'
 import { withdrawMember } from './member.ts'
@@ -63,7 +64,11 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
       // A host that has joined may have kept the store of an earlier network.
       await withdrawMember(record?.kind.role === 'first' ? options : null, request.isForced, request.report)
     }
-    for (const line of options === null ? [] : await removeContainerNetworks(options)) request.report.changed(line)
+    if (options !== null) {
+      const { changes, failures } = await removeContainerNetworks(options)
+      for (const line of changes) request.report.changed(line)
+      for (const failure of failures) request.report.warn(inOneLine(failure))
+    }
     const services = record?.kind.manager === 'systemd' ? new Systemd() : new Foreground()
     const context = { ...request, deletesStore, services }
     await record?.undo('all', async (change) => {

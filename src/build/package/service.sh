@@ -58,12 +58,15 @@ clean_up() (
   exec "$prefix/bin/flannelette" cleanup --yes
 )
 
+has_podman_network() { [ -f /var/lib/flannelette/podman.nft ]; }
+has_docker_network() { [ -f /var/lib/flannelette/docker-network ]; }
+
 # `leave` refuses while containers use the network, and nobody could repeat it after the removal. The containers keep running.
-disconnect_containers() {
-  [ -f /var/lib/flannelette/podman.nft ] && command -v podman >/dev/null || return 0
-  podman network ls --quiet --filter label=flannelette | grep -qx flannelette || return 0
-  for name in $(podman ps --all --filter network=flannelette --format '{{.Names}}'); do
-    ! podman network disconnect flannelette "$name" || echo "flannelette: disconnected the container $name from the pod network"
+disconnect_containers() { # the program of the engine, and its options
+  command -v "$1" >/dev/null || return 0
+  "$@" network ls --format '{{.Name}}' --filter label=flannelette | grep -qx flannelette || return 0
+  for name in $("$@" ps --all --filter network=flannelette --format '{{.Names}}'); do
+    ! "$@" network disconnect flannelette "$name" || echo "flannelette: disconnected the container $name from the pod network"
   done
 }
 
@@ -73,9 +76,11 @@ leave_network() {
     echo 'flannelette: the changes that /etc/flannelette/setup.json lists stay on this host' >&2
 }
 
-# A node that was not set up by init or join may have this network too.
-remove_podman_network() {
-  [ ! -f /var/lib/flannelette/podman.nft ] || "$prefix/bin/flannelette" podman-network --remove ||
+# A node that was not set up by init or join may have these networks too.
+remove_engine_networks() {
+  # This command says itself what stays.
+  ! has_docker_network || "$prefix/bin/flannelette" docker-network --remove || true
+  ! has_podman_network || "$prefix/bin/flannelette" podman-network --remove ||
     echo 'flannelette: the Podman network and flannelette-podman.service stay on this host' >&2
 }
 
@@ -92,9 +97,10 @@ case $1 in
     [ -n "${2:-}" ] || echo "flannelette: start a network with flannelette init, or see $prefix/share/doc/flannelette/docs/install.md"
     ;;
   removing)
-    disconnect_containers
+    ! has_podman_network || disconnect_containers podman
+    ! has_docker_network || disconnect_containers docker --host unix:///var/run/docker.sock
     leave_network
-    remove_podman_network
+    remove_engine_networks
     stop_service
     clean_host
     # The unit's RuntimeDirectory=.

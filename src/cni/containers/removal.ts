@@ -1,16 +1,29 @@
-// Removes what `attach` and `podman-network` have put on a host, for `flannelette leave`.
+// Removes what `attach`, `podman-network` and `docker-network` have put on a host, for `flannelette leave`.
+import type { FlanneletteError } from '../../base/errors.ts'
+import { refuseDockerContainers, removeDockerNetwork } from './docker-network.ts'
+import { DOCKER, hasNetwork, PODMAN } from './engine-network.ts'
 import { AttachedNamespaces } from './namespaces.ts'
-import { hasPodmanNetwork, refusePodmanContainers, removePodmanNetwork } from './podman-network.ts'
+import { refusePodmanContainers, removePodmanNetwork } from './podman-network.ts'
 import type { ContainerHost } from './subnet-share.ts'
 
-/** Changes nothing. @throws FlanneletteError `device-busy` while containers of Podman use the network */
-export async function refuseContainersInUse(stateDirectory: string): Promise<void> {
-  if (hasPodmanNetwork(stateDirectory)) await refusePodmanContainers('cannot be removed')
+interface ContainerRemoval {
+  readonly changes: readonly string[]
+  /** One for each network that stays. */
+  readonly failures: readonly FlanneletteError[]
 }
 
-/** Resolves with a line for each change. The namespaces stay, without their interface. @throws FlanneletteError */
-export async function removeContainerNetworks({ stateDirectory, subnetFile }: ContainerHost): Promise<string[]> {
-  const changes = await removePodmanNetwork(stateDirectory)
-  const detached = await new AttachedNamespaces(subnetFile).detachAll()
-  return [...changes, ...detached.map(({ netns }) => `detached ${netns}`)]
+/** Changes nothing. @throws FlanneletteError `device-busy` while containers of Podman or Docker use the network */
+export async function refuseContainersInUse(stateDirectory: string): Promise<void> {
+  if (hasNetwork(PODMAN, stateDirectory)) await refusePodmanContainers()
+  if (hasNetwork(DOCKER, stateDirectory)) await refuseDockerContainers()
+}
+
+/** The namespaces stay, without their interface. @throws FlanneletteError */
+export async function removeContainerNetworks(host: ContainerHost): Promise<ContainerRemoval> {
+  const removals = [await removePodmanNetwork(host.stateDirectory), await removeDockerNetwork(host.stateDirectory)]
+  const detached = await new AttachedNamespaces(host.subnetFile).detachAll()
+  return {
+    changes: [...removals.flatMap(({ changes }) => changes), ...detached.map(({ netns }) => `detached ${netns}`)],
+    failures: removals.flatMap(({ failure }) => failure ?? []),
+  }
 }

@@ -1,5 +1,5 @@
-// Divides the node's subnet between `attach` and Podman. Each keeps its own record of the addresses that it has given out, and
-// Podman refuses a subnet of which the host has an address, so each gets one half with a separate bridge.
+// Divides the node's subnet between `attach` and a container engine. Each keeps its own record of the addresses that it has
+// given out, and Podman refuses a subnet of which the host has an address, so each gets one half with a separate bridge.
 import { formatPrefix, overlaps, type Prefix, parseIpPrefix, prefixBehind } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
@@ -14,7 +14,7 @@ export interface ContainerHost {
 /** A half needs addresses for the network, the bridge, one container and broadcasts. */
 const MIN_HOST_BITS = 3
 
-/** Podman has the upper half, because the overlay device has the first address of the subnet. */
+/** The engine has the upper half, because the overlay device has the first address of the subnet. */
 type Half = 'lower' | 'upper'
 
 /** Returns subnet.env with one half of each subnet. @throws FlanneletteError `config-missing`, `config-invalid` */
@@ -44,7 +44,7 @@ function halfOf(subnet: Prefix, half: Half): Prefix {
 }
 
 /**
- * Docker and the CNI plugin give out the whole subnet, and would give out the same addresses.
+ * Docker's default bridge and the CNI plugin may have the whole subnet, and would give out the same addresses.
  * @throws FlanneletteError `network-overlap` if a bridge other than `ownBridge` is connected to a part of the share
  */
 export async function refuseSharedAddresses({ subnets }: SubnetEnv, ownBridge: string | null): Promise<void> {
@@ -53,7 +53,7 @@ export async function refuseSharedAddresses({ subnets }: SubnetEnv, ownBridge: s
     if (ifname === ownBridge || linkinfo?.info_kind !== 'bridge') continue
     for (const held of addr_info.map(({ local, prefixlen }) => `${local}/${prefixlen}`)) {
       const prefix = parseIpPrefix(held)
-      const share = shares.find((one) => prefix !== null && overlaps(one, prefix))
+      const share = shares.find((half) => prefix !== null && overlaps(half, prefix))
       if (share === undefined) continue
       const message = `the bridge ${ifname} has ${held}, so another program gives out the addresses of ${formatPrefix(share)}`
       const remedy = 'start the containers of this host with that program, or remove its network first'

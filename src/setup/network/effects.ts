@@ -45,7 +45,7 @@ function mtuEffects(before: BackendConfig, after: BackendConfig, interfaceBytes:
   return [
     `On an interface with an MTU of ${interfaceBytes}, new containers get an MTU of ${overlayBytes} in place of ${old}. ` +
       `Running containers keep theirs until they are created again${tooLarge}. ` +
-      'Docker takes the new MTU at its next start. Podman takes it when you remove all containers of its network, and repeat flannelette podman-network.',
+      'The network of flannelette podman-network or docker-network takes the new MTU when you remove all its containers, and repeat that command. With docker-opts, Docker takes it at its next start.',
     ...(warning === null ? [] : [`${warning}.`]),
   ]
 }

@@ -174,8 +174,8 @@ function reachOf({ ways }: PeerView, subnet: string, tunnel: TunnelDevice) {
   return { isPending: way === 'none', isRoute: way !== 'tunnel' || tunnel.device === '', why, remedy }
 }
 
-/** Returns the address of the bridge that `podman-network` creates in the upper half of a peer's subnet. */
-export function podmanBridgeIp(path: Path): string {
+/** Returns the address of the bridge that `podman-network` or `docker-network` creates in the upper half of a peer's subnet. */
+export function engineBridgeIp(path: Path): string {
   const subnet = parseIpPrefix(path.subnet)!
   return bridgeAddress(prefixBehind({ ...subnet, length: subnet.length + 1 }))
 }

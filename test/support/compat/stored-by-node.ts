@@ -4,7 +4,7 @@ import { chmodSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import { formatAddress, type Ipv4Prefix } from '../../../dataplane/index.ts'
-import { hasPodmanNetwork } from '../../../src/cni/containers/podman-network.ts'
+import { hasNetwork, PODMAN } from '../../../src/cni/containers/engine-network.ts'
 import { podmanRules } from '../../../src/cni/containers/podman-rules.ts'
 import { readShare } from '../../../src/cni/containers/subnet-share.ts'
 import { SavedConfigs } from '../../../src/cni/saved-configs.ts'
@@ -60,7 +60,7 @@ export const NODE_CHECKS = {
     expect(config).toMatchObject({ connection: { netns: '/run/netns/blue', interface: attachment!.ifname } })
   },
   'Podman network': (files, directory) => {
-    expect(hasPodmanNetwork(directory)).toBe(true)
+    expect(hasNetwork(PODMAN, directory)).toBe(true)
     // A script with other names would leave the release's tables behind.
     const tablesIn = (script: string) => script.match(/^(?:delete )?table \S+ \S+/gm)!
     const rules = podmanRules(readShare(join(directory, 'subnet.env'), 'upper'))

@@ -5,6 +5,7 @@ import { familyOf } from '../../../base/ip-family.ts'
 import { linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
 import { withNetworkSet } from '../../../config/network-set-advice.ts'
+import { engineNetworkRemedy } from '../../../host/engine-bridges.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
 import { isLoopback, isPort } from '../../../host/underlay/topology.ts'
@@ -121,15 +122,9 @@ function mtu(facts: Facts): Finding[] {
   return found.some(({ severity }) => severity !== 'note') ? found : [...found, ok(`MTU ${node.mtu} = ${sum}`)]
 }
 
-/** Podman names its bridges so, with netavark and with CNI. */
-const PODMAN_BRIDGE = /^(cni-)?podman\d+$/
-
-/** Podman keeps the MTU in its network, and gives it to each new container whatever the bridge has. */
 function bridgeMtuRemedy(bridge: string, mtuBytes: number): string {
-  if (PODMAN_BRIDGE.test(bridge)) {
-    return "remove the containers of Podman's network, run flannelette podman-network, and create them again"
-  }
-  return `${linkSetCommand(bridge, 'mtu', mtuBytes)} # new pods get FLANNEL_MTU of subnet.env`
+  const setMtu = `${linkSetCommand(bridge, 'mtu', mtuBytes)} # new pods get FLANNEL_MTU of subnet.env`
+  return engineNetworkRemedy(bridge) ?? setMtu
 }
 
 /** Reports MTU black holes. The remedy names the slower commands that measure the size that passes. */

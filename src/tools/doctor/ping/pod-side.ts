@@ -2,7 +2,7 @@
 import { shellCommand } from '../../../base/shell-command.ts'
 import { type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import { FAMILY_TOOLS } from '../family.ts'
-import { type Path, podmanBridgeIp } from '../path.ts'
+import { engineBridgeIp, type Path } from '../path.ts'
 import { answered, type Outcome, outcome, silent } from './outcome.ts'
 import { askOnce, type PingRun } from './ping-run.ts'
 import {
@@ -36,10 +36,10 @@ async function askBridge(path: Path, run: PingRun): Promise<Outcome> {
     (await lacksBridge(path, run)) ||
     (beside !== null && (await lacksBridge(beside, run)))
   if (hasNoBridge || result.refusal === '') {
-    const podmanIp = podmanBridgeIp(path)
-    const ofPodman = await askOnce(run)(podmanIp)
-    const about = `${podmanIp}, the address for Podman's bridge in ${subnet}: `
-    if (ofPodman.received > 0) return answered(about, ofPodman, publicIp)
+    const engineIp = engineBridgeIp(path)
+    const ofEngine = await askOnce(run)(engineIp)
+    const about = `${engineIp}, the address for the bridge of Podman or Docker in ${subnet}: `
+    if (ofEngine.received > 0) return answered(about, ofEngine, publicIp)
   }
   if (hasNoBridge) return outcome('skipped', `${text}no pod has run there yet`)
   const showBridge = shellCommand('ip', 'address', 'show', 'to', bridgeIp)

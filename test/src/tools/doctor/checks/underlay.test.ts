@@ -58,6 +58,7 @@ testCheck('mtu', [
 
 test.each([
   ['cni0', 'ip link set cni0 mtu 1450'],
+  ['docker-flannel', 'run flannelette docker-network'],
   ['podman1', 'run flannelette podman-network'],
   ['cni-podman1', 'run flannelette podman-network'],
 ])('the remedy for the larger MTU of the bridge %s is the one that its new containers follow', (name, remedy) => {

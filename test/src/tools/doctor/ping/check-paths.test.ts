@@ -94,7 +94,7 @@ describe('ping', () => {
     ['has a blackhole route', ''],
   ])('finds the bridge of Podman on a peer that %s', async (_, refusal) => {
     const steps = await ping({ answers: [...ALL.slice(0, 2), '10.244.2.129'], limits: LIMITS, refusal })
-    const text = "10.244.2.129, the address for Podman's bridge in 10.244.2.0/24: answers"
+    const text = '10.244.2.129, the address for the bridge of Podman or Docker in 10.244.2.0/24: answers'
     expect(stepOf(steps, 'pod-side')).toMatchObject({ verdict: 'good', text })
   })
 

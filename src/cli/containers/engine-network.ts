@@ -1,0 +1,106 @@
+// `flannelette podman-network` and `docker-network`: set up or remove a network whose containers are in the pod network.
+import { resolve } from 'node:path'
+import { parseIpPrefix } from '../../../dataplane/index.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { removeDockerNetwork, setUpDockerNetwork } from '../../cni/containers/docker-network.ts'
+import {
+  type ContainerEngine,
+  DOCKER,
+  ENGINE_NETWORK,
+  type NetworkRemoval,
+  type NetworkSetup,
+  PODMAN,
+} from '../../cni/containers/engine-network.ts'
+import { removePodmanNetwork, setUpPodmanNetwork } from '../../cni/containers/podman-network.ts'
+import type { ContainerHost } from '../../cni/containers/subnet-share.ts'
+import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../../config/flag-table.ts'
+import { podAddress } from '../../config/subnet-addresses.ts'
+import { nodeFile } from '../option-values.ts'
+import { CliCommand } from '../usage/command.ts'
+import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
+import { requireRootFor } from './require-root.ts'
+
+interface Flags {
+  readonly output: OutputForm
+  readonly remove?: true
+}
+
+/** What differs between the two commands. */
+interface EngineCommand {
+  readonly engine: ContainerEngine
+  readonly setUp: (host: ContainerHost) => Promise<NetworkSetup>
+  readonly remove: (stateDirectory: string) => Promise<NetworkRemoval>
+  /** For the help: what `--remove` removes, and the programs that the command needs. */
+  readonly parts: string
+  readonly programs: string
+  /** Returns what the operator must know after the setup. */
+  readonly warnings: (setup: NetworkSetup) => string[]
+}
+
+const NO_SERVICE = 'flannelette.service does not run the daemon, so repeat this command'
+
+export function podmanNetworkCommand(writers: Writers): CliCommand {
+  return networkCommand(writers, {
+    engine: PODMAN,
+    setUp: setUpPodmanNetwork,
+    remove: removePodmanNetwork,
+    parts: 'the network, its rules and its unit',
+    programs: 'podman or nft',
+    warnings: ({ isPersistent }) => (isPersistent ? [] : [`${NO_SERVICE} after each boot`]),
+  })
+}
+
+export function dockerNetworkCommand(writers: Writers): CliCommand {
+  return networkCommand(writers, {
+    engine: DOCKER,
+    setUp: setUpDockerNetwork,
+    remove: removeDockerNetwork,
+    parts: 'the network and its unit',
+    programs: 'Docker',
+    warnings: ({ isPersistent, share }) => [
+      ...(isPersistent ? [] : [`${NO_SERVICE} when the subnet or the MTU of the node changes`]),
+      ...(share.ipMasq ? [] : ['the daemon runs without --ip-masq, so the containers may reach only pods and nodes']),
+    ],
+  })
+}
+
+function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand {
+  const { name, program } = kind.engine
+  const run = shellCommand(program, 'run', '--network', ENGINE_NETWORK)
+  const report = (changes: readonly string[]) => err(`${changes.join('\n') || 'nothing had to change'}\n`)
+  return new CliCommand(`${program}-network`)
+    .description(`set up a ${name} network whose containers are in the pod network`)
+    .option('--remove', `remove ${kind.parts}`)
+    .option('--subnet-file <path>', "this node's subnet.env", DEFAULT_SUBNET_FILE)
+    .option('--state-dir <path>', 'state directory of the node', DEFAULT_STATE_DIRECTORY)
+    .outputForms()
+    .example(`flannelette ${program}-network`, `then start containers with ${run}`)
+    .example(`flannelette ${program}-network --remove`, 'remove it after its last container')
+    .note(
+      "The network has the upper half of the node's subnet and the MTU of the pods. " +
+        'Pods of other nodes see the addresses of its containers. The command can be repeated.',
+    )
+    .exitCodes({
+      failed: `the node has no subnet, ${kind.programs} is missing or fails, or containers still use the network`,
+      notPermitted: 'not permitted',
+    })
+    .action(async ({ output, remove }: Flags, command: CliCommand) => {
+      requireRootFor(command)
+      const subnetFile = resolve(nodeFile(command, 'subnetFile', (host) => host.subnetFile))
+      const stateDirectory = resolve(nodeFile(command, 'stateDir', (host) => host.stateDirectory))
+      if (remove) {
+        const { changes, failure } = await kind.remove(stateDirectory)
+        if (failure === null || changes.length > 0) report(changes)
+        if (failure !== null) throw failure
+        return out(resultText(output, { network: ENGINE_NETWORK, changes }))
+      }
+      const setup = await kind.setUp({ subnetFile, stateDirectory })
+      const { share, changes } = setup
+      report(changes)
+      for (const warning of kind.warnings(setup)) err(`${warning}\n`)
+      const { subnets, mtuBytes } = share
+      const first = subnets.map((subnet) => podAddress(parseIpPrefix(subnet)!, 1)).join(' and ')
+      const text = `${run} gives containers addresses from ${first} on\n`
+      out(resultText(output, { network: ENGINE_NETWORK, subnets, mtuBytes, changes }, text))
+    })
+}

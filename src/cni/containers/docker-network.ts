@@ -1,0 +1,117 @@
+// The Docker network with the upper half of the node's subnet. It needs no firewall rule of ours, so it also works on a
+// kernel without nftables: Docker does not masquerade it, and the daemon masquerades what leaves the pod network.
+import { rmSync } from 'node:fs'
+import { writeFileAtomically } from '../../base/atomic-file.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { isInstalled, MissingProgramError } from '../../host/command.ts'
+import { DOCKER_BRIDGE } from '../../host/engine-bridges.ts'
+import { creationOptions, describePresent, describeWanted, type InspectedNetwork } from './docker-settings.ts'
+import {
+  DOCKER,
+  ENGINE_NETWORK,
+  foreignNetworkError,
+  hasNetwork,
+  type NetworkRemoval,
+  type NetworkSetup,
+  OWN_LABEL,
+  PODMAN,
+  refuseContainers,
+  refuseNetworkOf,
+  removeUnusedNetwork,
+  runEngine,
+} from './engine-network.ts'
+import { installEngineUnit, isDaemonService, removeEngineUnit } from './engine-unit.ts'
+import { type ContainerHost, readShare, refuseSharedAddresses } from './subnet-share.ts'
+
+/** The fields that are read of the server in `docker version`. */
+interface DockerServer {
+  readonly Version: string
+  readonly Components?: readonly { readonly Name: string }[]
+}
+
+/** Brings network and unit to the state that subnet.env and Docker's version call for. @throws FlanneletteError */
+export async function setUpDockerNetwork(host: ContainerHost): Promise<NetworkSetup> {
+  const share = readShare(host.subnetFile, 'upper')
+  refuseNetworkOf(PODMAN, host.stateDirectory)
+  const version = await readMajorVersion()
+  const options = creationOptions(share, version)
+  const present = await inspectNetwork()
+  if (present !== null && !isOwn(present)) throw foreignNetworkError(DOCKER)
+  await refuseSharedAddresses(share, present === null ? null : DOCKER_BRIDGE)
+
+  const changes: string[] = []
+  const before = present && describePresent(present)
+  const wanted = describeWanted(share, version)
+  // The record comes first, so that `leave` finds a network whose creation was interrupted.
+  if (!hasNetwork(DOCKER, host.stateDirectory)) {
+    writeFileAtomically(DOCKER.recordFile(host.stateDirectory), '', { mode: 0o644, durable: true })
+  }
+  if (before !== wanted) {
+    if (before !== null) changes.push(await removeUnusedNetwork(DOCKER, `has ${before}, and this node needs ${wanted}`))
+    await runEngine(DOCKER, 'network', 'create', ...options, '--label', `${OWN_LABEL}=true`, ENGINE_NETWORK)
+    changes.push(`created the Docker network ${ENGINE_NETWORK} with ${wanted}`)
+  }
+  const isPersistent = await isDaemonService()
+  if (isPersistent) changes.push(...(await installEngineUnit(DOCKER, host)))
+  return { share, changes, isPersistent }
+}
+
+/**
+ * A host must be able to leave while Docker is stopped or broken. Then only the network stays, and the result says so.
+ * @throws FlanneletteError `device-busy` before any change
+ */
+export async function removeDockerNetwork(stateDirectory: string): Promise<NetworkRemoval> {
+  if (!hasNetwork(DOCKER, stateDirectory)) return { changes: [], failure: null }
+  const { isPresent, failure } = await findOwnNetwork()
+  const changes = isPresent ? [await removeUnusedNetwork(DOCKER, 'cannot be removed')] : []
+  changes.push(...(await removeEngineUnit(DOCKER)))
+  rmSync(DOCKER.recordFile(stateDirectory))
+  return { changes, failure }
+}
+
+/** Changes nothing. @throws FlanneletteError `device-busy` */
+export async function refuseDockerContainers(): Promise<void> {
+  const { isPresent } = await findOwnNetwork()
+  if (isPresent) await refuseContainers(DOCKER, 'cannot be removed')
+}
+
+async function findOwnNetwork(): Promise<{ isPresent: boolean; failure: FlanneletteError | null }> {
+  if (!isInstalled('docker')) return { isPresent: false, failure: null }
+  try {
+    const network = await inspectNetwork()
+    return { isPresent: network !== null && isOwn(network), failure: null }
+  } catch (cause) {
+    const message = `the Docker network ${ENGINE_NETWORK} stays: ${(cause as Error).message}`
+    const remedy = `when Docker runs again, run ${shellCommand('docker', 'network', 'rm', ENGINE_NETWORK)}`
+    return { isPresent: false, failure: new FlanneletteError('host-command', message, { remedy, cause }) }
+  }
+}
+
+/** The version of the daemon counts, not that of the client. @throws FlanneletteError `host-command` */
+async function readMajorVersion(): Promise<number> {
+  if (!isInstalled('docker')) throw new MissingProgramError('docker')
+  const printed = await runEngine(DOCKER, 'version', '--format', '{{json .Server}}').catch((cause: Error) => {
+    const remedy =
+      'start Docker, as with systemctl start docker; if docker is only a name of Podman, use podman-network'
+    throw new FlanneletteError('host-command', cause.message, { remedy, cause })
+  })
+  const { Version, Components = [] }: DockerServer = JSON.parse(printed)
+  if (Components.some(({ Name }) => Name === 'Podman Engine')) {
+    const remedy = 'run flannelette podman-network'
+    throw new FlanneletteError('host-command', 'Podman answers on the socket of Docker', { remedy })
+  }
+  // A build from Docker's main branch has a version such as `dev`, and is newer than all releases.
+  return /^\d/.test(Version) ? Number.parseInt(Version, 10) : Number.POSITIVE_INFINITY
+}
+
+async function inspectNetwork(): Promise<InspectedNetwork | null> {
+  // `network inspect` has one exit code for a missing network and for a failure.
+  const names = await runEngine(DOCKER, 'network', 'ls', '--format', '{{.Name}}')
+  if (!names.split('\n').includes(ENGINE_NETWORK)) return null
+  return JSON.parse(await runEngine(DOCKER, 'network', 'inspect', ENGINE_NETWORK))[0]
+}
+
+function isOwn({ Labels }: InspectedNetwork): boolean {
+  return Labels?.[OWN_LABEL] !== undefined
+}

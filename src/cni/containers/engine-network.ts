@@ -1,0 +1,112 @@
+// What the networks of Podman and of Docker have in common: name, label, the upper half of the node's subnet, and the rule
+// that no network is removed below its containers.
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { FlanneletteError } from '../../base/errors.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { sanitize } from '../../base/text.ts'
+import { run } from '../../host/command.ts'
+import { containerRulesFile } from '../../host/firewall/container-rules.ts'
+import type { SubnetEnv } from '../delegate-config.ts'
+
+export const ENGINE_NETWORK = 'flannelette'
+/** Marks the network as made by flannelette. */
+export const OWN_LABEL = 'flannelette'
+/** The first command of Podman after a boot refreshes all its containers, and that of Docker may start its daemon. */
+export const ENGINE_LIMIT = { timeoutMs: 120_000 }
+
+export interface ContainerEngine {
+  readonly name: 'Podman' | 'Docker'
+  readonly program: 'podman' | 'docker'
+  /** The words before each command of the program. */
+  readonly globalOptions: readonly string[]
+  /** Returns the file that exists while the node has the network. Reading it needs no running engine. */
+  readonly recordFile: (stateDirectory: string) => string
+}
+
+export const PODMAN: ContainerEngine = {
+  name: 'Podman',
+  program: 'podman',
+  globalOptions: [],
+  recordFile: containerRulesFile,
+}
+
+export const DOCKER: ContainerEngine = {
+  name: 'Docker',
+  program: 'docker',
+  // DOCKER_HOST or a context of root may name the Docker of another host, which must not get this node's subnet.
+  globalOptions: ['--host', 'unix:///var/run/docker.sock'],
+  recordFile: (stateDirectory) => join(stateDirectory, 'docker-network'),
+}
+
+export interface NetworkSetup {
+  readonly share: SubnetEnv
+  readonly changes: readonly string[]
+  /** False if no unit repeats the command after each start of the daemon. */
+  readonly isPersistent: boolean
+}
+
+export interface NetworkRemoval {
+  readonly changes: readonly string[]
+  /** Why the network itself stays; `null` if it is gone. */
+  readonly failure: FlanneletteError | null
+}
+
+/** Resolves with the output. @throws FlanneletteError `host-command` */
+export function runEngine({ program, globalOptions }: ContainerEngine, ...args: string[]): Promise<string> {
+  return run([program, ...globalOptions, ...args], ENGINE_LIMIT)
+}
+
+/** Returns whether the network was set up for this node. Asks no program: a call of Podman creates its directories. */
+export function hasNetwork(engine: ContainerEngine, stateDirectory: string): boolean {
+  return existsSync(engine.recordFile(stateDirectory))
+}
+
+/**
+ * The addresses of the host do not show this conflict: Podman has no bridge without containers, nor Docker before its start.
+ * @throws FlanneletteError `network-overlap`
+ */
+export function refuseNetworkOf(other: ContainerEngine, stateDirectory: string): void {
+  if (!hasNetwork(other, stateDirectory)) return
+  const message = `the ${other.name} network ${ENGINE_NETWORK} has the upper half of this node's subnet`
+  const removal = shellCommand('flannelette', `${other.program}-network`, '--remove')
+  const remedy = `start the containers of this host with ${other.name}, or first run ${removal}`
+  throw new FlanneletteError('network-overlap', message, { remedy })
+}
+
+export function foreignNetworkError({ name, program }: ContainerEngine): FlanneletteError {
+  const message = `${name} has a network ${ENGINE_NETWORK} that this command did not create`
+  const remedy = `remove it if it is unused: ${shellCommand(program, 'network', 'rm', ENGINE_NETWORK)}`
+  return new FlanneletteError('device-foreign', message, { remedy })
+}
+
+/** Stopped containers count: they could not start again. @throws FlanneletteError `device-busy` */
+export async function refuseContainers(engine: ContainerEngine, predicate: string): Promise<void> {
+  const listed = await runEngine(
+    engine,
+    'ps',
+    '--all',
+    '--filter',
+    `network=${ENGINE_NETWORK}`,
+    '--format',
+    '{{.Names}}',
+  )
+  const names = listed.split('\n').filter(Boolean)
+  if (names.length === 0) return
+  const users = sanitize(names.join(', '), 200)
+  const message = `the ${engine.name} network ${ENGINE_NETWORK} ${predicate}; containers use it: ${users}`
+  const disconnection = shellCommand(engine.program, 'network', 'disconnect', ENGINE_NETWORK, 'NAME')
+  const remedy = `remove them, or run "${disconnection}" for each; then repeat the command`
+  throw new FlanneletteError('device-busy', message, { remedy })
+}
+
+/** Resolves with the change. @throws FlanneletteError `device-busy`, with `predicate` as the reason for the removal */
+export async function removeUnusedNetwork(engine: ContainerEngine, predicate: string): Promise<string> {
+  await refuseContainers(engine, predicate)
+  await runEngine(engine, 'network', 'rm', ENGINE_NETWORK)
+  return `removed the ${engine.name} network ${ENGINE_NETWORK}`
+}
+
+export function describeShare(subnets: readonly string[], mtuBytes: number): string {
+  return `${subnets.join(', ')} and the MTU ${mtuBytes}`
+}

@@ -1,0 +1,82 @@
+// The unit that repeats `podman-network` or `docker-network` after each start of the daemon: the node may then have another
+// subnet or MTU, and a boot removes the rules for Podman.
+import { existsSync, rmSync } from 'node:fs'
+import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
+import { withOwnProgram } from '../../base/own-program.ts'
+import { attempt, run } from '../../host/command.ts'
+import type { ContainerEngine } from './engine-network.ts'
+import type { ContainerHost } from './subnet-share.ts'
+
+const UNIT_DIRECTORY = '/etc/systemd/system'
+
+/** The unit only takes its place in the order of a boot. It neither starts nor stops a unit of the engine. */
+const ORDER: Readonly<Record<ContainerEngine['name'], string>> = {
+  Podman: 'Before=podman-restart.service',
+  Docker: 'After=docker.service',
+}
+
+function unitName({ program }: ContainerEngine): string {
+  return `flannelette-${program}.service`
+}
+
+function hasSystemd(): boolean {
+  return existsSync('/run/systemd/system')
+}
+
+/** Resolves with whether systemd runs the daemon, now or at the next boot, and so can run the unit after it. */
+export async function isDaemonService(): Promise<boolean> {
+  if (!hasSystemd()) return false
+  if ((await attempt(['systemctl', 'is-active', '--quiet', 'flannelette.service'])).exitCode === 0) return true
+  return (await attempt(['systemctl', 'is-enabled', 'flannelette.service'])).stdout.trim() === 'enabled'
+}
+
+/** Resolves with the changes. @throws FlanneletteError `host-command`; Error of the file system */
+export async function installEngineUnit(engine: ContainerEngine, host: ContainerHost): Promise<string[]> {
+  const unit = unitName(engine)
+  const file = `${UNIT_DIRECTORY}/${unit}`
+  const text = unitText(engine, host)
+  if (holdsAlready(file, text) && (await attempt(['systemctl', 'is-enabled', unit])).exitCode === 0) return []
+  writeFileAtomically(file, text, { mode: 0o644, durable: true })
+  await run(['systemctl', 'enable', unit])
+  return [`enabled ${unit}, which repeats this after a boot`]
+}
+
+/** Resolves with the changes. @throws FlanneletteError `host-command`; Error of the file system */
+export async function removeEngineUnit(engine: ContainerEngine): Promise<string[]> {
+  const unit = unitName(engine)
+  const file = `${UNIT_DIRECTORY}/${unit}`
+  if (!existsSync(file)) return []
+  await run(['systemctl', 'disable', '--no-reload', unit])
+  rmSync(file)
+  if (hasSystemd()) {
+    await attempt(['systemctl', 'reset-failed', unit])
+    await run(['systemctl', 'daemon-reload'])
+  }
+  return [`removed ${unit}`]
+}
+
+function unitText({ name, program }: ContainerEngine, { subnetFile, stateDirectory }: ContainerHost): string {
+  const words = withOwnProgram([
+    'flannelette',
+    `${program}-network`,
+    '--subnet-file',
+    subnetFile,
+    '--state-dir',
+    stateDirectory,
+  ])
+  // systemd.service(5): quotes take the escapes of C, and a doubled % or $ is the character itself.
+  const command = words.map((word) => JSON.stringify(word).replace(/[%$]/g, '$&$&')).join(' ')
+  return `# Written by flannelette ${program}-network; its --remove and flannelette leave remove it.
+[Unit]
+Description=flannelette, the network of ${name}'s containers
+After=flannelette.service
+${ORDER[name]}
+
+[Service]
+Type=oneshot
+ExecStart=${command}
+
+[Install]
+WantedBy=flannelette.service
+`
+}

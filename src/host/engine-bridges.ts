@@ -1,0 +1,16 @@
+// The bridges of the networks that `podman-network` and `docker-network` create. Each engine keeps subnet and MTU in its
+// network, so a change of the bridge alone repairs nothing.
+
+export const DOCKER_BRIDGE = 'docker-flannel'
+/** Podman names its bridges so, with netavark and with CNI. */
+const PODMAN_BRIDGE = /^(cni-)?podman\d+$/
+
+/** Returns how the network of an engine gets the node's subnet and MTU; `null` for the bridge of another program. */
+export function engineNetworkRemedy(bridge: string): string | null {
+  if (bridge === DOCKER_BRIDGE) return recreation('Docker', 'docker-network')
+  return PODMAN_BRIDGE.test(bridge) ? recreation('Podman', 'podman-network') : null
+}
+
+function recreation(engine: string, command: string): string {
+  return `remove the containers of ${engine}'s network, run flannelette ${command}, and create them again`
+}

@@ -35,7 +35,7 @@ PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf
 # test/support/package/clean-machine.ts boots the roots in this folder and never writes to them.
 CACHE=/var/cache/flannelette-test
 # What docs/containers.md installs, and the program of its image.
-CONTAINER_HOST_PACKAGES='podman netavark aardvark-dns iptables nftables etcd-server openssl containernetworking-plugins busybox-static'
+CONTAINER_HOST_PACKAGES='docker.io podman crun netavark aardvark-dns iptables nftables etcd-server openssl containernetworking-plugins busybox-static'
 KUBERNETES='kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm'
 NODE_VERSIONS='20 22 24 26'
 # Referees for the clients of AWS and GCE: test/support/cloud-referees/python.ts.
@@ -186,8 +186,11 @@ make_root() { # folder in the cache, suite, options of mmdebstrap…; the packag
   mv -T "$root.$$" "$root"
 }
 
-make_podman_roots() {
-  for suite in bookworm trixie; do make_root "$suite-podman" "$suite" --include="$CONTAINER_HOST_PACKAGES"; done
+make_container_roots() {
+  # Docker would slow down each boot and change the firewall, so only the test of Docker starts it.
+  local hook='--customize-hook=chroot "$1" systemctl --quiet disable docker.service docker.socket containerd.service'
+  make_root bookworm-containers bookworm "$hook" --include="$CONTAINER_HOST_PACKAGES"
+  make_root trixie-containers trixie "$hook" --include="$CONTAINER_HOST_PACKAGES docker-cli"
 }
 
 # Tests have no network, and one installs the package as a user does. `npm ci` caches neither the newest versions in the
@@ -263,7 +266,7 @@ if is_root; then install_packages $commands; else name_packages; fi
 install_modules
 [ "$MODE" = demo ] || try_raw_socket
 case $MODE in package | ci | all) make_root bookworm bookworm ;; esac
-case $MODE in package | all) make_podman_roots ;; esac
+case $MODE in package | all) make_container_roots ;; esac
 case $MODE in package | all) cache_dependencies ;; esac
 case $MODE in compat | ci | cluster | all) bash test/support/compat/build-releases.sh ;; esac
 # shellcheck disable=SC2086 — the list is split on purpose

@@ -9,7 +9,7 @@ import { Lab } from '../../../src/lab/lab.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { downAtEnd } from '../../support/lab/lab-under-test.ts'
 import { labUser, NOBODY, sharedTmp, USER_LIMIT } from '../../support/lab/lab-user.ts'
-import { PODMAN_ROOTS } from '../../support/package/container-host.ts'
+import { CONTAINER_ROOTS } from '../../support/package/container-host.ts'
 import { packageObstacle } from '../../support/package/release.ts'
 
 const POLL = { timeout: 30_000 }
@@ -23,9 +23,9 @@ test('the demo passes, and leaves nothing', async () => {
 })
 
 test.for([12, 13] as const)('the demo and a fault work with the programs of Debian %i', async (release, context) => {
-  const obstacle = packageObstacle(PODMAN_ROOTS[release])
+  const obstacle = packageObstacle(CONTAINER_ROOTS[release])
   if (obstacle !== null) context.skip(obstacle)
-  const { says, tries, leftovers } = labUser({ debian: PODMAN_ROOTS[release] })
+  const { says, tries, leftovers } = labUser({ debian: CONTAINER_ROOTS[release] })
   expect(await says('lab demo --once')).toContain('60 of 60 pings answered')
 
   await says('lab up --hosts 2 --pods 1')

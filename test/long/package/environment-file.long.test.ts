@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { CleanMachine } from '../../support/package/clean-machine.ts'
-import { PODMAN_ROOTS } from '../../support/package/container-host.ts'
+import { CONTAINER_ROOTS } from '../../support/package/container-host.ts'
 import { ARGUMENTS_OF_A, CONTINUED_COMMENT, VALUES_OF_A } from '../../support/package/environment-files.ts'
 import { packageObstacle } from '../../support/package/release.ts'
 
@@ -20,7 +20,7 @@ for word; do printf '%s\\0' "$word"; done >"$file.words"
 `
 
 test.for([12, 13] as const)('the systemd of Debian %i reads files as the parser does', async (debian, context) => {
-  const obstacle = packageObstacle(PODMAN_ROOTS[debian])
+  const obstacle = packageObstacle(CONTAINER_ROOTS[debian])
   if (obstacle !== null) context.skip(obstacle)
   const values = [...VALUES_OF_A, [CONTINUED_COMMENT, debian === 12 ? null : '1'] as const]
   const files = [
@@ -31,7 +31,7 @@ test.for([12, 13] as const)('the systemd of Debian %i reads files as the parser 
   writeFileSync(join(shared, 'probe@.service'), UNIT)
   writeFileSync(join(shared, 'note'), NOTE)
   for (const [index, text] of files.entries()) writeFileSync(join(shared, `${index}.env`), text)
-  const machine = await CleanMachine.boot(ownNamespace(), shared, { root: PODMAN_ROOTS[debian] })
+  const machine = await CleanMachine.boot(ownNamespace(), shared, { root: CONTAINER_ROOTS[debian] })
   await machine.run(`
     cp probe@.service /etc/systemd/system
     systemctl start ${files.map((_, index) => `probe@${index}`).join(' ')}`)

@@ -7,7 +7,7 @@ import { expect, test } from 'vitest'
 import { LAST_RELEASE, requireBuild } from '../../support/compat/releases.ts'
 import { TaskPage } from '../../support/docs/task-page.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
-import { PODMAN_ROOTS, Switch } from '../../support/package/container-host.ts'
+import { CONTAINER_ROOTS, Switch } from '../../support/package/container-host.ts'
 import { expectAllAnswer, NetworkHost, UNTIL } from '../../support/package/network-host.ts'
 import { packageObstacle, packDeb } from '../../support/package/release.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
@@ -241,18 +241,18 @@ test.for([
   'a network that $origin has made on Debian $debian keeps its containers for life',
   { timeout: 1_200_000 },
   async ({ origin, debian, other }, context) => {
-    const obstacle = packageObstacle(...Object.values(PODMAN_ROOTS))
+    const obstacle = packageObstacle(...Object.values(CONTAINER_ROOTS))
     if (obstacle !== null) context.skip(obstacle)
     const release = origin === LAST_RELEASE.version ? requireBuild(LAST_RELEASE, context) : null
     const shared = temporaryDirectory()
     const lan = new Switch()
-    const boot = (name: string, port: number, address: string, root: string = PODMAN_ROOTS[debian]) =>
+    const boot = (name: string, port: number, address: string, root: string = CONTAINER_ROOTS[debian]) =>
       NetworkHost.boot({ name, port, address, root }, lan, shared)
     const [first, second, third, guest] = await Promise.all([
       boot('host1', 1, '192.0.2.10'),
       boot('host2', 2, '192.0.2.20'),
       boot('host3', 3, '192.0.2.12'),
-      boot('db1', 4, '192.0.2.13', PODMAN_ROOTS[other]),
+      boot('db1', 4, '192.0.2.13', CONTAINER_ROOTS[other]),
       providePackage(ROOT, join(shared, 'head.deb')),
       release === null ? null : providePackage(release, join(shared, 'release.deb')),
     ])

@@ -1,51 +1,42 @@
 // The commands of docs/containers.md, word for word, with the .deb on a fresh Debian 12 and a fresh Debian 13: Podman 4 with
 // iptables, and Podman 5 with nftables. Then both hosts reboot, a third node joins with flanneld's flags, and all leave.
+// In two further networks one host runs Docker, first 20.10 and then 26.1.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { execIn, linesOf } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
-import { PODMAN_ROOTS, Switch } from '../../support/package/container-host.ts'
+import { CONTAINER_ROOTS, Switch, startDocker } from '../../support/package/container-host.ts'
+import {
+  addDockerDropIn,
+  expectRefusal,
+  removeWhileDockerIsStopped,
+  tryDefaultBridge,
+  tryDockerNetwork,
+  tryLowerMtu,
+  tryOtherSubnets,
+} from '../../support/package/docker-life.ts'
 import { packageObstacle, packInto } from '../../support/package/release.ts'
-import { textOf } from '../../support/rules/source-tree.ts'
+import {
+  BUSYBOX_IMAGE,
+  expectTrueAddresses,
+  HOST_POLL,
+  containersStep as step,
+  WebContainer,
+} from '../../support/package/web-container.ts'
 
 const EXAMPLE_SERVER = '10.244.1.130'
 const RUN = 'podman run --network flannelette'
-const IMAGE = 'docker.io/library/busybox'
-const POLL = { timeout: 60_000, interval: 500 }
+const JOIN_LINE = /flannelette join \S+ --token \S+/
 
-/** Returns the commands under a heading of the page. */
-function step(title: string, block = 0): string {
-  const sections = textOf('docs/containers.md').split(/^## /m)
-  return codeBlocks(sections.find((section) => section.startsWith(title))!, 'sh')[block]!
-}
-
-function addressOfServer(host: CleanMachine): Promise<string> {
-  return host.run("podman inspect --format '{{.NetworkSettings.Networks.flannelette.IPAddress}}' web")
-}
-
-async function lastClientOf(host: CleanMachine): Promise<string | undefined> {
-  return (await host.run('podman logs --tail 1 web 2>&1')).match(/\d+(\.\d+){3}/)?.[0]
-}
-
-/** The container `web` of each host fetches a page from that of the other, which must log its address. */
-async function expectTrueAddresses(first: CleanMachine, second: CleanMachine): Promise<void> {
-  for (const [client, server] of [
-    [first, second],
-    [second, first],
-  ] as const) {
-    const fetch = `timeout 5 podman exec web wget -qO- http://${await addressOfServer(server)}/etc/hostname`
-    await expect.poll(() => client.run(fetch), POLL).toBe('web')
-    await expect.poll(() => lastClientOf(server), POLL).toBe(await addressOfServer(client))
-  }
-}
-
-/** What `leave` must restore. Podman keeps its own chains and directories after its last container. */
+/**
+ * What `leave` must restore. Podman keeps its own chains and directories after its last container. Docker's bridge gets a
+ * new MAC at each boot, and its carrier depends on whether it has had a container.
+ */
 async function stateOf(host: CleanMachine): Promise<string[]> {
   const text = await host.run(`
     find /etc -type f -exec md5sum {} +; find /etc ! -type f; find /run /var/lib -xdev -path '*flannel*'
@@ -55,6 +46,7 @@ async function stateOf(host: CleanMachine): Promise<string[]> {
   return linesOf(text)
     .filter((line) => !/\/etc\/(containers|cni)\b/.test(line))
     .map((line) => line.replace(/^eth0@\S+/, 'eth0'))
+    .map((line) => line.replace(/^docker0 .*/, 'docker0').replace(/ linkdown$/, ''))
     .sort()
 }
 
@@ -85,33 +77,51 @@ async function startThirdNode(namespace: string, first: CleanMachine): Promise<(
   return stop
 }
 
+/** Both ways to give Docker addresses of the node, and a reboot. Resolves with the container that stays. */
+async function tryDocker(lan: Switch, port: number, host: CleanMachine, peer: WebContainer): Promise<WebContainer> {
+  await tryDefaultBridge(host, peer)
+  const web = await tryDockerNetwork(host, `192.0.2.${port}`, peer)
+  // httpd ignores SIGTERM as process 1, and the shutdown would wait for it.
+  await host.run('docker stop -t 0 web')
+  await host.reboot(() => lan.connect(port))
+  await expectTrueAddresses(web, peer)
+  await host.run('docker exec web busybox ping -c 1 192.0.2.254')
+  const lastRun = 'journalctl --boot --unit flannelette-docker --output cat'
+  await expect.poll(() => host.run(lastRun), HOST_POLL).toContain('nothing had to change')
+  return web
+}
+
 test('containers of two hosts see each other, also after reboots, until the hosts leave', {
   timeout: 900_000,
 }, async (context) => {
-  const obstacle = packageObstacle(...Object.values(PODMAN_ROOTS))
+  const obstacle = packageObstacle(...Object.values(CONTAINER_ROOTS))
   if (obstacle !== null) context.skip(obstacle)
   const release = temporaryDirectory()
   await packInto(release)
   const lan = new Switch()
-  const hosts = await Promise.all([lan.boot(1, PODMAN_ROOTS[12], release), lan.boot(2, PODMAN_ROOTS[13], release)])
+  const hosts = await Promise.all([
+    lan.boot(1, CONTAINER_ROOTS[12], release),
+    lan.boot(2, CONTAINER_ROOTS[13], release),
+  ])
   const [first, second] = hosts
+  const podmanWebs = [new WebContainer(first, 'podman'), new WebContainer(second, 'podman')] as const
   await Promise.all(hosts.map((host) => host.run(step('Install'))))
   await first.run(step('Install', 1))
   const fresh = await Promise.all(hosts.map(stateOf))
 
   for (const title of ['The first host', 'The second host']) expect(linesOf(step(title))).toHaveLength(3)
   const printed = await first.run(step('The first host'))
-  const joinLine = /flannelette join \S+ --token \S+/.exec(printed)![0]
+  const joinLine = JOIN_LINE.exec(printed)![0]
   const server = /addresses from (\S+) on/.exec(printed)![1]!
   const onSecond = step('The second host').replace(/flannelette join .*/, () => joinLine)
   const answer = await second.run(onSecond.replace(EXAMPLE_SERVER, server))
   expect(answer).toMatch(/\nweb$/)
-  expect(await lastClientOf(first)).toBe(/addresses from (\S+) on/.exec(answer)![1])
+  expect(await podmanWebs[0].lastClient()).toBe(/addresses from (\S+) on/.exec(answer)![1])
 
   await second.run(step('The first host').replace(/^flannelette .*\n/gm, ''))
-  await expectTrueAddresses(first, second)
+  await expectTrueAddresses(...podmanWebs)
   await second.run(step('Network namespaces').replace(EXAMPLE_SERVER, server))
-  await second.run(`flannelette attach blue; ip netns exec blue ping -c 1 ${await addressOfServer(second)}`)
+  await second.run(`flannelette attach blue; ip netns exec blue ping -c 1 ${await podmanWebs[1].address()}`)
   for (const host of hosts) {
     const mtuBytes = Number(await host.run('. /run/flannel/subnet.env; echo $FLANNEL_MTU'))
     expect(await host.run('podman exec web cat /sys/class/net/eth0/mtu')).toBe(String(mtuBytes))
@@ -121,10 +131,8 @@ test('containers of two hosts see each other, also after reboots, until the host
       .toMatchObject({ exitCode: 0, stdout: expect.stringContaining('nothing wrong found') })
   }
   // A published port answers a container of the same network, which needs Podman's masquerading.
-  await first.run(`${RUN} -d --name port --hostname port -p 8080:80 ${IMAGE} httpd -f`)
-  await expect
-    .poll(() => first.run('timeout 5 podman exec web wget -qO- http://192.0.2.1:8080/etc/hostname'), POLL)
-    .toBe('port')
+  await first.run(`${RUN} -d --name port --hostname port -p 8080:80 ${BUSYBOX_IMAGE} httpd -f`)
+  await expect.poll(() => podmanWebs[0].fetch('192.0.2.1:8080'), HOST_POLL).toBe('port')
   await first.run('podman rm --force --time 0 port')
 
   for (const [index, host] of hosts.entries()) {
@@ -132,14 +140,14 @@ test('containers of two hosts see each other, also after reboots, until the host
     await host.run('podman stop --time 0 web')
     await host.reboot(() => lan.connect(index + 1))
     await host.run('systemctl is-active flannelette; systemctl is-active podman-restart')
-    await expectTrueAddresses(first, second)
+    await expectTrueAddresses(...podmanWebs)
   }
 
   const third = lan.connect(3)
   const stopThird = await startThirdNode(third, first)
-  for (const host of hosts) {
-    const address = await addressOfServer(host)
-    await expect.poll(() => execIn(third, 'ping', '-c1', '-W1', address), POLL).toContain('1 received')
+  for (const web of podmanWebs) {
+    const address = await web.address()
+    await expect.poll(() => execIn(third, 'ping', '-c1', '-W1', address), HOST_POLL).toContain('1 received')
   }
   await stopThird()
 
@@ -156,9 +164,37 @@ test('containers of two hosts see each other, also after reboots, until the host
   expect(await Promise.all(hosts.map(stateOf))).toEqual(fresh)
   for (const host of hosts) expect(await host.run('podman network ls --quiet')).toBe('podman')
 
+  // Docker 20.10 on the first host, Podman on the second.
+  await Promise.all(hosts.map(startDocker))
+  const freshWithDocker = await stateOf(first)
+  await second.run(JOIN_LINE.exec(await first.run('flannelette init'))![0])
+  await second.run(step('The first host').replace('flannelette init\n', ''))
+  await tryDocker(lan, 1, first, podmanWebs[1])
+  await second.run('podman rm --force --time 0 web; flannelette leave --yes')
+  await expectRefusal(first, 'flannelette leave --yes --force --delete-store', 'containers use it: web')
+  await first.run('docker rm --force web')
+  await tryOtherSubnets(first)
+  await first.run('flannelette leave --yes --force --delete-store')
+  expect(await first.run("docker network ls --format '{{.Name}}'")).toBe('bridge\nhost\nnone')
+  expect.soft(await stateOf(first)).toEqual(freshWithDocker)
+  const remedy = await removeWhileDockerIsStopped(first)
+  // A drop-in that the operator has forgotten does not keep Docker from starting, and does not start the daemon.
+  await addDockerDropIn(first)
+  await first.run('systemctl daemon-reload; timeout 60 systemctl restart docker')
+  expect((await first.attempt('systemctl is-active flannelette')).stdout).toBe('inactive\n')
+  expect(await first.run(remedy)).toBe('flannelette')
+
+  // Podman on the first host, Docker 26.1 on the second.
+  await second.run(JOIN_LINE.exec(await first.run(step('The first host')))![0])
+  await tryLowerMtu(await tryDocker(lan, 2, second, podmanWebs[0]), podmanWebs[0])
+
   // After a removal of the package nobody could repeat `leave`, so a container must not hold it up.
-  await first.run(step('The first host'))
-  expect(await first.run('dpkg --remove flannelette')).toContain('disconnected the container web')
+  for (const host of [second, first]) {
+    expect(await host.run('dpkg --remove flannelette')).toContain('disconnected the container web')
+    expect(await host.run('ls /etc/flannelette/*.key /etc/systemd/system/flannelette* 2>/dev/null || true')).toBe('')
+  }
   expect(await first.run('podman ps --format {{.Names}}; podman network ls --quiet')).toBe('web\npodman')
-  expect(await first.run('ls /etc/flannelette/*.key /etc/systemd/system/flannelette* 2>/dev/null || true')).toBe('')
+  expect(await second.run('docker ps --format {{.Names}}; docker network ls --format {{.Name}}')).toBe(
+    'web\nbridge\nhost\nnone',
+  )
 })

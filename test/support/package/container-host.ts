@@ -1,11 +1,12 @@
-// Hosts with Debian, systemd and Podman on one switch. A reboot keeps the disk of a host, and gives it a new network stack.
+// Hosts with Debian, systemd, Podman and a disabled Docker on one switch. A reboot keeps the disk of a host, and gives it a
+// new network stack.
 import { execIn, ip, ownNamespace } from '../host/own-namespace.ts'
 import { CleanMachine } from './clean-machine.ts'
 
 /** test/support/setup.sh installs them. */
-export const PODMAN_ROOTS = {
-  12: '/var/cache/flannelette-test/bookworm-podman',
-  13: '/var/cache/flannelette-test/trixie-podman',
+export const CONTAINER_ROOTS = {
+  12: '/var/cache/flannelette-test/bookworm-containers',
+  13: '/var/cache/flannelette-test/trixie-containers',
 } as const
 
 /**
@@ -28,6 +29,32 @@ seq 5000 >/tmp/image/page
 for applet in httpd wget cat; do ln -s busybox /tmp/image/bin/$applet; done
 tar -c -C /tmp/image . | podman import --quiet --change 'ENV PATH=/bin' - docker.io/library/busybox
 systemctl enable podman-restart.service`
+
+/** Gives Docker what Podman has above: a runtime that asks for neither a keyring nor cgroups, and the image. */
+const START_DOCKER = `
+cat >/usr/local/bin/nested-crun <<'END'
+#!/bin/bash
+for word; do
+  words+=("$word")
+  [ "$word" != create ] || words+=(--no-new-keyring)
+done
+exec crun --cgroup-manager=disabled "\${words[@]}"
+END
+chmod +x /usr/local/bin/nested-crun
+cat >/etc/docker/daemon.json <<END
+{
+  "exec-opts": ["native.cgroupdriver=cgroupfs"],
+  "default-runtime": "nested",
+  "runtimes": { "nested": { "path": "/usr/local/bin/nested-crun" } }
+}
+END
+systemctl enable --now containerd docker.socket docker
+podman save docker.io/library/busybox | docker load`
+
+/** Afterwards Docker runs as after its installation, also after a reboot. */
+export async function startDocker(host: CleanMachine): Promise<void> {
+  await host.run(START_DOCKER)
+}
 
 export class Switch {
   readonly #namespace = ownNamespace()

@@ -1,0 +1,50 @@
+// The commands of docs/containers.md, and the container `web` that they start with Podman or Docker.
+import { expect } from 'vitest'
+import { codeBlocks } from '../docs/code-blocks.ts'
+import { textOf } from '../rules/source-tree.ts'
+import type { CleanMachine } from './clean-machine.ts'
+
+export const BUSYBOX_IMAGE = 'docker.io/library/busybox'
+export const HOST_POLL = { timeout: 60_000, interval: 500 }
+
+/** Returns the commands under a heading of the page. */
+export function containersStep(title: string, block = 0): string {
+  const sections = textOf('docs/containers.md').split(/^##+ /m)
+  return codeBlocks(sections.find((section) => section.startsWith(`${title}\n`))!, 'sh')[block]!
+}
+
+export class WebContainer {
+  readonly host: CleanMachine
+  readonly #engine: string
+
+  constructor(host: CleanMachine, engine: 'podman' | 'docker') {
+    this.host = host
+    this.#engine = engine
+  }
+
+  address(): Promise<string> {
+    return this.host.run(
+      `${this.#engine} inspect --format '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' web`,
+    )
+  }
+
+  /** Resolves with the name of the server's host. */
+  fetch(server: string): Promise<string> {
+    return this.host.run(`timeout 5 ${this.#engine} exec web wget -qO- http://${server}/etc/hostname`)
+  }
+
+  async lastClient(): Promise<string | undefined> {
+    return (await this.host.run(`${this.#engine} logs --tail 1 web 2>&1`)).match(/\d+(\.\d+){3}/)?.[0]
+  }
+}
+
+/** Each container fetches a page from the other, which must log its address. */
+export async function expectTrueAddresses(first: WebContainer, second: WebContainer): Promise<void> {
+  for (const [client, server] of [
+    [first, second],
+    [second, first],
+  ] as const) {
+    await expect.poll(async () => client.fetch(await server.address()), HOST_POLL).toBe('web')
+    await expect.poll(() => server.lastClient(), HOST_POLL).toBe(await client.address())
+  }
+}

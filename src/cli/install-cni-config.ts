@@ -1,12 +1,11 @@
 // `flannelette install-cni-config`, an init container of the DaemonSet: installs the CNI config, but never an unusable one over
 // one that works. The installed file gets a mark, by whose absence the pod's readiness probe sees that another pod is starting.
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { holdsAlready, writeFileAtomically } from '../base/atomic-file.ts'
 import { usageError } from '../base/errors.ts'
 import { isLocked } from '../base/file-lock.ts'
 import type { JsonObject } from '../base/json-object.ts'
-import { fileProblem, readRegularFile } from '../base/own-file.ts'
+import { fileProblem, kindAt, readRegularFile } from '../base/own-file.ts'
 import { sanitize } from '../base/text.ts'
 import { configListProblem, programsOf } from '../cni/config-list.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
@@ -69,7 +68,9 @@ function read(path: string): Checked {
 function withProgramsPresent(wanted: Checked, installed: JsonObject, binDir: string): Checked {
   if (!('list' in wanted)) return wanted
   const known = programsOf(installed)
-  const missing = programsOf(wanted.list).find((name) => !known.includes(name) && !existsSync(join(binDir, name)))
+  // A link counts as it is: it may lead to a folder of the host that this container does not have, as with k3s.
+  const isPresent = (name: string) => kindAt(join(binDir, name)) !== null
+  const missing = programsOf(wanted.list).find((name) => !known.includes(name) && !isPresent(name))
   return missing === undefined ? wanted : { problem: `the plugin ${sanitize(missing)} is not in ${binDir}` }
 }
 

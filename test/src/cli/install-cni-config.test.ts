@@ -1,5 +1,5 @@
 // `flannelette install-cni-config` on directories that stand for those of a node.
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { holdFileLock } from '../../../src/base/file-lock.ts'
 import { main } from '../../../src/main.ts'
@@ -28,6 +28,14 @@ test('a config is installed with the mark: on a new node without its plugins, la
   const { directory, install, installed } = node()
   expect([(await install(GOOD)).code, installed()]).toEqual([0, MARKED])
   writeFileSync(`${directory}/bandwidth`, '')
+  await install({ ...GOOD, plugins: [...GOOD.plugins, { type: 'bandwidth' }] })
+  expect(installed().plugins).toHaveLength(3)
+})
+
+test('a new plugin may be a link to a folder that the container does not have', async () => {
+  const { directory, install, installed } = node()
+  await install(GOOD)
+  symlinkSync(`${directory}/only-on-the-host/bandwidth`, `${directory}/bandwidth`)
   await install({ ...GOOD, plugins: [...GOOD.plugins, { type: 'bandwidth' }] })
   expect(installed().plugins).toHaveLength(3)
 })

@@ -7,7 +7,16 @@ import { get as httpGet } from 'node:http'
 import { text } from 'node:stream/consumers'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { type CommandResult, run } from '../../../src/host/command.ts'
-import { HOST_ADDRESS, type HostName, listed, NODE_NETWORK, NODES, type NodeName, OUTSIDE } from './addresses.ts'
+import {
+  HOST_ADDRESS,
+  type HostName,
+  listed,
+  NODE_NETWORK,
+  NODES,
+  type NodeName,
+  OUTSIDE,
+  POD_NETWORK,
+} from './addresses.ts'
 import { type ClusterSettings, configure } from './configuration.ts'
 import { Host } from './host.ts'
 import { IMAGES, imageArchives, PROGRAMS, SCRIPTS } from './images.ts'
@@ -16,7 +25,13 @@ import { sweep, Workspace } from './workspace.ts'
 
 export type ClusterOptions = Partial<ClusterSettings>
 
-const DEFAULTS: ClusterSettings = { families: ['ipv4'], proxyMode: 'iptables', iptables: 'nft', withRelease: false }
+const DEFAULTS: ClusterSettings = {
+  families: ['ipv4'],
+  podNetwork: POD_NETWORK,
+  proxyMode: 'iptables',
+  iptables: 'nft',
+  withRelease: false,
+}
 
 export class Cluster {
   readonly #settings: ClusterSettings

@@ -5,12 +5,13 @@ import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { withPort } from '../../../src/base/text.ts'
 import { type Certificates, makeCertificates } from '../etcd/certificates.ts'
-import { API_SERVICE, HOST_ADDRESS, listed, NODES, POD_NETWORK, SERVICE_NETWORK } from './addresses.ts'
+import { API_SERVICE, type ByFamily, HOST_ADDRESS, listed, NODES, SERVICE_NETWORK } from './addresses.ts'
 import { IMAGES } from './images.ts'
 
 export interface ClusterSettings {
   /** The first family is the primary one of the nodes, the pods, the Services and the API server. */
   readonly families: readonly [IpFamily, ...IpFamily[]]
+  readonly podNetwork: ByFamily
   readonly proxyMode: 'iptables' | 'nftables'
   /** The variant of iptables on the nodes. */
   readonly iptables: 'nft' | 'legacy'
@@ -29,16 +30,20 @@ export interface ControlPlane {
 const API_PORT = 6443
 const ETCD_URL = 'http://127.0.0.1:2379'
 
-const CONTAINERD = `version = 2
+/** The defaults of containerd. Debian's build has /usr/lib/cni. */
+export const DEFAULT_CNI_FOLDERS = { plugins: '/opt/cni/bin', configs: '/etc/cni/net.d' }
+
+export function containerdConfig({ plugins, configs }: typeof DEFAULT_CNI_FOLDERS): string {
+  return `version = 2
 [plugins."io.containerd.grpc.v1.cri"]
 sandbox_image = "${IMAGES.tools}"
 # Without CAP_SYS_RESOURCE runc cannot lower oom_score_adj, and no sandbox would start.
 restrict_oom_score_adj = true
 [plugins."io.containerd.grpc.v1.cri".cni]
-# Debian's default is /usr/lib/cni.
-bin_dir = "/opt/cni/bin"
-conf_dir = "/etc/cni/net.d"
+bin_dir = "${plugins}"
+conf_dir = "${configs}"
 `
+}
 
 /** Writes the files that node-init.sh and the control plane read. */
 export function configure(folder: string, settings: ClusterSettings): ControlPlane {
@@ -49,7 +54,7 @@ export function configure(folder: string, settings: ClusterSettings): ControlPla
   addAccount(folder, cluster, 'admin', 'admin', 'system:masters')
   addAccount(folder, cluster, 'kube-proxy', 'system:kube-proxy', 'system:authenticated')
   for (const node of NODES) addAccount(folder, cluster, node, `system:node:${node}`, 'system:nodes')
-  writeFileSync(`${folder}/containerd.toml`, CONTAINERD)
+  writeFileSync(`${folder}/containerd.toml`, containerdConfig(DEFAULT_CNI_FOLDERS))
   writeFileSync(`${folder}/kubelet.json`, JSON.stringify(kubeletConfig(ca)))
   writeFileSync(`${folder}/kube-proxy.json`, JSON.stringify(proxyConfig(folder, settings)))
   return controlPlane(folder, settings, certificates)
@@ -93,20 +98,24 @@ function kubeletConfig(ca: string): object {
   }
 }
 
-function proxyConfig(folder: string, { families, proxyMode }: ClusterSettings): object {
+function proxyConfig(folder: string, { families, podNetwork, proxyMode }: ClusterSettings): object {
   return {
     apiVersion: 'kubeproxy.config.k8s.io/v1alpha1',
     kind: 'KubeProxyConfiguration',
     clientConnection: { kubeconfig: `${folder}/kube-proxy.kubeconfig` },
     mode: proxyMode,
-    clusterCIDR: listed(POD_NETWORK, families),
+    clusterCIDR: listed(podNetwork, families),
     oomScoreAdj: 0,
     // The size of the conntrack table belongs to the machine.
     conntrack: { maxPerCore: 0, min: 0 },
   }
 }
 
-function controlPlane(folder: string, { families }: ClusterSettings, { server, client }: Certificates): ControlPlane {
+function controlPlane(
+  folder: string,
+  { families, podNetwork }: ClusterSettings,
+  { server, client }: Certificates,
+): ControlPlane {
   const services = { 'service-cluster-ip-range': listed(SERVICE_NETWORK, families) }
   // With leader election a busy machine would end the controllers.
   const controller = { kubeconfig: `${folder}/admin.kubeconfig`, 'leader-elect': false, 'secure-port': 0 }
@@ -140,7 +149,7 @@ function controlPlane(folder: string, { families }: ClusterSettings, { server, c
         ...controller,
         ...services,
         'allocate-node-cidrs': true,
-        'cluster-cidr': listed(POD_NETWORK, families),
+        'cluster-cidr': listed(podNetwork, families),
         'service-account-private-key-file': server.key,
         'root-ca-file': server.ca,
         'flex-volume-plugin-dir': `${folder}/volume-plugins`,

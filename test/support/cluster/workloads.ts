@@ -36,27 +36,39 @@ export function whoServer(name: string, folder: string, port: number): string[] 
   return ['sh', '-ec', script, name, folder, String(port)]
 }
 
-/** Creates the pods and Services that are missing, and waits until the pods run. */
-export async function startWorkloads(cluster: Cluster): Promise<Workloads> {
-  const items = [
-    pod('web1', 'node1'),
+const OBJECTS: Readonly<Record<keyof Workloads, readonly object[]>> = {
+  web1: [pod('web1', 'node1'), service('web1', 'web1', { ports: [{ port: 80 }] })],
+  web2: [
     pod('web2', 'node2'),
-    service('web1', 'web1', { ports: [{ port: 80 }] }),
     service('web2', 'web2', { type: 'NodePort', ports: [{ port: 80, nodePort: NODE_PORT }] }),
     service('web2-local', 'web2', {
       type: 'NodePort',
       externalTrafficPolicy: 'Local',
       ports: [{ port: 80, nodePort: LOCAL_NODE_PORT }],
     }),
-  ]
-  await cluster.kubectl(
-    ['apply', '--validate=false', '--filename=-'],
-    JSON.stringify({ apiVersion: 'v1', kind: 'List', items }),
-  )
+  ],
+}
+
+/** Creates the pods and Services that are missing, and waits until the pods run. */
+export async function startWorkloads(cluster: Cluster): Promise<Workloads> {
+  await apply(cluster, [...OBJECTS.web1, ...OBJECTS.web2])
   return {
     web1: await until('the pod web1', () => running(cluster, 'web1')),
     web2: await until('the pod web2', () => running(cluster, 'web2')),
   }
+}
+
+/** As `startWorkloads`, for one pod. */
+export async function startWorkload(cluster: Cluster, name: keyof Workloads): Promise<Workload> {
+  await apply(cluster, OBJECTS[name])
+  return until(`the pod ${name}`, () => running(cluster, name))
+}
+
+async function apply(cluster: Cluster, items: readonly object[]): Promise<void> {
+  await cluster.kubectl(
+    ['apply', '--validate=false', '--filename=-'],
+    JSON.stringify({ apiVersion: 'v1', kind: 'List', items }),
+  )
 }
 
 /** Deletes the pods, and keeps their Services. */

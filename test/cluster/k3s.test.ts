@@ -1,0 +1,111 @@
+// The steps of docs/k3s.md as printed, on nodes that are laid out as k3s lays them out. Each test starts where the one before
+// it ended: the undo of the new cluster leaves a cluster with k3s's own flannel.
+import { expect, test } from 'vitest'
+import { isInstalled } from '../../src/host/command.ts'
+import { NODES, type NodeName, POD_NETWORK } from '../support/cluster/addresses.ts'
+import { clusterUnderTest } from '../support/cluster/cluster-under-test.ts'
+import { inDaemonPod } from '../support/cluster/install.ts'
+import { nodeInventory } from '../support/cluster/inventory.ts'
+import { BOARD, K3S_POD_NETWORK, K3sImitation, SERVER } from '../support/cluster/k3s-imitation.ts'
+import { expectAllPaths } from '../support/cluster/paths.ts'
+import { until } from '../support/cluster/until.ts'
+import { deleteWorkloads, startWorkload } from '../support/cluster/workloads.ts'
+import { TaskPage } from '../support/docs/task-page.ts'
+
+const NO_FLANNELD = 'there is no flanneld in PATH'
+
+const page = new TaskPage('docs/k3s.md')
+let k3s: K3sImitation
+const cluster = clusterUnderTest({ podNetwork: { ...POD_NETWORK, ipv4: K3S_POD_NETWORK } }, async (started) => {
+  k3s = await K3sImitation.on(started)
+})
+
+/** Runs a step on each of the nodes, and returns its output. */
+async function step(title: string, number: number, nodes: readonly NodeName[] = [SERVER]): Promise<string> {
+  let output = ''
+  for (const node of nodes) output += await k3s.run(node, page.commands(title, number))
+  return output
+}
+
+async function overlayDevice(node: NodeName) {
+  const [link] = JSON.parse(await cluster().on(node, ['ip', '-json', '-details', 'link', 'show', 'flannel.1']))
+  return { kind: link.linkinfo.info_kind, index: link.ifindex, mac: link.address }
+}
+
+/** A device or a pod that is made again differs in this. */
+async function deviceAndPodOfServer() {
+  const { addresses, enter } = await startWorkload(cluster(), 'web1')
+  return { device: await overlayDevice(SERVER), addresses, enter }
+}
+
+async function expectMixedCluster(): Promise<void> {
+  expect((await overlayDevice(SERVER)).kind).toBe('vxlan')
+  expect((await overlayDevice(BOARD)).kind).toBe('tun')
+  await expectAllPaths(cluster(), 'on')
+}
+
+test('a new cluster: the board forwards in userspace, the other node in the kernel, and every path works', async () => {
+  await step('A new cluster', 1)
+  for (const node of NODES) await k3s.restart(node)
+  await step('A new cluster', 3, NODES)
+  await step('A new cluster', 4)
+
+  const statuses = (await step('A new cluster', 5)).replace(/\s+/g, ' ')
+  expect(statuses).toContain('kernel dataplane (auto: this kernel has vxlan devices)')
+  expect(statuses).toMatch(/userspace dataplane, \w+ \(auto: this kernel has no vxlan devices\)/)
+  await expectMixedCluster()
+  expect((await startWorkload(cluster(), 'web2')).addresses.ipv4).toMatch(/^10\.42\./)
+  for (const node of NODES) await inDaemonPod(cluster(), node, ['flannelette', 'doctor'])
+})
+
+test("the undo gives the device and the pod to k3s's flannel, and leaves no file of ours", async (context) => {
+  context.skip(!isInstalled('flanneld'), NO_FLANNELD)
+  const before = await deviceAndPodOfServer()
+  // `kubectl drain` refuses a pod without a controller.
+  await cluster().kubectl(['delete', 'pod', 'web2'])
+
+  await step('Undo', 1)
+  await step('Undo', 2)
+  await step('Undo', 3, [BOARD])
+  for (const number of [4, 5, 6, 7]) await step('Undo', number)
+
+  expect(await deviceAndPodOfServer()).toEqual(before)
+  const ours = /^(file \/(etc|opt|var)\/|process ).*(flannelette|\/etc\/cni\/.*flannel|bin\/flannel$)/
+  const lines = (await nodeInventory(cluster(), SERVER)).filter((line) => !line.includes('/var/lib/rancher/'))
+  expect(lines.filter((line) => ours.test(line))).toEqual([])
+  const { spec } = JSON.parse(await cluster().read(`/api/v1/nodes/${SERVER}`))
+  expect(spec.taints ?? []).not.toContainEqual(
+    expect.objectContaining({ key: 'node.kubernetes.io/network-unavailable' }),
+  )
+  await deleteWorkloads(cluster())
+})
+
+test('an existing cluster: the board joins, and the other node keeps its device and its pod', async (context) => {
+  context.skip(!isInstalled('flanneld'), NO_FLANNELD)
+  // The device and the pod of the server are made by k3s alone, and the board has nothing of the first test.
+  await cluster().on(SERVER, ['rm', '-r', '/opt/cni/bin'])
+  await cluster().on(SERVER, ['ip', 'link', 'delete', 'flannel.1'])
+  await k3s.restart(SERVER)
+  const before = await deviceAndPodOfServer()
+  await cluster().powerOn(BOARD)
+  await until('the Node of the board', () => cluster().read(`/api/v1/nodes/${BOARD}`))
+  await step('Undo', 7, [BOARD])
+  await cluster().on(BOARD, ['rm', '-r', '/opt/cni/bin'])
+
+  await step('An existing cluster', 1, NODES)
+  await step('An existing cluster', 2)
+  await step('An existing cluster', 3)
+  await step('An existing cluster', 4, [BOARD])
+  await step('An existing cluster', 5)
+
+  // The links must lead to the plugins after an upgrade of k3s, too.
+  await k3s.unpack('next-release')
+  await expectMixedCluster()
+  expect(await deviceAndPodOfServer()).toEqual(before)
+  // Our plugin deletes a pod that was made with k3s's config.
+  await deleteWorkloads(cluster())
+  expect(await nodeInventory(cluster(), SERVER)).not.toContain(
+    `file /var/lib/cni/networks/cbr0/${before.addresses.ipv4}`,
+  )
+  expect(page.unused).toEqual([])
+})

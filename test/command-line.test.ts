@@ -1,8 +1,11 @@
 // Rules for every command, checked on the whole tree of commands.
+import { readdirSync } from 'node:fs'
 import { describe, expect, test, vi } from 'vitest'
 import { helpText } from '../src/cli/usage/help.ts'
 import { normalizeFlags } from '../src/main.ts'
 import { commandTree } from './support/commands/command-line.ts'
+import { codeBlocks } from './support/docs/code-blocks.ts'
+import { ROOT, textOf } from './support/rules/source-tree.ts'
 
 const COMMANDS = (await commandTree()).map((command) => [command.path.join(' '), command] as const)
 
@@ -10,6 +13,31 @@ const COMMANDS = (await commandTree()).map((command) => [command.path.join(' '),
 const WITHOUT_RESULT = ['run', 'web', 'playground', 'serve', 'exec', 'shell', 'install-cni-config']
 
 const wordsOf = (text: string) => text.split(/\s+/).filter((word) => word !== '\\' && word !== '#')
+
+/** Parses the first call of `flannelette` in a line for a shell. No command runs. */
+async function expectAccepted(line: string): Promise<void> {
+  const tree = await commandTree()
+  const action = vi.fn()
+  for (const leaf of tree.filter(({ commands }) => commands.length === 0)) leaf.action(action)
+  const [, call] = /flannelette ((?:'[^']*'|"[^"]*"|[^|)>&#;])*)/.exec(line)!
+  const words = call!.match(/(?:'[^']*'|"[^"]*"|\S)+/g)!.map((word) => word.replace(/^(['"])(.*)\1$/, '$2'))
+  expect.soft(() => tree[0]!.parse(normalizeFlags(words), { from: 'user' }), line).not.toThrow()
+  expect.soft(action, line).toHaveBeenCalledOnce()
+}
+
+test('every call of flannelette in the commands of the manual is accepted', async () => {
+  const pages = readdirSync(`${ROOT}/docs`, { recursive: true, encoding: 'utf8' }).filter((path) =>
+    path.endsWith('.md'),
+  )
+  const calls = pages
+    .flatMap((path) => codeBlocks(textOf(`docs/${path}`).replace(/^ +```/gm, '```'), 'sh'))
+    .flatMap((block) => block.replaceAll('\\\n', ' ').split('\n'))
+    .flatMap((line) => /(?:^ *|sudo |\| |-- |ssh \S+ )(flannelette .*)/.exec(line)?.[1] ?? [])
+    // That backend exists only after the steps of docs/contributing.md, and the parser looks for that folder.
+    .filter((call) => !call.includes('--backend tenth') && !call.includes('--build old='))
+  expect(calls).toContain('flannelette lab down')
+  for (const call of new Set(calls)) await expectAccepted(call)
+})
 
 describe.each(COMMANDS)('%s', (name, command) => {
   const help = (columns: number) => helpText(command, { colour: false, unicode: false, columns })
@@ -26,14 +54,7 @@ describe.each(COMMANDS)('%s', (name, command) => {
   })
 
   test('accepts its examples', async () => {
-    for (const { line } of command.examples) {
-      const tree = await commandTree()
-      const action = vi.fn()
-      for (const leaf of tree.filter(({ commands }) => commands.length === 0)) leaf.action(action)
-      const words = /flannelette ([^|)>&]*)/.exec(line)![1]!.match(/(?:'[^']*'|\S)+/g)!
-      tree[0]!.parse(normalizeFlags(words), { from: 'user' })
-      expect(action, line).toHaveBeenCalledOnce()
-    }
+    for (const { line } of command.examples) await expectAccepted(line)
   })
 
   test('accepts 5, 5s and 2m for each duration', () => {

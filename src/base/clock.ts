@@ -1,5 +1,6 @@
 // The clock of the control plane. It is injected, so that tests can control time.
 import { openSync, readSync } from 'node:fs'
+import { performance } from 'node:perf_hooks'
 import { memoizeLast } from './memoize.ts'
 
 export interface Timer {
@@ -73,6 +74,27 @@ function timerUntil(deadline: number, fire: () => void): Timer {
   const wake = () => (deadline - bootMs() < 1 ? fire() : arm())
   arm()
   return { cancel: () => clearTimeout(handle) }
+}
+
+/**
+ * Returns a clock whose timers count only the time in which this thread waits, and not that in which it computes.
+ * @param idleMs the milliseconds for which the thread has waited since its start
+ */
+export function countingOnlyWaits(clock: Clock, idleMs = () => performance.eventLoopUtilization().idle): Clock {
+  return {
+    wallMs: () => clock.wallMs(),
+    bootMs: () => clock.bootMs(),
+    after: (delayMs, fire) => {
+      const dueMs = idleMs() + delayMs
+      const check = () => {
+        const leftMs = dueMs - idleMs()
+        if (leftMs < 1) fire()
+        else timer = clock.after(leftMs, check)
+      }
+      let timer = clock.after(delayMs, check)
+      return { cancel: () => timer.cancel() }
+    },
+  }
 }
 
 /** A clock whose timers can be held back, and with them every reconciler that uses it. Time passes as usual. */

@@ -1,7 +1,7 @@
 // The machine's clock, and delays that can be aborted.
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { delay, LONGEST_TIMER_MS, pausable, systemClock } from '../../../src/base/clock.ts'
+import { countingOnlyWaits, delay, LONGEST_TIMER_MS, pausable, systemClock } from '../../../src/base/clock.ts'
 import { exhaustFiles } from '../../support/host/this-process.ts'
 import { settle, VirtualClock } from '../../support/host/virtual-clock.ts'
 
@@ -77,4 +77,17 @@ test('timers that become due during a pause fire once at its end, unless they we
   expect(fired).toEqual([10])
   await base.advance(50)
   expect(fired).toEqual([10, 90])
+})
+
+test('a timer that counts only waits is not shortened by the time in which the thread computes', async () => {
+  const clock = new VirtualClock()
+  const start = clock.bootMs()
+  const busyMs = 7000
+  const idleMs = () => Math.max(0, clock.bootMs() - start - busyMs)
+  const fire = vi.fn()
+  countingOnlyWaits(clock, idleMs).after(8000, fire)
+  await clock.advance(busyMs + 7999)
+  expect(fire).not.toHaveBeenCalled()
+  await clock.advance(1)
+  expect(fire).toHaveBeenCalledOnce()
 })

@@ -1,6 +1,8 @@
 // The tables of one device, its neighbours, FDB and routes, and its counters. The tables are behind an interface, so that tests
 // can let commands fail.
 
+import { release } from 'node:os'
+import { isKernelAtLeast } from '../../../../dataplane/linux.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import type { InNamespace } from '../../../host/command.ts'
@@ -15,8 +17,12 @@ import {
   showFamilies,
   showJson,
 } from '../../../host/ip.ts'
+import { isOurPeerRoute, ROUTE_PROTOCOL } from '../../../host/routes/route-entry.ts'
 import type { LocalVtep } from '../node.ts'
 import type { PresentRows } from './vtep-plan.ts'
+
+/** An older kernel accepts the protocol of a neighbour entry, and does not keep it. */
+const TAGS_NEIGHBORS_FROM = [5, 0, 0] as const
 
 export interface KernelTables {
   /** @throws FlanneletteError `host-command`, for instance when the device is gone */
@@ -44,10 +50,21 @@ export function kernelTables(local: LocalVtep, where: InNamespace = {}): KernelT
         hasMacs ? showJson<FdbInfo>('bridge', ['fdb', 'show', 'dev', device], where) : [],
         showFamilies<RouteInfo>(['route', 'show'], where),
       ])
-      return { neighbors, fdb, routes: routes.filter(isOfNetworks) }
+      const present = { neighbors, fdb, routes: routes.filter(isOfNetworks) }
+      return isKernelAtLeast(release(), TAGS_NEIGHBORS_FROM) ? present : withTagsOfRoutes(present, device)
     },
     apply: (tool, commands) => batchEach(tool, commands, where),
   }
+}
+
+/** Gives our tag to the untagged neighbours that are gateways of our routes. Otherwise each pass would write them again. */
+export function withTagsOfRoutes(present: PresentRows, device: string): PresentRows {
+  const ownRoutes = present.routes.filter((route) => isOurPeerRoute(route) && route.dev === device)
+  const gateways = new Set(ownRoutes.map(({ gateway }) => gateway))
+  const neighbors = present.neighbors.map((neighbor) => {
+    return gateways.has(neighbor.dst) ? { protocol: String(ROUTE_PROTOCOL), ...neighbor } : neighbor
+  })
+  return { ...present, neighbors }
 }
 
 /**

@@ -1,10 +1,11 @@
 // A WireGuard device that a userspace program implements. The daemon creates the TUN and makes it persistent: while no
 // program runs, the route of the pod network still ends there, and no packet of a pod takes the default route unencrypted.
 
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { MAX_SOCKET_PATH_BYTES } from '../../../base/local-socket.ts'
+import { orNull } from '../../../base/or-null.ts'
 import { programSocket } from '../../../config/wireguard-options.ts'
 import { installRemedy, isInstalled, MissingProgramError } from '../../../host/command.ts'
 import { batch, type LinkInfo, readLink } from '../../../host/ip.ts'
@@ -120,13 +121,22 @@ export class ProgramDevice implements WireguardDevice {
 
   /** A TUN keeps the offloads of an earlier program, whose packets one without virtio-net headers cannot read. */
   async #restart(link: LinkInfo): Promise<void> {
+    const hadOffloadHeader = hasOffloadHeader(link)
     await startProgram(this.#name, this.#options)
-    if (!hasOffloadHeader(link) || hasOffloadHeader(await readLink(this.#name))) return
+    if (!hadOffloadHeader || hasOffloadHeader(await readLink(this.#name))) return
     await deleteDevice(this.#name)
     await this.#create()
   }
 }
 
+/** linux/if_tun.h */
+const IFF_VNET_HDR = 0x4000
+
 function hasOffloadHeader(link: LinkInfo | null): boolean {
-  return link?.linkinfo?.info_data?.vnet_hdr === true
+  if (link === null) return false
+  const reported = link.linkinfo?.info_data?.vnet_hdr
+  if (reported !== undefined) return reported === true
+  // Linux before 4.17 has the flags only in sysfs.
+  const flags = orNull(() => readFileSync(`/sys/class/net/${link.ifname}/tun_flags`, 'latin1'))
+  return (Number(flags) & IFF_VNET_HDR) !== 0
 }

@@ -1,6 +1,6 @@
-// What the kernel counts on its VTEP, read from its table of devices.
+// What the kernel counts on its VTEP, and whose its neighbours are on a kernel that keeps no tags.
 import { expect, test } from 'vitest'
-import { deviceCounters } from '../../../../../src/daemon/backend/kernel/kernel-tables.ts'
+import { deviceCounters, withTagsOfRoutes } from '../../../../../src/daemon/backend/kernel/kernel-tables.ts'
 
 test('the device’s counters are read by column, and an absent device has none', () => {
   const table = [
@@ -20,4 +20,17 @@ test('the device’s counters are read by column, and an absent device has none'
     'outbound.dropped': 8,
   })
   expect(deviceCounters('flannel.7', table)).toEqual({})
+})
+
+test('on Linux before 5.0 a neighbour is ours if it is the gateway of a route of ours', () => {
+  const neighbors = [{ dst: '10.244.2.0' }, { dst: '10.244.3.0' }, { dst: '10.244.4.0' }]
+  const routes = [
+    { dst: '10.244.2.0/24', gateway: '10.244.2.0', dev: 'flannel.1', protocol: '142' },
+    { dst: '10.244.3.0/24', gateway: '10.244.3.0', dev: 'flannel.1', protocol: 'boot' },
+  ]
+  expect(withTagsOfRoutes({ neighbors, routes, fdb: [] }, 'flannel.1').neighbors).toEqual([
+    { dst: '10.244.2.0', protocol: '142' },
+    { dst: '10.244.3.0' },
+    { dst: '10.244.4.0' },
+  ])
 })

@@ -4,7 +4,7 @@ import { networkInterfaces } from 'node:os'
 import { formatAddress } from '../../dataplane/index.ts'
 import { memoizeForTurn } from '../base/memoize.ts'
 import { orNull } from '../base/or-null.ts'
-import { type InNamespace, parseToolJson, run } from './command.ts'
+import { type InNamespace, run } from './command.ts'
 
 /**
  * Returns whether an interface that is up has the address; default: any interface. True also where the list cannot be
@@ -44,13 +44,10 @@ export type Features = Readonly<Record<string, boolean>>
 
 /** Features of a device by their long names. @throws FlanneletteError `host-command` */
 export async function readFeatures(device: string, where: InNamespace = {}): Promise<Record<string, boolean>> {
-  const text = await run(['ethtool', '--json', '-k', device], where)
-  const [entry] = parseToolJson<Record<string, { active?: boolean } | string>[]>(text)
-  const features: Record<string, boolean> = {}
-  for (const [name, value] of Object.entries(entry ?? {})) {
-    if (typeof value === 'object' && value.active !== undefined) features[name] = value.active
-  }
-  return features
+  // Before 5.10, as in Debian 11, ethtool has no JSON for this.
+  const text = await run(['ethtool', '-k', device], where)
+  const rows = [...text.matchAll(/^\s*([\w-]+): (on|off)\b/gm)]
+  return Object.fromEntries(rows.map(([, name, state]) => [name, state === 'on']))
 }
 
 /** Sets features in one call. @throws FlanneletteError `host-command` when the device refuses one */

@@ -19,6 +19,8 @@ export interface DoctorReport {
   readonly peers: readonly MatrixRow[] | null
   /** The names of the peers that have not answered a probe. */
   readonly silentHosts: readonly string[]
+  /** Why --peers could not probe, so that the empty `peers` says nothing about them; else `null`. */
+  readonly peersNotProbed: string | null
   /** True if warnings make the host unhealthy. */
   readonly strict: boolean
 }
@@ -38,8 +40,8 @@ export function summaryOf({ findings, strict }: DoctorReport) {
 
 /** The fields of `-o json`. */
 export function doctorData(report: DoctorReport) {
-  const { at, findings, peers } = report
-  return { at, ...summaryOf(report), findings, peers }
+  const { at, findings, peers, peersNotProbed } = report
+  return { at, ...summaryOf(report), findings, peers, peersNotProbed }
 }
 
 /** In the order of the output. */
@@ -55,10 +57,9 @@ export function doctorText(report: DoctorReport, terminal: Terminal, verbose: bo
     if (findings[index - 1]?.group === finding.group) return text
     return `${index === 0 ? '' : '\n'}${paint('bold', finding.group, terminal)}\n${text}`
   })
-  const matrix = report.peers === null ? [] : [matrixText(report.peers, terminal)]
   const opening = diagnosisText(diagnosis, terminal) + (verbose ? '' : leadText(diagnosis, terminal))
   const closing = problems.length === 0 ? '' : paragraph(closingLine(report), terminal)
-  return [opening, lines.join(''), ...matrix, closing].filter(Boolean).join('\n')
+  return [opening, lines.join(''), peersText(report, terminal), closing].filter(Boolean).join('\n')
 }
 
 /** Returns those parts of the leading finding that verdict and next step lack. */
@@ -108,6 +109,12 @@ function findingText(finding: ReportedFinding, terminal: Terminal, verbose: bool
 }
 
 const SIGNS = { ok: 'good', error: 'bad', warning: '!', note: 'i', unseen: '?' } as const
+
+function peersText({ peers, peersNotProbed }: DoctorReport, terminal: Terminal): string {
+  if (peersNotProbed !== null)
+    return paragraph(`the peers could not be probed: ${escapeControls(peersNotProbed)}`, terminal)
+  return peers === null ? '' : matrixText(peers, terminal)
+}
 
 function matrixText(peers: readonly MatrixRow[], terminal: Terminal): string {
   if (peers.length === 0) return 'no peers to probe: no daemon has reported any\n'

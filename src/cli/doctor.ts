@@ -19,6 +19,7 @@ import { readMemberPort } from '../setup/store-ports.ts'
 import { writeBundle } from '../tools/doctor/bundle.ts'
 import { examine } from '../tools/doctor/checks/all.ts'
 import { silentHosts } from '../tools/doctor/diagnosis.ts'
+import type { Facts } from '../tools/doctor/facts.ts'
 import { gatherFacts } from '../tools/doctor/gather.ts'
 import { bundleText, type DoctorReport, doctorData, doctorText, summaryOf } from './doctor-output.ts'
 import { addRunFlags, givenFlags } from './run.ts'
@@ -154,6 +155,7 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
     findings: examine(facts, { preflight }).filter(({ check }) => !(flags.hostOnly && check === 'start')),
     peers: flags.peers ? (facts.peerMatrix?.rows ?? []) : null,
     silentHosts: silentHosts(facts),
+    peersNotProbed: flags.peers ? whyNotProbed(facts) : null,
     strict: flags.strict,
   }
   const isPiped = STANDARD_OUTPUT.includes(flags.bundle ?? '')
@@ -174,4 +176,8 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
     process.stderr.write(bundleText(isPiped ? null : flags.bundle, files))
   }
   return summaryOf(report).healthy ? EXIT.ok : EXIT.failed
+}
+
+function whyNotProbed({ inOtherNamespace, failures }: Facts): string | null {
+  return inOtherNamespace ? 'the daemon runs in another network namespace' : (failures?.get('peer-matrix') ?? null)
 }

@@ -8,6 +8,7 @@ import { withoutFlagVariables } from '../config/flag-values.ts'
 import type { RunOptions } from '../config/options.ts'
 import { keyFileOf } from '../config/wireguard-options.ts'
 import { answersPing } from '../host/address-in-use.ts'
+import { isInstalled } from '../host/command.ts'
 import { deviceKindObstacle } from '../host/device-support.ts'
 import { readLink } from '../host/ip.ts'
 import { isRoute, isRouting, type sharedMonitor } from '../host/route-monitor.ts'
@@ -132,7 +133,7 @@ function backendHost(
     userspace: (why) =>
       new UserspaceBackend({ settings, tools: routes, descriptors, liveness, why, onStall, onChange, replacesFlannel }),
     isDataplaneSet: options.isDataplaneSet,
-    vxlanObstacle: () => deviceKindObstacle('vxlan'),
+    vxlanObstacle: async () => (isInstalled('bridge') ? deviceKindObstacle('vxlan') : 'the program bridge is missing'),
     ipipObstacle: () => deviceKindObstacle('ipip'),
     isTakeover: inherited !== undefined,
     routes,

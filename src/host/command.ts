@@ -6,6 +6,7 @@ import { constants } from 'node:os'
 import { FlanneletteError } from '../base/errors.ts'
 import { memoizeLast } from '../base/memoize.ts'
 import { shellCommand } from '../base/shell-command.ts'
+import { PROGRAMS } from './programs.ts'
 import { namespacePath, withOwnNamespaces } from './user-namespace.ts'
 
 export interface CommandOptions {
@@ -33,41 +34,6 @@ const DEFAULT_TIMEOUT_MS = 20_000
 
 /** BusyBox prints this line above its usage when an applet lacks an option. */
 const BUSYBOX_BANNER = /^BusyBox v\d.* multi-call binary/m
-
-/** Debian package of a program, for the remedy of a missing one. */
-const PACKAGES: Readonly<Record<string, string>> = {
-  ip: 'iproute2',
-  bridge: 'iproute2',
-  tc: 'iproute2',
-  ss: 'iproute2',
-  nstat: 'iproute2',
-  wireshark: 'wireshark',
-  nft: 'nftables',
-  iptables: 'iptables',
-  ip6tables: 'iptables',
-  'iptables-restore': 'iptables',
-  'ip6tables-restore': 'iptables',
-  ethtool: 'ethtool',
-  tcpdump: 'tcpdump',
-  conntrack: 'conntrack',
-  iperf3: 'iperf3',
-  sockperf: 'sockperf',
-  perf: 'linux-perf',
-  nebula: 'nebula',
-  'ovs-vswitchd': 'openvswitch-switch',
-  'wireguard-go': 'wireguard-go',
-  wg: 'wireguard-tools',
-  etcd: 'etcd-server',
-  etcdctl: 'etcd-client',
-  ping: 'iputils-ping',
-  podman: 'podman',
-  docker: 'docker.io',
-  nsenter: 'util-linux',
-  unshare: 'util-linux',
-  flock: 'util-linux',
-  mount: 'mount',
-  hostname: 'hostname',
-}
 
 /** Returns whether a program is in PATH, or exists if it is given as a path. */
 export function isInstalled(program: string): boolean {
@@ -133,7 +99,8 @@ export function attempt(argv: readonly string[], options: CommandOptions = {}): 
     child.stdin?.on('error', () => {}) // a program that does not read its input is not a failure
     child.on('close', (code, signal) => {
       if (signal === 'SIGKILL' && child.killed) reject(new TimeLimitError(argv, options.namespace))
-      else if (code !== 0 && BUSYBOX_BANNER.test(stderr) && program in PACKAGES) reject(new BusyBoxAppletError(program))
+      else if (code !== 0 && BUSYBOX_BANNER.test(stderr) && PROGRAMS.has(program))
+        reject(new BusyBoxAppletError(program))
       else resolve({ exitCode: code ?? 128 + (signal === null ? 0 : constants.signals[signal]), stdout, stderr })
     })
     child.stdin?.end(options.input)
@@ -193,19 +160,19 @@ export class MissingProgramError extends FlanneletteError {
 
 /** Returns `null` for a program whose package is not known. */
 export function installRemedy(program: string): string | null {
-  const debianPackage = PACKAGES[program]
+  const debianPackage = PROGRAMS.get(program)?.debianPackage
   return debianPackage === undefined ? null : `install it: ${shellCommand('apt-get', 'install', debianPackage)}`
 }
 
 /** The program in PATH is BusyBox's reduced version, so the full one is missing. */
 class BusyBoxAppletError extends MissingProgramError {
   constructor(program: string) {
-    const remedy = `install the package ${PACKAGES[program]}, and put its directory before BusyBox's in PATH`
+    const remedy = `install the package ${PROGRAMS.get(program)?.debianPackage}, and put its directory before BusyBox's in PATH`
     super(program, "is BusyBox's, which lacks options that flannelette needs", remedy)
   }
 }
 
-/** Parses the JSON of iproute2 or ethtool, which copy most control characters of names and aliases without escaping them. */
+/** Parses the JSON of iproute2, which copies most control characters of names and aliases without escaping them. */
 export function parseToolJson<T>(text: string): T {
   const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
   // Line feeds stand between values only. Older versions also write \' for an apostrophe, which JSON does not have.

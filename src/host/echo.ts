@@ -1,6 +1,7 @@
 // Runs `ping` of iputils as a probe: number of answers, round trip, and the ICMP errors of kernels and routers. The
 // callers judge the result: `flannelette ping`, `flannelette doctor --peers` and the lab's pings.
 import { attempt, commandFailure, type InNamespace } from './command.ts'
+import { requireProgram } from './program-faults.ts'
 
 export interface EchoOptions {
   /** Echo requests, at least 1. */
@@ -85,7 +86,11 @@ async function sendSeries(address: string, options: EchoOptions, where: InNamesp
   const answer = await attempt(argv, { ...where, timeoutMs, signal: options.signal })
   const output = `${answer.stdout}\n${answer.stderr}`
   const result = parseEcho(output)
-  if (result === null) throw commandFailure(argv, answer, where.namespace)
+  if (result === null) {
+    // BusyBox's ping accepts some of these options, and then prints other lines.
+    if (where.namespace === undefined) await requireProgram('ping')
+    throw commandFailure(argv, answer, where.namespace)
+  }
   return { result, unanswered: unawaitedRequests(output, result, waitMs, intervalMs) }
 }
 

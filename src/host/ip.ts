@@ -1,4 +1,5 @@
 // Runs `ip` and `bridge` of iproute2: JSON answers, and batches of commands in one process. Callers decide what to do.
+import { FlanneletteError } from '../base/errors.ts'
 import { attempt, commandFailure, firstLine, type InNamespace, parseToolJson, run } from './command.ts'
 import { kernelHasIpv6 } from './sysctl.ts'
 import { withOwnNamespaces } from './user-namespace.ts'
@@ -113,13 +114,29 @@ export interface FdbInfo {
 }
 
 /**
+ * Parses a list that `ip`, `bridge` or `tc` has printed. Before 5.0 they print text for some objects; before 5.4 also for
+ * the MTU and the next hops of a route.
+ * @throws FlanneletteError `host-command` with the version that is needed
+ */
+export function parseIpJson<T>(text: string): T[] {
+  try {
+    return parseToolJson<T[]>(text)
+  } catch (cause) {
+    throw new FlanneletteError('host-command', 'iproute2 has printed invalid JSON, as its versions before 5.4 do', {
+      remedy: 'install iproute2 5.4 or newer; `ip -V` shows the version',
+      cause,
+    })
+  }
+}
+
+/**
  * `ip -json …` (or `bridge -json …`), parsed. An empty answer is an empty list.
  * @throws FlanneletteError `host-command`, `not-permitted`
  */
 export async function showJson<T>(tool: IpTool, args: readonly string[], where: InNamespace = {}): Promise<T[]> {
   const argv = toolCommand(tool, ['-json', '-details', ...args], where)
   const text = await run(argv)
-  return text.trim() === '' ? [] : parseToolJson<T[]>(text)
+  return text.trim() === '' ? [] : parseIpJson<T>(text)
 }
 
 /** Flags of the families that the kernel has: `ip` shows one family at a time, and fails for a missing one. */
@@ -140,7 +157,7 @@ export async function readLink(name: string, where: InNamespace = {}): Promise<L
     if (/does not exist/.test(result.stderr)) return null
     throw commandFailure(argv, result)
   }
-  return parseToolJson<LinkInfo[]>(result.stdout).find((link) => link.ifname === name) ?? null
+  return parseIpJson<LinkInfo>(result.stdout).find((link) => link.ifname === name) ?? null
 }
 
 /**

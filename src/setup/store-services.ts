@@ -46,10 +46,11 @@ function keeperService(): Service {
   return { name: KEEPER_SERVICE, argv: [process.execPath, mainProgram(), 'keep-store'], variables: {}, user: null }
 }
 
+/** `id` asks the same databases as `getent`, which BusyBox lacks. */
 async function storeUser(): Promise<Service['user']> {
-  const { exitCode, stdout } = await attempt(['getent', 'passwd', STORE_USER])
-  const [, , uid, gid] = stdout.split(':')
-  return exitCode === 0 ? { name: STORE_USER, uid: Number(uid), gid: Number(gid) } : null
+  const { stdout } = await attempt(['id', STORE_USER])
+  const [, uid, gid] = /^uid=(\d+)\S* gid=(\d+)/.exec(stdout) ?? []
+  return uid === undefined ? null : { name: STORE_USER, uid: Number(uid), gid: Number(gid) }
 }
 
 /** Keeps the member of this host until the signal. */

@@ -8,8 +8,8 @@ import { FlanneletteError, usageError } from '../../base/errors.ts'
 import type { JsonObject } from '../../base/json-object.ts'
 import { fileProblem } from '../../base/own-file.ts'
 import { sanitize } from '../../base/text.ts'
-import { attempt, commandFailure, parseToolJson, run } from '../../host/command.ts'
-import { ipFamilies, type LinkInfo, showJson } from '../../host/ip.ts'
+import { attempt, commandFailure, run } from '../../host/command.ts'
+import { ipFamilies, type LinkInfo, parseIpJson, showJson } from '../../host/ip.ts'
 import { findPlugin, runDelegate, withAttachmentLock } from '../delegate.ts'
 import { delegateConfig, type SubnetEnv } from '../delegate-config.ts'
 import { type Attachment, CniError } from '../protocol.ts'
@@ -250,7 +250,7 @@ async function portsOfBridge(): Promise<string[] | null> {
 async function showIn<T>(netns: string, ...args: string[]): Promise<T[]> {
   const argv = ['nsenter', `--net=${netns}`, 'ip', '-json', ...args]
   const result = await attempt(argv)
-  if (result.exitCode === 0) return parseToolJson<T[]>(result.stdout.trim() || '[]')
+  if (result.exitCode === 0) return parseIpJson<T>(result.stdout.trim() || '[]')
   if (/^nsenter: .*Invalid argument/.test(result.stderr))
     throw usageError(`${netns} is not a network namespace`, 'give a path such as /proc/PID/ns/net')
   throw commandFailure(argv, result)

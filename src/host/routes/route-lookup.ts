@@ -1,7 +1,7 @@
 // The route of a described packet as the kernel decides it (`ip route get`): with policy rules, all tables, source, mark,
 // ports, the device of arrival, the reverse-path filter, and every next hop of a multipath route.
-import { attempt, commandFailure, type InNamespace, parseToolJson } from '../command.ts'
-import { explainFailures, type RouteInfo, showJson, toolCommand } from '../ip.ts'
+import { attempt, commandFailure, type InNamespace } from '../command.ts'
+import { explainFailures, parseIpJson, type RouteInfo, showJson, toolCommand } from '../ip.ts'
 import { parseDestination } from './network-overlap.ts'
 import { covers, describePolicyRule, isOrdinary, type PolicyRule, type RouteQuery, rulesFor } from './policy-rules.ts'
 import { describeRoute } from './route-entry.ts'
@@ -84,7 +84,7 @@ async function askKernel(commands: readonly string[], where: InNamespace): Promi
   const failed = new Set(explainFailures(result.stderr).map(({ index }) => index))
   const lines = result.stdout.split('\n').filter((line) => line.startsWith('[{'))
   if (lines.length + failed.size !== commands.length) throw commandFailure(argv, result)
-  return commands.map((_, index) => (failed.has(index) ? undefined : parseToolJson<RouteInfo[]>(lines.shift()!)[0]))
+  return commands.map((_, index) => (failed.has(index) ? undefined : parseIpJson<RouteInfo>(lines.shift()!)[0]))
 }
 
 /** The most specific ones first. A default route has its family in its text. */

@@ -1,7 +1,7 @@
 // An interface to the kernel's routes to peers; implemented with iproute2, and in memory for tests.
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
-import { attempt, type InNamespace, parseToolJson } from '../command.ts'
-import { type BatchFailure, batchEach, ipFamilies, type RouteInfo, showJson, toolCommand } from '../ip.ts'
+import { attempt, type InNamespace } from '../command.ts'
+import { type BatchFailure, batchEach, ipFamilies, parseIpJson, type RouteInfo, showJson, toolCommand } from '../ip.ts'
 import { type HostRouting, readHostRouting } from './host-routing.ts'
 
 export interface RouteTable {
@@ -38,7 +38,7 @@ export function routeTable(where: InNamespace = {}): RouteTable {
       // The command fails for addresses without a route, and prints a line of JSON for each of the others.
       const { stdout } = await attempt(toolCommand('ip', ['-json', '-force', '-batch', '-'], where), { input })
       const answers = stdout.split('\n').filter((line) => line.startsWith('['))
-      const routes = answers.flatMap((line) => parseToolJson<RouteInfo[]>(line))
+      const routes = answers.flatMap((line) => parseIpJson<RouteInfo>(line))
       return new Map(routes.map((route) => [route.dst, route]))
     },
   }

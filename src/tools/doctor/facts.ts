@@ -9,6 +9,7 @@ import type { CpuLimit } from '../../host/cpu-limits.ts'
 import type { HostFlows } from '../../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import type { KernelTrial } from '../../host/kernel-trial.ts'
+import type { ProgramFault } from '../../host/program-faults.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
 import type { Finding } from './finding.ts'
 import { tunnelPorts } from './known-backend.ts'
@@ -61,6 +62,7 @@ export interface Facts {
   readonly koffiProblem: string | null
   /** Whether the programs that the daemon runs are in the PATH of doctor. */
   readonly installed: Readonly<Record<'ip' | 'iptables' | 'nft', boolean>>
+  readonly programFaults: readonly ProgramFault[]
   /** `null` when /dev/net/tun opens; else the code of the error (`ENOENT`, `EACCES`, …). */
   readonly tunProblem: string | null
   /** What the kernel accepts of rules and devices; absent or `null` if that is not known. */

@@ -18,6 +18,7 @@ import { readFeatures } from '../../host/interface.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
 import { type KernelTrial, tryKernel } from '../../host/kernel-trial.ts'
 import { mayConfigureNetwork, mayOpenRawSockets, sharesNetwork } from '../../host/process.ts'
+import { readProgramFaults } from '../../host/program-faults.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { inUseBy, listInstances } from '../../model/instances/registry.ts'
 import { readSubnetText } from '../../model/state/subnet-file.ts'
@@ -207,6 +208,7 @@ async function readSystem(daemon: number | null) {
     nodeVersion: process.versions.node,
     koffiProblem: await koffiProblem(),
     installed: { ip: isInstalled('ip'), iptables: isInstalled('iptables'), nft: isInstalled('nft') },
+    programFaults: await readProgramFaults(),
     tunProblem: tunProblem(),
     vxlan: moduleSupport('vxlan'),
     wireguardModule: moduleSupport('wireguard'),

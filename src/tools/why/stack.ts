@@ -1,9 +1,9 @@
 // One network stack on the path of a packet: a node, or a namespace of a lab. Reading it changes nothing.
 
-import { attempt, parseToolJson, run } from '../../host/command.ts'
+import { attempt, run } from '../../host/command.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
-import { type LinkInfo, type NeighborInfo, type RouteInfo, showJson } from '../../host/ip.ts'
+import { type LinkInfo, type NeighborInfo, parseIpJson, type RouteInfo, showJson } from '../../host/ip.ts'
 import { type PolicyRule, type RouteQuery, readPolicyRules } from '../../host/routes/policy-rules.ts'
 import { queryWords } from '../../host/routes/route-lookup.ts'
 import { askEngines, askHistory } from '../../model/api/daemon-tables.ts'
@@ -42,7 +42,7 @@ export async function readStack(member: Pick<Stack, 'name' | 'station' | 'namesp
   const [links, neighbours, qdiscs, rules, ruleset, engines, history] = await Promise.all([
     showJson<LinkInfo>('ip', ['address', 'show'], where),
     showJson<Stack['neighbours'][number]>('ip', ['neighbour', 'show', 'nud', 'all'], where),
-    run(['tc', '-json', 'qdisc', 'show'], where).then(parseToolJson<Stack['qdiscs']>),
+    run(['tc', '-json', 'qdisc', 'show'], where).then(parseIpJson<Stack['qdiscs'][number]>),
     readPolicyRules(where),
     readRuleset(where),
     socket === null ? [] : askEngines(socket),

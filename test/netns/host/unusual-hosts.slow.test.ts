@@ -1,6 +1,6 @@
 // Hosts that differ from the usual one: a CPU without vector instructions, odd names of links, reduced programs.
 import { execFileSync } from 'node:child_process'
-import { readFileSync, symlinkSync } from 'node:fs'
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { attempt, isInstalled } from '../../../src/host/command.ts'
 import { execIn } from '../../support/host/own-namespace.ts'
@@ -66,6 +66,50 @@ test("BusyBox's ip is named, with the package that replaces it", async (context)
   const daemon = new RunningDaemon(a, [...withApplet('ip'), ...daemonArguments(a)])
   expect(await daemon.exited()).not.toBe(0)
   expect(daemon.messages).toEqual([expect.stringMatching(/`ip` is BusyBox's.*iproute2/)])
+})
+
+test("with BusyBox's ping, doctor --peers says that it could not probe, and not that there are no peers", async (context) => {
+  if (!isInstalled('busybox')) context.skip('busybox is not installed')
+  const [a, b] = twoHosts()
+  await Promise.all([startDaemon(a).ready(1), startDaemon(b).ready(1)])
+  const doctor = [...withApplet('ping'), ...flannelette('doctor', '--peers', '--state-dir', a.stateDirectory)]
+  const named = /`ping` is BusyBox's.*iputils-ping/s
+  const report = JSON.parse((await attempt([...doctor, '-o', 'json'], a)).stdout)
+  expect(report).toMatchObject({ healthy: false, peers: [], peersNotProbed: expect.stringMatching(named) })
+  expect(report.findings).toContainEqual(
+    expect.objectContaining({ check: 'programs', message: expect.stringContaining("`ping` is BusyBox's") }),
+  )
+})
+
+test('iproute2 4.20 is named with the version that is needed, by the preflight and by a daemon', async () => {
+  const [a] = twoHosts()
+  const directory = temporaryDirectory()
+  const script = `[ "$1" = -V ] && echo 'ip utility, iproute2-ss190107' || echo '[{"metrics":["mtu" 1400 ]}]'`
+  writeFileSync(`${directory}/ip`, `#!/bin/sh\n${script}\n`, { mode: 0o755 })
+  const withOldIp = ['env', `PATH=${directory}:${process.env.PATH}`]
+  const preflight = await attempt([...withOldIp, ...flannelette('doctor', '--preflight', '-o', 'json')], a)
+  expect(JSON.parse(preflight.stdout).findings).toContainEqual(
+    expect.objectContaining({ check: 'programs', severity: 'error', remedy: 'install iproute2 5.4 or newer' }),
+  )
+  const daemon = new RunningDaemon(a, [...withOldIp, ...daemonArguments(a)])
+  expect(await daemon.exited()).not.toBe(0)
+  expect(daemon.output).toContain('install iproute2 5.4 or newer')
+})
+
+test('without the program bridge the kernel dataplane is refused before a device exists, and auto takes the other', async () => {
+  const [a] = twoHosts()
+  const directory = temporaryDirectory()
+  symlinkSync(execFileSync('which', ['ip'], { encoding: 'utf8' }).trim(), `${directory}/ip`)
+  const start = (dataplane: string) => {
+    return new RunningDaemon(a, ['env', `PATH=${directory}`, ...daemonArguments(a), '--dataplane', dataplane])
+  }
+  const refused = start('kernel')
+  expect(await refused.exited()).not.toBe(0)
+  expect(refused.output).toContain('the program `bridge` is missing')
+  expect(execIn(a.namespace, 'ip', 'link', 'show')).not.toContain('flannel')
+  const chosen = start('auto')
+  await chosen.ready(0)
+  expect(chosen.status).toMatchObject({ dataplane: 'userspace', dataplaneWhy: 'auto: the program bridge is missing' })
 })
 
 test('routes are monitored also with a setpriv that lacks --pdeathsig', async (context) => {

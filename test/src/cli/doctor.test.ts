@@ -12,7 +12,8 @@ const finding = (group: ReportedFinding['group'], check: string, found: Finding)
   return { check, group, ...found, docs: `docs/troubleshooting/doctor.md#doctor-${check}` }
 }
 const report = (findings: readonly ReportedFinding[], more: Partial<DoctorReport> = {}): DoctorReport => {
-  return { at: '2026-03-01T12:00:00.000Z', findings, peers: null, silentHosts: [], strict: false, ...more }
+  const at = '2026-03-01T12:00:00.000Z'
+  return { at, findings, peers: null, silentHosts: [], peersNotProbed: null, strict: false, ...more }
 }
 const GOOD = finding('system', 'koffi', ok('the koffi library loads'))
 const NOTE = finding('underlay', 'offloads', note('GRO is off', 'turn it on'))
@@ -128,6 +129,12 @@ describe("doctor's report", () => {
     expect(summaryOf(report(findings, { strict })).healthy).toBe(healthy)
   })
 
+  test('says that the peers could not be probed, and not that there are none', () => {
+    const text = doctorText(report([], { peers: [], peersNotProbed: 'ping is missing' }), TERMINAL, false)
+    expect(text).toContain('the peers could not be probed: ping is missing')
+    expect(text).not.toContain('no peers')
+  })
+
   test('is JSON with a version, one entry a finding', () => {
     expect(JSON.parse(resultText('json', doctorData(report([GOOD, BAD]))))).toEqual({
       version: 1,
@@ -138,6 +145,7 @@ describe("doctor's report", () => {
       unseen: 0,
       findings: [GOOD, BAD],
       peers: null,
+      peersNotProbed: null,
     })
   })
 })

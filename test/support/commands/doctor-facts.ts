@@ -241,6 +241,7 @@ export function healthy(more: Partial<Facts> = {}): Facts {
     nodeVersion: '20.19.4',
     koffiProblem: '',
     installed: { ip: true, iptables: true, nft: true },
+    programFaults: [],
     tunProblem: null,
     kernel: { whyUntried: null, lacking: [], writers: [{ program: 'iptables', sets: ['masquerade', 'forward'] }] },
     vxlan: 'present',

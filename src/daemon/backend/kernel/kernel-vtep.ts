@@ -8,6 +8,7 @@ import type { Log } from '../../../base/log.ts'
 import { memoizeByObject, memoizeLast } from '../../../base/memoize.ts'
 import { type CheckResult, SAFETY_CHECK_MS } from '../../../base/reconciler.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
+import { isInstalled, MissingProgramError } from '../../../host/command.ts'
 import { carriesAddress } from '../../../host/interface.ts'
 import { batchEach } from '../../../host/ip.ts'
 import { deleteOurDevice } from '../../../host/ownership.ts'
@@ -85,6 +86,8 @@ export class KernelVtep extends ReconciledBackend<LocalVtep, Running> implements
     const { namespace, udpChecksum = true } = this.#options
     requireKernelTunnel(plan)
     requireNetworkAdmin(plan.deviceName)
+    const hasFdb = ENCAPSULATIONS[plan.encapsulation].nextHop === 'vtep-mac'
+    if (hasFdb && !isInstalled('bridge')) throw new MissingProgramError('bridge')
     await refuseNetworkOverlap(plan, { namespace })
     await probeKernelDevice(plan, udpChecksum, { namespace })
   }

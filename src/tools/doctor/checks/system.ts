@@ -38,9 +38,15 @@ function koffi({ koffiProblem }: Facts): Finding[] {
   return [error(`the koffi library, which makes the system calls, does not load: ${koffiProblem}`, remedy)]
 }
 
-function programs({ installed, root }: Facts): Finding[] {
+function programs({ installed, programFaults, root }: Facts): Finding[] {
   if (!root) return [unreadable('programs of the daemon: the PATH of this user may lack them; run doctor as root')]
   if (!installed.ip) return [error('the program ip is missing: a daemon cannot start', 'apt-get install iproute2')]
+  const ipFault = programFaults.find(({ program }) => program === 'ip')
+  if (ipFault !== undefined) return [error(ipFault.message, ipFault.remedy)]
+  return [...firewallPrograms(installed), ...programFaults.map(({ message, remedy }) => note(message, remedy))]
+}
+
+function firewallPrograms(installed: Facts['installed']): Finding[] {
   if (installed.iptables) return [ok('ip and iptables are installed')]
   if (installed.nft) return [note('iptables is missing: the daemon writes its firewall rules with nft')]
   const remedy = 'apt-get install iptables'

@@ -1,6 +1,9 @@
 // The places in a node's subnet: the VTEP has its first address, the bridge the next one, and pods those that follow.
 import { formatAddress, type Prefix } from '../../dataplane/index.ts'
 
+/** The name that the CNI plugin gives the bridge of the pods, unless its config has another. */
+export const DEFAULT_BRIDGE = 'cni0'
+
 export function offsetAddress(address: number | bigint, by: number): number | bigint {
   return typeof address === 'number' ? address + by : address + BigInt(by)
 }

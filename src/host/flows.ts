@@ -5,7 +5,7 @@ import { formatAddress, formatPrefix, type Prefix, parseIpv6, prefixBehind } fro
 import type { IpFamily } from '../base/ip-family.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { ENCAPSULATIONS, type Encapsulation } from '../config/encapsulations.ts'
-import { podAddress } from '../config/subnet-addresses.ts'
+import { DEFAULT_BRIDGE, podAddress } from '../config/subnet-addresses.ts'
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
 import { routingMark } from './firewall/verdict/verdict.ts'
 import { type DescribedPacket, describePacket, type NeededPacket } from './packet.ts'
@@ -27,7 +27,6 @@ export const MOST_JUDGED_PEERS = 256
 export interface Flow extends NeededPacket {
   /** Where the kernel should send the packet; absent if the kernel cannot be asked, as for a device that does not exist yet. */
   readonly expected?: Hop | undefined
-  readonly boundDevice?: string | undefined
   /** True if every interface that the ordinary tables choose is as right as the one in `packet` and `expected`. */
   readonly usesAnyUplink?: boolean
   /** Set by {@link routeFlows}. */
@@ -52,8 +51,6 @@ export interface HostFlows {
 const LOCAL_PORTS = [32768, 60999] as const
 /** A port of pods that rules have no reason to single out. */
 const POD_PORT = 7777
-/** The name that flannel's CNI plugin will give a bridge that does not exist yet. */
-const DEFAULT_BRIDGE = 'cni0'
 
 export interface TunnelEnds {
   readonly family: IpFamily
@@ -64,8 +61,6 @@ export interface TunnelEnds {
   readonly encapsulation: Encapsulation
   readonly port: number
   readonly underlayInterface: string | undefined
-  /** True for the kernel's VTEP, which looks for routes on the underlay interface only, unless `usesAnyUplink`. */
-  readonly isBound: boolean
   /** True if a loopback device holds the underlay address. Default: false. */
   readonly usesAnyUplink?: boolean
 }
@@ -75,8 +70,6 @@ export function tunnelFlows(ends: TunnelEnds): Flow[] {
   const { family, local, peer, port, underlayInterface: device, usesAnyUplink = false } = ends
   const tunnel = ENCAPSULATIONS[ends.encapsulation]
   const hasPorts = tunnel.protocol === 'udp'
-  // The kernel's device for IP in IP is bound to no interface.
-  const boundDevice = ends.isBound && hasPorts && !usesAnyUplink ? device : undefined
   const hop = (name?: string) =>
     peer === undefined || name === undefined ? undefined : { device: name, gateway: null }
   // Both ends of WireGuard send from the port on which they listen.
@@ -99,7 +92,7 @@ export function tunnelFlows(ends: TunnelEnds): Flow[] {
     const to = { ...outer, direction: 'output', source: local, destination: peer, outputDevice: device } as const
     return [
       { kind: 'tunnel', peer, packet: from, expected: hop('lo'), usesAnyUplink },
-      { kind: 'tunnel', peer, packet: to, expected: hop(device), usesAnyUplink, boundDevice },
+      { kind: 'tunnel', peer, packet: to, expected: hop(device), usesAnyUplink },
     ]
   })
 }
@@ -199,11 +192,8 @@ export function flowsBetween(packet: DescribedPacket, network: string): Flow[] {
     destinationPort: POD_PORT,
     hasSamplePorts: true,
   } as const
-  return [packet, ...variantsOf(first), ...variantsOf(reversed(first))].map((one) => ({
-    kind: 'pods',
-    network,
-    packet: one,
-  }))
+  const variants = [packet, ...variantsOf(first), ...variantsOf(reversed(first))]
+  return variants.map((variant) => ({ kind: 'pods', network, packet: variant }))
 }
 
 /** Returns a first packet and a reply of each protocol, all in the direction of the packet. */
@@ -248,11 +238,10 @@ export async function routeFlows(
   rules: readonly PolicyRule[],
   ruleset: HostRuleset,
 ): Promise<Flow[]> {
-  const queryOf = (packet: DescribedPacket, boundDevice?: string): RouteQuery => {
+  const queryOf = (packet: DescribedPacket): RouteQuery => {
     const readsMark = rules.some(({ family, fwmark }) => family === packet.family && fwmark !== undefined)
     return {
       packet: { ...packet, destination: packet.destination! },
-      boundDevice,
       mark: readsMark ? routingMark(ruleset, packet) : 0,
     }
   }
@@ -264,7 +253,7 @@ export async function routeFlows(
     rules,
   )
   const reverses = new Map(arriving.map((flow, index) => [flow, replies[index]!]))
-  const queries = asked.map((flow) => queryOf(arrivalOf(flow, reverses.get(flow)), flow.boundDevice))
+  const queries = asked.map((flow) => queryOf(arrivalOf(flow, reverses.get(flow))))
   const decisions = await lookUpRoutes(queries, rules)
   const routed = new Map(
     asked.map((flow, index): [Flow, Flow] => {

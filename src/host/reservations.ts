@@ -6,6 +6,7 @@ import { containsAddress, formatPrefix, type Prefix, parseIpAddress } from '../.
 import { goFields } from '../base/go-fields.ts'
 import { isJsonObject, type JsonObject } from '../base/json-object.ts'
 import { pluralize, shellWord } from '../base/text.ts'
+import { DEFAULT_BRIDGE } from '../config/subnet-addresses.ts'
 
 export const HOST_LOCAL_DIRECTORY = '/var/lib/cni/networks'
 
@@ -29,7 +30,7 @@ export function reservationFolder(network: string, ipam: unknown): string | null
 export function bridgeOf(delegate: JsonObject): string | null {
   const { bridge } = goFields(delegate, ['bridge'])
   if ((delegate.type ?? 'bridge') !== 'bridge') return null
-  return typeof bridge === 'string' && bridge !== '' ? bridge : 'cni0'
+  return typeof bridge === 'string' && bridge !== '' ? bridge : DEFAULT_BRIDGE
 }
 
 /** Returns the names in a folder; none if it does not exist. @throws Error of readdir(3) */

@@ -123,7 +123,6 @@ function flowsOf(
 ): Flow[] {
   if (backend.dataplane === 'none' || backend.dataplane === 'commands') return []
   const { encapsulation, underlayInterface } = node
-  const isBound = backend.dataplane === 'kernel'
   const usesAnyUplink = node.underlayLoopback !== undefined
   const carried = node.tunnels.flatMap((tunnel) => tunnel.networks.map((network) => ({ ...tunnel, network })))
   return carried.flatMap(({ deviceName, underlayAddress, network, port = node.port }) => {
@@ -138,7 +137,7 @@ function flowsOf(
       if (path === 'none') return []
       const gateway = backend.dataplane === 'cloud' ? null : peer
       if (path === 'direct') return podFlows(pods, { device: underlayInterface, gateway }, { peer, subnet })
-      const ends = { encapsulation, local, peer, port, underlayInterface, isBound, usesAnyUplink }
+      const ends = { encapsulation, local, peer, port, underlayInterface, usesAnyUplink }
       return [
         ...podFlows(pods, { device: deviceName, gateway: null }, { peer, subnet }),
         ...tunnelFlows({ family: familyOf(local), ...ends }),

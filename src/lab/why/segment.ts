@@ -1,4 +1,5 @@
 // Who is on a link of a lab, and with which device.
+import { DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import type { Departure } from '../../tools/why/position.ts'
 import { linkNamed, linkWithAddress, type Stack } from '../../tools/why/stack.ts'
@@ -6,7 +7,6 @@ import type { Lab } from '../lab.ts'
 import { SWITCHES, UNDERLAY_INTERFACE } from '../plan.ts'
 
 export const SWITCH = 'switch'
-const POD_BRIDGE = 'cni0'
 
 /** A lab whose members are read when they are needed: it may have a hundred hosts. */
 export interface ReadLab {
@@ -33,7 +33,7 @@ export function segmentOf(lab: Lab, { stack, link }: Departure): Segment {
   const { pods, hosts, options } = lab.report()
   const { kind, host } = stack.station
   const others = (names: string[]) => names.filter((name) => name !== stack.name)
-  const isPodLink = kind === 'pod' ? link.ifname === UNDERLAY_INTERFACE : link.ifname === POD_BRIDGE
+  const isPodLink = kind === 'pod' ? link.ifname === UNDERLAY_INTERFACE : link.ifname === DEFAULT_BRIDGE
   if (isPodLink) {
     const names = pods.filter((pod) => pod.host === host).map(({ name }) => name)
     return { underlay: null, bridgeOwner: host, members: others([host, ...names]) }
@@ -66,7 +66,10 @@ export function ownerOfMac(read: ReadLab, segment: Segment, mac: string): Promis
 async function find(read: ReadLab, segment: Segment, isMeant: (end: LinkEnd) => boolean): Promise<LinkEnd | undefined> {
   for (const name of segment.members) {
     const stack = await read.stack(name)
-    const link = linkNamed(stack, name === segment.bridgeOwner ? (segment.underlay ?? POD_BRIDGE) : UNDERLAY_INTERFACE)
+    const link = linkNamed(
+      stack,
+      name === segment.bridgeOwner ? (segment.underlay ?? DEFAULT_BRIDGE) : UNDERLAY_INTERFACE,
+    )
     if (link !== undefined && isMeant({ stack, link })) return { stack, link }
   }
   return undefined

@@ -62,7 +62,6 @@ export function flowsAlong(paths: readonly Path[], view: NodeView, links: readon
 export function tunnelFlowsOf({ status }: NodeView, peer?: string, links: readonly LinkInfo[] = []): Flow[] {
   if (status?.node == null) return []
   const { port, underlayInterface, underlayAddress, ipv6Device } = status.node
-  const isBound = status.dataplane === 'kernel'
   const { encapsulation } = backendOf(status)
   const addresses = [underlayAddress, ...(ipv6Device ? [ipv6Device.underlayAddress] : [])]
   const usesAnyUplink = addresses.some((address) => {
@@ -73,7 +72,7 @@ export function tunnelFlowsOf({ status }: NodeView, peer?: string, links: readon
     .filter((local) => familyOf(local) === familyOf(peer ?? local))
     .flatMap((local) => {
       const own = local === underlayAddress ? port : (ipv6Device?.port ?? port)
-      const ends = { encapsulation, local, peer, port: own, underlayInterface, isBound, usesAnyUplink }
+      const ends = { encapsulation, local, peer, port: own, underlayInterface, usesAnyUplink }
       return tunnelFlows({ family: familyOf(local), ...ends })
     })
 }

@@ -31,7 +31,6 @@ async function hostOf(family: IpFamily) {
       peer,
       port: 8472,
       underlayInterface: 'eth0',
-      isBound: false,
     }),
   ]
   const ip = (...lines: string[]) =>

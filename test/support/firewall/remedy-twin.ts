@@ -78,7 +78,6 @@ class Twin {
         peer,
         port: 8472,
         underlayInterface: 'eth0',
-        isBound: false,
       }),
       podFlows(pods, { device: 'flannel.1', gateway: null }, { peer, subnet: subnetOn('flannel.1') }).filter(
         ({ packet }) => packet.direction === 'forward',

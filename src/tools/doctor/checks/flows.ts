@@ -200,7 +200,6 @@ function flowsOfAnyTunnel(facts: Facts): Flow[] {
     peer: undefined,
     port: tunnelPort(facts),
     underlayInterface,
-    isBound: false,
     encapsulation: knownBackend(facts).encapsulation,
   })
 }

@@ -21,7 +21,6 @@ function tunnel(...peers: string[]) {
     encapsulation: 'vxlan',
     port: 8472,
     underlayInterface: 'eth0',
-    isBound: false,
   } as const
   return peers.flatMap((peer) => tunnelFlows({ ...ends, peer }))
 }
@@ -48,7 +47,6 @@ test('IP in IP is opened by its protocol number; ufw has no command for that', (
     encapsulation: 'ipip',
     port: 0,
     underlayInterface: 'eth0',
-    isBound: false,
   } as const
   const flows = tunnelFlows({ ...ends, peer: '192.0.2.2' })
   expect(findObstacles(flows, rules(':INPUT DROP'))).toMatchObject([

@@ -32,14 +32,19 @@ const POOL = {
   maxWorkers: 6,
   setupFiles: [SETUP, 'test/support/wait-for-idle-cpu.ts'],
   expect: { poll: { timeout: 60_000 } },
-  sequence: { groupOrder: 5 },
+  group: 'pool',
 }
 
 /** Tests in network namespaces mostly wait, so three files share two cores. */
-const NAMESPACES = { maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000, sequence: { groupOrder: 4 } }
+const NAMESPACES = { maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000, group: 'namespaces' }
+
+interface Project extends TestUserConfig {
+  /** Projects of one group run at the same time. Default: the name of the project. */
+  readonly group?: string
+}
 
 /** In the order in which they run. The time limits catch hangs: a busy machine alone never reaches them. */
-const PROJECTS: Record<string, TestUserConfig> = {
+const PROJECTS: Record<string, Project> = {
   // Each needs a core for itself: counts of garbage collections and wake-ups, and an emulated guest.
   measured: { include: [MEASURED], exclude: LOSSLESS, maxWorkers: 2, testTimeout: 1_200_000 },
   // Each needs both cores, because it counts the packets that are lost under load.
@@ -110,11 +115,13 @@ class LongestFirst extends BaseSequencer {
   }
 }
 
+const GROUPS = Object.entries(PROJECTS).map(([name, { group = name }]) => group)
+
 export default defineConfig({
   test: {
     sequence: { sequencer: LongestFirst },
-    projects: Object.entries(PROJECTS).map(([name, project], groupOrder) => ({
-      test: { ...DEFAULTS, sequence: { groupOrder }, ...project, name },
+    projects: Object.entries(PROJECTS).map(([name, { group = name, ...project }]) => ({
+      test: { ...DEFAULTS, ...project, name, sequence: { groupOrder: GROUPS.indexOf(group) } },
     })),
   },
 })

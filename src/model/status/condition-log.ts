@@ -43,17 +43,17 @@ export class ConditionLog {
     const before = this.#known
     const now = new Map<string, Logged>()
     const pending = new Set(conditions.filter(needsAttention).map(({ subject }) => subject))
-    for (const one of conditions) {
-      const { isDerived = false } = traitsOf(one.code)
-      const lines = isDerived === this.#isDerived ? logLinesOf(one) : null
-      if (lines?.isPending) pending.add(one.subject)
-      if (lines !== null) now.set(`${lines.begins[0]} ${one.subject}`, { condition: one, lines })
+    for (const condition of conditions) {
+      const { isDerived = false } = traitsOf(condition.code)
+      const lines = isDerived === this.#isDerived ? logLinesOf(condition) : null
+      if (lines?.isPending) pending.add(condition.subject)
+      if (lines !== null) now.set(`${lines.begins[0]} ${condition.subject}`, { condition, lines })
     }
     this.#known = now
     const begun = [...now].filter(([key, { lines }]) => before.get(key)?.lines.begins[1] !== lines.begins[1])
-    const ended = [...before].filter(([key, { condition: one, lines }]) => {
-      if (now.has(key) || (lines.isPending && pending.has(one.subject))) return false
-      return aboutOf(one) !== 'peer' || isPeer(one.subject)
+    const ended = [...before].filter(([key, { condition, lines }]) => {
+      if (now.has(key) || (lines.isPending && pending.has(condition.subject))) return false
+      return aboutOf(condition) !== 'peer' || isPeer(condition.subject)
     })
     this.#write(begun.map(([, { lines }]): Line => [lines.level ?? 'warn', ...lines.begins]))
     this.#write(ended.flatMap(([, { lines }]): Line[] => (lines.ends === null ? [] : [['info', ...lines.ends]])))

@@ -27,13 +27,13 @@ export function isInOwnSubnet({ view }: Stack, address: string): boolean {
 
 export function isInPodNetwork({ view }: Stack, address: string): boolean {
   const node = view?.status?.node
-  return [node?.network, node?.ipv6Network].some((one) => one && covers(one, address))
+  return [node?.network, node?.ipv6Network].some((network) => network && covers(network, address))
 }
 
 /** Returns the fault of the pods' bridge, if there is one and the address lies in this node's subnet. */
 export function bridgeFaultFor(stack: Stack, address: string): BridgeFault | undefined {
   const subnets = stack.view?.status?.lease == null ? [] : leaseSubnets(stack.view.status.lease)
-  const subnet = subnets.find((one) => containsAddress(one, addressValue(address)))
+  const subnet = subnets.find((candidate) => containsAddress(candidate, addressValue(address)))
   return subnet && bridgeFaults([{ subnet }], stack.links)[0]
 }
 

@@ -121,7 +121,7 @@ function leave(course: Course, departure: Departure): null {
   const { destination } = packet
   const record = course.at(stack.name, 'leave')
   askNeighbour(course.trail, stack.station, deviceIn(stack, link))
-  if (neighbourEntry(stack, link.ifname, nextHop)?.state?.some((one) => ['FAILED', 'INCOMPLETE'].includes(one))) {
+  if (neighbourEntry(stack, link.ifname, nextHop)?.state?.some((state) => ['FAILED', 'INCOMPLETE'].includes(state))) {
     const text = `${nextHop} did not answer the last ${packet.family === 'ipv4' ? 'ARP request' : 'solicitation'}`
     course
       .at(stack.name, 'neighbour')

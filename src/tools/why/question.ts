@@ -94,12 +94,12 @@ export async function askNode(
   const stack = await readNode(view, name)
   const ends = [packet.source, packet.destination]
   // This node may be the gateway between the pod of a peer and an address outside the pod network.
-  const mayForward = ends.some((one) => peerHolding(stack, one)) && ends.some((one) => !isInPodNetwork(stack, one))
+  const mayForward = ends.some((end) => peerHolding(stack, end)) && ends.some((end) => !isInPodNetwork(stack, end))
   // Each node translates the address of a Service for the packets that reach it first: those of its pods, and from outside.
   const [target] = destinationTargets(stack.ruleset, { ...packet, direction: 'forward' }, 'possible')
   const isService = target !== undefined && ownerOf(target.rule)?.name === 'kube-proxy'
   const isOnPath = isService ? peerHolding(stack, packet.source) === undefined : mayForward
-  if (!isOnPath && !ends.some((one) => isInOwnSubnet(stack, one) || linkWithAddress(stack, one))) {
+  if (!isOnPath && !ends.some((end) => isInOwnSubnet(stack, end) || linkWithAddress(stack, end))) {
     const remedy = `run the command on the node of one of them; this node has ${view.status?.lease?.subnet}`
     throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
   }

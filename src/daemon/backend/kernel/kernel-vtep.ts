@@ -134,7 +134,9 @@ export class KernelVtep extends ReconciledBackend<LocalVtep, Running> implements
       ...report,
       entropy: protocol === 'udp' ? report.entropy : 'none',
       outerDf: copiesDfAndTtl ? 'set' : report.outerDf,
-      conditions: [impairment, ...this.#conditionLog.conditions, entries.unreadable].filter((one) => one !== null),
+      conditions: [impairment, ...this.#conditionLog.conditions, entries.unreadable].filter(
+        (condition) => condition !== null,
+      ),
       paths: impairment === null ? entries.paths : this.#allPending(entries.rows, impairment),
       counters: () => (this.#readsDevice ? deviceCounters(node.deviceName) : {}),
     }

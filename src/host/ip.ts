@@ -54,7 +54,13 @@ export interface LinkInfo {
   readonly linkinfo?: {
     readonly info_kind?: string
     readonly info_slave_kind?: string
-    readonly info_slave_data?: { readonly state?: string; readonly isolated?: boolean; readonly hairpin?: boolean }
+    readonly info_slave_data?: {
+      readonly state?: string
+      readonly isolated?: boolean
+      readonly hairpin?: boolean
+      readonly flood?: boolean
+      readonly locked?: boolean
+    }
     readonly info_data?: Readonly<Record<string, unknown>>
   }
   readonly addr_info?: readonly AddressInfo[]
@@ -79,7 +85,7 @@ export interface RouteInfo {
   readonly prefsrc?: string
   readonly metric?: number
   /** Set by the operator, or learnt by path MTU discovery. */
-  readonly metrics?: readonly { readonly mtu?: number }[]
+  readonly metrics?: readonly { readonly mtu?: number; readonly hoplimit?: number }[]
   /** Seconds until an IPv6 route expires. */
   readonly expires?: number
   readonly flags?: readonly string[]
@@ -102,6 +108,9 @@ export interface NeighborInfo {
 
 export interface FdbInfo {
   readonly mac: string
+  /** In the entries of a bridge: the port, and the bridge. */
+  readonly ifname?: string
+  readonly master?: string
   readonly dst?: string
   /** Present if it differs from the port of the device. */
   readonly port?: number

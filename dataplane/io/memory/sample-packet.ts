@@ -20,7 +20,7 @@ interface Sample {
   readonly destinationPort?: number | undefined
   /** Length of the IP packet: from that of its headers to 65,535. */
   readonly sizeBytes: number
-  /** Routers that have forwarded the packet, 0 to 63; each lowers the TTL or hop limit from 64. Default: 0. */
+  /** Each router that has forwarded the packet lowers the TTL or hop limit from 64. Negative for a higher one. Default: 0. */
   readonly hops?: number
   /** Clears DF of IPv4. */
   readonly mayFragment: boolean

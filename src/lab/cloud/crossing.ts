@@ -29,7 +29,7 @@ export function crossCloud(course: Course, crossing: CloudCrossing, { source, de
   })
   const refuse = ({ host }: VpcInstance, what: string) =>
     course
-      .at('cloud', 'forwarding', 'not-forwarding')
+      .at('cloud', 'forwarding', 'cloud-address-check')
       .stop(`${host} cannot ${what}: ${whyNotForwarding(vpc)}`, ask(host))
   if (!sender.mayForward && source !== sender.address) return refuse(sender, `send from ${source}`)
   if (!crossing.isRouted || covers(VPC_RANGE, destination)) return null

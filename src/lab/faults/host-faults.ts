@@ -60,7 +60,8 @@ export const HOST_FAULTS: FaultRows<'firewall' | 'rp-filter' | 'spoof' | 'crash'
   spoof: {
     usage: '<host>',
     about: "give the packets of a host's pods a source address outside its lease",
-    symptom: 'Userspace peers drop them as inner-source-spoofed. Kernel peers deliver them, and the answers are lost.',
+    symptom:
+      'Userspace peers drop them as inner-source-spoofed, and WireGuard drops them silently. Other peers deliver them, and the answers are lost.',
     examples: [['host1', `send from ${SPOOFED.ip}`]],
     layer: 'host',
     parse: ([host = '']) => ({ kind: 'spoof', host }),
@@ -111,7 +112,7 @@ async function filterReversePath(lab: FaultTarget, name: string): Promise<void> 
   const where = { namespace: lab.host(name).namespace }
   const device = readStatus(lab.name, name)?.node?.device ?? 'all'
   // The larger of both values applies (ip-sysctl.rst).
-  const paths = ['all', device].map((one) => `net/ipv4/conf/${one}/rp_filter`)
+  const paths = ['all', device].map((scope) => `net/ipv4/conf/${scope}/rp_filter`)
   const saved: SavedFilter = { settings: {}, packets: await filteredPackets(lab.host(name)) }
   for (const path of paths) saved.settings[path] = await run(['cat', `/proc/sys/${path}`], where)
   writeFileSync(hostFiles(lab.name, name).savedFilter, JSON.stringify(saved))

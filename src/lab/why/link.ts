@@ -1,32 +1,17 @@
 // Follows a frame over a link of a lab: by the MAC of its next hop, through the ports of a bridge, to the receiving device.
-import { linkOperand, shellCommand } from '../../base/shell-command.ts'
-import { isNftLiteral } from '../../host/firewall/remedy/accept-rules.ts'
-import { type ChainName, describeRule } from '../../host/firewall/verdict/ruleset.ts'
-import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
-import type { LinkInfo } from '../../host/ip.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import type { Course } from '../../tools/why/course.ts'
-import { checkDevice, filtersBridge, receiveOn } from '../../tools/why/devices.ts'
-import { passFirewall } from '../../tools/why/firewall.ts'
+import { receiveOn } from '../../tools/why/devices.ts'
 import { restoreBridged } from '../../tools/why/nat.ts'
-import { type ImaginedPacket, IP_HEADER_BYTES } from '../../tools/why/packet.ts'
 import type { Departure, Position } from '../../tools/why/position.ts'
 import { deviceIn, neighbourRow } from '../../tools/why/rows.ts'
-import { linkNamed, neighbourEntry, type Stack } from '../../tools/why/stack.ts'
+import { linkNamed, neighbourEntry } from '../../tools/why/stack.ts'
 import { withFieldsOf } from '../../tools/why/way/headers.ts'
-import { askNeighbour, crossUnderlay, passPort, send, switchFrame } from '../../tools/why/way/hops.ts'
+import { askNeighbour, crossUnderlay, passPort, send } from '../../tools/why/way/hops.ts'
+import { checkArp } from './arp.ts'
+import { checkLearned, checkPort, crossBridge, fitToPort } from './bridge.ts'
 import { checkFaults, checkVpc, isCut } from './faults.ts'
-import { type LinkEnd, ownerOfAddress, ownerOfMac, type ReadLab, type Segment, SWITCH, segmentOf } from './segment.ts'
-
-/** A veth or a bridge passes frames that exceed the MTU by a VLAN tag (is_skb_forwardable). */
-const VLAN_TAG_BYTES = 4
-const SAME_MTU = 'give all devices of the link the same MTU'
-
-interface Crossing {
-  readonly departure: Departure
-  readonly segment: Segment
-  /** `undefined` if no member has the MAC or the address of the next hop. */
-  readonly receiver: LinkEnd | undefined
-}
+import { type Crossing, type LinkEnd, ownerOfAddress, ownerOfMac, type ReadLab, SWITCH, segmentOf } from './segment.ts'
 
 /** Returns the packet at the other end of the link; `null` if the course has ended. */
 export async function crossLink(course: Course, read: ReadLab, departure: Departure): Promise<Position | null> {
@@ -39,14 +24,20 @@ export async function crossLink(course: Course, read: ReadLab, departure: Depart
   // A bridge floods a frame for an unknown MAC. The copy for the owner of the address is followed.
   const receiver = (isMisaddressed && (await ownerOfMac(read, segment, row.mac))) || owner
   askNeighbour(course.trail, stack.station, device)
-  if (segment.members.length === 0 && segment.bridgeOwner === null) course.doubt(`${link.ifname} is no link of the lab`)
-  if (row === undefined) checkArp(course, { stack, link }, receiver)
-  if (row === undefined && receiver === undefined) return withoutNeighbour(course, departure)
+  if (segment.members.length === 0 && segment.bridgeOwner === null) {
+    return course.at(stack.name, 'leave').cannotFollow(`${link.ifname} is no link of the lab`)
+  }
+  if (row === undefined) await checkArp(course, read, segment, departure, receiver)
+  const mac = row?.mac ?? receiver?.link.address
+  if (mac === undefined) return withoutNeighbour(course, departure)
+
   const waiting = course.trail.copy()
-  send(course.trail, stack.station, device, { nextHop, mac: row?.mac ?? receiver?.link.address ?? null, row })
-  if (isMisaddressed) await checkEntry(course, read, { departure, segment, receiver }, owner)
-  const arrival = await carry(course, read, { departure, segment, receiver })
-  if (row !== undefined) return arrival
+  send(course.trail, stack.station, device, { nextHop, mac, row })
+  const entry = row && neighbourEntry(stack, link.ifname, nextHop)
+  const crossing = { departure, segment, receiver, mac, entry }
+  if (isMisaddressed) checkEntry(course, crossing, owner)
+  const arrival = await carry(course, read, crossing)
+  if (entry !== undefined) return arrival
   const blocksArp =
     course.death === 'link-down' || (course.death === 'lost' && isCut(read.lab, departure, receiver!.stack))
   if (blocksArp) {
@@ -60,14 +51,6 @@ export async function crossLink(course: Course, read: ReadLab, departure: Depart
   return arrival
 }
 
-/** A device without ARP answers no request, and gives its frames its own MAC as their destination. */
-function checkArp(course: Course, ...ends: (LinkEnd | undefined)[]): void {
-  const end = ends.find((candidate) => candidate?.link.flags.includes('NOARP'))
-  if (end === undefined) return
-  const remedy = shellCommand('ip', 'link', 'set', ...linkOperand(end.link.ifname), 'arp', 'on')
-  course.at(end.stack.name, 'neighbour').mayStop(`ARP is off on ${end.link.ifname}`, { remedy })
-}
-
 function withoutNeighbour(course: Course, { stack, link, nextHop }: Departure): null {
   const notes = (stack.view?.status?.conflicts ?? []).map((conflict) => `leases conflict: ${conflict}`)
   const remedy = 'compare the address with those in flannelette lab status'
@@ -75,48 +58,42 @@ function withoutNeighbour(course: Course, { stack, link, nextHop }: Departure): 
   return course.at(stack.name, 'neighbour', 'no-neighbour').stop(text, { notes, remedy })
 }
 
+function hasPermanentEntry({ entry }: Crossing): boolean {
+  return entry?.state?.includes('PERMANENT') ?? false
+}
+
 /** Returns what is wrong with an entry that does not have the MAC of the address's owner. */
-function wrongEntry(departure: Departure, owner: LinkEnd): [text: string, details: { remedy: string }] {
+function wrongEntry({ departure, mac }: Crossing, owner: LinkEnd): [text: string, details: { remedy: string }] {
   const { link, nextHop } = departure
   const remedy = shellCommand('ip', 'neighbour', 'delete', nextHop, 'dev', link.ifname)
-  const text = `the entry for ${nextHop} has ${neighbourRow(departure)?.mac}, but ${owner.stack.name} has ${owner.link.address}`
-  return [text, { remedy }]
+  return [`the entry for ${nextHop} has ${mac}, but ${owner.stack.name} has ${owner.link.address}`, { remedy }]
 }
 
 /** Checks an entry whose MAC is not that of the address's owner, as far as that is possible before the frame has crossed. */
-async function checkEntry(
-  course: Course,
-  read: ReadLab,
-  crossing: Crossing,
-  owner: LinkEnd | undefined,
-): Promise<void> {
-  const { departure, segment, receiver } = crossing
-  const { stack, link, nextHop } = departure
-  const { lladdr: mac = '', state } = neighbourEntry(stack, link.ifname, nextHop) ?? {}
+function checkEntry(course: Course, crossing: Crossing, owner: LinkEnd | undefined): void {
+  const { departure, receiver, mac } = crossing
+  const { stack, nextHop } = departure
   const record = course.at(stack.name, 'neighbour')
   // The kernel corrects a dynamic entry after some lost packets.
-  if (owner !== undefined && !state?.includes('PERMANENT')) record.mayStop(...wrongEntry(departure, owner))
-  if (receiver?.link.address === mac) {
-    record.pass(`the entry for ${nextHop} has the MAC of ${receiver.stack.name}`)
-    return
-  }
-  const ports = segment.bridgeOwner === null ? [] : (await read.stack(segment.bridgeOwner)).links
+  if (owner !== undefined && !hasPermanentEntry(crossing)) record.mayStop(...wrongEntry(crossing, owner))
+  if (receiver?.link.address === mac) record.pass(`the entry for ${nextHop} has the MAC of ${receiver.stack.name}`)
   const isGroup = Number.parseInt(mac.slice(0, 2), 16) % 2 === 1
-  if (isGroup || [link, ...ports].some(({ address }) => address === mac)) {
-    course.doubt(`the entry for ${nextHop} has ${mac}, for which a bridge has rules of its own`)
+  if (isGroup || mac === departure.link.address) {
+    record.mayDivert(`the entry for ${nextHop} has ${mac}, for which a bridge has rules of its own`)
   }
 }
 
 async function carry(course: Course, read: ReadLab, crossing: Crossing): Promise<Position | null> {
-  const { departure, segment, receiver } = crossing
-  const { stack, link, nextHop } = departure
+  const { departure, segment, receiver, mac } = crossing
+  const { stack, nextHop } = departure
   const { trail } = course
   const bridgeOwner = segment.bridgeOwner === null ? null : await read.stack(segment.bridgeOwner)
-  const entry = bridgeOwner === null || bridgeOwner === stack ? undefined : linkNamed(bridgeOwner, stack.name)
-  if (entry !== undefined) checkPort(course, bridgeOwner!, entry, departure.packet)
+  const port = bridgeOwner === null || bridgeOwner === stack ? undefined : linkNamed(bridgeOwner, stack.name)
+  if (port !== undefined) checkPort(course, bridgeOwner!, port, departure.packet)
   if (segment.underlay !== null) crossUnderlay(trail, segment.underlay, nextHop)
-  else if (entry !== undefined) passPort(trail, stack.station, entry.ifname, 'out')
+  else if (port !== undefined) passPort(trail, stack.station, port.ifname, 'out')
   if (receiver === undefined) return withoutNeighbour(course, departure)
+  if (bridgeOwner !== null) await checkLearned(course, bridgeOwner, crossing, receiver.stack)
   const isBridged = bridgeOwner !== null && bridgeOwner !== stack && bridgeOwner !== receiver.stack
   const packet = isBridged ? await fitToPort(course, bridgeOwner, receiver.stack, departure.packet) : departure.packet
   if (bridgeOwner !== null) {
@@ -128,89 +105,13 @@ async function carry(course: Course, read: ReadLab, crossing: Crossing): Promise
   trail.headers = withFieldsOf(trail.headers, delivered)
   if (receiver.stack.station.kind === 'pod') passPort(trail, receiver.stack.station, receiver.stack.name, 'in')
   checkPort(course, receiver.stack, receiver.link, packet)
-  const { lladdr = receiver.link.address, state } = neighbourEntry(stack, link.ifname, nextHop) ?? {}
-  const isForOther = lladdr !== receiver.link.address && state?.includes('PERMANENT')
+  const isForOther = mac !== receiver.link.address && hasPermanentEntry(crossing)
   // A bridge does not hand a frame for another MAC to its own device.
   const arrival =
     isForOther && receiver.stack === bridgeOwner
       ? null
       : await receiveOn(course, receiver.stack, receiver.link, delivered)
-  if (isForOther) return course.at(stack.name, 'neighbour', 'wrong-mac').stop(...wrongEntry(departure, receiver))
+  if (isForOther) return course.at(stack.name, 'neighbour', 'wrong-mac').stop(...wrongEntry(crossing, receiver))
   course.at('link', 'cross').pass(`${packet.sizeBytes} bytes to ${receiver.link.ifname} of ${receiver.stack.name}`)
   return arrival
-}
-
-/** Returns the packet, or its largest fragment: br_netfilter fragments IPv4 for a port, and drops what it may not fragment. */
-async function fitToPort(
-  course: Course,
-  owner: Stack,
-  receiver: Stack,
-  packet: ImaginedPacket,
-): Promise<ImaginedPacket> {
-  const port = linkNamed(owner, receiver.name)
-  const bridge = linkNamed(owner, port?.master)
-  if (port === undefined || bridge === undefined || packet.sizeBytes <= port.mtu) return packet
-  if (!(await filtersBridge(owner, bridge, packet))) return packet
-  const record = course.at(owner.name, 'size', 'mtu')
-  const text = `${port.ifname} has the MTU ${port.mtu}`
-  if (packet.mayFragment && packet.family === 'ipv4') {
-    // wireguard-go sets DF on a datagram that fits its own link, and the kernel's WireGuard does not.
-    const isDfUnknown = course.trail.headers.some(({ layer }) => layer === 'wireguard')
-    if (isDfUnknown) record.mayStop(`${text}, and drops these ${packet.sizeBytes} bytes if they have DF set`)
-    record.pass(`${text}: the bridge fragments the packet; the largest fragment is followed`)
-    return { ...packet, sizeBytes: bridge.mtu - ((bridge.mtu - IP_HEADER_BYTES.ipv4) % 8) }
-  }
-  record.stop(`${text}, and drops these ${packet.sizeBytes} bytes silently`, { remedy: SAME_MTU })
-  return packet
-}
-
-function checkPort(course: Course, stack: Stack, link: LinkInfo, { sizeBytes }: ImaginedPacket): void {
-  checkDevice(course, stack, link)
-  if (sizeBytes <= link.mtu + VLAN_TAG_BYTES || link.linkinfo?.info_kind === 'bridge') return
-  const text = `${link.ifname} has the MTU ${link.mtu}, and drops these ${sizeBytes} bytes silently`
-  course.at(stack.name, 'size', 'mtu').stop(text, { remedy: SAME_MTU })
-}
-
-/** A port has the name of the member behind it. */
-async function crossBridge(
-  course: Course,
-  owner: Stack,
-  { departure, segment }: Crossing,
-  receiver: Stack,
-): Promise<null> {
-  const { stack: sender, packet } = departure
-  const closed = course.at(owner.name, 'bridge', 'link-down')
-  const names = [sender, receiver].filter((end) => end !== owner).map(({ name }) => name)
-  const ports = names.map((name) => linkNamed(owner, name))
-  const bridge = sender === owner ? departure.link : linkNamed(owner, ports[0]?.master)
-  for (const [index, port] of ports.entries()) {
-    if (bridge === undefined || port?.master !== bridge.ifname)
-      return closed.stop(`${names[index]} is not on the bridge`)
-    if (port.ifname === receiver.name) checkPort(course, owner, port, packet)
-    const state = port.linkinfo?.info_slave_data?.state
-    if (state !== 'forwarding') return closed.stop(`the port ${port.ifname} of ${bridge.ifname} is ${state}`)
-    if (index === 0 && ports.length === 2 && segment.underlay === null)
-      switchFrame(course.trail, owner.name, bridge.ifname)
-  }
-  const record = course.at(owner.name, 'bridge', 'firewall')
-  const listing = (name: ChainName) => {
-    const rules = isNftLiteral(name) ? ['table', ...name.table.split(' ')] : ['ruleset']
-    return {
-      remedy: `read the rules: ${shellCommand('flannelette', 'lab', 'exec', owner.name, '--', 'nft', 'list', ...rules)}`,
-    }
-  }
-  const chain = owner.ruleset.chains.find(({ devices }) => devices?.some((device) => names.includes(device)))?.name
-  if (chain !== undefined)
-    record.mayStop(`${chain.program} ${chain.table} ${chain.chain} may drop the frame`, listing(chain))
-  if (ports.length < 2) return null
-  const verdict = bridgeVerdict(owner.ruleset, { ...packet, direction: 'forward' })
-  if (verdict.kind !== 'accepted' && verdict.kind !== 'unread') {
-    const rule = describeRule(verdict.rule)
-    if (verdict.kind === 'dropped') return record.stop(`${rule} drops the frame`, listing(verdict.rule))
-    record.mayStop(`${rule} may drop the frame of this ${packet.sizeBytes}-byte packet`, listing(verdict.rule))
-  }
-  if (ports.every((port) => port?.linkinfo?.info_slave_data?.isolated)) return closed.stop('both ports are isolated')
-  if (!(await filtersBridge(owner, bridge!, packet))) return null
-  const devices = { inputDevice: bridge?.ifname, outputDevice: bridge?.ifname }
-  return passFirewall(course, owner, { ...packet, ...devices, direction: 'forward' })
 }

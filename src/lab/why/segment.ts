@@ -1,6 +1,6 @@
 // Who is on a link of a lab, and with which device.
 import { DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
-import type { LinkInfo } from '../../host/ip.ts'
+import type { LinkInfo, NeighborInfo } from '../../host/ip.ts'
 import type { Departure } from '../../tools/why/position.ts'
 import { linkNamed, linkWithAddress, type Stack } from '../../tools/why/stack.ts'
 import type { Lab } from '../lab.ts'
@@ -27,6 +27,18 @@ export interface Segment {
 export interface LinkEnd {
   readonly stack: Stack
   readonly link: LinkInfo
+}
+
+/** A frame on a segment. */
+export interface Crossing {
+  readonly departure: Departure
+  readonly segment: Segment
+  /** `undefined` if no member has the MAC or the address of the next hop. */
+  readonly receiver: LinkEnd | undefined
+  /** The destination of the frame. */
+  readonly mac: string
+  /** The sender's entry with that MAC; `undefined` if the sender must ask for it first. */
+  readonly entry: NeighborInfo | undefined
 }
 
 export function segmentOf(lab: Lab, { stack, link }: Departure): Segment {
@@ -64,13 +76,18 @@ export function ownerOfMac(read: ReadLab, segment: Segment, mac: string): Promis
 }
 
 async function find(read: ReadLab, segment: Segment, isMeant: (end: LinkEnd) => boolean): Promise<LinkEnd | undefined> {
+  for await (const end of endsOf(read, segment)) if (isMeant(end)) return end
+  return undefined
+}
+
+/** Reads one member after the other. */
+export async function* endsOf(read: ReadLab, segment: Segment): AsyncGenerator<LinkEnd> {
   for (const name of segment.members) {
     const stack = await read.stack(name)
     const link = linkNamed(
       stack,
       name === segment.bridgeOwner ? (segment.underlay ?? DEFAULT_BRIDGE) : UNDERLAY_INTERFACE,
     )
-    if (link !== undefined && isMeant({ stack, link })) return { stack, link }
+    if (link !== undefined) yield { stack, link }
   }
-  return undefined
 }

@@ -37,6 +37,9 @@ export interface Decision {
 
 type Details = Pick<Decision, 'reason' | 'notes' | 'remedy'>
 
+/** The causes of death to which a source without a lease leads, for the packet itself or for its reply. */
+const DEATHS_BY_SOURCE: readonly Death[] = ['inner-source-spoofed', 'no-peer', 'reverse-path', 'unroutable', 'no-route']
+
 interface CourseOptions {
   /** Default: one whose stops are not read. */
   readonly trail?: Trail
@@ -65,6 +68,10 @@ export class Course {
   /** The next engine that has recorded the packet. The course ends in front of it, and nothing on the way is in doubt. */
   readonly goal: EnginePass | undefined
   hasReachedGoal = false
+  /** Set once a rule has given the packet, or its request, a source without a lease. It names that rule. */
+  sourceRemedy: string | null = null
+  /** True if the packet may have left the path that is followed. An obstacle on that path is then not certain. */
+  #mayBeElsewhere = false
 
   constructor({ trail = new Trail([]), translations = [], isReal = false, goal }: CourseOptions = {}) {
     this.trail = trail
@@ -86,27 +93,41 @@ export class Course {
         return null
       }
     }
+    const cannotFollow = recorder('unknown', (detail) => {
+      this.trail.doubt({ detail })
+      this.hasEnded = true
+    })
+    const drop = recorder('stopped', (detail) => {
+      this.trail.drop(death, { detail })
+      this.death = death
+      this.hasEnded = true
+    })
     return {
       pass: recorder('passed'),
       /** For a likely cause of a loss further on, which leaves the way of the packet certain. */
       warn: recorder('unknown'),
       mayStop: recorder('unknown', (detail) => this.doubt(detail)),
+      /** For a step that may send the packet along another path than the one that is followed. */
+      mayDivert: recorder('unknown', (detail) => this.divert(detail)),
       outOfSight: recorder('out-of-sight'),
-      stop: recorder('stopped', (detail) => {
-        this.trail.drop(death, { detail })
-        this.death = death
-        this.hasEnded = true
-      }),
-      cannotFollow: recorder('unknown', (detail) => {
-        this.trail.doubt({ detail })
-        this.hasEnded = true
-      }),
+      stop: (text: string, details?: Details) => {
+        if (this.#mayBeElsewhere) return cannotFollow(text, details)
+        const remedy = DEATHS_BY_SOURCE.includes(death) ? this.sourceRemedy : null
+        return drop(text, remedy === null ? details : { ...details, remedy })
+      },
+      cannotFollow,
     }
   }
 
   /** Ends the stops, unless the packet is known to get further. */
   doubt(detail: string): void {
     if (this.goal === undefined) this.trail.doubt({ detail })
+  }
+
+  /** As `doubt`, and no later obstacle is certain. */
+  divert(detail: string): void {
+    this.doubt(detail)
+    this.#mayBeElsewhere = true
   }
 
   reachGoal(): null {

@@ -46,7 +46,7 @@ export async function kernelEntries(
   fdb.pass(`${mac} is behind ${dst}, port ${port}, VNI ${vni}`)
   const match = { holder: 'kernel', device: link.ifname, mac: entry.mac, destination: dst } as const
   wrapByFdb(trail, { ...end, tunnel: { ...end.tunnel, port, vni } }, match, course.goal?.peer?.port)
-  if (entries.filter((other) => other.mac === entry.mac).length > 1)
-    course.doubt(`several hosts get the frames for ${mac}`)
+  const copies = entries.filter((other) => other.mac === entry.mac)
+  if (copies.length > 1) fdb.mayDivert(`several hosts get the frames for ${mac}; only ${dst} is followed`)
   return { underlayAddress: addressValue(dst), mac: parseMac(mac)!, port, vni, boundDevice: entry.viaIf }
 }

@@ -4,8 +4,9 @@ import { FAMILY_NAMES } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { firewallVerdict, routingMark, verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
 import { misroutingOf } from '../../host/flows.ts'
-import type { LinkInfo } from '../../host/ip.ts'
-import type { RouteQuery } from '../../host/routes/policy-rules.ts'
+import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
+import type { IpsecPolicy } from '../../host/ipsec-policies.ts'
+import { covers, type RouteQuery } from '../../host/routes/policy-rules.ts'
 import {
   describeDecision,
   type Hop,
@@ -21,7 +22,7 @@ import { forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './pack
 import type { Departure, Position } from './position.ts'
 import { deviceIn, routeRow } from './rows.ts'
 import { linkNamed, linkWithAddress, routeDetails, type Stack, sysctlOf } from './stack.ts'
-import { withFieldsOf } from './way/headers.ts'
+import { FIRST_TTL, withFieldsOf, withTtlChanged } from './way/headers.ts'
 import { enterKernel, route } from './way/hops.ts'
 import type { RouteRow } from './way/tables.ts'
 
@@ -40,13 +41,20 @@ export async function passKernel(course: Course, arrival: Position): Promise<Dep
   // A redirection precedes routing, so the route of the original address decides nothing, unless the sender has none.
   const isSent = direction !== 'output' || hops.length > 0
   if (verdict.kind === 'redirected' && isSent) return recordVerdict(course, stack, routed, verdict)
+  if (!isOrdinaryRoute(stack, routing, isLocal)) {
+    const text = `${packet.destination} ${describeDecision(routing)}, which is not followed`
+    return course.at(stack.name, 'route').cannotFollow(text)
+  }
   if (direction === 'forward') await checkForwarding(course, arrival)
   if (!isLocal) checkPodRoute(course, stack, packet.destination, routing)
   const hop = checkRoute(course, stack, routing)
   if (hop === null) return null
   const link = linkNamed(stack, hop.device)!
+  const metrics = isLocal ? undefined : (await routeDetails(stack, query))?.metrics?.[0]
+  const hopsAtStart = direction === 'output' ? await setFirstTtl(course, { stack, packet }, link, metrics) : 0
   if (row !== undefined) passRoute(course, { ...arrival, packet }, row, link)
-  if (!isLocal && !isOrdinaryRoute(routing, link)) course.doubt(`the route "${routing.route}" is not followed`)
+  if (routing.entry?.via !== undefined) course.divert(`the route "${routing.route}" has a gateway of the other family`)
+  checkIpsec(course, stack, packet, direction)
   if (!isLocal) checkLease(course, stack, packet.destination, link, routing)
   const change = packet.isOuter ? null : sourceChangeIn(verdict)
   const isStateless = Boolean(translated.isStateless || change?.to?.isStateless)
@@ -61,9 +69,9 @@ export async function passKernel(course: Course, arrival: Position): Promise<Dep
     )
     return received && conclude(course, arrival, { ...arrival, packet: received }, isStateless)
   }
-  const routeMtu = (await routeDetails(stack, query))?.metrics?.[0]?.mtu
-  const fitted = fitMtu(course, { ...arrival, packet }, link, routeMtu ?? link.mtu)
-  const leaving = restoreSource(course, stack, { nat, packet: direction === 'forward' ? forwarded(fitted) : fitted })
+  const fitted = fitMtu(course, { ...arrival, packet }, link, metrics?.mtu ?? link.mtu)
+  const counted = direction === 'forward' ? forwarded(fitted) : { ...fitted, hops: hopsAtStart }
+  const leaving = restoreSource(course, stack, { nat, packet: counted })
   const departure = { stack, packet: leaving, link, nextHop: hop.gateway ?? packet.destination }
   const sent = await changeSource(course, departure, change)
   if (sent === null) return null
@@ -96,9 +104,43 @@ async function lookUp(course: Course, arrival: Position) {
   return { ...decision, query, reverse, translated, isLocal, routed, verdict: firewallVerdict(stack.ruleset, routed) }
 }
 
-/** False for a route to the host itself, for a broadcast route, and for a gateway of the other family. */
-function isOrdinaryRoute({ entry }: RouteDecision, { flags }: LinkInfo): boolean {
-  return (entry?.type ?? 'unicast') === 'unicast' && entry?.via === undefined && !flags.includes('LOOPBACK')
+/**
+ * False for a `local` or broadcast route to an address that no device has, and for a route that leads away from an address
+ * of the stack.
+ */
+function isOrdinaryRoute(stack: Stack, { entry, hops: [hop] }: RouteDecision, isLocal: boolean): boolean {
+  if (hop === undefined) return true
+  const leavesStack =
+    (entry?.type ?? 'unicast') === 'unicast' && !linkNamed(stack, hop.device)?.flags.includes('LOOPBACK')
+  return leavesStack !== isLocal
+}
+
+/** Gives a packet of the stack the TTL of its route, or else that of the stack. Returns by how much it is below the usual one. */
+async function setFirstTtl(
+  course: Course,
+  { stack, packet }: Position,
+  link: LinkInfo,
+  metrics: NonNullable<RouteInfo['metrics']>[number] | undefined,
+): Promise<number> {
+  // A recording has its TTL, IP in IP copies the inner one, and the raw driver writes the outer header itself.
+  const isGiven = packet.isOuter ? packet.protocol === 'ipip' || stack.view?.status?.driver === 'raw' : course.isReal
+  if (isGiven) return 0
+  const path = packet.family === 'ipv4' ? 'net/ipv4/ip_default_ttl' : `net/ipv6/conf/${link.ifname}/hop_limit`
+  const ttl = metrics?.hoplimit || (await sysctlOf(stack, path)) || FIRST_TTL
+  course.trail.headers = withTtlChanged(course.trail.headers, ttl - FIRST_TTL)
+  return FIRST_TTL - ttl
+}
+
+/** A forwarded packet meets the policies for output too. */
+function checkIpsec(course: Course, stack: Stack, packet: ImaginedPacket, direction: IpsecPolicy['direction']): void {
+  const directions = direction === 'forward' ? ['forward', 'output'] : [direction]
+  const policy = stack.ipsecPolicies.find(
+    ({ source, destination, direction: ofPolicy }) =>
+      directions.includes(ofPolicy) && covers(source, packet.source) && covers(destination, packet.destination),
+  )
+  if (policy === undefined) return
+  const text = `an IPsec policy from ${policy.source} to ${policy.destination} may encrypt or drop the packet`
+  course.at(stack.name, 'route').mayDivert(text, { remedy: 'read the policies: ip xfrm policy list' })
 }
 
 /** The lab keeps the tables of a cloud in tables of its router's kernel. */
@@ -111,6 +153,11 @@ function rowIn({ stack: { cloudTables }, inputDevice = '' }: Position, row: Rout
 function passRoute(course: Course, { stack, packet, inputDevice }: Position, row: RouteRow, link: LinkInfo): void {
   const isToPeer = peerHolding(stack, packet.destination) !== undefined && !row.subnet.endsWith('/0')
   const routing = { row, device: deviceIn(stack, link), isForwarded: inputDevice !== undefined, isToPeer }
+  if (routing.isForwarded && course.trail.ttl === 1) {
+    const remedy =
+      'give the sender a higher TTL: net.ipv4.ip_default_ttl, hop_limit for IPv6, or the hoplimit of its route'
+    course.at(stack.name, 'route', 'ttl').stop(`the TTL of the packet from ${packet.source} runs out`, { remedy })
+  }
   route(course.trail, stack.station, routing)
 }
 
@@ -182,7 +229,7 @@ async function routeOf(stack: Stack, packet: RouteQuery['packet']): Promise<Rout
 async function checkForwarding(course: Course, { stack, packet, inputDevice }: Position): Promise<void> {
   const ofIpv6 = ['net/ipv6/conf/all/forwarding', `net/ipv6/conf/${inputDevice}/force_forwarding`]
   const paths = packet.family === 'ipv4' ? [`net/ipv4/conf/${inputDevice}/forwarding`] : ofIpv6
-  for (const path of paths) if ((await sysctlOf(stack, path)) !== 0) return
+  if ((await sysctlOf(stack, ...paths)) !== 0) return
   const isOffForAll = packet.family === 'ipv4' && (await sysctlOf(stack, 'net/ipv4/ip_forward')) === 0
   const remedy = shellCommand('sysctl', '-w', `${isOffForAll ? 'net.ipv4.ip_forward' : paths[0]}=1`)
   course
@@ -211,7 +258,7 @@ function checkRoute(course: Course, stack: Stack, routing: Routing): Hop | null 
       remedy: `correct the route; check it with: ${shellCommand('ip', 'route', 'get', ...queryWords(query))}`,
     })
   }
-  if (hops.length > 1) record.mayStop(`${text}; only the first of these paths is followed`)
+  if (hops.length > 1) record.mayDivert(`${text}; only the first of these paths is followed`)
   else if (packet.direction !== 'input') record.pass(text)
   return hops[0]!
 }

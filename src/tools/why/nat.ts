@@ -12,7 +12,7 @@ import type { Course, RequestTranslation } from './course.ts'
 import { filtersBridge } from './devices.ts'
 import { listEndpoints } from './endpoints.ts'
 import type { SourceChange } from './firewall.ts'
-import { isInPodNetwork } from './leases.ts'
+import { isInPodNetwork, missingLease } from './leases.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { Departure, Position } from './position.ts'
 import { linkWithAddress, routeDetails, type Stack } from './stack.ts'
@@ -119,6 +119,9 @@ export async function changeSource(
   const source = to?.address ?? (await masqueradeAddress(departure))
   if (source === undefined) return record.cannotFollow(`found no address to which ${describeRule(rule)} masquerades`)
   if (source !== packet.source) record.pass(`the source ${packet.source} becomes ${source} by ${describeRule(rule)}`)
+  if (missingLease(stack, source) !== undefined) {
+    course.sourceRemedy = `remove the rule on ${stack.name} that sets the source ${source}: ${describeRule(rule)}`
+  }
   return { ...packet, source }
 }
 

@@ -12,7 +12,7 @@ export interface ImaginedPacket
   readonly sizeBytes: number
   /** IPv4: DF is clear. IPv6: the sender fragments. */
   readonly mayFragment: boolean
-  /** Kernels that have forwarded the packet so far. Default: 0. */
+  /** By how much the TTL is below 64: one for each kernel that has forwarded the packet. Default: 0. */
   readonly hops?: number
   /** True for a datagram of a tunnel, which is not followed through NAT: the peer's engine checks its addresses. */
   readonly isOuter?: true

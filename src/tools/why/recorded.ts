@@ -1,5 +1,6 @@
 // Follows a real packet. Its stops in engines are those that were recorded. The stretches before, between and behind them are
-// derived from the hosts as they are now, and a stretch that does not lead to the next recording is left out.
+// derived from the hosts as they are now, and a stretch that does not lead to the next recording is left out. The hosts
+// tell the end of a packet only while it is new.
 import { ipv4 } from '../../../dataplane/index.ts'
 import { bytesOfHex, viewOf } from '../../base/bytes.ts'
 import { familyOf } from '../../base/ip-family.ts'
@@ -23,8 +24,32 @@ import { passEngine, wrapAsReceived } from './way/tunnels.ts'
 
 const NOT_FOLLOWED = 'only echo messages, TCP and UDP between routed addresses are followed through a kernel'
 
+/** A trace shows a packet up to two seconds late, and the operator must have the time to choose it. */
+const MAX_AGE_MS = 5000
+
 /** Sends no packet. @throws FlanneletteError `usage`, `host-command`, `not-permitted`, `daemon-unreachable` */
 export async function followRecording(scope: Scope, recording: Recording): Promise<Followed> {
+  const followed = await followThroughHosts(scope, recording)
+  const isDroppedByEngine = recording.passes.some(({ reason }) => reason !== null)
+  const isNew = Date.now() - recording.timeMs <= MAX_AGE_MS
+  return isNew || isDroppedByEngine ? followed : endedBehindEngines(followed)
+}
+
+/** Ends the way at the place to which the last engine has handed the packet. */
+function endedBehindEngines(followed: Followed): Followed {
+  const { stops, end } = followed
+  const known = stops.slice(0, stops.length - stopsBehindRecording(followed))
+  const last = known.at(-1)
+  const next = stops[known.length]
+  if (last === undefined || next === undefined) return followed
+  const { host, pod } = stops.at(-1)!
+  const outcome = { delivered: 'arrives at', dropped: 'is dropped at', 'out-of-sight': 'can be followed to' }[end]
+  const detail = `the hosts may have changed since this packet passed; now such a packet ${outcome} ${pod ?? host}`
+  const unknown = { device: null, match: null, decision: { kind: 'unknown', detail }, evidence: 'unknown' } as const
+  return { stops: [...known, { ...next, ...unknown, headers: last.headers }], end: 'out-of-sight' }
+}
+
+async function followThroughHosts(scope: Scope, recording: Recording): Promise<Followed> {
   const packet = packetIn(recording.passes[0]!)
   const followed = await followPasses(scope, recording, packet)
   if (packet?.protocol !== 'udp') return followed

@@ -4,6 +4,7 @@ import { attempt, run } from '../../host/command.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
 import { type LinkInfo, type NeighborInfo, parseIpJson, type RouteInfo, showJson } from '../../host/ip.ts'
+import { type IpsecPolicy, readIpsecPolicies } from '../../host/ipsec-policies.ts'
 import { type PolicyRule, type RouteQuery, readPolicyRules } from '../../host/routes/policy-rules.ts'
 import { queryWords } from '../../host/routes/route-lookup.ts'
 import { askEngines, askHistory } from '../../model/api/daemon-tables.ts'
@@ -27,6 +28,7 @@ export interface Stack {
   readonly qdiscs: readonly { readonly kind: string; readonly dev: string; readonly options?: object }[]
   readonly rules: readonly PolicyRule[]
   readonly ruleset: HostRuleset
+  readonly ipsecPolicies: readonly IpsecPolicy[]
   /** `null` for a pod or a router. */
   readonly view: NodeView | null
   readonly engines: readonly EngineState[]
@@ -39,16 +41,17 @@ export async function readStack(member: Pick<Stack, 'name' | 'station' | 'namesp
   const { namespace, view } = member
   const where = { namespace }
   const socket = view?.alive && view.answers !== false ? socketOfView(view) : null
-  const [links, neighbours, qdiscs, rules, ruleset, engines, history] = await Promise.all([
+  const [links, neighbours, qdiscs, rules, ruleset, ipsecPolicies, engines, history] = await Promise.all([
     showJson<LinkInfo>('ip', ['address', 'show'], where),
     showJson<Stack['neighbours'][number]>('ip', ['neighbour', 'show', 'nud', 'all'], where),
     run(['tc', '-json', 'qdisc', 'show'], where).then(parseIpJson<Stack['qdiscs'][number]>),
     readPolicyRules(where),
     readRuleset(where),
+    readIpsecPolicies(where),
     socket === null ? [] : askEngines(socket),
     socket === null ? null : askHistory(socket),
   ])
-  return { ...member, links, neighbours, qdiscs, rules, ruleset, engines, history }
+  return { ...member, links, neighbours, qdiscs, rules, ruleset, ipsecPolicies, engines, history }
 }
 
 export function linkNamed({ links }: Stack, name: string | undefined): LinkInfo | undefined {
@@ -63,9 +66,10 @@ export function neighbourEntry({ neighbours }: Stack, device: string, address: s
   return neighbours.find(({ dev, dst }) => dev === device && dst === address)
 }
 
-/** Returns a setting below /proc/sys; 0 if the kernel has no such setting. */
-export async function sysctlOf({ namespace }: Stack, path: string): Promise<number> {
-  return Number((await attempt(['cat', `/proc/sys/${path}`], { namespace })).stdout)
+/** Returns the largest of these settings below /proc/sys; 0 if the kernel has none of them. */
+export async function sysctlOf({ namespace }: Stack, ...paths: string[]): Promise<number> {
+  const { stdout } = await attempt(['cat', ...paths.map((path) => `/proc/sys/${path}`)], { namespace })
+  return Math.max(...stdout.trim().split('\n').map(Number))
 }
 
 /** Returns the route with its source address and MTU; `undefined` if the kernel refuses the packet. */

@@ -45,6 +45,7 @@ export async function answerWhy(scope: Scope, request: ImaginedPacket): Promise<
     const received = { ...request, source, destination, ...(destinationPort === undefined ? {} : { destinationPort }) }
     const reply = replyTo(received)
     const back = new Course({ trail: new Trail(imaginedHeaders(reply)), translations: outward.translations })
+    back.sourceRemedy = outward.sourceRemedy
     legs.push(await followLeg(back, scope, 'reply', reply, request))
   }
   return { ...judge(legs), legs, ...(outward.endpoints === null ? {} : { endpoints: outward.endpoints }) }

@@ -4,6 +4,8 @@
 import { wireguard } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import type { LinkInfo } from '../../host/ip.ts'
+import { describeDecision, lookUpRoutes } from '../../host/routes/route-lookup.ts'
 import { commandsOf } from '../../model/status/launch.ts'
 import { addressAndName } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
@@ -31,6 +33,9 @@ const PADDING_BYTES = 16
 /** A session is not used beyond this age (Reject-After-Time of WireGuard's paper, §6.1), milliseconds. */
 const MAX_SESSION_MS = 180_000
 
+/** wireguard-go names the interface on which it last heard the peer. The kernel then sends there, even without a route. */
+const LAST_INTERFACE = 'but the program may still use its last interface'
+
 /** A data message, with the public keys by which its sender has encrypted it. */
 interface Message {
   readonly inner: ImaginedPacket
@@ -55,6 +60,7 @@ export async function encrypt(course: Course, departure: Departure): Promise<InT
     .pass(`encrypted for the key ${peer.key}: ${outer.sizeBytes} bytes to ${address} port ${port}`)
   const row = { holder: 'wireguard', device: link.ifname, subnet: peer.subnet, via: address, port } as const
   encryptFor(course.trail, { ...end, tunnel: { ...end.tunnel, local: peer.localAddress } }, row)
+  if (isProgram(link)) await checkPolicyRules(course, stack, outer)
   const needsHandshake = !(Date.now() - Date.parse(peer.lastHandshake ?? '') < MAX_SESSION_MS)
   return { ...inTunnel({ inner: packet, outer, senderKey: own.publicKey, receiverKey: peer.key }), needsHandshake }
 }
@@ -155,9 +161,22 @@ async function findPeer(course: Course, { stack, link }: Departure, address: str
   if (route?.prefsrc !== undefined) return { key, subnet, lastHandshake, endpoint, localAddress: route.prefsrc }
   const remedy = `correct the route; check it with: ${shellCommand('ip', 'route', 'get', endpoint.address)}`
   const text = `no route leads to the endpoint ${endpoint.address}`
-  // wireguard-go names the interface on which it last heard the peer, and the kernel then sends without a route.
-  if (link.linkinfo?.info_kind === 'tun') course.doubt(`${text}, but the program may still use its last interface`)
-  return course.at(stack.name, 'route', 'unroutable').stop(text, { remedy })
+  const routing = course.at(stack.name, 'route', 'unroutable')
+  return isProgram(link)
+    ? routing.cannotFollow(`${text}, ${LAST_INTERFACE}`, { remedy })
+    : routing.stop(text, { remedy })
+}
+
+function isProgram({ linkinfo }: LinkInfo): boolean {
+  return linkinfo?.info_kind === 'tun'
+}
+
+/** wireguard-go gives up its last interface when a route changes, but does not notice a policy rule. */
+async function checkPolicyRules(course: Course, stack: Stack, outer: ImaginedPacket): Promise<void> {
+  const [decision] = await lookUpRoutes([{ packet: { ...outer, direction: 'output' } }], stack.rules, stack)
+  const { rule, hops } = decision!
+  if (rule === null || hops[0]?.device === stack.view?.status?.node?.underlayInterface) return
+  course.at(stack.name, 'route').mayDivert(`${outer.destination} ${describeDecision(decision!)}, ${LAST_INTERFACE}`)
 }
 
 /** Hands a message that a stack has accepted to its device. Returns `null` if the course has ended. */

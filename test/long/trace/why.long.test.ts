@@ -89,6 +89,12 @@ describe.each(['userspace', 'kernel'])('towards a %s host', (dataplane) => {
     await expectAnswer(lab(), expected)
   })
 
+  test('the remedy for a forged source names its rule', async () => {
+    await lab().fault(faultOf('spoof host1'))
+    const { obstacle } = JSON.parse((await runMain('why', 'pod1.1', 'pod2.1', '--name', lab().name, '--json')).out)
+    expect(obstacle.remedy).toMatch(/^remove the rule on host1 that sets the source 10.244.254.2: nft .*saddr set/)
+  })
+
   test('sizes are exact', async () => {
     await expectAnswer(lab(), 'yes', { size: 1450 })
     await expectAnswer(lab(), 'no pod1.1 size', { size: 1451 })
@@ -122,6 +128,8 @@ describe('changes by hand', () => {
   const ruleIn = (hook: string, rule: string) =>
     [`nft 'table ip t { chain c { type ${hook} priority 0; ${rule}; }; }'`, 'nft delete table ip t'] as const
   const entry = (add: string) => [add, add.replace(/ (add|replace) /, ' delete ')] as const
+  const setting = (name: string, value: number, usual: number) =>
+    [`sysctl ${name}=${value}`, `sysctl ${name}=${usual}`] as const
 
   test.each([
     ['host1', 'sysctl net.ipv4.ip_forward=0', 'sysctl net.ipv4.ip_forward=1', 'no host1 route'],
@@ -143,6 +151,12 @@ describe('changes by hand', () => {
     ['switch', 'ip link set switch down', 'ip link set switch up', 'no switch bridge'],
     ['switch', ...dropIn('netdev', 'ingress device host2'), 'unknown switch bridge'],
     ['switch', ...dropIn('bridge', 'forward'), 'no switch bridge'],
+    ['pod1.1', ...setting('net.ipv4.ip_default_ttl', 2, 64), 'no host2 route'],
+    ['pod2.1', ...setting('net.ipv4.ip_default_ttl', 1, 64), 'no host2 route'],
+    ['pod1.1', ...setting('net.ipv4.ip_default_ttl', 3, 64), 'yes'],
+    ['pod1.1', ...entry('ip route add 10.244.2.2 via 10.244.1.1 hoplimit 1'), 'no host1 route'],
+    ['host2', 'ip xfrm policy add dst 10.244.2.2 dir fwd action block', 'ip xfrm policy flush', 'unknown host2 route'],
+    ['host2', 'ip xfrm policy add dst 10.244.2.3 dir fwd action block', 'ip xfrm policy flush', 'yes'],
     ['pod2.1', ...dropIn('inet', 'output'), 'no pod2.1 firewall'],
     ['pod2.1', 'ip route delete default', 'ip route add default via 10.244.2.1', 'no pod2.1 route'],
     ['pod2.1', 'sysctl net.ipv4.icmp_echo_ignore_all=1', 'sysctl net.ipv4.icmp_echo_ignore_all=0', 'no pod2.1 deliver'],
@@ -151,6 +165,43 @@ describe('changes by hand', () => {
     await outputOn(lab(), member, 'sh', '-c', change)
     onTestFinished(async () => void (await outputOn(lab(), member, 'sh', '-c', undo)))
     await expectAnswer(lab(), expected)
+  })
+
+  test.each([setting('net.ipv4.conf.eth0.arp_ignore', 8, 0), dropIn('arp', 'input')])(
+    'a pod that does not answer ARP: %s',
+    async (change, undo) => {
+      await outputOn(lab(), 'pod2.1', 'sh', '-c', change)
+      onTestFinished(async () => void (await outputOn(lab(), 'pod2.1', 'sh', '-c', undo)))
+      // Without its own entry, the pod does not teach the host its MAC by a request.
+      for (const member of ['pod2.1', 'host2']) await outputOn(lab(), member, 'ip', 'neighbour', 'flush', 'all')
+      await expectAnswer(lab(), 'unknown pod2.1 neighbour')
+    },
+  )
+
+  test('a bridge that has the MAC of a pod on another port', async () => {
+    const mac = (await outputOn(lab(), 'pod2.1', 'cat', '/sys/class/net/eth0/address')).trim()
+    await outputOn(lab(), 'host2', 'bridge', 'fdb', 'replace', mac, 'dev', 'pod2.2', 'master', 'static', 'sticky')
+    onTestFinished(
+      async () => void (await outputOn(lab(), 'host2', 'bridge', 'fdb', 'delete', mac, 'dev', 'pod2.2', 'master')),
+    )
+    await expectAnswer(lab(), 'unknown host2 bridge')
+  })
+
+  test('a host that answers by a local route is no certain obstacle', async () => {
+    const [change, undo] = entry('ip route add local 10.244.2.2 dev lo')
+    await outputOn(lab(), 'host1', 'sh', '-c', change)
+    onTestFinished(async () => void (await outputOn(lab(), 'host1', 'sh', '-c', undo)))
+    await outputOn(lab(), 'pod1.1', 'ping', '-c1', '10.244.2.2')
+    expect(await why(lab(), 'pod1.1', 'pod2.1')).toBe('unknown host1 route')
+  })
+
+  test("doctor sees a rule against the datagrams of the kernel's VTEP", async () => {
+    const [change, undo] = entry('ip rule add to 192.168.56.11 ipproto udp blackhole')
+    await outputOn(lab(), 'host2', 'sh', '-c', change)
+    onTestFinished(async () => void (await outputOn(lab(), 'host2', 'sh', '-c', undo)))
+    await expectAnswer(lab(), 'no host2 route')
+    const { stdout } = await lab().exec('host2', flannelette('doctor', '-o', 'json'), { timeoutMs: 120_000 })
+    expect(stdout).toContain('is discarded by rule')
   })
 
   test('an undecided bridge rule is named only for its addresses, also before a later obstacle', async () => {

@@ -208,8 +208,10 @@ describe('over a lab', () => {
     await untilAllTraced(page, lab(), 'pod2.1')
     await lab().ping('pod2.1', 'pod1.1')
     await page.getByRole('radio', { name: /echo request.*delivered/ }).click()
-    await expectStop(page).toContain('host2 · pod2.1')
+    // On a busy machine the packet is no longer new, and its way opens at its end.
+    await expectStop(page).toMatch(/host2 · pod2.1|host1 · routing table/)
     const stops = await atEachStop(page, () => shown(page))
+    expect(stops[0]!.title).toBe('host2 · pod2.1')
     expect(stops.find(({ title }) => title === 'host2 · FDB')!.text).toContain('Observed')
     await press(page, 'Show')
     await expectStop(page).toContain('host1 · pod1.1')

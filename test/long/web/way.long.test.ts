@@ -24,6 +24,7 @@ import { downAtEnd, labUnderTest, outputOn, withLongWaits } from '../../support/
 import { browserUnderTest } from '../../support/web/browser.ts'
 import { expectNoAlert } from '../../support/web/calm-page.ts'
 import { capturedHeaders } from '../../support/web/captured-headers.ts'
+import { newRecording } from '../../support/web/new-recording.ts'
 import { nodeWithPage } from '../../support/web/node-page.ts'
 import { answerOf, servingCommand, watch } from '../../support/web/served-page.ts'
 import { expectTrueCommands } from '../../support/web/stop-commands.ts'
@@ -50,7 +51,7 @@ async function tripAt(url: string, from: string, to: string, sizeBytes = SIZE_BY
 
 async function tripOfRecorded(url: string, network: Network, journey: Journey): Promise<Trip> {
   const followed = await answerOf(
-    `${url}way?${new URLSearchParams({ recording: JSON.stringify(recordingOf(journey)) })}`,
+    `${url}way?${new URLSearchParams({ recording: JSON.stringify(newRecording(journey)) })}`,
   )
   expect(followed).toHaveProperty('stops')
   return tripOfJourney(network, journey, followed as Followed)
@@ -275,6 +276,7 @@ describe('a fault of a lab', () => {
     ['host1', ...rule('prerouting', 'ip daddr 10.244.2.2 ip daddr set 10.244.3.2'), 'host3 pod delivered'],
     ['host1', ...entry('ip neighbour replace 192.168.56.12 lladdr 2:0:0:0:0:9 dev eth0'), 'host2 nic dropped'],
     ['host1', ...entry('ip route add local 10.244.2.2 dev lo'), 'host1 route out-of-sight'],
+    ['pod1.1', 'sysctl net.ipv4.ip_default_ttl=1', 'sysctl net.ipv4.ip_default_ttl=64', 'host1 route dropped'],
     // The packet returns to host1, and its TTL runs out at the 64th routing.
     ['host2', ...entry('ip route add 10.244.2.2 via 192.168.56.11'), 'host2 route dropped'],
   ])('%s: %s', async (host, change, undo, expected) => {
@@ -314,6 +316,14 @@ describe('a fault of a lab', () => {
       'pod veth bridge route tunnel engine arp fdb nic engine tunnel route bridge veth pod',
     )
 
+    // An earlier packet has met other hosts, so they do not tell its end.
+    const aMinuteAgo = (journey: Journey) =>
+      followInLab(lab(), { ...recordingOf(journey), timeMs: Date.now() - 60_000 })
+    const notKnown = { end: 'out-of-sight', evidence: 'unknown', device: null }
+    expect(ending(await aMinuteAgo(delivered))).toMatchObject({ ...notKnown, host: 'host2', place: 'route' })
+    expect(ending(await aMinuteAgo(blocked))).toMatchObject({ ...notKnown, host: 'host1', place: 'nic' })
+    expect(Date.now() - recordingOf(blocked).timeMs).toBeLessThan(3_600_000)
+
     await lab().heal()
     expect(ending(await follow(blocked))).toMatchObject({ end: 'out-of-sight', host: 'host1', evidence: 'unknown' })
 
@@ -321,7 +331,9 @@ describe('a fault of a lab', () => {
     const forged = recordingOf(delivered)
       .passes.slice(1)
       .map((pass) => ({ ...pass, peer: { address: '192.168.56.13', port: 9 } }))
-    expect(places(await followInLab(lab(), { passes: forged, isMissed: false }))).toMatch(/^nic engine tunnel /)
+    expect(places(await followInLab(lab(), { ...newRecording(delivered), passes: forged }))).toMatch(
+      /^nic engine tunnel /,
+    )
 
     // No pod has the source, so the way begins at the engine.
     await lab().fault({ kind: 'spoof', host: 'host1' })

@@ -3,10 +3,10 @@ import { expect } from 'vitest'
 import type { Lab } from '../../../src/lab/lab.ts'
 import type { Journey } from '../../../src/tools/trace/journey/journey.ts'
 import type { WhyAnswer } from '../../../src/tools/why/walk.ts'
-import { recordingOf } from '../../../src/tools/why/way/recording.ts'
 import type { Followed } from '../../../src/tools/why/way/stop.ts'
 import type { Network } from '../../../src/web/way/network.ts'
-import { tripOfAnswer, tripOfJourney, type Way } from '../../../src/web/way/trip.ts'
+import { type Trip, tripOfAnswer, tripOfJourney, type Way } from '../../../src/web/way/trip.ts'
+import { newRecording } from '../web/new-recording.ts'
 import { answerOf, servingCommand } from '../web/served-page.ts'
 
 export class LabMap {
@@ -26,13 +26,13 @@ export class LabMap {
   }
 
   /** `from` and `to` are addresses. */
-  async waysOfPing(from: string, to: string, sizeBytes: number): Promise<readonly Way[]> {
+  async askPing(from: string, to: string, sizeBytes: number): Promise<Pick<WhyAnswer, 'verdict'> & Pick<Trip, 'ways'>> {
     const answer = await ask<WhyAnswer>(`${this.#url}why`, { from, to, protocol: 'icmp', sizeBytes: String(sizeBytes) })
-    return tripOfAnswer(this.#network, answer).ways
+    return { verdict: answer.verdict, ways: tripOfAnswer(this.#network, answer).ways }
   }
 
   async waysOfJourney(journey: Journey): Promise<readonly Way[]> {
-    const followed = await ask<Followed>(`${this.#url}way`, { recording: JSON.stringify(recordingOf(journey)) })
+    const followed = await ask<Followed>(`${this.#url}way`, { recording: JSON.stringify(newRecording(journey)) })
     return tripOfJourney(this.#network, journey, followed).ways
   }
 }

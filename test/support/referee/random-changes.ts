@@ -31,9 +31,8 @@ interface Site extends MemberTables {
   pick<T>(choices: readonly T[]): T
 }
 
+/** A device may get it too, and a bridge remembers its port after that change is undone. */
 const WRONG_MAC = '02:00:00:00:00:99'
-/** Differs from the wrong one, because a bridge remembers the port of a MAC after the change is undone. */
-const NEW_MAC = '02:00:00:00:00:98'
 const OFF_PATH = '10.244.77.7'
 const TABLE = 77
 const TUNNEL_PORTS = '{ 8472, 51820 }'
@@ -158,7 +157,7 @@ function changeLink({ pick, devices }: Pick<Site, 'pick' | 'devices'>): Commands
     set(`mtu ${pick(MTUS)}`, `mtu ${mtuBytes}`),
     set(`mtu ${pick(MTUS)}`, `mtu ${mtuBytes}`),
     ...(bridge === undefined ? [] : [set('nomaster', `master ${bridge}`)]),
-    ...(bridge === undefined && mac !== null ? [set(`address ${NEW_MAC}`, `address ${mac}`)] : []),
+    ...(bridge === undefined && mac !== null ? [set(`address ${WRONG_MAC}`, `address ${mac}`)] : []),
   ])
 }
 

@@ -66,7 +66,7 @@ export class Referee {
 
   async #compareOnce(from: string, to: string): Promise<Comparison> {
     const [source, destination] = [from, to].map((pod) => this.#lab.endpoint(pod).address) as [string, string]
-    const imagined = await this.#map.waysOfPing(source, destination, PROBE_BYTES)
+    const { verdict, ways: imagined } = await this.#map.askPing(source, destination, PROBE_BYTES)
 
     const pattern = `f1a2${(this.#pings++).toString(16).padStart(4, '0')}`
     const recording = await this.#record(pattern)
@@ -81,7 +81,9 @@ export class Referee {
     for (const journey of await recording(observation)) real.push(...(await this.#map.waysOfJourney(journey)))
     // Only the imagined ways have been waited for so far.
     if (real.length > 0) observation = await this.#prober.observe()
-    return { imagined, real, observation, mismatch: describeMismatch({ imagined, real }, observation) }
+    const isAnswered = observation.receivers.reply === from
+    const wrongVerdict = verdict === (isAnswered ? 'no' : 'yes') ? `why wrongly answers ${verdict}` : null
+    return { imagined, real, observation, mismatch: describeMismatch({ imagined, real }, observation) ?? wrongVerdict }
   }
 
   /** Starts to trace the engines. The returned function ends that, and gives the first journey of each leg. */

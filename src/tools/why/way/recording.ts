@@ -44,6 +44,8 @@ export interface Recording {
   readonly passes: readonly RecordedPass[]
   /** True if the engine of the receiver was traced, and has not got the packet. */
   readonly isMissed: boolean
+  /** When the first engine got the packet, milliseconds since 1970. */
+  readonly timeMs: number
 }
 
 /** Enough for the IP and the transport header. */
@@ -56,7 +58,8 @@ export function recordingOf({ traces, verdict }: Journey): Recording {
   const sender = passes[0]!
   // The receiver knows the source port that the sender's kernel has chosen.
   passes[0] = { ...sender, local: { ...sender.local, port: sender.local.port ?? second?.peer?.port ?? null } }
-  return { passes, isMissed: verdict === 'lost' && second === undefined }
+  const timeMs = Number(traces[0].timeNs / 1_000_000n)
+  return { passes, isMissed: verdict === 'lost' && second === undefined, timeMs }
 }
 
 export function enginePassOf(trace: PacketTrace): EnginePass {

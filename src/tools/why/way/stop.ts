@@ -163,6 +163,8 @@ export const PATH_DEATHS = [
   /** A device or the port of a bridge does not pass frames. */
   'link-down',
   'not-forwarding',
+  /** A cloud lets an instance send and receive only with its own address. */
+  'cloud-address-check',
   /** The route to the source does not leave by the device on which the packet has arrived (rp_filter). */
   'reverse-path',
   'no-fdb-entry',

@@ -75,6 +75,7 @@ const deaths: Readonly<Record<(typeof PATH_DEATHS)[number], string>> = {
   'wrong-mac': 'the frame is for another MAC',
   'link-down': 'the link passes no frames',
   'not-forwarding': 'forwarding is off',
+  'cloud-address-check': 'the cloud lets this instance send and receive only with its own address',
   'reverse-path': 'the route to the source does not leave by the device on which the packet has arrived',
   'no-daemon': 'no engine runs behind the tunnel device',
   refused: 'the packet arrives, but is not accepted',
@@ -188,7 +189,7 @@ export const map = {
   recorded: {
     title: 'A real packet',
     about:
-      'Ping a pod on another host. Packets that pass a userspace engine appear here, with their bytes. “Lost between” two hosts means that the second engine did not get the packet. Outside the engines, the map shows what the hosts would do with the packet now.',
+      'Ping a pod on another host. Packets that pass a userspace engine appear here, with their bytes. “Lost between” two hosts means that the second engine did not get the packet. Outside the engines, the map shows what the hosts would do with the packet now. They may have changed, so the way of a packet that is more than a few seconds old ends behind its last engine.',
     noEngine:
       'No host here forwards with flannelette’s engine, which alone records packets. To see a real one, ping a pod and run the tcpdump command of a stop.',
   },

@@ -104,6 +104,7 @@ export const map: Translation<typeof english> = {
     'wrong-mac': '帧的目的 MAC 不是接收方的',
     'link-down': '链路不通',
     'not-forwarding': '转发已关闭',
+    'cloud-address-check': '云平台只允许该实例用自己的地址收发数据包',
     'reverse-path': '通往源地址的路由不经过收到该包的设备',
     'no-daemon': '隧道设备后面没有运行中的引擎',
     refused: '包已到达，但未被接收',
@@ -162,7 +163,7 @@ export const map: Translation<typeof english> = {
   recorded: {
     title: '真实的数据包',
     about:
-      'ping 另一台宿主机上的 Pod。经过用户态转发引擎的数据包会出现在这里，可以查看其字节内容。“在两台宿主机之间丢失”是指第二个转发引擎没有收到数据包。在转发引擎之外，图中显示的是宿主机现在会如何处理该数据包。',
+      'ping 另一台宿主机上的 Pod。经过用户态转发引擎的数据包会出现在这里，可以查看其字节内容。“在两台宿主机之间丢失”是指第二个转发引擎没有收到数据包。在转发引擎之外，图中显示的是宿主机现在会如何处理该数据包。宿主机的状态可能已经改变，因此几秒钟之前的数据包，其路径只显示到最后一个转发引擎之后。',
     noEngine:
       '只有 flannelette 的转发引擎才记录数据包，而这里没有宿主机用它转发。要看真实的数据包，请 ping 一个 Pod，并运行某一站给出的 tcpdump 命令。',
   },

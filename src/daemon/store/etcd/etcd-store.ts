@@ -6,9 +6,8 @@
 // lease and reads again. A write that succeeds revokes the etcd lease that the key had before.
 import { delay } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
-import { nameOperand, shellCommand } from '../../../base/shell-command.ts'
-import { shellWord } from '../../../base/text.ts'
-import { type EtcdOptions, etcdctlCommand, keyUnder, migrateCommandLine } from '../../../config/etcd-options.ts'
+import { nameOperand } from '../../../base/shell-command.ts'
+import { type EtcdOptions, etcdctlCommand, keyUnder } from '../../../config/etcd-options.ts'
 import { type Invitee, parseInvitedUser } from '../../../config/invited-user.ts'
 import { chooseSubnets, reportTakenSubnets, type SubnetChoice } from '../../../model/lease/allocate.ts'
 import { LEASE_TTL_MS, LeaseConflictError } from '../../../model/lease/allocations.ts'
@@ -37,6 +36,7 @@ import { EtcdConnection } from './connection.ts'
 import { LeaseKeys, LeaseTable } from './lease-table.ts'
 import { LeaseWatch } from './lease-watch.ts'
 import { learningMembers } from './member-list.ts'
+import { missingConfigError } from './missing-config.ts'
 import { NameKeys } from './name-keys.ts'
 import { findReservation, vacated } from './reservation.ts'
 import { WatchSession } from './watch-session.ts'
@@ -138,7 +138,8 @@ export class EtcdStore implements LeaseStore {
 
   async readNetworkConfig(): Promise<string> {
     const { pairs } = await this.#calls.range(this.#configKey)
-    return pairs[0]?.value ?? this.#missingConfig()
+    if (pairs[0] === undefined) throw await missingConfigError(this.#etcd, this.#calls)
+    return pairs[0].value
   }
 
   async awaitNetworkConfig(signal: AbortSignal): Promise<void> {
@@ -233,49 +234,6 @@ export class EtcdStore implements LeaseStore {
       if (messages.length > 0) continue
       if ((await this.#calls.range(this.#configKey)).pairs.length > 0) return
       session.keepAlive()
-    }
-  }
-
-  /** The error contains what flanneld's does not: the key, the API, and a config under a similar key. */
-  async #missingConfig(): Promise<never> {
-    const key = keyUnder(this.#etcd.prefix, 'config')
-    if (await this.#calls.hasV2Config()) {
-      const found = `etcd has the network config ${key} only by its API v2, which flannel used up to 0.17`
-      const remedy = `copy config and leases to v3: ${migrateCommandLine(this.#etcd)}`
-      throw new FlanneletteError('config-missing', found, { remedy, retryable: true })
-    }
-    const message = `there is no network config at ${key}, by etcd's API v3${await this.#similarKey()}`
-    if (this.#etcd.setupRole !== undefined) {
-      // A node may not write the key, and the example below would be another network.
-      const restore = `. /var/lib/flannelette-etcd/etcdctl.env && ${shellCommand('etcdctl', 'put', key, 'TEXT')}`
-      const remedy = `on the first host: ${restore}; "Config" in lease.json of any node has the text`
-      throw new FlanneletteError('config-missing', message, { remedy, retryable: true })
-    }
-    const example = `{"Network": "10.244.0.0/16", "Backend": {"Type": "vxlan"}}`
-    const put = etcdctlCommand(this.#etcd, 'put', ...nameOperand(key), example)
-    const remedy = `write one, for example: ETCDCTL_API=3 ${put}`
-    throw new FlanneletteError('config-missing', message, { remedy, retryable: true })
-  }
-
-  /** Returns a hint at a config one level too high, or with the other use of a leading slash; empty without one. */
-  async #similarKey(): Promise<string> {
-    const { prefix } = this.#etcd
-    if (await this.#holdsJson(prefix)) return ` (but ${prefix} itself holds JSON: move it)`
-    const other = prefix.startsWith('/') ? prefix.slice(1) : `/${prefix}`
-    const key = keyUnder(other, 'config')
-    return (await this.#holdsJson(key))
-      ? ` (but ${key} holds JSON: for that give --etcd-prefix ${shellWord(other)})`
-      : ''
-  }
-
-  /** Used for a message only: a user without rights on that key gets no answer. */
-  async #holdsJson(key: string): Promise<boolean> {
-    if (key === '') return false
-    try {
-      const { pairs } = await this.#calls.range({ from: inBytes(key), to: null })
-      return pairs[0]?.value.trim().startsWith('{') === true
-    } catch {
-      return false
     }
   }
 

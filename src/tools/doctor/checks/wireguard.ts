@@ -5,6 +5,7 @@ import { pluralize } from '../../../base/text.ts'
 import type { BackendRow } from '../../../config/backend-rows.ts'
 import { withNetworkSet } from '../../../config/network-set-advice.ts'
 import { featureRemedy } from '../../../host/kernel-features.ts'
+import { isAttached } from '../../../host/overlay-link.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { WireguardDeviceStatus } from '../../../model/status/wireguard-status.ts'
 import { PATH_CHECKS } from '../explain.ts'
@@ -18,6 +19,7 @@ const appliesTo = ({ nextHop }: BackendRow): boolean => nextHop === 'key'
 
 export const WIREGUARD_CHECKS: readonly Check[] = [
   { id: 'wireguard-program', preflight: true, appliesTo, judge: program },
+  { id: 'wireguard-offloads', appliesTo, judge: offloads },
   { id: 'wireguard-ports', preflight: true, appliesTo, judge: ports },
   { id: 'wireguard-handshakes', appliesTo, causes: [...PATH_CHECKS, 'peer-matrix'], judge: handshakes },
 ]
@@ -34,6 +36,22 @@ function program(facts: Facts): Finding[] {
   if (found.length > 0) return found
   const carrier = wireguard.program ?? "the kernel's WireGuard"
   return wireguard.devices.map(({ device, pid }) => ok(`${carrier}${pid ? ` (pid ${pid})` : ''} carries ${device}`))
+}
+
+/** The version does not tell: builds with offloads printed `0.0.20230223` for two years, as that release without them does. */
+function offloads(facts: Facts): Finding[] {
+  const { status, alive } = facts.view
+  if (status?.wireguard?.program == null || !alive) return []
+  const { program: name, devices } = status.wireguard
+  const links = readableLinks(facts).filter((link) => isAttached(link) && link.linkinfo?.info_data?.vnet_hdr === false)
+  const slow = devices.filter(({ device }) => links.some(({ ifname }) => ifname === device))
+  if (slow.length === 0) return []
+  const message = `${name} runs without offloads, as Debian 12's does; TCP is about 3.5 times as fast with that of Debian 13`
+  const install = 'install wireguard-go 0.0.20231211 or newer, or name one with --wireguard-program'
+  const pids = slow.flatMap(({ pid }) => (pid === null ? [] : String(pid)))
+  const command = pids.length === 0 ? '' : `: ${shellCommand('kill', ...pids)}`
+  const remedy = `${install}; then end the running program, which interrupts the tunnel until the daemon has replaced it${command}`
+  return [note(message, remedy)]
 }
 
 /** What a start would use. Only a start can try the kernel: doctor reads its list of modules. */

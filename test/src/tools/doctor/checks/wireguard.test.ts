@@ -57,6 +57,21 @@ test('the checks of WireGuard take the place of those of the engine and of VXLAN
   expect(findings.filter(({ check }) => /drops|silence|offenders|port-owner|vxlan|vtep|^udp-/.test(check))).toEqual([])
 })
 
+test('a program that has its TUN open without virtio-net headers is noted as slow', () => {
+  const withTun = (vnet_hdr: boolean, flags = ['UP', 'LOWER_UP']) =>
+    wireguardHost({}, links(link(DEVICE, { flags, linkinfo: { info_kind: 'tun', info_data: { vnet_hdr } } })))
+  expect(findingsOf('wireguard-offloads', withTun(false))).toMatchObject([
+    {
+      severity: 'note',
+      message: expect.stringMatching(/^wireguard-go runs without offloads.* Debian 13$/),
+      remedy: expect.stringMatching(/0\.0\.20231211 or newer.*: kill 900$/),
+    },
+  ])
+  expect(findingsOf('wireguard-offloads', withTun(true))).toEqual([])
+  // Without a program the flags of the TUN say nothing.
+  expect(findingsOf('wireguard-offloads', withTun(false, ['UP', 'NO-CARRIER']))).toEqual([])
+})
+
 test('a port that is closed, or held by another program, is an error', () => {
   const portOf = (facts: Partial<Facts>) => linesOf('wireguard-ports', wireguardHost({}, facts))
   expect(portOf({ udpPorts: readable([]) })).toEqual(['error: flannel-wg does not listen on UDP port 51820'])

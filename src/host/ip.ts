@@ -158,6 +158,16 @@ export async function showFamilies<T>(args: readonly string[], where: InNamespac
   return (await Promise.all(ipFamilies().map((family) => showJson<T>('ip', [family, ...args], where)))).flat()
 }
 
+/**
+ * Returns the routes of the main table, of both families, that a selector such as `type blackhole` matches. Only for all
+ * tables does one run of `ip` list both families, so the selector should match few routes.
+ * @throws FlanneletteError `host-command`, `not-permitted`
+ */
+export async function showSelectedRoutes(selector: readonly string[]): Promise<RouteInfo[]> {
+  const routes = await showJson<RouteInfo>('ip', ['route', 'show', 'table', 'all', ...selector])
+  return routes.filter(({ table = 'main' }) => table === 'main')
+}
+
 /** One link with its addresses, `null` when there is no device of that name. */
 export async function readLink(name: string, where: InNamespace = {}): Promise<LinkInfo | null> {
   const argv = toolCommand('ip', ['-json', '-details', 'address', 'show', 'dev', name], where)

@@ -4,7 +4,16 @@ import type { Prefix } from '../../dataplane/index.ts'
 import { attempt, commandFailure, type InNamespace } from './command.ts'
 import { firewallRemovals, type Removals } from './firewall/firewall-rules.ts'
 import type { FirewallCommand } from './firewall/rules.ts'
-import { type AddressInfo, batch, batchEach, type LinkInfo, type RouteInfo, showFamilies, showJson } from './ip.ts'
+import {
+  type AddressInfo,
+  batch,
+  batchEach,
+  type LinkInfo,
+  type RouteInfo,
+  showFamilies,
+  showJson,
+  showSelectedRoutes,
+} from './ip.ts'
 import { isOurDevice } from './ownership.ts'
 import { deleteBlackhole } from './routes/blackhole-route.ts'
 import { lostRoutesClause } from './routes/host-routing.ts'
@@ -78,7 +87,7 @@ export async function removeStaleDevices(inUse: readonly string[]): Promise<{ na
  * @throws FlanneletteError `host-command`
  */
 export async function removeStaleRoutes(networks: readonly Prefix[]): Promise<string[]> {
-  const routes = await showFamilies<RouteInfo>(['route', 'show', 'proto', `${ROUTE_PROTOCOL}`])
+  const routes = await showSelectedRoutes(['proto', `${ROUTE_PROTOCOL}`])
   const shown = routes.map((route) => ({ ...route, protocol: String(ROUTE_PROTOCOL) }))
   const stale = shown.filter((route) => isOurPeerRoute(route) && !liesWithin(networks, route.dst))
   await batchEach('ip', stale.map(deleteRoute))

@@ -28,10 +28,12 @@ export function chainsOf(instance: number): Chains {
   }
 }
 
-/** Returns the instances whose chains are in `iptables -S` of a whole table. */
+/** Returns the instances that have rules in `iptables -S` of a whole table. The first may have them without a chain. */
 export function instancesInListing(listing: string): number[] {
   const found = [...listing.matchAll(/^-N FLANNEL-(?:POSTRTG|FWD)(?:-(\d+))?$/gm)]
-  return found.map(([, number]) => Number(number ?? 1))
+  const instances = new Set(found.map(([, number]) => Number(number ?? 1)))
+  if (Object.values(chainsOf(1)).some((chain) => hasComment(chain, listing))) instances.add(1)
+  return [...instances]
 }
 
 export interface ChainText {
@@ -136,8 +138,12 @@ export function printedForm(chain: Chain, written: ChainText, listing: ChainList
   return { jump, rules: listing.chain }
 }
 
-function isOurs({ comment, name }: Chain, line: string): boolean {
-  return line.includes(` --comment "${comment}"`) || new RegExp(` -[jg] ${name}( |$)`).test(line)
+function isOurs(chain: Chain, line: string): boolean {
+  return hasComment(chain, line) || new RegExp(` -[jg] ${chain.name}( |$)`).test(line)
+}
+
+function hasComment({ comment }: Chain, rules: string): boolean {
+  return rules.includes(` --comment "${comment}"`)
 }
 
 /**

@@ -2,7 +2,9 @@
 // which changes a table in one step and keeps all chains that are not in its input. It waits for the lock that all
 // users of these programs share.
 
+import { readFileSync } from 'node:fs'
 import type { IpFamily } from '../../base/ip-family.ts'
+import { orNull } from '../../base/or-null.ts'
 import { attempt, type InNamespace } from '../command.ts'
 import {
   type Chain,
@@ -87,12 +89,14 @@ export class Iptables implements Firewall {
     this.#chains = chainsOf(options.instance ?? 1)
   }
 
-  /** Returns the instances that have chains, running or not; the first instance may have rules without a chain. */
+  /** Returns the instances that may have rules, running or not. */
   async instances(): Promise<readonly number[]> {
-    const found = new Set([1])
+    const found = new Set<number>()
     for (const table of ['nat', 'filter']) {
       if (!(await this.#mayList(table))) continue
-      const { stdout } = await attempt(await this.#listCommand(table), this.#where)
+      const { exitCode, stdout } = await attempt(await this.#listCommand(table), this.#where)
+      // The chains of a table that cannot be listed as a whole may still be listed one by one.
+      if (exitCode !== 0) found.add(1)
       for (const instance of instancesInListing(stdout)) found.add(instance)
     }
     return [...found]
@@ -174,13 +178,15 @@ export class Iptables implements Firewall {
 
   /** Listing a table creates it in the legacy variant (and a nat table slows down every connection). */
   async #mayList(table: string): Promise<boolean> {
-    if ((await this.variant()) !== 'legacy') return true
-    const names = await attempt(['cat', `/proc/net/${NETFILTER_NAMES[this.#family]}_tables_names`], this.#where)
-    return names.stdout.split('\n').includes(table)
+    const { alternative } = this.#options
+    const isLegacy = alternative ? alternative === '-legacy' : (await this.variant()) === 'legacy'
+    return !isLegacy || (await legacyTables(this.#family, this.#where)).includes(table)
   }
 
   async #listCommand(table: string): Promise<string[]> {
-    return [this.program, ...((await this.#identify())?.wait ?? WAIT), '-t', table, '-S']
+    // Programs with their variant in the name exist since 1.8, so their version need not be asked for.
+    const wait = this.#options.alternative ? WAIT : ((await this.#identify())?.wait ?? WAIT)
+    return [this.program, ...wait, '-t', table, '-S']
   }
 
   async #command(repairs: readonly ChainRepair[]): Promise<Required<FirewallCommand>> {
@@ -201,4 +207,11 @@ export class Iptables implements Firewall {
     if (result.exitCode !== 0) throw programFailure(argv, result, this.#where.namespace)
     return result.stdout.split('\n').filter((line) => line.startsWith('-A '))
   }
+}
+
+/** Returns the tables of the legacy variant that exist; none on a kernel without that variant. */
+async function legacyTables(family: IpFamily, where: InNamespace): Promise<string[]> {
+  const path = `/proc/thread-self/net/${NETFILTER_NAMES[family]}_tables_names`
+  if (where.namespace !== undefined) return (await attempt(['cat', path], where)).stdout.split('\n')
+  return orNull(() => readFileSync(path, 'latin1').split('\n')) ?? []
 }

@@ -1,7 +1,7 @@
 // The blackhole route to this node's subnet: without it, packets to addresses that no pod has would leave by the
 // default route and return through the tunnel.
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
-import { batch, type RouteInfo, showFamilies } from '../ip.ts'
+import { batch, type RouteInfo, showSelectedRoutes } from '../ip.ts'
 import { isOurRoute, ROUTE_PROTOCOL } from './route-entry.ts'
 
 /**
@@ -38,7 +38,7 @@ export async function syncBlackholeRoutes(
   isMine: (dst: string) => boolean,
 ): Promise<string[]> {
   const subnets = wanted.map(formatPrefix)
-  const routes = await showFamilies<RouteInfo>(['route', 'show', 'type', 'blackhole'])
+  const routes = await showSelectedRoutes(['type', 'blackhole'])
   const present = routes.filter(({ dst }) => subnets.includes(dst) || isMine(dst))
   const commands = planBlackholeRoutes(wanted, present)
   await batch('ip', commands)

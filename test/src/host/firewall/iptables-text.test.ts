@@ -148,4 +148,10 @@ describe('several daemons on one host', () => {
     const listing = ['-P FORWARD ACCEPT', ...chains, '-N FLANNEL-FWD-MINE', '-A FORWARD -j FLANNEL-FWD-7']
     expect(instancesInListing(listing.join('\n'))).toEqual([1, 2, 12])
   })
+
+  test('the first one is also recognised by a rule with its comment, which early versions of flannel wrote without a chain', () => {
+    const rule = (comment: string) => `-A FORWARD -s 10.244.0.0/16 -m comment --comment "${comment}" -j ACCEPT\n`
+    expect(instancesInListing(rule('flanneld forward'))).toEqual([1])
+    expect(instancesInListing(rule('kubernetes forwarding rules'))).toEqual([])
+  })
 })

@@ -47,17 +47,21 @@ async function addPeers(lab: Lab): Promise<void> {
   if (lab.host('host1').status?.peers.length !== MORE_PEERS + 1) throw new Error('the daemon has not added all peers')
 }
 
+async function peakUnderLoad(lab: Lab): Promise<string> {
+  await lab.iperf('pod1.1', 'pod2.1', { streams: 8, seconds: 5 })
+  await lab.iperf('pod2.1', 'pod1.1', { streams: 8, seconds: 5 })
+  return memory(lab, 'VmHWM')
+}
+
 async function measure(options: Partial<LabOptions>): Promise<(string | number)[]> {
   const lab = await Lab.up({ name: NAME, hosts: 2, pods: 1, ...options })
   try {
     await pause(SETTLE_MS)
     const idle = memory(lab, 'VmRSS')
     const entries = await tunnelEntries(lab)
+    const peak = await peakUnderLoad(lab)
     await addPeers(lab)
-    const withPeers = memory(lab, 'VmRSS')
-    await lab.iperf('pod1.1', 'pod2.1', { streams: 8, seconds: 5 })
-    await lab.iperf('pod2.1', 'pod1.1', { streams: 8, seconds: 5 })
-    return [idle, withPeers, memory(lab, 'VmHWM'), entries]
+    return [idle, peak, await peakUnderLoad(lab), entries]
   } finally {
     await lab.down()
   }
@@ -66,7 +70,9 @@ async function measure(options: Partial<LabOptions>): Promise<(string | number)[
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => void Lab.down(NAME).finally(() => process.exit(EXIT.interrupted)))
 }
-console.log(`| daemon | 1 peer | ${MORE_PEERS + 1} peers | peak, with TCP load | tunnel entries for ${FLOWS} flows |`)
+console.log(
+  `| daemon | idle, 1 peer | peak, 1 peer | peak, ${MORE_PEERS + 1} peers | tunnel entries for ${FLOWS} flows |`,
+)
 console.log('|---|---|---|---|---|')
 for (const [name, options] of Object.entries(SETUPS))
   console.log(`| ${[name, ...(await measure(options))].join(' | ')} |`)

@@ -32,6 +32,15 @@ const GROUPS = [
   { name: 'shared', test: /\/dist\/src\/(base|config|host|model)\//, minShareCount: 2 },
 ]
 
+/**
+ * V8 keeps the text of each module, with two bytes for each character unless all are ASCII. Names and lines stay as they
+ * are, so that a stack trace is readable.
+ */
+const SMALL_TEXT = {
+  comments: { legal: true, annotation: false, jsdoc: false },
+  minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
+}
+
 const packageOf = (specifier) => specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/')
 
 /** Keeps `import.meta.url` of each module, by which the program finds its worker script and package.json. */
@@ -56,7 +65,8 @@ const { output } = await build({
   output: {
     dir: DIRECTORY,
     chunkFileNames: 'main-[name].js',
-    banner: listModules,
+    postBanner: listModules,
+    ...SMALL_TEXT,
     minifyInternalExports: false,
     codeSplitting: { groups: GROUPS },
   },
@@ -77,7 +87,12 @@ await build({
   platform: 'node',
   external: INSTALLED,
   plugins: [keepModuleUrls(dirname(WORKER))],
-  output: { dir: dirname(WORKER), chunkFileNames: 'worker-main-[name].js', minifyInternalExports: false },
+  output: {
+    dir: dirname(WORKER),
+    chunkFileNames: 'worker-main-[name].js',
+    minifyInternalExports: false,
+    ...SMALL_TEXT,
+  },
 })
 
 // The CNI plugin is one file, which `flannelette install-cni` copies. CommonJS starts faster.

@@ -1,7 +1,6 @@
 // `flannelette run` as a process: the only place that names concrete stores, and that handles signals.
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
-import { setFlagsFromString } from 'node:v8'
 import { ChangeSignal, signalling } from '../base/change-signal.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { missingDirectories, removeEmptyDirectory } from '../base/directories.ts'
@@ -39,19 +38,11 @@ import { checkBesideDaemon } from './takeover/start-check.ts'
 import { findPredecessor } from './takeover/succession.ts'
 
 /**
- * Percent by which the heap may outgrow what survived the last garbage collection, V8's `--heap-growing-percent`. With the
- * default of up to 300 and ten thousand changing leases, a heap of 50 MB grows to 150 MB before a collection. A V8 without
- * the flag ignores it.
- */
-const HEAP_GROWTH_PERCENT = 40
-
-/**
  * Runs a node until a signal, a takeover or the loss of its lease. Resolves with the exit code.
  * @throws FlanneletteError at start
  */
 export async function runDaemon(given: RunOptions, servePage: ServePage): Promise<number> {
   if (given.detach && !isDetached()) return startDetached().then(() => EXIT.ok)
-  setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`)
   const clock = systemClock()
   const changes = new ChangeSignal()
   const log = signalling(openLog(given, clock), changes)

@@ -1,0 +1,17 @@
+// Keeps the heap of a daemon small. V8's defaults trade memory for speed, which a control plane does not need.
+import { setFlagsFromString } from 'node:v8'
+
+/**
+ * Percent by which the heap may outgrow what survived the last garbage collection. With the default of up to 300 and ten
+ * thousand changing leases, a heap of 50 MB grows to 150 MB before a collection.
+ */
+const HEAP_GROWTH_PERCENT = 40
+
+/**
+ * Call it before the modules of the daemon are loaded. All that they create survives, so V8 would double its space for young
+ * objects several times. The size of that space can only be limited on Node's command line, but its growth also later.
+ */
+export function limitHeapGrowth(): void {
+  setFlagsFromString('--semi-space-growth-factor=1')
+  setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`)
+}

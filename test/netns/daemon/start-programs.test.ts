@@ -13,8 +13,8 @@ const PROGRAMS = [
   ...IPTABLES.flatMap((name) => [name, `${name}-restore`, `${name}-save`]),
 ]
 
-/** With the checks that follow `ready`, and those that the monitor of the host causes in a slow start. */
-const MAX_PROGRAMS = 50
+/** A start runs 37 until it is ready. A slow one also runs the checks that follow, and those that the monitor causes. */
+const MAX_PROGRAMS = 52
 
 /** Returns a directory with the only programs of a daemon. Each adds its command line to the file `calls` there. */
 function recordingPrograms(): string {

@@ -5,12 +5,13 @@ import { isInstalled, run } from '../../src/host/command.ts'
 import { echo } from '../../src/host/echo.ts'
 import type { DaemonStatus } from '../../src/model/status/daemon-status.ts'
 import { PREFIX, startOnEtcd, Underlay } from '../support/etcd/etcd-network.ts'
+import { GUEST_LIMIT_MS } from '../support/host/guest-console.ts'
 import { untilAnswered } from '../support/lab/answered.ts'
 import { findingsIn } from '../support/lab/ask-in-host.ts'
 import { flannelette } from '../support/lab/daemon-under-test.ts'
 import { SteadyPing } from '../support/lab/steady-ping.ts'
 import { PRESHARED_KEY, sessionsOf, wireguardFlags } from '../support/lab/wireguard-hosts.ts'
-import { GUEST_LIMIT_MS, QemuGuest, whyNoGuest } from '../support/qemu/qemu-guest.ts'
+import { bootQemuGuest, whyNoGuest } from '../support/qemu/qemu-guest.ts'
 
 const IN_GUEST = { timeout: GUEST_LIMIT_MS, interval: 3000 }
 
@@ -24,7 +25,7 @@ async function nodeAndGuest(programs: readonly string[], modules: readonly strin
   etcd.ctl('put', `${PREFIX}/config`, JSON.stringify(config))
   const host = underlay.host(1)
   const daemon = startOnEtcd(host, [etcd], ['--dataplane', 'userspace', ...wireguardFlags(host)])
-  const guest = await QemuGuest.boot({ place: underlay.place(2), modules: ['wireguard', ...modules], programs })
+  const guest = await bootQemuGuest({ place: underlay.place(2), modules: ['wireguard', ...modules], programs })
   onTestFinished(async ({ task }) => {
     if (task.result?.state === 'fail') console.log(await guest.run('tail -n 30 /tmp/log'))
   })

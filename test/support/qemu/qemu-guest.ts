@@ -1,12 +1,11 @@
 // A guest in QEMU with Debian's cloud kernel, which has the modules that user-mode Linux lacks, such as wireguard. Its only
 // file system is an initramfs with this build and some programs of the machine, at their own paths. It needs no KVM.
-import { type ChildProcessWithoutNullStreams, execFileSync, spawn } from 'node:child_process'
-import { once } from 'node:events'
+import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { onTestFinished, vi } from 'vitest'
 import { inNamespace, isInstalled } from '../../../src/host/command.ts'
 import type { Place } from '../etcd/etcd-network.ts'
+import { GuestConsole, SERVE_CONSOLE } from '../host/guest-console.ts'
 import { ip } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { ROOT } from '../rules/source-tree.ts'
@@ -17,11 +16,7 @@ const QEMU = 'qemu-system-x86_64'
 /** Newer processors have instructions that are slow to emulate. */
 const PROCESSOR = 'Nehalem,+rdrand'
 /** No hardening and no self-tests. With fixed addresses QEMU can reuse what it has translated for an earlier process. */
-const LESS_WORK = 'mitigations=off nokaslr norandmaps init_on_alloc=0 cryptomgr.notests'
-/** Longest wait for the boot or for a command: the processor is emulated. */
-export const GUEST_LIMIT_MS = 300_000
-/** Ends the output of the boot and of each command, followed by the exit code. */
-const END = '@@end'
+export const LESS_WORK = 'mitigations=off nokaslr norandmaps init_on_alloc=0 cryptomgr.notests'
 
 /** Returns why this machine cannot boot the guest; `null` if it can. */
 export function whyNoGuest(): string | null {
@@ -39,58 +34,20 @@ export interface GuestOptions {
   readonly programs: readonly string[]
 }
 
-export class QemuGuest {
-  readonly #qemu: ChildProcessWithoutNullStreams
-  #console = ''
-
-  private constructor(argv: readonly string[]) {
-    this.#qemu = spawn(argv[0]!, argv.slice(1))
-    const ended = once(this.#qemu, 'close')
-    for (const stream of [this.#qemu.stdout, this.#qemu.stderr]) {
-      stream.setEncoding('utf8').on('data', (text: string) => {
-        this.#console += text.replaceAll('\r', '')
-      })
-    }
-    onTestFinished(async () => {
-      this.#qemu.kill('SIGKILL')
-      await ended
-    })
-  }
-
-  /** Call inside a test, at whose end the guest is killed. */
-  static async boot(options: GuestOptions): Promise<QemuGuest> {
-    const [version] = readdirSync(`${KERNEL_ROOT}/lib/modules`) as [string]
-    const { namespace } = options.place
-    bridgeToTap(namespace)
-    const machine = `-accel tcg -cpu ${PROCESSOR} -m 1024 -nodefaults -display none -no-reboot -serial stdio`.split(' ')
-    const network = '-netdev tap,id=n,ifname=tap0,script=no,downscript=no -device virtio-net-pci,netdev=n,romfile='
-    const kernel = ['-kernel', `${KERNEL_ROOT}/boot/vmlinuz-${version}`, '-initrd', makeInitramfs(version, options)]
-    const settings = ['-append', `console=ttyS0 loglevel=1 panic=-1 ${LESS_WORK}`]
-    const guest = new QemuGuest(
-      inNamespace(namespace, [QEMU, ...machine, ...network.split(' '), ...kernel, ...settings]),
-    )
-    await guest.#output('the boot')
-    return guest
-  }
-
-  /** Runs one line in BusyBox's shell, and returns what it has printed. @throws Error if it fails */
-  run(line: string): Promise<string> {
-    this.#qemu.stdin.write(`${line}\n`)
-    return this.#output(line)
-  }
-
-  async #output(what: string): Promise<string> {
-    const ending = new RegExp(`^${END} (\\d+)\\n`, 'm')
-    const isOver = () => ending.test(this.#console) || this.#qemu.exitCode !== null
-    await vi.waitUntil(isOver, { timeout: GUEST_LIMIT_MS, interval: 20 })
-    const [output = '', exitCode] = this.#console.split(ending)
-    this.#console = ''
-    if (exitCode !== '0') throw new Error(`${what} failed in the guest: ${output}`)
-    return output.trim()
-  }
+/** Call inside a test, at whose end the guest is killed. Its shell is that of BusyBox. */
+export function bootQemuGuest(options: GuestOptions): Promise<GuestConsole> {
+  const [version] = readdirSync(`${KERNEL_ROOT}/lib/modules`) as [string]
+  const { namespace } = options.place
+  bridgeToTap(namespace)
+  const machine = `-accel tcg -cpu ${PROCESSOR} -m 1024 -nodefaults -display none -no-reboot -serial stdio`.split(' ')
+  const network = '-netdev tap,id=n,ifname=tap0,script=no,downscript=no -device virtio-net-pci,netdev=n,romfile='
+  const kernel = ['-kernel', `${KERNEL_ROOT}/boot/vmlinuz-${version}`, '-initrd', makeInitramfs(version, options)]
+  const settings = ['-append', `console=ttyS0 loglevel=1 panic=-1 ${LESS_WORK}`]
+  return GuestConsole.boot(inNamespace(namespace, [QEMU, ...machine, ...network.split(' '), ...kernel, ...settings]))
 }
 
-function bridgeToTap(namespace: string): void {
+/** Gives the link of a namespace to the guest that opens its `tap0`. */
+export function bridgeToTap(namespace: string): void {
   const commands = [
     'address flush dev eth0',
     'link add br0 up type bridge',
@@ -104,7 +61,7 @@ function bridgeToTap(namespace: string): void {
 /** Returns the path of the archive. */
 function makeInitramfs(version: string, { place, modules, programs }: GuestOptions): string {
   const directory = temporaryDirectory()
-  const moduleFiles = modulePaths(version, ['virtio_pci', 'virtio_net', ...modules])
+  const moduleFiles = modulePaths(KERNEL_ROOT, version, ['virtio_pci', 'virtio_net', ...modules])
   const [busybox, ...others] = ['busybox', 'ip', ...programs].map(pathOf) as [string, ...string[]]
   const executables = [busybox, ...others, process.execPath]
   const init = `#!${busybox} sh
@@ -116,9 +73,7 @@ function makeInitramfs(version: string, { place, modules, programs }: GuestOptio
     stty -echo
     for module in ${moduleFiles.join(' ')}; do insmod $module; done
     ip link set lo up && ip address add ${place.address}/24 dev eth0 && ip link set eth0 up && sysctl -qw net.ipv4.ip_forward=1
-    printf '\\n${END} %s\\n' $?
-    while read -r line; do sh -c "$line" </dev/null 2>&1; printf '\\n${END} %s\\n' $?; done
-  `
+    ${SERVE_CONSOLE}`
   writeFileSync(join(directory, 'init'), init, { mode: 0o755 })
   const files = [...moduleFiles, ...executables, ...executables.flatMap(librariesOf), ...filesOfBuild()]
   const names = ['init', ...new Set(files.flatMap(withParents))]
@@ -130,9 +85,9 @@ function makeInitramfs(version: string, { place, modules, programs }: GuestOptio
   return archive
 }
 
-/** In the order in which they are loaded. */
-function modulePaths(version: string, modules: readonly string[]): string[] {
-  const words = ['--dirname', KERNEL_ROOT, '--set-version', version, '--all', '--show-depends', ...modules]
+/** Returns the files of modules below `root`, and of those that they need, in the order in which they are loaded. */
+export function modulePaths(root: string, version: string, modules: readonly string[]): string[] {
+  const words = ['--dirname', root, '--set-version', version, '--all', '--show-depends', ...modules]
   const listing = execFileSync('modprobe', words, { encoding: 'utf8' })
   return [...new Set(listing.match(/(?<=^insmod )\S+/gm))]
 }

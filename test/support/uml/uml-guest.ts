@@ -25,18 +25,21 @@ const AGENT_PORT = 7100
 const CLIENT = `exec 3<>/dev/tcp/${CONTROL_GUEST}/${AGENT_PORT} && printf '%s\\n' "$1" >&3 && exec cat <&3`
 /** Exit code of a program that was killed, or whose exit code is unknown. */
 const NO_ANSWER = 255
-const KERNEL = '/usr/bin/linux.uml'
-const MODULES = '/usr/lib/uml/modules'
+export const UML_KERNEL = '/usr/bin/linux.uml'
+export const UML_MODULES = '/usr/lib/uml/modules'
 const MEMORY = '768M'
 const BOOT_LIMIT_MS = 100_000
 const COMMAND_LIMIT_MS = 90_000
 const PROBE_INTERVAL_MS = 100
+/** Runs a program as process 1 of new process and mount namespaces. It ends also when the test run is killed. */
+export const OWN_PROCESSES: readonly string[] =
+  'setpriv --pdeathsig KILL unshare --mount --propagation private --pid --fork --kill-child --mount-proc'.split(' ')
 
 /** Why no guest can be booted here; `null` when one can. */
 export function guestObstacle(): string | null {
   if (process.getuid?.() !== 0) return 'needs root'
   try {
-    return readdirSync(MODULES).length > 0 ? null : `${MODULES} is empty`
+    return readdirSync(UML_MODULES).length > 0 ? null : `${UML_MODULES} is empty`
   } catch {
     return `no user-mode Linux (Debian package user-mode-linux, amd64 only; this is ${process.arch})`
   }
@@ -176,13 +179,9 @@ function makeTap(namespace: string, name: string, address: string): void {
   ip('-n', namespace, 'link', 'set', name, 'up')
 }
 
-/**
- * The guest as process 1 of a process namespace, so that its processes end with it, and in a mount namespace in which a file
- * system in memory holds the files of the guest's kernel: its memory and its sockets.
- */
 function startKernel(namespace: string, directory: string): ChildProcess {
   const kernel = [
-    KERNEL,
+    UML_KERNEL,
     `mem=${MEMORY}`,
     'root=/dev/root',
     'rootfstype=hostfs',
@@ -190,9 +189,6 @@ function startKernel(namespace: string, directory: string): ChildProcess {
     'ro',
     'quiet',
     `init=${join(ROOT, 'test/support/uml/guest-init.sh')}`,
-    'con=null',
-    'con0=fd:0,fd:1',
-    `uml_dir=${directory}/`,
     `guest_node=${process.execPath}`,
     `guest_agent=${join(ROOT, 'test/support/uml/guest-agent.mjs')}`,
     `guest_control=${CONTROL_GUEST}/30`,
@@ -200,17 +196,20 @@ function startKernel(namespace: string, directory: string): ChildProcess {
     `vec0:transport=tap,ifname=${UNDERLAY_DEVICE},depth=128,gro=1`,
     `vec1:transport=tap,ifname=${CONTROL_DEVICE},depth=16`,
   ]
-  const isolate = ['--mount', '--propagation', 'private', '--pid', '--fork', '--kill-child', '--mount-proc']
+  const [program = '', ...args] = umlCommand(namespace, directory, kernel)
+  return spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
+}
+
+/**
+ * Returns the command that runs a kernel with its arguments, with the standard streams as its console. It is process 1 of a
+ * process namespace, so that its processes end with it. In its mount namespace, a file system in memory on `directory` holds its
+ * memory and its sockets.
+ */
+export function umlCommand(namespace: string, directory: string, kernel: readonly string[]): string[] {
+  const environment = ['env', '-i', `PATH=${process.env.PATH}`, `HOME=${directory}`, `TMPDIR=${directory}`]
   const script = `mount -t tmpfs tmpfs ${directory} && exec ip netns exec ${namespace} "$@"`
-  // The guest ends also when the test run is killed.
-  return spawn(
-    'setpriv',
-    ['--pdeathsig', 'KILL', 'unshare', ...isolate, 'bash', '-c', script, 'uml-guest', ...kernel],
-    {
-      stdio: ['ignore', 'pipe', 'pipe'],
-      env: { PATH: process.env.PATH, HOME: directory, TMPDIR: directory },
-    },
-  )
+  const settings = ['con=null', 'con0=fd:0,fd:1', `uml_dir=${directory}/`]
+  return [...environment, ...OWN_PROCESSES, 'bash', '-c', script, 'uml-guest', ...kernel, ...settings]
 }
 
 function startOutside(namespace: string, argv: readonly string[]): RunningProgram {

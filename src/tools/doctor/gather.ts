@@ -58,6 +58,8 @@ const ENGINE_OPTION_FILES = ['/run/docker_opts.env', '/run/flannel/docker', '/ru
 
 /** Time limit of a program, milliseconds. */
 const PROGRAM_MS = 5000
+/** A second Node may need many seconds on a small board. */
+const NODE_START_MS = 30_000
 
 /** Reads a fact of the daemon's network. */
 type ReadHere = <T>(read: () => Promise<T>) => Promise<Reading<T>>
@@ -228,7 +230,7 @@ async function koffiProblem(): Promise<string | null> {
   try {
     const path = createRequire(import.meta.url).resolve('koffi')
     const result = await attempt([process.execPath, '-e', 'require(process.argv[1])', path], {
-      timeoutMs: 2 * PROGRAM_MS,
+      timeoutMs: NODE_START_MS,
     })
     if (result.exitCode === 0) return ''
     return /^\w*Error: .*$/m.exec(result.stderr)?.[0] ?? (firstLine(result.stderr) || `exit code ${result.exitCode}`)

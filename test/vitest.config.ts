@@ -7,13 +7,15 @@ const LONG = ['test/long/**/*.test.ts', 'test/**/*.long.test.ts']
 const NETNS = 'test/netns/**/*.test.ts'
 const SLOW = 'test/netns/**/*.slow.test.ts'
 const UML = 'test/uml/**/*.test.ts'
+const BOARDS = 'test/boards/**/*.test.ts'
+const SLOW_BOARDS = 'test/boards/**/*.slow.test.ts'
 const K8S = 'test/k8s/**/*.test.ts'
 const CLUSTER = 'test/cluster/**/*.test.ts'
 const MEASURED = 'test/measured/**/*.test.ts'
 const LOSSLESS = ['test/measured/takeover.test.ts', 'test/measured/large-swap.test.ts']
 const COMPAT = 'test/compat/**/*.test.ts'
 const FUZZ = 'test/fuzz/**/*.test.ts'
-const NOT_UNIT = [NETNS, UML, K8S, CLUSTER, COMPAT, MEASURED, FUZZ, ...LONG]
+const NOT_UNIT = [NETNS, UML, BOARDS, K8S, CLUSTER, COMPAT, MEASURED, FUZZ, ...LONG]
 
 /** A file cannot share its process if it replaces modules or timers, or measures memory. */
 const NEEDS_OWN_PROCESS = /\b(vi\.(mock|doMock|resetModules|useFakeTimers)|memoryUsage)\(/
@@ -65,6 +67,10 @@ const PROJECTS: Record<string, Project> = {
   slow: { ...NAMESPACES, include: [SLOW] },
   // A second kernel as a process, which is slow.
   uml: { ...POOL, include: [UML], testTimeout: 600_000, hookTimeout: 300_000 },
+  // The life of a node on a host with a poor or old kernel.
+  boards: { ...POOL, include: [BOARDS], exclude: [SLOW_BOARDS], testTimeout: 1_200_000 },
+  // More of those, for which `npm run test:all` has no room.
+  'slow-boards': { ...POOL, include: [SLOW_BOARDS], testTimeout: 1_800_000 },
   // A real API server for each file.
   k8s: { ...POOL, include: [K8S], testTimeout: 600_000, hookTimeout: 300_000 },
   // Against builds of the released commits.
@@ -89,6 +95,7 @@ const DEFAULTS = {
 
 /** Files that take several minutes, the longest first. One that started late would run on alone at the end. */
 const LONGEST = [
+  'arm64.slow',
   'map-referee.long',
   'network-life.long',
   'soak.long',
@@ -108,7 +115,7 @@ class LongestFirst extends BaseSequencer {
       const place = LONGEST.findIndex((name) => moduleId.endsWith(`/${name}.test.ts`))
       if (place >= 0) return place - LONGEST.length
       const source = readFileSync(moduleId, 'utf8')
-      if (source.includes('support/uml/')) return 1
+      if (/support\/(uml|boards)\//.test(source)) return 1
       return source.includes('support/scenarios/') ? 3 : 2
     }
     return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))

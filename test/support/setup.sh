@@ -4,6 +4,7 @@
 #   demo       what a lab needs. Without root it names the missing Debian packages
 #   test       what `npm test` and the benchmarks need. All further modes include this
 #   uml        insists on user-mode Linux
+#   boards     roots of Debian 11 and 12, one of Debian 13 for arm64, and an emulator
 #   k8s        Kubernetes and Helm from conda-forge
 #   compat     builds of the released commits, and what k8s has
 #   cluster    a container runtime and images, and what compat has
@@ -45,6 +46,10 @@ UML_COMMANDS='linux.uml:user-mode-linux modprobe:kmod'
 UML_MACHINE='x86_64'
 # The guest with the kernel's WireGuard runs this machine's programs, so it needs that machine too.
 QEMU_COMMANDS='qemu-system-x86_64:qemu-system-x86 cpio:cpio'
+# The imitations of old kernels are written in C.
+BOARD_COMMANDS='gcc:gcc /usr/include/stdio.h:libc6-dev'
+ARM64_COMMANDS='qemu-system-aarch64:qemu-system-arm cpio:cpio mke2fs:e2fsprogs'
+BOARD_PACKAGES='busybox-static kmod iproute2 iptables nftables iputils-ping libstdc++6'
 
 # PATH may lack the folders in which ip, nft and ethtool live.
 PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
@@ -193,6 +198,18 @@ make_container_roots() {
   make_root trixie-containers trixie "$hook" --include="$CONTAINER_HOST_PACKAGES docker-cli"
 }
 
+make_debian_11_board() {
+  make_root bullseye-board bullseye --variant=essential --include="$BOARD_PACKAGES user-mode-linux"
+}
+
+# This machine cannot run the scripts of these packages, so they are only unpacked.
+make_arm64_board() {
+  make_root trixie-arm64 trixie --variant=extract --architectures=arm64 \
+    --include="$BOARD_PACKAGES base-files libc-bin dash coreutils findutils grep sed tar nodejs linux-image-cloud-arm64"
+  npm cache add --loglevel=error "@koromix/koffi-linux-arm64@$(node -p 'require("./package.json").dependencies.koffi')" </dev/null ||
+    fail 'npm could not fetch koffi for arm64' 'see its words above; is there a network?'
+}
+
 # Tests have no network, and one installs the package as a user does. `npm ci` caches neither the newest versions in the
 # ranges nor the form of metadata with which npm chooses them.
 cache_dependencies() {
@@ -245,16 +262,17 @@ case $MODE in
   k8s) commands="$TEST_COMMANDS $K8S_COMMANDS" ;;
   cluster) commands="$TEST_COMMANDS $CLUSTER_COMMANDS" ;;
   package) commands="$TEST_COMMANDS $PACKAGE_COMMANDS" ;;
+  boards) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $BOARD_COMMANDS $ARM64_COMMANDS" ;;
   compat) commands="$TEST_COMMANDS git:git chromium:chromium" ;;
   ci) commands="$TEST_COMMANDS $PACKAGE_COMMANDS git:git $BROWSER_COMMANDS" ;;
   pictures) commands="$TEST_COMMANDS $BROWSER_COMMANDS pngquant:pngquant" ;;
   all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $K8S_COMMANDS $CLUSTER_COMMANDS $LONG_COMMANDS" ;;
-  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | k8s | cluster | compat | package | ci | pictures | all' ;;
+  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | boards | k8s | cluster | compat | package | ci | pictures | all' ;;
 esac
 if [ "$(uname -m)" = "$UML_MACHINE" ]; then
   [ "$MODE" = demo ] || commands="$commands $UML_COMMANDS"
-  [ "$MODE" != all ] || commands="$commands $QEMU_COMMANDS"
-elif [ "$MODE" = uml ]; then
+  [ "$MODE" != all ] || commands="$commands $QEMU_COMMANDS $BOARD_COMMANDS"
+elif [ "$MODE" = uml ] || [ "$MODE" = boards ]; then
   fail "Debian has no user-mode Linux for $(uname -m)" "use an $UML_MACHINE machine"
 fi
 check_machine
@@ -266,7 +284,9 @@ if is_root; then install_packages $commands; else name_packages; fi
 install_modules
 [ "$MODE" = demo ] || try_raw_socket
 case $MODE in package | ci | all) make_root bookworm bookworm ;; esac
-case $MODE in package | all) make_container_roots ;; esac
+case $MODE in package | boards | all) make_container_roots ;; esac
+case $MODE in boards | all) [ "$(uname -m)" != "$UML_MACHINE" ] || make_debian_11_board ;; esac
+[ "$MODE" != boards ] || make_arm64_board
 case $MODE in package | all) cache_dependencies ;; esac
 case $MODE in compat | ci | cluster | all) bash test/support/compat/build-releases.sh ;; esac
 # shellcheck disable=SC2086 — the list is split on purpose

@@ -20,9 +20,11 @@ export const TIERS = {
   },
   // `npm run test:all`. The limit only catches a hang, and leaves room for a slow machine.
   all: {
-    projects: [...UNIT, 'measured', 'lossless', 'netns', 'slow', 'uml', 'k8s', 'cluster', 'compat', 'long'],
+    projects: [...UNIT, 'measured', 'lossless', 'netns', 'slow', 'uml', 'boards', 'k8s', 'cluster', 'compat', 'long'],
     minutes: 100,
   },
+  // `npm run test:boards`.
+  boards: { projects: ['boards', 'slow-boards'], minutes: 45 },
   // `npm run test:fuzz`: the randomised tests of `npm test`, and their long forms.
   fuzz: { projects: [...UNIT, 'netns', 'fuzz'], minutes: 120, hasFreshSeed: true },
 }

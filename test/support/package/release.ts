@@ -30,6 +30,12 @@ export async function packDeb(root: string): Promise<string> {
   return join(directory, readdirSync(directory).find((name) => name.endsWith('.deb'))!)
 }
 
+/** Resolves with the path of the tarball of this build. */
+export async function packTarball(): Promise<string> {
+  const directory = await packagesOf(ROOT)
+  return join(directory, readdirSync(directory).find((name) => name.endsWith('.tar.gz'))!)
+}
+
 /**
  * Leaves out the build of `npm run dist`, which would replace files that other tests run. A release never changes, so its
  * packages stay beside its build.

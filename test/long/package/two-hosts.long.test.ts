@@ -77,13 +77,16 @@ async function startThirdNode(namespace: string, first: CleanMachine): Promise<(
   return stop
 }
 
-/** Both ways to give Docker addresses of the node, and a reboot. Resolves with the container that stays. */
+/** Both ways to give Docker addresses of the node, each with a reboot. Resolves with the container that stays. */
 async function tryDocker(lan: Switch, port: number, host: CleanMachine, peer: WebContainer): Promise<WebContainer> {
-  await tryDefaultBridge(host, peer)
+  const reboot = async () => {
+    // httpd ignores SIGTERM as process 1, and the shutdown would wait for it.
+    await host.run('docker stop -t 0 web')
+    await host.reboot(() => lan.connect(port))
+  }
+  await tryDefaultBridge(host, peer, reboot)
   const web = await tryDockerNetwork(host, `192.0.2.${port}`, peer)
-  // httpd ignores SIGTERM as process 1, and the shutdown would wait for it.
-  await host.run('docker stop -t 0 web')
-  await host.reboot(() => lan.connect(port))
+  await reboot()
   await expectTrueAddresses(web, peer)
   await host.run('docker exec web busybox ping -c 1 192.0.2.254')
   const lastRun = 'journalctl --boot --unit flannelette-docker --output cat'

@@ -18,13 +18,21 @@ export async function addDockerDropIn(host: CleanMachine): Promise<void> {
 }
 
 /** Gives the default bridge the node's subnet, and takes it back. */
-export async function tryDefaultBridge(host: CleanMachine, peer: WebContainer): Promise<void> {
+export async function tryDefaultBridge(
+  host: CleanMachine,
+  peer: WebContainer,
+  reboot: () => Promise<void>,
+): Promise<void> {
   const web = new WebContainer(host, 'docker')
   await host.run(containersStep(DEFAULT_BRIDGE))
   await addDockerDropIn(host)
   await host.run(containersStep(DEFAULT_BRIDGE, 1))
-  await host.run(`docker run -d --name web --hostname web ${BUSYBOX_IMAGE} httpd -f -v`)
+  await host.run(`docker run -d --name web --hostname web --restart always ${BUSYBOX_IMAGE} httpd -f -v`)
   await expectToOutliveDaemon(web, peer)
+  await reboot()
+  await expectTrueAddresses(web, peer)
+  // The containers would also answer if Docker had missed the file, and had only remembered the address of its bridge.
+  expect(await host.run('pgrep --list-full --exact dockerd')).toContain('--ip-masq=false')
   await expectRefusal(host, 'flannelette docker-network', 'the bridge docker0 has')
   await host.run(`docker rm --force web\n${containersStep(DEFAULT_BRIDGE, 2)}`)
 }

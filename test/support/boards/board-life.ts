@@ -109,7 +109,8 @@ async function expectTrueCleanup(board: Board, node: BoardNode): Promise<void> {
   const { output: rules } = await shell.attempt('iptables-legacy-save; iptables-nft-save; nft list ruleset')
   expect.soft(rules).not.toMatch(/flannel|MASQUERADE/i)
   if (board.workingIptables !== null) expect.soft(rules).toContain(':FORWARD DROP')
-  expect.soft(await shell.run('find /run /var/lib -path "*flannel*" ! -type d')).toBe('')
+  // The package stays installed.
+  expect.soft(await shell.run('find /run /var/lib -path "*flannel*" ! -path "*/dpkg/*" ! -type d')).toBe('')
 }
 
 /** `doctor` names exactly what the board lacks, each with its options of the kernel. */

@@ -8,8 +8,6 @@ import { withoutFlagVariables } from '../config/flag-values.ts'
 import type { RunOptions } from '../config/options.ts'
 import { keyFileOf } from '../config/wireguard-options.ts'
 import { answersPing } from '../host/address-in-use.ts'
-import { isInstalled } from '../host/command.ts'
-import { deviceKindObstacle } from '../host/device-support.ts'
 import { readLink } from '../host/ip.ts'
 import { isRoute, isRouting, type sharedMonitor } from '../host/route-monitor.ts'
 import { routeTable } from '../host/routes/route-table.ts'
@@ -19,7 +17,7 @@ import type { StateDirectory } from '../model/state/state-directory.ts'
 import type { LeaseStanding } from './backend/backend.ts'
 import { ExtensionJournal } from './backend/extension/journal.ts'
 import { KernelVtep } from './backend/kernel/kernel-vtep.ts'
-import { type BackendHost, openBackend, reportUnopened } from './backend/open-backend.ts'
+import { type BackendHost, KERNEL_TRIALS, openBackend, reportUnopened } from './backend/open-backend.ts'
 import type { RouteTools } from './backend/routes/peer-routes.ts'
 import { UserspaceBackend } from './backend/userspace/userspace.ts'
 import type { ConfigFollower } from './node/config-follower.ts'
@@ -133,8 +131,7 @@ function backendHost(
     userspace: (why) =>
       new UserspaceBackend({ settings, tools: routes, descriptors, liveness, why, onStall, onChange, replacesFlannel }),
     isDataplaneSet: options.isDataplaneSet,
-    vxlanObstacle: async () => (isInstalled('bridge') ? deviceKindObstacle('vxlan') : 'the program bridge is missing'),
-    ipipObstacle: () => deviceKindObstacle('ipip'),
+    ...KERNEL_TRIALS,
     isTakeover: inherited !== undefined,
     routes,
     wireguard: () => {

@@ -5,13 +5,17 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { FlanneletteError } from '../base/errors.ts'
 import { IP_FAMILIES } from '../base/ip-family.ts'
+import { silentLog } from '../base/log.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { withPort } from '../base/text.ts'
+import { BACKENDS, type BackendType } from '../config/backend-rows.ts'
 import { decodeBackend } from '../config/decode-backend.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import type { RunOptions } from '../config/options.ts'
 import { attempt, isInstalled } from '../host/command.ts'
+import { isNetworkAdmin } from '../host/process.ts'
 import type { HostChoice, StartFacts } from '../model/status/start-facts.ts'
+import { chooseDataplane, KERNEL_TRIALS, kernelObstacle } from './backend/open-backend.ts'
 import { openStore } from './daemon.ts'
 import { checkOnHost } from './node/host-check.ts'
 import { listenersOf } from './observe/probe-server.ts'
@@ -34,6 +38,7 @@ export async function readStartFacts(request: StartRequest, daemon: number | nul
   let network: StartFacts['network'] = null
   let underlay: HostChoice | null = null
   let usesNftables = false
+  let forwarder: StartFacts['forwarder'] = null
   try {
     const rawConfig = request.rawConfig ?? (await readStoredConfig(options))
     const config = parseNetworkConfig(rawConfig)
@@ -42,6 +47,7 @@ export async function readStartFacts(request: StartRequest, daemon: number | nul
     const { type, port, ipv6Port } = decodeBackend(config)
     network = { type, port, families, ...(ipv6Port === undefined ? {} : { ipv6Port }) }
     underlay = await checkOnHost(rawConfig, options, openStore)
+    forwarder = await tryForwarder(type, options)
   } catch (error) {
     if (!(error instanceof FlanneletteError)) throw error
     obstacles.unshift({ message: error.message, remedy: error.remedy })
@@ -50,7 +56,32 @@ export async function readStartFacts(request: StartRequest, daemon: number | nul
   const dataplane = options.isDataplaneSet ? options.dataplane : 'auto'
   const wireguard = { dataplane, program, hasProgram: isInstalled(program), hasWg: isInstalled('wg') }
   const appendsForwardRules = options.iptablesForwardRules && isInstalled('iptables') && !usesNftables
-  return { origin, obstacles, network, underlay, namesInterface, wireguard, appendsForwardRules, usesNftables }
+  return {
+    origin,
+    obstacles,
+    network,
+    underlay,
+    namesInterface,
+    wireguard,
+    appendsForwardRules,
+    usesNftables,
+    forwarder,
+  }
+}
+
+/** @throws FlanneletteError `host-command` if the operator has named the kernel dataplane, and this host cannot have it */
+async function tryForwarder(type: BackendType, options: RunOptions): Promise<'kernel' | 'userspace' | null> {
+  const backend = BACKENDS[type]
+  if (backend.engine === null || !isNetworkAdmin()) return null
+  const { dataplane, isDataplaneSet } = options
+  const obstacle = dataplane === 'kernel' ? await kernelObstacle(backend, KERNEL_TRIALS) : null
+  if (obstacle !== null) {
+    throw new FlanneletteError('host-command', `the kernel dataplane cannot run: ${obstacle}`, {
+      remedy: 'use --dataplane auto or --dataplane userspace',
+    })
+  }
+  const chosen = await chooseDataplane({ type }, { ...KERNEL_TRIALS, dataplane, isDataplaneSet, log: silentLog })
+  return chosen.dataplane
 }
 
 /** @throws FlanneletteError of the store */

@@ -172,7 +172,7 @@ class BusyBoxAppletError extends MissingProgramError {
   }
 }
 
-/** Parses the JSON of iproute2, which copies most control characters of names and aliases without escaping them. */
+/** Parses the JSON of iproute2 or nft, which copy most control characters of names and aliases without escaping them. */
 export function parseToolJson<T>(text: string): T {
   const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
   // Line feeds stand between values only. Older versions also write \' for an apostrophe, which JSON does not have.

@@ -5,6 +5,8 @@ import type { Log } from '../../base/log.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { BACKENDS, type BackendRow, type BackendType } from '../../config/backend-rows.ts'
 import type { DataplaneKind } from '../../config/options.ts'
+import { isInstalled } from '../../host/command.ts'
+import { deviceKindObstacle } from '../../host/device-support.ts'
 import { AllocBackend } from './alloc.ts'
 import type { Backend, BackendReport, TunnelBackend } from './backend.ts'
 import type { CloudTools } from './cloud/cloud-routes.ts'
@@ -36,6 +38,14 @@ export interface BackendHost {
   readonly extension: () => ExtensionTools
   readonly cloud: () => CloudTools
   readonly wireguard: () => WireguardHost['options']
+}
+
+type KernelTrials = Pick<BackendHost, 'vxlanObstacle' | 'ipipObstacle'>
+
+/** Ask the kernel of this host. */
+export const KERNEL_TRIALS: KernelTrials = {
+  vxlanObstacle: async () => (isInstalled('bridge') ? deviceKindObstacle('vxlan') : 'the program bridge is missing'),
+  ipipObstacle: () => deviceKindObstacle('ipip'),
 }
 
 type Opener = (config: BackendConfig, host: BackendHost) => Backend | Promise<Backend>
@@ -87,7 +97,7 @@ async function openTunnels(config: BackendConfig, host: BackendHost): Promise<Ba
 }
 
 /** Returns why the kernel cannot forward a tunnel of the engine; `null` if it can. @throws FlanneletteError if that is unknown */
-export async function kernelObstacle({ type, engine }: BackendRow, host: BackendHost): Promise<string | null> {
+export async function kernelObstacle({ type, engine }: BackendRow, host: KernelTrials): Promise<string | null> {
   const asks: Record<TunnelName, BackendHost['vxlanObstacle'] | null> = {
     vxlan: host.vxlanObstacle,
     ipip: host.ipipObstacle,
@@ -97,9 +107,10 @@ export async function kernelObstacle({ type, engine }: BackendRow, host: Backend
   return ask === null ? `the kernel has no tunnel for the ${type} backend` : ask()
 }
 
-async function chooseDataplane(
-  { type }: BackendConfig,
-  host: BackendHost,
+/** For a backend with an engine. A dataplane that the operator has named is not tried. */
+export async function chooseDataplane(
+  { type }: Pick<BackendConfig, 'type'>,
+  host: KernelTrials & Pick<BackendHost, 'dataplane' | 'isDataplaneSet' | 'log'>,
 ): Promise<{ readonly dataplane: 'kernel' | 'userspace'; readonly why: string | null }> {
   const { dataplane, isDataplaneSet = true, log } = host
   const backend = BACKENDS[type]

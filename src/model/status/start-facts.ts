@@ -41,6 +41,8 @@ export interface StartFacts {
   readonly appendsForwardRules?: boolean
   /** `EnableNFTables` of the network config; absent if that is not known. */
   readonly usesNftables?: boolean
+  /** Who would forward a tunnel of the engine; absent or `null` for another backend, or if that is not known. */
+  readonly forwarder?: 'kernel' | 'userspace' | null
   /** True if a flag selects the underlay interface. */
   readonly namesInterface: boolean
 }

@@ -6,6 +6,7 @@ import { attempt, isInstalled } from '../../../src/host/command.ts'
 import { execIn } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { answered } from '../../support/lab/answered.ts'
+import { findingsIn } from '../../support/lab/ask-in-host.ts'
 import {
   daemonArguments,
   flannelette,
@@ -110,6 +111,26 @@ test('without the program bridge the kernel dataplane is refused before a device
   const chosen = start('auto')
   await chosen.ready(0)
   expect(chosen.status).toMatchObject({ dataplane: 'userspace', dataplaneWhy: 'auto: the program bridge is missing' })
+})
+
+test('the preflight tries the dataplane that a start would use', async () => {
+  const [a] = twoHosts()
+  const directory = temporaryDirectory()
+  symlinkSync(execFileSync('which', ['ip'], { encoding: 'utf8' }).trim(), `${directory}/ip`)
+  const withoutBridge = ['env', `PATH=${directory}`]
+  const withoutTun = ['unshare', '--mount', 'sh', '-c', 'mount -t tmpfs tmpfs /dev/net && exec "$@"', 'sh']
+  const errorsOf = async (host: readonly string[], dataplane: string) => {
+    const file = `${directory}/options`
+    writeFileSync(file, `FLANNELETTE_OPTS="--store file:${a.store} --iface eth0 --dataplane ${dataplane}"\n`)
+    const flags = ['--environment-file', file, '--state-dir', a.stateDirectory]
+    const preflight = flannelette('doctor', '--preflight', '-o', 'json', ...flags)
+    const { stdout } = await attempt([...host, ...preflight], { namespace: a.namespace, timeoutMs: 60_000 })
+    const { errors } = findingsIn(JSON.parse(stdout))
+    return errors.filter(({ check }) => check === 'start' || check === 'tun-device').map(({ message }) => message)
+  }
+  expect(await errorsOf(withoutBridge, 'kernel')).toEqual([expect.stringContaining('the program bridge is missing')])
+  expect(await errorsOf(withoutTun, 'auto')).toEqual([])
+  expect(await errorsOf(withoutTun, 'userspace')).toEqual([expect.stringContaining('/dev/net/tun cannot be opened')])
 })
 
 test('routes are monitored also with a setpriv that lacks --pdeathsig', async (context) => {

@@ -53,8 +53,12 @@ function firewallPrograms(installed: Facts['installed']): Finding[] {
   return [warning('iptables and nft are missing: the daemon cannot write forward and masquerade rules', remedy)]
 }
 
-function tunDevice({ tunProblem, root }: Facts): Finding[] {
+function tunDevice({ tunProblem, root, start, view }: Facts): Finding[] {
   if (tunProblem === null) return [ok('/dev/net/tun opens')]
+  const forwarder = start?.forwarder ?? (view.alive ? view.status?.dataplane : null)
+  if (forwarder === 'kernel') {
+    return [note(`/dev/net/tun cannot be opened (${tunProblem}); the kernel dataplane does not need it`)]
+  }
   if (tunProblem === 'EACCES' || tunProblem === 'EPERM') {
     if (!root) return [unreadable('/dev/net/tun may not be opened by this user: run doctor as root')]
     return [error('/dev/net/tun may not be opened', 'in a container: --device /dev/net/tun; systemd: DeviceAllow=')]

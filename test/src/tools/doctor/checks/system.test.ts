@@ -26,6 +26,7 @@ testCheck('koffi', [
 
 testCheck('tun-device', [
   ['no /dev/net/tun', { tunProblem: 'ENOENT' }, 'error', 'cannot be opened (ENOENT)'],
+  ['no TUN, kernel dataplane', withStatus({ dataplane: 'kernel' }, { tunProblem: 'ENOENT' }), 'note', 'not need it'],
   ['no permission as root', { tunProblem: 'EPERM' }, 'error', /may not be opened/],
   ['no permission as a user', { tunProblem: 'EACCES', root: false }, 'unseen', /as root/],
 ])

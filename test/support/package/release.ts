@@ -7,8 +7,10 @@ import { ROOT } from '../rules/source-tree.ts'
 /** Each run of the tests has its own /run. */
 const PACKAGES_OF_RUN = '/run/flannelette-test-packages'
 
-/** Arguments: root of a build, directory, Node. dist.sh writes the checksums last. */
-const PACK_ONCE = '[ -s "$2/SHA256SUMS" ] || bash "$1/src/build/package/dist.sh" --out "$2" --node "$3"'
+/** Arguments: root of a build, directory, flags. dist.sh writes the checksums last. */
+const PACK_ONCE = 'root=$1; shift; [ -s "$1/SHA256SUMS" ] || bash "$root/src/build/package/dist.sh" --out "$@"'
+/** One tarball without Node stands for all: those of this architecture need no further download. */
+const PACKAGES_OF_TESTS = ['--node', process.execPath, '--without-node', `${process.arch.replace('x64', 'amd64')}-musl`]
 
 /** Returns why the packages cannot be tried in these roots; `null` if they can. */
 export function packageObstacle(...roots: string[]): string | null {
@@ -42,7 +44,8 @@ export async function packTarball(): Promise<string> {
  */
 async function packagesOf(root: string): Promise<string> {
   const directory = root === ROOT ? PACKAGES_OF_RUN : join(root, 'dist/release')
-  await run(['flock', `${directory}.lock`, 'sh', '-c', PACK_ONCE, 'pack', root, directory, process.execPath], {
+  const flags = root === ROOT ? PACKAGES_OF_TESTS : []
+  await run(['flock', `${directory}.lock`, 'sh', '-c', PACK_ONCE, 'pack', root, directory, ...flags], {
     timeoutMs: 600_000,
   })
   return directory

@@ -5,7 +5,8 @@ self=$0
 case $self in */*) ;; *) self=./$self ;; esac
 lib=$(CDPATH='' cd -P -- "${self%/*}/../lib/flannelette" && pwd -P) || exit 1
 node=$lib/node
-[ -e "$node" ] || node=$(command -v node) || {
+# `install` has found Node where a service finds it, which need not be in the PATH of this caller.
+[ -e "$node" ] || node=$(PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin && command -v node) || {
   echo 'flannelette: this package has no Node, and none is in PATH; install the package nodejs, version 20.19 or newer' >&2
   exit 127
 }

@@ -1,7 +1,7 @@
 // The engine: both directions, the table they share, and the sink for their steps. It uses no store, no logger and no
 // timer; its owner calls `outbound()` when the TUN is readable and `inbound()` when the socket is.
 import { encodeForwardingTable, ForwardingTable } from '../forwarding/forwarding-table.ts'
-import type { StepSink } from '../step.ts'
+import type { Direction, StepSink } from '../step.ts'
 import { activityMemory, PeerActivity } from './accounting/peer-activity.ts'
 import { dropLogMemory } from './flight-recorder/drop-log.ts'
 import { DropRecorder } from './flight-recorder/drop-recorder.ts'
@@ -88,6 +88,12 @@ export class Engine {
   /** True while segments wait for the next {@link outbound}, which must come before a sleep or a change of the engine. */
   get isHolding(): boolean {
     return this.#outbound.isHolding
+  }
+
+  /** Makes that direction mark or drop so many of its next packets of bulk; replaces the last number. See congestion/. */
+  signalCongestion(direction: Direction, packets: number): void {
+    const { congestion } = direction === 'outbound' ? this.#outbound : this.#inbound
+    congestion.due = packets
   }
 
   /** TUN → underlay; see {@link Outbound.run}. */

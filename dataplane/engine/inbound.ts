@@ -4,7 +4,8 @@
 //   2  decap      tunnel header: well-formed and for this node; inner IP header: lengths and IPv4 checksum
 //   3  source     the outer source must be the address of the peer behind which the inner source lies
 //   4  ecn        congestion marks of both headers are combined; then, in a tunnel that counts as a hop (plain UDP), TTL
-//                 or hop limit minus one: at zero the packet is dropped
+//                 or hop limit minus one: at zero the packet is dropped; a packet from a standing queue may be marked or
+//                 dropped (congestion/)
 //   5  checksum   TCP and UDP checksums are verified; a partial one stays partial
 //   6  merge      consecutive packets of a flow become one super-packet (offload/coalesce.ts); frames of a GRO batch
 //                 whose headers are identical to the last one's skip 2 to 5
@@ -20,13 +21,13 @@ import type { ForwardingTable } from '../forwarding/forwarding-table.ts'
 import type { PacketMemory } from '../memory/packet-memory.ts'
 import { holdsForFlow, isTraced, type StepSink, TRACE_PACKET } from '../step.ts'
 import * as ipv4 from '../wire/ipv4.ts'
-import * as ipv6 from '../wire/ipv6.ts'
 import * as virtioNet from '../wire/virtio-net.ts'
 import { type Counters, cellOf } from './accounting/counters.ts'
 import type { PeerActivity } from './accounting/peer-activity.ts'
+import { CongestionSignal } from './congestion/congestion-signal.ts'
 import type { DropRecorder } from './flight-recorder/drop-recorder.ts'
 import { Answers } from './inner/answers.ts'
-import { decapsulateEcn, ECN_ILLEGAL, ECN_MASK } from './inner/ecn.ts'
+import { decapsulateEcn, ECN_ILLEGAL, ECN_MASK, setEcn } from './inner/ecn.ts'
 import { InnerPacket } from './inner/inner-packet.ts'
 import { OwnSubnets } from './inner/own-subnets.ts'
 import { packetId } from './inner/packet-id.ts'
@@ -37,7 +38,6 @@ import {
   CHECKSUM_UNUSED,
   checksumOffsetOf,
   headerChecksumIsGood,
-  setHeaderChecksum,
   verifyTransport,
 } from './inner/transport-checksum.ts'
 import { decrementTtl } from './inner/ttl.ts'
@@ -70,6 +70,7 @@ const VERDICTS = { [CHECKSUM_GOOD]: 'verified', [CHECKSUM_PARTIAL]: 'partial', [
 export class Inbound {
   /** Packets of the last turn, see {@link run}. */
   movedPackets = 0
+  readonly congestion: CongestionSignal
   readonly #memory: PacketMemory
   readonly #view: DataView
   readonly #socket: UnderlaySocket
@@ -104,6 +105,7 @@ export class Inbound {
     this.#encapsulation = encapsulation
     this.#encapBytes = encapsulation.headerBytes
     this.#counters = counters
+    this.congestion = new CongestionSignal(memory, counters, 'inbound')
     this.#unsegmented = new UnsegmentedPackets(memory.view, settings.mtuBytes)
     this.#mayExtend = !encapsulation.countsHop
     this.#slots = new ReceiveSlots(memory, SLOTS)
@@ -248,7 +250,8 @@ export class Inbound {
       reason =
         this.#sourceCheck.check(id, this.#view, this.#packet, outerSource) ??
         this.#combineEcn(id, this.#slots.tos[slot]!) ??
-        this.#decrementTtl()
+        this.#decrementTtl() ??
+        this.congestion.give(this.#packet)
       if (reason === null && this.#answers.isAnswer(this.#packet, outerSource)) this.#answerCount += 1
     }
     if (reason === null) return this.#deliver(id, length, segmentSize)
@@ -285,13 +288,7 @@ export class Inbound {
     if (after === ECN_ILLEGAL) return 'ecn-illegal'
     if (after !== before) {
       if (this.#sink !== null) this.#mayExtend = false // the sink has selected by the header as it was
-      packet.tos = (packet.tos & ~ECN_MASK) | after
-      if (packet.version === 4) {
-        ipv4.setTos(this.#view, packet.at, packet.tos)
-        setHeaderChecksum(this.#memory, packet.at, packet.ipBytes)
-      } else {
-        ipv6.setTrafficClass(this.#view, packet.at, packet.tos)
-      }
+      setEcn(this.#memory, packet, after)
     }
     if (id !== 0) this.#sink?.step({ kind: 'ecn', id, innerBefore: before, outer, inner: after })
     return null

@@ -6,7 +6,7 @@
 //   3  lookup     longest prefix → remote VTEP; a miss is answered with ICMP
 //   4  fit        larger than the MTU or the path: answered with ICMP (DF), or sent alone for the underlay to fragment;
 //                 then, in a tunnel that counts as a hop (plain UDP), TTL or hop limit minus one: at zero the packet is
-//                 dropped and answered with ICMP
+//                 dropped and answered with ICMP; a packet from a standing queue may be marked or dropped (congestion/)
 //   5  segment    a super-packet is segmented, unless it leaves whole (outbound-tunnel-gso.ts); a partial checksum is
 //                 completed
 //   6  encap      tunnel header in front, in the headroom; outer ECN and source port follow from the inner packet;
@@ -26,6 +26,7 @@ import { holdsForFlow, isTraced, SKIP_FLOW, type StepSink, TRACE_PACKET } from '
 import * as virtioNet from '../wire/virtio-net.ts'
 import { type Counters, cellOf } from './accounting/counters.ts'
 import type { PeerActivity } from './accounting/peer-activity.ts'
+import { CongestionSignal } from './congestion/congestion-signal.ts'
 import type { DropRecorder } from './flight-recorder/drop-recorder.ts'
 import { FlowCache } from './flow-cache.ts'
 import { IcmpAnswer } from './icmp/icmp-answer.ts'
@@ -57,6 +58,7 @@ export class Outbound {
   /** Packets of the last turn, see {@link run}. */
   movedPackets = 0
   readonly requests = new RequestCounter()
+  readonly congestion: CongestionSignal
   readonly #device: PacketDevice
   readonly #socket: UnderlaySocket
   readonly #encapsulation: Encapsulation
@@ -93,6 +95,7 @@ export class Outbound {
     this.#memory = memory
     this.#view = memory.view
     this.#counters = options.counters
+    this.congestion = new CongestionSignal(memory, options.counters, 'outbound')
     this.#drops = options.drops
     this.#mtu = settings.mtuBytes
     this.#sender = new BatchSender(options, (batch) => this.#onSent(batch))
@@ -143,6 +146,7 @@ export class Outbound {
     let error = 0
     this.movedPackets = 0
     if (this.#isLastFlowTraced) this.#lastFlow.clear() // a repeat never refers to the steps of an earlier turn
+    if (this.congestion.due > 0) this.#lastFlow.clear() // a repeat gives no signal
     while (this.movedPackets < maxPackets) {
       const at = this.#frames.makeRoom()
       const read = this.#device.read(at - virtioNet.HEADER_LEN, READ_BYTES)
@@ -211,6 +215,10 @@ export class Outbound {
     }
     if (this.#encapsulation.countsHop && !decrementTtl(this.#memory, packet)) {
       this.#refuse('ttl-expired', id, length, entry, size, limit)
+      return
+    }
+    if (this.congestion.give(packet) !== null) {
+      this.#drops.congested(at, length, this.#drop('standing-queue', id, at, length), size, limit)
       return
     }
     this.requests.add(this.#view, packet)

@@ -11,7 +11,6 @@ import type {
   WorkerReport,
   WorkerSetup,
   WorkerTable,
-  WorkerTrace,
 } from './messages.ts'
 import { openQueueWatch, type QueueWatch } from './queue-watch.ts'
 import { type StartLoop, startInThread } from './running-loop.ts'
@@ -21,6 +20,8 @@ import { WorkerTraces } from './worker-traces.ts'
 import { WorkerTraffic } from './worker-traffic.ts'
 
 const RESTARTS = cellOf('worker.restarts')
+
+type ConfirmedCommand = Extract<WorkerCommand, { type: 'mtu' | 'standby' | 'ping' | 'traces' }>
 
 export interface DataplaneWorkerOptions {
   readonly settings: DataplaneSettings
@@ -34,7 +35,7 @@ export interface DataplaneWorkerOptions {
 
 export class DataplaneWorker {
   readonly counters = new Counters()
-  readonly traces = new WorkerTraces((traces) => this.#setTraces(traces))
+  readonly traces = new WorkerTraces((traces) => this.#ask({ type: 'traces', traces }))
   readonly #traffic = new WorkerTraffic()
   readonly #supervisor: WorkerSupervisor
   readonly #wakeUp: WakeUpFd
@@ -42,11 +43,8 @@ export class DataplaneWorker {
   readonly #watch: QueueWatch | null
   readonly #options: DataplaneWorkerOptions
   readonly #tableWaiters = new Map<number, () => void>()
-  #mtuWaiters: (() => void)[] = []
-  readonly #standbyWaiters: (() => void)[] = []
-  readonly #pingWaiters: (() => void)[] = []
   /** One for each command that is not confirmed yet, oldest first. */
-  readonly #traceWaiters: (() => void)[] = []
+  readonly #waiters: Record<ConfirmedCommand['type'], (() => void)[]> = { mtu: [], standby: [], ping: [], traces: [] }
   #isStandby = false
   /** `null` until the TUN is opened again. */
   #replacedTun: TunDescriptors | null = null
@@ -133,41 +131,21 @@ export class DataplaneWorker {
     })
   }
 
-  #setTraces(traces: readonly WorkerTrace[]): Promise<void> {
-    if (this.#ended || this.#table === null) return Promise.resolve()
-    return new Promise((resolve) => {
-      this.#traceWaiters.push(resolve)
-      this.#post({ type: 'traces', traces })
-    })
-  }
-
   /** Sets the largest inner packet, bytes. Resolves once it is in force, see {@link replaceTable}. */
   setMtu(mtuBytes: number): Promise<void> {
     this.#mtuBytes = mtuBytes
-    if (this.#ended || this.#table === null) return Promise.resolve()
-    return new Promise((resolve) => {
-      this.#mtuWaiters.push(resolve)
-      this.#post({ type: 'mtu', mtuBytes })
-    })
+    return this.#ask({ type: 'mtu', mtuBytes })
   }
 
   /** Stops or continues reading packets, which wait in the kernel's queues. Resolves once that is in force. */
   setStandby(isStandby: boolean): Promise<void> {
     this.#isStandby = isStandby
-    if (this.#ended || this.#table === null) return Promise.resolve()
-    return new Promise((resolve) => {
-      this.#standbyWaiters.push(resolve)
-      this.#post({ type: 'standby', isStandby })
-    })
+    return this.#ask({ type: 'standby', isStandby })
   }
 
   /** Resolves when the loop has taken a turn, a dead thread was replaced, or the worker is stopped: not while it hangs. */
   ping(): Promise<void> {
-    if (this.#ended || this.#table === null) return Promise.resolve()
-    return new Promise((resolve) => {
-      this.#pingWaiters.push(resolve)
-      this.#post({ type: 'ping' })
-    })
+    return this.#ask({ type: 'ping' })
   }
 
   /** Continues with a TUN that was opened again, with as many queues. */
@@ -196,7 +174,7 @@ export class DataplaneWorker {
   }
 
   #releaseCommandWaiters(): void {
-    release(this.#mtuWaiters, this.#standbyWaiters, this.#traceWaiters, this.#pingWaiters)
+    for (const waiters of Object.values(this.#waiters)) release(waiters)
   }
 
   #setup(): WorkerSetup {
@@ -214,6 +192,15 @@ export class DataplaneWorker {
     }
   }
 
+  /** Posts a command, and resolves when it is confirmed. Without a thread, the next one finds the value in its setup. */
+  #ask(command: ConfirmedCommand): Promise<void> {
+    if (this.#ended || this.#table === null) return Promise.resolve()
+    return new Promise((resolve) => {
+      this.#waiters[command.type].push(resolve)
+      this.#post(command)
+    })
+  }
+
   #post(command: WorkerCommand): void {
     if (this.#ended) return
     this.#supervisor.post(command)
@@ -221,19 +208,16 @@ export class DataplaneWorker {
   }
 
   #onMessage(report: WorkerReport): void {
-    if (report.type === 'traces') this.#traceWaiters.shift()?.()
+    if (report.type === 'traces') this.#waiters.traces.shift()?.()
     else if (report.type === 'started') this.#threadId = report.threadId
-    else if (report.type === 'table') this.#onTableInForce(report.generation)
-    else if (report.type === 'standby') release(this.#standbyWaiters)
-    else if (report.type === 'pong') release(this.#pingWaiters)
-    else if (report.type === 'mtu') {
-      if (report.mtuBytes === this.#mtuBytes) release(this.#mtuWaiters)
+    else if (report.type === 'standby') release(this.#waiters.standby)
+    else if (report.type === 'pong') release(this.#waiters.ping)
+    else if (report.type === 'table') {
+      this.#traffic.settle(report.generation)
+      this.#releaseTableWaiters(report.generation)
+    } else if (report.type === 'mtu') {
+      if (report.mtuBytes === this.#mtuBytes) release(this.#waiters.mtu)
     } else if (!this.#stopping) this.#options.onReport(report)
-  }
-
-  #onTableInForce(generation: number): void {
-    this.#traffic.settle(generation)
-    this.#releaseTableWaiters(generation)
   }
 
   /** A table that was replaced by a later one will never be in force: its waiters are released with that one's. */
@@ -246,8 +230,8 @@ export class DataplaneWorker {
   }
 }
 
-function release(...lists: (() => void)[][]): void {
-  for (const waiters of lists) for (const resolve of waiters.splice(0)) resolve()
+function release(waiters: (() => void)[]): void {
+  for (const resolve of waiters.splice(0)) resolve()
 }
 
 async function starterOf(driver: WorkerDriver): Promise<StartLoop> {

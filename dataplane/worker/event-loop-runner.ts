@@ -23,8 +23,7 @@ export class EventLoopRunner {
     this.#setup = setup
     this.#channel = channel
     this.#loop = new PacketLoop(setup, {
-      nextCommand: () => channel.nextCommand(),
-      report: (what) => channel.report(what),
+      ...channel,
       onReceivable: () => void setImmediate(() => this.#guarded(() => this.#receive())),
       // The present poll leaves the device out.
       onRoom: () => this.#wake(),

@@ -13,14 +13,12 @@ const INBOUND_PROBES = cellOf('inbound.probes')
 
 export class IdleDetector {
   readonly #cells: Float64Array
-  readonly #nowMs: () => number
   #packets = 0
   #movedMs = Number.NEGATIVE_INFINITY
   #isIdle = true
 
-  constructor({ cells }: Counters, nowMs = () => performance.now()) {
+  constructor({ cells }: Counters) {
     this.#cells = cells
-    this.#nowMs = nowMs
   }
 
   /** As of the last {@link check}. */
@@ -29,8 +27,7 @@ export class IdleDetector {
   }
 
   /** Called after every turn. Returns true for the first packets after an idle time. */
-  check(): boolean {
-    const nowMs = this.#nowMs()
+  check(nowMs: number): boolean {
     const cells = this.#cells
     const packets = cells[OUTBOUND_READ]! + cells[INBOUND_READ]! + cells[OUTBOUND_PROBES]! + cells[INBOUND_PROBES]!
     const wasIdle = nowMs - this.#movedMs >= IDLE_AFTER_MS

@@ -1,4 +1,5 @@
 // The engine's clock, the same for all threads, so that the main thread can tell how old a worker's time stamp is.
+import { performance } from 'node:perf_hooks' // the global is a getter, which costs more than the clock
 
 /** CLOCK_MONOTONIC in milliseconds. `performance.now` has the origin of its thread, and is the cheapest clock to read. */
 export function monotonicClock(): () => number {

@@ -54,12 +54,14 @@ export class PacketLoop {
   readonly #turns: QueueTurns
   /** Buffer for reads of the wake-up fd. */
   readonly #wakeUpBytes: number
-  readonly #stalls = new StallDetector()
   readonly #idleness: IdleDetector
   #tunFds: readonly number[] = []
   #hasTunFailed = false
   readonly #socketFds: readonly number[]
-  readonly #nowMs = monotonicClock()
+  readonly #clock = monotonicClock()
+  /** When the present turn began. All but traces share this reading: the clock costs as much as a step of a packet. */
+  #nowMs = this.#clock()
+  readonly #stalls = new StallDetector(this.#nowMs)
   /** By the serial of their trace. */
   #sinks = new Map<number, RingSink>()
   #heartbeats: BigInt64Array[] = []
@@ -105,7 +107,7 @@ export class PacketLoop {
       encapsulation: encapsulationOf(settings),
       counters,
       settings,
-      nowMs: this.#nowMs,
+      nowMs: () => this.#nowMs,
       dropLog: setup.dropLog,
       ...(addresses === null ? {} : { peerAddresses: addresses }),
     })
@@ -115,7 +117,6 @@ export class PacketLoop {
       deviceQueues: this.#tunFds.length,
       sockets: this.#socketFds.length,
       quanta,
-      nowMs: this.#nowMs,
       receiveFrom: (socket) => this.driver.receiveFrom?.(this.#socketFds[socket]!),
       onDeviceFailed: (errno) => this.#loseTun(errno),
       onSocketFailed: (errno) => this.#restSockets(errno),
@@ -140,10 +141,13 @@ export class PacketLoop {
 
   /** Handles the events of the last wait, which found `ready` descriptors. Returns false after a stop command. */
   turn(ready: number): boolean {
+    this.#nowMs = this.#clock()
     this.#checkForStall()
     // Also after a whole sleep: a command waits no longer than that, even if its wake-up is lost.
     const isWoken = this.waits.ready(this.#tunFds.length + this.#socketFds.length) !== 0
-    const running = !(isWoken || (ready === 0 && this.sleepMs > 0)) || this.#runCommands()
+    const hasSleptOut = ready === 0 && this.sleepMs > 0
+    let running = true
+    if (isWoken || hasSleptOut) running = this.#runCommands()
     if (this.#nextMtu !== null && !this.#stalls.isPaused) this.#takeMtu(this.#nextMtu)
     this.#engine.recheckPaths()
     if (!this.#isStandby) this.#move()
@@ -155,6 +159,7 @@ export class PacketLoop {
 
   /** One turn of the inbound direction alone, for a socket with events. */
   receive(): void {
+    this.#nowMs = this.#clock()
     const result = this.#engine.inbound()
     if (result < 0) this.#restSockets(-result)
     this.reportPending()
@@ -169,7 +174,7 @@ export class PacketLoop {
   reportPending(): void {
     if (this.#sinks.size > 0) for (const sink of this.#sinks.values()) sink.publish()
     this.#reportRejectedSources()
-    if (this.#idleness.check()) this.#channel.report({ type: 'active' })
+    if (this.#idleness.check(this.#nowMs)) this.#channel.report({ type: 'active' })
   }
 
   close(): void {
@@ -183,9 +188,7 @@ export class PacketLoop {
   #runCommands(): boolean {
     this.#turns.flush()
     const woken = libc.read(this.#setup.descriptors.wakeUpFd, this.#memory.addressAt(this.#wakeUpBytes), EVENTFD_BYTES)
-    for (;;) {
-      const command = this.#channel.nextCommand()
-      if (command === undefined) break
+    for (let command = this.#channel.nextCommand(); command !== undefined; command = this.#channel.nextCommand()) {
       if (command.type === 'stop') return false
       if (command.type === 'traces') {
         this.#setTraces(command.traces)
@@ -229,18 +232,19 @@ export class PacketLoop {
   /** One turn of both directions. */
   #move(): void {
     const { waits } = this
-    if (this.#socketRestsUntilMs > 0 && performance.now() >= this.#socketRestsUntilMs) {
+    if (this.#socketRestsUntilMs > 0 && this.#nowMs >= this.#socketRestsUntilMs) {
       this.#socketRestsUntilMs = 0
       this.#pollSockets(true)
     }
     const queues = this.#tunFds.length
-    for (let queue = 0; queue < queues; queue++) if (waits.ready(queue) !== 0) this.#turns.wakeDeviceQueue(queue)
-    for (let socket = 0; socket < this.#socketFds.length; socket++) {
-      const events = waits.ready(queues + socket)
-      if ((events & POLLERR) !== 0) this.driver.discardErrors(this.#socketFds[socket]!)
-      if (events !== 0) this.#turns.wakeSocket(socket)
+    for (let result = 0; result < waits.results; result++) {
+      const index = waits.indexIn(result)
+      const events = waits.eventsIn(result)
+      if (events === 0 || index === queues + this.#socketFds.length) continue
+      if ((events & POLLERR) !== 0 && index >= queues) this.driver.discardErrors(this.#socketFds[index - queues]!)
+      this.#turns.wake(index)
     }
-    this.#turns.take()
+    this.#turns.take(this.#nowMs)
   }
 
   #takeTun({ tunFd, moreTunFds = [], tunWriteFd = tunFd }: TunDescriptors): void {
@@ -283,7 +287,7 @@ export class PacketLoop {
 
   #checkForStall(): void {
     const wasPaused = this.#stalls.isPaused
-    const stallMs = this.#stalls.check()
+    const stallMs = this.#stalls.check(this.#nowMs)
     if (this.#stalls.isPaused !== wasPaused) this.#pollTun()
     if (stallMs !== null) this.#channel.report({ type: 'stalled', stallMs })
   }
@@ -292,14 +296,14 @@ export class PacketLoop {
   #restSockets(errno: number): void {
     if (this.#socketRestsUntilMs > 0) return
     this.#pollSockets(false)
-    this.#socketRestsUntilMs = performance.now() + SOCKET_REST_MS
+    this.#socketRestsUntilMs = this.#nowMs + SOCKET_REST_MS
     this.#channel.report({ type: 'socket-failed', errno })
   }
 
   /** A trace that continues keeps its sink, which knows its pending sends. */
   #setTraces(traces: readonly WorkerTrace[]): void {
     const sinkOf = ({ serial, ring, options }: WorkerTrace) =>
-      this.#sinks.get(serial) ?? new RingSink(this.#memory, ring, options, this.#nowMs)
+      this.#sinks.get(serial) ?? new RingSink(this.#memory, ring, options, this.#clock)
     this.#sinks = new Map(traces.map((trace) => [trace.serial, sinkOf(trace)]))
     this.#heartbeats = traces.map(({ ring }) => heartbeatCell(ring))
     this.#sleepMs = traces.every(({ options }) => options.isLazy) ? SLEEP_MS : HEARTBEAT_MS
@@ -307,18 +311,15 @@ export class PacketLoop {
   }
 
   #writeHeartbeat(): void {
-    const nowMs = performance.now()
-    if (nowMs < this.#heartbeatDueMs) return
-    this.#heartbeatDueMs = nowMs + HEARTBEAT_MS
+    if (this.#nowMs < this.#heartbeatDueMs) return
+    this.#heartbeatDueMs = this.#nowMs + HEARTBEAT_MS
     for (const cell of this.#heartbeats) Atomics.store(cell, 0, process.hrtime.bigint())
   }
 
   #reportRejectedSources(): void {
     const { rejectedSources } = this.#engine
-    if (rejectedSources.isEmpty) return
-    const nowMs = performance.now()
-    if (nowMs < this.#rejectedSourcesDueMs) return
-    this.#rejectedSourcesDueMs = nowMs + REJECTED_SOURCES_MS
+    if (rejectedSources.isEmpty || this.#nowMs < this.#rejectedSourcesDueMs) return
+    this.#rejectedSourcesDueMs = this.#nowMs + REJECTED_SOURCES_MS
     this.#channel.report({ type: 'rejected-sources', rejectedSources: rejectedSources.take(Date.now()) })
   }
 }

@@ -19,18 +19,18 @@ export class ScheduledDevice implements PacketDevice {
   hasUsedQuantum = false
   readonly #queues: QueuedDevice
   #lane: Lane = LIGHT
-  #state: 'closed' | 'open' | 'one-read' | 'unscheduled' = 'closed'
+  #state: 'closed' | 'open' | 'unscheduled' = 'closed'
 
   constructor(queues: QueuedDevice, count: number, quantumBytes: number) {
     this.#queues = queues
     this.scheduler = new QueueScheduler(count, quantumBytes)
   }
 
-  /** Offers all light queues, or the next bulk queue. With `isOneRead` a queue counts as empty after its first packet. */
-  begin(lane: Lane, isOneRead: boolean): void {
+  /** Offers all light queues, or the next bulk queue. */
+  begin(lane: Lane): void {
     this.hasUsedQuantum = false
     this.#lane = lane
-    this.#state = isOneRead ? 'one-read' : 'open'
+    this.#state = 'open'
     this.#selectNext()
   }
 
@@ -50,7 +50,8 @@ export class ScheduledDevice implements PacketDevice {
       const bytes = this.#queues.device.read(at, capacity)
       if (bytes < 0 || this.#state === 'unscheduled') return bytes
       if (bytes > 0) {
-        this.#charge(bytes)
+        this.hasUsedQuantum = this.scheduler.charge(this.#lane, bytes + READ_COST_BYTES)
+        if (this.hasUsedQuantum) this.end()
         return bytes
       }
       this.scheduler.emptied(this.#lane)
@@ -62,15 +63,6 @@ export class ScheduledDevice implements PacketDevice {
 
   write(iovecs: number, count: number): number {
     return this.#queues.device.write(iovecs, count)
-  }
-
-  #charge(bytes: number): void {
-    this.hasUsedQuantum = this.scheduler.charge(this.#lane, bytes + READ_COST_BYTES)
-    if (this.hasUsedQuantum) this.end()
-    else if (this.#state === 'one-read') {
-      this.scheduler.emptied(this.#lane)
-      this.end()
-    }
   }
 
   #selectNext(): void {

@@ -7,33 +7,26 @@ export const STALL_MS = 5000
 /** Longest pause without a resume, milliseconds. */
 export const MAX_PAUSE_MS = 5000
 
-interface StallClocks {
-  /** CLOCK_MONOTONIC: runs while the process is stopped, and stops while the machine is suspended. */
-  readonly monotonicMs: () => number
-  /** CLOCK_REALTIME: runs in both cases, but is also set by time daemons and operators. */
-  readonly wallMs: () => number
-}
-
 export class StallDetector {
-  readonly #clocks: StallClocks
+  readonly #wallMs: () => number
   #lastMs: number
   #lastWallMs: number
   #pausedUntilMs = 0
 
-  constructor(clocks: StallClocks = { monotonicMs: () => performance.now(), wallMs: Date.now }) {
-    this.#clocks = clocks
-    this.#lastMs = clocks.monotonicMs()
-    this.#lastWallMs = clocks.wallMs()
+  /**
+   * `nowMs` is CLOCK_MONOTONIC, which runs while the process is stopped, and stops while the machine is suspended. `wallMs`
+   * reads CLOCK_REALTIME, which runs in both cases, but is also set by time daemons and operators.
+   */
+  constructor(nowMs: number, wallMs: () => number = Date.now) {
+    this.#wallMs = wallMs
+    this.#lastMs = nowMs
+    this.#lastWallMs = wallMs()
   }
 
-  /**
-   * Called every turn. After a stall it starts a pause and returns by how much CLOCK_MONOTONIC advanced meanwhile, else
-   * `null`.
-   */
-  check(): number | null {
-    const nowMs = this.#clocks.monotonicMs()
-    const wallMs = this.#clocks.wallMs()
+  /** Called every turn. After a stall it starts a pause and returns by how much `nowMs` has advanced, else `null`. */
+  check(nowMs: number): number | null {
     const gapMs = nowMs - this.#lastMs
+    const wallMs = this.#wallMs()
     const isStall = gapMs >= STALL_MS || wallMs - this.#lastWallMs >= STALL_MS
     this.#lastMs = nowMs
     this.#lastWallMs = wallMs

@@ -41,11 +41,13 @@ if (setup.settings.driver === 'dgram') {
   const scheduler = new LinuxThreadScheduler()
   const onPriority = (errno: number) => report({ type: 'priority', errno, isFiltered: scheduler.isFiltered() })
   const pacer = new TrafficPacer(pacerFor(setup.settings, scheduler, onPriority), scheduler, loop.traffic)
-  for (let running = true; running; ) {
+  // A function, because V8 does not optimize the body of a module that awaits.
+  const waitAndTurn = (): boolean => {
     const ready = pacer.wait(loop.waits, loop.sleepMs)
     if (ready < 0 && ready !== -EINTR) throw new Error(`poll failed (errno ${-ready})`)
-    running = loop.turn(ready)
+    return loop.turn(ready)
   }
+  while (waitAndTurn());
   loop.close()
   report({ type: 'stopped' })
 }

@@ -28,7 +28,7 @@ interface WorkerSupervisorOptions {
 export class WorkerSupervisor {
   readonly #options: WorkerSupervisorOptions
   #worker: RunningLoop | null = null
-  #timer: NodeJS.Timeout | null = null
+  #timer: NodeJS.Timeout | undefined
   #startedMs = 0
   #deathsInARow = 0
   #isStopping = false
@@ -40,7 +40,6 @@ export class WorkerSupervisor {
   }
 
   start(): void {
-    this.#timer = null
     this.#startedMs = performance.now()
     const { run = startInThread, setup, onReport, onStart } = this.#options
     this.#worker = run(setup(), { onReport, onEnd: (cause) => this.#onExit(cause) })
@@ -59,8 +58,7 @@ export class WorkerSupervisor {
   }
 
   async #end(ask: () => void): Promise<void> {
-    if (this.#timer !== null) clearTimeout(this.#timer)
-    this.#timer = null
+    clearTimeout(this.#timer)
     const worker = this.#worker
     if (worker === null) return
     const gone = new Promise<void>((resolve) => {

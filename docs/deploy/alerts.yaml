@@ -64,7 +64,7 @@ groups:
           summary: "{{ $labels.instance }} sends no packets to {{ $value }} subnets"
           description: Two peers have the same VTEP MAC. Run `flannelette status` to see which.
       - alert: FlannelettePacketsDropped
-        expr: sum by (instance, direction, reason) (rate(flannelette_dropped_packets_total{reason!~"link-local-or-multicast|rx-queue-full"}[5m])) > 10
+        expr: sum by (instance, direction, reason) (rate(flannelette_dropped_packets_total{reason!~"link-local-or-multicast|rx-queue-full|standing-queue"}[5m])) > 10
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -17,8 +17,8 @@ import { tappedPair } from '../support/engine/underlay-tap.ts'
 import { PROVOKED_DROPS } from '../support/trace/provoked-drops.ts'
 import { expectValidLine, NAMES, PIPE, tracedPair } from '../support/trace/traced-pair.ts'
 
-/** These depend on the result of a system call or on the virtio-net header, which the bytes of a packet do not show. */
-const NOT_IN_BYTES = /^(tx-|tun-|rx-|vnet-|headers-too-long)/
+/** These depend on the result of a system call, on the virtio-net header or on a queue, which the bytes of a packet do not show. */
+const NOT_IN_BYTES = /^(tx-|tun-|rx-|vnet-|headers-too-long|standing-queue)/
 
 function stateOfA(encapsulation: EncapsulationName): EngineState {
   const own = { mac: NODE_A.mac, underlayAddress: ip(NODE_A.underlay), subnet: prefixAround(ip(NODE_A.subnet), 24) }

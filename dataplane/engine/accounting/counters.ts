@@ -58,6 +58,9 @@ const NAMES = [
   'path-mtu.raised',
   'path-mtu.ignored',
   'socket.overflowed',
+  // packets or super-packets from a standing queue that got an ECN mark in place of a drop
+  'outbound.congestion-marks',
+  'inbound.congestion-marks',
   // probes of ping, doctor and keepalives that ended here: counted neither as read nor as dropped
   'outbound.probes',
   'inbound.probes',

@@ -16,7 +16,13 @@ import { Ipv6PeerAddresses, type PeerAddresses } from '../source-check/peer-addr
 import { DROP_SNAP_BYTES, FACT, STAGE, slotIndex } from './drop-log.ts'
 
 const REASON_INDEX = new Map(DROP_REASON_NAMES.map((reason, index) => [reason, index]))
-const AFTER_SOURCE_LOOKUP = new Set<DropReason>(['unknown-peer', 'inner-source-spoofed', 'ecn-illegal', 'ttl-expired'])
+const AFTER_SOURCE_LOOKUP = new Set<DropReason>([
+  'unknown-peer',
+  'inner-source-spoofed',
+  'ecn-illegal',
+  'ttl-expired',
+  'standing-queue',
+])
 
 interface DropRecorderOptions {
   readonly memory: PacketMemory
@@ -66,13 +72,16 @@ export class DropRecorder {
     mtuBytes: number,
     answer: LastAnswer,
   ): void {
-    this.#beginRead(reason, at, length, packets)
-    this.#lookUp(STAGE.lookedUp)
-    this.#set(FACT.size, size)
-    this.#set(FACT.mtuBytes, mtuBytes)
+    this.#beginFitted(reason, at, length, packets, size, mtuBytes)
     this.#set(FACT.icmpType, answer.type)
     this.#set(FACT.icmpCode, answer.code)
     this.#set(FACT.icmpSuppressed, Number(answer.suppressed))
+    this.#publish()
+  }
+
+  /** A read from the TUN that was dropped to slow down its sender, see {@link refused}. */
+  congested(at: number, length: number, packets: number, size: number, mtuBytes: number): void {
+    this.#beginFitted('standing-queue', at, length, packets, size, mtuBytes)
     this.#publish()
   }
 
@@ -149,6 +158,13 @@ export class DropRecorder {
     this.#set(FACT.gsoType, virtioNet.getGsoType(view, vnet))
     this.#set(FACT.segmentSize, virtioNet.getGsoSize(view, vnet))
     this.#set(FACT.needsChecksum, virtioNet.getFlags(view, vnet) & virtioNet.FLAG_NEEDS_CSUM)
+  }
+
+  #beginFitted(reason: DropReason, at: number, length: number, packets: number, size: number, mtuBytes: number): void {
+    this.#beginRead(reason, at, length, packets)
+    this.#lookUp(STAGE.lookedUp)
+    this.#set(FACT.size, size)
+    this.#set(FACT.mtuBytes, mtuBytes)
   }
 
   #keep(at: number, length: number): void {

@@ -36,8 +36,8 @@ export class EpollSet extends PollSet {
 
   /** @throws Error when the kernel refuses to watch `fd` */
   override setDescriptor(index: number, fd: number): void {
-    super.setDescriptor(index, fd)
     if (this.#descriptors[index] === fd) return
+    this.#found = 0 // a result may be that of the old descriptor, and the next wait finds the others again
     this.#remove(this.#descriptors[index]!)
     this.#descriptors[index] = fd
     if (fd < 0) return
@@ -49,13 +49,28 @@ export class EpollSet extends PollSet {
   }
 
   override wait(timeoutMs: number): number {
-    for (let event = 0; event < this.#found; event++) this.setReady(this.#field(event, EVENT_DATA), 0)
     const result = libc.epollWait(this.#epollFd, this.#eventsAddress, this.#descriptors.length, timeoutMs)
     this.#found = Math.max(result, 0)
-    for (let event = 0; event < this.#found; event++) {
-      this.setReady(this.#field(event, EVENT_DATA), this.#field(event, 0))
-    }
     return result
+  }
+
+  override ready(index: number): number {
+    for (let result = 0; result < this.#found; result++) {
+      if (this.indexIn(result) === index) return this.eventsIn(result)
+    }
+    return 0
+  }
+
+  override get results(): number {
+    return this.#found
+  }
+
+  override indexIn(result: number): number {
+    return this.#field(result, EVENT_DATA)
+  }
+
+  override eventsIn(result: number): number {
+    return this.#field(result, 0)
   }
 
   #field(event: number, offset: number): number {

@@ -48,12 +48,22 @@ export class PollSet {
     return this.#view.getUint16(this.#at + index * POLLFD_BYTES + REVENTS, true)
   }
 
-  protected setReady(index: number, events: number): void {
-    this.#view.setUint16(this.#at + index * POLLFD_BYTES + REVENTS, events, true)
+  /** How many results the last wait has left. Every ready descriptor has one; a result may also be without events. */
+  get results(): number {
+    return this.#count
+  }
+
+  /** The index of the descriptor of that result. */
+  indexIn(result: number): number {
+    return result
+  }
+
+  eventsIn(result: number): number {
+    return this.ready(result)
   }
 
   #set(index: number, fd: number): void {
     this.#view.setInt32(this.#at + index * POLLFD_BYTES, fd, true)
-    this.setReady(index, 0)
+    this.#view.setUint16(this.#at + index * POLLFD_BYTES + REVENTS, 0, true)
   }
 }

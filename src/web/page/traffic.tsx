@@ -8,8 +8,8 @@ import { Card, Choice, KeyHint, Table } from './elements.tsx'
 import { setHash, useHash, useKeys } from './hooks.ts'
 import { useTexts } from './language.tsx'
 
-/** A healthy host with IPv6 has these drops: its kernel sends multicast to every device, also to a tunnel. */
-const ROUTINE_DROPS = ['link-local-or-multicast', 'kernel']
+/** A healthy host with IPv6 has these drops: its kernel sends multicast to every device, also to a tunnel. So has a busy one. */
+const ROUTINE_DROPS = ['link-local-or-multicast', 'kernel', 'standing-queue']
 
 export function TrafficView({ cluster, samples }: { cluster: ClusterSnapshot; samples: readonly Sample[] }) {
   const { traffic: texts, terms } = useTexts()

@@ -8,11 +8,11 @@ const COUNTS = ['outbound.packets.read', 'inbound.packets.read', 'outbound.probe
 test.each(COUNTS)('the first of %s after a pause is reported, no other', (name) => {
   const counters = new Counters()
   let nowMs = 0
-  const detector = new IdleDetector(counters, () => nowMs)
+  const detector = new IdleDetector(counters)
   const turn = (afterMs: number, packets: number) => {
     nowMs += afterMs
     counters.add(cellOf(name), packets)
-    return { isReported: detector.check(), isIdle: detector.isIdle }
+    return { isReported: detector.check(nowMs), isIdle: detector.isIdle }
   }
   expect(turn(0, 0)).toEqual({ isReported: false, isIdle: true })
   expect(turn(1, 1)).toEqual({ isReported: true, isIdle: false })

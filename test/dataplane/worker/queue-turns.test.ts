@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { EIO } from '../../../dataplane/driver/errno.ts'
 import type { UnderlaySocket } from '../../../dataplane/driver/underlay-socket.ts'
+import { STANDING_MS } from '../../../dataplane/engine/congestion/codel.ts'
 import { ENGINE_MEMORY_BYTES } from '../../../dataplane/engine/engine.ts'
 import { MemoryUnderlay } from '../../../dataplane/io/memory/memory-socket.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
@@ -88,7 +89,6 @@ function worker() {
     deviceQueues: QUEUES,
     sockets: QUEUES,
     quanta: FLOW_QUANTA,
-    nowMs: () => state.nowMs,
     receiveFrom: (socket) => {
       state.socket = socket
     },
@@ -99,6 +99,7 @@ function worker() {
     queues,
     state,
     turns,
+    counters: node.counters,
     /** Returns whether the worker would sleep now. */
     isIdle: () =>
       !node.engine.isHolding && queues.every(({ length }) => length === 0) && sockets.every(({ waiting }) => !waiting),
@@ -110,9 +111,9 @@ function worker() {
     },
     /** A wait and a turn. Returns what has reached the pods of the peer, and those of the node. */
     turn: () => {
-      for (const [queue, { length }] of queues.entries()) if (length > 0) turns.wakeDeviceQueue(queue)
-      for (const [socket, { waiting }] of sockets.entries()) if (waiting > 0) turns.wakeSocket(socket)
-      turns.take()
+      for (const [queue, { length }] of queues.entries()) if (length > 0) turns.wake(queue)
+      for (const [socket, { waiting }] of sockets.entries()) if (waiting > 0) turns.wake(QUEUES + socket)
+      turns.take(state.nowMs)
       return { sent: peer.receive(), delivered: node.takeWritten() }
     },
     atPeer: () => peer.receive(),
@@ -230,6 +231,34 @@ describe('beside full bulk queues in both directions', () => {
     const { arrive, turn } = busy(before)
     arrive(2, data(LIGHT_PORT, 0, 1, INBOUND))
     expect(flowsOf(turn().delivered)[0]).toEqual({ port: LIGHT_PORT, sequence: 0, bytes: 1 })
+  })
+})
+
+describe.for(['outbound', 'inbound'] as const)('%s', (direction) => {
+  /** Returns the drops of a worker whose `filled` queues get so many bursts, and which takes a turn in every `turnMs`. */
+  function countDrops(filled: readonly number[], bursts: number, turnMs: number): number {
+    const { queues, state, counters, arrive, turn, isIdle } = worker()
+    for (let burst = 0; burst < bursts; burst++) {
+      for (const queue of filled) {
+        if (direction === 'outbound') queues[queue]!.push(...backlog(BULK_PORT + queue, 30))
+        else arrive(queue, ...backlog(BULK_PORT + queue, 29, INBOUND))
+      }
+      for (; !isIdle(); state.nowMs += turnMs) turn()
+      turn()
+    }
+    return counters.dropped(direction, 'standing-queue').packets
+  }
+
+  test('queues that stay filled lose packets', () => {
+    expect(countDrops([0, 1], 1, STANDING_MS)).toBeGreaterThan(0)
+  })
+
+  test('queues that run empty again and again lose none', () => {
+    expect(countDrops([0, 1], 4, STANDING_MS / 8)).toBe(0)
+  })
+
+  test('a transfer that is alone loses none', () => {
+    expect(countDrops([1], 1, STANDING_MS)).toBe(0)
   })
 })
 

@@ -5,11 +5,11 @@ import { MAX_PAUSE_MS, STALL_MS, StallDetector } from '../../../dataplane/worker
 /** A detector with scripted clocks: `after` advances the monotonic clock and the wall clock separately. */
 function scriptedDetector() {
   const now = { monotonic: 1000, wall: 1_600_000_000_000 }
-  const detector = new StallDetector({ monotonicMs: () => now.monotonic, wallMs: () => now.wall })
+  const detector = new StallDetector(now.monotonic, () => now.wall)
   const after = (monotonic: number, wall = monotonic) => {
     now.monotonic += monotonic
     now.wall += wall
-    return [detector.check(), detector.isPaused]
+    return [detector.check(now.monotonic), detector.isPaused]
   }
   return { detector, after }
 }

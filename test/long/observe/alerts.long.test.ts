@@ -68,7 +68,7 @@ test.each([
   await lab.pingAll({ count: 1 })
   await expectAlerts(lab, await scrape(lab), [])
   const drops = [...(await scrape(lab))].filter(([series, value]) => {
-    const isNoise = /reason="(link-local-or-multicast|kernel)"/.test(series)
+    const isNoise = /reason="(link-local-or-multicast|kernel|standing-queue)"/.test(series)
     return series.startsWith('flannelette_dropped_packets_total') && !isNoise && value > 0
   })
   expect(drops).toEqual([])

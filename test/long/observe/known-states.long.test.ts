@@ -20,7 +20,9 @@ const commandOn = (host: Host, ...words: string[]) =>
   attempt(flannelette(...words, '--state-dir', host.stateDirectory), { namespace: host.namespace, timeoutMs: 60_000 })
 
 const dropsOf = ({ status }: RunningDaemon) =>
-  dropCounts(status!.counters).filter(({ packets, reason }) => packets > 0 && reason !== 'link-local-or-multicast')
+  dropCounts(status!.counters).filter(
+    ({ packets, reason }) => packets > 0 && !['link-local-or-multicast', 'standing-queue'].includes(reason),
+  )
 
 test('a peer that receives nothing is not active, although its requests arrive', async () => {
   const [a, b] = twoHosts()

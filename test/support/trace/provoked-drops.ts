@@ -75,6 +75,13 @@ const inbound = (provocation: Provocation): Provoked => ({ inbound: provocation 
 /** That many destination options, all padding. */
 const extensions = (count: number): Extension[] => Array.from({ length: count }, () => PADDING_HEADER)
 
+const congested =
+  (direction: Direction, provoke: Provocation): Provocation =>
+  (pair) => {
+    pair.a.engine.signalCongestion(direction, 1)
+    provoke(pair)
+  }
+
 const longHeaders = { ...IPV6, extensions: extensions(8), payload: countingBytes(300), checksum: 'partial' } as const
 
 const PROVOKED: Record<Exclude<DropReason, LostInKernel>, Provoked> = {
@@ -117,6 +124,10 @@ const PROVOKED: Record<Exclude<DropReason, LostInKernel>, Provoked> = {
   'too-many-extensions': {
     outbound: read(fromTun(icmpEcho({ ...IPV6, extensions: extensions(9) }))),
     inbound: arrives(toA(icmpEcho({ ...IPV6, extensions: extensions(9) }))),
+  },
+  'standing-queue': {
+    outbound: congested('outbound', read(fromTun(tcpPacket({ payload: countingBytes(1200) })))),
+    inbound: congested('inbound', arrives(toA(tcpPacket({ ...fromB, payload: countingBytes(1200) })))),
   },
   truncated: {
     outbound: read(fromTun(icmpEcho().slice(0, 50))),

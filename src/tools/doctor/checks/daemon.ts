@@ -154,8 +154,8 @@ function drops({ view, laterCounters }: Facts): Finding[] {
   if (!view.alive) return []
   const before = dropCounts(view.status?.counters ?? {})
   if (before.length === 0) return [unreadable('dropped packets: the daemon does not count them now')]
-  // Every host sends some of these: they indicate no fault.
-  const isRelevant = ({ reason }: DropCount) => reason !== 'link-local-or-multicast'
+  // Every host sends some multicast, and competing transfers are slowed down by drops: they indicate no fault.
+  const isRelevant = ({ reason }: DropCount) => reason !== 'link-local-or-multicast' && reason !== 'standing-queue'
   const now = (laterCounters === null ? before : dropCounts(laterCounters)).filter(isRelevant)
   const known = new Map(before.map(({ direction, reason, packets }) => [`${direction} ${reason}`, packets]))
   const grown = now.flatMap(({ direction, reason, packets }) => {

@@ -92,6 +92,15 @@ export async function receiveOnFirstUnderlaySockets(fd: number, count: number | 
   receiveOnFirstSockets(fd, count)
 }
 
+/** Shrinks each receive buffer that is larger than `maxBytes`, as the kernel counts them. */
+export async function limitUnderlaySockets(
+  sockets: readonly OpenUdpSocket[],
+  maxBytes: number,
+): Promise<OpenUdpSocket[]> {
+  const { limitReceiveBuffer } = await import('./io/linux/udp-open.ts')
+  return sockets.map((socket) => limitReceiveBuffer(socket, maxBytes))
+}
+
 /** Uses receiving sockets that another process has opened. */
 export async function adoptUnderlaySockets(fds: readonly number[]): Promise<OpenUdpSocket[]> {
   const { inspectUdpSocket } = await import('./io/linux/udp-open.ts')

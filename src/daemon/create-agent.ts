@@ -12,6 +12,7 @@ import { readLink } from '../host/ip.ts'
 import { isRoute, isRouting, type sharedMonitor } from '../host/route-monitor.ts'
 import { routeTable } from '../host/routes/route-table.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
+import { usableMemoryBytes } from '../host/usable-memory.ts'
 import type { OwnInstance } from '../model/instances/own-instance.ts'
 import type { StateDirectory } from '../model/state/state-directory.ts'
 import type { LeaseStanding } from './backend/backend.ts'
@@ -19,6 +20,7 @@ import { ExtensionJournal } from './backend/extension/journal.ts'
 import { KernelVtep } from './backend/kernel/kernel-vtep.ts'
 import { type BackendHost, KERNEL_TRIALS, openBackend, reportUnopened } from './backend/open-backend.ts'
 import type { RouteTools } from './backend/routes/peer-routes.ts'
+import { queueMemory } from './backend/userspace/queue-memory.ts'
 import { UserspaceBackend } from './backend/userspace/userspace.ts'
 import type { ConfigFollower } from './node/config-follower.ts'
 import { HostIntegration } from './node/host-integration.ts'
@@ -121,15 +123,26 @@ function backendHost(
   routes: RouteTools,
   { onStall, standing }: { onStall: (stallMs: number) => Promise<boolean>; standing: () => LeaseStanding },
 ): BackendHost {
-  const { dataplane, udpChecksum, userspace: settings, stateDirectory } = options
+  const { dataplane, udpChecksum, stateDirectory } = options
   const { replacesFlannel } = store
   const onChange = changes.notify
   return {
     log,
     dataplane,
     kernel: (why) => new KernelVtep({ log, clock, udpChecksum, why }),
-    userspace: (why) =>
-      new UserspaceBackend({ settings, tools: routes, descriptors, liveness, why, onStall, onChange, replacesFlannel }),
+    userspace: (why, devices = 1) => {
+      const settings = { ...options.userspace, ...queueMemory(usableMemoryBytes(), devices) }
+      return new UserspaceBackend({
+        settings,
+        tools: routes,
+        descriptors,
+        liveness,
+        why,
+        onStall,
+        onChange,
+        replacesFlannel,
+      })
+    },
     isDataplaneSet: options.isDataplaneSet,
     ...KERNEL_TRIALS,
     isTakeover: inherited !== undefined,

@@ -109,6 +109,13 @@ export function enlargeReceiveBuffer(fd: number, bytes = BUFFER_BYTES): void {
   libc.setsockopt(fd, SOL_SOCKET, SO_RXQ_OVFL, 1)
 }
 
+/** Shrinks a receive buffer that is larger than `maxBytes`. The kernel doubles the size that it is given. */
+export function limitReceiveBuffer(socket: OpenUdpSocket, maxBytes: number): OpenUdpSocket {
+  if (socket.receiveBufferBytes <= maxBytes) return socket
+  enlargeReceiveBuffer(socket.fd, Math.floor(maxBytes / 2))
+  return { ...socket, receiveBufferBytes: Math.max(libc.getsockopt(socket.fd, SOL_SOCKET, SO_RCVBUF), 0) }
+}
+
 /** Sets the send buffer and DF. */
 function prepareSends(fd: number, options: FamilyOptions, outerDf: OuterDf): void {
   enlargeSendBuffer(fd)

@@ -17,8 +17,8 @@ import { PerTunnel } from './per-tunnel.ts'
 import type { RouteTools } from './routes/peer-routes.ts'
 import type { WireguardHost } from './wireguard/wireguard.ts'
 
-/** Makes the backend of one tunnel. `why`: why `auto` chose it, else `null`. */
-type TunnelFactory = (why: string | null) => TunnelBackend
+/** Makes the backend of one tunnel. `why`: why `auto` chose it, else `null`. So many `devices` share the host; default: 1. */
+type TunnelFactory = (why: string | null, devices?: number) => TunnelBackend
 
 /** What backends need of this host, and what the operator chose. */
 export interface BackendHost {
@@ -89,11 +89,9 @@ async function openEncrypted(config: BackendConfig, host: BackendHost): Promise<
 /** One backend for each tunnel device, beside direct routes to neighbours. */
 async function openTunnels(config: BackendConfig, host: BackendHost): Promise<Backend> {
   const { dataplane, why } = await chooseDataplane(config, host)
-  const open = () => new DirectRouting(host[dataplane](why), host.routes)
-  return new PerTunnel(
-    config.ipv6DeviceName === null ? [open()] : [open(), open()],
-    host.isTakeover ? 'keep' : 'remove',
-  )
+  const devices = config.ipv6DeviceName === null ? 1 : 2
+  const open = () => new DirectRouting(host[dataplane](why, devices), host.routes)
+  return new PerTunnel(devices === 1 ? [open()] : [open(), open()], host.isTakeover ? 'keep' : 'remove')
 }
 
 /** Returns why the kernel cannot forward a tunnel of the engine; `null` if it can. @throws FlanneletteError if that is unknown */

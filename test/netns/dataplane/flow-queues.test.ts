@@ -1,9 +1,17 @@
 // Flow queues of two daemons on the real kernel: a light flow passes a backlog, and no flow passes itself.
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { FLOW_QUANTA } from '../../../dataplane/worker/queue-turns.ts'
+import { attempt } from '../../../src/host/command.ts'
+import { usableMemoryBytes } from '../../../src/host/usable-memory.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
-import { type RunningDaemon, runDaemons, startDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
+import {
+  daemonArguments,
+  RunningDaemon,
+  runDaemons,
+  startDaemon,
+  twoHosts,
+} from '../../support/lab/daemon-under-test.ts'
 import { FLOWS, NumberedFlows } from '../../support/scenarios/numbered-flows.ts'
 import { replace } from '../../support/scenarios/takeover.ts'
 
@@ -40,7 +48,8 @@ async function whileStopped({ pid }: RunningDaemon, fill: () => unknown): Promis
   }
 }
 
-test('light flows pass the backlog of another flow, in the queues of the device and in the sockets', async () => {
+test('light flows pass the backlog of another flow, in the queues of the device and in the sockets', async (context) => {
+  if (usableMemoryBytes() < 14 * 2 ** 30) context.skip('with less than 14 GiB of memory, no queue holds the backlog')
   const { near, far } = await twoNodes()
   const receiver = NamespaceSocket.udp(far.namespace, { from: [far.address, PORT] })
   const open = () => NamespaceSocket.udp(near.namespace, { to: [far.address, PORT] })
@@ -83,4 +92,38 @@ test(`${FLOWS} flows arrive in order under overload, and across takeovers of sen
   const { features, counters } = successors[0]!.status!
   expect(features['flow-queues']?.on).toBe(true)
   expect(counters['outbound.lost.tun-queue-full']).toBeGreaterThan(FLOWS)
+})
+
+test('the queues of a host with 512 MiB hold less than a tenth of it, also those that a larger daemon has handed over', async () => {
+  const memoryBytes = 512 * 2 ** 20
+  const [host, peer] = twoHosts()
+  const meminfo = `${host.store}.meminfo`
+  writeFileSync(meminfo, `MemTotal: ${memoryBytes / 1024} kB\n`)
+  // `ip netns exec` has given the shell a mount namespace of its own.
+  const onSmallHost = ['sh', '-c', 'mount --bind "$0" /proc/meminfo && exec "$@"', meminfo]
+  const startSmall = (...flags: string[]) => new RunningDaemon(host, [...onSmallHost, ...daemonArguments(host, flags)])
+  const expectQueues = async (count: number) => {
+    const [link] = JSON.parse((await attempt(['ip', '-d', '-j', 'link', 'show', 'flannel.1'], host)).stdout)
+    const sockets = (await attempt(['ss', '-uanm', 'sport', '=', '8472'], host)).stdout
+    const buffers = [...sockets.matchAll(/\brb(\d+)/g)].map(([, bytes]) => Number(bytes))
+    expect(link.linkinfo.info_data.numqueues).toBe(count)
+    expect(buffers).toHaveLength(count)
+    const heldBytes = count * link.txqlen * 65_536 + buffers.reduce((sum, bytes) => sum + bytes)
+    expect(heldBytes).toBeLessThan(memoryBytes / 10)
+    expect(heldBytes).toBeGreaterThan(memoryBytes / 20)
+  }
+  const [large, far] = await runDaemons([host, peer])
+  const successor = await replace(large!, startSmall('--take-over'))
+  await expectQueues(16)
+  // The running workers need their 16 queues also of a device that is created again.
+  await attempt(['ip', 'link', 'delete', 'flannel.1'], host)
+  await expect.poll(() => successor.output, { timeout: 30_000 }).toContain('restored')
+  await expectQueues(16)
+  await successor.end('SIGTERM')
+
+  const restarted = startSmall()
+  await restarted.ready(1)
+  await expectQueues(4)
+  expect(restarted.output).not.toContain('receive buffer')
+  expect((await attempt(['ping', '-c', '1', '-w', '20', far!.overlayAddress], host)).stdout).toContain(' 1 received')
 })

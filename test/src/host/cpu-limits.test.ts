@@ -1,32 +1,9 @@
 // CPU limits in the layouts that hosts and containers have. test/long/daemon/cpu-limit.long.test.ts uses a real cgroup.
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
 import { cpuLimitReader } from '../../../src/host/cpu-limits.ts'
-import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { procWithCgroups } from '../../support/host/cgroup-files.ts'
 
-type Files = Readonly<Record<string, string>>
-
-/** Returns the reader for a process with this /proc/self/cgroup, one mount at /cg, and these files in its cgroups. */
-function readerOf(cgroup: string, mount: string, cgroups: Readonly<Record<string, Files>>, viewer = 'self') {
-  const proc = temporaryDirectory()
-  const write = (path: string, text: string) => {
-    mkdirSync(dirname(`${proc}/${path}`), { recursive: true })
-    writeFileSync(`${proc}/${path}`, `${text}\n`)
-  }
-  write('self/cgroup', cgroup)
-  write('self/ns/of-container', '')
-  symlinkSync('of-container', `${proc}/self/ns/cgroup`)
-  write(`${viewer}/mountinfo`, `1 0 0:1 / / rw - ext4 /dev/vda rw\n2 1 0:2 ${mount}`)
-  const top = join(viewer, 'root')
-  write(`${top}/etc/hostname`, '')
-  for (const [directory, files] of Object.entries(cgroups)) {
-    for (const [name, text] of Object.entries({ 'cgroup.procs': '', ...files })) {
-      write(`${top}/cg/${directory}/${name}`, text)
-    }
-  }
-  return cpuLimitReader('self', proc)
-}
+const readerOf = (...layout: Parameters<typeof procWithCgroups>) => cpuLimitReader('self', procWithCgroups(...layout))
 
 const STAT = { 'cpu.stat': 'nr_periods 90\nnr_throttled 7\nthrottled_usec 1' }
 const version1 = (quota: string) => ({ 'cpu.cfs_quota_us': quota, 'cpu.cfs_period_us': '100000', ...STAT })

@@ -15,6 +15,7 @@ import {
   unsupportedFeature,
 } from '../../../../dataplane/linux.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
+import { maxFlowQueues, maxQueuePackets, type QueueMemory } from './queue-memory.ts'
 
 /** Queues of the device, and sockets of the port. A flow shares its queue with a given other flow once in so many. */
 const FLOW_QUEUES = 16
@@ -23,7 +24,7 @@ const QUEUE_PACKETS = 4000
 const FLOW_QUEUE_PACKETS = 2000
 const SEE_MANUAL = 'see docs/troubleshooting/dataplane.md#flow-queues'
 
-type QueueSettings = Pick<OperatorSettings, 'driver' | 'workers' | 'tunOffload'>
+type QueueSettings = Pick<OperatorSettings, 'driver' | 'workers' | 'tunOffload'> & QueueMemory
 
 export interface DeviceQueues {
   /** Dealt out to the workers in turn. */
@@ -34,13 +35,15 @@ export interface DeviceQueues {
 }
 
 /** Queues of the device and sockets of the port that the settings ask for: the same number for each worker. */
-export function wantedQueues(settings: Pick<QueueSettings, 'driver' | 'workers'>): number {
+export function wantedQueues(settings: Omit<QueueSettings, 'tunOffload'>): number {
   const { workers } = settings
-  return wantsFlowQueues(settings) ? workers * Math.ceil(FLOW_QUEUES / workers) : workers
+  const flowQueues = settings.fixedFlowQueues ?? Math.min(FLOW_QUEUES, maxFlowQueues(settings))
+  return wantsFlowQueues(settings) ? workers * Math.ceil(flowQueues / workers) : workers
 }
 
-export function queuePacketsOf({ queues, writeFd }: DeviceQueues, workers: number): number {
-  return writeFd === undefined || queues.length === workers ? QUEUE_PACKETS : FLOW_QUEUE_PACKETS
+export function queuePacketsOf({ queues, writeFd }: DeviceQueues, settings: QueueSettings): number {
+  const wanted = writeFd === undefined || queues.length === settings.workers ? QUEUE_PACKETS : FLOW_QUEUE_PACKETS
+  return Math.min(wanted, maxQueuePackets(settings, queues.length))
 }
 
 function wantsFlowQueues({ driver }: Pick<QueueSettings, 'driver'>): boolean {

@@ -13,12 +13,13 @@ import { hostUnreadable } from '../host-conditions.ts'
 import { type LocalVtep, outlivesDaemon } from '../node.ts'
 import { closeQueues, type DeviceQueues, offerQueues, queuePacketsOf } from './device-queues.ts'
 import { adoptDevice, configureDevice, isConfigured, openDevice, TRIAL_DEVICE } from './overlay-device.ts'
+import type { QueueMemory } from './queue-memory.ts'
 
 /** Receives the descriptors of a device that was created again: its queues, and the one that is written. */
 type OnReplaced = (fds: readonly number[], writeFd: number | undefined) => void
 
 export class DeviceSupervisor {
-  readonly #settings: OperatorSettings
+  readonly #settings: OperatorSettings & QueueMemory
   readonly #log: Log
   readonly #conditionLog: ConditionLog
   #opened: DeviceQueues | null = null
@@ -28,7 +29,7 @@ export class DeviceSupervisor {
   #obstacle: Condition | null = null
   #unreadable: Condition | null = null
 
-  constructor(settings: OperatorSettings, log: Log) {
+  constructor(settings: OperatorSettings & QueueMemory, log: Log) {
     this.#settings = settings
     this.#log = log
     this.#conditionLog = new ConditionLog(log)
@@ -55,7 +56,7 @@ export class DeviceSupervisor {
 
   /** @throws as configureOverlayLink */
   configure(local: LocalVtep, device = this.opened): Promise<void> {
-    return configureDevice(local, queuePacketsOf(device, this.#settings.workers), this.#log)
+    return configureDevice(local, queuePacketsOf(device, this.#settings), this.#log)
   }
 
   /** Makes the device persistent once it works, if it is to outlive the daemon. */
@@ -129,7 +130,8 @@ export class DeviceSupervisor {
   async #reopen(local: LocalVtep, onReplaced: OnReplaced): Promise<void> {
     const lost = this.opened
     const withoutFlowQueues = lost.flowQueues.on ? undefined : lost.flowQueues
-    const opened = await openDevice(local.deviceName, this.#settings, this.#log, withoutFlowQueues)
+    const settings = { ...this.#settings, fixedFlowQueues: lost.queues.length } // a predecessor may have chosen it
+    const opened = await openDevice(local.deviceName, settings, this.#log, withoutFlowQueues)
     try {
       if (opened.queues.length !== lost.queues.length) throw new Error(opened.flowQueues.why)
       await this.configure(local, opened)

@@ -12,6 +12,7 @@ import {
   adoptUnderlaySockets,
   closeDescriptor,
   errno,
+  limitUnderlaySockets,
   type OpenUdpSocket,
   openSendingSockets,
   openUnderlayPaths,
@@ -30,6 +31,9 @@ import { localPortRange } from '../../../host/sysctl.ts'
 import type { VtepPlan } from '../node.ts'
 import { wantedQueues } from './device-queues.ts'
 import { openRawSockets } from './ipip-sockets.ts'
+import { maxReceiveBytes, type QueueMemory } from './queue-memory.ts'
+
+type SocketSettings = OperatorSettings & QueueMemory
 
 export interface UnderlaySockets {
   /** The first of each worker. */
@@ -68,16 +72,16 @@ const LEAST_RECEIVE_BUFFER = 4 * 1024 * 1024
  * Opens all of them, or none. @throws FlanneletteError port-busy, interface-unsuitable, driver-unavailable,
  * not-permitted
  */
-export async function openSockets(local: VtepPlan, settings: OperatorSettings, log: Log): Promise<UnderlaySockets> {
+export async function openSockets(local: VtepPlan, settings: SocketSettings, log: Log): Promise<UnderlaySockets> {
   const { underlayAddress } = local
   if (ENCAPSULATIONS[local.encapsulation].protocol !== 'udp') {
-    const { receiving, paths, idleFd } = await openRawSockets(underlayAddress, settings)
-    warnOfSmallBuffer(receiving[0]!, log)
+    const { receiving: opened, paths, idleFd } = await openRawSockets(underlayAddress, settings)
+    const receiving = await fitBuffers(opened, settings, log)
     return withPorts({ receiving, sendingFds: [], paths, idleFds: [idleFd] }, local, settings)
   }
   if (settings.driver === 'raw') await refuseWithoutRawSocket()
-  const ofPort = await openPort(local, settings)
-  warnOfSmallBuffer(ofPort[0]!, log)
+  const opened = await openPort(local, settings)
+  const ofPort = await fitBuffers(opened, settings, log)
   const paths = await openPaths(local, settings, ofPort)
   const sendingFds = await openSendingSockets(underlayAddress, wantedSenders(settings), settings.outerDf)
   if (sendingFds.length < wantedSenders(settings)) {
@@ -90,7 +94,7 @@ export async function openSockets(local: VtepPlan, settings: OperatorSettings, l
 }
 
 /** Opens a socket for each flow queue, or else for each worker. */
-async function openPort({ underlayAddress, port }: VtepPlan, settings: OperatorSettings): Promise<OpenUdpSocket[]> {
+async function openPort({ underlayAddress, port }: VtepPlan, settings: SocketSettings): Promise<OpenUdpSocket[]> {
   const open = (count: number) => openUnderlaySockets(underlayAddress, port, count, settings.outerDf)
   const wanted = await open(wantedQueues(settings))
   const opened = 'step' in wanted ? await open(settings.workers) : wanted
@@ -98,9 +102,13 @@ async function openPort({ underlayAddress, port }: VtepPlan, settings: OperatorS
   return opened
 }
 
-function warnOfSmallBuffer({ receiveBufferBytes }: OpenUdpSocket, log: Log): void {
-  const small = smallBufferAdvice(receiveBufferBytes)
-  if (small !== null) log.warn('receive-buffer-small', small)
+/** Shrinks the receive buffers to their share of the memory. Warns if the kernel has granted less than that, and too little. */
+async function fitBuffers(sockets: readonly OpenUdpSocket[], memory: QueueMemory, log: Log): Promise<OpenUdpSocket[]> {
+  const maxBytes = maxReceiveBytes(memory, sockets.length)
+  const grantedBytes = sockets[0]!.receiveBufferBytes
+  const advice = grantedBytes < maxBytes ? smallBufferAdvice(grantedBytes) : null
+  if (advice !== null) log.warn('receive-buffer-small', advice)
+  return limitUnderlaySockets(sockets, maxBytes)
 }
 
 /** The raw driver writes its headers and needs no sockets: any port of the kernel's range, as the kernel VTEP uses it. */
@@ -123,21 +131,24 @@ function withPorts(
 /** Uses the sockets of a predecessor; resolves with `null` without one. @throws FlanneletteError driver-unavailable */
 export async function adoptSockets(
   local: VtepPlan,
-  settings: OperatorSettings,
+  settings: SocketSettings,
   shared: SharedDescriptors,
 ): Promise<UnderlaySockets | null> {
   const take = (role: keyof typeof ROLES) => shared.take(`${local.deviceName} ${role}`)
   const receivingFds = take('receiving')
   if (receivingFds.length === 0) return null
   if (settings.driver === 'raw') await refuseWithoutRawSocket()
-  const receiving = await adoptUnderlaySockets(receivingFds)
+  const moreReceivingFds = take('more-receiving')
+  const adopted = await adoptUnderlaySockets([...receivingFds, ...moreReceivingFds])
+  const limited = await limitUnderlaySockets(adopted, maxReceiveBytes(settings, adopted.length))
+  const receiving = limited.slice(0, receivingFds.length)
   const probeFds = take('probing')
   const dontFragmentFds = take('dont-fragment')
   const paths = take('fragmenting').map((fragmentingFd, index) => {
     const dontFragmentFd = dontFragmentFds[index]
     return { fragmentingFd, probeFd: probeFds[index]!, ...(dontFragmentFd === undefined ? {} : { dontFragmentFd }) }
   })
-  const others = { moreReceivingFds: take('more-receiving'), sendingFds: take('sending'), idleFds: take('idle') }
+  const others = { moreReceivingFds, sendingFds: take('sending'), idleFds: take('idle') }
   return withPorts({ receiving, paths, ...others }, local, settings)
 }
 

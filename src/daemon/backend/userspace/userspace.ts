@@ -26,6 +26,7 @@ import type { TablePolicy } from '../routes/table-additions.ts'
 import { DeviceSupervisor } from './device-supervisor.ts'
 import { openTunnelGso } from './open-tunnel-gso.ts'
 import { findOwnVtep, refuseGroupPolicy, removeOwnVtep, transmitDropped } from './overlay-device.ts'
+import type { QueueMemory } from './queue-memory.ts'
 import { TableSupervisor } from './table-supervisor.ts'
 import type { TunnelGsoSupervisor } from './tunnel-gso.ts'
 import {
@@ -41,7 +42,7 @@ import { nodeSettings, WorkerSupervisor } from './worker-supervisor.ts'
 export interface UserspaceOptions {
   /** True if the VTEP that flanneld has left is replaced. Default: it is refused. */
   readonly replacesFlannel?: boolean
-  readonly settings: OperatorSettings & TablePolicy
+  readonly settings: OperatorSettings & TablePolicy & QueueMemory
   readonly tools: RouteTools
   /** Queues and sockets of a predecessor, and for a successor. Default: there is neither. */
   readonly descriptors?: SharedDescriptors
@@ -79,7 +80,7 @@ type Phase =
 
 export class UserspaceBackend implements TunnelBackend {
   readonly #options: UserspaceOptions
-  readonly #settings: OperatorSettings
+  readonly #settings: OperatorSettings & QueueMemory
   readonly #log: Log
   readonly #device: DeviceSupervisor
   readonly #workers: WorkerSupervisor

@@ -205,7 +205,7 @@ make_debian_11_board() {
 # This machine cannot run the scripts of these packages, so they are only unpacked.
 make_arm64_board() {
   make_root trixie-arm64 trixie --variant=extract --architectures=arm64 \
-    --include="$BOARD_PACKAGES base-files libc-bin dash coreutils findutils grep sed tar nodejs linux-image-cloud-arm64"
+    --include="$BOARD_PACKAGES base-files libc-bin dash coreutils findutils grep sed tar util-linux nodejs linux-image-cloud-arm64"
   npm cache add --loglevel=error "@koromix/koffi-linux-arm64@$(node -p 'require("./package.json").dependencies.koffi')" </dev/null ||
     fail 'npm could not fetch koffi for arm64' 'see its words above; is there a network?'
 }

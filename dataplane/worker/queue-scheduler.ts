@@ -75,10 +75,6 @@ export class QueueScheduler {
     this.#lanes[LIGHT].push(queue)
   }
 
-  get bulkQueues(): number {
-    return this.#lanes[BULK].length
-  }
-
   /** The queue of that lane to serve now, or NO_QUEUE. */
   next(lane: Lane): number {
     return this.#lanes[lane].first

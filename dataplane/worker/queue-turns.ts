@@ -141,7 +141,7 @@ export class QueueTurns {
     this.#sockets.setQuantum(socketPackets)
   }
 
-  /** The directions alternate. A transfer that is alone gets no congestion signals. */
+  /** The directions alternate. Transfers get congestion signals only while requests wait beside them. */
   #moveBulk(nowMs: number): void {
     const hasInbound = this.#sockets.next(BULK) !== NO_QUEUE
     const isOutbound = this.#hasOutbound(BULK) && (this.#isOutboundNext || !hasInbound)
@@ -150,7 +150,7 @@ export class QueueTurns {
     const direction = isOutbound ? 'outbound' : 'inbound'
     const scheduler = isOutbound ? this.#device.scheduler : this.#sockets
     const queue = scheduler.next(BULK) + (isOutbound ? 0 : this.#options.deviceQueues)
-    const delaysOthers = scheduler.bulkQueues > 1 || this.traffic.isShort
+    const delaysOthers = this.traffic.isShort
     if (delaysOthers) this.#engine.signalCongestion(direction, this.#codel.signalsDue(queue, nowMs))
     const isStillFilled = isOutbound ? this.#send(BULK) : this.#receive(BULK)
     this.#engine.signalCongestion(direction, 0)

@@ -236,29 +236,32 @@ describe('beside full bulk queues in both directions', () => {
 
 describe.for(['outbound', 'inbound'] as const)('%s', (direction) => {
   /** Returns the drops of a worker whose `filled` queues get so many bursts, and which takes a turn in every `turnMs`. */
-  function countDrops(filled: readonly number[], bursts: number, turnMs: number): number {
+  function countDrops(filled: readonly number[], bursts: number, turnMs: number, hasRequests = true): number {
     const { queues, state, counters, arrive, turn, isIdle } = worker()
     for (let burst = 0; burst < bursts; burst++) {
       for (const queue of filled) {
         if (direction === 'outbound') queues[queue]!.push(...backlog(BULK_PORT + queue, 30))
         else arrive(queue, ...backlog(BULK_PORT + queue, 29, INBOUND))
       }
-      for (; !isIdle(); state.nowMs += turnMs) turn()
+      for (; !isIdle(); state.nowMs += turnMs) {
+        if (hasRequests) queues[2]!.push(data(REQUEST_PORT, 0, 1))
+        turn()
+      }
       turn()
     }
     return counters.dropped(direction, 'standing-queue').packets
   }
 
-  test('queues that stay filled lose packets', () => {
+  test('queues that stay filled beside requests lose packets', () => {
     expect(countDrops([0, 1], 1, STANDING_MS)).toBeGreaterThan(0)
   })
 
   test('queues that run empty again and again lose none', () => {
-    expect(countDrops([0, 1], 4, STANDING_MS / 8)).toBe(0)
+    expect(countDrops([0, 1], 4, STANDING_MS / 128)).toBe(0)
   })
 
-  test('a transfer that is alone loses none', () => {
-    expect(countDrops([1], 1, STANDING_MS)).toBe(0)
+  test('transfers without requests lose none', () => {
+    expect(countDrops([0, 1], 1, STANDING_MS, false)).toBe(0)
   })
 })
 

@@ -154,7 +154,7 @@ function drops({ view, laterCounters }: Facts): Finding[] {
   if (!view.alive) return []
   const before = dropCounts(view.status?.counters ?? {})
   if (before.length === 0) return [unreadable('dropped packets: the daemon does not count them now')]
-  // Every host sends some multicast, and competing transfers are slowed down by drops: they indicate no fault.
+  // Every host sends some multicast, and transfers beside requests are slowed down by drops: they indicate no fault.
   const isRelevant = ({ reason }: DropCount) => reason !== 'link-local-or-multicast' && reason !== 'standing-queue'
   const now = (laterCounters === null ? before : dropCounts(laterCounters)).filter(isRelevant)
   const known = new Map(before.map(({ direction, reason, packets }) => [`${direction} ${reason}`, packets]))

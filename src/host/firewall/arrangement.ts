@@ -17,7 +17,7 @@ export interface Placement {
 }
 
 /** A rule set that no program can write. */
-export interface RefusedSet {
+interface RefusedSet {
   readonly set: RuleSet
   readonly feature: KernelFeatureName
   /** The program that the host or the network config has selected. */

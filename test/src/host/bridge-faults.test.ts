@@ -1,3 +1,4 @@
+// The faults of a bridge of pods, and their remedies.
 import { expect, test } from 'vitest'
 import { parseIpPrefix } from '../../../dataplane/index.ts'
 import { bridgeFaults } from '../../../src/host/bridge-faults.ts'

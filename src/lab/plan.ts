@@ -225,12 +225,17 @@ function checkOptions(options: LabOptions): void {
 /** Refuses an option that the backend does not have. */
 function checkBackend(options: LabOptions): void {
   const { backend, family } = options
+  if (options.routed.length > 0 && LAB_BACKEND_ROWS[backend].carrier === 'routes') {
+    throw usageError(
+      `--backend ${backend} needs all hosts on one link, because the router of --routed has no route to pods`,
+      'use --backend vxlan --direct-routing, which takes the tunnel only across the router',
+    )
+  }
   const needs: [isGiven: boolean, option: string, has: (row: LabBackendRow) => boolean][] = [
     [options.kernel.length > 0, '--kernel', (row) => row.forwarders.includes('kernel')],
     [family !== 'ipv4', `--family ${family}`, (row) => row.families.includes('ipv6')],
     [options.ipv6, '--ipv6', (row) => row.nextHop === 'vtep-mac'],
     [options.directRouting, '--direct-routing', (row) => row.hasDirectRouting],
-    [options.routed.length > 0, '--routed', (row) => row.carrier !== 'routes'],
     [options.direct, '--direct', (row) => row.cloud === null],
   ]
   for (const [isGiven, option, has] of needs) {

@@ -112,7 +112,10 @@ describe('impossible options are refused with a remedy', () => {
     [{ direct: true }, '--hosts 2'],
     [{ routed: ['host4'] }, 'hosts are host1 to host3'],
     [{ hosts: 2, direct: true, routed: ['host2'] }, 'leave one out'],
-    [{ backend: 'host-gw' as const, routed: ['host3'] }, 'leave one out'],
+    [
+      { backend: 'host-gw' as const, routed: ['host3'] },
+      'use --backend vxlan --direct-routing, which takes the tunnel only across the router',
+    ],
     [{ backend: 'udp' as const, directRouting: true }, '--direct-routing works with vxlan, ipip'],
     [{ backend: 'udp' as const, kernel: ['host1'] }, '--kernel works with vxlan, wireguard, ipip'],
     [{ backend: 'gce' as const, hosts: 2, direct: true }, 'leave one out'],

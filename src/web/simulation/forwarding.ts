@@ -70,7 +70,7 @@ function followRoute(
   const isToPeer = device.role === 'nic' && row.via !== null && row.subnet !== DEFAULT_ROUTE
   hops.route(transit.trail, at, { row, device, isForwarded, isToPeer })
   if (leavesHost) transit.from = at.owner!.state
-  if (leavesHost && isForwarded && transit.isOutside) {
+  if (leavesHost && isForwarded && transit.isOutside && at.owner!.masquerades) {
     transit.masqueradedBy = at.owner!.state
     translate(transit, { source: formatIpv4(transit.masqueradedBy.underlayAddress) })
   }

@@ -11,11 +11,16 @@ import { tripOfSend } from './transit.ts'
 /** Browsers limit the number of WebAssembly memories, and a trip keeps none. */
 const MEMORIES: PacketMemory[] = []
 
-/** Runs the real engine. @throws FlanneletteError `usage` for a name that the cluster does not have */
-export function tripIn(setup: Setup, question: WhyQuestion): Trip {
+/** Returns a healthy cluster, which works until the next call: all share their memories. */
+export function sampleCluster(setup: Setup): SimulatedCluster {
   const { seed } = DEFAULT_SCENARIO
   while (MEMORIES.length < setup.hosts) MEMORIES.push(new PacketMemory(ENGINE_MEMORY_BYTES))
-  const cluster = new SimulatedCluster(initialState({ setup, seed }), MEMORIES, drawsOf(seed))
+  return new SimulatedCluster(initialState({ setup, seed }), MEMORIES, drawsOf(seed))
+}
+
+/** Runs the real engine. @throws FlanneletteError `usage` for a name that the cluster does not have */
+export function tripIn(setup: Setup, question: WhyQuestion): Trip {
+  const cluster = sampleCluster(setup)
   const send = { ...question, kind: 'send' } as const
   return tripOfSend(cluster.network, cluster.send(send))
 }

@@ -53,13 +53,17 @@ export class SimulatedHost implements UnderlaySocket {
   /** Generation of the forwarding table. */
   generation = 0
   node: TracedNode
+  /** False lets packets of its pods leave the pod network with their own source address. */
+  masquerades = true
+  /** Removes rows from the kernel's tables, as an administrator would. Set it before `tables` is first read. */
+  editByHand = (tables: NetworkHost) => tables
   readonly #memory: PacketMemory
   readonly #clock: EventClock
   readonly #device: MemoryDevice
   readonly #totals = { sentPackets: 0, sentBytes: 0, receivedPackets: 0, receivedBytes: 0 }
   readonly #drops: Partial<Record<DropReason | 'kernel', number>> = {}
   readonly #tables = memoizeLast((node: TracedNode, _: PeerSelection) =>
-    networkHostOf(this.state, node, { tunnelled: this.entries, direct: this.#direct }),
+    this.editByHand(networkHostOf(this.state, node, { tunnelled: this.entries, direct: this.#direct })),
   )
   /** Starts with the first packet. */
   #engine: Engine | null = null

@@ -1,5 +1,6 @@
 // A packet at the tunnel device of a simulated host. The real engine handles its bytes, also where it stands for the
 // kernel's VTEP; the stops of such a VTEP come from the host's tables.
+import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
 import { enginePassOf } from '../../tools/why/way/recording.ts'
 import type { RouteRow } from '../../tools/why/way/tables.ts'
 import { enterVtep, leaveKernelTunnel, passEngine, type TunnelEnd, wrapByFdb } from '../../tools/why/way/tunnels.ts'
@@ -24,20 +25,34 @@ function sourcePort({ from, message }: Transit): number {
 /** Returns false if the host drops the packet. `route` has led it to the device. */
 export function encapsulate(transit: Transit, host: SimulatedHost, route: RouteRow): boolean {
   const { trail } = transit
+  if (host.state.dataplane === 'userspace') {
+    passEngine(trail, enginePassOf(runEngine(transit, host)))
+    return transit.datagram !== null
+  }
+  const neighbour = findNeighbour(host.tables, route.device, route.via!)
+  if (neighbour === undefined) {
+    trail.reach({ place: 'arp', host: host.state.name })
+    trail.drop('no-neighbour')
+    return false
+  }
+  enterVtep(trail, tunnelEnd(host), neighbour)
+  const fdbRow = host.tables.fdb.find(({ mac }) => mac === neighbour.mac)
+  if (fdbRow === undefined) {
+    trail.drop('no-fdb-entry')
+    return false
+  }
+  const { reason } = runEngine(transit, host)
+  if (reason === null) wrapByFdb(trail, tunnelEnd(host), fdbRow, sourcePort(transit))
+  else trail.drop(reason)
+  return transit.datagram !== null
+}
+
+/** Gives the transit its datagram, unless the engine drops the packet. */
+function runEngine(transit: Transit, host: SimulatedHost): PacketTrace {
   const { trace, datagram } = host.encapsulate(transit.bytes)
   transit.traces.push(trace)
   transit.datagram = datagram
-  if (host.state.dataplane === 'userspace') {
-    passEngine(trail, enginePassOf(trace))
-    return datagram !== null
-  }
-  // The three tables have their rows from one lease, so a route always has the other two.
-  const neighbour = findNeighbour(host.tables, route.device, route.via!)!
-  const fdbRow = host.tables.fdb.find(({ mac }) => mac === neighbour.mac)!
-  enterVtep(trail, tunnelEnd(host), neighbour)
-  if (trace.reason === null) wrapByFdb(trail, tunnelEnd(host), fdbRow, sourcePort(transit))
-  else trail.drop(trace.reason)
-  return datagram !== null
+  return trace
 }
 
 /** Returns the cause for which the receiving host drops a datagram before its tunnel device gets it; `null` if it does not. */

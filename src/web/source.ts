@@ -15,6 +15,8 @@ export interface ClusterSource {
   readonly lastTrip?: Trip | null
   /** True if the user has changed the cluster since `lastTrip`. */
   readonly isTripOutdated?: boolean
+  /** True while the cluster has the hidden fault of an exercise. Changes with the snapshot. */
+  readonly isExercise?: boolean
   /** Tells the present state soon, and then each later one. Time runs backwards where a simulation is rewound. */
   watchCluster(watcher: Watcher<ClusterSnapshot>): () => void
   /** Daemons trace only while this lasts. `filter` is an expression as for `flannelette trace`; empty for all packets. */

@@ -7,11 +7,10 @@ import { perform, press } from '../support/web/playground-controls.ts'
 const open = browserUnderTest()
 
 test('the lesson without Linux', async () => {
-  const viewport = { width: 1280, height: 680 }
-  const page = await open(`${PLAYGROUND_URL}#stop=3&step=5`, { viewport, reducedMotion: 'reduce' })
-  await press(page, 'Take the tour')
-  await press(page, 'To the IP address of host2')
-  await page.getByText('Right.').waitFor()
+  const viewport = { width: 1280, height: 720 }
+  const page = await open(`${PLAYGROUND_URL}#stop=fdb&step=5`, { viewport, reducedMotion: 'reduce' })
+  await press(page, 'Add the FDB rows')
+  await page.getByText('The ping is answered.').waitFor()
   await saveScreenshot('tour.png', page)
   await page.setViewportSize({ ...viewport, height: 760 })
   await showView(page, 'Leases')

@@ -5,20 +5,20 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { ClusterSnapshot } from '../cluster.ts'
 import type { ClusterSource, ViewProps } from '../source.ts'
-import type { Texts } from '../texts/languages.ts'
 import { type Sample, withSample } from '../traffic-rates.ts'
 import { KeyHint, Problem } from './elements.tsx'
-import { setHash, useHash, useKeys } from './hooks.ts'
+import { IsExercise, setHash, useHash, useKeys } from './hooks.ts'
 import { JourneyView } from './journey/journey-view.tsx'
 import { LanguageSwitch, TranslationNote, useTexts } from './language.tsx'
 import { MapView } from './map/map-view.tsx'
 import { TablesView } from './tables.tsx'
 import { TopologyView } from './topology.tsx'
 import { TrafficView } from './traffic.tsx'
+import { openView, type ViewName } from './view-links.tsx'
 import { WhyView } from './why.tsx'
 
 interface ViewEntry {
-  readonly id: keyof Texts['frame']['views']
+  readonly id: ViewName
   readonly View: (props: ViewProps & { samples: readonly Sample[] }) => ComponentChildren
   /** True for a view that the sidebar does not act on, and that takes its room. */
   readonly isWide?: boolean
@@ -39,23 +39,29 @@ interface AppProps {
   readonly source: ClusterSource
   /** Stands in an `aside` beside the view; on a phone, below it. Its headings start at h2, those of a view at h3. */
   readonly sidebar?: ComponentChildren
-  /** Their tabs follow that of the map. */
   readonly extraViews?: readonly ViewEntry[]
-  /** One line above the map. */
-  readonly banner?: ComponentChildren
+  /** By default each view has a tab. Here the others are opened by links, and belong to the tab of the map. */
+  readonly tabs?: readonly Tab[]
 }
 
-export function App({ source, sidebar, extraViews = [], banner }: AppProps) {
+interface Tab {
+  readonly id: ViewName
+  readonly title: string
+}
+
+export function App({ source, sidebar, extraViews = [], tabs: givenTabs }: AppProps) {
   const { cluster, samples, problem } = useCluster(source)
   const { frame } = useTexts()
   const hash = useHash()
   const views = [MAP, ...extraViews, ...INSPECTING_VIEWS]
   // Only Journey has a filter, and the links of release 0.2 leave out the name of that view.
   const wanted = hash.get('view') ?? (hash.has('filter') ? 'journey' : 'map')
-  const view = views.find(({ id }) => id === wanted) ?? MAP
-  const { id, View, isWide, hasOwnHeading } = view
+  const { id, View, isWide, hasOwnHeading } = views.find((view) => view.id === wanted) ?? MAP
+  const tabs = givenTabs ?? views.map((view) => ({ id: view.id, title: frame.views[view.id].title }))
+  const hasTab = tabs.some((tab) => tab.id === id)
+  const tabId = hasTab ? id : MAP.id
   return (
-    <>
+    <IsExercise.Provider value={source.isExercise ?? false}>
       <header class="app-header">
         <h1>
           flannelette{' '}
@@ -65,17 +71,19 @@ export function App({ source, sidebar, extraViews = [], banner }: AppProps) {
             </small>
           )}
         </h1>
-        <Tabs views={views} selected={views.indexOf(view)} />
+        <Tabs tabs={tabs} selected={tabs.findIndex((tab) => tab.id === tabId)} />
         <DisplaySettings />
       </header>
       <div class="app-body">
         <main class="app-main">
           <Problem text={problem} />
-          <div id="view" role="tabpanel" aria-labelledby={`tab-${id}`}>
-            <div class={hasOwnHeading ? 'visually-hidden' : 'app-question'}>
-              <h2>{frame.views[id].question}</h2>
-              {view === MAP && banner}
-            </div>
+          <div id="view" role="tabpanel" aria-labelledby={`tab-${tabId}`} data-shows={id} tabIndex={-1}>
+            {!hasTab && (
+              <button type="button" class="link app-back" onClick={() => openView(MAP.id)}>
+                {frame.backToMap}
+              </button>
+            )}
+            <h2 class={hasOwnHeading ? 'visually-hidden' : 'app-question'}>{frame.views[id].question}</h2>
             {cluster && <View source={source} cluster={cluster} samples={samples} />}
             {!cluster && !problem && <p class="dim">{frame.reading}</p>}
           </div>
@@ -87,7 +95,7 @@ export function App({ source, sidebar, extraViews = [], banner }: AppProps) {
           </aside>
         )}
       </div>
-    </>
+    </IsExercise.Provider>
   )
 }
 
@@ -109,22 +117,22 @@ function useCluster(source: ClusterSource) {
 }
 
 /** Follows the tabs pattern of the ARIA Authoring Practices. */
-function Tabs({ views, selected }: { views: readonly ViewEntry[]; selected: number }) {
+function Tabs({ tabs, selected }: { tabs: readonly Tab[]; selected: number }) {
   const { frame } = useTexts()
-  useKeys(Object.fromEntries(views.map(({ id }, index) => [index + 1, () => setHash({ view: id })])))
+  useKeys(Object.fromEntries(tabs.map(({ id }, index) => [index + 1, () => setHash({ view: id })])))
   const onKeyDown = (event: KeyboardEvent) => {
     const index = { ArrowLeft: selected - 1, ArrowRight: selected + 1, Home: 0, End: -1 }[event.key]
     if (index === undefined || event.altKey) return
     event.preventDefault()
     event.stopPropagation()
-    const { id } = views.at(index % views.length)!
+    const { id } = tabs.at(index % tabs.length)!
     setHash({ view: id })
     document.getElementById(`tab-${id}`)!.focus()
   }
   // A click leaves no focus on the tab, so that the arrow keys go to the view afterwards.
   return (
     <div class="app-tabs" role="tablist" aria-label={frame.viewsLabel} onKeyDown={onKeyDown}>
-      {views.map(({ id }, index) => (
+      {tabs.map(({ id, title }, index) => (
         <button
           key={id}
           id={`tab-${id}`}
@@ -140,7 +148,7 @@ function Tabs({ views, selected }: { views: readonly ViewEntry[]; selected: numb
             if (event.detail > 0) event.currentTarget.blur()
           }}
         >
-          {frame.views[id].title} <KeyHint name={index + 1} />
+          {title} <KeyHint name={index + 1} />
         </button>
       ))}
     </div>

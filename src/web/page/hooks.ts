@@ -1,4 +1,5 @@
 // State that the views share with the browser: the URL hash, single keys, and answers that arrive later.
+import { createContext } from 'preact'
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { ClusterSnapshot } from '../cluster.ts'
 
@@ -6,8 +7,24 @@ import type { ClusterSnapshot } from '../cluster.ts'
 const MAX_HASH_KEYS = 32
 const MAX_VALUE_CHARACTERS = 8192
 
+/** Keys whose values never end in punctuation, unlike a filter or an address that is being typed. */
+const WORD_KEY = /^(scenario|view|stop|step|lang|why)=/
+/** What a sentence leaves at the end of a link that is copied from it. Browsers encode `"`, `>` and the Chinese marks. */
+const SENTENCE_END = /([.,;:!?)\]']|%22|%3E|%E3%80%82|%EF%BC%8[9C]){1,4}$/
+
+/** Searches only the tail, because a scenario may have millions of characters. */
+function withoutSentenceEnd(text: string): string {
+  const tailStart = Math.max(0, text.length - 40)
+  return text.slice(0, tailStart) + text.slice(tailStart).replace(SENTENCE_END, '')
+}
+
+function hashParts(): string[] {
+  const parts = location.hash.slice(1).split('&', MAX_HASH_KEYS)
+  return parts.map((part) => (WORD_KEY.test(part) ? withoutSentenceEnd(part) : part))
+}
+
 export function hashParameters(): URLSearchParams {
-  return new URLSearchParams(location.hash.slice(1).split('&', MAX_HASH_KEYS).join('&'))
+  return new URLSearchParams(hashParts().join('&'))
 }
 
 /** Sets keys of the URL hash and keeps the other ones. Adds no entry to the browser's history. */
@@ -35,14 +52,18 @@ export function useHash(): URLSearchParams {
 
 /** Each render reads it, so it leaves out a long scenario before anything is decoded. */
 function viewHash(): string {
-  const parts = location.hash.slice(1).split('&', MAX_HASH_KEYS)
-  return parts.filter((part) => part.length <= MAX_VALUE_CHARACTERS).join('&')
+  return hashParts()
+    .filter((part) => part.length <= MAX_VALUE_CHARACTERS)
+    .join('&')
 }
 
 /** A lecturer's link has `why=off`. No view then names a cause that the learner could not observe. */
 export function useIsWhyOff(): boolean {
   return useHash().get('why') === 'off'
 }
+
+/** True during an exercise, in which the map tells the cause of a loss only on request. */
+export const IsExercise = createContext(false)
 
 /**
  * Binds actions to values of `KeyboardEvent.key`; a letter works in either case. Keys typed into a form field, or with

@@ -1,7 +1,8 @@
 // The Topology view: pods on their hosts, hosts on the underlay, and each fault where it acts.
+import { useContext } from 'preact/hooks'
 import { type ActiveFault, type ClusterSnapshot, type HostSnapshot, tunnelHolderOf } from '../cluster.ts'
 import { wordFor } from '../texts/translation.ts'
-import { setHash } from './hooks.ts'
+import { IsExercise, setHash, useIsWhyOff } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
 
 /** A daemon may have thousands of peers. */
@@ -81,6 +82,10 @@ function Host({ host, faults }: { host: HostSnapshot; faults: readonly ActiveFau
 
 function Vtep({ host }: { host: HostSnapshot }) {
   const { topology, frame } = useTexts()
+  const isWhyOff = useIsWhyOff()
+  // An odd VNI beside those of the other hosts would solve an exercise at a glance.
+  const hidesVni = useContext(IsExercise) || isWhyOff
+  const settings = Object.entries(host.settings).filter(([label]) => !(hidesVni && label === 'VNI'))
   return (
     <div class="topology-vtep">
       <div class="topology-title">
@@ -97,7 +102,7 @@ function Vtep({ host }: { host: HostSnapshot }) {
       </div>
       {host.state === 'unknown' && <span class="dim">{topology.onlyLease}</span>}
       <dl>
-        {Object.entries(host.settings).map(([label, value]) => (
+        {settings.map(([label, value]) => (
           <div key={label}>
             <dt class="dim">{wordFor(topology.settings, label)}</dt>
             <dd>{value}</dd>

@@ -103,8 +103,8 @@ function BackendCard(props: { backend: SimulatedBackend; trip: Trip; position: n
         <Figure label={backends.mtu} value={figures?.mtuBytes} />
         <Figure label={backends.crossings} value={figures?.crossings} />
       </dl>
+      <Drawing network={trip.network} way={way} index={index} />
       <div>
-        <Drawing network={trip.network} way={way} index={index} />
         <p class="dim">
           {index + 1}/{stops.length} {titleOf(stops[index]!)}
         </p>
@@ -115,6 +115,8 @@ function BackendCard(props: { backend: SimulatedBackend; trip: Trip; position: n
             </span>
           ))}
         </p>
+      </div>
+      <div>
         <p>
           <Prose text={backends.notes[NOTES[backend](way, switches)]} />
         </p>

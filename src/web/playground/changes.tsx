@@ -53,11 +53,9 @@ const hostNames = ({ cluster }: Session) => cluster.hosts.map(({ name }) => name
 
 const backendIn = ({ simulation }: Session) => BACKENDS[simulation.scenario.setup.encapsulation]
 
-const isExercise = ({ simulation }: Session) => simulation.scenario.setup.exercise !== undefined
-
 /** During an exercise the forms are blank, because their present values would reveal the fault. */
 function disclosed<T>(session: Session, values: Partial<T>): Partial<T> {
-  return isExercise(session) ? {} : values
+  return session.isExercise ? {} : values
 }
 
 export function HostPanel({ session }: { session: Session }) {
@@ -66,7 +64,7 @@ export function HostPanel({ session }: { session: Session }) {
   const { simulation } = session
   const [host, setHost] = useState(hostNames(session)[1]!)
   return (
-    <Panel title={playground.host.title} about={playground.host.about}>
+    <Panel title={playground.host.title} about={playground.host.about} views={['tables', 'topology']}>
       <Choice label={terms.host} value={host} options={optionsOf(hostNames(session))} onChange={setHost} />
       <Form<HostSettings>
         key={host}
@@ -87,9 +85,9 @@ export function LeasePanel({ session }: { session: Session }) {
   const lease = session.cluster.leases.find((row) => row.host === host)
   const renew = () => session.apply({ kind: 'renew-lease', host })
   return (
-    <Panel title={playground.lease.title} about={playground.lease.about}>
+    <Panel title={playground.lease.title} about={playground.lease.about} views={['leases']}>
       <Choice label={terms.host} value={host} options={optionsOf(hostNames(session))} onChange={setHost} />
-      {lease === undefined && !isExercise(session) ? (
+      {lease === undefined && !session.isExercise ? (
         <Form key={host} fields={{}} values={{}} submit={playground.lease.renew} onSubmit={renew}>
           <p class="play-full-row">{playground.lease.none(host)}</p>
         </Form>
@@ -138,7 +136,7 @@ export function UnderlayPanel({ session }: { session: Session }) {
   const options = [...optionsOf(hostNames(session)), ['*', playground.underlay.everyHost] as const]
   const change = (settings: Partial<LinkSettings>) => session.apply({ kind: 'link', from, to, ...settings })
   return (
-    <Panel title={playground.underlay.title} about={playground.underlay.about}>
+    <Panel title={playground.underlay.title} about={playground.underlay.about} views={['traffic']}>
       <div class="play-grid">
         <Choice label={playground.underlay.leaving} value={from} options={options} onChange={setFrom} />
         <Choice label={playground.underlay.entering} value={to} options={options} onChange={setTo} />
@@ -152,7 +150,7 @@ export function UnderlayPanel({ session }: { session: Session }) {
           values={disclosed(session, commonSettings(session, from, to))}
           submit={terms.apply}
           needsEdit
-          buttons={isExercise(session) ? {} : { [playground.underlay.heal]: () => change(HEALTHY_LINK) }}
+          buttons={session.isExercise ? {} : { [playground.underlay.heal]: () => change(HEALTHY_LINK) }}
           onSubmit={change}
         />
       )}

@@ -1,9 +1,10 @@
-// Exercises: the panel that starts one, and the card with its story, prediction, hints, check and solution.
-import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+// Exercises: the view that starts one, and the card with its story, prediction, hints, check and solution.
+import { useEffect, useRef, useState } from 'preact/hooks'
 import { EXERCISES } from '../../lab/exercise-catalog.ts'
 import { Problem } from '../page/elements.tsx'
 import { setHash, useHash } from '../page/hooks.ts'
 import { useTexts } from '../page/language.tsx'
+import { ViewLinks } from '../page/view-links.tsx'
 import { actionText } from '../simulation/action-text.ts'
 import {
   exerciseScenario,
@@ -13,7 +14,7 @@ import {
 } from '../simulation/exercises.ts'
 import type { Action, Send } from '../simulation/scenario.ts'
 import type { Simulation } from '../simulation/simulation.ts'
-import { Panel, useAttempt } from './form.tsx'
+import { useAttempt } from './form.tsx'
 import type { Session } from './session.ts'
 
 type Check = ReturnType<Simulation['check']>
@@ -22,21 +23,26 @@ type Check = ReturnType<Simulation['check']>
 export function startExercise(session: Session, number: number): void {
   const seed = crypto.getRandomValues(new Uint16Array(1))[0]!
   session.load(exerciseScenario(SIMULATED_EXERCISES[number - 1]!, seed))
+  setHash({ view: 'map' })
 }
 
-/** Lists titles only, because the name of an exercise reveals its fault. */
-export function ExercisePanel({ session }: { session: Session }) {
+/** Lists titles and stories only, because the name of an exercise reveals its fault. */
+export function ExercisesView({ session }: { session: Session }) {
   const { playground, exercises } = useTexts()
   return (
-    <Panel title={playground.exercise.panel} about={playground.exercise.about}>
-      <div class="play-choices">
+    <>
+      <p>{playground.exercise.about}</p>
+      <ol class="play-exercises">
         {SIMULATED_EXERCISES.map((name, index) => (
-          <button key={name} type="button" onClick={() => startExercise(session, index + 1)}>
-            {exercises[name].title}
-          </button>
+          <li key={name} class="card">
+            <button type="button" class="link" onClick={() => startExercise(session, index + 1)}>
+              {exercises[name].title}
+            </button>
+            <p>{exercises[name].story}</p>
+          </li>
         ))}
-      </div>
-    </Panel>
+      </ol>
+    </>
   )
 }
 
@@ -45,7 +51,8 @@ export function ExerciseCard({ session }: { session: Session }) {
   const { playground, exercises, terms } = useTexts()
   const [predicted, setPredicted] = useState<number>()
   const heading = useRef<HTMLHeadingElement>(null)
-  useLayoutEffect(() => heading.current?.focus(), [])
+  // The card is hidden until the view has changed to the map.
+  useEffect(() => heading.current?.focus(), [])
   const name = SIMULATED_EXERCISES.find((known) => known === session.simulation.scenario.setup.exercise)
   if (name === undefined) return null
   const text = exercises[name]
@@ -130,6 +137,7 @@ function Progress({ session, name, predicted }: { session: Session; name: Simula
           {exercise.solve}
         </button>
       </div>
+      <ViewLinks views={['journey', 'tables', 'topology']} />
       <Problem text={problem} />
       <div aria-live="polite">
         {current && <Verdict result={current.result} onShow={(probe) => attempt(() => reveal(probe))} />}

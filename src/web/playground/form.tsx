@@ -3,6 +3,7 @@ import type { ComponentChildren } from 'preact'
 import { useId, useState } from 'preact/hooks'
 import { Problem } from '../page/elements.tsx'
 import { useTexts } from '../page/language.tsx'
+import { ViewLinks, type ViewName } from '../page/view-links.tsx'
 
 type Value = string | number | boolean
 
@@ -20,8 +21,16 @@ export function optionsOf(names: readonly string[]): [string, string][] {
   return names.map((name) => [name, name])
 }
 
+interface PanelProps {
+  readonly title: string
+  readonly about: string
+  /** The views that explain what the panel changes. */
+  readonly views?: readonly ViewName[]
+  readonly children: ComponentChildren
+}
+
 /** Opening a panel closes the other ones. */
-export function Panel({ title, about, children }: { title: string; about: string; children: ComponentChildren }) {
+export function Panel({ title, about, views, children }: PanelProps) {
   const reveal = ({ currentTarget: panel }: { currentTarget: HTMLDetailsElement }) => {
     if (panel.open) panel.scrollIntoView({ block: 'nearest' })
   }
@@ -30,6 +39,7 @@ export function Panel({ title, about, children }: { title: string; about: string
       <summary>{title}</summary>
       <p class="dim">{about}</p>
       {children}
+      {views && <ViewLinks views={views} />}
     </details>
   )
 }

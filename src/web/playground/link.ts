@@ -10,8 +10,14 @@ const WRITE_DELAY_MS = 300
 
 /** Loads the scenario of the URL, now and whenever another link is opened, and writes each change back. */
 export function followAddressBar(session: Session): void {
-  readLink(session)
-  addEventListener('hashchange', () => readLink(session))
+  const open = () => {
+    // A link with a cluster, but without a view, shows the map. One that asks for nothing begins the tour.
+    const hash = hashParameters()
+    if (!['view', 'scenario', 'filter'].some((key) => hash.has(key))) setHash({ view: 'tour' })
+    readLink(session)
+  }
+  open()
+  addEventListener('hashchange', open)
   let timer = 0
   session.subscribe(() => {
     clearTimeout(timer)

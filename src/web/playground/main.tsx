@@ -6,12 +6,12 @@ import { Problem } from '../page/elements.tsx'
 import { setHash } from '../page/hooks.ts'
 import { useTexts, WithLanguage } from '../page/language.tsx'
 import { Backends } from './backends.tsx'
-import { startExercise } from './exercise.tsx'
+import { ExercisesView, startExercise } from './exercise.tsx'
 import { followAddressBar } from './link.ts'
 import { Session } from './session.ts'
 import { Sidebar } from './sidebar.tsx'
 import { LeasesView } from './tour/leases-view.tsx'
-import { TourInvitation, TourView } from './tour/tour-view.tsx'
+import { TourView } from './tour/tour-view.tsx'
 import './playground.css'
 
 function Playground({ session }: { session: Session }) {
@@ -19,17 +19,24 @@ function Playground({ session }: { session: Session }) {
   useLayoutEffect(() => session.speak(texts), [session, texts])
   // Another function as `View` would reset that view, for example when the language changes.
   const views = useMemo(() => ownViews(session), [session])
-  return <App source={session} extraViews={views} banner={<TourInvitation />} sidebar={<Sidebar session={session} />} />
+  const { frame } = texts
+  const tabs = [
+    { id: 'tour', title: frame.views.tour.title },
+    { id: 'map', title: frame.explore },
+    { id: 'exercises', title: frame.views.exercises.title },
+  ] as const
+  return <App source={session} extraViews={views} tabs={tabs} sidebar={<Sidebar session={session} />} />
 }
 
 function ownViews(session: Session) {
   const onExercise = () => {
     // A link to the exercise must not open the tour at its end.
-    setHash({ view: 'map', stop: '1' })
+    setHash({ stop: 'pods' })
     startExercise(session, 1)
   }
   return [
     { id: 'tour', View: () => <TourView onExercise={onExercise} />, isWide: true, hasOwnHeading: true },
+    { id: 'exercises', View: () => <ExercisesView session={session} />, isWide: true },
     { id: 'backends', View: () => <Backends />, isWide: true },
     { id: 'leases', View: LeasesView, isWide: true, hasOwnHeading: true },
   ] as const

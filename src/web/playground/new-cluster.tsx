@@ -48,7 +48,7 @@ export function ClusterPanel({ session }: { session: Session }) {
   const { setup, seed } = session.simulation.scenario
   const values = choicesOf(setup)
   return (
-    <Panel title={cluster.title} about={cluster.about}>
+    <Panel title={cluster.title} about={cluster.about} views={['backends']}>
       <Form<Choices>
         fields={fieldsOf(texts)}
         values={values}

@@ -42,6 +42,10 @@ export class Session implements ClusterSource {
     return lastTrip !== null && scenario.actions[position - 1]!.kind !== 'send'
   }
 
+  get isExercise() {
+    return this.simulation.scenario.setup.exercise !== undefined
+  }
+
   load(scenario: Scenario, position = Infinity): void {
     this.simulation.load(scenario, 0)
     this.generation++

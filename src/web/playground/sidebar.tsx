@@ -5,9 +5,11 @@ import type { ClusterSnapshot } from '../cluster.ts'
 import { KeyHint } from '../page/elements.tsx'
 import { useKeys } from '../page/hooks.ts'
 import { useTexts } from '../page/language.tsx'
+import { ViewLinks } from '../page/view-links.tsx'
+import { actionText } from '../simulation/action-text.ts'
 import { isLargeAction } from '../simulation/work.ts'
 import { HostPanel, LeasePanel, PodPanel, UnderlayPanel } from './changes.tsx'
-import { ExerciseCard, ExercisePanel } from './exercise.tsx'
+import { ExerciseCard } from './exercise.tsx'
 import { withoutWhy, writeLink } from './link.ts'
 import { ClusterPanel } from './new-cluster.tsx'
 import { SendForm } from './send.tsx'
@@ -30,7 +32,6 @@ export function Sidebar({ session }: { session: Session }) {
           <LeasePanel session={session} />
           <PodPanel session={session} />
           <UnderlayPanel session={session} />
-          <ExercisePanel session={session} />
         </Fragment>
         <ClusterPanel session={session} />
       </div>
@@ -40,9 +41,12 @@ export function Sidebar({ session }: { session: Session }) {
 }
 
 function Timeline({ session }: { session: Session }) {
-  const { timeline } = useTexts().playground
+  const texts = useTexts()
+  const { timeline, exercise } = texts.playground
   const { position, outcome, scenario } = session.simulation
-  const isSend = scenario.actions[position - 1]?.kind === 'send'
+  const last = scenario.actions[position - 1]
+  const isSend = last?.kind === 'send'
+  const hidesCause = session.isExercise && !outcome?.succeeded
   const isReplaying = position < session.goal
   const next = scenario.actions[position]
   const back = () => session.seek(session.goal - 1)
@@ -69,7 +73,8 @@ function Timeline({ session }: { session: Session }) {
           <strong>{timeline.position(position, scenario.actions.length)}</strong>{' '}
           {outcome && isSend ? (
             <span class={outcome.succeeded ? 'good' : 'bad'}>
-              {outcome.succeeded ? '✓' : '✗'} {outcome.text}
+              {outcome.succeeded ? '✓' : '✗'}{' '}
+              {hidesCause ? texts.terms.labelled(actionText(last, texts), exercise.failed) : outcome.text}
             </span>
           ) : (
             (outcome?.text ?? timeline.started)
@@ -79,6 +84,7 @@ function Timeline({ session }: { session: Session }) {
         {!isReplaying && next !== undefined && isLargeAction(next) && <p>{timeline.nextIsLarge}</p>}
         {!isReplaying && !isSend && <p class="dim">{timeline.sendOne}</p>}
       </div>
+      <ViewLinks views={['journey', 'why']} />
     </section>
   )
 }
@@ -103,7 +109,7 @@ function Share({ session }: { session: Session }) {
         <button type="button" onClick={() => copy(writeLink(session))}>
           {share.copy}
         </button>
-        {session.simulation.scenario.setup.exercise !== undefined && (
+        {session.isExercise && (
           <button type="button" onClick={() => copy(withoutWhy(writeLink(session)))}>
             {share.copyWithoutWhy}
           </button>

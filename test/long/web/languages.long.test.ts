@@ -4,9 +4,9 @@ import { expect, test } from 'vitest'
 import { encodeLink } from '../../../src/web/simulation/link-format.ts'
 import { type Action, DEFAULT_SCENARIO } from '../../../src/web/simulation/scenario.ts'
 import { LANGUAGES } from '../../../src/web/texts/languages.ts'
-import { browserUnderTest, PLAYGROUND_URL } from '../../support/web/browser.ts'
+import { browserUnderTest, EXPLORE_URL, PLAYGROUND_URL } from '../../support/web/browser.ts'
 import { expectChineseViews, unmarkedEnglish } from '../../support/web/chinese-page.ts'
-import { openPanel, press } from '../../support/web/playground-controls.ts'
+import { chooseExercise, press } from '../../support/web/playground-controls.ts'
 
 const open = browserUnderTest()
 const { frame, playground, exercises } = LANGUAGES.zh.texts
@@ -14,7 +14,7 @@ const { frame, playground, exercises } = LANGUAGES.zh.texts
 const languageOf = (page: Page) => expect.poll(() => page.evaluate('document.documentElement.lang'))
 
 test('the browser chooses the language, a link overrides it, and the switch keeps the cluster', async () => {
-  const page = await open(PLAYGROUND_URL, { locale: 'zh-CN' })
+  const page = await open(EXPLORE_URL, { locale: 'zh-CN' })
   await languageOf(page).toBe('zh-CN')
   await page.getByText(frame.translationNote).waitFor()
   await press(page, playground.send.submit)
@@ -38,7 +38,7 @@ test.each<Action>([
 
 test('an exercise is played in Chinese', async () => {
   const page = await open(`${PLAYGROUND_URL}#lang=zh`)
-  await press(await openPanel(page, playground.exercise.panel), exercises.mtu.title)
+  await chooseExercise(page, exercises.mtu.title)
   for (const button of [exercises.mtu.choices[1], playground.exercise.check, playground.exercise.solve]) {
     await press(page, button)
     expect(await unmarkedEnglish(page)).toEqual([])

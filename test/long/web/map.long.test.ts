@@ -4,11 +4,12 @@ import type { Page } from 'playwright-core'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Stop, WayEnd } from '../../../src/tools/why/way/stop.ts'
 import { serveLabPage } from '../../../src/web/server/lab-page.ts'
+import { encodeLink } from '../../../src/web/simulation/link-format.ts'
 import type { Send } from '../../../src/web/simulation/scenario.ts'
 import { LANGUAGES } from '../../../src/web/texts/languages.ts'
 import { labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
 import { faultOf } from '../../support/scenarios/lab-faults.ts'
-import { browserUnderTest, expectAccessible, PLAYGROUND_URL, showView } from '../../support/web/browser.ts'
+import { browserUnderTest, EXPLORE_URL, expectAccessible, PLAYGROUND_URL, showView } from '../../support/web/browser.ts'
 import { atEachStop, stopCard, stopSlider } from '../../support/web/map.ts'
 import { nodeWithPage } from '../../support/web/node-page.ts'
 import { perform, press } from '../../support/web/playground-controls.ts'
@@ -36,8 +37,8 @@ async function shown(page: Page) {
   }
 }
 
-test('the first view shows a ping stop by stop, with its headers, rows and commands', async () => {
-  const page = await open(PLAYGROUND_URL, STILL)
+test('Explore shows a ping stop by stop, with its headers, rows and commands', async () => {
+  const page = await open(EXPLORE_URL, STILL)
   const stops = await atEachStop(page, () => shown(page))
   const at = (title: string) => stops.find((stop) => stop.title === title)!
   expect([stops[0]!.title, stops.at(-1)!.title]).toEqual(['host1 · pod1.1', 'host2 · pod2.1'])
@@ -63,7 +64,7 @@ test('the first view shows a ping stop by stop, with its headers, rows and comma
 })
 
 test('keys and clicks choose a stop, which opens the step of the engine', async () => {
-  const page = await open(PLAYGROUND_URL, STILL)
+  const page = await open(EXPLORE_URL, STILL)
   await expectStop(page).toMatch(/^1\//)
   for (const key of ['ArrowLeft', 'ArrowRight', 'ArrowRight', 'ArrowLeft']) await page.keyboard.press(key)
   await expectStop(page).toMatch(/^2\/.*veth/)
@@ -78,7 +79,7 @@ test('keys and clicks choose a stop, which opens the step of the engine', async 
 })
 
 test('a dropped packet is shown where it dies', async () => {
-  const page = await open(PLAYGROUND_URL, STILL)
+  const page = await open(EXPLORE_URL, STILL)
   await perform(page, { kind: 'link', from: 'host2', to: 'host1', isBlocked: true })
   await perform(page, PING)
   await expectStop(page).toMatch(/Dropped here: a firewall/)
@@ -91,7 +92,7 @@ test('a dropped packet is shown where it dies', async () => {
 })
 
 test('the map says when the cluster has changed since its packet', async () => {
-  const page = await open(PLAYGROUND_URL, STILL)
+  const page = await open(EXPLORE_URL, STILL)
   const expectNotes = () => poll(() => page.getByText('before your last change').count())
   await expectStop(page).toMatch(/^1\//)
   await expectNotes().toBe(0)
@@ -102,14 +103,15 @@ test('the map says when the cluster has changed since its packet', async () => {
 })
 
 test("the links of the picture have the names that the router's rows use", async () => {
-  const page = await open(`${PLAYGROUND_URL}#view=tour&stop=5`, STILL)
-  await press(page, 'It is lost')
+  const setup = { hosts: 2, encapsulation: 'host-gw', routed: ['host2'] } as const
+  const link = encodeLink({ scenario: { setup, seed: 1, actions: [PING] }, position: 1 })
+  const page = await open(`${PLAYGROUND_URL}#scenario=${link}`, STILL)
   await expectStop(page).toMatch(/192\.168\.56\.0\/24 dev switch\s+192\.168\.57\.0\/24 dev switch2/)
   expect(await page.locator('.map-link').allTextContents()).toEqual(['switch', 'switch2'])
 })
 
 test('the packet moves while it is played, and a paused page has no timer and no animation', async () => {
-  const page = await open(PLAYGROUND_URL)
+  const page = await open(EXPLORE_URL)
   await page.addInitScript(`for (const name of ['setTimeout', 'setInterval', 'requestAnimationFrame']) {
     const schedule = window[name]
     window[name] = (run, ...rest) => schedule((...values) => { window.wakeUps++; run(...values) }, ...rest)
@@ -132,7 +134,7 @@ test('the packet moves while it is played, and a paused page has no timer and no
 })
 
 test('with reduced motion, a new packet waits for Play and jumps from stop to stop', async () => {
-  const page = await open(PLAYGROUND_URL, STILL)
+  const page = await open(EXPLORE_URL, STILL)
   await perform(page, { ...PING, to: 'pod3.2' })
   await expectStop(page).toContain('10.244.3.3')
   await press(page, 'Play')
@@ -151,6 +153,9 @@ test('a router stops host-gw, and makes DirectRouting choose the tunnel', async 
       }),
     )
   await poll(summary).toEqual(['28 B, 1472, 4', '50 B, 1450, 0', '0 B, 1500, 0'])
+  const headerRows = await page.locator('.backends-card .map-changes').all()
+  const tops = await Promise.all(headerRows.map(async (row) => (await row.boundingBox())!.y))
+  expect(tops).toEqual([tops[0], tops[0], tops[0]])
   await page.getByLabel('DirectRouting', { exact: true }).check()
   await poll(summary).toEqual(['28 B, 1472, 4', '0 B, 1450, 0', '0 B, 1500, 0'])
   await page.getByLabel('Router between the hosts').check()
@@ -160,7 +165,7 @@ test('a router stops host-gw, and makes DirectRouting choose the tunnel', async 
 })
 
 test.each(['light', 'dark'] as const)('on a phone the picture comes first and is legible: %s', async (colorScheme) => {
-  const page = await open(PLAYGROUND_URL, { ...STILL, colorScheme, viewport: { width: 390, height: 844 } })
+  const page = await open(EXPLORE_URL, { ...STILL, colorScheme, viewport: { width: 390, height: 844 } })
   const picture = page.locator('.map-drawing svg')
   const expectOnScreen = async () => {
     for (const part of [picture, stopSlider(page)]) {

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { gzipSync } from 'node:zlib'
 import { build } from 'rolldown'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { PLAYGROUND_URL } from '../../support/web/browser.ts'
+import { EXPLORE_URL, PLAYGROUND_URL } from '../../support/web/browser.ts'
 import { digestScenarios } from '../../support/web/scenario-digest.ts'
 import { type BrowserTab, chromiumTab, firefoxTab } from '../../support/web/tabs.ts'
 
@@ -45,19 +45,19 @@ describe.each(Object.entries(BROWSERS))('%s', (name, launch) => {
   const click = (selector: string) => page.evaluate(`document.querySelector('${selector}').click()`)
 
   test('shows a first ping, sends a packet, and opens every view', async () => {
-    await page.goto(PLAYGROUND_URL)
+    await page.goto(EXPLORE_URL)
     await expectText('main').toContain('host1 · pod1.1')
     const startMs = Number(await page.evaluate('performance.now()'))
     console.log(`${name}: first ping shown after ${Math.round(startMs)} ms`)
     expect(await page.evaluate('getComputedStyle(document.body).margin')).toBe('0px')
     await click('[aria-label="Next stop"]')
     await expectText('.map-stop').toContain('veth pair')
-    await click('#tab-journey')
+    await click('[data-view=journey]')
     await click('aside [type=submit]')
     await expectText('main').toContain('echo reply seq 2')
     for (const view of ['backends', 'why', 'tables', 'traffic', 'topology']) {
-      await click(`#tab-${view}`)
-      await expectText(`[aria-labelledby=tab-${view}]`).toContain('host1')
+      await click(`[data-view=${view}]`)
+      await expectText(`[data-shows=${view}]`).toContain('host1')
     }
     expect(page.complaints).toEqual([])
   })

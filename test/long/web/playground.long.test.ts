@@ -7,7 +7,7 @@ import { decodeLink, type LinkContent } from '../../../src/web/simulation/link-f
 import { type Action, DEFAULT_SCENARIO, type Scenario, type Send } from '../../../src/web/simulation/scenario.ts'
 import { tsharkFields } from '../../support/trace/capture-tools.ts'
 import { browserUnderTest, expectAccessible, PLAYGROUND_URL, showView } from '../../support/web/browser.ts'
-import { openPanel, perform, press } from '../../support/web/playground-controls.ts'
+import { chooseExercise, openPanel, perform, press } from '../../support/web/playground-controls.ts'
 
 const open = browserUnderTest()
 const JOURNEY_URL = `${PLAYGROUND_URL}#view=journey`
@@ -131,6 +131,12 @@ test('a broken link gets a message, and leaves a working cluster', async () => {
   await press(page, 'Send')
   await expectIn(page, 'Timeline').toMatch(/Action 2 of 2.*✓/)
   await expectAlert().toBe('')
+
+  // A link that is copied from a sentence may bring the end of that sentence along.
+  for (const [index, end] of ['.', ').', '。'].entries()) {
+    await page.goto(linkTo({ ...DEFAULT_SCENARIO, actions: Array(index + 3).fill(PING) }, 1) + end)
+    await expectIn(page, 'Timeline').toContain(`Action 1 of ${index + 3}`)
+  }
 })
 
 test('a link at the limit of work takes input while it replays, and stops in front of a large action', async () => {
@@ -152,7 +158,7 @@ test('the views ignore an endless value, and the page works with endless keys', 
 
 test('a failed check shows its packets, and a link without Why names no cause', async () => {
   const lecturer = await open(PLAYGROUND_URL, { permissions: ['clipboard-read', 'clipboard-write'] })
-  await press(await openPanel(lecturer, 'Exercises'), EXERCISES.port.title)
+  await chooseExercise(lecturer, EXERCISES.port.title)
   await press(lecturer, 'Copy link without Why')
   await expectIn(lecturer, 'Share').toContain('Link copied')
   const page = await open(await lecturer.evaluate<string>('navigator.clipboard.readText()'))
@@ -161,7 +167,9 @@ test('a failed check shows its packets, and a link without Why names no cause', 
   await press(page, EXERCISES.port.prediction.choices[0])
   await press(page, 'Check')
   await expectIn(page, 'This stop').toContain('Dropped here')
-  expect(await page.locator('main').textContent()).not.toMatch(/firewall|block|nft/i)
+  expect(await page.locator('main').textContent()).not.toMatch(/firewall|block|nft|Show the cause/i)
+  await showView(page, 'Topology')
+  expect(await page.locator('.topology dt').allTextContents()).not.toContain('VNI')
   await showView(page, 'Journey')
   await page.getByText('Send another failed probe').click()
   await page.getByRole('button', { name: /^TCP / }).last().click()
@@ -199,10 +207,14 @@ test('the content security policy forbids connections and inline scripts', async
 test.each(SIMULATED_EXERCISES)('exercise %s is solved through the controls', async (name) => {
   const { title, prediction } = EXERCISES[name]
   const page = await open(PLAYGROUND_URL)
-  await press(await openPanel(page, 'Exercises'), title)
+  await chooseExercise(page, title)
   await press(page, prediction.choices[prediction.answer]!)
   await press(page, 'Check')
   await expectIn(page, 'Exercise').toContain('Not yet')
+  await expectIn(page, 'This stop').toContain('Dropped here.')
+  await expectIn(page, 'Timeline').toContain('a packet is lost, and the map shows where')
+  await press(page, 'Show the cause')
+  await expectIn(page, 'This stop').toMatch(/Dropped here( as \S+)?: /)
   const fields = `document.querySelectorAll('.play-panel:not([aria-label="New cluster"]) form :is(input, select)')`
   expect(await page.evaluate(`[...new Set([...${fields}].map(({ value }) => value))]`)).toEqual([''])
   for (const repair of exerciseSolution(await sharedScenario(page))) await perform(page, repair)
@@ -213,7 +225,7 @@ test.each(SIMULATED_EXERCISES)('exercise %s is solved through the controls', asy
 test('hints come one by one, and Solve also undoes a wrong repair', async () => {
   const { title, prediction, hints, explanation } = EXERCISES.port
   const page = await open(PLAYGROUND_URL, { colorScheme: 'dark' })
-  await press(await openPanel(page, 'Exercises'), title)
+  await chooseExercise(page, title)
   await press(page, prediction.choices[0]!)
   for (const hint of hints) {
     await expectIn(page, 'Exercise').not.toContain(hint)

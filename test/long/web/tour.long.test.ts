@@ -4,11 +4,13 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
+import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CHAPTERS } from '../../../src/web/playground/tour/lease-story.ts'
-import { CHOICES, planTour } from '../../../src/web/playground/tour/tour-stops.ts'
+import { planTour, STOP_NAMES } from '../../../src/web/playground/tour/tour-stops.ts'
 import { LANGUAGES } from '../../../src/web/texts/languages.ts'
 import { browserUnderTest, expectAccessible, PLAYGROUND_URL } from '../../support/web/browser.ts'
+import { press } from '../../support/web/playground-controls.ts'
 import { type BrowserTab, chromiumTab, firefoxTab } from '../../support/web/tabs.ts'
 
 const BROWSERS = { Chromium: chromiumTab, Firefox: firefoxTab }
@@ -27,6 +29,18 @@ const RUNS: Record<string, { language: 'en' | 'zh'; width: number; height: numbe
 }
 
 const { stops, values } = planTour()
+
+const VISIBLE_CONTROLS = `[...document.querySelectorAll('a, button, input, select, summary')]
+  .filter((control) => control.checkVisibility())`
+const OVERFLOWING_VALUES = `[...document.querySelectorAll('.tour-value')].filter((value) => {
+  const frame = value.closest('.tour-box, .envelope, .tour-store, li')
+  return value.getBoundingClientRect().right > frame.getBoundingClientRect().right
+}).map((value) => value.textContent)`
+
+/** Addresses count as one number, and the digits of a name such as pod1.1 as none. */
+function numbersIn(text: string): string[] {
+  return text.match(/(?<![\w.])\d+([./]\d+)*/g) ?? []
+}
 
 describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
   let tab: BrowserTab
@@ -48,11 +62,13 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
     await tab.resize(size)
     await tab.goto(`${PLAYGROUND_URL}#${hash}`)
   }
-  const expectPictureFirst = async ({ width, height }: typeof PHONE) => {
-    const { y } = await boxOf('.guide-picture')
-    expect(y).toBeGreaterThanOrEqual(0)
-    expect(y).toBeLessThan(height / 4)
-    if (width === PHONE.width) expect((await boxOf('.guide-words')).y).toBeGreaterThan(height / 2)
+  const textsIn = async (selector: string) =>
+    (await tab.evaluate(
+      `[...document.querySelectorAll('${selector}')].map((part) => part.innerText).join(' ')`,
+    )) as string
+  const expectNumbersInPicture = async (text: string) => {
+    const drawn = numbersIn(await textsIn('.guide-picture'))
+    expect(numbersIn(text).filter((number) => !drawn.includes(number))).toEqual([])
   }
   const inspect = async (name: string, changed?: string) => {
     const folder = process.env.SCREENSHOTS
@@ -69,24 +85,21 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
     const { tour } = LANGUAGES[language].texts
     const name = (page: string) => `${language}-${size.width}-tour-${page}`
     await open(`lang=${language}`, size)
-    await expectText('.guide-invitation').toContain(tour.invitation)
-    await click('.guide-invitation button')
-    for (const [index, stop] of stops.entries()) {
-      const { title, question, answer } = tour.stops(values)[stop.name]
-      await expectText('#guide-title').toBe(title)
-      await expectText('.guide-choices legend').toContain(question)
-      await expectPictureFirst(size)
-      await inspect(name(`${index + 1}a`), '#view')
-      await click('.guide-choices button')
-      await expectText('.guide-answer').toContain(answer.replaceAll('`', ''))
-      await expectText('.guide-answer strong').toContain(stop.right === CHOICES[0] ? '✓' : '✗')
-      await expectPictureFirst(size)
-      await inspect(name(`${index + 1}b`), '#view')
+    await expectText('#guide-title').not.toBe('')
+    expect(await tab.evaluate(`${VISIBLE_CONTROLS}.length`)).toBeLessThanOrEqual(8)
+    for (const [index, stop] of STOP_NAMES.entries()) {
+      const words: { title: string; text: string; result?: string } = tour.stops(values)[stop]
+      await expectText('#guide-title').toBe(words.title)
+      await expectNumbersInPicture(words.text)
+      if (stops[stop].change !== undefined) {
+        await click('.guide-next')
+        await expectText('.tour-result').toBe(words.result!.replaceAll('`', ''))
+        await expectNumbersInPicture(words.result!)
+      }
+      expect(await tab.evaluate(OVERFLOWING_VALUES), stop).toEqual([])
+      await inspect(name(`${index + 1}-${stop}`), index === 0 ? undefined : '#view')
       await click('.guide-next')
     }
-    await expectText('#guide-title').toBe(tour.end.title)
-    await inspect(name('end'))
-    await click('.guide-choices .primary')
     await expectText('.play-choices legend').not.toBe('')
     await inspect(name('exercise'))
   })
@@ -121,34 +134,54 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
 describe('with motion', () => {
   const open = browserUnderTest()
 
+  const expectOutcome = (page: Page) => expect.poll(() => page.locator('.tour-outcome').textContent())
+
   test('the keyboard alone plays the tour, and never loses its place', async () => {
-    const page = await open(`${PLAYGROUND_URL}#view=tour`)
-    const press = async (...keys: string[]) => {
-      for (const key of keys) await page.keyboard.press(key)
-    }
+    const page = await open(PLAYGROUND_URL)
     const expectFocusOn = (selector: string) => page.locator(`${selector}:focus`).waitFor()
     await page.locator('#guide-title').focus()
-    for (const [index, { right }] of stops.entries()) {
-      await press('Tab', ...CHOICES.slice(0, CHOICES.indexOf(right)).map(() => 'Tab'), index % 2 ? 'Space' : 'Enter')
-      await expectFocusOn('.guide-answer:has(.good)')
-      await press(...(index === 0 ? [] : ['Tab']), 'Tab', 'Tab', 'Enter')
+    for (const stop of STOP_NAMES.slice(0, -1)) {
+      await page.keyboard.press('Tab')
+      if (stops[stop].change !== undefined) await page.keyboard.press('Space')
+      await expectFocusOn('.guide-next')
+      await page.keyboard.press('Enter')
       await expectFocusOn('#guide-title')
     }
-    await press('Tab', 'Enter')
+    for (const key of ['Tab', 'Tab', 'Enter']) await page.keyboard.press(key)
     await expectFocusOn('aside h2')
   })
 
-  test('a link opens its stop, and any other number the first', async () => {
-    const page = await open(`${PLAYGROUND_URL}#view=tour&stop=4`)
-    await page.getByRole('heading', { name: 'The MTU' }).waitFor()
-    await page.getByRole('button', { name: 'Next', exact: true }).click()
-    expect(page.url()).toContain('stop=5')
-    for (const stop of ['0', '9', '1.5', '1e99', 'constructor']) {
-      await page.goto(`${PLAYGROUND_URL}#view=tour&stop=2`)
-      await page.getByRole('heading', { name: 'The ARP table' }).waitFor()
-      await page.goto(`${PLAYGROUND_URL}#view=tour&stop=${stop}`)
-      await page.getByRole('heading', { name: 'Two networks' }).waitFor()
-    }
+  test('the packet travels, and each thing that can be touched changes the ping', async () => {
+    const page = await open(`${PLAYGROUND_URL}#view=tour&stop=fdb`)
+    await press(page, 'Add the FDB rows')
+    await page.locator('[data-kind=pod][data-end=arrived]').waitFor()
+    await page.getByText('The ping at the router').waitFor()
+
+    await press(page, 'Next')
+    await press(page, `to ${values.receiver}`)
+    await expect.poll(() => page.locator('[data-origin=true]').textContent()).toMatch(/^FDB.*192\.168\.57\.2$/)
+
+    await press(page, 'Next')
+    await page.getByRole('button', { name: 'Delete the row' }).last().click()
+    await expectOutcome(page).toBe('✗ The reply is lost. host2 knows no host for the MAC.')
+    await page.keyboard.press('Enter')
+    await expectOutcome(page).toContain('answered')
+
+    await press(page, 'Next')
+    await page.getByLabel('Length of the ping').fill('1450')
+    await page.getByText('50 + 1450 = 1500 bytes fit').waitFor()
+    const widthOf = async (selector: string) => (await page.locator(selector).boundingBox())!.width
+    expect((await widthOf('.length-ping')) / (await widthOf('.length-headers'))).toBeCloseTo(1450 / 50, 0)
+    await page.keyboard.press('ArrowRight')
+    await expectOutcome(page).toContain('longer than the MTU')
+
+    // The number is that of the stop about etcd in the links of release 0.3.
+    await page.goto(`${PLAYGROUND_URL}#view=tour&stop=7`)
+    await page.locator('.tour-store').click()
+    await press(page, 'Give it a new MAC')
+    await expectOutcome(page).toContain('host2 no longer has that MAC')
+    await page.locator('.tour-store').click()
+    await expectOutcome(page).toContain('answered')
   })
 
   test('a scene of the lease story comes to rest, and does not move with reduced motion', async () => {

@@ -3,12 +3,14 @@ import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest'
+import { LANGUAGES } from '../../../src/web/texts/languages.ts'
 import { launchChromium } from './chromium.ts'
 import type { BrowserTab } from './tabs.ts'
 
 const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js')
 
 export const PLAYGROUND_URL = new URL('../../../dist/web/playground/index.html', import.meta.url).href
+export const EXPLORE_URL = `${PLAYGROUND_URL}#view=map`
 
 /**
  * Runs one browser around the tests of a file, and returns the function that opens a page for one test. That test fails
@@ -39,9 +41,21 @@ export function browserUnderTest(): (url: string, options?: BrowserContextOption
   }
 }
 
+/** `name` is the title of the view in any language. In the playground most views have a link in the sidebar, and no tab. */
 export async function showView(page: Page, name: string): Promise<void> {
-  await page.getByRole('tab', { name }).click()
-  await page.getByRole('tabpanel', { name }).waitFor()
+  const titles = Object.values(LANGUAGES).flatMap(({ texts }) => Object.entries(texts.frame.views))
+  const [id] = titles.find(([, { title }]) => title === name)!
+  await page.locator('#view').waitFor()
+  const tab = page.locator(`#tab-${id}`)
+  if ((await tab.count()) > 0) await tab.click()
+  else {
+    if (await page.locator('aside').isHidden()) await page.locator('#tab-map').click()
+    const link = `[data-view=${id}]`
+    const foldedPanel = page.locator(`aside details:not([open]):has(${link}) > summary`)
+    if ((await foldedPanel.count()) > 0) await foldedPanel.click()
+    await page.locator(`aside ${link}`).last().click()
+  }
+  await page.locator(`#view[data-shows=${id}]`).waitFor()
 }
 
 /** Fails on any finding of axe, and on content wider than the window. `changed` selects the only part that axe must read. */

@@ -67,6 +67,12 @@ export async function openPanel(page: Page, title: string): Promise<Locator> {
   return panel
 }
 
+/** `title` is in the language of the page. */
+export async function chooseExercise(page: Page, title: string): Promise<void> {
+  await page.locator('#tab-exercises').click()
+  await press(page, title)
+}
+
 export async function perform(page: Page, action: Action): Promise<void> {
   const [title, button, labels] = FORMS[action.kind]
   const panel = await openPanel(page, title)

@@ -23,16 +23,14 @@ interface PacketMapProps {
   readonly startAt?: number
   /** Ignored if the user asks for reduced motion. */
   readonly autoplay?: boolean
-  /** The stop at which `autoplay` pauses. With reduced motion the map opens there. */
-  readonly pauseAt?: number
   /** Stands beside the picture, below the stop. */
   readonly children?: ComponentChildren
 }
 
 /** Binds P and the arrow keys, so a page has one. Its headings are h3 and h4. */
 export function PacketMap(props: PacketMapProps) {
-  const { network, way, startAt = 0, autoplay = false, pauseAt, children } = props
-  const player = usePlayer(way, { count: way?.stops.length ?? 1, startAt, autoplay, pauseAt, stopMs: STOP_MS })
+  const { network, way, startAt = 0, autoplay = false, children } = props
+  const player = usePlayer(way, { count: way?.stops.length ?? 1, startAt, autoplay, stopMs: STOP_MS })
   const { index } = player
   const [isOpen, setOpen] = useState(false)
   const { map } = useTexts()

@@ -17,33 +17,26 @@ interface PlayerOptions {
   readonly count: number
   readonly startAt: number
   readonly autoplay: boolean
-  /** The stop up to which `autoplay` plays, without time for reading on the way. */
-  readonly pauseAt?: number | undefined
   /** Time at each stop. */
   readonly stopMs: number
 }
-
-const HURRIED_STOP_MS = 1000
 
 export function isMotionWanted(): boolean {
   return !matchMedia('(prefers-reduced-motion: reduce)').matches
 }
 
 /** Starts again whenever `subject` is another object. */
-export function usePlayer(subject: unknown, { count, startAt, autoplay, pauseAt, stopMs }: PlayerOptions): Player {
+export function usePlayer(subject: unknown, { count, startAt, autoplay, stopMs }: PlayerOptions): Player {
   const last = count - 1
   // The packet plays while it is before `goal`.
   const stateAt = (index: number, goal: number) => ({ subject, index: Math.max(0, Math.min(index, last)), goal })
-  const start = () => {
-    if (!autoplay) return stateAt(startAt, 0)
-    return isMotionWanted() ? stateAt(startAt, Math.min(pauseAt ?? last, last)) : stateAt(pauseAt ?? startAt, 0)
-  }
+  const start = () => stateAt(startAt, autoplay && isMotionWanted() ? last : 0)
   const [saved, save] = useState(start)
   const { index, goal } = saved.subject === subject ? saved : start()
   const isPlaying = index < goal
   useLayoutEffect(() => {
     if (!isPlaying) return
-    const timer = setTimeout(() => save(stateAt(index + 1, goal)), goal === pauseAt ? HURRIED_STOP_MS : stopMs)
+    const timer = setTimeout(() => save(stateAt(index + 1, goal)), stopMs)
     return () => clearTimeout(timer)
   }, [subject, index, goal])
   const moveTo = (next: number) => save(stateAt(next, 0))

@@ -1,9 +1,11 @@
 // One stop in words: what decides there, what it changes, the row that matched, and the command that shows it.
+import { useContext, useState } from 'preact/hooks'
 import { type Detail, PATH_DEATHS, type Stop, type StopDecision } from '../../../tools/why/way/stop.ts'
 import type { Network } from '../../way/network.ts'
 import type { Way } from '../../way/trip.ts'
-import { useIsWhyOff } from '../hooks.ts'
+import { IsExercise, useIsWhyOff } from '../hooks.ts'
 import { Prose, Reported, useLanguage, useTexts } from '../language.tsx'
+import { ViewLinks } from '../view-links.tsx'
 import { compareHeaders, hasNewMacs, ttlChange } from './header-changes.ts'
 import { useHeaderName } from './headers.tsx'
 import { terminalAt } from './terminal.ts'
@@ -17,6 +19,8 @@ export function StopCard({ network, way, index }: { network: Network; way: Way; 
   const titleOf = useStopTitle()
   const isWhyOff = useIsWhyOff()
   const end = endAt(way, index)
+  const [askedAbout, setAskedAbout] = useState<Way>()
+  const hidesCause = useContext(IsExercise) && end === 'dropped' && askedAbout !== way
   return (
     <section class="map-stop" aria-label={map.stopLabel} data-end={end}>
       <div aria-live="polite" aria-atomic="true">
@@ -26,16 +30,22 @@ export function StopCard({ network, way, index }: { network: Network; way: Way; 
           </span>{' '}
           {titleOf(stop)}
         </h3>
-        <p class="map-sentence">
-          <Sentence stop={stop} />
-        </p>
+        <p class="map-sentence">{hidesCause ? <strong>{map.droppedHere}</strong> : <Sentence stop={stop} />}</p>
         {end === 'out-of-sight' && stop.evidence !== 'unknown' && <p class="map-beyond">{map.outOfSight}</p>}
         <Changes stop={stop} before={way.stops[index - 1]} />
         <p class="map-origin" data-evidence={stop.evidence}>
           {map.evidence[stop.evidence]}
         </p>
       </div>
-      {!(isWhyOff && isOnPath(stop.decision)) && <Terminal network={network} stop={stop} />}
+      {hidesCause && !isWhyOff && (
+        <button type="button" onClick={() => setAskedAbout(way)}>
+          {map.showCause}
+        </button>
+      )}
+      {!hidesCause && !(isWhyOff && isOnPath(stop.decision)) && <Terminal network={network} stop={stop} />}
+      {stop.match !== null && stop.pod === null && stop.side !== 'between' && (
+        <ViewLinks views={['tables']} host={stop.host} />
+      )}
     </section>
   )
 }

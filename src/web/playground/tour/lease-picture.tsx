@@ -23,8 +23,7 @@ type Change = 'added' | 'removed' | 'kept'
 
 const ARROWS: Record<StoreCall, string> = { read: '↓', watch: '↓', write: '↑', renew: '↑', unanswered: '✗' }
 
-/** `hidesOutcome` leaves out the pings and the close-up, for a question about them. */
-export function LeasePicture({ chapter, hidesOutcome = false }: { chapter: Chapter; hidesOutcome?: boolean }) {
+export function LeasePicture({ chapter }: { chapter: Chapter }) {
   const { picture } = useTexts().leases
   const scene = leaseStory()[chapter]
   const before = leaseStory()[CHAPTERS[CHAPTERS.indexOf(chapter) - 1] ?? chapter]
@@ -38,9 +37,9 @@ export function LeasePicture({ chapter, hidesOutcome = false }: { chapter: Chapt
             <Host key={host.name} host={host} before={before.hosts[index]!} />
           ))}
         </div>
-        {!hidesOutcome && <Pings scene={scene} />}
+        <Pings scene={scene} />
       </div>
-      {!hidesOutcome && <CloseUp chapter={chapter} scene={scene} before={before} />}
+      <CloseUp chapter={chapter} scene={scene} before={before} />
     </section>
   )
 }
@@ -100,8 +99,9 @@ function Pings({ scene }: { scene: Scene }) {
   const { picture } = useTexts().leases
   return (
     <ul class="lease-pings">
-      {scene.pings.map(({ from, to, isAnswered }) => (
-        <li key={to} class={isAnswered ? 'good' : 'bad'}>
+      {scene.pings.map(({ from, to, isAnswered }, index) => (
+        // Each line ends below the host of its pod: the first below host2, the second below host3.
+        <li key={to} class={isAnswered ? 'good' : 'bad'} style={{ '--hosts': index + 2 }}>
           {from} <span class="lease-track" data-answered={isAnswered} /> {to}
           <strong>{isAnswered ? `✓ ${picture.answered}` : `✗ ${picture.unanswered}`}</strong>
         </li>

@@ -1,94 +1,112 @@
-// The stops of the tour: what each shows before and after its prediction, and the values that its texts quote.
+// The stops of the tour: what each adds to the network, what can be touched there, and the values that its texts quote.
+import { formatIpv4 } from '../../../../dataplane/index.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
-import type { StopDecision, StopPlace } from '../../../tools/why/way/stop.ts'
-import { tripIn } from '../../simulation/sample-trip.ts'
-import type { Setup } from '../../simulation/scenario.ts'
+import type { StopHeader } from '../../../tools/why/way/stop.ts'
+import { LINKS, routerOn } from '../../simulation/cluster-state.ts'
 import type { TourValues } from '../../texts/en/tour.ts'
 import { figuresOf } from '../../way/figures.ts'
-import type { Trip } from '../../way/trip.ts'
-import type { Chapter } from './lease-story.ts'
+import { deviceWithRole } from '../../way/lookup.ts'
+import { type Build, changed, NOTHING_BUILT, peerRoute, TABLES, type Trial, tryPing } from './build.ts'
 
-export const CHOICES = ['a', 'b', 'c'] as const
-export type ChoiceName = (typeof CHOICES)[number]
-
-/** The request of `trip` travels from one of its stops to another, and rests there. */
-export interface PacketScene {
-  readonly trip: Trip
-  readonly from: number
-  readonly until: number
-}
-
-export type TourScene = PacketScene | { readonly chapter: Chapter; readonly hidesOutcome?: boolean }
+export const STOP_NAMES = [
+  'pods',
+  'bridge',
+  'route',
+  'router',
+  'tunnel',
+  'arp',
+  'fdb',
+  'fields',
+  'rows',
+  'mtu',
+  'lease',
+  'etcd',
+  'outside',
+  'userspace',
+  'summary',
+] as const
+export type StopName = (typeof STOP_NAMES)[number]
 
 export interface TourStop {
-  readonly name: 'tunnel' | 'arp' | 'fdb' | 'mtu' | 'hostGw' | 'join' | 'outage'
-  readonly right: ChoiceName
-  readonly asking: TourScene
-  readonly answering: TourScene
+  /** The network with which the stop opens. */
+  readonly start: Build
+  /** What its button changes. A stop without a button has only things to touch. */
+  readonly change?: Partial<Build>
+  readonly touch?: 'fields' | 'rows' | 'length' | 'store'
+  /** Tells whether the reader has done by touch what the button would do. */
+  isReached?(build: Build): boolean
 }
 
-const USERSPACE: Setup = { hosts: 2, encapsulation: 'vxlan' }
-/** The kernel's VXLAN, as on a host of flannel: its way has no detour through a program. */
-const VXLAN: Setup = { ...USERSPACE, kernel: ['host1', 'host2'] }
-const HOST_GW: Setup = { hosts: 3, encapsulation: 'host-gw', routed: ['host3'] }
+/** Links of release 0.3 name a stop by its number. Each opens the stop that has its subject. */
+const NUMBERED_STOPS: readonly StopName[] = ['tunnel', 'arp', 'fdb', 'mtu', 'router', 'lease', 'etcd', 'summary']
 
-const ping = (setup: Setup, to: string, sizeBytes = 84) =>
-  tripIn(setup, { from: 'pod1.1', to, protocol: 'icmp', sizeBytes })
+/** Returns the stop that a link names, or else the first. */
+export function stopInLink(value: string | null): StopName {
+  return STOP_NAMES.find((name) => name === value) ?? NUMBERED_STOPS[Number(value) - 1] ?? 'pods'
+}
 
-/** Sends the packets of the tour when it is first called. */
-export const planTour = memoizeLast((): { stops: readonly TourStop[]; values: TourValues; last: TourScene } => {
-  const small = ping(VXLAN, 'pod2.1')
-  const values = valuesOf(small)
-  const largest = ping(VXLAN, 'pod2.1', values.podMtuBytes)
-  const stops: TourStop[] = [
-    { name: 'tunnel', right: 'c', asking: rest(small, 'pod'), answering: travel(small, 'pod', 'underlay') },
-    { name: 'arp', right: 'b', asking: travel(small, 'pod', 'route'), answering: travel(small, 'route', 'arp') },
-    { name: 'fdb', right: 'a', asking: rest(small, 'arp'), answering: travel(small, 'arp', 'fdb') },
-    { name: 'mtu', right: 'c', asking: rest(small, 'pod'), answering: travel(largest, 'route', 'underlay') },
-    {
-      name: 'hostGw',
-      right: 'b',
-      asking: travel(ping(HOST_GW, 'pod2.1'), 'route'),
-      answering: travel(ping(HOST_GW, 'pod3.1'), 'route'),
+interface TourPlan {
+  readonly stops: Readonly<Record<StopName, TourStop>>
+  readonly values: TourValues
+  /** The ping through the finished tunnel, and its headers on the underlay. */
+  readonly finished: Trial
+  readonly headers: readonly StopHeader[]
+}
+
+/** Sends a ping when it is first called. */
+export const planTour = memoizeLast((): TourPlan => {
+  const bridged = changed(NOTHING_BUILT, { hasBridges: true })
+  const routed = changed(bridged, { filled: ['route'] })
+  const apart = changed(routed, { hasRouter: true })
+  const tunnelled = changed(apart, { tunnel: 'kernel' })
+  const withArp = changed(tunnelled, { filled: ['route', 'arp'] })
+  const whole = changed(withArp, { filled: TABLES })
+  const finished = tryPing(whole)
+  const values = quotedValues(finished)
+  const stops: TourPlan['stops'] = {
+    pods: { start: NOTHING_BUILT, change: {} },
+    bridge: { start: NOTHING_BUILT, change: bridged },
+    route: { start: bridged, change: routed },
+    router: { start: routed, change: apart },
+    tunnel: { start: apart, change: tunnelled },
+    arp: { start: tunnelled, change: withArp },
+    fdb: { start: withArp, change: whole },
+    fields: { start: whole, touch: 'fields' },
+    rows: { start: whole, touch: 'rows' },
+    mtu: {
+      start: changed(whole, { sizeBytes: 1000 }),
+      change: { sizeBytes: values.podMtuBytes + 1 },
+      touch: 'length',
+      isReached: ({ sizeBytes }) => sizeBytes > values.podMtuBytes,
     },
-    { name: 'join', right: 'c', asking: { chapter: 'lease' }, answering: { chapter: 'watch' } },
-    { name: 'outage', right: 'a', asking: { chapter: 'away', hidesOutcome: true }, answering: { chapter: 'away' } },
-  ]
-  return { stops, values, last: rest(ping(USERSPACE, 'pod2.1'), 'pod') }
+    lease: { start: changed(whole, { filled: [] }), change: { filled: TABLES, store: 'running' } },
+    etcd: {
+      start: changed(whole, { store: 'running' }),
+      change: { store: 'stopped' },
+      touch: 'store',
+      isReached: ({ store }) => store === 'stopped',
+    },
+    outside: { start: changed(whole, { to: values.router }), change: { masquerades: true } },
+    userspace: { start: whole, change: { tunnel: 'userspace' } },
+    summary: { start: whole },
+  }
+  return { stops, values, finished, headers: figuresOf(finished.trip)!.headers }
 })
 
-/** Without `until`, the packet travels to the end of its way. */
-function travel(trip: Trip, from: StopPlace, until?: StopPlace): PacketScene {
-  const places = trip.ways[0]!.stops.map(({ place }) => place)
-  return { trip, from: places.indexOf(from), until: until === undefined ? places.length - 1 : places.indexOf(until) }
-}
-
-function rest(trip: Trip, place: StopPlace): PacketScene {
-  return travel(trip, place, place)
-}
-
-function valuesOf(trip: Trip): TourValues {
-  const decisions = trip.ways[0]!.stops.map(({ decision }) => decision)
-  const decided = <Kind extends StopDecision['kind']>(kind: Kind) =>
-    decisions.find((decision): decision is Extract<StopDecision, { kind: Kind }> => decision.kind === kind)!
-  const { headers, overheadBytes, mtuBytes } = figuresOf(trip)!
-  const added = (name: string) => headers.find(({ part, layer }) => part === 'tunnel' && layer === name)!.bytes
-  const { address, mac } = decided('arp-vtep')
-  const { destination, subnet } = decided('route-tunnel')
+function quotedValues({ trip, hosts: [first, second] }: Trial): TourValues {
+  const { overheadBytes, mtuBytes } = figuresOf(trip)!
+  const { subnet, via } = peerRoute(first!)!
+  const { port, vni } = deviceWithRole(first!, 'tunnel')!.tunnel!
   return {
-    pod: destination,
-    host: decided('fdb').peer,
     subnet,
-    nextHop: address,
-    mac,
-    linkMtuBytes: trip.network.hosts[0]!.devices.find(({ role }) => role === 'nic')!.mtuBytes,
+    nextHop: via!,
+    sender: first!.addresses[0]!,
+    receiver: second!.addresses[0]!,
+    router: formatIpv4(routerOn(LINKS[0])),
+    port,
+    vni,
+    overheadBytes,
     podMtuBytes: mtuBytes,
-    bytes: {
-      ipv4: added('ipv4'),
-      udp: added('udp'),
-      vxlan: added('vxlan'),
-      ethernet: added('ethernet'),
-      all: overheadBytes,
-    },
+    linkMtuBytes: deviceWithRole(first!, 'nic')!.mtuBytes,
   }
 }

@@ -1,142 +1,108 @@
-// The view Tour: each stop asks for a prediction, and then shows the answer in its picture. The last page leads on.
-import { useState } from 'preact/hooks'
-import { setHash } from '../../page/hooks.ts'
+// The view Learn: the reader builds the network, one thing at each stop, and a ping shows how far that takes it.
+import './tour.css'
+import { useMemo, useState } from 'preact/hooks'
+import { setHash, useHash } from '../../page/hooks.ts'
 import { Prose, useTexts } from '../../page/language.tsx'
-import { Drawing } from '../../page/map/drawing.tsx'
-import { PacketMap } from '../../page/map/packet-map.tsx'
-import { usePlayer } from '../../page/map/player.tsx'
-import { Guide, usePageNumber } from './guide.tsx'
-import { LeasePicture } from './lease-picture.tsx'
-import { CHOICES, type ChoiceName, type PacketScene, planTour, type TourScene, type TourStop } from './tour-stops.ts'
+import { type Build, changed, tryPing } from './build.ts'
+import { Guide } from './guide.tsx'
+import { LengthBar } from './length-bar.tsx'
+import { followPing, type PingCourse } from './moments.ts'
+import { NetworkPicture } from './network-picture.tsx'
+import { Summary } from './summary.tsx'
+import { planTour, STOP_NAMES, type StopName, stopInLink } from './tour-stops.ts'
+import { huesIn, ValueHues } from './value.tsx'
+
+/** What the reader has done at a stop. */
+interface Progress {
+  readonly name: StopName
+  readonly build: Build
+  /** True once the reader has done what the stop asks for. */
+  readonly isDone: boolean
+  /** True if the last change came from the button. */
+  readonly plays: boolean
+}
 
 export function TourView({ onExercise }: { onExercise(): void }) {
   const { tour } = useTexts()
-  const { stops, values, last } = planTour()
-  const [index, turn] = usePageNumber('stop', stops.length + 1)
-  const [predictions, setPredictions] = useState<Partial<Record<TourStop['name'], ChoiceName>>>({})
-  const words = tour.stops(values)
-  const titles = [...stops.map(({ name }) => words[name].title), tour.end.title]
-  const stop = stops[index]
-  const predicted = stop && predictions[stop.name]
-  const isAsking = stop !== undefined && predicted === undefined
-  const scene = (isAsking ? stop.asking : stop?.answering) ?? last
-  const picture = <Picture key={`${index} ${isAsking}`} scene={scene} isAsking={isAsking} />
-  return (
-    <Guide titles={titles} index={index} picture={picture} isAsking={isAsking} onTurn={turn}>
-      {stop === undefined ? (
-        <End onExercise={onExercise} />
+  const { stops, values } = planTour()
+  const name = stopInLink(useHash().get('stop'))
+  const { start, change, touch, isReached } = stops[name]
+  const [saved, save] = useState<Progress>()
+  const progress = saved?.name === name ? saved : undefined
+  const build = progress?.build ?? start
+  const isDone = progress?.isDone ?? false
+  const trial = useMemo(() => tryPing(build), [build])
+  const isOpening = name === 'pods' && !isDone
+  const course = useMemo(() => (isOpening ? null : followPing(trial.trip)), [trial, isOpening])
+  const apply = (edit: Partial<Build>, plays = false) => {
+    const next = changed(build, edit)
+    save({ name, build: next, plays, isDone: plays || isDone || (isReached?.(next) ?? false) })
+  }
+  const turn = (index: number) => {
+    save(undefined)
+    setHash({ stop: STOP_NAMES[index]! })
+  }
+
+  const allWords = tour.stops(values)
+  const words: { text: string; action?: string; result?: string } = allWords[name]
+  const result = isDone ? words.result : undefined
+  const addThing = change && !isDone ? () => apply(change, true) : undefined
+  const run = name === 'summary' ? onExercise : addThing
+  const picture = (
+    <ValueHues.Provider value={huesIn(trial)}>
+      {touch === 'length' && <LengthBar sizeBytes={build.sizeBytes} onChange={(sizeBytes) => apply({ sizeBytes })} />}
+      {name === 'summary' ? (
+        <Summary />
       ) : (
-        <Question
-          stop={stop}
-          predicted={predicted}
-          onPredict={(choice) => setPredictions({ ...predictions, [stop.name]: choice })}
+        <NetworkPicture
+          key={name}
+          trial={trial}
+          course={course}
+          plays={progress?.plays ?? false}
+          touch={touch}
+          onChange={apply}
         />
+      )}
+    </ValueHues.Provider>
+  )
+  return (
+    <Guide
+      titles={STOP_NAMES.map((stop) => allWords[stop].title)}
+      index={STOP_NAMES.indexOf(name)}
+      picture={picture}
+      action={run && { label: words.action!, run }}
+      showsPages={!isOpening}
+      onTurn={turn}
+    >
+      <p class="tour-text" data-done={result !== undefined}>
+        <Prose text={words.text} />
+      </p>
+      <div aria-live="polite">
+        {result && (
+          <p class="tour-result">
+            <Prose text={result} />
+          </p>
+        )}
+        {course !== null && name !== 'summary' && <Outcome course={course} />}
+      </div>
+      {name === 'summary' && (
+        <button type="button" class="tour-print" onClick={() => print()}>
+          {tour.summary.print}
+        </button>
       )}
     </Guide>
   )
 }
 
-/** One line for the first view of the playground. */
-export function TourInvitation() {
-  const { tour } = useTexts()
+function Outcome({ course: { isAnswered, moments, end } }: { course: PingCourse }) {
+  const { outcome } = useTexts().tour
+  if (isAnswered) return <p class="tour-outcome good">✓ {outcome.answered}</p>
+  const { leg, stop } = moments[end]!
+  const isTooLong = stop.decision.kind === 'drop' && stop.decision.reason === 'mtu'
+  const causes: Partial<Record<typeof stop.place, string>> = outcome.causes(stop.pod ?? stop.host)
   return (
-    <p class="guide-invitation">
-      {tour.invitation}
-      <button type="button" class="primary" onClick={() => leaveFor('tour')}>
-        {tour.start}
-      </button>
+    <p class="tour-outcome bad">
+      ✗ {outcome.lost[leg]} {isTooLong ? outcome.tooLong : causes[stop.place]}
     </p>
-  )
-}
-
-/** The button that calls this disappears with its view, so the focus moves to the tab of the new one. */
-function leaveFor(view: 'tour' | 'backends' | 'leases'): void {
-  setHash({ view })
-  document.getElementById(`tab-${view}`)!.focus()
-}
-
-function Picture({ scene, isAsking }: { scene: TourScene; isAsking: boolean }) {
-  if ('chapter' in scene) return <LeasePicture {...scene} />
-  if (isAsking) return <SilentMap {...scene} />
-  const { trip, from, until } = scene
-  return <PacketMap network={trip.network} way={trip.ways[0]!} startAt={from} pauseAt={until} autoplay />
-}
-
-/** The drawing alone: the sentences and rows of the map would give the answer away. */
-function SilentMap({ trip, from, until }: PacketScene) {
-  const way = trip.ways[0]!
-  const { index } = usePlayer(way, {
-    count: way.stops.length,
-    startAt: from,
-    pauseAt: until,
-    autoplay: true,
-    stopMs: 0,
-  })
-  return (
-    <div class="map guide-silent">
-      <Drawing network={trip.network} way={way} index={index} />
-    </div>
-  )
-}
-
-interface QuestionProps {
-  readonly stop: TourStop
-  readonly predicted: ChoiceName | undefined
-  onPredict(choice: ChoiceName): void
-}
-
-function Question({ stop, predicted, onPredict }: QuestionProps) {
-  const { tour } = useTexts()
-  const { setting, question, choices, answer } = tour.stops(planTour().values)[stop.name]
-  if (predicted === undefined) {
-    return (
-      <>
-        <p>
-          <Prose text={setting} />
-        </p>
-        <fieldset class="guide-choices">
-          <legend>
-            {tour.predict} {question}
-          </legend>
-          {CHOICES.map((choice) => (
-            <button key={choice} type="button" onClick={() => onPredict(choice)}>
-              {choices[choice]}
-            </button>
-          ))}
-        </fieldset>
-      </>
-    )
-  }
-  const isRight = predicted === stop.right
-  return (
-    <>
-      <p class="dim">{question}</p>
-      <p class="guide-answer" tabIndex={-1}>
-        <strong class={isRight ? 'good' : 'bad'}>
-          {isRight ? `✓ ${tour.right}` : `✗ ${tour.wrong(choices[predicted])}`}
-        </strong>{' '}
-        <Prose text={answer} />
-      </p>
-    </>
-  )
-}
-
-function End({ onExercise }: { onExercise(): void }) {
-  const { end } = useTexts().tour
-  return (
-    <>
-      <p>{end.text}</p>
-      <div class="guide-choices">
-        <button type="button" class="primary" onClick={onExercise}>
-          {end.exercise}
-        </button>
-        <button type="button" onClick={() => leaveFor('backends')}>
-          {end.backends}
-        </button>
-        <button type="button" onClick={() => leaveFor('leases')}>
-          {end.leases}
-        </button>
-      </div>
-    </>
   )
 }

@@ -3,7 +3,8 @@
 export const frame = {
   views: {
     map: { title: 'Map', question: 'Which way does a packet take?' },
-    tour: { title: 'Tour', question: 'How does an overlay network work?' },
+    tour: { title: 'Learn', question: 'How does an overlay network work?' },
+    exercises: { title: 'Exercises', question: 'Can you find the fault?' },
     backends: { title: 'Backends', question: 'How do the backends differ?' },
     leases: { title: 'Leases', question: 'How do hosts learn of each other?' },
     journey: { title: 'Journey', question: 'What happens to a packet, step by step?' },
@@ -12,6 +13,9 @@ export const frame = {
     traffic: { title: 'Traffic', question: 'How much crosses the overlay, and what is dropped?' },
     topology: { title: 'Topology', question: 'How are pods and hosts connected?' },
   },
+  explore: 'Explore',
+  lookCloser: 'Look closer:',
+  backToMap: '← Back to the map',
   kinds: { lab: 'lab', node: 'node' },
   simulation: 'playground',
   viewsLabel: 'Views',

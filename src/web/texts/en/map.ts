@@ -145,6 +145,8 @@ export const map = {
   deaths,
   /** `counter` is the name under which an engine counts the drop, or empty. */
   dropped: (cause: string, counter: string) => `Dropped here${counter && ` as \`${counter}\``}: ${cause}.`,
+  droppedHere: 'Dropped here.',
+  showCause: 'Show the cause',
   unknown: 'Not known beyond here: the packet may go on, or be dropped.',
   outOfSight: 'Not known beyond here: what follows cannot be seen from here.',
   evidence: {

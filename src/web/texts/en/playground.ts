@@ -94,7 +94,6 @@ export const playground = {
     tooLong: `it has more than ${INPUT_LIMITS.playgroundLink.most} characters`,
   },
   exercise: {
-    panel: 'Exercises',
     about: 'Each one starts a new cluster with a hidden fault. Find it, and repair it.',
     label: 'Exercise',
     predictFirst: 'Predict first.',
@@ -106,7 +105,8 @@ export const playground = {
     hintNumber: (number: number, count: number) => `Hint ${number} of ${count}:`,
     solved: (count: number) => `✓ Solved: all ${count} probes pass.`,
     notYet: (failed: number, count: number) => `✗ Not yet: ${failed} of ${count} probes fail.`,
-    firstShown: 'The first was sent again, so that you can see its packets.',
+    firstShown: 'The map shows where the first of them ends.',
+    failed: 'a packet is lost, and the map shows where',
     failedProbes: 'Send another failed probe',
     answer: 'Answer:',
     right: 'Your prediction was right.',

@@ -1,93 +1,207 @@
 // The texts of the tour. Its reader knows IP and Ethernet: each other term is explained where it first occurs.
 
-/** What the packets of the tour have shown. */
+/** What a ping through the finished tunnel has shown. */
 export interface TourValues {
-  /** The address of pod2.1, and that of host2 on the underlay. */
-  readonly pod: string
-  readonly host: string
-  /** The rows of host1 that lead to host2. */
+  /** The route of host1 that leads to host2. */
   readonly subnet: string
   readonly nextHop: string
-  readonly mac: string
-  readonly linkMtuBytes: number
+  /** The addresses of host1, host2 and the router on the underlay. */
+  readonly sender: string
+  readonly receiver: string
+  readonly router: string
+  readonly port: number
+  readonly vni: number
+  readonly overheadBytes: number
   readonly podMtuBytes: number
-  /** The lengths of the tunnel's headers, and their sum. */
-  readonly bytes: Readonly<Record<'ipv4' | 'udp' | 'vxlan' | 'ethernet' | 'all', number>>
+  readonly linkMtuBytes: number
 }
 
 export const tour = {
-  invitation: 'New to overlay networks?',
-  start: 'Take the tour',
   guide: { pages: 'Pages', page: 'Page', previous: 'Back', next: 'Next' },
-  predict: 'Predict:',
-  right: 'Right.',
-  wrong: (choice: string) => `Not “${choice}”.`,
-  stops: ({ pod, host, subnet, nextHop, mac, linkMtuBytes, podMtuBytes, bytes }: TourValues) => ({
+  /** `text` is read first. `action` is the button, and `result` appears when that was pressed. */
+  stops: (values: TourValues) => ({
+    pods: {
+      title: 'Build a pod network',
+      text: 'A pod is a container with its own IP address, and flannel is the network that lets pods on different hosts reach each other.',
+      action: 'Ping pod2.1 from pod1.1',
+      result:
+        'The hosts share a wire, but nothing connects a pod to its host. You will now build that network yourself, one thing at a time, and send the ping again after each.',
+    },
+    bridge: {
+      title: 'A cable and a switch',
+      text: 'A veth pair is a virtual cable with one end in the pod. Its other end goes into a bridge, `cni0`: a virtual switch that joins all pods of a host to that host.',
+      action: 'Plug in the pods',
+      result:
+        'The ping now reaches host1, which looks up the destination in its routes. Each host has its own subnet for its pods, and so far it knows only that one.',
+    },
+    route: {
+      title: 'A route',
+      text: `All pods of host2 are in \`${values.subnet}\`. So one route is enough: send that subnet to host2. The reply needs the same in the other direction.`,
+      action: 'Add the routes',
+      result:
+        'It works, and the packet crosses the wire with the addresses of the pods. flannel can do just this, and calls it `host-gw`. Drag the slider to follow the ping and its reply.',
+    },
+    router: {
+      title: 'A router in between',
+      text: 'Hosts rarely share one wire. The network between them, the underlay, has routers, and usually you cannot change those.',
+      action: 'Put a router in between',
+      result:
+        'A route can only name a neighbour on the same wire, so host1 must hand the packet to the router. The router knows the networks of the hosts, and nothing of pods. That is why `host-gw` needs all hosts on one wire.',
+    },
     tunnel: {
-      title: 'Two networks',
-      setting:
-        'A pod is a container with its own IP address. The network between the hosts, the underlay, has no routes to pods. Yet pod1.1 can ping pod2.1.',
-      question: 'Which destination address does the packet carry on the underlay?',
-      choices: { a: `Only that of pod2.1, ${pod}`, b: `Only that of host2, ${host}`, c: 'Both' },
-      answer: `It carries both. host1 puts the pod’s packet inside a UDP packet for \`${host}\`, and host2 takes it out again. The underlay reads only the outer address. This tunnel is called VXLAN, and the network of the pods is an overlay.`,
+      title: 'A tunnel',
+      text: 'The router does deliver packets from host to host. So let host1 put the ping inside a packet for host2, like a letter in an envelope. That is a tunnel. Linux has one called VXLAN.',
+      action: 'Add the tunnel',
+      result: `Each host now has one end of the tunnel, or VTEP: the device \`flannel.1\`. The new route leads into it, and its next hop \`${values.nextHop}\` stands for the other end. But VXLAN carries Ethernet frames, and a frame needs a MAC address.`,
     },
     arp: {
-      title: 'The ARP table',
-      setting: `Each host has a subnet for its pods, and one end of the tunnel, or VTEP: the device \`flannel.1\`. On host1, the route to \`${subnet}\` has the next hop \`${nextHop}\`. A frame needs a MAC address.`,
-      question: 'Whose MAC does the ARP table give for this next hop?',
-      choices: { a: 'That of pod2.1', b: 'That of flannel.1 on host2', c: 'That of eth0 on host2' },
-      answer: `ARP maps the next hop to the MAC of the other end of the tunnel: \`${nextHop}\` → \`${mac}\`. This MAC goes into the inner Ethernet header. No ARP request was sent: flannel wrote the row in advance.`,
+      title: 'Which MAC?',
+      text: 'The ARP table gives the MAC of a next hop. A host usually fills it by asking everyone on the wire, but this tunnel has nobody to ask. So write the answer down: the MAC of `flannel.1` on the other host.',
+      action: 'Add the ARP rows',
+      result:
+        'The ping has its first envelope: an Ethernet frame from one end of the tunnel to the other. But `flannel.1` does not know on which host that MAC is.',
     },
     fdb: {
-      title: 'The FDB',
-      setting:
-        'The frame now has the MAC of `flannel.1` on host2. In a switch, the forwarding database (FDB) maps a MAC to a port. The tunnel has an FDB too.',
-      question: 'To what does the FDB map this MAC?',
-      choices: { a: 'To the IP address of host2', b: 'To the IP address of pod2.1', c: 'To the MAC of eth0 on host2' },
-      answer: `The FDB maps the MAC of a tunnel end to the underlay address of its host: \`${mac}\` → \`${host}\`. That becomes the outer destination. So three rows lead to a host: route (subnet → next hop), ARP (next hop → MAC), FDB (MAC → host).`,
+      title: 'Which host?',
+      text: 'A switch looks up a MAC in its forwarding database, the FDB, and finds a port. The tunnel has an FDB too. There it finds the address of a host.',
+      action: 'Add the FDB rows',
+      result: `host1 puts the frame into a UDP packet for \`${values.receiver}\`. The router reads only this outer address, and host2 takes the ping out again. Such a network on top of another is an overlay.`,
+    },
+    fields: {
+      title: 'Read the packet',
+      text: `This is what crosses the underlay. The ping and its reply both go to UDP port ${values.port}, so the firewall of each host must let that port in. The VNI, here ${values.vni}, is the number of the overlay. A host drops packets with another VNI. Press a field to see where its value comes from.`,
+    },
+    rows: {
+      title: 'Three rows',
+      text: 'Three rows lead to the other host. The route gives the next hop, ARP gives its MAC, and the FDB gives the host of that MAC. Press a row to delete it, and see where the ping ends. Press it again to put it back. What happens if a row is missing on host2?',
     },
     mtu: {
-      title: 'The MTU',
-      setting: `The MTU of a link is the length of the largest IP packet that it carries. Pods have the same MTU as \`flannel.1\`: ${podMtuBytes} bytes. pod1.1 now sends a packet of that length.`,
-      question: 'How long is the IP packet on the underlay?',
-      choices: {
-        a: `${podMtuBytes} bytes`,
-        b: `${podMtuBytes + bytes.ipv4} bytes`,
-        c: `${podMtuBytes + bytes.all} bytes`,
-      },
-      answer: `It has ${podMtuBytes + bytes.all} bytes. The tunnel adds ${bytes.all}: ${bytes.ipv4} for the outer IP header, ${bytes.udp} for UDP, ${bytes.vxlan} for VXLAN and ${bytes.ethernet} for the inner Ethernet header. The underlay has an MTU of ${linkMtuBytes}, not counting its own Ethernet header. That is why pods get ${linkMtuBytes} − ${bytes.all} = ${podMtuBytes}.`,
+      title: 'Envelopes take room',
+      text: `The largest IP packet that a link carries is its MTU: here ${values.linkMtuBytes} bytes. The envelopes take ${values.overheadBytes} of them. Drag the slider: how long may the ping be?`,
+      action: 'Send one byte too many',
+      result: `Only ${values.linkMtuBytes} − ${values.overheadBytes} = ${values.podMtuBytes} bytes are left, so flannel gives the pods that MTU. If a link carries less than flannel assumes, small packets pass and large ones vanish.`,
     },
-    hostGw: {
-      title: 'Without a tunnel',
-      setting: `VXLAN is one of flannel’s backends. The backend \`host-gw\` adds no header: the next hop is the other host itself, and pods keep the MTU ${linkMtuBytes}. So pod1.1 reaches pod2.1 here. But host3 is behind a router.`,
-      question: 'What becomes of a ping to pod3.1?',
-      choices: { a: 'The router passes it on to host3', b: 'It is lost', c: 'host1 uses a tunnel for it' },
-      answer:
-        'It is lost. Without a tunnel, only the MAC of the frame names the other host, and a frame does not cross a router. The router sees the address of a pod, and has no route to it. So `host-gw` needs all hosts on one link. VXLAN does not: its outer IP header names the host.',
+    lease: {
+      title: 'flanneld writes the rows',
+      text: 'Each host needs three rows for every other host, and hosts come and go. Nobody does that by hand, so your rows are erased. Let a daemon on each host write them: flanneld.',
+      action: 'Start flanneld',
+      result:
+        'The hosts share a store, the database etcd. Each flanneld writes a lease there: a free subnet, its MAC and its address. It watches the other leases, and turns each into three rows. A lease that is not renewed expires, and its rows go with it.',
     },
-    join: {
-      title: 'A new host',
-      setting:
-        'Back to VXLAN. All hosts share a database, etcd. host3 is new. It has taken a free subnet, and written a lease to etcd: that subnet, its address, and the MAC of its `flannel.1`.',
-      question: 'How does host1 get its three rows for host3?',
-      choices: { a: 'It asks by broadcast', b: 'host3 sends them to every host', c: 'etcd sends it the lease' },
-      answer:
-        'Every host watches etcd, which sends it each new lease at once. The lease has all that the three rows need. They are there before the first packet, so nothing is broadcast.',
+    etcd: {
+      title: 'Stop etcd',
+      text: 'Look at the way of the ping: it passes neither flanneld nor etcd. The kernel forwards it alone. Does it need them at all, once the rows are written?',
+      action: 'Stop etcd',
+      result:
+        'The rows stay, so pods keep talking. But no host learns of a change. Try it: give host2 a new MAC while etcd is stopped, and then press etcd to start it again.',
     },
-    outage: {
-      title: 'etcd is down',
-      setting: 'The hosts made these rows from the leases in etcd. Now no host can reach it.',
-      question: 'Which running pods can still talk to each other?',
-      choices: { a: 'All', b: 'Only those on one host', c: 'None' },
-      answer:
-        'All of them. Packets never pass through etcd, and each host keeps its rows for as long as the outage lasts. Only changes must wait: no new host can join, and no lease can be renewed.',
+    outside: {
+      title: 'The way out',
+      text: `Pods also talk to machines that have no tunnel. Here pod1.1 pings the router, \`${values.router}\`. The ping arrives, but the reply is for a pod, and the router knows no pods.`,
+      action: 'Turn on masquerading',
+      result: `host1 replaces the source with its own address, \`${values.sender}\`, and changes the reply back. This is masquerading. flanneld writes the rule, and the kernel applies it only to packets that leave the pod network.`,
+    },
+    userspace: {
+      title: 'The same in userspace',
+      text: 'So far the kernel has made the envelopes. An ordinary program can do that too. A TUN device hands it the packets of the pods, and it sends them on through a UDP socket.',
+      action: 'Let a program do it',
+      result:
+        'This program is flannelette. It does the work of flanneld, keeps the rows itself, and makes the same envelopes. Every packet passes through it, so it can show you each step. The exercises call it the engine.',
+    },
+    summary: {
+      title: 'From lease to packet',
+      text: 'flanneld takes a subnet, publishes its lease, turns the leases of the others into rows, and sets up masquerading. With VXLAN it carries no packet: the kernel does. Nor does it plug in pods: a CNI plugin does that when a pod starts. In the picture, equal values have equal colours.',
+      action: 'Start the first exercise',
     },
   }),
-  end: {
-    title: 'Your turn',
-    text: 'Press Play to follow the whole way. Here flannelette’s engine, an ordinary program, does the work of the tunnel. In each exercise one thing on this way is broken: send packets, see where they stop, and repair it.',
-    exercise: 'Start the first exercise',
-    backends: 'Compare three backends',
-    leases: 'Follow a lease to its end',
+  outcome: {
+    answered: 'The ping is answered.',
+    lost: { request: 'The ping is lost.', reply: 'The reply is lost.' },
+    tooLong: 'It is longer than the MTU of its pod.',
+    /** By the place of the loss. `name` is that of the pod or the host there. */
+    causes: (name: string) => ({
+      pod: `${name} is not connected.`,
+      route: `${name} has no route for it.`,
+      router: 'The router has no route to pods.',
+      arp: `${name} has no MAC for the next hop.`,
+      fdb: `${name} knows no host for the MAC.`,
+      tunnel: `${name} no longer has that MAC.`,
+    }),
+  },
+  picture: {
+    bridge: 'bridge',
+    wire: 'wire',
+    router: 'router',
+    knows: 'knows',
+    tables: { route: 'routes', arp: 'ARP', fdb: 'FDB' },
+    anyOther: 'other',
+    empty: 'empty',
+    settings: (vni: number, port: number) => `VNI ${vni}, port ${port}`,
+    masquerade: 'masquerade',
+    podSource: 'pod',
+    program: 'a program',
+    lease: (host: string) => `lease of ${host}`,
+    storeStopped: 'etcd is stopped',
+    stopStore: 'Stop it',
+    startStore: 'Start it',
+    newMac: 'Give it a new MAC',
+    deleteRow: 'Delete the row',
+    restoreRow: 'Put back the row',
+    follow: 'Follow the packet',
+  },
+  packet: {
+    caption: (leg: string, place: string) => `${leg} at ${place}`,
+    legs: { request: 'The ping', reply: 'The reply' },
+    places: {
+      pod: 'pod',
+      veth: 'veth',
+      bridge: 'cni0',
+      route: 'routes',
+      arp: 'ARP',
+      fdb: 'FDB',
+      tunnel: 'flannel.1',
+      engine: 'flannelette',
+      nic: 'eth0',
+      underlay: 'the wire',
+      router: 'the router',
+    },
+    outerIp: 'outer IP',
+    innerEthernet: 'Ethernet',
+    linkEthernet: 'Ethernet, new on each wire',
+    labels: {
+      outerSource: 'from',
+      outerDestination: 'to',
+      port: 'to port',
+      vni: 'VNI',
+      sourceMac: 'from',
+      destinationMac: 'to',
+      source: 'from',
+      destination: 'to',
+    },
+    origins: {
+      outerSource: 'This is the address of `eth0` on the sending host.',
+      outerDestination: 'The FDB row wrote this. It is the only destination that the router reads.',
+      port: 'This is a setting of `flannel.1`. All hosts must agree on it.',
+      vni: 'This is a setting of `flannel.1`. All hosts must agree on it.',
+      sourceMac: 'This is the MAC of `flannel.1` on the sending host.',
+      destinationMac: 'The ARP row wrote this. It is the MAC of `flannel.1` on the other host.',
+      source: 'The pod wrote its own address, and the tunnel leaves it alone.',
+      destination: 'The pod wrote this. It chooses the route, with which the three rows begin.',
+    },
+  },
+  length: {
+    slider: 'Length of the ping',
+    podMtu: (bytes: number) => `${bytes}: the MTU of a pod`,
+    linkMtu: (bytes: number) => `${bytes}: the MTU of the underlay`,
+    fits: 'bytes fit',
+    tooLong: 'bytes do not fit',
+  },
+  summary: {
+    lease: { title: 'The lease of host2, in etcd', text: 'flanneld on host1 makes three rows of it.' },
+    route: { title: 'The route on host1', text: 'The subnet of the pod gives the next hop.' },
+    arp: { title: 'The ARP row', text: 'The next hop gives the MAC for the inner frame.' },
+    fdb: { title: 'The FDB row', text: 'The MAC gives the outer destination.' },
+    packet: 'The packet on the underlay',
+    print: 'Print this page',
   },
 }

@@ -5,7 +5,8 @@ import type { Translation } from '../translation.ts'
 export const frame: Translation<typeof english> = {
   views: {
     map: { title: '全景图', question: '一个数据包走的是哪条路？' },
-    tour: { title: '导览', question: 'Overlay 网络是怎样工作的？' },
+    tour: { title: '学习', question: 'Overlay 网络是怎样工作的？' },
+    exercises: { title: '练习', question: '你能找出故障吗？' },
     backends: { title: '后端对比', question: '同一个 ping，三种后端有什么不同？' },
     leases: { title: '租约', question: '宿主机是怎样互相发现的？' },
     journey: { title: '逐步解析', question: '一个数据包依次经历了什么？' },
@@ -14,6 +15,9 @@ export const frame: Translation<typeof english> = {
     traffic: { title: '流量', question: 'Overlay 网络上有多少流量？丢了哪些包？' },
     topology: { title: '拓扑', question: 'Pod 和宿主机是怎样连接的？' },
   },
+  explore: '探索',
+  lookCloser: '细看：',
+  backToMap: '← 返回全景图',
   kinds: { lab: '实验环境', node: '节点' },
   simulation: '演练场',
   viewsLabel: '视图',

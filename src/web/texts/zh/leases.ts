@@ -21,7 +21,7 @@ export const leases: Translation<typeof english> = {
       text: 'host3 读取其他租约，填好自己的表项，然后写出 `subnet.env`。负责为新 Pod 接入网络的 CNI 插件从这个文件读取子网和 MTU。下一页是其他宿主机在这期间做的事。',
     },
     watch: {
-      title: '监听被触发',
+      title: '收到 watch 通知',
       text: 'host1 和 host2 一直在监听（watch）存储，所以存储会把新租约推送给它们，通常只需几毫秒。它们各自据此生成三条表项：路由、ARP 和 FDB。现在可以访问 host3 上的 Pod 了。',
     },
     renew: {
@@ -29,12 +29,12 @@ export const leases: Translation<typeof english> = {
       text: `租约的有效期是 ${lifeHours} 小时。${lifeHours - marginHours} 小时后，每台宿主机重写自己的租约，有效期重新计算。表项没有任何变化。`,
     },
     away: {
-      title: '存储宕机',
-      text: '数据包从不经过存储。每台宿主机都保留着自己的表项，所以 Pod 之间照常通信。只有变更需要等待：新宿主机无法加入，租约也无法续期。',
+      title: 'etcd 宕机',
+      text: '数据包从不经过 etcd。每台宿主机都保留着自己的表项，所以 Pod 之间照常通信。只有变更需要等待：新宿主机无法加入，租约也无法续约。',
     },
     expire: {
       title: '过期',
-      text: '存储恢复了，但 host3 已经关机，不再续约。它的租约到期后被存储删除。监听被触发，三条表项随之删除，子网重新空闲。在 Kubernetes 中，租约是 Node 对象的一部分，Node 在，租约就在。',
+      text: '存储恢复了，但 host3 已经关机，不再续约。它的租约到期后被存储删除。其他宿主机收到 watch 通知，三条表项随之删除，子网重新空闲。在 Kubernetes 中，租约是 Node 对象的一部分，Node 在，租约就在。',
     },
   }),
   picture: {
@@ -44,7 +44,7 @@ export const leases: Translation<typeof english> = {
     clock: (hours) => `第 ${hours} 小时`,
     hoursLeft: (hours) => `剩 ${hours} 小时`,
     expired: '已过期',
-    calls: { read: '读取', write: '写入', watch: '监听触发', renew: '续约', unanswered: '无响应' },
+    calls: { read: '读取', write: '写入', watch: 'watch 通知', renew: '续约', unanswered: '无响应' },
     knows: '已有表项：',
     knowsNothing: '没有表项',
     off: '已关机',

@@ -120,6 +120,8 @@ export const map: Translation<typeof english> = {
     other: '数据包没能继续前进',
   },
   dropped: (cause, counter) => `在这里被丢弃${counter && `（\`${counter}\`）`}：${cause}。`,
+  droppedHere: '在这里被丢弃。',
+  showCause: '显示原因',
   unknown: '此后的情况未知：数据包可能继续前进，也可能被丢弃。',
   outOfSight: '此后的情况未知：之后的路径从这里看不到。',
   evidence: {

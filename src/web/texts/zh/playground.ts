@@ -95,7 +95,6 @@ export const playground: Translation<typeof english> = {
     tooLong: `它超过了 ${INPUT_LIMITS.playgroundLink.most} 个字符`,
   },
   exercise: {
-    panel: '练习',
     about: '每道练习都会启动一个藏有故障的新集群。请找出故障并修复。',
     label: '练习题',
     predictFirst: '先预测。',
@@ -107,7 +106,8 @@ export const playground: Translation<typeof english> = {
     hintNumber: (number, count) => `提示 ${number}/${count}：`,
     solved: (count) => `✓ 已解决：${count} 项探测全部通过。`,
     notYet: (failed, count) => `✗ 还没解决：${count} 项探测中有 ${failed} 项失败。`,
-    firstShown: '第一项已重新发送，你可以查看它的数据包。',
+    firstShown: '全景图显示了第一项停在哪里。',
+    failed: '有丢包，位置见全景图',
     failedProbes: '发送其他失败的探测',
     answer: '答案：',
     right: '你的预测是对的。',

@@ -3,78 +3,189 @@ import type { tour as english } from '../en/tour.ts'
 import type { Translation } from '../translation.ts'
 
 export const tour: Translation<typeof english> = {
-  invitation: '第一次接触 Overlay 网络？',
-  start: '开始导览',
   guide: { pages: '翻页', page: '页面', previous: '上一页', next: '下一页' },
-  predict: '先猜一猜：',
-  right: '答对了。',
-  wrong: (choice) => `不是“${choice}”。`,
-  stops: ({ pod, host, subnet, nextHop, mac, linkMtuBytes, podMtuBytes, bytes }) => ({
+  stops: (values) => ({
+    pods: {
+      title: '搭建一个 Pod 网络',
+      text: 'Pod 是拥有独立 IP 地址的容器，而 flannel 就是让不同宿主机上的 Pod 互通的网络。',
+      action: '从 pod1.1 ping pod2.1',
+      result:
+        '两台宿主机连着同一根网线，但 Pod 和宿主机之间还没有连接。接下来由你亲手搭建这个网络：每次加一样东西，再 ping 一次。',
+    },
+    bridge: {
+      title: '网线和交换机',
+      text: 'veth pair 是一根虚拟网线，一头在 Pod 里，另一头插在网桥 `cni0` 上。网桥是一台虚拟交换机，把本机所有 Pod 连到宿主机。',
+      action: '把 Pod 接上',
+      result:
+        'ping 包到了 host1，host1 在路由表里查找目的地址。每台宿主机都有一个供 Pod 使用的子网，而它目前只认识自己的那个。',
+    },
+    route: {
+      title: '一条路由',
+      text: `host2 的 Pod 都在 \`${values.subnet}\` 里，所以一条路由就够了：把这个子网发给 host2。应答也需要一条反方向的路由。`,
+      action: '添加路由',
+      result:
+        '通了。数据包带着 Pod 的地址直接经过网线。flannel 也能这样工作，这种后端叫 `host-gw`。拖动滑块，可以跟着 ping 包和应答走一遍。',
+    },
+    router: {
+      title: '中间有路由器',
+      text: '宿主机很少都连在同一根网线上。它们之间的网络叫底层网络，里面有路由器，而且通常不归你管。',
+      action: '在中间放一台路由器',
+      result:
+        '路由的下一跳只能是同一链路上的邻居，所以 host1 只能把包交给路由器。路由器只认识宿主机的网段，不认识 Pod，于是会丢包。因此 `host-gw` 要求所有宿主机二层互通。',
+    },
     tunnel: {
-      title: '两个网络',
-      setting:
-        'Pod 是拥有独立 IP 地址的容器。宿主机之间的网络叫底层网络，其中没有通往 Pod 的路由。但 pod1.1 却能 ping 通 pod2.1。',
-      question: '数据包在底层网络上带着哪个目的地址？',
-      choices: { a: `只有 pod2.1 的地址 ${pod}`, b: `只有 host2 的地址 ${host}`, c: '两个都有' },
-      answer: `两个都有。host1 把 Pod 的数据包封装进一个发往 \`${host}\` 的 UDP 包，host2 再把它取出来。底层网络只看外层地址。这种隧道叫 VXLAN，Pod 所在的网络叫 Overlay 网络。`,
+      title: '一条隧道',
+      text: '宿主机之间的包，路由器是会转发的。那就让 host1 把 ping 包装进一个发往 host2 的包里，就像把信装进信封。这就是隧道。Linux 自带一种隧道，叫 VXLAN。',
+      action: '添加隧道',
+      result: `每台宿主机都有了隧道的一端（VTEP）：\`flannel.1\` 设备。新路由通向它，下一跳 \`${values.nextHop}\` 代表隧道的另一端。但 VXLAN 传送的是以太网帧，而帧需要 MAC 地址。`,
     },
     arp: {
-      title: 'ARP 表',
-      setting: `每台宿主机都有一个供 Pod 使用的子网，还有隧道的一端（VTEP）：\`flannel.1\` 设备。在 host1 上，通往 \`${subnet}\` 的路由，下一跳是 \`${nextHop}\`。要发出一帧，还需要 MAC 地址。`,
-      question: 'ARP 表为这个下一跳给出谁的 MAC 地址？',
-      choices: { a: 'pod2.1 的', b: 'host2 上 flannel.1 的', c: 'host2 上 eth0 的' },
-      answer: `ARP 表把下一跳映射到隧道对端 VTEP 的 MAC 地址：\`${nextHop}\` → \`${mac}\`。这个地址写进内层以太网头部。这里没有发出 ARP 请求：表项是 flannel 事先写好的。`,
+      title: '发给哪个 MAC？',
+      text: 'ARP 表给出下一跳的 MAC 地址。平时宿主机靠广播询问，但这条隧道里无人可问。所以直接把答案写进去：对端 `flannel.1` 的 MAC 地址。',
+      action: '添加 ARP 表项',
+      result:
+        'ping 包有了第一层信封：从隧道一端发往另一端的以太网帧。但 `flannel.1` 还不知道这个 MAC 地址在哪台宿主机上。',
     },
     fdb: {
-      title: 'FDB 表',
-      setting:
-        '现在，这一帧的目的地址是 host2 上 `flannel.1` 的 MAC 地址。在交换机里，转发数据库（FDB）把 MAC 地址映射到端口。隧道也有一张 FDB 表。',
-      question: 'FDB 表把这个 MAC 地址映射到什么？',
-      choices: { a: 'host2 的 IP 地址', b: 'pod2.1 的 IP 地址', c: 'host2 上 eth0 的 MAC 地址' },
-      answer: `FDB 表把 VTEP 的 MAC 地址映射到它所在宿主机的底层网络地址：\`${mac}\` → \`${host}\`。这就是外层的目的地址。所以通往一台宿主机要三条表项：路由（子网 → 下一跳）、ARP（下一跳 → MAC）、FDB（MAC → 宿主机）。`,
+      title: '发给哪台宿主机？',
+      text: '交换机在转发数据库（FDB）里查 MAC 地址，查到的是端口。隧道也有一张 FDB 表，查到的是宿主机的地址。',
+      action: '添加 FDB 表项',
+      result: `host1 把这一帧装进发往 \`${values.receiver}\` 的 UDP 包。路由器只看这个外层地址，host2 再把 ping 包取出来。这种建在另一个网络之上的网络叫 Overlay 网络。`,
+    },
+    fields: {
+      title: '读懂这个包',
+      text: `这就是底层网络上的包。所有隧道包都发往 UDP 端口 ${values.port}，应答也一样，所以每台宿主机的防火墙都要放行这个端口。VNI（这里是 ${values.vni}）是 Overlay 网络的编号，编号不同的包会被丢弃。点一个字段，看看它的值从哪里来。`,
+    },
+    rows: {
+      title: '三条表项',
+      text: '通往另一台宿主机要三条表项：路由给出下一跳，ARP 给出它的 MAC 地址，FDB 给出这个 MAC 所在的宿主机。点一条表项把它删掉，看 ping 包停在哪里；再点一次即可恢复。如果缺的是 host2 上的表项，又会怎样？',
     },
     mtu: {
-      title: 'MTU',
-      setting: `MTU 是一条链路能传送的最大 IP 包的长度。Pod 的 MTU 和 \`flannel.1\` 的一样，是 ${podMtuBytes} 字节。现在 pod1.1 发出一个正好这么长的数据包。`,
-      question: '底层网络上的 IP 包有多长？',
-      choices: {
-        a: `${podMtuBytes} 字节`,
-        b: `${podMtuBytes + bytes.ipv4} 字节`,
-        c: `${podMtuBytes + bytes.all} 字节`,
-      },
-      answer: `它有 ${podMtuBytes + bytes.all} 字节。隧道增加 ${bytes.all} 字节：外层 IP 头部 ${bytes.ipv4}，UDP ${bytes.udp}，VXLAN ${bytes.vxlan}，内层以太网头部 ${bytes.ethernet}。底层网络的 MTU 是 ${linkMtuBytes}（不含它自己的以太网头部）。所以 Pod 的 MTU 是 ${linkMtuBytes} − ${bytes.all} = ${podMtuBytes}。`,
+      title: '信封也占地方',
+      text: `一条链路能传送的最大 IP 包长度叫 MTU，这里共 ${values.linkMtuBytes} 字节，其中信封占 ${values.overheadBytes} 字节。拖动滑块：ping 包最长能有多长？`,
+      action: '多发一个字节',
+      result: `只剩 ${values.linkMtuBytes} − ${values.overheadBytes} = ${values.podMtuBytes} 字节，所以 flannel 把 Pod 的 MTU 设为这个值。如果某条链路的 MTU 比 flannel 以为的小，小包能通，大包就会丢。`,
     },
-    hostGw: {
-      title: '不用隧道',
-      setting: `VXLAN 是 flannel 的后端之一。\`host-gw\` 后端不加任何头部：下一跳就是对端宿主机，Pod 的 MTU 仍是 ${linkMtuBytes}。图中 pod1.1 就是这样到达 pod2.1 的。但 host3 在路由器的另一边。`,
-      question: '发往 pod3.1 的 ping 会怎样？',
-      choices: { a: '路由器把它转发给 host3', b: '它会丢失', c: 'host1 改用隧道发送' },
-      answer:
-        '它会丢失。没有隧道时，只有帧的 MAC 地址指明对端宿主机，而帧过不了路由器。路由器看到的是 Pod 的地址，却没有通往它的路由。所以 `host-gw` 要求所有宿主机二层互通。VXLAN 没有这个要求：它的外层 IP 头部指明了宿主机。',
+    lease: {
+      title: 'flanneld 来写表项',
+      text: '每台宿主机都要为其他每台宿主机写三条表项，而宿主机还会增减。没有人手工做这件事，所以你写的表项已被清空。交给每台宿主机上的守护进程吧：flanneld。',
+      action: '启动 flanneld',
+      result:
+        '每个 flanneld 选一个空闲子网，向共享存储 etcd 写入一份租约：子网、MAC 地址和宿主机地址。它还 watch 其他租约，把每份变成三条表项。租约不续约就会过期，表项也随之删除。',
     },
-    join: {
-      title: '新的宿主机',
-      setting:
-        '回到 VXLAN。所有宿主机共用一个数据库 etcd。host3 是新来的。它选了一个空闲子网，并向 etcd 写入一份租约：这个子网、它的地址，以及它的 `flannel.1` 的 MAC 地址。',
-      question: 'host1 怎样得到通往 host3 的三条表项？',
-      choices: { a: '它用广播询问', b: 'host3 发给每台宿主机', c: 'etcd 把租约推送给它' },
-      answer:
-        '每台宿主机都在监听（watch）etcd，一有新租约，etcd 就立即推送。三条表项所需的信息都在租约里。表项在第一个数据包到来之前就已写好，所以不需要广播。',
-    },
-    outage: {
+    etcd: {
       title: 'etcd 宕机',
-      setting: '宿主机的这些表项都是根据 etcd 中的租约生成的。现在所有宿主机都连不上它了。',
-      question: '正在运行的 Pod 中，哪些还能互相通信？',
-      choices: { a: '全部', b: '只有同一台宿主机上的', c: '都不能' },
-      answer:
-        '全部都能。数据包从不经过 etcd，不管故障持续多久，每台宿主机都保留着自己的表项。只有变更需要等待：新宿主机无法加入，租约也无法续期。',
+      text: '看看 ping 包走的路：既不经过 flanneld，也不经过 etcd，全由内核转发。表项写好之后，还需要它们吗？',
+      action: '停止 etcd',
+      result:
+        '表项还在，所以 Pod 照常通信，只是变更传不出去。试一试：趁 etcd 宕机，给 host2 换一个 MAC 地址，然后点 etcd 重新启动它。',
+    },
+    outside: {
+      title: '访问外部',
+      text: `Pod 也要访问没有隧道的机器。这里 pod1.1 ping 路由器 \`${values.router}\`。ping 包到了，但应答是发给 Pod 的，而路由器不认识 Pod。`,
+      action: '开启地址伪装',
+      result: `host1 把源地址换成自己的 \`${values.sender}\`，收到应答再换回来。这叫地址伪装（masquerade）。规则由 flanneld 写入，内核只对离开 Pod 网络的包使用它。`,
+    },
+    userspace: {
+      title: '在用户态做同样的事',
+      text: '到目前为止，信封都是内核加的。普通程序也能做到：TUN 设备把 Pod 的包交给它，它再通过 UDP 套接字发出去。',
+      action: '交给程序来做',
+      result:
+        '这个程序就是 flannelette。它承担 flanneld 的工作，自己保存表项，加上同样的信封。每个包都经过它，所以它能把每一步展示给你看。练习里把它叫作引擎。',
+    },
+    summary: {
+      title: '从租约到数据包',
+      text: 'flanneld 选定子网，发布租约，把其他宿主机的租约变成表项，并设置地址伪装。使用 VXLAN 时，它不转发任何包，转发的是内核。它也不负责接入 Pod，那是 CNI 插件在 Pod 启动时做的。图中相同的值用相同的颜色。',
+      action: '开始第一道练习',
     },
   }),
-  end: {
-    title: '轮到你了',
-    text: '点“播放”可以看完整条路径。这里由 flannelette 的引擎（一个普通的用户态程序）完成隧道的工作。每道练习里，这条路径上都有一处故障：发送数据包，看它停在哪里，再把故障修好。',
-    exercise: '开始第一道练习',
-    backends: '对比三种后端',
-    leases: '看一份租约的完整生命周期',
+  outcome: {
+    answered: 'ping 通了。',
+    lost: { request: 'ping 包丢了。', reply: '应答丢了。' },
+    tooLong: '它超过了 Pod 的 MTU。',
+    causes: (name) => ({
+      pod: `${name} 还没有接入网络。`,
+      route: `${name} 没有对应的路由。`,
+      router: '路由器没有通往 Pod 的路由。',
+      arp: `${name} 查不到下一跳的 MAC 地址。`,
+      fdb: `${name} 查不到这个 MAC 在哪台宿主机上。`,
+      tunnel: `${name} 已经不用这个 MAC 地址了。`,
+    }),
+  },
+  picture: {
+    bridge: '网桥',
+    wire: '网线',
+    router: '路由器',
+    knows: '认识',
+    tables: { route: '路由表', arp: 'ARP', fdb: 'FDB' },
+    anyOther: '其他',
+    empty: '空',
+    settings: (vni, port) => `VNI ${vni}，端口 ${port}`,
+    masquerade: '地址伪装',
+    podSource: 'Pod',
+    program: '用户态程序',
+    lease: (host) => `${host} 的租约`,
+    storeStopped: 'etcd 宕机',
+    stopStore: '停止',
+    startStore: '启动',
+    newMac: '换一个 MAC 地址',
+    deleteRow: '删除表项',
+    restoreRow: '恢复表项',
+    follow: '跟着包走',
+  },
+  packet: {
+    caption: (leg, place) => `${leg}位于：${place}`,
+    legs: { request: 'ping 包', reply: '应答' },
+    places: {
+      pod: 'Pod',
+      veth: 'veth',
+      bridge: 'cni0',
+      route: '路由表',
+      arp: 'ARP',
+      fdb: 'FDB',
+      tunnel: 'flannel.1',
+      engine: 'flannelette',
+      nic: 'eth0',
+      underlay: '网线',
+      router: '路由器',
+    },
+    outerIp: '外层 IP',
+    innerEthernet: '以太网',
+    linkEthernet: '以太网（每段链路重写）',
+    labels: {
+      outerSource: '源',
+      outerDestination: '目的',
+      port: '目的端口',
+      vni: 'VNI',
+      sourceMac: '源',
+      destinationMac: '目的',
+      source: '源',
+      destination: '目的',
+    },
+    origins: {
+      outerSource: '这是发送方宿主机 `eth0` 的地址。',
+      outerDestination: '这个值来自 FDB 表项。路由器只看这一个目的地址。',
+      port: '这是 `flannel.1` 的设置，所有宿主机必须一致。',
+      vni: '这是 `flannel.1` 的设置，所有宿主机必须一致。',
+      sourceMac: '这是发送方宿主机 `flannel.1` 的 MAC 地址。',
+      destinationMac: '这个值来自 ARP 表项，是对端 `flannel.1` 的 MAC 地址。',
+      source: 'Pod 写上自己的地址，隧道不会改动它。',
+      destination: '这是 Pod 写的。它决定走哪条路由，三条表项由此开始。',
+    },
+  },
+  length: {
+    slider: 'ping 包的长度',
+    podMtu: (bytes) => `${bytes}：Pod 的 MTU`,
+    linkMtu: (bytes) => `${bytes}：底层网络的 MTU`,
+    fits: '字节，装得下',
+    tooLong: '字节，装不下',
+  },
+  summary: {
+    lease: { title: 'etcd 中 host2 的租约', text: 'host1 上的 flanneld 把它变成三条表项。' },
+    route: { title: 'host1 上的路由', text: '由 Pod 所在的子网查到下一跳。' },
+    arp: { title: 'ARP 表项', text: '由下一跳查到内层帧的目的 MAC 地址。' },
+    fdb: { title: 'FDB 表项', text: '由 MAC 地址查到外层目的地址。' },
+    packet: '底层网络上的包',
+    print: '打印本页',
   },
 }

@@ -1,56 +1,85 @@
-// What the tour says is what its pictures show: the right choice of each stop against the packet of that stop.
-import { expect, test } from 'vitest'
-import { type PacketScene, planTour, type TourStop } from '../../../../../src/web/playground/tour/tour-stops.ts'
-import { en } from '../../../../../src/web/texts/en/index.ts'
+// What the tour says is what the simulation does: where the ping ends at each stop, and after each thing that can be touched.
+import { expect, it } from 'vitest'
+import { type Build, changed, tryPing } from '../../../../../src/web/playground/tour/build.ts'
+import { followPing } from '../../../../../src/web/playground/tour/moments.ts'
+import { planTour, type StopName, stopInLink } from '../../../../../src/web/playground/tour/tour-stops.ts'
 
 const { stops, values } = planTour()
 
-function stopNamed(name: TourStop['name']) {
-  const { right, asking, answering } = stops.find((stop) => stop.name === name)!
-  const { trip, until } = answering as PacketScene
-  const [way] = trip.ways
-  const host2 = trip.network.hosts[1]!
-  return { choice: en.tour.stops(values)[name].choices[right], asking, way: way!, shown: way!.stops[until]!, host2 }
+function outcome(build: Build): string {
+  const { isAnswered, moments, end } = followPing(tryPing(build).trip)
+  return isAnswered ? 'answered' : `${moments[end]!.leg} lost at ${moments[end]!.box}`
 }
 
-test('each packet travels forwards between stops that its way has', () => {
-  for (const scene of stops.flatMap(({ asking, answering }) => [asking, answering])) {
-    if ('chapter' in scene) continue
-    expect(scene.from).toBeGreaterThanOrEqual(0)
-    expect(scene.until).toBeGreaterThanOrEqual(scene.from)
-  }
+function afterButton(name: StopName): Build {
+  return changed(stops[name].start, stops[name].change!)
+}
+
+function restingHeaders(build: Build) {
+  const { moments, rest } = followPing(tryPing(build).trip)
+  return moments[rest]!.headers
+}
+
+it.each<[StopName, string, string]>([
+  ['pods', 'request lost at host1 pod', 'request lost at host1 pod'],
+  ['bridge', 'request lost at host1 pod', 'request lost at host1 route'],
+  ['route', 'request lost at host1 route', 'answered'],
+  ['router', 'answered', 'request lost at router'],
+  ['tunnel', 'request lost at router', 'request lost at host1 arp'],
+  ['arp', 'request lost at host1 arp', 'request lost at host1 fdb'],
+  ['fdb', 'request lost at host1 fdb', 'answered'],
+  ['mtu', 'answered', 'request lost at host1 pod'],
+  ['lease', 'request lost at router', 'answered'],
+  ['etcd', 'answered', 'answered'],
+  ['outside', 'reply lost at router', 'answered'],
+  ['userspace', 'answered', 'answered'],
+])('at the stop %s, the button turns "%s" into "%s"', (name, before, after) => {
+  expect(outcome(stops[name].start)).toBe(before)
+  expect(outcome(afterButton(name))).toBe(after)
 })
 
-test('on the underlay the packet has two destinations', () => {
-  const { choice, shown, host2 } = stopNamed('tunnel')
-  const destinations = shown.headers.flatMap((header) => (header.layer === 'ipv4' ? header.destination : []))
-  expect([choice, shown.place, destinations]).toEqual(['Both', 'underlay', [host2.addresses[0], '10.244.2.2']])
-  expect([values.host, values.pod]).toEqual(destinations)
+it('gives the packet one envelope with the ARP row, and the others with the FDB row', () => {
+  const layers = (name: StopName) => restingHeaders(afterButton(name)).map(({ layer }) => layer)
+  const ping = layers('tunnel')
+  expect(ping.slice(0, 2)).toEqual(['ipv4', 'icmp'])
+  expect(layers('arp')).toEqual(['ethernet', ...ping])
+  expect(layers('fdb')).toEqual(['ipv4', 'udp', 'vxlan', 'ethernet', ...ping])
 })
 
-test('ARP gives the MAC of the other VTEP, and the FDB its host', () => {
-  const { choice, shown, host2 } = stopNamed('arp')
-  const { mac } = host2.devices.find(({ name }) => name === 'flannel.1')!
-  expect([choice, values.mac]).toEqual(['That of flannel.1 on host2', mac])
-  expect(shown.match).toMatchObject({ table: 'neighbours', row: { address: values.nextHop, mac } })
-  expect(stopNamed('fdb')).toMatchObject({
-    choice: 'To the IP address of host2',
-    shown: { match: { table: 'fdb', row: { mac, destination: host2.addresses[0] } } },
-  })
+it.each([
+  ['host1 route', 'request lost at router'],
+  ['host1 arp', 'request lost at host1 arp'],
+  ['host1 fdb', 'request lost at host1 fdb'],
+  ['host2 route', 'reply lost at router'],
+  ['host2 arp', 'reply lost at host2 arp'],
+  ['host2 fdb', 'reply lost at host2 fdb'],
+])('without the row %s: %s', (row, expected) => {
+  expect(outcome(changed(stops.rows.start, { deleted: [row] }))).toBe(expected)
 })
 
-test('the largest packet of a pod fills the underlay exactly', () => {
-  const { choice, shown, way } = stopNamed('mtu')
-  const length = shown.headers.reduce((sum, { part, bytes }) => sum + (part === 'link' ? 0 : bytes), 0)
-  expect([choice, length, way.end]).toEqual(['1500 bytes', 1500, 'delivered'])
-  expect([values.podMtuBytes, values.linkMtuBytes]).toEqual([1450, 1500])
-  expect(values.bytes).toEqual({ ipv4: 20, udp: 8, vxlan: 8, ethernet: 14, all: 50 })
+it('carries 1450 bytes, and not 1451', () => {
+  expect(values).toMatchObject({ overheadBytes: 50, podMtuBytes: 1450, linkMtuBytes: 1500 })
+  expect(outcome(changed(stops.mtu.start, { sizeBytes: 1450 }))).toBe('answered')
+  expect(afterButton('mtu').sizeBytes).toBe(1451)
 })
 
-test('host-gw delivers on one link without a header, and the router has no route to a pod', () => {
-  const { choice, shown, asking } = stopNamed('hostGw')
-  const [direct] = (asking as PacketScene).trip.ways
-  expect(direct!.end).toBe('delivered')
-  expect(direct!.stops.flatMap(({ headers }) => headers).filter(({ part }) => part === 'tunnel')).toEqual([])
-  expect([choice, shown]).toMatchObject(['It is lost', { place: 'router', decision: { reason: 'unroutable' } }])
+it('spreads a new MAC only while etcd runs', () => {
+  expect(outcome(changed(stops.etcd.start, { macChanges: 1 }))).toBe('answered')
+  const stale = changed(afterButton('etcd'), { macChanges: 1 })
+  expect(outcome(stale)).toBe('request lost at host2 tunnel')
+  expect(outcome(changed(stale, { store: 'running' }))).toBe('answered')
+})
+
+it('gives a masqueraded ping the address of its host', () => {
+  expect(restingHeaders(afterButton('outside'))[0]).toMatchObject({ source: values.sender, destination: values.router })
+})
+
+it('makes the same envelopes in userspace, but for the source port', () => {
+  const withoutSourcePort = (build: Build) => restingHeaders(build).map((header) => ({ ...header, sourcePort: null }))
+  expect(withoutSourcePort(afterButton('userspace'))).toEqual(withoutSourcePort(stops.userspace.start))
+})
+
+it('opens a stop by its name, or by the number that its subject had in release 0.3', () => {
+  expect(['etcd', '1', '4', '5', '8'].map(stopInLink)).toEqual(['etcd', 'tunnel', 'mtu', 'router', 'summary'])
+  for (const value of [null, '0', '9', '1.5', '1e99', 'constructor']) expect(stopInLink(value)).toBe('pods')
 })

@@ -1,0 +1,36 @@
+// Links from a thing to the views that explain it. In the playground those views have no tabs.
+import type { Texts } from '../texts/languages.ts'
+import { setHash } from './hooks.ts'
+import { useTexts } from './language.tsx'
+
+export type ViewName = keyof Texts['frame']['views']
+
+/** The link may disappear with its view, so the focus moves to the new one. `values` are further keys of the URL hash. */
+export function openView(view: ViewName, values: Readonly<Record<string, string>> = {}): void {
+  setHash({ view, ...values })
+  const panel = document.getElementById('view')!
+  panel.focus({ preventScroll: true })
+  if (panel.getBoundingClientRect().top < 0) panel.scrollIntoView()
+}
+
+/** `host` is the host that Tables opens with. */
+export function ViewLinks({ views, host }: { views: readonly ViewName[]; host?: string }) {
+  const { frame } = useTexts()
+  return (
+    <p class="view-links">
+      <span class="dim">{frame.lookCloser}</span>
+      {views.map((view) => (
+        <button
+          key={view}
+          type="button"
+          class="link"
+          data-view={view}
+          title={frame.views[view].question}
+          onClick={() => openView(view, host === undefined ? {} : { host })}
+        >
+          {frame.views[view].title}
+        </button>
+      ))}
+    </p>
+  )
+}

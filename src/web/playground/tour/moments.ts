@@ -1,0 +1,45 @@
+// A ping as the tour shows it: the boxes of the picture that it passes, and the headers that it has in each.
+import type { Stop, StopHeader } from '../../../tools/why/way/stop.ts'
+import type { Trip, Way } from '../../way/trip.ts'
+import { boxName } from './build.ts'
+
+export interface Moment {
+  readonly leg: Way['leg']
+  readonly stop: Stop
+  /** See {@link boxName}. The wire and the router have the names of their places. */
+  readonly box: string
+  /** Without the Ethernet header that lasts for one link. */
+  readonly headers: readonly StopHeader[]
+}
+
+export interface PingCourse {
+  /** Of the request, and then of its reply. */
+  readonly moments: readonly Moment[]
+  /** The index of the moment at which a packet is lost, or else at which the request arrives. */
+  readonly end: number
+  /** The index of the moment that stays on the screen: the loss, or else the request between the hosts. */
+  readonly rest: number
+  readonly isAnswered: boolean
+}
+
+export function followPing({ ways, network }: Trip): PingCourse {
+  const isDrawn = ({ place, decision }: Stop) => {
+    if (decision.kind === 'arp-link' || decision.kind === 'vxlan-out') return false
+    return place !== 'underlay' || network.router === null
+  }
+  const moments = ways.flatMap(({ leg, stops }) => stops.filter(isDrawn).map((stop) => momentAt(leg, stop)))
+  const isAnswered = ways.every(({ end }) => end === 'delivered')
+  const last = moments.length - 1
+  if (!isAnswered) return { moments, end: last, rest: last, isAnswered }
+  const end = moments.findIndex(({ stop }) => stop.decision.kind === 'deliver')
+  return { moments, end, rest: moments.findIndex(isBetweenHosts), isAnswered }
+}
+
+export function isBetweenHosts({ stop: { place } }: Pick<Moment, 'stop'>): boolean {
+  return place === 'underlay' || place === 'router'
+}
+
+function momentAt(leg: Way['leg'], stop: Stop): Moment {
+  const box = isBetweenHosts({ stop }) ? stop.place : boxName(stop.host, stop.place)
+  return { leg, stop, box, headers: stop.headers.filter(({ part }) => part !== 'link') }
+}

@@ -55,7 +55,7 @@ export async function tryKernel(mode: FirewallMode, families: readonly IpFamily[
     for (const name of [...arrangement.refused.map(({ feature }) => feature), ...arrangement.avoided]) lacking.add(name)
   }
   const filter = placements.find(({ wanted }) => wanted.some(({ name }) => name === 'forward'))?.firewall
-  if (filter instanceof Iptables) for (const name of await lackingMatches(filter.program)) lacking.add(name)
+  if (filter instanceof Iptables) for (const name of await lackingMatches(filter)) lacking.add(name)
   const writers = placements.map(({ firewall, wanted }) => ({
     program: firewall.program,
     sets: wanted.map(({ name }) => name),
@@ -103,11 +103,12 @@ async function load(command: FirewallCommand): Promise<void> {
 }
 
 /** Tries the matches together, and one by one only if that fails. */
-async function lackingMatches(program: string): Promise<Match[]> {
+async function lackingMatches(iptables: Iptables): Promise<Match[]> {
+  const argv = await iptables.restoreCommand()
   const areLoaded = async (matches: readonly Match[]) => {
     const rules = matches.map((name) => `-A FORWARD ${MATCHES_OF_OTHERS[name]} -j ACCEPT\n`)
     try {
-      await load({ argv: [`${program}-restore`], input: `*filter\n${rules.join('')}COMMIT\n` })
+      await load({ argv, input: `*filter\n${rules.join('')}COMMIT\n` })
       return true
     } catch (error) {
       if (error instanceof KernelRefusal) return false

@@ -134,6 +134,12 @@ export class Iptables implements Firewall {
     return repairs.length === 0 ? [] : [await this.#command(repairs)]
   }
 
+  /** Returns the command that adds the rules of its input, and waits for the lock. */
+  async restoreCommand(): Promise<string[]> {
+    const wait = (await this.#identify())?.restoreWait ?? RESTORE_WAIT
+    return [`${this.program}-restore`, '--noflush', ...wait]
+  }
+
   async #texts(wanted: readonly RuleSet[]): Promise<Map<RuleSetName, ChainText>> {
     const randomFully = this.#options.randomFully === true && (await this.#identify())?.randomFully === true
     return new Map(wanted.map((set) => [set.name, chainText(set, randomFully, this.#chains, this.#options.omitted)]))
@@ -190,9 +196,8 @@ export class Iptables implements Firewall {
   }
 
   async #command(repairs: readonly ChainRepair[]): Promise<Required<FirewallCommand>> {
-    const wait = (await this.#identify())?.restoreWait ?? RESTORE_WAIT
     const tables = repairs.map(({ chain, lines }) => `*${chain.table}\n${lines.join('\n')}\nCOMMIT\n`)
-    return { argv: [`${this.program}-restore`, '--noflush', ...wait], input: tables.join('') }
+    return { argv: await this.restoreCommand(), input: tables.join('') }
   }
 
   async #list({ table, hook, name }: Chain): Promise<ChainListing> {

@@ -256,3 +256,10 @@ test('init on a kernel without netfilter warns before it changes anything, and r
   const again = await host.command('init', variables)
   expect(again.stdout.replaceAll('\n', ' ')).toContain('forwards, but is degraded')
 })
+
+test('each attempt of the trial waits for the lock of iptables', async () => {
+  const { directory } = enterHost([], 'legacy')
+  await tryKernel('iptables', ['ipv4'])
+  const attempts = readFileSync(`${directory}/calls`, 'utf8').match(/^iptables-restore.*/gm)
+  expect(new Set(attempts)).toEqual(new Set(['iptables-restore --noflush --wait=5']))
+})

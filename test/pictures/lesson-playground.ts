@@ -12,7 +12,7 @@ test('the lesson without Linux', async () => {
   await press(page, 'Add the FDB rows')
   await page.getByText('The ping is answered.').waitFor()
   await saveScreenshot('tour.png', page)
-  await page.setViewportSize({ ...viewport, height: 760 })
+  await page.setViewportSize({ ...viewport, height: 820 })
   await showView(page, 'Leases')
   await page.getByRole('heading', { name: 'The watches fire' }).waitFor()
   await saveScreenshot('leases.png', page)

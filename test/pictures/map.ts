@@ -1,9 +1,9 @@
-// Writes the moving picture of the README: the playground's map at each stop of a ping.
+// Writes the moving picture of docs/web.md: the playground's map at each stop of a ping.
 import { expect, test } from 'vitest'
 import { encodeLink } from '../../src/web/simulation/link-format.ts'
 import { mapShapes } from '../support/docs/map-shapes.ts'
 import { movingMap } from '../support/docs/map-svg.ts'
-import { savePicture } from '../support/docs/pictures.ts'
+import { hide, savePicture } from '../support/docs/pictures.ts'
 import { browserUnderTest, PLAYGROUND_URL } from '../support/web/browser.ts'
 import { atEachStop } from '../support/web/map.ts'
 
@@ -23,6 +23,7 @@ test('a ping from pod to pod, as an SVG that moves', async () => {
   // The picture has no controls, and a column of whole pixels makes a unit of the drawing one pixel.
   await page.evaluate(`document.querySelector('.map-scene').style.gridTemplateColumns = '560px 1fr'`)
   await page.evaluate(`document.querySelector('.map-controls').style.order = 1`)
+  await hide(page, '.view-links')
   await page.locator('.map-drawing svg[viewBox^="0 0 560 "]').waitFor()
   const stops = await atEachStop(page, () => page.evaluate(mapShapes))
   const still = stops.findIndex(({ shapes }) => shapes.some(([, svg]) => svg.includes('The FDB maps')))

@@ -64,6 +64,7 @@ export function mapShapes(): MapShapes {
 
   const flatten = (node: Node, layer: number) => {
     const style = getComputedStyle(node instanceof Element ? node : node.parentElement!)
+    if (style.display === 'none') return
     if (node instanceof Element) {
       const { x, y, width, height } = node.getBoundingClientRect()
       const box = { x: round(x - origin.x), y: round(y - origin.y), width: round(width), height: round(height) }

@@ -36,9 +36,18 @@ export function savePicture(name: string, content: string | Uint8Array): void {
   writeFileSync(join(ROOT, 'docs/pictures', name), content)
 }
 
-/** Saves the window with a palette of 64 colours, because the packages contain the docs. */
+/** Reduces a PNG to 64 colours, because the packages contain the docs. */
+export function withPalette(png: Buffer): Buffer {
+  return execFileSync('pngquant', ['--nofs', '--strip', '64', '-'], { input: png })
+}
+
 export async function saveScreenshot(name: string, page: Page): Promise<void> {
   await page.mouse.move(0, 0)
-  const input = await page.screenshot({ animations: 'disabled' })
-  savePicture(name, execFileSync('pngquant', ['--nofs', '--strip', '64', '-'], { input }))
+  savePicture(name, withPalette(await page.screenshot({ animations: 'disabled' })))
+}
+
+/** Hides also what appears later. The page's security policy forbids a `style` element, so this adopts a sheet. */
+export async function hide(page: Page, selector: string): Promise<void> {
+  await page.evaluate('document.adoptedStyleSheets = [new CSSStyleSheet()]')
+  await page.evaluate(`document.adoptedStyleSheets[0].replaceSync('${selector} { display: none !important }')`)
 }

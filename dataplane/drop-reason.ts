@@ -33,7 +33,10 @@ export const DROP_REASONS = {
   'inner-ethertype': { where: 'inbound', about: 'the inner EtherType is neither IPv4 nor IPv6' },
   'unknown-peer': { where: 'inbound', about: 'the outer source address does not belong to any lease' },
   'inner-source-spoofed': { where: 'inbound', about: "the inner source lies outside the sender's lease" },
-  'inner-destination-foreign': { where: 'inbound', about: "the inner destination lies outside this node's subnet" },
+  'inner-destination-foreign': {
+    where: 'inbound',
+    about: 'the inner destination is not one that peers may reach through this node',
+  },
   'ecn-illegal': { where: 'inbound', about: 'outer CE on an inner packet that is not ECN-capable (RFC 6040)' },
   'bad-checksum': { where: 'inbound', about: 'the inner IPv4 header checksum is wrong' },
   'tun-backpressure': { where: 'inbound', about: 'the TUN did not accept the packet in time (EAGAIN)' },

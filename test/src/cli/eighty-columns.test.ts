@@ -38,7 +38,7 @@ const REPORTS: Record<string, (terminal: Terminal) => string | Promise<string>> 
     const peers = [
       { ...FAR, refused: false, direct: false, underlayMs: 1000, vtepMs: 1000, whole: false, fragmented: false },
     ]
-    return doctorText({ at: '', findings, peers, silentHosts: [], strict: false }, terminal, true)
+    return doctorText({ at: '', findings, peers, peersNotProbed: null, silentHosts: [], strict: false }, terminal, true)
   },
   ping: (terminal) =>
     pingStepText({ name: 'vtep', verdict: 'bad', text: SENTENCE, averageMs: 1, next: SENTENCE }, terminal),

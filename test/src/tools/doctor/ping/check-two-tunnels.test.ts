@@ -176,7 +176,7 @@ describe('ping', () => {
 describe('the peer matrix', () => {
   const tableOf = (peers: MatrixRow[]) =>
     doctorText(
-      { at: '', findings: [], peers, silentHosts: [], strict: false },
+      { at: '', findings: [], peers, peersNotProbed: null, silentHosts: [], strict: false },
       { colour: false, unicode: true },
       false,
     ).split('\n\n')[1]!

@@ -86,7 +86,7 @@ const FEATURES = {
     options: ['CONFIG_NF_TABLES', 'CONFIG_NF_TABLES_IPV4', 'CONFIG_NF_TABLES_IPV6'],
     module: 'nf_tables',
     packages: { OpenWrt: 'kmod-nft-core' },
-    lost: 'nft and iptables-nft cannot write rules',
+    lost: 'nft and iptables-nft cannot write rules, so `podman-network` cannot run',
   },
   'nft-nat': {
     feature: 'masquerading in nf_tables',

@@ -2,8 +2,11 @@
 
 import { rmSync } from 'node:fs'
 import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
+import { FlanneletteError } from '../../base/errors.ts'
 import { attempt, commandFailure, isInstalled, MissingProgramError, run } from '../../host/command.ts'
 import { containerRulesFile, findLostTables } from '../../host/firewall/container-rules.ts'
+import { KernelRefusal, programFailure } from '../../host/firewall/program-failure.ts'
+import { KERNEL_FEATURES } from '../../host/kernel-features.ts'
 import {
   DOCKER,
   describeShare,
@@ -38,8 +41,7 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<NetworkSe
   refuseNetworkOf(DOCKER, host.stateDirectory)
   for (const program of ['podman', 'nft']) if (!isInstalled(program)) throw new MissingProgramError(program)
   const rules = podmanRules(share)
-  // A kernel without NAT in nftables ends the command before its first change.
-  await run(['nft', '--check', '-f', '-'], { input: rules })
+  await checkRules(rules)
   const present = await inspectNetwork()
   if (present !== null && !isOwn(present)) throw foreignNetworkError(PODMAN)
   await refuseSharedAddresses(share, present?.network_interface ?? null)
@@ -76,6 +78,19 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<NetworkSe
   const isPersistent = await isDaemonService()
   if (isPersistent) changes.push(...(await installEngineUnit(PODMAN, host)))
   return { share, changes, isPersistent }
+}
+
+/** Changes nothing. @throws FlanneletteError `host-command` on a kernel without nf_tables or its NAT */
+async function checkRules(rules: string): Promise<void> {
+  const argv = ['nft', '--check', '-f', '-']
+  const result = await attempt(argv, { input: rules })
+  if (result.exitCode === 0) return
+  const failure = programFailure(argv, result)
+  if (!(failure instanceof KernelRefusal)) throw failure
+  const options = [...KERNEL_FEATURES.nftables.options, 'CONFIG_NFT_NAT'].join(', ')
+  const message = `podman-network needs nf_tables with NAT, which this kernel lacks (${failure.message})`
+  const remedy = `use Docker and flannelette docker-network, which needs no nf_tables, or boot a kernel with ${options}`
+  throw new FlanneletteError('host-command', message, { remedy })
 }
 
 /** Resolves with a change for each table that the kernel had lost. */

@@ -111,11 +111,14 @@ export function podsOutside(facts: Facts): Finding[] {
   const flows = carriedNetworks(facts)
     .flatMap((carried) => podsOfBridges(carried, readableLinks(facts)))
     .map((pods) => outsideFlow(pods, defaultDevice(facts, pods.family) ?? node.underlayInterface))
-  return judgeFirewall(facts, 'packets of pods to other networks are forwarded and masqueraded', (ruleset) => [
+  const lacksRules = view.status?.conditions?.some(({ code }) => code === 'masquerade-missing') ?? false
+  return judgeFirewall(facts, 'packets of pods to other networks are forwarded and masqueraded', (ruleset) => {
     // The operator may have closed the outside on purpose.
-    ...firewallObstacles(flows, ruleset).map(atMostWarning),
-    ...flows.flatMap((flow) => unmasqueraded(flow, ruleset)),
-  ])
+    const obstacles = firewallObstacles(flows, ruleset).map(atMostWarning)
+    const exempted = flows.flatMap((flow) => unmasqueraded(flow, ruleset))
+    if (!lacksRules || exempted.length === 0) return [...obstacles, ...exempted]
+    return [...obstacles, note('masquerading is checked once the daemon can write its rules: see daemon')]
+  })
 }
 
 function unmasqueraded({ packet }: Flow, ruleset: HostRuleset): Finding[] {

@@ -18,6 +18,7 @@ import {
   UNREADABLE,
   withNode,
   withPeers,
+  withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
 import { routed, savedRules } from '../../../../support/firewall/described-host.ts'
 
@@ -145,6 +146,14 @@ testCheck('pods-outside', [
   ],
   ['dropped', { ...IP_MASQ, ...iptables('-A FORWARD -o eth0 -j DROP') }, 'warning', 'is dropped'],
 ])
+
+test('no exempting rule is suspected while the daemon cannot write its masquerade rules', () => {
+  const condition = { code: 'masquerade-missing', severity: 'degraded', about: 'host', subject: 'iptables' } as const
+  const facts = withStatus({ conditions: [{ ...condition, message: '', remedy: null }] }, { ...IP_MASQ, ...nat() })
+  expect(findingsOf('pods-outside', facts)).toMatchObject([
+    { severity: 'note', message: expect.stringContaining('once the daemon can write its rules') },
+  ])
+})
 
 /** Gives the packets of that kind that leave for a peer another route. */
 function routing(kind: Flow['kind'], decision: Partial<RouteDecision>) {

@@ -19,7 +19,12 @@ has_32_bits() { [ "$(od -An -tu1 -j4 -N1 /bin/sh | tr -d ' ')" = 1 ]; }
 # Only the native module shows whether a tarball without Node suits this host.
 runs_here() (
   PATH=$PWD/lib/flannelette:$SYSTEM_PATH
-  bin/flannelette --version >/dev/null && cd lib/flannelette && node -e 'require("koffi")' 2>/dev/null
+  if ! complaint=$(bin/flannelette --version 2>&1 >/dev/null); then
+    # refuse_host explains a native module that does not load.
+    case $complaint in '' | *koffi*) ;; *) printf '%s\n' "$complaint" >&2 ;; esac
+    exit 1
+  fi
+  cd lib/flannelette && node -e 'require("koffi")' 2>/dev/null
 )
 
 refuse_host() {

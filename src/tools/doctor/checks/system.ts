@@ -34,7 +34,8 @@ function nodeVersion({ nodeVersion: version }: Facts): Finding[] {
 function koffi({ koffiProblem }: Facts): Finding[] {
   if (koffiProblem === '') return [ok('the koffi library loads')]
   if (koffiProblem === null) return [unreadable('the koffi library did not load in time: the host may be too busy')]
-  const remedy = 'install again, with optional dependencies: npm install --include=optional'
+  const remedy =
+    "install the package or tarball for this host's processor and C library (glibc or musl); with npm, install again with --include=optional"
   return [error(`the koffi library, which makes the system calls, does not load: ${koffiProblem}`, remedy)]
 }
 

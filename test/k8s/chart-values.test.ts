@@ -208,6 +208,15 @@ describe('a value of our chart', () => {
     expect(refusedValues({ podCidr: '' })).toHaveProperty('podCidr')
   })
 
+  test.for([
+    ['podCidr', '10.42.0.0/16,fd00:42::/56', 'podCidrv6 to the IPv6 range'],
+    ['podCidr', '10.42.0.0', 'as in 10.42.0.0/16'],
+    ['podCidrv6', 'fd00:42::', 'as in fd00:42::/56'],
+    ['backend.Type', 'wireguard-native', 'set backend.Type=wireguard'],
+  ] as const)('%s=%s is refused with what to write instead', ([name, value, advice]) => {
+    expect(refusedValues(nested({ [name]: value }))).toEqual({ [name]: expect.stringContaining(advice) })
+  })
+
   test('may stand beside the values of a parent chart', () => {
     const global = { imagePullPolicy: 'Always', imagePullSecrets: ['shared', 'own'] }
     const { pod } = renderChart({ global, anchors: { a: 1 }, imagePullSecrets: [{ name: 'own' }] })

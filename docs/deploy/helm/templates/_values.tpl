@@ -97,11 +97,22 @@ operator has emptied it. The second holds for the keys in $emptiable if the valu
   {{- $_ := set . "network" $network }}
 {{- end }}
 
-{{/* Finds values that contradict each other. */}}
+{{/* Finds values that contradict each other, and spellings of k3s that no daemon accepts. */}}
 {{- define "flannelette.checkValues" }}
   {{- $values := .values }}
   {{- if not (or $values.podCidr $values.podCidrv6) }}
     {{- $_ := set .problems "podCidr" "podCidr and podCidrv6 are both empty; set one to --cluster-cidr of kube-controller-manager" }}
+  {{- end }}
+  {{- range $name, $example := dict "podCidr" "10.42.0.0/16" "podCidrv6" "fd00:42::/56" }}
+    {{- $given := index $values $name | default "" | toString }}
+    {{- if contains "," $given }}
+      {{- $_ := set $.problems $name "takes one range; set podCidr to the IPv4 range and podCidrv6 to the IPv6 range" }}
+    {{- else if and $given (not (contains "/" $given)) }}
+      {{- $_ := set $.problems $name (print "needs a prefix length, as in " $example) }}
+    {{- end }}
+  {{- end }}
+  {{- if eq (get ($values.backend | default dict) "Type" | toString) "wireguard-native" }}
+    {{- $_ := set .problems "backend.Type" "wireguard-native is the name in k3s; set backend.Type=wireguard and backend.PersistentKeepaliveInterval=25" }}
   {{- end }}
   {{- if and $values.namedHealthzPort (not $values.healthzPort) }}
     {{- $_ := set .problems "namedHealthzPort" "there is no port to name; set healthzPort" }}

@@ -1,6 +1,9 @@
 // Switches forwarding on, now and for every boot, and restores the settings that the switch changes.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { DEFAULT_BRIDGE } from '../config/subnet-addresses.ts'
+import { DOCKER_BRIDGE } from '../host/engine-bridges.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
+import { isBridge } from '../host/pod-bridge.ts'
 import { advertisedInterfaces } from '../host/router-advertisements.ts'
 import { deviceSysctl, kernelHasIpv6, writeSetting } from '../host/sysctl.ts'
 import { putFile } from './files.ts'
@@ -12,6 +15,9 @@ const BOOT_HEADER = '# Written by `flannelette init` or `join`, removed by `leav
 
 const SWITCH = 'net/ipv4/ip_forward'
 const IPV6_SWITCH = 'net/ipv6/conf/all/forwarding'
+
+/** The bridges of the pods, which may outlast the node. */
+const OWN_BRIDGES: readonly string[] = [DEFAULT_BRIDGE, DOCKER_BRIDGE]
 
 type Changed = (what: string) => void
 
@@ -82,6 +88,19 @@ export function onceForwarding(settings: ReadonlyMap<string, string>): ReadonlyM
     if (path.endsWith('/accept_ra') && value === '1') after.set(path, '2')
   }
   return after
+}
+
+/**
+ * Resolves with the bridges of other programs that have an address of the setting's family. A program such as Docker
+ * switches forwarding on only at its start, so its containers would lose their network with the setting.
+ */
+export async function bridgesThatNeed({ previous }: HostChange & { kind: 'setting' }): Promise<string[]> {
+  const wanted = SWITCH in previous ? 'inet' : 'inet6'
+  const links = await showJson<LinkInfo>('ip', ['address', 'show'])
+  return links
+    .filter((link) => isBridge(link) && !OWN_BRIDGES.includes(link.ifname))
+    .filter(({ addr_info = [] }) => addr_info.some(({ family, scope }) => family === wanted && scope === 'global'))
+    .map(({ ifname }) => ifname)
 }
 
 /** Leaves out devices that are gone. */

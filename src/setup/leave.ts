@@ -70,7 +70,7 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
       for (const failure of failures) request.report.warn(inOneLine(failure))
     }
     const services = record?.kind.manager === 'systemd' ? new Systemd() : new Foreground()
-    const context = { ...request, deletesStore, services }
+    const context = { ...request, deletesStore, services, sparesBridges: true }
     await record?.undo('all', async (change) => {
       if (keepsMember && MEMBER_TARGETS.includes(change.target)) return
       // The record outlives the data of a member, so that the next `leave` finds what a killed one has left.

@@ -3,7 +3,7 @@ import { existsSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { removeEmptyDirectory } from '../base/directories.ts'
 import { restoreFile } from './files.ts'
-import { restoreSettings } from './forwarding.ts'
+import { bridgesThatNeed, restoreSettings } from './forwarding.ts'
 import { NodeOptions, type ReadUnitStart } from './node-options.ts'
 import { removeNode } from './node-removal.ts'
 import { restoreBlock } from './options-block.ts'
@@ -19,10 +19,12 @@ interface UndoContext {
   readonly readUnitStart: ReadUnitStart
   /** True if the store goes too, with the lease in it. Default: false. */
   readonly deletesStore?: boolean
+  /** True if other programs may have come to rely on forwarding since the change. Default: false. */
+  readonly sparesBridges?: boolean
 }
 
 export async function undoChange(change: HostChange, context: UndoContext): Promise<void> {
-  const { services, report, readUnitStart, deletesStore = false } = context
+  const { services, report, readUnitStart, deletesStore = false, sparesBridges = false } = context
   const { target } = change
   switch (change.kind) {
     case 'started': {
@@ -36,9 +38,14 @@ export async function undoChange(change: HostChange, context: UndoContext): Prom
       return report.changed(`disabled ${services.label(target)}`)
     case 'node':
       return removeNode(new NodeOptions(readUnitStart).run, { netfilter: change.netfilter, deletesStore }, report)
-    case 'setting':
+    case 'setting': {
+      const bridges = sparesBridges ? await bridgesThatNeed(change) : []
+      if (bridges.length > 0) {
+        return report.note(`kept ${target} until the next boot: ${bridges.join(', ')} may need forwarding`)
+      }
       await restoreSettings(change)
       return report.changed(`restored ${target}`)
+    }
     case 'block':
       for (const sentence of restoreBlock(change)) report.warn(sentence)
       return report.changed(`${existsSync(target) ? 'restored' : 'removed'} ${target}`)

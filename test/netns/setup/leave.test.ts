@@ -32,3 +32,17 @@ test('leave does not release a lease that another host has taken', async () => {
   expect(exitCode).toBe(0)
   expect(readFileSync(leaseFile, 'utf8')).toBe(ofOther)
 })
+
+test.each([
+  ['docker0', '172.17.0.1/16', '1', 'kept net.ipv4.ip_forward until the next boot: docker0 may need forwarding'],
+  ['docker0', 'fd00:17::1/64', '0', 'restored net.ipv4.ip_forward'],
+  ['docker-flannel', '10.244.1.129/25', '0', 'restored net.ipv4.ip_forward'],
+])('beside the bridge %s with %s, leave ends with ip_forward %s', async (bridge, address, value, sentence) => {
+  const leaving = await PrivateHost.inNamespace(twoHosts()[0].namespace)
+  const changes = [{ kind: 'setting', target: 'net.ipv4.ip_forward', previous: { 'net/ipv4/ip_forward': '0' } }]
+  await leaving.sh(`echo 1 >/proc/sys/net/ipv4/ip_forward
+    ip link add ${bridge} type bridge; ip address add ${address} dev ${bridge}
+    mkdir /etc/flannelette; echo '${JSON.stringify({ ...RECORD, changes })}' >/etc/flannelette/setup.json`)
+  expect(await leaving.command('leave --yes')).toMatchObject({ exitCode: 0, stderr: expect.stringContaining(sentence) })
+  expect(await leaving.sh('cat /proc/sys/net/ipv4/ip_forward')).toBe(`${value}\n`)
+})

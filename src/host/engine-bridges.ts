@@ -5,6 +5,10 @@ export const DOCKER_BRIDGE = 'docker-flannel'
 /** Podman names its bridges so, with netavark and with CNI. */
 const PODMAN_BRIDGE = /^(cni-)?podman\d+$/
 
+export function isEngineBridge(name: string): boolean {
+  return name === DOCKER_BRIDGE || PODMAN_BRIDGE.test(name)
+}
+
 /** Returns how the network of an engine gets the node's subnet and MTU; `null` for the bridge of another program. */
 export function engineNetworkRemedy(bridge: string): string | null {
   if (bridge === DOCKER_BRIDGE) return recreation('Docker', 'docker-network')

@@ -8,6 +8,7 @@ import { readRegularFile } from '../base/own-file.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import { readStoredConfig } from '../daemon/preflight.ts'
+import { isEngineBridge } from '../host/engine-bridges.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
 import { SECRET_MODE } from './files.ts'
 import { HostSetup, type ReadyNode, type SetupRequest } from './host-setup.ts'
@@ -139,7 +140,7 @@ async function storeAddresses({ options, isRepeated }: HostSetup, { report, flag
     if (publicIp === undefined ? ofHost.includes(address) : formatAddress(publicIp) === address) return [address]
   }
   const underlay = await selectUnderlay(options.run, { families: 'ipv4', podPrefixes: [], previous: [] })
-  const others = interfaces.filter(({ name }) => name !== underlay.name)
+  const others = interfaces.filter(({ name }) => name !== underlay.name && !isEngineBridge(name))
   if (others.length > 0 && !options.namesUnderlay) {
     const listed = others.map(({ name, addresses }) => `${name} (${addresses[0]})`).join(', ')
     report.note(`using ${underlay.name} of the default route; --iface selects another interface: ${listed}`)

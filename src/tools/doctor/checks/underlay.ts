@@ -5,7 +5,7 @@ import { familyOf } from '../../../base/ip-family.ts'
 import { linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
 import { withNetworkSet } from '../../../config/network-set-advice.ts'
-import { engineNetworkRemedy } from '../../../host/engine-bridges.ts'
+import { engineNetworkRemedy, isEngineBridge } from '../../../host/engine-bridges.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
 import { isLoopback, isPort } from '../../../host/underlay/topology.ts'
@@ -111,6 +111,8 @@ function mtu(facts: Facts): Finding[] {
   }
   for (const { ifname, mtu: has } of podBridges(facts)) {
     if (has <= node.mtu) continue
+    // Docker 20.10 sets the MTU only on the ports, and the kernel gives a bridge without ports 1500.
+    if (isEngineBridge(ifname) && !links.value.some(({ master }) => master === ifname)) continue
     const message = `${ifname} has MTU ${has}, the overlay ${node.mtu}: packets of pods are refused or fragmented`
     found.push(warning(message, bridgeMtuRemedy(ifname, node.mtu)))
   }

@@ -62,8 +62,16 @@ test.each([
   ['podman1', 'run flannelette podman-network'],
   ['cni-podman1', 'run flannelette podman-network'],
 ])('the remedy for the larger MTU of the bridge %s is the one that its new containers follow', (name, remedy) => {
-  const [finding] = findingsOf('mtu', healthy(links(bridge(name, '10.244.1.129/25', 1500))))
+  const [finding] = findingsOf(
+    'mtu',
+    healthy(links(bridge(name, '10.244.1.129/25', 1500), link('veth0', { master: name }))),
+  )
   expect(finding?.remedy).toContain(remedy)
+})
+
+test('the MTU of the bridge of an engine does not count while it has no ports', () => {
+  const findings = findingsOf('mtu', healthy(links(bridge('docker-flannel', '10.244.1.129/25', 1500))))
+  expect(findings.map(({ severity }) => severity)).toEqual(['ok'])
 })
 
 testCheck('offloads', [

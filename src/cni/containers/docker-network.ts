@@ -58,7 +58,8 @@ export async function setUpDockerNetwork(host: ContainerHost): Promise<NetworkSe
 }
 
 /**
- * A host must be able to leave while Docker is stopped or broken. Then only the network stays, and the result says so.
+ * A host must be able to leave while Docker is stopped or broken. Then the network stays, and the result says so.
+ * Its record stays too, so that a repetition removes it.
  * @throws FlanneletteError `device-busy` before any change
  */
 export async function removeDockerNetwork(stateDirectory: string): Promise<NetworkRemoval> {
@@ -66,8 +67,12 @@ export async function removeDockerNetwork(stateDirectory: string): Promise<Netwo
   const { isPresent, failure } = await findOwnNetwork()
   const changes = isPresent ? [await removeUnusedNetwork(DOCKER, 'cannot be removed')] : []
   changes.push(...(await removeEngineUnit(DOCKER)))
-  rmSync(DOCKER.recordFile(stateDirectory))
+  if (failure === null) forgetDockerNetwork(stateDirectory)
   return { changes, failure }
+}
+
+export function forgetDockerNetwork(stateDirectory: string): void {
+  rmSync(DOCKER.recordFile(stateDirectory), { force: true })
 }
 
 /** Changes nothing. @throws FlanneletteError `device-busy` */
@@ -83,7 +88,9 @@ async function findOwnNetwork(): Promise<{ isPresent: boolean; failure: Flannele
     return { isPresent: network !== null && isOwn(network), failure: null }
   } catch (cause) {
     const message = `the Docker network ${ENGINE_NETWORK} stays: ${(cause as Error).message}`
-    const remedy = `when Docker runs again, run ${shellCommand('docker', 'network', 'rm', ENGINE_NETWORK)}`
+    const listing = shellCommand('docker', 'ps', '--all', '--filter', `network=${ENGINE_NETWORK}`)
+    const removal = shellCommand('docker', 'network', 'rm', ENGINE_NETWORK)
+    const remedy = `when Docker runs again, remove the containers that "${listing}" lists, then run ${removal}`
     return { isPresent: false, failure: new FlanneletteError('host-command', message, { remedy, cause }) }
   }
 }

@@ -9,7 +9,10 @@ import type { ContainerHost } from './subnet-share.ts'
 
 const UNIT_DIRECTORY = '/etc/systemd/system'
 
-/** The unit only takes its place in the order of a boot. It neither starts nor stops a unit of the engine. */
+/**
+ * The unit only takes its place in the order of a boot, and requires no unit of the engine. Its command still starts a
+ * stopped Docker while docker.socket listens, as every client of Docker does.
+ */
 const ORDER: Readonly<Record<ContainerEngine['name'], string>> = {
   Podman: 'Before=podman-restart.service',
   Docker: 'After=docker.service',

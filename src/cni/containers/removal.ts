@@ -1,6 +1,6 @@
 // Removes what `attach`, `podman-network` and `docker-network` have put on a host, for `flannelette leave`.
 import type { FlanneletteError } from '../../base/errors.ts'
-import { refuseDockerContainers, removeDockerNetwork } from './docker-network.ts'
+import { forgetDockerNetwork, refuseDockerContainers, removeDockerNetwork } from './docker-network.ts'
 import { DOCKER, hasNetwork, PODMAN } from './engine-network.ts'
 import { AttachedNamespaces } from './namespaces.ts'
 import { refusePodmanContainers, removePodmanNetwork } from './podman-network.ts'
@@ -21,6 +21,8 @@ export async function refuseContainersInUse(stateDirectory: string): Promise<voi
 /** The namespaces stay, without their interface. @throws FlanneletteError */
 export async function removeContainerNetworks(host: ContainerHost): Promise<ContainerRemoval> {
   const removals = [await removePodmanNetwork(host.stateDirectory), await removeDockerNetwork(host.stateDirectory)]
+  // The state directory goes with the node, also if Docker's network stays.
+  if (hasNetwork(DOCKER, host.stateDirectory)) forgetDockerNetwork(host.stateDirectory)
   const detached = await new AttachedNamespaces(host.subnetFile).detachAll()
   return {
     changes: [...removals.flatMap(({ changes }) => changes), ...detached.map(({ netns }) => `detached ${netns}`)],

@@ -107,7 +107,9 @@ export async function removeWhileDockerIsStopped(host: CleanMachine): Promise<st
   const { exitCode, stderr } = await host.attempt(`${command} --remove`)
   expect(exitCode).toBe(1)
   expect(stderr).toContain('the Docker network flannelette stays')
-  return /when Docker runs again, run (.*)/.exec(stderr)![1]!
+  expect(stderr).toContain('remove the containers that "docker ps --all --filter network=flannelette" lists')
+  await expectRefusal(host, `${command} --remove`, 'the Docker network flannelette stays')
+  return /when Docker runs again, .* then run (.*)/.exec(stderr)![1]!
 }
 
 /** A restart and a crash of the daemon must end neither the container nor Docker. */

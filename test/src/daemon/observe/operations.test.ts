@@ -90,7 +90,9 @@ function expectAgreement(outputs: Outputs, state: string, isReady: boolean): voi
   const isHealthy = state === 'ready'
   const words = state === 'degraded' ? `degraded, ${isReady ? 'still' : 'not'} ready` : state
   expect([file, json.status]).toMatchObject(Array(2).fill({ state, health: { ready: isReady } }))
-  expect(text.out).toMatch(new RegExp(`^${isHealthy ? '(✓|OK)' : '(✗|FAIL)'} (this node|[\\d.]+) ${words} `))
+  const verdict = isHealthy ? 'is ready' : isReady ? 'forwards packets, but has a fault' : 'is not ready'
+  expect(text.out.split('\n')[0]).toContain(`This host ${verdict}`)
+  expect(text.out).toMatch(new RegExp(`^node +(this node|[\\d.]+) ${words} `, 'm'))
   expect(systemd).toContain(`STATUS=${words}: `)
   expect([text.code, waitHealthy.code, json.ready]).toEqual(isHealthy ? [0, 0, true] : [1, 3, false])
   expect([readyz.code, waitReady.code]).toEqual(isReady ? [200, 0] : [503, 3])

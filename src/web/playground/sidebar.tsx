@@ -1,6 +1,6 @@
 // The controls beside the views: the timeline of actions, the forms that add one, and the link to the result.
 import { Fragment } from 'preact'
-import { useLayoutEffect, useState } from 'preact/hooks'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { ClusterSnapshot } from '../cluster.ts'
 import { KeyHint } from '../page/elements.tsx'
 import { useKeys } from '../page/hooks.ts'
@@ -51,10 +51,15 @@ function Timeline({ session }: { session: Session }) {
   const next = scenario.actions[position]
   const back = () => session.seek(session.goal - 1)
   const forward = () => session.seek(session.goal + 1)
-  useKeys({ b: back, f: forward })
+  const card = useRef<HTMLElement>(null)
+  // A wide view hides the sidebar, and a key must not undo an action unseen.
+  const ifShown = (action: () => void) => () => {
+    if (card.current?.closest('[hidden]') === null) action()
+  }
+  useKeys({ b: ifShown(back), f: ifShown(forward) })
   // A disabled button would lose the focus; `seek` stops at both ends.
   return (
-    <section class="play-card" aria-label={timeline.title}>
+    <section class="play-card" aria-label={timeline.title} ref={card}>
       <div class="play-buttons">
         <button type="button" aria-disabled={position === 0} aria-keyshortcuts="b" onClick={back}>
           {timeline.back} <KeyHint name="B" />

@@ -98,6 +98,11 @@ test('back undoes an action, and a copied link restores actions and position', a
   await expectIn(page, 'Packets').not.toContain('no-route')
   await press(page, 'Copy link')
   await expectIn(page, 'Share').toContain('Link copied')
+  // The tour hides the timeline, and its keys with it.
+  await page.getByRole('tab', { name: 'Learn' }).click()
+  await page.keyboard.press('b')
+  await page.getByRole('tab', { name: 'Explore' }).click()
+  await expectIn(page, 'Timeline').toContain('Action 1 of 3')
 
   const copy = await open(await page.evaluate<string>('navigator.clipboard.readText()'))
   await expectIn(copy, 'Timeline').toContain('Action 1 of 3')

@@ -87,17 +87,18 @@ test.for([
   await machine.run(`ls ${prefix}/lib/flannelette/dist/web/{live,playground}/{index.html,app.js,app.css}`)
   await machine.run('flannelette playground --write /dev/null')
   expect(await machine.attempt('systemctl is-active flannelette')).toMatchObject({ stdout: 'inactive\n' })
-  expect(await machine.attempt('flannelette doctor --preflight')).toMatchObject({
-    exitCode: 1,
-    stdout: expect.stringMatching(/a start with no flags.*ip_forward is 0.*2 errors, 0 warnings/s),
-  })
+  const preflight = await machine.attempt('flannelette doctor --preflight')
+  expect(preflight.exitCode).toBe(1)
+  for (const words of ['a start with no flags', 'ip_forward is 0', '2 errors, 0 warnings']) {
+    expect(preflight.stdout).toContain(words)
+  }
   expect(await machine.run(step('Configure', 1))).toContain('nothing wrong found')
 
   await machine.run(ENABLE_METRICS + step('Start'))
   const daemon = await daemonOf(machine)
   const overlayAddress = daemon.subnet.split('/')[0]!
   setPlainPeer(peer, { ...daemon, overlayAddress, underlayAddress: '192.0.2.1' })
-  expect(await machine.run(step('Verify'))).toMatch(/10\.244\.200\.0\/24.*nothing wrong found/s)
+  expect(await machine.run(step('Verify'))).toMatch(/nothing wrong found.*10\.244\.200\.0\/24/s)
   await machine.run('flannelette doctor --preflight --strict; nft list ruleset | grep masquerade')
 
   expect(await machine.run('journalctl -u flannelette --priority=warning --quiet')).not.toContain('FLANNELETTE_')

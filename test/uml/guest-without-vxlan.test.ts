@@ -56,10 +56,18 @@ test('doctor finds no fault of the host or its peer: the userspace dataplane nee
   const { guest } = bootedHost(host, context)
   const run = () => doctorIn(guest, ['--peers', ...filesInGuest(STATE)])
   let { exitCode, report } = await run()
-  const faults = () => report.findings.filter(({ severity }) => severity === 'error' || severity === 'warning')
+  const problems = () => report.findings.filter(({ severity }) => severity === 'error' || severity === 'warning')
+  // The guest cannot load modules, so it also lacks bridges and NAT.
+  const lacks = () => problems().filter(({ check }) => check === 'kernel-features')
+  const faults = () => problems().filter(({ check }) => check !== 'kernel-features')
   // On a busy machine the daemon may answer too late: then once more.
   if (faults().length > 0) ({ exitCode, report } = await run())
   expect(faults()).toEqual([])
+  expect(lacks().map(({ message }) => message.split(':')[0])).toEqual([
+    'this kernel has no bridges',
+    'this kernel has no veth devices',
+    'this kernel has no NAT for IPv4',
+  ])
   const messageOf = (check: string) => report.findings.find((finding) => finding.check === check)?.message
   expect(messageOf('vxlan-module')).toBe('the kernel may have no vxlan; the userspace dataplane does not need it')
   expect(messageOf('tun-device')).toBe('/dev/net/tun opens')

@@ -2,9 +2,9 @@
 // long a packet has waited. But no packet has waited longer than its queue has been filled, so that time is bounded instead.
 
 /** A queue that has not been empty for so long is standing, milliseconds. */
-export const STANDING_MS = 20
+export const STANDING_MS = 40
 /** Time between the first two signals, milliseconds. The signal number n follows after this time divided by √n. */
-export const INTERVAL_MS = 20
+export const INTERVAL_MS = 8
 /** A queue that stands again within this time continues at half its last count of signals, milliseconds. */
 export const MEMORY_MS = 320
 /** Limits the signals that a turn makes up for, as after a time without a CPU. */

@@ -1,11 +1,12 @@
 // Checks of kernel, Node, programs and permissions.
 
 import { isKernelAtLeast } from '../../../../dataplane/linux.ts'
+import { DEFAULT_ENVIRONMENT_FILE } from '../../../config/flag-table.ts'
 import { featureRemedy, KERNEL_FEATURES } from '../../../host/kernel-features.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import type { Check, Facts } from '../facts.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
-import { hasEngine, hasTunnel, hasUdpEngine } from '../known-backend.ts'
+import { hasEngine, hasTunnel, hasUdpEngine, knownBackend } from '../known-backend.ts'
 import { cpuLimit } from './cpu-limit.ts'
 import { kernelFeatures } from './kernel-features.ts'
 
@@ -54,7 +55,8 @@ function firewallPrograms(installed: Facts['installed']): Finding[] {
   return [warning('iptables and nft are missing: the daemon cannot write forward and masquerade rules', remedy)]
 }
 
-function tunDevice({ tunProblem, root, start, view }: Facts): Finding[] {
+function tunDevice(facts: Facts): Finding[] {
+  const { tunProblem, root, start, view, vxlan } = facts
   if (tunProblem === null) return [ok('/dev/net/tun opens')]
   const forwarder = start?.forwarder ?? (view.alive ? view.status?.dataplane : null)
   if (forwarder === 'kernel') {
@@ -64,7 +66,10 @@ function tunDevice({ tunProblem, root, start, view }: Facts): Finding[] {
     if (!root) return [unreadable('/dev/net/tun may not be opened by this user: run doctor as root')]
     return [error('/dev/net/tun may not be opened', 'in a container: --device /dev/net/tun; systemd: DeviceAllow=')]
   }
-  const remedy = `${featureRemedy('tun')}; in a container: --device /dev/net/tun`
+  let remedy = `${featureRemedy('tun')}; in a container: --device /dev/net/tun`
+  if (knownBackend(facts).linkKind === 'vxlan' && (vxlan === 'present' || vxlan === 'loadable')) {
+    remedy += `; or use this kernel's vxlan with --dataplane auto (for init and join: in FLANNELETTE_OPTS of ${DEFAULT_ENVIRONMENT_FILE})`
+  }
   return [error(`/dev/net/tun cannot be opened (${tunProblem}): ${KERNEL_FEATURES.tun.lost}`, remedy)]
 }
 

@@ -1,8 +1,10 @@
 // What doctor says of kernel, Node and the features that were found to work, each on a host where one thing is wrong.
+import { expect, test } from 'vitest'
 import { conditionStatuses } from '../../../../../src/model/status/condition-status.ts'
 import { condition } from '../../../../../src/model/status/conditions.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
 import {
+  findingsOf,
   neverRun,
   readable,
   status,
@@ -30,6 +32,16 @@ testCheck('tun-device', [
   ['no permission as root', { tunProblem: 'EPERM' }, 'error', /may not be opened/],
   ['no permission as a user', { tunProblem: 'EACCES', root: false }, 'unseen', /as root/],
 ])
+
+test.for([
+  ['present', true],
+  ['loadable', true],
+  ['absent', false],
+  ['unknown', false],
+] as const)('without TUN, and with the module vxlan %s, the kernel dataplane is offered: %s', ([vxlan, isOffered]) => {
+  const [finding] = findingsOf('tun-device', neverRun({ tunProblem: 'ENOENT', vxlan }))
+  expect(finding!.remedy!.includes('--dataplane auto')).toBe(isOffered)
+})
 
 testCheck('vxlan-module', [
   ['no vxlan, userspace', { vxlan: 'absent' }, 'note', /userspace dataplane does not need it/],

@@ -1,6 +1,7 @@
 // Every page and anchor of the manual that this build or a release prints must exist. The tests of doctor and of the
 // drop reasons cover the anchors that this build computes.
 import { expect, test } from 'vitest'
+import { linksIn } from './support/compat/printed-links.ts'
 import { RELEASES, recorded } from './support/compat/releases.ts'
 import { deadLinks } from './support/docs/docs-rules.ts'
 import { projectFiles } from './support/rules/source-tree.ts'
@@ -16,7 +17,7 @@ function deadAmong(links: readonly string[]): string[] {
 
 test('the pages and anchors that sources, alerts and schemas name exist', () => {
   const shipped = FILES.filter(({ path }) => /^(src|dataplane|docs)\//.test(path) && !path.endsWith('.md'))
-  const links = shipped.flatMap(({ text }) => text.match(/\bdocs\/[\w/-]+\.md(?:#[\w-]*\w(?![\w$-]))?/g) ?? [])
+  const links = shipped.flatMap(({ text }) => linksIn(text))
   expect(links).toContain('docs/troubleshooting/dataplane.md#low-throughput')
   expect(deadAmong(links)).toEqual([])
 })

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { LAB_STATE_VERSION } from '../src/lab/lab-state.ts'
 import { STATE_VERSION } from '../src/model/state/state-directory.ts'
 import { offeredByThisTree } from './support/compat/offered.ts'
-import { FIRST_RELEASE, LAST_RELEASE, RELEASES, recorded } from './support/compat/releases.ts'
+import { FIRST_RELEASE, RELEASES, recorded, releasesSince, SECOND_RELEASE } from './support/compat/releases.ts'
 import { expectOpens, formatsOf, STORED_FORMATS, sampleName } from './support/compat/stored.ts'
 import { brokenPromises } from './support/compat/upgrade-steps.ts'
 import { ROOT, textOf } from './support/rules/source-tree.ts'
@@ -20,7 +20,7 @@ test('this build has the commands, flags, variables, exports, fields, metrics an
 test('only an upgrade step excuses a missing fact, and only one of the first release', () => {
   const facts = ['alert FlanneletteStoreAway', 'alert FlannelettePlanted', 'flag flannelette ping -n VALUE']
   expect(brokenPromises(FIRST_RELEASE, facts, [])).toEqual(facts.slice(1))
-  expect(brokenPromises(LAST_RELEASE, facts, [])).toEqual(facts)
+  for (const release of releasesSince(SECOND_RELEASE)) expect(brokenPromises(release, facts, [])).toEqual(facts)
 })
 
 describe.each(RELEASES)('this build opens what version $version has stored', (release) => {

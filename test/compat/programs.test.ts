@@ -6,6 +6,7 @@ import { describe, expect, test } from 'vitest'
 import { run } from '../../src/host/command.ts'
 import { jsonFacts, runScript } from '../support/compat/lab-script.ts'
 import { offeredBy } from '../support/compat/offered.ts'
+import { linksPrintedBy } from '../support/compat/printed-links.ts'
 import {
   FIRST_RELEASE,
   LAST_RELEASE,
@@ -22,7 +23,7 @@ import { ROOT, textOf } from '../support/rules/source-tree.ts'
 
 const factsByScript = new Map<Release, Promise<string[]>>()
 
-/** The script of the last release contains that of the second, so this build runs it once for both. */
+/** The script of the last release contains those of all but the first, so this build runs it once for them. */
 function factsOfThisBuild(release: Release): Promise<string[]> {
   const script = release === FIRST_RELEASE ? FIRST_RELEASE : LAST_RELEASE
   const facts = factsByScript.get(script) ?? runScript(script, ROOT, 'now')
@@ -68,6 +69,14 @@ describe.each(RELEASES)('version $version', (release) => {
     )
     expect(brokenPromises(release, promised, offered)).toEqual([])
   })
+})
+
+test(`the links into the manual that version ${LAST_RELEASE.version} prints are recorded`, (context) => {
+  const links = linksPrintedBy(requireBuild(LAST_RELEASE, context))
+  expect(links).toContain('docs/troubleshooting/doctor.md#doctor-koffi')
+  expect(links).toContain('docs/troubleshooting/dataplane.md#no-route')
+  recordOnce(LAST_RELEASE, 'docs-links.txt', `${links.join('\n')}\n`)
+  expect(links).toEqual(expect.arrayContaining(recorded(LAST_RELEASE, 'docs-links.txt').trimEnd().split('\n')))
 })
 
 describe('the benchmark', () => {

@@ -8,7 +8,16 @@ import { Lab } from '../../src/lab/lab.ts'
 import { hostFiles, labFiles } from '../../src/lab/lab-state.ts'
 import type { Action } from '../../src/web/simulation/scenario.ts'
 import { labOfBuild, whilePinging } from '../support/compat/lab-script.ts'
-import { LAST_RELEASE, outputOfBuild, programOf, RELEASES, requireBuild } from '../support/compat/releases.ts'
+import {
+  isSince,
+  LAST_RELEASE,
+  outputOfBuild,
+  programOf,
+  RELEASES,
+  releasesSince,
+  requireBuild,
+  THIRD_RELEASE,
+} from '../support/compat/releases.ts'
 import { callPluginOf, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 import {
@@ -52,7 +61,8 @@ describe.each(RELEASES)('version $version', (release) => {
 
     const daemon = await readyDaemon(host, 1)
     expect(daemon.status).toMatchObject(same)
-    expect(daemon.warnings).toEqual(release === LAST_RELEASE ? [] : [expect.stringContaining('allows only one queue')])
+    const hasFlowQueues = isSince(release, THIRD_RELEASE)
+    expect(daemon.warnings).toEqual(hasFlowQueues ? [] : [expect.stringContaining('allows only one queue')])
     await daemon.end('SIGTERM')
 
     for (const [name, text] of Object.entries(state)) writeFileSync(join(host.stateDirectory, name), text)
@@ -79,12 +89,11 @@ describe.each(RELEASES)('version $version', (release) => {
   })
 })
 
-// The samples of earlier releases were written in the same way, and test/releases.test.ts opens them.
-describe(`what version ${LAST_RELEASE.version} has just written`, () => {
+describe.each(releasesSince(THIRD_RELEASE))('what version $version has just written', (release) => {
   const open = browserUnderTest()
 
   test('WireGuard key and supervisor claims: the node keeps its key, and the new supervisor ranks higher', async (context) => {
-    const root = requireBuild(LAST_RELEASE, context)
+    const root = requireBuild(release, context)
     const [host] = twoHosts()
     const { stateDirectory } = host
     writeConfig(host.store, { ...CONFIG, Backend: { Type: 'wireguard' } })
@@ -98,8 +107,8 @@ describe(`what version ${LAST_RELEASE.version} has just written`, () => {
     const claims = () => readdirSync(stateDirectory).filter((name) => name.startsWith('supervisor-'))
     const old = await start('old-pod', words.with(1, programOf(root)))
     const key = filesIn(stateDirectory, ['wgkey', 'lease.json'])
-    await recordAndOpen(LAST_RELEASE, 'WireGuard key', key)
-    await recordAndOpen(LAST_RELEASE, 'supervisor claims', filesIn(stateDirectory, [...claims(), 'ready']))
+    await recordAndOpen(release, 'WireGuard key', key)
+    await recordAndOpen(release, 'supervisor claims', filesIn(stateDirectory, [...claims(), 'ready']))
     await old.end('SIGTERM')
 
     const next = await start('new-pod', words)
@@ -109,11 +118,11 @@ describe(`what version ${LAST_RELEASE.version} has just written`, () => {
   })
 
   test('cloud route', async (context) => {
-    await labOfBuild(requireBuild(LAST_RELEASE, context), 'cloud', '--backend', 'aws-vpc')
+    await labOfBuild(requireBuild(release, context), 'cloud', '--backend', 'aws-vpc')
     const { stateDirectory } = hostFiles('cloud', 'host1')
     await expect.poll(() => readdirSync(stateDirectory)).toContain('cloud-route')
     const ofLab = filesIn(labFiles('cloud').directory, ['state.json', 'cloud.json'])
-    await recordAndOpen(LAST_RELEASE, 'cloud route', {
+    await recordAndOpen(release, 'cloud route', {
       ...filesIn(stateDirectory, ['cloud-route', 'lease.json']),
       ...ofLab,
     })
@@ -124,6 +133,39 @@ describe(`what version ${LAST_RELEASE.version} has just written`, () => {
     await outputOfBuild(ROOT, 'lab', 'ping', 'all', '--name', 'cloud')
   })
 
+  test('playground link', async (context) => {
+    const root = requireBuild(release, context)
+    const earlier = await open(pathToFileURL(join(root, 'dist/web/playground/index.html')).href)
+    const actions: Action[] = [
+      { kind: 'configure', host: 'host3', mtuBytes: 1200, vni: 7, port: 4789, sourceCheck: 'off' },
+      { kind: 'edit-lease', host: 'host1', subnet: '10.244.77.0/24' },
+      { kind: 'expire-lease', host: 'host2' },
+      { kind: 'renew-lease', host: 'host2' },
+      { kind: 'pod-source', pod: 'pod2.2', address: '10.9.9.9' },
+      { kind: 'link', from: 'host3', to: '*', lossPercent: 1, isBlocked: true },
+    ]
+    for (const action of actions) await perform(earlier, action)
+    await press(earlier, 'Copy link')
+    const hash = await earlier.evaluate<string>('location.hash')
+    await (await openPanel(earlier, 'Exercises')).getByRole('button').nth(2).click()
+    await press(earlier, 'Copy link')
+    const exerciseHash = await earlier.evaluate<string>('location.hash')
+    const { SIMULATED_EXERCISES } = await import(join(root, 'dist/src/web/simulation/exercises.js'))
+    await recordAndOpen(release, 'playground link', { hash, exerciseHash, exercise: SIMULATED_EXERCISES[2] })
+
+    // One more action shows that the page holds the scenario of the link, and not only its address.
+    const page = await open(PLAYGROUND_URL + hash)
+    const added: Action = { kind: 'renew-lease', host: 'host1' }
+    await perform(page, added)
+    await press(page, 'Copy link')
+    const { scenario } = linkContent(hash)
+    const shared = linkContent(await page.evaluate<string>('location.hash')).scenario
+    expect(shared).toEqual({ ...scenario, actions: [...scenario.actions, added] })
+  })
+})
+
+// These tests do no more than open what they record. For earlier releases test/releases.test.ts does that with the samples.
+describe(`what the last release, ${LAST_RELEASE.version}, has just written`, () => {
   test('CNI data', async (context) => {
     const dataDir = temporaryDirectory()
     callPluginOf(requireBuild(LAST_RELEASE, context), 'ADD', dataDir)
@@ -161,35 +203,5 @@ describe(`what version ${LAST_RELEASE.version} has just written`, () => {
       'result.json': readFileSync(`${path}.json`, 'utf8'),
       'compared.json': await outputOfBuild(root, 'bench', 'compare', `${path}.json`, `${path}.json`, '-o', 'json'),
     })
-  })
-
-  test('playground link', async (context) => {
-    const root = requireBuild(LAST_RELEASE, context)
-    const earlier = await open(pathToFileURL(join(root, 'dist/web/playground/index.html')).href)
-    const actions: Action[] = [
-      { kind: 'configure', host: 'host3', mtuBytes: 1200, vni: 7, port: 4789, sourceCheck: 'off' },
-      { kind: 'edit-lease', host: 'host1', subnet: '10.244.77.0/24' },
-      { kind: 'expire-lease', host: 'host2' },
-      { kind: 'renew-lease', host: 'host2' },
-      { kind: 'pod-source', pod: 'pod2.2', address: '10.9.9.9' },
-      { kind: 'link', from: 'host3', to: '*', lossPercent: 1, isBlocked: true },
-    ]
-    for (const action of actions) await perform(earlier, action)
-    await press(earlier, 'Copy link')
-    const hash = await earlier.evaluate<string>('location.hash')
-    await (await openPanel(earlier, 'Exercises')).getByRole('button').nth(2).click()
-    await press(earlier, 'Copy link')
-    const exerciseHash = await earlier.evaluate<string>('location.hash')
-    const { SIMULATED_EXERCISES } = await import(join(root, 'dist/src/web/simulation/exercises.js'))
-    await recordAndOpen(LAST_RELEASE, 'playground link', { hash, exerciseHash, exercise: SIMULATED_EXERCISES[2] })
-
-    // One more action shows that the page holds the scenario of the link, and not only its address.
-    const page = await open(PLAYGROUND_URL + hash)
-    const added: Action = { kind: 'renew-lease', host: 'host1' }
-    await perform(page, added)
-    await press(page, 'Copy link')
-    const { scenario } = linkContent(hash)
-    const shared = linkContent(await page.evaluate<string>('location.hash')).scenario
-    expect(shared).toEqual({ ...scenario, actions: [...scenario.actions, added] })
   })
 })

@@ -2,11 +2,12 @@
 import { expect, type TestContext, test } from 'vitest'
 import {
   FIRST_RELEASE,
-  LAST_RELEASE,
   programOf,
   type Release,
+  releasesSince,
   requireBuild,
   SECOND_RELEASE,
+  THIRD_RELEASE,
 } from '../support/compat/releases.ts'
 import { untilAnswered } from '../support/lab/answered.ts'
 import {
@@ -69,15 +70,18 @@ test.for([FIRST_RELEASE, SECOND_RELEASE])(
   },
 )
 
-test('the last release takes over from this build and hands the node back, and every flow continues', async (context) => {
-  const start = released(context, LAST_RELEASE)
-  const { host, peer, first, successor, lost } = await pingedNode()
-  const own = { namespace: host.namespace, address: first.overlayAddress }
-  const other = { namespace: peer.namespace, address: first.status!.peers[0]!.subnet.replace(/\/\d+$/, '') }
-  const old = await replace(first, start(host, '--take-over'))
-  const last = await replace(old, successor())
-  expect((await lost()).length).toBeLessThanOrEqual(MAX_LOST_PINGS)
-  expect(flowQueuesOf(last)?.on).toBe(true)
-  await new NumberedFlows(own, other).settle()
-  await new NumberedFlows(other, own).settle()
-})
+test.for(releasesSince(THIRD_RELEASE))(
+  'version $version takes over from this build and hands the node back, and every flow continues',
+  async (release, context) => {
+    const start = released(context, release)
+    const { host, peer, first, successor, lost } = await pingedNode()
+    const own = { namespace: host.namespace, address: first.overlayAddress }
+    const other = { namespace: peer.namespace, address: first.status!.peers[0]!.subnet.replace(/\/\d+$/, '') }
+    const old = await replace(first, start(host, '--take-over'))
+    const last = await replace(old, successor())
+    expect((await lost()).length).toBeLessThanOrEqual(MAX_LOST_PINGS)
+    expect(flowQueuesOf(last)?.on).toBe(true)
+    await new NumberedFlows(own, other).settle()
+    await new NumberedFlows(other, own).settle()
+  },
+)

@@ -1,12 +1,12 @@
 // What pods notice when the daemon of their node is replaced: by takeovers under load, and by restarts. For upgrade and roll
-// back, the latest release is used, or the dist directory in OLDER_BUILD. docs/benchmarks.md has the figures.
+// back, release 0.3.0 is used, or the dist directory in OLDER_BUILD. docs/benchmarks.md has the figures.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
 import { mainProgram } from '../../src/base/own-program.ts'
-import { programOf, releaseBuild } from '../support/compat/releases.ts'
+import { programOf, releaseBuild, THIRD_RELEASE } from '../support/compat/releases.ts'
 import { untilAnswered } from '../support/lab/answered.ts'
 import { daemonArguments, type Host, RunningDaemon, readyDaemon, twoHosts } from '../support/lab/daemon-under-test.ts'
 import { FULL_RATE, SteadyPing } from '../support/lab/steady-ping.ts'
@@ -51,7 +51,8 @@ test(`${TAKEOVERS} takeovers under load lose at most 1 ping in 1000, and a TCP s
 })
 
 const THIS = mainProgram()
-const RELEASED = releaseBuild() && programOf(releaseBuild()!)
+const RELEASE_ROOT = releaseBuild(THIRD_RELEASE)
+const RELEASED = RELEASE_ROOT && programOf(RELEASE_ROOT)
 const OLDER = process.env.OLDER_BUILD === undefined ? RELEASED : `${process.env.OLDER_BUILD}/src/main.js`
 
 test.for([

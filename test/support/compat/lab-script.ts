@@ -6,7 +6,7 @@ import { attempt } from '../../../src/host/command.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
-import { FIRST_RELEASE, LAST_RELEASE, outputOfBuild, programOf, type Release, runBuild } from './releases.ts'
+import { FIRST_RELEASE, isSince, outputOfBuild, programOf, type Release, runBuild, THIRD_RELEASE } from './releases.ts'
 
 /** Lines with `lab` get the name of the lab; the other lines run on host1. `TMP` is an empty directory. */
 const FIRST_COMMANDS = `
@@ -92,7 +92,7 @@ export async function runScript(release: Release, root: string, lab: string): Pr
   if (isFirst) facts.push(...(await whilePinging(lab, request(lab, 'steps', { socketPath, path: '/trace?steps=40' }))))
   // The second release refuses two flags of the first script.
   const lines = isFirst ? FIRST_COMMANDS : FIRST_COMMANDS.replace(/^.*( -n |exec -o).*\n/gm, '') + SECOND_COMMANDS
-  const added = release === LAST_RELEASE ? THIRD_COMMANDS : ''
+  const added = isSince(release, THIRD_RELEASE) ? THIRD_COMMANDS : ''
   for (const line of (lines + added).trim().split('\n')) facts.push(...(await command(root, lab, line)))
   facts.push(...(await command(root, lab, 'lab down -o json')))
   return [...new Set(facts)]

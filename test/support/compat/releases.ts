@@ -13,15 +13,27 @@ export interface Release {
 export const FIRST_RELEASE: Release = { version: '0.1.0', commit: 'eccc24e' }
 export const SECOND_RELEASE: Release = { version: '0.2.0', commit: 'fb2bf816' }
 /** Its build prints the version 0.2.0. */
-export const LAST_RELEASE: Release = { version: '0.3.0', commit: '5076d425' }
+export const THIRD_RELEASE: Release = { version: '0.3.0', commit: '5076d425' }
 /** Oldest first. */
-export const RELEASES: readonly Release[] = [FIRST_RELEASE, SECOND_RELEASE, LAST_RELEASE]
+export const RELEASES: readonly Release[] = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE]
+/** For a test that means whichever release is the newest. */
+export const LAST_RELEASE: Release = RELEASES.at(-1)!
+
+/** Returns a release and all later ones. */
+export function releasesSince(first: Release): Release[] {
+  return RELEASES.slice(RELEASES.indexOf(first))
+}
+
+/** Returns whether `release` is `first` or a later one. */
+export function isSince(release: Release, first: Release): boolean {
+  return releasesSince(first).includes(release)
+}
 
 /** build-releases.sh fills this folder. */
 const BUILDS = '/var/cache/flannelette-test/releases'
 
 /** Returns the root of a release's build, with `dist` in it; `null` if it is not built. */
-export function releaseBuild({ commit }: Release = LAST_RELEASE): string | null {
+export function releaseBuild({ commit }: Release): string | null {
   const root = join(BUILDS, commit)
   return existsSync(programOf(root)) ? root : null
 }

@@ -20,7 +20,8 @@ import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { SUBNET_ENV, stubDelegate } from '../kubernetes/cni-runtime.ts'
 import { ROOT } from '../rules/source-tree.ts'
 import type { Files, FormatCheck } from './format-check.ts'
-import { FIRST_RELEASE, outputOfBuild, type Release, recordOnce, SECOND_RELEASE } from './releases.ts'
+import { FIRST_RELEASE, outputOfBuild, type Release, recordOnce, SECOND_RELEASE, THIRD_RELEASE } from './releases.ts'
+import { NETWORK_CHECKS } from './stored-by-network.ts'
 import { NODE_CHECKS } from './stored-by-node.ts'
 import { SETUP_CHECKS } from './stored-by-setup.ts'
 
@@ -40,8 +41,8 @@ const CHECKS = {
     const leases = Object.entries(files).filter(([path]) => path.startsWith('subnets/'))
     expect(leases).toHaveLength(2)
     for (const [path, text] of leases) {
-      const { lease, boot, hostName } = parseLeaseFile(parseSubnetKey(basename(path))!, text)
-      expect(formatLeaseFile(lease, boot, hostName)).toBe(text)
+      const { lease, boot, hostName, machine } = parseLeaseFile(parseSubnetKey(basename(path))!, text)
+      expect(formatLeaseFile(lease, boot, hostName, machine)).toBe(text)
     }
     expect(await outputOfBuild(ROOT, 'config', 'check', join(directory, 'config'))).toContain('10.244.0.0/16')
   },
@@ -82,6 +83,7 @@ const CHECKS = {
   },
   ...NODE_CHECKS,
   ...SETUP_CHECKS,
+  ...NETWORK_CHECKS,
 } satisfies Record<string, FormatCheck>
 
 function expectLinkOpens(hash: string, scenario: Scenario): void {
@@ -121,7 +123,9 @@ export const STORED_FORMATS = Object.keys(CHECKS) as StoredFormat[]
 export function formatsOf(release: Release): StoredFormat[] {
   const before = (format: StoredFormat) => STORED_FORMATS.slice(0, STORED_FORMATS.indexOf(format))
   if (release === FIRST_RELEASE) return before('CNI data')
-  return release === SECOND_RELEASE ? before('WireGuard key') : STORED_FORMATS
+  if (release === SECOND_RELEASE) return before('WireGuard key')
+  if (release === THIRD_RELEASE) return before('change on trial')
+  return STORED_FORMATS
 }
 
 export function filesIn(directory: string, paths: readonly string[]): Files {

@@ -1,0 +1,126 @@
+// The formats that began with version 0.4.0. No release has them yet, so this build writes the samples that it opens.
+import { readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { STORE_DIRECTORY } from '../../src/setup/store/layout.ts'
+import type { Files } from '../support/compat/format-check.ts'
+import { askEtcd, filesBelow, keysBelow, withStandIn } from '../support/compat/host-samples.ts'
+import { programOf } from '../support/compat/releases.ts'
+import { expectOpens, filesIn } from '../support/compat/stored.ts'
+import { DOCKER_VERSION, MOVED_ADDRESS } from '../support/compat/stored-by-network.ts'
+import type { PrivateHost } from '../support/host/private-host.ts'
+import { twoPrivateHosts } from '../support/host/setup-steps.ts'
+import { temporaryDirectory } from '../support/host/temporary-directory.ts'
+import { CONFIG, daemonArguments, RunningDaemon, twoHosts, writeConfig } from '../support/lab/daemon-under-test.ts'
+import { ROOT } from '../support/rules/source-tree.ts'
+
+const NETWORK = '/coreos.com/network'
+const REQUESTS = '/flannelette/certificate-requests/'
+
+/** A Docker without networks. Its first two arguments name its socket. */
+const DOCKER = `case "$3 $4" in
+  version*) echo '{"Version":"${DOCKER_VERSION}.0.0"}' ;;
+  'network create') printf '%s\\n' "$@" >/run/bin/arguments ;;
+esac`
+
+/** Resolves with the JSON text of a command that must succeed. */
+async function resultOf(host: PrivateHost, line: string, variables?: readonly string[]): Promise<string> {
+  const { exitCode, stdout, stderr } = await host.command(`${line} --json`, variables)
+  expect(exitCode, stderr).toBe(0)
+  return stdout
+}
+
+/** Resolves with the keys that have one of these beginnings, as the file of a sample. */
+async function etcdFile(host: PrivateHost, ...prefixes: string[]): Promise<Files> {
+  const pairs = Object.entries(await keysBelow(host, '/'))
+  const chosen = pairs.filter(([key]) => prefixes.some((prefix) => key.startsWith(prefix)))
+  return { 'etcd.json': JSON.stringify(Object.fromEntries(chosen)) }
+}
+
+/**
+ * Resolves with a member's request for a certificate, and the answer of the first host's keeper. A real move would take
+ * three members, so the function of the build that a moving member calls is run by itself. It deletes its key in the end,
+ * and etcd's earlier revisions still have both values.
+ */
+async function requestAndAnswer(first: PrivateHost, root: string, member: string): Promise<Files> {
+  const revision = async (): Promise<number> => (await askEtcd(first, `get ${REQUESTS}`)).header.revision
+  const start = await revision()
+  await first.sh(`${process.execPath} --input-type=module <<'END'
+import { requestCertificate } from '${root}/dist/src/setup/store/certificate-requests.js'
+import { rootOptions } from '${root}/dist/src/setup/store/provision.js'
+await requestCertificate('${member}', rootOptions('${STORE_DIRECTORY}'), '${MOVED_ADDRESS}', new AbortController().signal)
+END`)
+  const end = await revision()
+  const states = new Set<string>()
+  for (let at = start; at <= end; at++) states.add(JSON.stringify(await keysBelow(first, REQUESTS, at)))
+  const [, request = '', answer = ''] = states
+  return { 'request.json': request, 'answer.json': answer }
+}
+
+test('change on trial', async () => {
+  const root = ROOT
+  const record = expectOpens
+  const [host] = twoHosts()
+  const copies = temporaryDirectory()
+  const runWith = async (PostStartupCommand: string) => {
+    writeConfig(host.store, { ...CONFIG, Backend: { Type: 'extension', PostStartupCommand } })
+    const daemon = new RunningDaemon(host, daemonArguments(host).with(1, programOf(root)))
+    await daemon.ready(0)
+    await daemon.end('SIGTERM')
+  }
+  await runWith('true')
+  // The record exists only during the start, so a command of that start copies it.
+  await runWith(`cp ${host.stateDirectory}/change.json ${host.stateDirectory}/lease.json ${copies}`)
+  await record('change on trial', filesIn(copies, ['change.json', 'lease.json']))
+})
+
+test('a network with an invited host, a further member, Docker, a changed config and a backup', async () => {
+  const root = ROOT
+  const record = expectOpens
+  const hosts = await twoPrivateHosts()
+  const first = hosts[0].withProgram(programOf(root))
+  const second = hosts[1].withProgram(programOf(root))
+  const files = temporaryDirectory()
+  await first.startNode('init')
+  const { 'ca.pem': ca = '', 'ca.key': caKey = '', 'store.json': store = '' } = await filesBelow(first, STORE_DIRECTORY)
+
+  const { address, token } = JSON.parse(await resultOf(first, 'invite db1'))
+  const invited = await etcdFile(first, '/flannelette/hosts/', `${NETWORK}/subnets/`)
+  await record('invitation', { token, 'ca.pem': ca, 'store.json': store, ...invited })
+  await record('record of an invitation', invited)
+  await second.startNode(`join ${address} --token ${token}`)
+  await record('holder in etcd', await etcdFile(first, `${NETWORK}/subnets/`, `${NETWORK}/names/`))
+  const knownMembers = () => second.sh('cat /var/lib/flannelette/store-members.json || true')
+  await expect.poll(knownMembers).toContain('https://')
+  await record('known members', { 'store-members.json': await knownMembers() })
+
+  await resultOf(first, `add-member 192.0.2.3 ${files}/member`)
+  const member = filesIn(`${files}/member`, ['member/server.pem', 'member/server.key', 'member/ca.pem'])
+  await record('members in etcd', {
+    ...(await etcdFile(first, '/flannelette/members/')),
+    'member/server.pem': member['member/server.pem']!,
+  })
+  const exchange = await requestAndAnswer(first, root, `${files}/member`)
+  await record('request of a member', { ...exchange, ...member, 'ca.pem': ca, 'ca.key': caKey })
+
+  await withStandIn(second, 'docker', DOCKER, async (variables) => {
+    await resultOf(second, 'docker-network', variables)
+    await record('Docker network', {
+      'docker-network': await second.sh('cat /var/lib/flannelette/docker-network'),
+      'flannelette-docker.service': await second.sh('cat /etc/systemd/system/flannelette-docker.service'),
+      'arguments of docker': await second.sh('cat /run/bin/arguments'),
+      'subnet.env': await second.sh('cat /run/flannel/subnet.env'),
+    })
+    const removed = await resultOf(hosts[1], 'docker-network --remove', variables)
+    expect(JSON.parse(removed).changes).toEqual(['removed flannelette-docker.service'])
+  })
+
+  const before = (await keysBelow(first, `${NETWORK}/config`))[`${NETWORK}/config`]!
+  await resultOf(first, 'network set Backend.MTU=1400')
+  await record('last change of the config', {
+    ...(await etcdFile(first, `${NETWORK}/config`)),
+    'config before': before,
+  })
+
+  await resultOf(first, `backup ${files}/backup`)
+  await record('backup', { 'backup in base64': readFileSync(`${files}/backup`, 'base64') })
+})

@@ -1,0 +1,175 @@
+// The checks that this build opens the formats that began with version 0.4.0: what changes, invitations, members, backups and
+// `docker-network` store. The file `etcd.json` of a sample has values of etcd by their keys.
+import { createHash, X509Certificate } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { gunzipSync } from 'node:zlib'
+import type { Etcd3 } from 'etcd3'
+import { expect } from 'vitest'
+import { formatPrefix } from '../../../dataplane/index.ts'
+import { describePresent, describeWanted } from '../../../src/cni/containers/docker-settings.ts'
+import { DOCKER, ENGINE_NETWORK, hasNetwork, OWN_LABEL } from '../../../src/cni/containers/engine-network.ts'
+import { readShare } from '../../../src/cni/containers/subnet-share.ts'
+import { parseNetworkConfig } from '../../../src/config/network-config.ts'
+import { WayBack } from '../../../src/daemon/node/way-back.ts'
+import { holderKey } from '../../../src/daemon/store/etcd/name-keys.ts'
+import { formatSubnetKey } from '../../../src/model/lease/flannel-json.ts'
+import { formatHolder } from '../../../src/model/lease/holder.ts'
+import { leaseKey } from '../../../src/model/lease/lease.ts'
+import { isVacant } from '../../../src/model/lease/vacant-lease.ts'
+import { StateDirectory, toWritten } from '../../../src/model/state/state-directory.ts'
+import { KnownMembers, MEMBER_KEY_PREFIX } from '../../../src/model/state/store-members.ts'
+import { NETWORK_PREFIX } from '../../../src/setup/store/access.ts'
+import { readBackup } from '../../../src/setup/store/backup.ts'
+import { signRequests } from '../../../src/setup/store/certificate-requests.ts'
+import { hasName, installCertificate } from '../../../src/setup/store/certificates.ts'
+import { invitationKeys, invitationPassword, readInvitations } from '../../../src/setup/store/invitations.ts'
+import { parseStoreRecord, readStoreRecord } from '../../../src/setup/store/layout.ts'
+import { keyIdOf, readMemberCertificate } from '../../../src/setup/store/member-login.ts'
+import { readMembers } from '../../../src/setup/store/members.ts'
+import { StoredConfig } from '../../../src/setup/store/stored-config.ts'
+import { formatToken, parseToken, pinOf } from '../../../src/setup/store/token.ts'
+import { stubStore } from '../etcd/stub-etcd.ts'
+import { RecordingLog } from '../host/recording-log.ts'
+import { VirtualClock } from '../host/virtual-clock.ts'
+import type { Files, FormatCheck } from './format-check.ts'
+
+/** The major version that the stand-in for Docker names. */
+export const DOCKER_VERSION = 28
+/** The address for which the further member asks a certificate. */
+export const MOVED_ADDRESS = '192.0.2.13'
+
+export const NETWORK_CHECKS = {
+  'change on trial': (files, directory) => {
+    const { WorkingConfig, WorkingLease, TriedConfig } = JSON.parse(files['change.json']!)
+    const log = new RecordingLog()
+    const state = new StateDirectory(directory, log)
+    const wayBack = new WayBack({ state, log, clock: new VirtualClock() })
+    wayBack.resume()
+    const persisted = state.readLease()!
+    expect(log.lines).toMatchObject([{ event: 'change-failed' }])
+    expect(wayBack.choose(TriedConfig, persisted)).toBe(WorkingConfig)
+    expect(toWritten(persisted.lease)).toEqual(WorkingLease)
+  },
+  'holder in etcd': async (files) => {
+    const { keys, store, stored } = storeWith(files)
+    const leases = await stored.readLeases()
+    expect(leases).toHaveLength(2)
+    for (const lease of leases) {
+      const holder = await store.readHolder(lease)
+      const written = keys[holderKey(NETWORK_PREFIX, leaseKey(lease))]!
+      expect(JSON.parse(formatHolder(holder!))).toMatchObject(JSON.parse(written))
+    }
+    expect(await stored.readNodesToRestart(leases)).toEqual([])
+  },
+  'last change of the config': async (files) => {
+    const { stored } = storeWith(files)
+    const { text } = await stored.read()
+    expect(await stored.readLastChange()).toEqual({ before: files['config before'], after: text })
+  },
+  invitation: async (files, directory) => {
+    const token = parseToken(files.token!)
+    const [invitation] = await readInvitations(storeWith(files).etcd)
+    const { clientSeed, rootPassword } = readStoreRecord(directory)
+    expect(token).toEqual({
+      pin: pinOf(files['ca.pem']!),
+      seed: clientSeed,
+      secret: invitationPassword(invitation!, rootPassword),
+      invitee: { name: 'db1', subnet: invitation!.subnet },
+    })
+    expect(formatToken(token)).toBe(files.token)
+  },
+  'record of an invitation': async (files) => {
+    const { keys, etcd, stored } = storeWith(files)
+    const [invitation, ...others] = await readInvitations(etcd)
+    expect(others).toEqual([])
+    const { record, lease } = invitationKeys(invitation!)
+    const subnets = formatSubnetKey(invitation!.subnets)
+    expect(JSON.parse(keys[record]!)).toMatchObject({ lease: subnets, nonce: invitation!.nonce })
+    expect(Object.keys(keys)).toContain(lease)
+    const reserved = (await stored.readLeases()).filter(isVacant)
+    expect(reserved.map(leaseKey)).toEqual([invitation!.subnets])
+  },
+  'members in etcd': async (files, directory) => {
+    const keys: Files = JSON.parse(files['etcd.json']!)
+    const members = await readMembers(clientWith(keys).client)
+    expect(members.map(({ id }) => MEMBER_KEY_PREFIX + id)).toEqual(Object.keys(keys))
+    expect(members.toSorted((a, b) => a.address.localeCompare(b.address))).toMatchObject([
+      { url: 'https://192.0.2.1:2479', isFirst: true, isLearner: false },
+      {
+        url: 'https://192.0.2.3:2479',
+        isFirst: false,
+        isLearner: true,
+        keyId: keyIdOf(readMemberCertificate(directory)),
+      },
+    ])
+  },
+  'request of a member': async (files, directory) => {
+    // This build is the first host, and signs the request.
+    const request: Files = JSON.parse(files['request.json']!)
+    const { client, written } = clientWith(request)
+    expect(await signRequests(client, directory)).toEqual([MOVED_ADDRESS])
+    const [key = ''] = Object.keys(request)
+    const answer = JSON.parse(JSON.parse(files['answer.json']!)[key])
+    expect(JSON.parse(written[key]!)).toMatchObject({ ...answer, certificate: expect.any(String) })
+    expect(key).toContain(keyIdOf(new X509Certificate(JSON.parse(written[key]!).certificate)))
+    // This build is the member, and takes the answer.
+    installCertificate(directory, answer.certificate)
+    expect(hasName(readMemberCertificate(directory), MOVED_ADDRESS)).toBe(true)
+  },
+  'known members': (files, directory) => {
+    const { Members, Former } = JSON.parse(files['store-members.json']!)
+    expect(Members).toEqual(['https://192.0.2.1:2479'])
+    expect(new KnownMembers(directory).read()).toEqual({ members: Members, former: Former })
+  },
+  backup: (files, directory) => {
+    const content = Buffer.from(files['backup in base64']!, 'base64')
+    writeFileSync(join(directory, 'backup'), content)
+    const backup = readBackup(join(directory, 'backup'))
+    const stored = JSON.parse(gunzipSync(content).toString())
+    expect({ format: stored.format, version: stored.version, ...backup }).toMatchObject(stored)
+    expect(parseStoreRecord(backup.record, 'the backup').address).toBe('192.0.2.1')
+    expect(formatPrefix(parseNetworkConfig(backup.networkConfig!).ipv4!.network)).toBe('10.244.0.0/16')
+    // etcd restores only a snapshot that ends with the SHA-256 of its other bytes.
+    const snapshot = Buffer.from(backup.snapshot, 'base64')
+    expect(createHash('sha256').update(snapshot.subarray(0, -32)).digest()).toEqual(snapshot.subarray(-32))
+  },
+  'Docker network': (files, directory) => {
+    expect(hasNetwork(DOCKER, directory)).toBe(true)
+    const words = files['arguments of docker']!.trimEnd().split('\n')
+    const valuesOf = (flag: string) => words.filter((_, index) => words[index - 1] === flag)
+    const pairsOf = (flag: string) => Object.fromEntries(valuesOf(flag).map((pair) => pair.split('=')))
+    const network = {
+      IPAM: { Config: valuesOf('--subnet').map((Subnet) => ({ Subnet })) },
+      Options: pairsOf('--opt'),
+      Labels: pairsOf('--label'),
+    }
+    expect(words.at(-1)).toBe(ENGINE_NETWORK)
+    expect(Object.keys(network.Labels)).toContain(OWN_LABEL)
+    // A network with another description would be created again, which its containers prevent.
+    const share = readShare(join(directory, 'subnet.env'), 'upper')
+    expect(describePresent(network)).toBe(describeWanted(share, DOCKER_VERSION))
+  },
+} satisfies Record<string, FormatCheck>
+
+/** Returns an etcd in memory with the keys of a sample, and the readers on it. */
+function storeWith(files: Files) {
+  const keys: Files = JSON.parse(files['etcd.json']!)
+  const { etcd, store } = stubStore({ prefix: NETWORK_PREFIX })
+  for (const [key, value] of Object.entries(keys)) etcd.put(key, value)
+  return { keys, etcd, store, stored: new StoredConfig(etcd, NETWORK_PREFIX) }
+}
+
+/** Returns a client of etcd that reads a range of these keys, and notes what it is asked to write. */
+function clientWith(keys: Files): { client: Etcd3; written: Files } {
+  const written: Record<string, string> = {}
+  const range = async ({ key: from, range_end: to }: { key: Buffer; range_end: Buffer }) => {
+    const found = Object.entries(keys).filter(([key]) => key >= `${from}` && key < `${to}`)
+    const kvs = found.map(([key, value]) => ({ key: Buffer.from(key), value: Buffer.from(value) }))
+    return { header: { member_id: '1' }, kvs }
+  }
+  const put = async ({ key, value }: { key: Buffer; value: Buffer }) => {
+    written[`${key}`] = `${value}`
+  }
+  return { client: { kv: { range, put } } as unknown as Etcd3, written }
+}

@@ -18,7 +18,7 @@ export const playground = {
   },
   host: {
     title: 'Change a host',
-    about: 'Only this host changes. Its peers are not told.',
+    about: 'Only this host changes. Its peers are not told. Its firewall is under “Disturb the underlay”.',
     mtu: 'Tunnel MTU',
     port: 'UDP port',
     sourceCheck: 'Source check',
@@ -38,7 +38,8 @@ export const playground = {
   },
   underlay: {
     title: 'Disturb the underlay',
-    about: 'Each direction between two hosts has separate settings. The firewall is that of the host being entered.',
+    about:
+      'Each direction between two hosts has separate settings. The firewall is that of the host being entered. To set it for all senders, choose “every host” under Leaving.',
     leaving: 'Leaving',
     entering: 'Entering',
     everyHost: 'every host',

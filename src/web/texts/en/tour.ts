@@ -46,7 +46,7 @@ export const tour = {
       text: 'Hosts rarely share one wire. The network between them, the underlay, has routers, and usually you cannot change those.',
       action: 'Put a router in between',
       result:
-        'A route can only name a neighbour on the same wire, so host1 must hand the packet to the router. The router knows the networks of the hosts, and nothing of pods. That is why `host-gw` needs all hosts on one wire.',
+        'host2 is now on another wire, with a new address. A route can only name a neighbour on the same wire, so host1 must hand the packet to the router. The router knows the networks of the hosts, and nothing of pods. That is why `host-gw` needs all hosts on one wire.',
     },
     tunnel: {
       title: 'A tunnel',
@@ -86,7 +86,7 @@ export const tour = {
       text: 'Each host needs three rows for every other host, and hosts come and go. Nobody does that by hand, so your rows are erased. Let a daemon on each host write them: flanneld.',
       action: 'Start flanneld',
       result:
-        'The hosts share a store, the database etcd. Each flanneld writes a lease there: a free subnet, its MAC and its address. It watches the other leases, and turns each into three rows. A lease that is not renewed expires, and its rows go with it.',
+        'The hosts share a store, the database etcd. Each flanneld writes a lease there: a free subnet, the MAC of its tunnel device, and the address of its host. It watches the other leases, and turns each into three rows. A lease that is not renewed expires, and its rows go with it.',
     },
     etcd: {
       title: 'Stop etcd',
@@ -106,11 +106,11 @@ export const tour = {
       text: 'So far the kernel has made the envelopes. An ordinary program can do that too. A TUN device hands it the packets of the pods, and it sends them on through a UDP socket.',
       action: 'Let a program do it',
       result:
-        'This program is flannelette. It does the work of flanneld, keeps the rows itself, and makes the same envelopes. Every packet passes through it, so it can show you each step. The exercises call it the engine.',
+        'This program is flannelette. It does the work of flanneld, keeps the rows itself, and makes the same envelopes. Every packet passes through it, so it can show you each step. The exercises call it the engine, and its device `flannel.N`.',
     },
     summary: {
       title: 'From lease to packet',
-      text: 'flanneld takes a subnet, publishes its lease, turns the leases of the others into rows, and sets up masquerading. With VXLAN it carries no packet: the kernel does. Nor does it plug in pods: a CNI plugin does that when a pod starts. In the picture, equal values have equal colours.',
+      text: 'flanneld makes the tunnel device, takes a subnet, and publishes its lease. It turns the leases of the others into rows, and sets up masquerading. With VXLAN it carries no packet: the kernel does. Nor does it plug in pods: a CNI plugin does that when a pod starts. In the picture, equal values have equal colours.',
       action: 'Start the first exercise',
     },
   }),
@@ -167,7 +167,7 @@ export const tour = {
     },
     outerIp: 'outer IP',
     innerEthernet: 'Ethernet',
-    linkEthernet: 'Ethernet, new on each wire',
+    linkEthernet: 'Ethernet, new on each wire: first from host1 to the router',
     labels: {
       outerSource: 'from',
       outerDestination: 'to',
@@ -181,12 +181,12 @@ export const tour = {
     origins: {
       outerSource: 'This is the address of `eth0` on the sending host.',
       outerDestination: 'The FDB row wrote this. It is the only destination that the router reads.',
-      port: 'This is a setting of `flannel.1`. All hosts must agree on it.',
+      port: 'All hosts set this port on `flannel.1`. The source port can be any port.',
       vni: 'This is a setting of `flannel.1`. All hosts must agree on it.',
       sourceMac: 'This is the MAC of `flannel.1` on the sending host.',
       destinationMac: 'The ARP row wrote this. It is the MAC of `flannel.1` on the other host.',
       source: 'The pod wrote its own address, and the tunnel leaves it alone.',
-      destination: 'The pod wrote this. It chooses the route, with which the three rows begin.',
+      destination: 'The pod wrote this. The host chooses the route by this address.',
     },
   },
   length: {

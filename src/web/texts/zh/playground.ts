@@ -19,7 +19,7 @@ export const playground: Translation<typeof english> = {
   },
   host: {
     title: '修改宿主机',
-    about: '只修改这台宿主机，不会通知它的对端。',
+    about: '只修改这台宿主机，不会通知它的对端。它的防火墙在“干扰底层网络”里。',
     mtu: '隧道 MTU',
     port: 'UDP 端口',
     sourceCheck: '源地址检查',
@@ -39,7 +39,8 @@ export const playground: Translation<typeof english> = {
   },
   underlay: {
     title: '干扰底层网络',
-    about: '两台宿主机之间的两个方向分别设置。防火墙位于接收方宿主机上。',
+    about:
+      '两台宿主机之间的两个方向分别设置。防火墙位于接收方宿主机上。要对所有发出方生效，请把发出方选为“所有宿主机”。',
     leaving: '发出方',
     entering: '接收方',
     everyHost: '所有宿主机',

@@ -31,7 +31,7 @@ export const tour: Translation<typeof english> = {
       text: '宿主机很少都连在同一根网线上。它们之间的网络叫底层网络，里面有路由器，而且通常不归你管。',
       action: '在中间放一台路由器',
       result:
-        '路由的下一跳只能是同一链路上的邻居，所以 host1 只能把包交给路由器。路由器只认识宿主机的网段，不认识 Pod，于是会丢包。因此 `host-gw` 要求所有宿主机二层互通。',
+        'host2 现在位于另一段链路，地址也变了。路由的下一跳只能是同一链路上的邻居，所以 host1 只能把包交给路由器。路由器只认识宿主机的网段，不认识 Pod，于是会丢包。因此 `host-gw` 要求所有宿主机二层互通。',
     },
     tunnel: {
       title: '一条隧道',
@@ -71,7 +71,7 @@ export const tour: Translation<typeof english> = {
       text: '每台宿主机都要为其他每台宿主机写三条表项，而宿主机还会增减。没有人手工做这件事，所以你写的表项已被清空。交给每台宿主机上的守护进程吧：flanneld。',
       action: '启动 flanneld',
       result:
-        '每个 flanneld 选一个空闲子网，向共享存储 etcd 写入一份租约：子网、MAC 地址和宿主机地址。它还 watch 其他租约，把每份变成三条表项。租约不续约就会过期，表项也随之删除。',
+        '每个 flanneld 选一个空闲子网，向共享存储 etcd 写入一份租约：子网、隧道设备的 MAC 地址和宿主机地址。它还 watch 其他租约，把每份变成三条表项。租约不续约就会过期，表项也随之删除。',
     },
     etcd: {
       title: 'etcd 宕机',
@@ -91,11 +91,11 @@ export const tour: Translation<typeof english> = {
       text: '到目前为止，信封都是内核加的。普通程序也能做到：TUN 设备把 Pod 的包交给它，它再通过 UDP 套接字发出去。',
       action: '交给程序来做',
       result:
-        '这个程序就是 flannelette。它承担 flanneld 的工作，自己保存表项，加上同样的信封。每个包都经过它，所以它能把每一步展示给你看。练习里把它叫作引擎。',
+        '这个程序就是 flannelette。它承担 flanneld 的工作，自己保存表项，加上同样的信封。每个包都经过它，所以它能把每一步展示给你看。练习里把它叫作引擎，把它的设备叫作 `flannel.N`。',
     },
     summary: {
       title: '从租约到数据包',
-      text: 'flanneld 选定子网，发布租约，把其他宿主机的租约变成表项，并设置地址伪装。使用 VXLAN 时，它不转发任何包，转发的是内核。它也不负责接入 Pod，那是 CNI 插件在 Pod 启动时做的。图中相同的值用相同的颜色。',
+      text: 'flanneld 创建隧道设备，选定子网，发布租约。它把其他宿主机的租约变成表项，并设置地址伪装。使用 VXLAN 时，它不转发任何包，转发的是内核。它也不负责接入 Pod，那是 CNI 插件在 Pod 启动时做的。图中相同的值用相同的颜色。',
       action: '开始第一道练习',
     },
   }),
@@ -151,7 +151,7 @@ export const tour: Translation<typeof english> = {
     },
     outerIp: '外层 IP',
     innerEthernet: '以太网',
-    linkEthernet: '以太网（每段链路重写）',
+    linkEthernet: '以太网（每段链路重写，第一段从 host1 到路由器）',
     labels: {
       outerSource: '源',
       outerDestination: '目的',
@@ -165,12 +165,12 @@ export const tour: Translation<typeof english> = {
     origins: {
       outerSource: '这是发送方宿主机 `eth0` 的地址。',
       outerDestination: '这个值来自 FDB 表项。路由器只看这一个目的地址。',
-      port: '这是 `flannel.1` 的设置，所有宿主机必须一致。',
+      port: '所有宿主机的 `flannel.1` 都设为这个端口。源端口可以是任意端口。',
       vni: '这是 `flannel.1` 的设置，所有宿主机必须一致。',
       sourceMac: '这是发送方宿主机 `flannel.1` 的 MAC 地址。',
       destinationMac: '这个值来自 ARP 表项，是对端 `flannel.1` 的 MAC 地址。',
       source: 'Pod 写上自己的地址，隧道不会改动它。',
-      destination: '这是 Pod 写的。它决定走哪条路由，三条表项由此开始。',
+      destination: '这是 Pod 写的。宿主机按这个地址选择路由。',
     },
   },
   length: {

@@ -101,6 +101,17 @@ describe('where the daemon is found', () => {
 })
 
 describe('one screen', () => {
+  test.each([
+    ['its name', 'web1', 'db1'],
+    ['its address if this host has the same name', 'DB1', '192.0.2.2'],
+  ])('suggests a ping of a peer by %s, and the JSON has the address', (_, ownName, target) => {
+    const lease = { ...HEALTHY.lease!, hostName: ownName }
+    const status = { ...HEALTHY, lease, peers: [{ ...PEER, hostName: 'db1' }] }
+    const report = reportOf({ isLive: true, status }, ['--state-dir', '/s'])
+    expect(statusText(report, PLAIN, TAKEN_MS, false)).toContain(`\nnext: flannelette ping ${target} --state-dir /s\n`)
+    expect(report.next).toBe('flannelette ping 192.0.2.2 --state-dir /s')
+  })
+
   test('summarizes a healthy node', () => {
     const text = textOf(HEALTHY)
     expect(text).toMatch(/^✓ This host is ready, and knows 1 other host\.\nnext: flannelette ping 192\.0\.2\.2\n\n/)

@@ -3,6 +3,7 @@ import { type Diagnosis, notAnswering } from '../../base/diagnosis.ts'
 import { nameOperand, shellCommand } from '../../base/shell-command.ts'
 import { uniqueNames } from '../../model/status/node-names.ts'
 import { answersBy } from './answering-peers.ts'
+import { SEE_OTHER_FINDINGS } from './checks/daemon.ts'
 import { PATH_CHECKS } from './explain.ts'
 import type { Facts } from './facts.ts'
 import type { ReportedFinding } from './finding.ts'
@@ -47,7 +48,13 @@ export function diagnoseHost(
     const sentence = `This host is in order: nothing wrong found in ${checks} checks.`
     return { sign: 'good', sentence, next: null, lead: null, quotesLead: false }
   }
-  return diagnoseFinding(first)
+  return diagnoseFinding(storeFaultBehind(first, problems) ?? first)
+}
+
+/** The finding about the daemon only repeats a fault of the store. The finding about the store has the remedy. */
+function storeFaultBehind(first: ReportedFinding, problems: readonly ReportedFinding[]): ReportedFinding | undefined {
+  if (first.check !== 'daemon' || !first.remedy?.startsWith(SEE_OTHER_FINDINGS)) return undefined
+  return problems.find(({ check, severity }) => check === 'store' && severity === first.severity)
 }
 
 function diagnoseFinding(lead: ReportedFinding): DoctorDiagnosis {

@@ -5,6 +5,9 @@ import { LACKS_OF_BOARDS } from '../boards/boards.ts'
 /** The tests of these backends run the userspace dataplane on a kernel without their modules. */
 const LACKS_OF_BACKENDS: readonly KernelFeatureName[] = ['ipip', 'wireguard']
 
+/** test/uml/guest-without-vxlan.test.ts runs a node and doctor in a guest that has not loaded these modules. */
+const LACKS_OF_GUEST: readonly KernelFeatureName[] = ['bridge', 'veth', 'nat']
+
 /**
  * test/long/daemon/start-failures.long.test.ts hides /dev/net/tun. For the others, test/netns/host/poor-kernels.slow.test.ts
  * makes the firewall programs answer as they do without them.
@@ -28,6 +31,6 @@ function featureRow(name: KernelFeatureName): string {
 }
 
 function howTried(name: KernelFeatureName): string {
-  if (LACKS_OF_BOARDS.has(name) || LACKS_OF_BACKENDS.includes(name)) return 'missing from a real kernel'
+  if ([...LACKS_OF_BOARDS, ...LACKS_OF_BACKENDS, ...LACKS_OF_GUEST].includes(name)) return 'missing from a real kernel'
   return IMITATED.includes(name) ? 'lack imitated' : 'lack not tried'
 }

@@ -153,13 +153,19 @@ function stateDirectory({ view, stateProblem }: Facts): Finding[] {
   ]
 }
 
+function listDrops(counts: readonly DropCount[]): string {
+  const counted = counts.filter(({ packets }) => packets > 0)
+  return counted.map(({ reason, packets }) => `${packets} ${reason}`).join(', ')
+}
+
 function drops({ view, laterCounters }: Facts): Finding[] {
   if (!view.alive) return []
   const before = dropCounts(view.status?.counters ?? {})
   if (before.length === 0) return [unreadable('dropped packets: the daemon does not count them now')]
   // Every host sends some multicast, and transfers beside requests are slowed down by drops: they indicate no fault.
   const isRelevant = ({ reason }: DropCount) => reason !== 'link-local-or-multicast' && reason !== 'standing-queue'
-  const now = (laterCounters === null ? before : dropCounts(laterCounters)).filter(isRelevant)
+  const latest = laterCounters === null ? before : dropCounts(laterCounters)
+  const now = latest.filter(isRelevant)
   const known = new Map(before.map(({ direction, reason, packets }) => [`${direction} ${reason}`, packets]))
   const grown = now.flatMap(({ direction, reason, packets }) => {
     const more = packets - (known.get(`${direction} ${reason}`) ?? 0)
@@ -167,9 +173,11 @@ function drops({ view, laterCounters }: Facts): Finding[] {
   })
   if (grown.length === 0) {
     const total = now.reduce((sum, { packets }) => sum + packets, 0)
-    if (total === 0) return [ok('no packets were dropped')]
-    const reasons = now.filter(({ packets }) => packets > 0).map(({ reason, packets }) => `${packets} ${reason}`)
-    const earlier = `${total} packets were dropped earlier (${reasons.join(', ')})`
+    if (total === 0) {
+      const normal = listDrops(latest)
+      return [ok(normal === '' ? 'no packets were dropped' : `only normal drops, which are no fault (${normal})`)]
+    }
+    const earlier = `${total} packets were dropped earlier (${listDrops(now)})`
     return [
       laterCounters === null
         ? unreadable(`${earlier}, the counters could not be read again`)

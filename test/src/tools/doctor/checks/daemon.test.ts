@@ -137,8 +137,8 @@ testCheck('drops', [
   ['by the kernel', later('outbound.dropped', 3, 9), 'warning', /outbound kernel, 6 in .* 9 in all/],
   ['none by the kernel', withStatus({ counters: { 'inbound.errors': 0 } }), 'ok', /no packets/],
   ['not read again', withStatus({ counters: { 'inbound.dropped': 3 } }), 'unseen', /3 .* could not be read again/],
-  ['that slow a transfer down', later('inbound.dropped.standing-queue', 3, 9), 'ok', /no packets were dropped/],
-  ['of packets that every host sends', later('outbound.dropped.link-local-or-multicast', 3, 9), 'ok', /no packets/],
+  ['that slow a transfer down', later('inbound.dropped.standing-queue', 3, 9), 'ok', /normal .*\(9 standing-queue\)/],
+  ['of packets that every host sends', later('outbound.dropped.link-local-or-multicast', 3, 9), 'ok', /only normal/],
 ])
 
 testCheck('silence', [

@@ -42,11 +42,13 @@ function program(facts: Facts): Finding[] {
 function offloads(facts: Facts): Finding[] {
   const { status, alive } = facts.view
   if (status?.wireguard?.program == null || !alive) return []
-  const { program: name, devices } = status.wireguard
+  const { devices } = status.wireguard
   const links = readableLinks(facts).filter((link) => isAttached(link) && link.linkinfo?.info_data?.vnet_hdr === false)
   const slow = devices.filter(({ device }) => links.some(({ ifname }) => ifname === device))
   if (slow.length === 0) return []
-  const message = `${name} runs without offloads, as Debian 12's does; TCP is about 3.5 times as fast with that of Debian 13`
+  // The status names the program that the daemon would start. The running one outlives a restart, so it may be another.
+  const message =
+    "the running program has no offloads, like Debian 12's wireguard-go; TCP is about 3.5 times as fast with that of Debian 13"
   const install = 'install wireguard-go 0.0.20231211 or newer, or name one with --wireguard-program'
   const pids = slow.flatMap(({ pid }) => (pid === null ? [] : String(pid)))
   const command = pids.length === 0 ? '' : `: ${shellCommand('kill', ...pids)}`

@@ -63,7 +63,7 @@ test('a program that has its TUN open without virtio-net headers is noted as slo
   expect(findingsOf('wireguard-offloads', withTun(false))).toMatchObject([
     {
       severity: 'note',
-      message: expect.stringMatching(/^wireguard-go runs without offloads.* Debian 13$/),
+      message: expect.stringMatching(/^the running program has no offloads.* Debian 13$/),
       remedy: expect.stringMatching(/0\.0\.20231211 or newer.*: kill 900$/),
     },
   ])

@@ -10,7 +10,12 @@ const WRITE_DELAY_MS = 300
 
 /** Loads the scenario of the URL, now and whenever another link is opened, and writes each change back. */
 export function followAddressBar(session: Session): void {
+  let knownHash = location.hash
+  addEventListener('hashset', () => {
+    knownHash = location.hash
+  })
   const open = () => {
+    knownHash = location.hash
     // A link with a cluster, but without a view, shows the map. One that asks for nothing begins the tour.
     const hash = hashParameters()
     if (!['view', 'scenario', 'filter'].some((key) => hash.has(key))) setHash({ view: 'tour' })
@@ -18,10 +23,14 @@ export function followAddressBar(session: Session): void {
   }
   open()
   addEventListener('hashchange', open)
+  // The browser announces a new link some time after it is in the address bar. A write in between would destroy it.
+  const write = () => {
+    if (location.hash === knownHash) writeLink(session)
+  }
   let timer = 0
   session.subscribe(() => {
     clearTimeout(timer)
-    if (session.linkProblem === undefined) timer = window.setTimeout(() => writeLink(session), WRITE_DELAY_MS)
+    if (session.linkProblem === undefined) timer = window.setTimeout(write, WRITE_DELAY_MS)
   })
 }
 

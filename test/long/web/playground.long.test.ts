@@ -142,6 +142,15 @@ test('a broken link gets a message, and leaves a working cluster', async () => {
     await page.goto(linkTo({ ...DEFAULT_SCENARIO, actions: Array(index + 3).fill(PING) }, 1) + end)
     await expectIn(page, 'Timeline').toContain(`Action 1 of ${index + 3}`)
   }
+
+  // The page writes its last action to the address bar with a delay. That must spare a link that is not announced yet.
+  await page.evaluate(`(async () => {
+    [...document.querySelectorAll('button')].find((button) => button.textContent === 'Send').click()
+    history.replaceState(null, '', ${JSON.stringify(linkTo({ ...DEFAULT_SCENARIO, actions: Array(7).fill(PING) }, 1))})
+    await new Promise((resolve) => setTimeout(resolve, 1000))
+    dispatchEvent(new Event('hashchange'))
+  })()`)
+  await expectIn(page, 'Timeline').toContain('Action 1 of 7')
 })
 
 test('a link at the limit of work takes input while it replays, and stops in front of a large action', async () => {

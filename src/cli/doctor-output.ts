@@ -19,6 +19,8 @@ export interface DoctorReport {
   readonly peers: readonly MatrixRow[] | null
   /** The names of the peers that have not answered a probe. */
   readonly silentHosts: readonly string[]
+  /** True if the daemon cannot reach its store. */
+  readonly isStoreAway?: boolean
   /** Why --peers could not probe, so that the empty `peers` says nothing about them; else `null`. */
   readonly peersNotProbed: string | null
   /** True if warnings make the host unhealthy. */
@@ -50,7 +52,7 @@ const PROBLEMS: readonly Severity[] = ['error', 'unseen', 'warning']
 /** The verdict and the next step, then the other findings. With `verbose` these are all findings. */
 export function doctorText(report: DoctorReport, terminal: Terminal, verbose: boolean): string {
   const problems = inOrder(problemsOf(report.findings))
-  const diagnosis = diagnoseHost(problems, report.silentHosts, countChecks(report.findings))
+  const diagnosis = diagnoseHost(withStoreFirst(problems, report), report.silentHosts, countChecks(report.findings))
   const findings = verbose ? inOrder(report.findings) : problems.filter((finding) => finding !== diagnosis.lead)
   const lines = findings.map((finding, index) => {
     const text = findingText(finding, terminal, verbose)
@@ -60,6 +62,13 @@ export function doctorText(report: DoctorReport, terminal: Terminal, verbose: bo
   const opening = diagnosisText(diagnosis, terminal) + (verbose ? '' : leadText(diagnosis, terminal))
   const closing = problems.length === 0 ? '' : paragraph(closingLine(report), terminal)
   return [opening, lines.join(''), peersText(report, terminal), closing].filter(Boolean).join('\n')
+}
+
+/** The daemon's warning about a store that is away only points to the warning of the store, which has the remedy. */
+function withStoreFirst(problems: ReportedFinding[], { isStoreAway }: DoctorReport): ReportedFinding[] {
+  const [first] = problems
+  if (!isStoreAway || first?.check !== 'daemon' || first.severity !== 'warning') return problems
+  return problems.toSorted((a, b) => Number(b.check === 'store') - Number(a.check === 'store'))
 }
 
 /** Returns those parts of the leading finding that verdict and next step lack. */

@@ -18,7 +18,7 @@ import { storePorts } from '../setup/store/layout.ts'
 import { readMemberPort } from '../setup/store-ports.ts'
 import { writeBundle } from '../tools/doctor/bundle.ts'
 import { examine } from '../tools/doctor/checks/all.ts'
-import { silentHosts } from '../tools/doctor/diagnosis.ts'
+import { isStoreAway, silentHosts } from '../tools/doctor/diagnosis.ts'
 import type { Facts } from '../tools/doctor/facts.ts'
 import { gatherFacts } from '../tools/doctor/gather.ts'
 import { bundleText, type DoctorReport, doctorData, doctorText, summaryOf } from './doctor-output.ts'
@@ -155,6 +155,7 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
     findings: examine(facts, { preflight }).filter(({ check }) => !(flags.hostOnly && check === 'start')),
     peers: flags.peers ? (facts.peerMatrix?.rows ?? []) : null,
     silentHosts: silentHosts(facts),
+    isStoreAway: isStoreAway(facts),
     peersNotProbed: flags.peers ? whyNotProbed(facts) : null,
     strict: flags.strict,
   }

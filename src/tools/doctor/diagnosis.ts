@@ -3,7 +3,6 @@ import { type Diagnosis, notAnswering } from '../../base/diagnosis.ts'
 import { nameOperand, shellCommand } from '../../base/shell-command.ts'
 import { uniqueNames } from '../../model/status/node-names.ts'
 import { answersBy } from './answering-peers.ts'
-import { SEE_OTHER_FINDINGS } from './checks/daemon.ts'
 import { PATH_CHECKS } from './explain.ts'
 import type { Facts } from './facts.ts'
 import type { ReportedFinding } from './finding.ts'
@@ -16,6 +15,10 @@ export function silentHosts(facts: Facts): string[] {
     .filter(({ subnet }) => answers.get(subnet) === false)
     .map(nameOf)
     .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
+}
+
+export function isStoreAway({ view }: Facts): boolean {
+  return view.status?.store.reachable === false
 }
 
 /** By check, for errors whose message quotes a rule or a route, and is therefore no first sentence. */
@@ -48,13 +51,7 @@ export function diagnoseHost(
     const sentence = `This host is in order: nothing wrong found in ${checks} checks.`
     return { sign: 'good', sentence, next: null, lead: null, quotesLead: false }
   }
-  return diagnoseFinding(storeFaultBehind(first, problems) ?? first)
-}
-
-/** The finding about the daemon only repeats a fault of the store. The finding about the store has the remedy. */
-function storeFaultBehind(first: ReportedFinding, problems: readonly ReportedFinding[]): ReportedFinding | undefined {
-  if (first.check !== 'daemon' || !first.remedy?.startsWith(SEE_OTHER_FINDINGS)) return undefined
-  return problems.find(({ check, severity }) => check === 'store' && severity === first.severity)
+  return diagnoseFinding(first)
 }
 
 function diagnoseFinding(lead: ReportedFinding): DoctorDiagnosis {

@@ -3,7 +3,6 @@ import { describe, expect, test } from 'vitest'
 import { type DoctorReport, doctorData, doctorText, summaryOf } from '../../../src/cli/doctor-output.ts'
 import { nodePingText, pingStepText } from '../../../src/cli/ping-node.ts'
 import { resultText } from '../../../src/cli/usage/result.ts'
-import { SEE_OTHER_FINDINGS } from '../../../src/tools/doctor/checks/daemon.ts'
 import type { Finding, ReportedFinding } from '../../../src/tools/doctor/finding.ts'
 import { error, note, ok, unreadable, warning } from '../../../src/tools/doctor/finding.ts'
 
@@ -72,11 +71,11 @@ describe("doctor's report", () => {
   })
 
   test.each([
-    ['only points to other findings', `${SEE_OTHER_FINDINGS}, then its log`, 'next: start it'],
-    ['has a remedy of its own', 'install nft', 'next: install nft'],
-  ])('has a real next step when the store is away and the daemon %s', (_, remedy, next) => {
-    const degraded = finding('daemon', 'daemon', warning('the daemon is degraded', remedy))
-    const text = doctorText(report([degraded, WARNING]), TERMINAL, false)
+    ['the store if that is away', true, 'next: start it'],
+    ['the daemon otherwise', false, 'next: read its log'],
+  ])('takes the next step for a degraded daemon from %s', (_, isStoreAway, next) => {
+    const degraded = finding('daemon', 'daemon', warning('the daemon is degraded', 'read its log'))
+    const text = doctorText(report([degraded, WARNING], { isStoreAway }), TERMINAL, false)
     expect(text.split('\n')[1]).toBe(next)
     expect(text).toContain('the daemon is degraded')
     expect(text).toContain('the store is away')

@@ -41,9 +41,6 @@ export const DAEMON_CHECKS: readonly Check[] = [
   { id: 'duplicate-identity', judge: duplicateIdentity },
 ]
 
-/** Begins the remedy for a daemon that has none of its own. */
-export const SEE_OTHER_FINDINGS = 'see the other findings'
-
 function daemon({ view }: Facts): Finding[] {
   const { status, stateDirectory } = view
   if (status === null) {
@@ -64,7 +61,7 @@ function daemon({ view }: Facts): Finding[] {
   if (view.answers === false) return [note(`the daemon (pid ${status.pid}) was ${status.state} at ${status.since}`)]
   if (status.state === 'ready') return [ok(`the daemon (pid ${status.pid}) is ready`)]
   const why = reasonsOf(status)
-  const remedy = [...ownRemedies(status), `${SEE_OTHER_FINDINGS}, then its log: ${log}`].join('; ')
+  const remedy = [...ownRemedies(status), `see the other findings, then its log: ${log}`].join('; ')
   const causes = checksThatExplain(status)
   if (isForwarding(status)) return [{ ...warning(`the daemon is degraded${why}`, remedy), causes }]
   return [{ ...error(`the daemon is ${stateInWords(status)}${why}`, remedy), causes }]

@@ -76,9 +76,9 @@ function showsPacket(command: string, output: string, { headers }: Stop): boolea
     return output.includes('echo request') && output.includes(ip.destination)
   }
   const isDumped = command.includes(' -x ')
-  // Each packet begins with its time.
+  // Each packet begins with its time. Only the fraction tells that from an inner MAC address, which also begins a line.
   const packets = output
-    .split(/^(?=\d\d:\d\d:)/m)
+    .split(/^(?=\d\d:\d\d:\d\d\.\d)/m)
     .map((text) => text.replace(HEX_LINE, (_, hex) => hex.replaceAll(' ', '')))
   const parts = headers.flatMap((header) => (isDumped && header.part === 'packet' ? inHex(header) : inWords(header)))
   const pattern = new RegExp(parts.join('.*'), 's')

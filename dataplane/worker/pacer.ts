@@ -45,7 +45,7 @@ class CpuBudget {
   readonly #scheduler: ThreadScheduler
   #windowEndMs = 0
   /** The CPU time at which the budget of this window is spent. */
-  #spentAtCpuMs = 0
+  #spentAtCpuMs = Number.POSITIVE_INFINITY
   /** The answer cannot change before this time. Reading the CPU time is a system call. */
   #knownUntilMs = 0
   #isLeft = true
@@ -58,7 +58,10 @@ class CpuBudget {
     const nowMs = this.#scheduler.nowMs()
     if (nowMs < this.#knownUntilMs) return this.#isLeft
     const cpuMs = this.#scheduler.cpuMs()
-    if (nowMs >= this.#windowEndMs) {
+    if (this.#isLeft && cpuMs >= this.#spentAtCpuMs) {
+      // A long turn may have outlasted its window. A new budget would then follow without any rest.
+      this.#windowEndMs = Math.max(this.#windowEndMs, nowMs + WINDOW_MS - BUDGET_MS)
+    } else if (nowMs >= this.#windowEndMs) {
       this.#windowEndMs = nowMs + WINDOW_MS
       this.#spentAtCpuMs = cpuMs + BUDGET_MS
     }

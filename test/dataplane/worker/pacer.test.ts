@@ -72,6 +72,13 @@ describe('a real-time worker', () => {
     expect([thread.isRealtime, onPriority.mock.calls]).toEqual([true, [[0]]])
   })
 
+  test.for([8, 16, 26, 32, 48, 64, 128])('gives way also if each turn of a flood takes %i ms', (turnMs) => {
+    const { thread, serve } = scripted({ realtime: true })
+    for (let second = 0; second < 10; second++) serve(0, turnMs)
+    expect(thread.realtimeMs / thread.cpuMs).toBeGreaterThanOrEqual(0.5)
+    expect(thread.realtimeMs / thread.cpuMs).toBeLessThanOrEqual(BUDGET_MS / WINDOW_MS + 0.01)
+  })
+
   test('reports a refusal once, and its end', () => {
     const { thread, onPriority, serve } = scripted({ realtime: true })
     thread.refusal = EPERM

@@ -49,8 +49,9 @@ test('only the worker has real-time priority, and it gives way to a flood withou
   expect(await run(flannelette('status', '--state-dir', host.stateDirectory))).toContain('1 at real-time priority')
 
   const policy = () => threadsOf(daemon.pid).find(({ name }) => name === 'dataplane')!.policy
-  // The kernel runs these rules inside each send of the worker, so that the sender of the flood is much faster.
-  const rules = 'udp length 1 counter\n'.repeat(10_000)
+  // The kernel runs these rules inside each send of the worker, so that the sender of the flood is much faster, and a turn
+  // of the worker lasts longer than the window of its budget.
+  const rules = 'udp length 1 counter\n'.repeat(30_000)
   const input = `table ip slow { chain out { type filter hook output priority 0\n${rules}}\n}\n`
   await run(['nft', '-f', '-'], { ...host, input })
   const end = new AbortController()

@@ -55,6 +55,10 @@ function firewallPrograms(installed: Facts['installed']): Finding[] {
   return [warning('iptables and nft are missing: the daemon cannot write forward and masquerade rules', remedy)]
 }
 
+function canMakeVxlan(vxlan: Facts['vxlan']): boolean {
+  return vxlan === 'present' || vxlan === 'loadable'
+}
+
 function tunDevice(facts: Facts): Finding[] {
   const { tunProblem, root, start, view, vxlan } = facts
   if (tunProblem === null) return [ok('/dev/net/tun opens')]
@@ -67,7 +71,7 @@ function tunDevice(facts: Facts): Finding[] {
     return [error('/dev/net/tun may not be opened', 'in a container: --device /dev/net/tun; systemd: DeviceAllow=')]
   }
   let remedy = `${featureRemedy('tun')}; in a container: --device /dev/net/tun`
-  if (knownBackend(facts).linkKind === 'vxlan' && (vxlan === 'present' || vxlan === 'loadable')) {
+  if (knownBackend(facts).linkKind === 'vxlan' && canMakeVxlan(vxlan)) {
     remedy += `; or use this kernel's vxlan with --dataplane auto (for init and join: in FLANNELETTE_OPTS of ${DEFAULT_ENVIRONMENT_FILE})`
   }
   return [error(`/dev/net/tun cannot be opened (${tunProblem}): ${KERNEL_FEATURES.tun.lost}`, remedy)]
@@ -75,7 +79,7 @@ function tunDevice(facts: Facts): Finding[] {
 
 function vxlanModule({ vxlan, view, kernelRelease }: Facts): Finding[] {
   const kind = view.status?.dataplane ?? null
-  if (vxlan === 'present' || vxlan === 'loadable') return [ok(`the kernel can make VXLAN devices (${vxlan})`)]
+  if (canMakeVxlan(vxlan)) return [ok(`the kernel can make VXLAN devices (${vxlan})`)]
   const forKernel = `for the kernel dataplane: ${featureRemedy('vxlan')}`
   if (kind === 'userspace') {
     const has = vxlan === 'absent' ? 'has no' : 'may have no'
@@ -97,7 +101,7 @@ function dataplane({ view, vxlan }: Facts): Finding[] {
   const { dataplane: kind, node, dataplaneWhy: why } = view.status
   if (why == null) return [ok(`${kind} dataplane`)]
   const { linkKind } = backendOf(view.status)
-  if (kind === 'userspace' && node !== null && linkKind === 'vxlan' && (vxlan === 'present' || vxlan === 'loadable')) {
+  if (kind === 'userspace' && node !== null && linkKind === 'vxlan' && canMakeVxlan(vxlan)) {
     const message = `userspace dataplane (${why}); meanwhile the kernel can make VXLAN devices`
     return [note(message, 'restart the daemon to use the kernel dataplane')]
   }

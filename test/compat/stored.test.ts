@@ -4,11 +4,13 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { JOURNAL_FILE } from '../../src/daemon/backend/extension/journal.ts'
+import { EXERCISES } from '../../src/lab/exercise-catalog.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import { hostFiles, labFiles } from '../../src/lab/lab-state.ts'
 import type { Action } from '../../src/web/simulation/scenario.ts'
 import { labOfBuild, whilePinging } from '../support/compat/lab-script.ts'
 import {
+  FOURTH_RELEASE,
   isSince,
   LAST_RELEASE,
   outputOfBuild,
@@ -33,7 +35,7 @@ import {
 import { wireguardFlags } from '../support/lab/wireguard-hosts.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
 import { browserUnderTest, PLAYGROUND_URL } from '../support/web/browser.ts'
-import { openPanel, perform, press } from '../support/web/playground-controls.ts'
+import { chooseExercise, openPanel, perform, press } from '../support/web/playground-controls.ts'
 
 /** Runs daemons of a build until each knows the other, stops them, and returns the last status of the first. */
 async function runAndStop(root: string, hosts: readonly Host[]) {
@@ -135,7 +137,9 @@ describe.each(releasesSince(THIRD_RELEASE))('what version $version has just writ
 
   test('playground link', async (context) => {
     const root = requireBuild(release, context)
-    const earlier = await open(pathToFileURL(join(root, 'dist/web/playground/index.html')).href)
+    const opensOnTour = isSince(release, FOURTH_RELEASE)
+    const url = pathToFileURL(join(root, 'dist/web/playground/index.html')).href
+    const earlier = await open(opensOnTour ? `${url}#view=map` : url)
     const actions: Action[] = [
       { kind: 'configure', host: 'host3', mtuBytes: 1200, vni: 7, port: 4789, sourceCheck: 'off' },
       { kind: 'edit-lease', host: 'host1', subnet: '10.244.77.0/24' },
@@ -147,7 +151,8 @@ describe.each(releasesSince(THIRD_RELEASE))('what version $version has just writ
     for (const action of actions) await perform(earlier, action)
     await press(earlier, 'Copy link')
     const hash = await earlier.evaluate<string>('location.hash')
-    await (await openPanel(earlier, 'Exercises')).getByRole('button').nth(2).click()
+    if (opensOnTour) await chooseExercise(earlier, EXERCISES.vni.title)
+    else await (await openPanel(earlier, 'Exercises')).getByRole('button').nth(2).click()
     await press(earlier, 'Copy link')
     const exerciseHash = await earlier.evaluate<string>('location.hash')
     const { SIMULATED_EXERCISES } = await import(join(root, 'dist/src/web/simulation/exercises.js'))

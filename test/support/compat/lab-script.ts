@@ -6,7 +6,16 @@ import { attempt } from '../../../src/host/command.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
-import { FIRST_RELEASE, isSince, outputOfBuild, programOf, type Release, runBuild, THIRD_RELEASE } from './releases.ts'
+import {
+  FIRST_RELEASE,
+  FOURTH_RELEASE,
+  isSince,
+  outputOfBuild,
+  programOf,
+  type Release,
+  runBuild,
+  THIRD_RELEASE,
+} from './releases.ts'
 
 /** Lines with `lab` get the name of the lab; the other lines run on host1. `TMP` is an empty directory. */
 const FIRST_COMMANDS = `
@@ -56,6 +65,14 @@ detach TMP/none --subnet-file SUBNET_FILE -o json
 podman-network --remove --state-dir TMP -o json
 doctor --peers -o json`
 
+/** These change nothing either. test/compat/running-network.test.ts has the commands that need the store of `init`. */
+const FOURTH_COMMANDS = `
+nodes -o json
+remove-node host9 --yes -o json
+status -o table
+doctor --preflight --host-only -o json
+docker-network --remove --state-dir TMP -o json`
+
 const PROBES = ['/healthz', '/readyz', '/readyz?format=json', '/metrics', '/none']
 const FIRST_ROUTES = ['/status', '/counters', '/health', '/none', '/trace?steps=0']
 const SECOND_ROUTES = ['/engines', '/history', '/drops', '/trace?snap=0']
@@ -92,8 +109,9 @@ export async function runScript(release: Release, root: string, lab: string): Pr
   if (isFirst) facts.push(...(await whilePinging(lab, request(lab, 'steps', { socketPath, path: '/trace?steps=40' }))))
   // The second release refuses two flags of the first script.
   const lines = isFirst ? FIRST_COMMANDS : FIRST_COMMANDS.replace(/^.*( -n |exec -o).*\n/gm, '') + SECOND_COMMANDS
-  const added = isSince(release, THIRD_RELEASE) ? THIRD_COMMANDS : ''
-  for (const line of (lines + added).trim().split('\n')) facts.push(...(await command(root, lab, line)))
+  const third = isSince(release, THIRD_RELEASE) ? THIRD_COMMANDS : ''
+  const fourth = isSince(release, FOURTH_RELEASE) ? FOURTH_COMMANDS : ''
+  for (const line of (lines + third + fourth).trim().split('\n')) facts.push(...(await command(root, lab, line)))
   facts.push(...(await command(root, lab, 'lab down -o json')))
   return [...new Set(facts)]
 }

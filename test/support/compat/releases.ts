@@ -14,8 +14,9 @@ export const FIRST_RELEASE: Release = { version: '0.1.0', commit: 'eccc24e' }
 export const SECOND_RELEASE: Release = { version: '0.2.0', commit: 'fb2bf816' }
 /** Its build prints the version 0.2.0. */
 export const THIRD_RELEASE: Release = { version: '0.3.0', commit: '5076d425' }
+export const FOURTH_RELEASE: Release = { version: '0.4.0', commit: 'fea39b09' }
 /** Oldest first. */
-export const RELEASES: readonly Release[] = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE]
+export const RELEASES: readonly Release[] = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE]
 /** For a test that means whichever release is the newest. */
 export const LAST_RELEASE: Release = RELEASES.at(-1)!
 

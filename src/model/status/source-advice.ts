@@ -23,6 +23,11 @@ export function sourceAdvice(
   if (reason === 'inner-destination-foreign') {
     return `${outerSource} sends to addresses that this node neither holds nor forwards: look there for an outdated lease or a wrong route`
   }
+  // The daemon remembers a rejection for longer than its cause may last.
+  const sender = peers.find(({ publicIp, publicIpv6 }) => outerSource === publicIp || outerSource === publicIpv6)
+  if (sender !== undefined && (reason === 'unknown-peer' || sender === owner)) {
+    return `this node now uses the lease of ${outerSource}, so change nothing unless the count still grows; if it does, run ${shellCommand('flannelette', 'ping', sender.publicIp)}`
+  }
   if (reason !== 'unknown-peer') {
     const allow = `${shellCommand('--source-allow', `${innerSource}/${innerSource.includes(':') ? 128 : 32}`)} (or their CIDR)`
     return `if ${outerSource} has this address too, or forwards packets of other hosts, run this node with ${allow}; a route to them through that peer admits them as well`

@@ -1,0 +1,34 @@
+import { expect, test } from 'vitest'
+import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
+import { sourceAdvice } from '../../../../src/model/status/source-advice.ts'
+
+const PEERS = [
+  { subnet: '10.244.2.0/24', publicIp: '192.0.2.12', ipv6Subnet: 'fd00:244:2::/64', publicIpv6: '2001:db8::12' },
+  { subnet: '10.244.3.0/24', publicIp: '192.0.2.13' },
+] as unknown as DaemonStatus['peers']
+
+test.for([
+  ['unknown-peer', '192.0.2.12', '10.244.2.0'],
+  ['unknown-peer', '192.0.2.12', '10.244.9.2'],
+  ['unknown-peer', '2001:db8::12', 'fd00:244:2::5'],
+  ['inner-source-spoofed', '192.0.2.12', '10.244.2.7'],
+  ['inner-source-spoofed', '2001:db8::12', 'fd00:244:2::5'],
+] as const)(
+  '%s from %s with %s inside needs no remedy once the lease is in use',
+  ([reason, outerSource, innerSource]) => {
+    for (const role of [undefined, 'joined'] as const) {
+      const advice = sourceAdvice({ reason, outerSource, innerSource }, PEERS, role)
+      expect(advice).toContain(`this node now uses the lease of ${outerSource}`)
+      expect(advice).not.toMatch(/--source-|--public-ip|block it|flannelette (join|leave)/)
+    }
+  },
+)
+
+test.for([
+  ['unknown-peer', '198.51.100.1', '10.244.2.7', '--public-ip 198.51.100.1 --iface 192.0.2.12'],
+  ['unknown-peer', '198.51.100.1', '10.244.9.2', 'otherwise block it'],
+  ['inner-source-spoofed', '192.0.2.13', '10.244.2.7', '--source-allow 10.244.2.7/32'],
+  ['inner-destination-foreign', '192.0.2.12', '10.244.2.7', 'an outdated lease or a wrong route'],
+] as const)('%s from %s with %s inside keeps its remedy', ([reason, outerSource, innerSource, remedy]) => {
+  expect(sourceAdvice({ reason, outerSource, innerSource }, PEERS)).toContain(remedy)
+})

@@ -50,7 +50,7 @@ export function natCause(natEndpoint: string): string {
  */
 export function silenceCauses(port: number, natEndpoint?: string): string[] {
   const causes = [
-    `a firewall on the path: ${shellCommand('tcpdump', '-ni', 'any', 'udp', 'port', port)} there shows nothing`,
+    `a firewall: flannelette doctor on the peer finds a rule there; with one on the path, ${shellCommand('tcpdump', '-ni', 'any', 'udp', 'port', port)} on the peer shows nothing`,
     'one node does not have the present key of the other: both must reach the store; compare flannelette status -o json',
     'the nodes have started with different values of Backend.PSK: restart the daemon that reports config-changed',
   ]

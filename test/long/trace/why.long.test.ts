@@ -205,6 +205,8 @@ describe('changes by hand', () => {
   })
 
   test('an undecided bridge rule is named only for its addresses, also before a later obstacle', async () => {
+    // The ping fills the neighbour tables. Without an entry, the first doubt is whether the rule lets ARP pass.
+    await expectAnswer(lab(), 'yes')
     const rule = 'ip saddr 192.168.56.12 ip length > 140 drop'
     const table = `table bridge t { chain c { type filter hook forward priority 0; ${rule}; }; }`
     await outputOn(lab(), 'switch', 'nft', table)

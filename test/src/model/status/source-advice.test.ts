@@ -1,3 +1,4 @@
+// The advice about a rejected source, while its cause lasts and after it has gone.
 import { expect, test } from 'vitest'
 import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
 import { sourceAdvice } from '../../../../src/model/status/source-advice.ts'

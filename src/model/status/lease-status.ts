@@ -52,6 +52,11 @@ export function nameField(lease: Lease, hostNames?: HostNames): Pick<LeaseStatus
   return hostName === undefined ? {} : { hostName }
 }
 
+/** Returns whether the text is one of the node's underlay addresses, spelled as in the status. */
+export function hasPublicAddress(node: Pick<LeaseStatus, 'publicIp' | 'publicIpv6'>, address: string): boolean {
+  return address === node.publicIp || address === node.publicIpv6
+}
+
 /** ISO 8601. */
 export function isoOrNull(wallMs: number | null): string | null {
   return wallMs === null ? null : new Date(wallMs).toISOString()

@@ -3,6 +3,7 @@
 import { shellCommand } from '../../base/shell-command.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { DaemonStatus } from './daemon-status.ts'
+import { hasPublicAddress } from './lease-status.ts'
 import { PEER_PUBLIC_IP } from './setup-remedies.ts'
 import type { SetupRole } from './setup-role.ts'
 
@@ -24,7 +25,7 @@ export function sourceAdvice(
     return `${outerSource} sends to addresses that this node neither holds nor forwards: look there for an outdated lease or a wrong route`
   }
   // The daemon remembers a rejection for longer than its cause may last.
-  const sender = peers.find(({ publicIp, publicIpv6 }) => outerSource === publicIp || outerSource === publicIpv6)
+  const sender = peers.find((one) => hasPublicAddress(one, outerSource))
   if (sender !== undefined && (reason === 'unknown-peer' || sender === owner)) {
     return `this node now uses the lease of ${outerSource}, so change nothing unless the count still grows; if it does, run ${shellCommand('flannelette', 'ping', sender.publicIp)}`
   }

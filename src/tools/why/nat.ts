@@ -8,6 +8,7 @@ import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
+import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import type { Course, RequestTranslation } from './course.ts'
 import { filtersBridge } from './devices.ts'
 import { listEndpoints } from './endpoints.ts'
@@ -90,7 +91,7 @@ const ANY_ADDRESS = { ipv4: '203.0.113.255', ipv6: '2001:db8:ffff::ffff' } as co
 /** A Service has an address for its ports only. Any other packet follows the default route, and is lost on the way. */
 function checkOtherPorts(course: Course, stack: Stack, packet: DescribedPacket): void {
   const address = packet.destination!
-  const isOfNode = stack.view?.peers.some(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(address))
+  const isOfNode = stack.view?.peers.some((node) => hasPublicAddress(node, address))
   if (isOfNode || isInPodNetwork(stack, address) || linkWithAddress(stack, address) !== undefined) return
   const countFor = (destination: string, protocol: 'tcp' | 'udp') => {
     const toAnyPort = { ...packet, destination, protocol, destinationPort: undefined }

@@ -6,6 +6,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
+import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { addressAndName, nameOfNode } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
 import type { PeerView } from '../doctor/node-view.ts'
@@ -96,7 +97,7 @@ function receiveFrom(course: Course, from: Departure): Promise<Position> {
  * into the tunnel, although this node reaches that address without one.
  */
 function vtepOfSender(stack: Stack, { family, source, destination }: ImaginedPacket): string | undefined {
-  const peer = stack.view?.peers.find(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(source))
+  const peer = stack.view?.peers.find((node) => hasPublicAddress(node, source))
   if (peer === undefined || !isInOwnSubnet(stack, destination)) return undefined
   const subnet = leaseSubnets(peer).find(({ address }) => familyOf(address) === family)
   return subnet && formatAddress(subnet.address)
@@ -105,9 +106,7 @@ function vtepOfSender(stack: Stack, { family, source, destination }: ImaginedPac
 /** Returns the peer with this address of a pod or of its host. */
 function peerAt(stack: Stack, address: string): PeerView | undefined {
   const peers = stack.view?.peers ?? []
-  return (
-    peerHolding(stack, address) ?? peers.find(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(address))
-  )
+  return peerHolding(stack, address) ?? peers.find((node) => hasPublicAddress(node, address))
 }
 
 /** ` (to the node db1)`; empty without a name. */
@@ -133,7 +132,7 @@ function leave(course: Course, departure: Departure): null {
   const holder = peerHolding(stack, destination)
   if (leavesForCloud(departure)) {
     checkCloudRoutes(course, departure, holder)
-  } else if (holder !== undefined && ![holder.publicIp, holder.publicIpv6].includes(nextHop)) {
+  } else if (holder !== undefined && !hasPublicAddress(holder, nextHop)) {
     const text = `${destination} belongs to ${addressAndName(holder)}, but leaves for ${nextHop} without a tunnel`
     record.mayStop(text, { remedy: 'look for a conflicting route with flannelette doctor' })
   }

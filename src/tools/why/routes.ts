@@ -5,6 +5,7 @@ import { covers } from '../../host/routes/policy-rules.ts'
 import { tunnelTransport, usesTransport } from '../../host/tunnel-transport.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import { gatewayTo } from '../../model/lease/peer-vtep.ts'
+import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import type { Course, Decision } from './course.ts'
 import { peerHolding } from './leases.ts'
@@ -22,13 +23,13 @@ export function checkGateway(course: Course, departure: Departure, engine: Engin
   const gateway = named === undefined ? nextHop : `${nextHop} of the peer ${formatAddress(named)}`
   const text = `the route has the gateway ${gateway}, but a TUN does not learn it: the engine sends the packet to ${peer}`
   const holder = peerHolding(stack, packet.destination)
-  if ([holder?.publicIp, holder?.publicIpv6].includes(peer)) record.pass(`${text}, which holds the destination`)
+  if (holder && hasPublicAddress(holder, peer)) record.pass(`${text}, which holds the destination`)
   else record.warn(text, routeAdvice(stack, packet) ?? { remedy: 'run this node with --dataplane kernel' })
 }
 
 /** Returns why the engine does not follow the route of the packet; `undefined` if no such route is known. */
 export function routeAdvice({ view }: Stack, packet: ImaginedPacket): Pick<Decision, 'notes' | 'remedy'> | undefined {
-  const isToPeer = view?.peers.some(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(packet.destination))
+  const isToPeer = view?.peers.some((node) => hasPublicAddress(node, packet.destination))
   const status = view?.status
   if (isToPeer && status?.node && usesTransport(packet, tunnelTransport(backendOf(status), status.node.port))) {
     return {

@@ -8,7 +8,7 @@ import {
   samePrefix,
 } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
-import type { LeaseStatus } from '../../../model/status/lease-status.ts'
+import { hasPublicAddress, type LeaseStatus } from '../../../model/status/lease-status.ts'
 import { addressAndName, nodeNamed } from '../../../model/status/node-names.ts'
 import type { NodeView, PeerView } from '../node-view.ts'
 import { leaseSubnets, type Subnets } from '../path.ts'
@@ -34,7 +34,7 @@ export function findTarget(word: string, view: NodeView, names: NodeNames = new 
   const subnet = parseIpPrefix(text)
   const matches = (one: Subnets & Pick<LeaseStatus, 'publicIp' | 'publicIpv6' | 'nodeName'>): boolean => {
     if (named) return one === named
-    if (one.publicIp === text || one.publicIpv6 === text) return true
+    if (hasPublicAddress(one, text)) return true
     if (address !== null) return leaseSubnets(one).some((its) => containsAddress(its, address))
     return subnet !== null && leaseSubnets(one).some((its) => samePrefix(its, subnet))
   }

@@ -1,12 +1,12 @@
 // The advice about a rejected source, while its cause lasts and after it has gone.
 import { expect, test } from 'vitest'
-import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
 import { sourceAdvice } from '../../../../src/model/status/source-advice.ts'
+import { peer } from '../../../support/commands/doctor-facts.ts'
 
 const PEERS = [
-  { subnet: '10.244.2.0/24', publicIp: '192.0.2.12', ipv6Subnet: 'fd00:244:2::/64', publicIpv6: '2001:db8::12' },
-  { subnet: '10.244.3.0/24', publicIp: '192.0.2.13' },
-] as unknown as DaemonStatus['peers']
+  peer(2, { publicIp: '192.0.2.12', ipv6Subnet: 'fd00:244:2::/64', publicIpv6: '2001:db8::12' }),
+  peer(3, { publicIp: '192.0.2.13' }),
+]
 
 test.for([
   ['unknown-peer', '192.0.2.12', '10.244.2.0'],

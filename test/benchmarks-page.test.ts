@@ -1,4 +1,4 @@
-// The published figures are those of one result file. `npm run docs:bench` writes them again.
+// The published figures are those of the files in bench/results. `npm run docs:bench` writes them again.
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { expect, test } from 'vitest'
 import { resultChart } from '../src/lab/bench/chart.ts'
@@ -8,10 +8,11 @@ import { benchmarkBlocks, withBlocks } from './support/docs/benchmarks-page.ts'
 import { textOf } from './support/rules/source-tree.ts'
 
 const RESULT: BenchResult = JSON.parse(textOf('bench/results/latest.json'))
+const APPLICATIONS: BenchResult = JSON.parse(textOf('bench/results/applications.json'))
 
 test.each(['docs/benchmarks.md', 'README.md'])('%s has the figures of the result', async (path) => {
   expect(withBlocks(textOf(path), {}), 'the markers').not.toBe(textOf(path))
-  await expect(withBlocks(textOf(path), benchmarkBlocks(RESULT))).toMatchFileSnapshot(`../${path}`)
+  await expect(withBlocks(textOf(path), benchmarkBlocks(RESULT, APPLICATIONS))).toMatchFileSnapshot(`../${path}`)
 })
 
 test('the chart is that of the result', async () => {
@@ -26,6 +27,6 @@ test('the schema has every figure, and accepts the result', () => {
   const schema = JSON.parse(textOf('docs/bench.schema.json'))
   expect(Object.keys(schema.$defs.figures.properties)).toEqual(Object.keys(FIGURES))
   const validate = new Ajv2020().compile(schema)
-  expect(validate(RESULT), JSON.stringify(validate.errors)).toBe(true)
+  for (const result of [RESULT, APPLICATIONS]) expect(validate(result), JSON.stringify(validate.errors)).toBe(true)
   expect(validate({ ...RESULT, entries: [{}] })).toBe(false)
 })

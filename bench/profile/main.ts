@@ -12,7 +12,7 @@ import { labFiles } from '../../src/lab/lab-state.ts'
 import { PERF_FIELDS, profileShares } from './shares.ts'
 
 const CASES = [
-  ['wire', ['tcp', 'tcp-64', 'udp-64', 'udp-flows', 'rtt']],
+  ['wire', ['http-100k', 'redis', 'tcp', 'tcp-64', 'udp-64', 'udp-flows', 'rtt']],
   ['uso', ['tcp']],
   ['veth', ['tcp']],
 ] as const
@@ -22,10 +22,15 @@ const SECONDS = { load: 4, warmUp: 1.5, samples: 2 }
 const DATA = `${labFiles(LAB).directory}/perf.data`
 const RECORD = ['perf', 'record', '--all-cpus', '-g', '--event=cpu-clock', '--freq=997', '--no-buildid', '-o', DATA]
 
-async function profileAll(signal: AbortSignal) {
+async function profileAll(congestion: string | undefined, signal: AbortSignal) {
   const profiles: Record<string, Record<string, number>> = {}
   for (const [underlay, measures] of CASES) {
-    const path = await openInLab(LAB, CONTESTANTS.ours, { underlay, family: 'ipv4', mtuBytes: 1500 }, signal)
+    const path = await openInLab(
+      LAB,
+      CONTESTANTS.ours,
+      { underlay, family: 'ipv4', mtuBytes: 1500, congestion },
+      signal,
+    )
     try {
       for (const measure of measures) {
         const recorded = pause(SECONDS.warmUp * 1000).then(() => run([...RECORD, 'sleep', String(SECONDS.samples)]))
@@ -44,7 +49,7 @@ try {
   const [file] = process.argv.slice(2)
   if (file === undefined) throw usageError('no result is named', 'name a JSON file of flannelette bench')
   const result = JSON.parse(readFileSync(file, 'utf8'))
-  const profiles = await profileAll(interruption())
+  const profiles = await profileAll(result.congestion, interruption())
   writeFileSync(file, jsonText({ ...result, profiles }))
   console.log(profiles)
 } catch (error) {

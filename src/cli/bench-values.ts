@@ -4,6 +4,7 @@ import { basename, resolve } from 'node:path'
 import { InvalidArgumentError, Option } from 'commander'
 import { CONTESTANTS, type Contestant } from '../lab/bench/contestants.ts'
 import { MATCH_CONTESTANTS } from '../lab/bench/match.ts'
+import { APPLICATION_LOADS, MEASURE_NAMES, type MeasureName } from '../lab/bench/measures.ts'
 import { OTHER_OVERLAYS, type OtherOverlay } from '../lab/bench/peers/replace-daemons.ts'
 import type { BenchServer } from '../lab/bench/remote.ts'
 
@@ -24,6 +25,18 @@ export function someOf(flags: string, about: string, known: readonly string[]): 
   return new Option(flags, `${about}: ${known.join(', ')}, or all`).argParser((text) =>
     text === 'all' ? known : parse(text),
   )
+}
+
+export function parseMeasures(text: string): MeasureName[] | 'all' {
+  if (text === 'all') return text
+  const words = listOf((word) => oneOf(word, [...MEASURE_NAMES, 'apps']))(text)
+  return [...new Set(words.flatMap((word) => (word === 'apps' ? APPLICATION_LOADS : (word as MeasureName))))]
+}
+
+/** The kernel's names have at most 15 characters (`TCP_CA_NAME_MAX`). */
+export function parseCongestion(text: string): string {
+  if (/^\w{1,15}$/.test(text)) return text.toLowerCase()
+  throw new InvalidArgumentError('It must be the name of one algorithm, such as cubic or bbr.')
 }
 
 export function parsePair(text: string): string[] {

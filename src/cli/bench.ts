@@ -31,7 +31,17 @@ import {
 import { type BenchResult, isWholeResult } from '../lab/bench/result.ts'
 import { runBench } from '../lab/bench/run.ts'
 import { UNDERLAY_KINDS } from '../lab/plan.ts'
-import { listOf, parseBuild, parsePair, parsePeer, parseServer, parseVariant, someOf } from './bench-values.ts'
+import {
+  listOf,
+  parseBuild,
+  parseCongestion,
+  parseMeasures,
+  parsePair,
+  parsePeer,
+  parseServer,
+  parseVariant,
+  someOf,
+} from './bench-values.ts'
 import { interruption } from './interruption.ts'
 import { parseDuration, wholeNumber } from './option-values.ts'
 import { CliCommand } from './usage/command.ts'
@@ -53,7 +63,8 @@ const PROGRESS_MS = 10_000
 export function benchCommand(output: Writers, exit: (code: number) => void): CliCommand {
   return new CliCommand('bench')
     .description('measure kernel VXLAN and flannelette side by side')
-    .example('flannelette bench', 'measure the standard set, in about 20 minutes')
+    .example('flannelette bench', 'measure the standard set, in about 25 minutes')
+    .example('flannelette bench --measure apps', 'compare nginx and redis, in about 3 minutes')
     .example('flannelette bench --measure tcp', 'compare one TCP stream, in half a minute')
     .note('Without a command it runs `bench run`; `flannelette bench run --help` lists the flags.')
     .addCommand(runCommand(output, exit), { isDefault: true })
@@ -84,14 +95,23 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
       `add other overlays, each as NAME or NAME=PROGRAM: ${Object.keys(OTHER_OVERLAYS).join(', ')}`,
       listOf(parsePeer),
     )
-    .addOption(someOf('--measure <names>', 'what is measured', MEASURE_NAMES))
+    .option(
+      '--measure <names>',
+      `what is measured: ${MEASURE_NAMES.join(', ')}; apps for the loads of applications, or all`,
+      parseMeasures,
+    )
+    .option(
+      '--congestion <algorithm>',
+      "TCP's congestion control in the labs, by default that of the machine",
+      parseCongestion,
+    )
     .addOption(someOf('--underlay <kinds>', 'offloads of the link', UNDERLAY_KINDS))
     .addOption(someOf('--family <families>', 'addresses of pods and hosts, by default ipv4', ['ipv4', 'ipv6']))
     .option('--mtu <bytes,...>', 'MTU of the link, by default 1500', listOf(wholeNumber))
     .addOption(
       between
         .argParser(listOf(parseServer))
-        .conflicts(['contestant', 'variant', 'build', 'peer', 'underlay', 'family', 'mtu']),
+        .conflicts(['contestant', 'variant', 'build', 'peer', 'underlay', 'family', 'mtu', 'congestion']),
     )
     .option('--rounds <count>', 'rounds after the warm-up', wholeNumber, 5)
     .addOption(
@@ -130,12 +150,13 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
 }
 
 async function measure(flags: Flags, output: Writers): Promise<number> {
-  const { rounds, save = `bench-${new Date().toISOString().replace(/:|\.\d+/g, '')}` } = flags
+  const { rounds, congestion, save = `bench-${new Date().toISOString().replace(/:|\.\d+/g, '')}` } = flags
   const seconds = flags.time / 1000
   checkCount('--rounds', rounds, 1, 100)
   checkCount('--time', seconds, 1, 600)
   for (const bytes of flags.mtu ?? []) checkCount('--mtu', bytes, 1400, 9216)
-  const plan = planBench(flags)
+  const leftOut: string[] = []
+  const plan = planBench(flags, (line) => leftOut.push(line))
   const problem = save === false ? null : writingProblem(`${save}.json`)
   if (problem !== null) throw usageError(`cannot write ${save}.json: ${problem}`, 'name another path with --save')
   if (flags.between === undefined && !isRoot()) {
@@ -145,7 +166,9 @@ async function measure(flags: Flags, output: Writers): Promise<number> {
   requirePrograms(flags.peer?.flatMap(({ name, program }) => [program, 'ping', ...OTHER_OVERLAYS[name].needs]))
   const command = shellCommand('flannelette', ...process.argv.slice(2))
   const { clear, ...lines } = progressLines(output)
-  const result = await runBench(plan, { rounds, seconds, command, signal: interruption(), ...lines }).finally(clear)
+  for (const line of leftOut) lines.warn(line)
+  const options = { rounds, seconds, congestion, command, signal: interruption(), ...lines }
+  const result = await runBench(plan, options).finally(clear)
   if (result.entries.length === 0) return EXIT.failed
   const sections = resultSections(result)
   output.out(formatted(flags.output, isMatch(flags) ? { ...result, ...matchFields(result) } : result, sections))

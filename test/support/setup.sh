@@ -2,7 +2,8 @@
 # Makes a fresh Debian ready: Debian packages, npm packages, build. Each npm script that runs the product starts with it.
 #
 #   demo       what a lab needs. Without root it names the missing Debian packages
-#   test       what `npm test` and the benchmarks need. All further modes include this
+#   test       what `npm test` needs. All further modes include this
+#   bench      the programs that generate the loads of `flannelette bench`
 #   uml        insists on user-mode Linux
 #   boards     roots of Debian 11 and 12, one of Debian 13 for arm64, and an emulator
 #   k8s        Kubernetes and Helm from conda-forge
@@ -29,7 +30,8 @@ K8S_COMMANDS='bwrap:bubblewrap faketime:faketime'
 CLUSTER_COMMANDS='git:git containerd:containerd runc:runc buildah:buildah mmdebstrap:mmdebstrap'
 # Without a Chinese font, browsers draw boxes of another width.
 BROWSER_COMMANDS='chromium:chromium /usr/share/fonts/truetype/wqy/wqy-microhei.ttc:fonts-wqy-microhei'
-LONG_COMMANDS='git:git sockperf:sockperf nebula:nebula ovs-vswitchd:openvswitch-switch'
+BENCH_COMMANDS='sockperf:sockperf nginx:nginx wrk:wrk redis-server:redis-server redis-benchmark:redis-tools'
+LONG_COMMANDS="$BENCH_COMMANDS git:git nebula:nebula ovs-vswitchd:openvswitch-switch"
 LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish xxd:xxd hexdump:bsdextrautils'
 LONG_COMMANDS+=" $BROWSER_COMMANDS firefox-esr:firefox-esr"
 PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps'
@@ -116,8 +118,18 @@ install_packages() { # pairs…
   [ -z "$guard" ] || rm -f "$guard"
   trap - EXIT
   [ "$answer" = 0 ] || fail "apt-get could not install $packages" 'see its words above; is there a network?'
+  disable_servers "$packages"
   packages=$(missing_packages "$@")
   [ -z "$packages" ] || fail "commands of $packages are still missing" "look at: dpkg -L $packages"
+}
+
+disable_servers() { # packages that were just installed, in one word; Debian would start their servers at the next boot
+  local package
+  for package in $1; do
+    case $package in
+      nginx | redis-server) update-rc.d "$package" disable || report "$package will start at the next boot" ;;
+    esac
+  done
 }
 
 apt_install() { # packages, in one word
@@ -259,6 +271,7 @@ build_images() {
 case $MODE in
   demo) commands=$DEMO_COMMANDS ;;
   test | uml) commands=$TEST_COMMANDS ;;
+  bench) commands="$TEST_COMMANDS $BENCH_COMMANDS" ;;
   k8s) commands="$TEST_COMMANDS $K8S_COMMANDS" ;;
   cluster) commands="$TEST_COMMANDS $CLUSTER_COMMANDS" ;;
   package) commands="$TEST_COMMANDS $PACKAGE_COMMANDS" ;;
@@ -267,7 +280,7 @@ case $MODE in
   ci) commands="$TEST_COMMANDS $PACKAGE_COMMANDS git:git $BROWSER_COMMANDS" ;;
   pictures) commands="$TEST_COMMANDS $BROWSER_COMMANDS pngquant:pngquant" ;;
   all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $K8S_COMMANDS $CLUSTER_COMMANDS $LONG_COMMANDS" ;;
-  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | boards | k8s | cluster | compat | package | ci | pictures | all' ;;
+  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | bench | uml | boards | k8s | cluster | compat | package | ci | pictures | all' ;;
 esac
 if [ "$(uname -m)" = "$UML_MACHINE" ]; then
   [ "$MODE" = demo ] || commands="$commands $UML_COMMANDS"

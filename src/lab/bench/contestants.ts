@@ -6,13 +6,14 @@ import { findStatus } from '../../model/instances/status-source.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { readStatus } from '../daemon-process.ts'
 import { Lab } from '../lab.ts'
-import { hostFiles } from '../lab-state.ts'
+import { hostFiles, labFiles } from '../lab-state.ts'
 import type { LabOptions, UnderlayKind } from '../plan.ts'
+import { type LabPath, setCongestionControl } from './lab-path.ts'
 import { linkTowards } from './machine.ts'
-import type { TestPath } from './measures.ts'
 import { type OtherOverlay, replaceDaemons } from './peers/replace-daemons.ts'
 import { startResponder } from './responders.ts'
 import type { BenchEntry, BenchMachine } from './result.ts'
+import type { TestPath } from './round.ts'
 
 export interface Contestant
   extends Partial<Pick<LabOptions, 'kernel' | 'backend' | 'daemonArguments' | 'daemonProgram'>> {
@@ -53,6 +54,8 @@ export interface BenchSetting {
   readonly family: IpFamily
   /** Of the underlay. */
   readonly mtuBytes: number
+  /** TCP's congestion control; default: that of the machine. */
+  readonly congestion?: string | undefined
 }
 
 /** A contestant that is ready to be measured. */
@@ -71,11 +74,17 @@ export async function openInLab(
   signal: AbortSignal,
 ): Promise<OpenContestant> {
   const { about, onHosts, overlay, forwarder, ...shape } = contestant
-  const { underlay, family, mtuBytes } = setting
+  const { underlay, family, mtuBytes, congestion } = setting
   const options = { ...shape, name, hosts: 2, pods: 1, direct: true, underlay, family, directMtuBytes: mtuBytes }
   const lab = await Lab.up(options, { owned: true, signal })
   try {
-    const to = lab.endpoint(onHosts ? 'host2' : 'pod2.1')
+    const path: LabPath = {
+      sender: lab.endpoint(onHosts ? 'host1' : 'pod1.1'),
+      receiver: lab.endpoint(onHosts ? 'host2' : 'pod2.1'),
+      hostNamespaces: lab.hosts.map(({ namespace }) => namespace),
+      directory: labFiles(name).directory,
+    }
+    if (congestion !== undefined) await setCongestionControl(path, congestion)
     const stateDirectories = overlay ? [] : lab.hosts.map((host) => hostFiles(name, host.name).stateDirectory)
     // Before a peer moves the address to a device of its own.
     const links = await Promise.all(
@@ -89,12 +98,13 @@ export async function openInLab(
         }
     return {
       ...daemons,
-      namespace: lab.namespace(onHosts ? 'host1' : 'pod1.1'),
-      address: to.address,
+      namespace: path.sender.namespace,
+      address: path.receiver.address,
+      lab: path,
       stateDirectories,
       signal,
       links,
-      respond: (kind) => startResponder(kind, to),
+      respond: (kind) => startResponder(kind, path.receiver),
       features: () => featuresInUse(stateDirectories[0]),
       close: () => lab.down(),
     }

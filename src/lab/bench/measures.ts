@@ -1,36 +1,13 @@
 // The table of measures, and one round of each: it generates load, and returns what arrived and its cost.
-import { availableParallelism } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { BlastResult, RequestsResult } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { attempt, commandFailure, type InNamespace } from '../../host/command.ts'
-import { findStatus } from '../../model/instances/status-source.ts'
-import { droppedPackets } from '../../model/status/drop-counts.ts'
 import { parseReport, summarize } from '../iperf.ts'
+import { APPLICATION_MEASURES } from './applications.ts'
 import { watchCpu } from './machine.ts'
 import { type EndResponder, flowPorts, LOAD_PORTS, loadProgram, type ResponderKind } from './responders.ts'
-import type { Figure, RoundFigures } from './result.ts'
-
-/** A path under test: clients run in `namespace` and send to `address`. */
-export interface TestPath extends InNamespace {
-  readonly address: string
-  /** The daemons of both hosts, as far as they are known. */
-  readonly pids: readonly number[]
-  /** Those of the daemons that are flannelette. */
-  readonly stateDirectories: readonly string[]
-  readonly signal?: AbortSignal | undefined
-  respond(kind: ResponderKind): Promise<EndResponder>
-}
-
-interface Measure {
-  readonly title: string
-  /** The figure that gets a ratio and a chart. */
-  readonly figure: Figure
-  /** About how many times `seconds` a round takes, for the time left; default 1. */
-  readonly length?: number
-  /** @throws FlanneletteError `host-command` */
-  round(path: TestPath, seconds: number): Promise<RoundFigures>
-}
+import { quantile, type RoundFigures } from './result.ts'
+import { besideBusyProcesses, type Measure, runClient, type TestPath, withCost } from './round.ts'
 
 /** Milliseconds for the last datagrams to arrive. */
 const IN_FLIGHT_MS = 100
@@ -40,8 +17,7 @@ const BULK_LEAD_MS = 300
 const SEARCH_TRIALS = 5
 /** An idle round is this much longer than others, to include the daemon's periodic checks. */
 const IDLE_LENGTH = 5
-/** `tcp-busy` runs this many busy processes for each core. */
-const BUSY_PER_CORE = 2
+const PING_INTERVAL_SECONDS = 0.02
 
 /** The arguments of each iperf3. */
 type Clients = readonly (readonly string[])[]
@@ -71,7 +47,7 @@ const TABLE = {
   tcp: tcp('TCP, 1 stream', [[]]),
   'tcp-64': tcp('TCP, 64 streams', MANY_STREAMS),
   'tcp-both': tcp('TCP, both directions', [[], ['--reverse']]),
-  'tcp-busy': { title: 'TCP beside busy processes', figure: 'gbitPerSecond', length: 1.2, round: besideBusyProcesses },
+  'tcp-busy': { title: 'TCP beside busy processes', figure: 'gbitPerSecond', length: 1.2, round: streamOnBusyHost },
   'udp-64': udp(64),
   'udp-512': udp(512),
   'udp-1400': udp(1400),
@@ -84,12 +60,22 @@ const TABLE = {
   'rtt-64': besideBulk('round trip under 64 streams', MANY_STREAMS),
   sockperf: { title: 'round trip by sockperf', figure: 'p50', length: 2, round: sockperf },
   connections: { title: 'TCP connections', figure: 'connectionsPerSecond', round: connections },
+  ...APPLICATION_MEASURES,
+  'tcp-ping': {
+    title: 'TCP, 1 stream beside a ping',
+    figure: 'gbitPerSecond',
+    length: 1.5,
+    programs: ['ping'],
+    round: streamBesidePing,
+  },
   idle: { title: 'idle daemon', figure: 'daemonCpuPercent', length: IDLE_LENGTH, round: idle },
 } satisfies Record<string, Measure>
 
 export type MeasureName = keyof typeof TABLE
 export const MEASURES: Readonly<Record<MeasureName, Measure>> = TABLE
 export const MEASURE_NAMES = Object.keys(TABLE) as readonly MeasureName[]
+/** What `--measure apps` stands for. */
+export const APPLICATION_LOADS = [...Object.keys(APPLICATION_MEASURES), 'tcp-ping'] as readonly MeasureName[]
 
 /** Runs `use` while the responders listen. */
 async function responding<T>(
@@ -106,52 +92,12 @@ async function responding<T>(
   }
 }
 
-/** Returns the output of a client that is meant to run for `seconds`. */
-async function client({ namespace, signal }: TestPath, seconds: number, words: readonly (string | number)[]) {
-  const argv = words.map(String)
-  const result = await attempt(argv, { namespace, signal, timeoutMs: (2 * seconds + 30) * 1000 })
-  // iperf3 has its error in the JSON, and may end with 0 all the same.
-  const error = parseReport(result.stdout)?.error
-  if (result.exitCode === 0 && error === undefined) return result.stdout
-  throw commandFailure(argv, { ...result, stderr: error ?? (result.stderr || result.stdout) }, namespace)
-}
-
-/** Runs `load`, and returns its outcome with the CPU time and the daemons' counts. An unknown figure is NaN. */
-async function withCost<T>(path: TestPath, load: () => Promise<T>) {
-  const before = await daemonCounts(path)
-  const readCpu = watchCpu(path.pids)
-  const outcome = await load()
-  const { seconds, machineSeconds, processSeconds } = readCpu()
-  const after = await daemonCounts(path)
-  const calls = after.calls - before.calls || Number.NaN
-  const packets = after.packets - before.packets
-  const counts = {
-    kiloCallsPerSecond: calls / seconds / 1000,
-    packetsPerCall: packets / calls,
-    drops: packets > 0 ? after.drops - before.drops : Number.NaN,
-  }
-  return { outcome, seconds, machineSeconds, daemonSeconds: path.pids.length > 0 ? processSeconds : Number.NaN, counts }
-}
-
-async function daemonCounts({ stateDirectories }: TestPath) {
-  const found = await Promise.all(stateDirectories.map((stateDirectory) => findStatus({ stateDirectory })))
-  const counters = found.flatMap(({ status }) => Object.entries(status.counters))
-  const sum = (names: RegExp) => counters.reduce((total, [name, count]) => total + (names.test(name) ? count : 0), 0)
-  // These drivers count batches, for which Node makes an unknown number of calls.
-  const countsBatches = found.some(({ status }) => ['dgram', 'raw'].includes(status.driver))
-  return {
-    calls: countsBatches ? 0 : sum(/bound\.calls\./),
-    packets: sum(/bound\.packets\.passed$/),
-    drops: found.reduce((total, { status }) => total + (droppedPackets(status) ?? 0), 0),
-  }
-}
-
 /** Runs one iperf3 for each list of arguments. */
 function streams(path: TestPath, seconds: number, clients: Clients) {
   const servers = clients.map((_, index) => `iperf3-${index}` as ResponderKind)
   const transfer = async (words: readonly string[], index: number) => {
     const argv = ['iperf3', '-c', path.address, '-p', LOAD_PORTS.iperf3 + index, '-t', seconds, '-i', 0, '--json']
-    const output = await client(path, seconds, [...argv, '--connect-timeout=5000', ...words])
+    const output = await runClient(path, seconds, [...argv, '--connect-timeout=5000', ...words])
     return summarize(parseReport(output) ?? {}, false)
   }
   return responding(path, servers, async () => {
@@ -169,21 +115,10 @@ function streams(path: TestPath, seconds: number, clients: Clients) {
 }
 
 /** The machine's CPU time says nothing here: all cores are busy. */
-async function besideBusyProcesses(path: TestPath, seconds: number): Promise<RoundFigures> {
-  const done = new AbortController()
-  // Each ends by itself as well, in case this process is killed.
-  const spin = [process.execPath, '-e', `while (performance.now() < ${(seconds + 5) * 1000});`]
-  const busy = Array.from({ length: BUSY_PER_CORE * availableParallelism() }, () =>
-    attempt(spin, { signal: done.signal, timeoutMs: (seconds + 30) * 1000 }).catch(() => {}),
-  )
-  try {
-    await pause(BULK_LEAD_MS)
-    const { gbitPerSecond, daemonCpuPerGbit } = await streams(path, seconds, [[]])
-    return { gbitPerSecond, daemonCpuPerGbit }
-  } finally {
-    done.abort()
-    await Promise.all(busy)
-  }
+async function streamOnBusyHost(path: TestPath, seconds: number): Promise<RoundFigures> {
+  const load = () => streams(path, seconds, [[]])
+  const { gbitPerSecond, daemonCpuPerGbit } = await besideBusyProcesses({ seconds, ownSessions: false }, load)
+  return { gbitPerSecond, daemonCpuPerGbit }
 }
 
 interface DatagramLoad {
@@ -201,7 +136,7 @@ export function sendDatagrams(path: TestPath, load: DatagramLoad) {
   const { seconds, lengthBytes = 64, flows = 1, rate, inFlightMs = IN_FLIGHT_MS } = load
   const argv = [process.execPath, loadProgram('blast'), 'send', path.address, flowPorts(flows), lengthBytes, seconds]
   return responding(path, [`flows-${flows}`], async ([end]) => {
-    const cost = await withCost(path, () => client(path, seconds, rate === undefined ? argv : [...argv, rate]))
+    const cost = await withCost(path, () => runClient(path, seconds, rate === undefined ? argv : [...argv, rate]))
     await pause(inFlightMs)
     const sent = JSON.parse(cost.outcome) as BlastResult
     const received = JSON.parse(await end!()) as BlastResult
@@ -237,19 +172,36 @@ async function lossless(path: TestPath, seconds: number): Promise<RoundFigures> 
 
 async function requests(path: TestPath, verb: 'ask' | 'connect', seconds: number): Promise<RequestsResult> {
   const argv = [process.execPath, loadProgram('requests'), verb, path.address, LOAD_PORTS.requests, seconds]
-  return JSON.parse(await client(path, seconds, argv))
+  return JSON.parse(await runClient(path, seconds, argv))
 }
 
 function roundTrips(path: TestPath, seconds: number): Promise<RoundFigures> {
   return responding(path, ['requests'], () => requests(path, 'ask', seconds))
 }
 
+/** Runs `probe`, which takes `seconds`, in the middle of a bulk transfer. Adds the rate of the transfer to its figures. */
+async function duringBulk(
+  path: TestPath,
+  seconds: number,
+  clients: Clients,
+  probe: () => Promise<RoundFigures>,
+): Promise<RoundFigures> {
+  const bulk = streams(path, seconds + 1, clients)
+  const times = pause(BULK_LEAD_MS).then(probe)
+  await Promise.allSettled([bulk, times])
+  return { ...(await times), gbitPerSecond: (await bulk).gbitPerSecond }
+}
+
 function roundTripsUnderBulk(path: TestPath, seconds: number, clients: Clients): Promise<RoundFigures> {
-  return responding(path, ['requests'], async () => {
-    const bulk = streams(path, seconds + 1, clients)
-    const times = pause(BULK_LEAD_MS).then(() => requests(path, 'ask', seconds))
-    await Promise.allSettled([bulk, times])
-    return { ...(await times), gbitPerSecond: (await bulk).gbitPerSecond }
+  return responding(path, ['requests'], () => duringBulk(path, seconds, clients, () => requests(path, 'ask', seconds)))
+}
+
+function streamBesidePing(path: TestPath, seconds: number): Promise<RoundFigures> {
+  return duringBulk(path, seconds, [[]], async () => {
+    const argv = ['ping', '-n', '-i', PING_INTERVAL_SECONDS, '-w', seconds, path.address]
+    const output = await runClient(path, seconds, argv)
+    const microseconds = [...output.matchAll(/time=([\d.]+) ms/g)].map(([, ms]) => Number(ms) * 1000)
+    return { p50: quantile(microseconds, 0.5), p99: quantile(microseconds, 0.99) }
   })
 }
 
@@ -260,7 +212,7 @@ async function connections(path: TestPath, seconds: number): Promise<RoundFigure
 
 async function sockperf(path: TestPath, seconds: number): Promise<RoundFigures> {
   const argv = ['sockperf', 'ping-pong', '--tcp', '--full-rtt', '-i', path.address, '-p', LOAD_PORTS.sockperf]
-  const output = await responding(path, ['sockperf'], () => client(path, seconds, [...argv, '-t', seconds]))
+  const output = await responding(path, ['sockperf'], () => runClient(path, seconds, [...argv, '-t', seconds]))
   const at = (percent: number) => {
     const found = new RegExp(`percentile ${percent.toFixed(3)} = *([\\d.]+)`).exec(output)
     if (found === null) throw new FlanneletteError('host-command', `sockperf got too few answers from ${path.address}`)

@@ -1,11 +1,13 @@
 // What a run measures, as a function of the flags: the standard set, a cross product, or paths to another host.
-import { usageError } from '../../base/errors.ts'
+import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { withPort } from '../../base/text.ts'
 import { isInstalled } from '../../host/command.ts'
+import { PROGRAMS } from '../../host/programs.ts'
 import { LAB_BACKEND_ROWS } from '../backends.ts'
 import type { UnderlayKind } from '../plan.ts'
 import { type BenchSetting, CONTESTANTS, type Contestant, type OpenContestant, openInLab } from './contestants.ts'
-import type { MeasureName } from './measures.ts'
+import { MEASURE_NAMES, MEASURES, type MeasureName } from './measures.ts'
 import type { OtherOverlay } from './peers/replace-daemons.ts'
 import { type BenchServer, openRemote } from './remote.ts'
 import { standardMeasures } from './standard-set.ts'
@@ -16,7 +18,8 @@ export interface BenchSelection {
   readonly variant?: Readonly<Record<string, Contestant>>
   readonly build?: Readonly<Record<string, Contestant>>
   readonly peer?: readonly OtherOverlay[]
-  readonly measure?: readonly MeasureName[]
+  readonly measure?: readonly MeasureName[] | 'all'
+  readonly congestion?: string
   readonly underlay?: readonly UnderlayKind[]
   readonly family?: readonly BenchSetting['family'][]
   readonly mtu?: readonly number[]
@@ -32,6 +35,8 @@ export interface PlannedEntry {
 /** For each setting by name, the entries that are up at the same time; the baseline is first. */
 export type BenchPlan = ReadonlyMap<string, readonly PlannedEntry[]>
 
+type Warn = (line: string) => void
+
 /** A contestant of `--match` that the standard set lacks. */
 const TWO_WORKERS: Contestant = { about: 'flannelette', daemonArguments: ['--workers=2'] }
 const BETWEEN_HOSTS: readonly MeasureName[] = ['tcp', 'tcp-64', 'tcp-both', 'udp-64', 'rtt', 'rtt-bulk', 'connections']
@@ -42,12 +47,47 @@ function installedContestants(): string[] {
   return Object.entries(all).flatMap(([name, { forwarder }]) => (!forwarder || isInstalled(forwarder) ? name : []))
 }
 
-/** Labs are named `bench1`, `bench2`, …. @throws FlanneletteError `usage` if the selection is empty */
-export function planBench(selection: BenchSelection): BenchPlan {
-  const { between, contestant, variant, build = {}, measure, underlay } = selection
+function missingPrograms(measure: MeasureName): string[] {
+  return MEASURES[measure].programs?.filter((program) => !isInstalled(program)) ?? []
+}
+
+/** Returns the measures whose programs are installed, and one error that names the packages for all the others. */
+function checkPrograms(measures: readonly MeasureName[]): { runnable: MeasureName[]; error: FlanneletteError | null } {
+  const runnable = measures.filter((name) => missingPrograms(name).length === 0)
+  const others = measures.filter((name) => !runnable.includes(name))
+  if (others.length === 0) return { runnable, error: null }
+  const programs = [...new Set(others.flatMap(missingPrograms))]
+  const packages = programs.map((program) => PROGRAMS.get(program)!.debianPackage)
+  const message = `cannot measure ${others.join(', ')} without ${programs.join(', ')}`
+  const remedy = `run ${shellCommand('apt-get', 'install', ...packages)}`
+  return { runnable, error: new FlanneletteError('host-command', message, { remedy }) }
+}
+
+/** A measure that the user has named must be possible; `all` stands for those that are. */
+function selectMeasures(wanted: readonly MeasureName[] | 'all', hasLabs: boolean, warn: Warn): MeasureName[] {
+  const fitsPath = (name: MeasureName) => hasLabs || !MEASURES[name].needsLab
+  if (wanted === 'all') {
+    const { runnable, error } = checkPrograms(MEASURE_NAMES.filter(fitsPath))
+    if (error !== null) warn(inOneLine(error))
+    return runnable
+  }
+  const unfit = wanted.find((name) => !fitsPath(name))
+  if (unfit !== undefined) throw usageError(`${unfit} is measured in labs only`, 'leave out --between or that measure')
+  const { runnable, error } = checkPrograms(wanted)
+  if (error !== null) throw error
+  return runnable
+}
+
+/**
+ * Labs are named `bench1`, `bench2`, …. `warn` receives a line about measures that are left out.
+ * @throws FlanneletteError `usage` if the selection is empty, `host-command` if a named measure lacks a program
+ */
+export function planBench(selection: BenchSelection, warn: Warn = () => {}): BenchPlan {
+  const { between, contestant, variant, build = {}, measure, underlay, congestion } = selection
   const { peer = [], family = ['ipv4'], mtu = [1500] } = selection
-  if (between !== undefined) return planBetween(between, measure ?? BETWEEN_HOSTS)
+  if (between !== undefined) return planBetween(between, selectMeasures(measure ?? BETWEEN_HOSTS, false, warn))
   const isStandard = (contestant ?? variant ?? measure ?? underlay) === undefined
+  const selected = selectMeasures(isStandard ? 'all' : (measure ?? ['tcp']), true, warn)
   const twice = Object.keys(build).find((name) => Object.hasOwn(variant ?? {}, name))
   if (twice !== undefined) throw usageError(`--variant and --build both name ${twice}`, 'rename one')
   const added: Record<string, Contestant> = { ...variant, ...build }
@@ -56,20 +96,19 @@ export function planBench(selection: BenchSelection): BenchPlan {
   const names = [...(contestant ?? (isStandard ? installedContestants() : ['kernel', 'ours'])), ...Object.keys(added)]
   const underlays = underlay ?? (isStandard ? (['wire', 'uso', 'veth'] as const) : (['wire'] as const))
   const settings = underlays.flatMap((underlay) =>
-    family.flatMap((family) => mtu.map((mtuBytes) => ({ underlay, family, mtuBytes }))),
+    family.flatMap((family) => mtu.map((mtuBytes) => ({ underlay, family, mtuBytes, congestion }))),
   )
+  const measuresOf = (name: string, setting: BenchSetting) => {
+    if (!isStandard) return selected
+    const standard = standardMeasures(Object.hasOwn(build, name) ? 'build' : name, setting.underlay)
+    return standard.filter((measure) => selected.includes(measure))
+  }
   const entriesOf = (setting: BenchSetting) =>
     names
       .map(
         (name, index): PlannedEntry => ({
           contestant: name,
-          measures: possible(
-            isStandard
-              ? standardMeasures(Object.hasOwn(build, name) ? 'build' : name, setting.underlay)
-              : (measure ?? ['tcp']),
-            known[name]!,
-            setting,
-          ),
+          measures: possible(measuresOf(name, setting), known[name]!, setting),
           open: (signal) => openInLab(`bench${index + 1}`, known[name]!, setting, signal),
         }),
       )

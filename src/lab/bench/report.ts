@@ -41,9 +41,13 @@ const rangeText = ({ q1, q3 }: Spread) => `(${figureText(q1)}-${figureText(q3)})
 const spreadText = (spread: Spread) => `${figureText(spread.median)} ${rangeText(spread)}`
 
 /** A ratio whose spread includes 1 does not tell which contestant is faster. */
-export function ratioText(ratio: Spread | string): string {
+export function isTooNoisy(ratio: Spread): boolean {
+  return ratio.q1 < 1 && 1 < ratio.q3
+}
+
+function ratioText(ratio: Spread | string): string {
   if (typeof ratio === 'string') return ratio
-  return ratio.q1 < 1 && 1 < ratio.q3 ? `too noisy ${rangeText(ratio)}` : figureText(ratio.median)
+  return isTooNoisy(ratio) ? `too noisy ${rangeText(ratio)}` : figureText(ratio.median)
 }
 
 export function busyWarning(busyPercent: number): string[] {
@@ -75,11 +79,11 @@ function startText(at: string): string {
 }
 
 /** Returns the lines without which the figures cannot be interpreted. */
-export function runFacts({ machines, at, rounds, seconds, busyPercent, entries }: BenchResult): string[] {
+export function runFacts({ machines, at, rounds, seconds, congestion, busyPercent, entries }: BenchResult): string[] {
   const all = entries.flatMap(({ measures }) => Object.values(measures))
   const most = (figure: Figure) => figureText(Math.max(0, ...all.flatMap((series) => series[figure]?.rounds ?? [])))
   return [
-    ...machines.map(machineText),
+    ...machines.map((machine) => machineText(congestion ? { ...machine, congestion } : machine)),
     `${startText(at)}: medians of ${pluralize(rounds, 'round')} of ${seconds} s, in turn, after a warm-up.`,
     `CPU in use before the run: ${busyPercent} %. Highest steal time of a round: ${most('stealPercent')} %. Highest load average: ${most('loadAverage')}.`,
     ...busyWarning(busyPercent),

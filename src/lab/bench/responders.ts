@@ -20,20 +20,20 @@ export function flowPorts(flows: number): string {
   return Array.from({ length: flows }, (_, index) => LOAD_PORTS.datagrams + index).join(',')
 }
 
-interface Program {
-  argv(address: string): (string | number)[]
+export interface ServerProgram {
+  argv(address: string): readonly (string | number)[]
   /** What it prints when it listens. */
   readonly ready: string
   /** True if it prints a result when its input ends; other programs are killed. */
   readonly reports?: true
 }
 
-const iperf3 = (index: number): Program => ({
+const iperf3 = (index: number): ServerProgram => ({
   argv: (address) => ['iperf3', '-s', '-B', address, '-p', LOAD_PORTS.iperf3 + index, '-i', 0, '--forceflush'],
   ready: 'Server listening',
 })
 
-const counter = (flows: number): Program => ({
+const counter = (flows: number): ServerProgram => ({
   argv: (address) => [process.execPath, loadProgram('blast'), 'receive', address, flowPorts(flows)],
   ready: 'ready\n',
   reports: true,
@@ -54,19 +54,21 @@ export const RESPONDERS = {
     argv: (address) => ['sockperf', 'server', '--tcp', '--uc-reuseaddr', '-i', address, '-p', LOAD_PORTS.sockperf],
     ready: 'to block on socket',
   },
-} satisfies Record<string, Program>
+} satisfies Record<string, ServerProgram>
 
 export type ResponderKind = keyof typeof RESPONDERS
 
 /** Ends a responder, and resolves with its result, if it has one. May be called again. */
 export type EndResponder = () => Promise<string>
 
-/** Starts a responder and waits until it listens. @throws FlanneletteError `host-command` */
-export function startResponder(
-  kind: ResponderKind,
-  at: InNamespace & { readonly address: string },
-): Promise<EndResponder> {
-  const { argv, ready, reports }: Program = RESPONDERS[kind]
+type ServerLocation = InNamespace & { readonly address: string }
+
+export function startResponder(kind: ResponderKind, at: ServerLocation): Promise<EndResponder> {
+  return startServerProgram(RESPONDERS[kind], at)
+}
+
+/** Starts a server and waits until it listens. @throws FlanneletteError `host-command` */
+export function startServerProgram({ argv, ready, reports }: ServerProgram, at: ServerLocation): Promise<EndResponder> {
   const command = argv(at.address).map(String)
   const [program = '', ...words] = inNamespace(at.namespace, command)
   const child = spawn(program, words)

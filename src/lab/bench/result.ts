@@ -7,6 +7,7 @@ export const FIGURES = {
   kiloPacketsPerSecond: 'k packets/s',
   lossPercent: 'loss %',
   connectionsPerSecond: 'connections/s',
+  requestsPerSecond: 'requests/s',
   p50: 'p50 µs',
   p99: 'p99 µs',
   p999: 'p99.9 µs',
@@ -14,6 +15,8 @@ export const FIGURES = {
   daemonCpuPerGbit: 'daemons s/Gbit',
   cpuPerMillion: 'CPU s/M packets',
   daemonCpuPerMillion: 'daemons s/M packets',
+  cpuPerRequest: 'CPU µs/request',
+  daemonCpuPerRequest: 'daemons µs/request',
   kiloCallsPerSecond: 'k calls/s',
   packetsPerCall: 'packets/call',
   drops: 'drops',
@@ -28,7 +31,7 @@ export type RoundFigures = Readonly<Partial<Record<Figure, number>>>
 
 /** Returns whether more of a figure is better. */
 export function isRate(figure: Figure): boolean {
-  return ['gbitPerSecond', 'kiloPacketsPerSecond', 'connectionsPerSecond'].includes(figure)
+  return ['gbitPerSecond', 'kiloPacketsPerSecond', 'connectionsPerSecond', 'requestsPerSecond'].includes(figure)
 }
 
 export interface Spread {
@@ -91,6 +94,8 @@ export interface BenchResult {
   readonly rounds: number
   /** Length of one round. */
   readonly seconds: number
+  /** TCP's congestion control in the labs, if `--congestion` replaced that of the machine. */
+  readonly congestion?: string | undefined
   /** The first entry of a setting that has a measure is its baseline. */
   readonly entries: readonly BenchEntry[]
   /** What could not be measured, and why. */
@@ -106,17 +111,20 @@ export function isWholeResult({ version, at, busyPercent, rounds, seconds, entri
   return version === 1 && hasNumbers && texts.every((text) => typeof text === 'string')
 }
 
-/** Returns the series of each figure of the rounds, with five digits. Quartiles are interpolated (type 7 of R). */
+/** Returns the value below which a share of the values lies, interpolated (type 7 of R). */
+export function quantile(values: readonly number[], share: number): number {
+  const sorted = values.toSorted((a, b) => a - b)
+  const place = share * (sorted.length - 1)
+  const below = sorted[Math.floor(place)]!
+  return below + (sorted[Math.ceil(place)]! - below) * (place % 1)
+}
+
+/** Returns the series of each figure of the rounds, with five digits. */
 export function summarizeRounds(samples: readonly RoundFigures[]): MeasureSeries {
   const short = (value: number) => Number(value.toPrecision(5))
   const series = (Object.keys(FIGURES) as Figure[]).flatMap((figure) => {
     const rounds = samples.map((sample) => short(sample[figure] ?? Number.NaN)).filter(Number.isFinite)
-    const sorted = rounds.toSorted((a, b) => a - b)
-    const at = (share: number) => {
-      const place = share * (sorted.length - 1)
-      const below = sorted[Math.floor(place)]!
-      return short(below + (sorted[Math.ceil(place)]! - below) * (place % 1))
-    }
+    const at = (share: number) => short(quantile(rounds, share))
     return rounds.length === 0 ? [] : [[figure, { median: at(0.5), q1: at(0.25), q3: at(0.75), rounds }]]
   })
   return Object.fromEntries(series)

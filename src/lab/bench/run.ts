@@ -17,7 +17,7 @@ import {
   summarizeRounds,
 } from './result.ts'
 
-export interface BenchOptions extends Pick<BenchResult, 'rounds' | 'seconds' | 'command'> {
+export interface BenchOptions extends Pick<BenchResult, 'rounds' | 'seconds' | 'command' | 'congestion'> {
   /** Ends the run; the labs are removed. */
   readonly signal: AbortSignal
   /** Receives the current step with the time left. */
@@ -58,7 +58,7 @@ class Run {
   }
 
   async all(plan: BenchPlan): Promise<BenchResult> {
-    const { command, rounds, seconds, warn } = this.#options
+    const { command, rounds, seconds, congestion, warn } = this.#options
     const at = new Date().toISOString()
     const machine = await describeMachine()
     const readCpu = watchCpu()
@@ -78,7 +78,8 @@ class Run {
       entries.push(...(await this.#setting(setting, planned)))
     }
     const machines = this.#otherMachine === undefined ? [machine] : [machine, this.#otherMachine]
-    return { version: 1, at, command, machines, busyPercent, rounds, seconds, entries, failures: this.#failures }
+    const failures = this.#failures
+    return { version: 1, at, command, machines, busyPercent, rounds, seconds, congestion, entries, failures }
   }
 
   async #setting(setting: string, planned: readonly PlannedEntry[]): Promise<BenchEntry[]> {

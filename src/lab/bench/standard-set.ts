@@ -1,6 +1,6 @@
 // What `bench` measures when no flag selects: on `wire` one TCP stream of every contestant, and these tables.
 import type { UnderlayKind } from '../plan.ts'
-import { MEASURE_NAMES, type MeasureName } from './measures.ts'
+import { APPLICATION_LOADS, MEASURE_NAMES, type MeasureName } from './measures.ts'
 
 const BULK: readonly MeasureName[] = ['tcp', 'tcp-64', 'tcp-both']
 const SMALL: readonly MeasureName[] = ['udp-64', 'udp-flows']
@@ -10,9 +10,9 @@ const OTHERS: readonly MeasureName[] = ['tcp-busy', 'udp-512', 'udp-1400', 'udp-
 /** By contestant; `build` stands for each `--build`. */
 const STANDARD_SET: Readonly<Record<UnderlayKind, Readonly<Record<string, readonly MeasureName[]>>>> = {
   wire: {
-    kernel: [...BULK, ...SMALL, ...DELAYS, ...OTHERS],
-    ours: [...BULK, ...SMALL, ...DELAYS, ...OTHERS, 'udp-loss', 'idle'],
-    build: [...BULK, ...SMALL, ...DELAYS],
+    kernel: [...BULK, ...SMALL, ...DELAYS, ...APPLICATION_LOADS, ...OTHERS],
+    ours: [...BULK, ...SMALL, ...DELAYS, ...APPLICATION_LOADS, ...OTHERS, 'udp-loss', 'idle'],
+    build: [...BULK, ...SMALL, ...DELAYS, ...APPLICATION_LOADS],
     'four-workers': ['rtt-bulk'],
     realtime: ['tcp-busy'],
     'busy-poll': ['sockperf'],

@@ -6,7 +6,9 @@ import { tmpdir } from 'node:os'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { expect, onTestFinished, test } from 'vitest'
 import { attempt, inNamespace, isInstalled, run } from '../../../src/host/command.ts'
-import { MEASURES, type MeasureName } from '../../../src/lab/bench/measures.ts'
+import { CONTESTANTS, openInLab } from '../../../src/lab/bench/contestants.ts'
+import { onGigabitLink } from '../../../src/lab/bench/lab-path.ts'
+import { APPLICATION_LOADS, MEASURES, type MeasureName } from '../../../src/lab/bench/measures.ts'
 import type { BenchResult } from '../../../src/lab/bench/result.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import { existingNamespaces } from '../../../src/lab/lifecycle.ts'
@@ -59,6 +61,34 @@ test('each kind of load runs over IPv6 with MTU 9000', async () => {
   for (const figure of ['cpuPerGbit', 'daemonCpuPerGbit', 'packetsPerCall'] as const) {
     expect(measures['tcp-64']?.[figure]?.median, figure).toBeGreaterThan(0)
   }
+})
+
+test('each application has a rate and a latency, over both families', async (context) => {
+  if (!['nginx', 'wrk', 'redis-server'].every(isInstalled)) context.skip('nginx, wrk or redis is not installed')
+  const result = await bench('--contestant to-kernel --family all --congestion cubic --measure apps')
+  expectMeasured(result, 2, APPLICATION_LOADS)
+  expect(result.congestion).toBe('cubic')
+  for (const { measures } of result.entries) {
+    for (const name of APPLICATION_LOADS) expect(measures[name]?.p99?.median, name).toBeGreaterThan(0)
+    expect(measures['http-gigabit']?.requestsPerSecond?.median).toBeLessThan(1e9 / 8 / 100_000)
+  }
+})
+
+test('both ends use the chosen congestion control, and the limit of the link ends with its load', async ({
+  signal,
+}) => {
+  const setting = { underlay: 'wire', family: 'ipv4', mtuBytes: 1500, congestion: 'reno' } as const
+  const path = await openInLab('bench1', CONTESTANTS.kernel, setting, signal)
+  onTestFinished(async () => void (await path.close()))
+  await path.respond('iperf3-0')
+  const transfer = ['iperf3', '-c', path.address, '-p', '5301', '-n', '1M', '--json']
+  const { end } = JSON.parse(await run(transfer, { namespace: path.namespace }))
+  expect(end).toMatchObject({ sender_tcp_congestion: 'reno', receiver_tcp_congestion: 'reno' })
+  const qdiscs = () => Promise.all(path.lab!.hostNamespaces.map((namespace) => run(['tc', 'qdisc'], { namespace })))
+  const before = await qdiscs()
+  expect(await onGigabitLink(path.lab!, qdiscs)).toEqual(Array(2).fill(expect.stringContaining('rate 1Gbit')))
+  await expect(onGigabitLink(path.lab!, () => Promise.reject(new Error('failed')))).rejects.toThrow('failed')
+  expect(await qdiscs()).toEqual(before)
 })
 
 test('a contestant that does not start is reported; the files of the others can be compared', async () => {

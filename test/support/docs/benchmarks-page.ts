@@ -1,29 +1,76 @@
-// The parts of docs/benchmarks.md and README.md that are made from a result of `flannelette bench`.
-import { wrapLines } from '../../../src/base/wrap.ts'
-import { MEASURES, type MeasureName } from '../../../src/lab/bench/measures.ts'
+// The parts of docs/benchmarks.md and README.md that are made from results of `flannelette bench`.
+import { markdownCode } from '../../../src/base/escape.ts'
+import { APPLICATION_LOADS, MEASURES, type MeasureName } from '../../../src/lab/bench/measures.ts'
 import {
-  entriesWith,
+  busyWarning,
   figureText,
+  isTooNoisy,
   type ReportSection,
-  ratioText,
   resultSections,
   runFacts,
   sectionsMarkdown,
 } from '../../../src/lab/bench/report.ts'
-import { type BenchResult, entryRatio, FIGURES } from '../../../src/lab/bench/result.ts'
+import { type BenchEntry, type BenchResult, entryRatio, FIGURES, findEntry } from '../../../src/lab/bench/result.ts'
 
-const HEADING = ['measure', 'kernel VXLAN', 'flannelette', 'ratio']
-const IN_README: readonly MeasureName[] = ['tcp', 'udp-64', 'sockperf', 'rtt-bulk']
+/** What the README shows below the applications. */
+const SYNTHETIC_LOADS: readonly MeasureName[] = ['tcp', 'udp-64', 'sockperf']
 
-/** Returns a row for each setting in which both flannelette and the kernel have the measure. */
-function againstKernel(result: BenchResult, name: MeasureName): string[][] {
-  const { title, figure } = MEASURES[name]
-  return entriesWith(result, name).flatMap(({ entry, baseline }) => {
-    const ratio = entryRatio(entry, baseline, name, figure)
-    if (entry.contestant !== 'ours' || baseline.contestant !== 'kernel' || typeof ratio === 'string') return []
-    const medians = [baseline, entry].map(({ measures }) => figureText(measures[name]![figure]!.median))
-    return [[`${entry.setting}: ${title}, ${FIGURES[figure]}`, ...medians, ratioText(ratio)]]
-  })
+function markdownTable(rows: readonly (readonly string[])[]): string {
+  return sectionsMarkdown([{ title: '', rows }]).replace(/^#.*\n\n/, '')
+}
+
+function loadTitle(name: MeasureName): string {
+  return `${MEASURES[name].title}, ${FIGURES[MEASURES[name].figure]}`
+}
+
+function medianText({ measures }: BenchEntry, name: MeasureName): string {
+  return figureText(measures[name]![MEASURES[name].figure]!.median)
+}
+
+function p99Text({ measures }: BenchEntry, name: MeasureName): string {
+  const p99 = measures[name]?.p99
+  return p99 === undefined ? '-' : figureText(p99.median / 1000)
+}
+
+/** Marks with `≈` what the full report calls too noisy. */
+function shortRatio(entry: BenchEntry, kernel: BenchEntry, name: MeasureName): string {
+  const ratio = entryRatio(entry, kernel, name, MEASURES[name].figure)
+  if (typeof ratio === 'string') return ratio
+  return `${isTooNoisy(ratio) ? '≈ ' : ''}${figureText(ratio.median)}`
+}
+
+function readmeBlock(result: BenchResult): string {
+  const kernel = findEntry(result, 'wire', 'kernel')!
+  const ours = findEntry(result, 'wire', 'ours')!
+  const heading = ['load', 'kernel VXLAN', 'flannelette', 'ratio', 'p99 ms, kernel', 'p99 ms, flannelette']
+  const measured = [...APPLICATION_LOADS, ...SYNTHETIC_LOADS].filter((name) => name in ours.measures)
+  const rows = measured.map((name) => [
+    loadTitle(name),
+    medianText(kernel, name),
+    medianText(ours, name),
+    shortRatio(ours, kernel, name),
+    p99Text(kernel, name),
+    p99Text(ours, name),
+  ])
+  const { cores, cpu, congestion } = result.machines[0]!
+  const method =
+    `nginx under wrk, redis-benchmark and iperf3 with ${(result.congestion ?? congestion)?.toUpperCase()} on \`wire\`; ` +
+    `medians of ${result.rounds} rounds on ${cores} cores of ${cpu}; ≈ is within the noise.`
+  return `${markdownTable([heading, ...rows])}\n${[method, ...busyWarning(result.busyPercent)].join('\n')}\n`
+}
+
+/** Returns a row for each load and a column for each contestant, followed by the facts of the run. */
+function applicationsBlock(result: BenchResult): string {
+  const kernel = findEntry(result, 'wire', 'kernel')!
+  const entries = result.entries.filter(({ setting }) => setting === 'wire')
+  const cell = (entry: BenchEntry, name: MeasureName) => {
+    const rate = entry === kernel ? medianText(kernel, name) : shortRatio(entry, kernel, name)
+    return `${rate} (${p99Text(entry, name)})`
+  }
+  const heading = ['load', ...entries.map(({ contestant }) => contestant)]
+  const rows = APPLICATION_LOADS.map((name) => [loadTitle(name), ...entries.map((entry) => cell(entry, name))])
+  const facts = [markdownCode(result.command), ...runFacts(result)].map((line) => `- ${line}\n`)
+  return `${markdownTable([heading, ...rows])}\n${facts.join('')}`
 }
 
 function profileSections({ profiles }: BenchResult): ReportSection[] {
@@ -34,14 +81,12 @@ function profileSections({ profiles }: BenchResult): ReportSection[] {
 }
 
 /** Returns the generated parts by the names of their markers. */
-export function benchmarkBlocks(result: BenchResult): Record<string, string> {
-  const headline = IN_README.flatMap((name) => againstKernel(result, name))
-  const rows = [HEADING, ...headline.filter(([title]) => title!.startsWith('wire'))]
-  const table = sectionsMarkdown([{ title: '', rows }]).replace(/^#.*\n\n/, '')
+export function benchmarkBlocks(standardSet: BenchResult, applications: BenchResult): Record<string, string> {
   return {
-    profile: sectionsMarkdown(profileSections(result)),
-    figures: sectionsMarkdown(resultSections(result)),
-    readme: `${table}\n${wrapLines(runFacts(result).join(' '), 120).join('\n')}\n`,
+    profile: sectionsMarkdown(profileSections(standardSet)),
+    figures: sectionsMarkdown(resultSections(standardSet)),
+    applications: applicationsBlock(applications),
+    readme: readmeBlock(applications),
   }
 }
 

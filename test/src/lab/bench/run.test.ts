@@ -1,14 +1,21 @@
 // What a run plans, the order of its rounds, and what it refuses before it starts.
+import { writeFileSync } from 'node:fs'
 import { afterEach, expect, test, vi } from 'vitest'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
-import { isInstalled } from '../../../../src/host/command.ts'
 import type { OpenContestant } from '../../../../src/lab/bench/contestants.ts'
 import { MEASURES } from '../../../../src/lab/bench/measures.ts'
 import { type PlannedEntry, planBench } from '../../../../src/lab/bench/plan.ts'
 import { runBench } from '../../../../src/lab/bench/run.ts'
 import { runMain } from '../../../support/commands/command-line.ts'
+import { temporaryPath } from '../../../support/host/this-process.ts'
 
 afterEach(() => void vi.restoreAllMocks().unstubAllEnvs())
+
+/** Makes these programs, which do nothing, the only ones in PATH. */
+function installOnly(...programs: string[]): void {
+  const directory = temporaryPath()
+  for (const program of programs) writeFileSync(`${directory}/${program}`, '#!/bin/sh\n', { mode: 0o755 })
+}
 
 test('the standard set measures a build and a peer beside kernel and ours, with the kernel as the baseline', () => {
   const plan = planBench({ peer: [{ name: 'ovs', program: 'ovs-vswitchd' }], build: { old: { about: '' } } })
@@ -31,6 +38,24 @@ test('the standard set does not need wireguard-go', () => {
   expect(names).not.toContain('wireguard')
 })
 
+test.each([{}, { measure: 'all' } as const])('%j leaves out an application that is missing, and says so', (flags) => {
+  installOnly('nginx', 'wrk', 'ping')
+  const warn = vi.fn()
+  const [kernel] = planBench(flags, warn).get('wire')!
+  expect(kernel!.measures).toContain('http-100k')
+  expect(kernel!.measures).not.toContain('redis')
+  expect(warn).toHaveBeenCalledExactlyOnceWith(
+    expect.stringMatching(/measure redis .*install redis-server redis-tools/),
+  )
+})
+
+test('all measures between two hosts are those that need no lab', () => {
+  installOnly('nginx', 'wrk', 'ping')
+  const [path] = planBench({ measure: 'all', between: [{ host: '127.0.0.1', port: 5300 }] }).get('two hosts')!
+  expect(path!.measures).toContain('tcp-ping')
+  expect(path!.measures).not.toContain('http-100k')
+})
+
 test('a selection is a cross product, without what IPv6 cannot do', () => {
   const plan = planBench({ contestant: ['udp', 'ours'], measure: ['sockperf'], family: ['ipv4', 'ipv6'], mtu: [9000] })
   expect(
@@ -40,6 +65,7 @@ test('a selection is a cross product, without what IPv6 cannot do', () => {
 
 /** Measures `tcp` of the contestants a, b and c in three rounds. */
 function runThree(close: () => Promise<void>, signal: AbortSignal) {
+  installOnly('iperf3')
   const planned = [...'abc'].map((address): PlannedEntry => {
     const path: OpenContestant = {
       address,
@@ -58,7 +84,6 @@ function runThree(close: () => Promise<void>, signal: AbortSignal) {
 }
 
 test('contestants take turns, the warm-up does not count, and a failure ends one contestant', async (context) => {
-  if (!isInstalled('iperf3')) context.skip('iperf3 is not installed')
   const turns: string[] = []
   vi.spyOn(MEASURES.tcp, 'round').mockImplementation(async ({ address }) => {
     if (turns.push(address) === 7) throw new FlanneletteError('host-command', 'no route')
@@ -79,7 +104,6 @@ test('contestants take turns, the warm-up does not count, and a failure ends one
 test.for([new FlanneletteError('not-permitted', 'refused'), new SyntaxError('refused')])(
   '%s in a round and in the removal of a lab leaves the other figures',
   async (error, context) => {
-    if (!isInstalled('iperf3')) context.skip('iperf3 is not installed')
     vi.spyOn(MEASURES.tcp, 'round').mockResolvedValue({ gbitPerSecond: 1 }).mockRejectedValueOnce(error)
     const { entries, failures } = await runThree(vi.fn().mockRejectedValueOnce(error), context.signal)
     expect(entries.map(({ measures }) => measures.tcp?.gbitPerSecond?.median)).toEqual([undefined, 1, 1])
@@ -92,6 +116,9 @@ test.for([new FlanneletteError('not-permitted', 'refused'), new SyntaxError('ref
 
 test.each([
   ['--measure speed', 2, 'Choose from tcp,'],
+  ['--measure tcp,apps', 1, 'apt-get install nginx wrk redis-server'],
+  ['--measure redis --between 127.0.0.1:1', 2, 'in labs only'],
+  ['--congestion cubic,bbr', 2, 'one algorithm'],
   ['--rounds 0', 2, 'use 1 to 100'],
   ['-t 300ms', 2, 'not a whole number'],
   ['--mtu 100', 2, 'use 1400 to 9216'],

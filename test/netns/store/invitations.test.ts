@@ -162,6 +162,23 @@ test('a node is not listed as a member while its etcd has not started', async ()
   ])
 })
 
+test('remove-node keeps a member whose address two leases share', async () => {
+  const { directory, access } = await createOwnStore()
+  const host = firstHost(directory)
+  const target = `${temporaryDirectory()}/member`
+  await addMember({ directory, home: target, address: '127.0.0.2', target })
+  const members = () => etcdctlAsRoot(directory, 'member list').text
+  // The address of a host that is gone has passed to the host of the member.
+  const lease = `'{"PublicIP":"127.0.0.2","BackendType":"host-gw"}'`
+  await joinAs(access, 'second', '127.0.0.2', '10.244.2.0/24')
+  expect(etcdctlAsRoot(directory, `put ${PREFIX}/subnets/10.244.3.0-24 ${lease}`).code).toBe(0)
+
+  expect((await host.removeNode('10.244.3.0/24', '--yes')).changes).toEqual(['freed 10.244.3.0/24'])
+  expect(members()).toContain('127.0.0.2')
+  await host.removeNode('10.244.2.0/24', '--yes')
+  expect(members()).not.toContain('127.0.0.2')
+})
+
 test('a store without a shared login admits its own node by an invitation, and takes no certificate as a login', async () => {
   const directory = `${temporaryDirectory()}/store`
   const port = await freePortPair()

@@ -25,7 +25,7 @@ DEMO_COMMANDS="$LAB_COMMANDS iperf3:iperf3 ethtool:ethtool"
 TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
 TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl groff:groff-base conntrack:conntrack"
 TEST_COMMANDS="$TEST_COMMANDS /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox ps:procps"
-TEST_COMMANDS="$TEST_COMMANDS wireguard-go:wireguard-go wg:wireguard-tools"
+TEST_COMMANDS="$TEST_COMMANDS wireguard-go:wireguard-go wg:wireguard-tools mmdebstrap:mmdebstrap"
 K8S_COMMANDS='bwrap:bubblewrap faketime:faketime'
 CLUSTER_COMMANDS='git:git containerd:containerd runc:runc buildah:buildah mmdebstrap:mmdebstrap'
 # Without a Chinese font, browsers draw boxes of another width.
@@ -296,6 +296,8 @@ flock 9
 if is_root; then install_packages $commands; else name_packages; fi
 install_modules
 [ "$MODE" = demo ] || try_raw_socket
+[ "$MODE" = demo ] || bash test/support/etcd/debian-etcd.sh </dev/null ||
+  fail "Debian's versions of etcd could not be fetched" 'see the words above; is there a network?'
 case $MODE in package | ci | all) make_root bookworm bookworm ;; esac
 case $MODE in package | boards | all) make_container_roots ;; esac
 case $MODE in boards | all) [ "$(uname -m)" != "$UML_MACHINE" ] || make_debian_11_board ;; esac

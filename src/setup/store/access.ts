@@ -6,7 +6,7 @@ import { silentLog } from '../../base/log.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import { type EtcdCalls, inBytes } from '../../daemon/store/etcd/calls.ts'
 import { EtcdConnection } from '../../daemon/store/etcd/connection.ts'
-import { type EtcdFailure, failureOf, storeError } from '../../daemon/store/etcd/failure.ts'
+import { decisiveError, type EtcdFailure, failureOf, storeError } from '../../daemon/store/etcd/failure.ts'
 import type { ClientIdentity } from './client-identity.ts'
 
 export { isWrongPassword } from '../../daemon/store/etcd/failure.ts'
@@ -41,22 +41,22 @@ export function clientOptions(access: Omit<NodeAccess, 'username' | 'password'> 
 export async function withEtcd<T>(options: EtcdOptions, perform: (etcd: Etcd3) => Promise<T>): Promise<T> {
   const { EtcdClient } = await import('../../daemon/store/etcd/client.ts')
   const failures: EtcdFailure[] = []
-  let lastError: unknown
+  const errors: unknown[] = []
   for (const endpoint of options.endpoints) {
     const client = new EtcdClient(endpoint, options)
     try {
       return await client.call(perform)
     } catch (error) {
       if (error instanceof FlanneletteError) throw error
-      lastError = error
+      errors.push(error)
       const failure = failureOf(error, endpoint, options)
       failures.push(failure)
-      if (!failure.tryNext) break
+      if (!failure.tryNext) throw storeError(failures, error)
     } finally {
       client.close()
     }
   }
-  throw storeError(failures, lastError)
+  throw storeError(failures, decisiveError(errors))
 }
 
 /** Makes the calls of the daemon's store, which work on text. @throws FlanneletteError `store-refused`, `store-unreadable` */

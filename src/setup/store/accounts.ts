@@ -60,7 +60,7 @@ export async function createAccounts(etcd: Etcd3, record: StoreRecord, isInviteO
   await auth.authEnable()
 }
 
-/** Adds a user with the role of the same name. */
+/** Adds a user with the role of the same name. In a store with several members, connect by `atOldestMember`. */
 export async function addUser({ auth }: Etcd3, name: string, password: string): Promise<void> {
   await auth.userAdd({ name, password })
   await auth.userGrantRole({ user: name, role: name })

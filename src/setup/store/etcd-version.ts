@@ -30,7 +30,7 @@ export function refuseOtherVersion(own: string, members: readonly string[]): voi
 }
 
 /** Another major version counts as far away. */
-function minorsAhead(version: string, other: string): number {
+export function minorsAhead(version: string, other: string): number {
   const [major, minor] = numbersIn(version)
   const [otherMajor, otherMinor] = numbersIn(other)
   return (major - otherMajor) * 1000 + minor - otherMinor

@@ -1,4 +1,5 @@
 // `flannelette invite`: gives one host a login that can write only its own lease. A node that has joined keeps its subnet.
+
 import { formatPrefix, overlaps, type Prefix } from '../../../dataplane/index.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { isHostName } from '../../base/host-name.ts'
@@ -24,7 +25,9 @@ import {
   invitationPassword,
   newInvitation,
 } from './invitations.ts'
+import { repairLogin } from './login-repair.ts'
 import { findNode, type ListedNode, listAdmittedNodes, nodeInWords, nodeWithSubnet } from './node-list.ts'
+import { atOldestMember } from './passwords.ts'
 import { asRoot, rootOptions, withAccountsLock } from './provision.ts'
 import { newPassword } from './token.ts'
 import { upgradeStore } from './upgrade.ts'
@@ -73,12 +76,13 @@ async function tryToInvite(request: InviteRequest, root: EtcdOptions): Promise<I
   // An interrupted `remove-node` leaves a record without a user, and the token of that record must stay invalid.
   if (existing !== null && (await asRoot(root, (etcd) => hasUser(etcd, invitedUser(existing))))) {
     if (node?.lease.revision === 0) await restoreReservation(existing, root)
+    await repairLogin(root, invitedUser(existing), passwordOf(existing))
     return { invitation: existing, password: passwordOf(existing), node, isNew: false }
   }
   const subnets = node === null ? freeSubnets(await readConfig(root), request.subnets, nodes) : leaseKey(node.lease)
   const invitation = newInvitation(existing?.name ?? request.name, subnets, newPassword())
   const password = passwordOf(invitation)
-  await asRoot(root, async (etcd) => {
+  await asRoot(await atOldestMember(root), async (etcd) => {
     await upgradeStore(etcd)
     await createInvitedUser(etcd, invitation, password)
   })

@@ -2,6 +2,7 @@
 // The daemon cannot do this, because its sandbox keeps it from the files of the store, and from restarting etcd.
 //
 // Each step compares what is with what should be, so the keeper may be killed anywhere.
+import type { Etcd3 } from 'etcd3'
 import { delay, systemClock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
@@ -10,10 +11,11 @@ import { requestCertificate, signRequests } from './certificate-requests.ts'
 import { certifyMember, hasName } from './certificates.ts'
 import { actAsFirstMember } from './first-member.ts'
 import { hasStore, httpsUrl, readStoreRecord, storePaths, writePrivateFile, writeStoreRecord } from './layout.ts'
+import { repairLoginsAt } from './login-repair.ts'
 import { memberConfig, peerUrl, readMemberConfig, takesCertificateAsLogin } from './member-config.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from './member-login.ts'
 import { publishMembers, readMembers } from './members.ts'
-import { listedMember, updatePeerUrl } from './membership.ts'
+import { answers, listedMember, updatePeerUrl } from './membership.ts'
 import { asRoot, rootOptions } from './provision.ts'
 import { upgradeStore } from './upgrade.ts'
 
@@ -68,6 +70,8 @@ class Keeper {
   #announced: string | null = null
   /** The address with which this keeper has last started etcd. */
   #started: string | null = null
+  /** The IDs of the members whose logins this keeper has checked. */
+  readonly #checked = new Set<string>()
 
   constructor(host: KeeperHost) {
     this.#host = host
@@ -91,8 +95,21 @@ class Keeper {
       for (; !signal.aborted; await delay(systemClock(), MEMBER_CHECK_MS, signal)) {
         await actAsFirstMember(etcd, directory)
         for (const address of await signRequests(etcd, directory)) log(`signed a member's certificate for ${address}`)
+        await this.#checkLogins(etcd)
       }
     })
+  }
+
+  /** Checks each member once, as soon as it serves clients. */
+  async #checkLogins(etcd: Etcd3): Promise<void> {
+    const { directory, log } = this.#host
+    for (const { id, url, isFirst, isLearner } of await readMembers(etcd)) {
+      if (isLearner || this.#checked.has(id)) continue
+      const endpoint = isFirst ? rootOptions(directory).endpoints[0]! : url
+      if (!(await answers(rootOptions(directory), [endpoint]))) continue
+      await repairLoginsAt(endpoint, directory, log)
+      this.#checked.add(id)
+    }
   }
 
   /** The configuration is written last: until then the next round begins again. */

@@ -3,6 +3,7 @@
 //
 // The password is derived from the shared secret (ECDH) of the member's key and the CA's key. Each side computes it from its
 // private key and the other's certificate, so it is never copied, and a folder of version 0.3.0 has one too.
+
 import { createHash, createPrivateKey, diffieHellman, hkdfSync, X509Certificate } from 'node:crypto'
 import type { Etcd3 } from 'etcd3'
 import { readOwnFile } from '../../base/own-file.ts'
@@ -11,6 +12,8 @@ import { STORE_USERS } from './accounts.ts'
 import { storePaths } from './layout.ts'
 import { clientUrlsOfOthers, readMemberConfig } from './member-config.ts'
 import { memberUser } from './members.ts'
+import { atOldestMember } from './passwords.ts'
+import { asRoot, rootOptions } from './root-login.ts'
 
 /** Returns the name of the key of a certificate. */
 export function keyIdOf({ publicKey }: X509Certificate): string {
@@ -37,9 +40,15 @@ export function memberOptions(directory: string, node: EtcdOptions): EtcdOptions
 export async function createMemberUser({ auth }: Etcd3, directory: string, member: X509Certificate): Promise<void> {
   const name = memberUser(keyIdOf(member))
   if (!(await auth.userList()).users.includes(name)) {
-    await auth.userAdd({ name, password: sharedPassword(storePaths(directory).caKey, member) })
+    const password = memberPassword(directory, member)
+    await asRoot(await atOldestMember(rootOptions(directory)), (oldest) => oldest.auth.userAdd({ name, password }))
   }
   await auth.userGrantRole({ user: name, role: STORE_USERS.root })
+}
+
+/** @param directory the store of the first host */
+export function memberPassword(directory: string, member: X509Certificate): string {
+  return sharedPassword(storePaths(directory).caKey, member)
 }
 
 function sharedPassword(keyFile: string, { publicKey }: X509Certificate): string {

@@ -34,7 +34,7 @@ export function memberUser(keyId: string): string {
 }
 
 /** etcd changes a member's own list of client URLs only at its start, and has none before the first. */
-function clientUrlOf({ peerURLs: [peer = ''] }: IMember): string {
+export function clientUrlOf({ peerURLs: [peer = ''] }: IMember): string {
   return clientUrlFor(peer)
 }
 

@@ -1,25 +1,19 @@
 // What the first host does as etcd's user `root`: it writes the network config, and prints and replaces the token.
+
 import { FlanneletteError } from '../../base/errors.ts'
 import { holdFileLock } from '../../base/file-lock.ts'
-import { readOwnFile } from '../../base/own-file.ts'
 import { withPort } from '../../base/text.ts'
-import type { EtcdOptions } from '../../config/etcd-options.ts'
-import {
-  clientOptions,
-  type Login,
-  type NodeAccess,
-  otherEndpoints,
-  putConfigIfAbsent,
-  retrying,
-  withEtcd,
-} from './access.ts'
+import { type Login, type NodeAccess, otherEndpoints, putConfigIfAbsent, retrying, withEtcd } from './access.ts'
 import { readNodePassword, STORE_USERS } from './accounts.ts'
-import { clientIdentity } from './client-identity.ts'
 import { actAsFirstMember } from './first-member.ts'
-import { DEFAULT_STORE_PORT, httpsUrl, readStoreRecord, storePaths, writeStoreRecord } from './layout.ts'
+import { DEFAULT_STORE_PORT, readStoreRecord, writeStoreRecord } from './layout.ts'
+import { setPassword } from './passwords.ts'
 import { ETCD_START_MS } from './prepare.ts'
+import { asRoot, readCa, rootOptions, tlsTexts } from './root-login.ts'
 import { formatToken, newPassword, pinOf } from './token.ts'
 import { upgradeStore } from './upgrade.ts'
+
+export { asRoot, rootOptions }
 
 /** The arguments of `flannelette join`. */
 export interface JoinLine {
@@ -72,7 +66,7 @@ export async function replaceToken(directory: string): Promise<void> {
   const root = rootOptions(directory)
   await withAccountsLock(directory, async () => {
     const password = newPassword()
-    await asRoot(root, ({ auth }) => auth.userChangePassword({ name: STORE_USERS.join, password }))
+    await setPassword(root, STORE_USERS.join, password)
     writeStoreRecord(directory, { ...readStoreRecord(directory), joinPassword: password })
   })
 }
@@ -89,29 +83,4 @@ export async function withAccountsLock<T>(directory: string, work: () => Promise
   } finally {
     release()
   }
-}
-
-/** Returns the options of a client on the first host. */
-export function rootOptions(directory: string): EtcdOptions {
-  const { port, rootPassword } = readStoreRecord(directory)
-  const endpoints = [httpsUrl('127.0.0.1', port)]
-  return clientOptions({ endpoints, ...tlsTexts(directory), username: STORE_USERS.root, password: rootPassword })
-}
-
-/** As `withEtcd`, for commands that have no `--etcd-*` flags to which a remedy could point. */
-export const asRoot: typeof withEtcd = (root, perform) =>
-  withEtcd(root, perform).catch((cause: unknown) => {
-    if (!(cause instanceof FlanneletteError) || !cause.code.startsWith('store-')) throw cause
-    const remedy = cause.retryable
-      ? 'check that most members run: systemctl status flannelette-etcd'
-      : 'store.json and the data of etcd must come from the same backup'
-    throw new FlanneletteError(cause.code, cause.message, { remedy, retryable: cause.retryable, cause: cause.cause })
-  })
-
-function tlsTexts(directory: string): Pick<NodeAccess, 'caPem' | 'certPem' | 'keyPem'> {
-  return { caPem: readCa(directory), ...clientIdentity(readStoreRecord(directory).clientSeed) }
-}
-
-function readCa(directory: string): string {
-  return readOwnFile(storePaths(directory).ca, 'certificate')
 }

@@ -13,19 +13,26 @@ import { COMMAND_LIMITS, freePort } from './etcd-server.ts'
 
 /** The etcd of a store's directory, as its unit runs it. Call inside a test. */
 export class MemberProcess {
-  readonly #argv: readonly string[]
+  readonly #config: string
+  readonly #namespace: string | undefined
+  #etcd: string
   #child: ChildProcess | null = null
   #ended: Promise<unknown> = Promise.resolve()
   log = ''
 
-  constructor(directory: string, namespace?: string) {
-    this.#argv = inNamespace(namespace, etcdArguments(findEtcd(), storePaths(directory).config))
+  constructor(directory: string, namespace?: string, etcd = findEtcd()) {
+    this.#config = storePaths(directory).config
+    this.#namespace = namespace
+    this.#etcd = etcd
     onTestFinished(() => this.stop('SIGKILL'))
     this.start()
   }
 
-  start(): void {
-    this.#child = spawn(this.#argv[0]!, this.#argv.slice(1), { stdio: ['ignore', 'ignore', 'pipe'] })
+  /** @param etcd another program, as after an upgrade */
+  start(etcd = this.#etcd): void {
+    this.#etcd = etcd
+    const [program, ...words] = inNamespace(this.#namespace, etcdArguments(etcd, this.#config))
+    this.#child = spawn(program!, words, { stdio: ['ignore', 'ignore', 'pipe'] })
     this.#ended = once(this.#child, 'close')
     this.#child.stderr!.setEncoding('utf8').on('data', (text: string) => {
       this.log += text
@@ -52,11 +59,11 @@ export async function freePortPair(): Promise<number> {
 }
 
 /** Does what `init` does for the store. Call inside a test. */
-export async function createOwnStore(address = '127.0.0.1') {
+export async function createOwnStore(address = '127.0.0.1', etcd = findEtcd()) {
   const directory = `${temporaryDirectory()}/store`
-  const plan = { directory, etcd: findEtcd(), addresses: [address], port: await freePortPair() }
+  const plan = { directory, etcd, addresses: [address], port: await freePortPair() }
   await prepareStore(plan)
-  const member = new MemberProcess(directory)
+  const member = new MemberProcess(directory, undefined, etcd)
   const provision = (networkConfig = CONFIG) => provisionStore({ directory, networkConfig })
   return { directory, plan, member, provision, ca: storePaths(directory).ca, ...(await provision()) }
 }

@@ -24,7 +24,7 @@ import {
 } from './calls.ts'
 import type { EtcdClient } from './client.ts'
 import { readTlsMaterial } from './credentials.ts'
-import { type EtcdFailure, failureOf, isWrongPassword, storeError } from './failure.ts'
+import { decisiveError, type EtcdFailure, failureOf, isWrongPassword, storeError } from './failure.ts'
 
 export class EtcdConnection implements EtcdCalls {
   readonly #options: EtcdOptions
@@ -140,6 +140,7 @@ export class EtcdConnection implements EtcdCalls {
 
   async #call<T>(perform: (client: Etcd3) => Promise<T>): Promise<T> {
     const failures: EtcdFailure[] = []
+    const errors: unknown[] = []
     // A single endpoint is tried twice: its connection may have died unnoticed.
     let left = Math.max(2, this.#endpoints.length)
     for (;;) {
@@ -153,20 +154,22 @@ export class EtcdConnection implements EtcdCalls {
         const failure = failureOf(error, link.endpoint, this.#options, this.#answered.has(link.endpoint))
         if (failure.kind === 'compacted') throw new CompactedError(0)
         failures.push(failure)
+        errors.push(error)
         this.#disconnect(link)
         left--
         if (failure.kind === 'auth-disabled' && this.#withAuth) this.#disableAuth()
         // Authentication is off for a while in a cluster that is set up again.
         else if (failure.kind === 'refused' && !this.#withAuth && left > 0) this.#withAuth = true
-        else if (!failure.tryNext || left <= 0) throw this.#removal(error) ?? storeError(failures, error)
+        else if (!failure.tryNext) throw storeError(failures, error)
+        else if (left <= 0) throw this.#failedEverywhere(failures, decisiveError(errors))
       }
     }
   }
 
-  /** The password of an invitation never changes, so a failed login means that its user is gone. */
-  #removal(error: unknown): InvitationEndedError | null {
+  /** The password of an invitation never changes, so a login that no member accepts means that its user is gone. */
+  #failedEverywhere(failures: readonly EtcdFailure[], error: unknown): FlanneletteError {
     const invitee = parseInvitedUser(this.#options.username)
-    if (invitee === null || !isWrongPassword(error)) return null
+    if (invitee === null || !isWrongPassword(error)) return storeError(failures, error)
     return new InvitationEndedError(invitee.name, error)
   }
 

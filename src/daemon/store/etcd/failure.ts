@@ -42,7 +42,8 @@ function loginFailure(text: string, base: Base, { username, prefix }: EtcdOption
   const refused = { endpoint: base.endpoint, kind: 'refused', tryNext: false } as const
   if (/authentication failed|UNAUTHENTICATED/.test(text)) {
     const why = `authentication failed for user "${username ?? ''}"`
-    return { ...refused, why, remedy: 'check --etcd-username and --etcd-password' }
+    // Each member checks a password against its own database, which may be damaged.
+    return { ...refused, tryNext: true, why, remedy: 'check --etcd-username and --etcd-password' }
   }
   if (/user name is empty/.test(text)) {
     return { ...refused, why: 'it requires a user name', remedy: 'give --etcd-username and --etcd-password' }
@@ -126,6 +127,11 @@ export function storeError(failures: readonly EtcdFailure[], cause: unknown): Fl
   }
   const message = `etcd refuses access (${all.join('; ')})`
   return new FlanneletteError('store-refused', message, { remedy: decisive.remedy, cause })
+}
+
+/** Returns the error that explains a call which failed at all endpoints: a refused login says more than a member that is away. */
+export function decisiveError(errors: readonly unknown[]): unknown {
+  return errors.find(isWrongPassword) ?? errors.at(-1)
 }
 
 /** Reads the answer of etcd, which has one status code for this and for other invalid arguments. */

@@ -1,0 +1,72 @@
+// A store whose members are upgraded from etcd 3.4 to 3.5, with the real programs of Debian 12 and 13.
+import { expect, test } from 'vitest'
+import type { EtcdOptions } from '../../../src/config/etcd-options.ts'
+import { InvitationEndedError } from '../../../src/model/lease/invitation-ended.ts'
+import { clientOptions, withCalls, withEtcd } from '../../../src/setup/store/access.ts'
+import { addMember } from '../../../src/setup/store/add-member.ts'
+import { readInvitations } from '../../../src/setup/store/invitations.ts'
+import { verifyJoin } from '../../../src/setup/store/join.ts'
+import { readStoreRecord } from '../../../src/setup/store/layout.ts'
+import { repairLoginsAt } from '../../../src/setup/store/login-repair.ts'
+import { memberOptions } from '../../../src/setup/store/member-login.ts'
+import { firstHost } from '../../support/etcd/first-host.ts'
+import { threeMembers } from '../../support/etcd/three-members.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+
+function logsIn(login: EtcdOptions, url: string): Promise<boolean> {
+  return withEtcd({ ...login, endpoints: [url] }, async () => true).catch(() => false)
+}
+
+test('logins work at every member of a mixed store, and damaged ones are repaired', { timeout: 240_000 }, async () => {
+  const { directory, root, first, second, third } = await threeMembers('3.4')
+  const host = firstHost(directory)
+  await first.restart('3.5')
+  await second.restart('3.5')
+  await first.serves()
+
+  const { token } = await host.invite('db1')
+  const invited = clientOptions(await verifyJoin({ address: third.url, token }))
+  await host.token('--replace')
+  const join = { ...root, username: 'join', password: readStoreRecord(directory).joinPassword }
+  const target = `${temporaryDirectory()}/fourth`
+  await addMember({ directory, home: target, address: '127.0.0.4', target })
+  const unstarted = memberOptions(target, root)
+  for (const login of [invited, join, unstarted]) {
+    for (const { url } of [first, third]) expect(await logsIn(login, url), `${login.username} at ${url}`).toBe(true)
+  }
+
+  // Earlier releases wrote each password through the member of the first host.
+  const damage = async (login: EtcdOptions) => {
+    await withEtcd(root, ({ auth }) => auth.userChangePassword({ name: login.username!, password: login.password! }))
+    expect(await logsIn(login, third.url)).toBe(false)
+  }
+  await damage(invited)
+  const node = { ...invited, endpoints: [third.url, first.url] }
+  expect(await withCalls(node, readInvitations)).toMatchObject([{ name: 'db1' }])
+  expect((await host.invite('db1')).token).toBe(token)
+  expect(await logsIn(invited, third.url)).toBe(true)
+
+  const repairable = [invited, join, memberOptions(second.home, root)]
+  for (const login of [...repairable, unstarted]) await damage(login)
+  await third.process.stop()
+  await first.serves()
+  await expect(host.invite('db2')).rejects.toThrow('member with etcd 3.4, but 127.0.0.3 serves no clients')
+  await expect(host.token('--replace')).rejects.toThrow('member with etcd 3.4')
+
+  await third.restart('3.5')
+  expect(await logsIn(invited, third.url)).toBe(false)
+  const repair = async () => {
+    const log: string[] = []
+    await repairLoginsAt(third.url, directory, (sentence) => log.push(sentence))
+    return log
+  }
+  expect(await repair()).toHaveLength(4)
+  for (const login of repairable) expect(await logsIn(login, third.url), login.username!).toBe(true)
+  expect((await withEtcd(root, ({ auth }) => auth.userList())).users).not.toContain(unstarted.username)
+  expect(await repair()).toEqual([])
+
+  // A removed host learns of its removal although the last member that it asks is away.
+  await host.removeNode('db1', '--yes')
+  const endpoints = [first.url, first.url.replace('127.0.0.1', '127.0.0.4')]
+  await expect(withCalls({ ...invited, endpoints }, readInvitations)).rejects.toBeInstanceOf(InvitationEndedError)
+})

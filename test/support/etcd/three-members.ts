@@ -1,0 +1,58 @@
+// A store of `init` with three members on loopback addresses.
+import { readFileSync, writeFileSync } from 'node:fs'
+import { expect } from 'vitest'
+import { retrying } from '../../../src/setup/store/access.ts'
+import { addMember } from '../../../src/setup/store/add-member.ts'
+import { httpsUrl, storePaths } from '../../../src/setup/store/layout.ts'
+import { answers, promoteMember } from '../../../src/setup/store/membership.ts'
+import { prepareStore } from '../../../src/setup/store/prepare.ts'
+import { provisionStore, rootOptions } from '../../../src/setup/store/provision.ts'
+import { temporaryDirectory } from '../host/temporary-directory.ts'
+import { CONFIG } from './etcd-network.ts'
+import { type EtcdVersion, etcdFolder } from './etcd-versions.ts'
+import { freePortPair, MemberProcess } from './own-store.ts'
+
+const PATIENCE = { timeout: 60_000, interval: 200 }
+
+const programOf = (version: EtcdVersion): string => `${etcdFolder(version)}/etcd`
+
+/** The members have 127.0.0.1 to 127.0.0.3. Call inside a test. */
+export async function threeMembers(version: EtcdVersion) {
+  const files = temporaryDirectory()
+  const directory = `${files}/first`
+  const port = await freePortPair()
+  await prepareStore({ directory, etcd: programOf(version), addresses: ['127.0.0.1'], port })
+  const root = rootOptions(directory)
+
+  const start = (home: string, address: string) => {
+    shareLoopback(home, address)
+    const process = new MemberProcess(home, undefined, programOf(version))
+    const url = httpsUrl(address, port)
+    const serves = () => expect.poll(() => answers(root, [url]), PATIENCE).toBe(true)
+    const restart = async (next: EtcdVersion): Promise<void> => {
+      await process.stop()
+      process.start(programOf(next))
+      await serves()
+    }
+    return { home, url, process, serves, restart }
+  }
+  const add = async (address: string) => {
+    const home = `${files}/${address}`
+    const id = await addMember({ directory, home, address, target: home })
+    const member = start(home, address)
+    await retrying(PATIENCE.timeout, undefined, () => promoteMember(root, id))
+    await member.serves()
+    return member
+  }
+
+  const first = start(directory, '127.0.0.1')
+  const { access } = await provisionStore({ directory, networkConfig: CONFIG })
+  return { directory, root, access, first, second: await add('127.0.0.2'), third: await add('127.0.0.3') }
+}
+
+/** Lets the member listen only on its address. Without the strict check, etcd does not wait 5 s before each new member. */
+function shareLoopback(home: string, address: string): void {
+  const { config } = storePaths(home)
+  const text = readFileSync(config, 'utf8').replaceAll('0.0.0.0', address)
+  writeFileSync(config, `${text}strict-reconfig-check: false\n`)
+}

@@ -1,4 +1,5 @@
 // Makes the agent of a node from the flags: the only place that names concrete dataplanes.
+
 import { formatAddress } from '../../dataplane/index.ts'
 import type { ChangeSignal } from '../base/change-signal.ts'
 import type { Clock } from '../base/clock.ts'
@@ -11,6 +12,7 @@ import { answersPing } from '../host/address-in-use.ts'
 import { readLink } from '../host/ip.ts'
 import { isRoute, isRouting, type sharedMonitor } from '../host/route-monitor.ts'
 import { routeTable } from '../host/routes/route-table.ts'
+import { interfaceWith } from '../host/underlay/own-address.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
 import { usableMemoryBytes } from '../host/usable-memory.ts'
 import type { OwnInstance } from '../model/instances/own-instance.ts'
@@ -92,6 +94,7 @@ export function createAgent(context: Context, configFollower?: ConfigFollower): 
     random: Math.random,
     selectUnderlay: (request) => selectUnderlay(options, request),
     underlayWatch: { watch: (kick) => watch(kick, (line) => !isRoute(line)), readLink },
+    hasAddress: (address) => interfaceWith(address) !== undefined,
     answersPing,
     claimIdentity: (publicIp) => instance.claimIdentity({ publicIp: formatAddress(publicIp), store: store.name }),
     publicAddresses: [options.publicIp, options.publicIpv6].filter((address) => address !== undefined),

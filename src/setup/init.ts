@@ -9,10 +9,10 @@ import { shellCommand } from '../base/shell-command.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import { readStoredConfig } from '../daemon/preflight.ts'
 import { isEngineBridge } from '../host/engine-bridges.ts'
-import { selectUnderlay } from '../host/underlay/select.ts'
 import { SECRET_MODE } from './files.ts'
 import { HostSetup, type ReadyNode, type SetupRequest } from './host-setup.ts'
 import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
+import { selectNodeUnderlay } from './member-address.ts'
 import { keysOverIpv4 } from './network/edit-config.ts'
 import { hasIpv6Underlay, newConfigText } from './network/new-config.ts'
 import type { NodeFlags } from './node-options.ts'
@@ -139,7 +139,7 @@ async function storeAddresses({ options, isRepeated }: HostSetup, { report, flag
     const { address } = readStoreRecord(STORE_DIRECTORY)
     if (publicIp === undefined ? ofHost.includes(address) : formatAddress(publicIp) === address) return [address]
   }
-  const underlay = await selectUnderlay(options.run, { families: 'ipv4', podPrefixes: [], previous: [] })
+  const underlay = await selectNodeUnderlay(options.run, 'ipv4')
   const others = interfaces.filter(({ name }) => name !== underlay.name && !isEngineBridge(name))
   if (others.length > 0 && !options.namesUnderlay) {
     const listed = others.map(({ name, addresses }) => `${name} (${addresses[0]})`).join(', ')

@@ -1,16 +1,15 @@
 // Starts the two services of a host with a member of the store: etcd, and its keeper.
 import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { networkInterfaces } from 'node:os'
-import { formatAddress } from '../../dataplane/index.ts'
 import { readOwnFile } from '../base/own-file.ts'
 import { mainProgram } from '../base/own-program.ts'
 import type { RunOptions } from '../config/options.ts'
 import { attempt, run } from '../host/command.ts'
-import { selectUnderlay } from '../host/underlay/select.ts'
+import { interfaceWith } from '../host/underlay/own-address.ts'
 import { KnownMembers } from '../model/state/store-members.ts'
 import { putFile } from './files.ts'
 import type { HostSetup } from './host-setup.ts'
+import { wantedAddress } from './member-address.ts'
 import { NodeOptions, type ReadUnitStart } from './node-options.ts'
 import { exclusively, SetupRecord } from './record.ts'
 import { Foreground } from './services/foreground.ts'
@@ -63,7 +62,7 @@ export function runKeeper(
     ...parts,
     directory: STORE_DIRECTORY,
     exclusively,
-    wantedAddress: (present) => wantedAddress(present, options),
+    wantedAddress: (present) => wantedAddress(present, STORE_DIRECTORY, options()),
     nodeEtcd: () => nodeEtcd(options()),
   })
 }
@@ -75,18 +74,7 @@ export function nodeEtcd({ etcd, stateDirectory }: RunOptions): RunOptions['etcd
 
 /** Returns whether an interface with a carrier has the address. A name is the operator's to keep right. */
 export function isOwnAddress(address: string): boolean {
-  if (isIP(address) === 0) return true
-  return Object.values(networkInterfaces()).some((entries) => entries?.some((entry) => entry.address === address))
-}
-
-/** A member keeps its address while the host has it, and else takes that of the node. */
-async function wantedAddress(present: string, readOptions: () => RunOptions): Promise<string> {
-  if (isOwnAddress(present)) return present
-  const options = readOptions()
-  if (options.publicIp !== undefined) return formatAddress(options.publicIp)
-  const families = isIP(present) === 4 ? 'ipv4' : 'ipv6'
-  const underlay = await selectUnderlay(options, { families, podPrefixes: [], previous: [] })
-  return formatAddress(underlay.addresses[0])
+  return isIP(address) === 0 || interfaceWith(address) !== undefined
 }
 
 /** Records a further member that was set up by hand, as version 0.3.0 required, so that `leave` ends it. */

@@ -52,6 +52,8 @@ export interface AgentOptions {
   readonly selectUnderlay: (request: UnderlayRequest) => Promise<UnderlayInterface>
   /** Reports changes of the underlay. Default: they are not followed. */
   readonly underlayWatch?: UnderlayWatch
+  /** Returns whether a working interface of this host has the address. Default: a start waits for no link. */
+  readonly hasAddress?: (address: string) => boolean
   /** Resolves with whether another host has an address. Default: it may have. */
   readonly answersPing?: (address: UnderlayAddress) => Promise<boolean>
   /** Claims the public address on this host. @throws FlanneletteError `device-busy` when another daemon has it */

@@ -2,7 +2,7 @@
 //
 // Theory of operation. A start takes these steps, each after the one before:
 //   1. state         MAC, own lease and last leases from the state directory; a subnet.env that contradicts them is removed;
-//                    the start fails where subnet.env cannot be written
+//                    the start fails where subnet.env cannot be written, and waits for a late link, see late-link.ts
 //   2. early         a restarted daemon forwards from that state, see early-forwarding.ts; steps 5 and 7 are then left out,
 //                    unless the store's answers change the node
 //   3. config        from the store: the start waits for a missing one, and for its subnet where the store assigns that;
@@ -19,6 +19,7 @@
 // A start that fails after step 6 releases a new lease. A takeover inherits config and lease, see inherited-node.ts.
 // A running node follows the underlay, and each validated snapshot goes to the backend. A lost lease ends the node:
 // forwarding stops and subnet.env is removed, since it would give pods addresses of another node.
+
 import { formatMac } from '../../../dataplane/index.ts'
 import { type FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
@@ -39,6 +40,7 @@ import { ConfigCheck } from './config-check.ts'
 import { EarlyForwarding } from './early-forwarding.ts'
 import { Forwarder, prepareBackend } from './forwarder.ts'
 import { describeNode, type InheritedNode } from './inherited-node.ts'
+import { LateLink } from './late-link.ts'
 import { giveUpSubnet } from './lost-subnet.ts'
 import { localNode, subnetsOfNode } from './node-plan.ts'
 import { dataplaneConditions, leaseConditions, NO_PEERS, type NodeReport, networkConditions } from './node-report.ts'
@@ -66,6 +68,7 @@ type Phase = { readonly name: 'planning' } | { readonly name: 'opened'; readonly
 export class NodeAgent {
   readonly #options: AgentOptions
   readonly #store: StoreContact
+  readonly #lateLink: LateLink
   readonly #early: EarlyForwarding
   readonly #persisted: PersistedLeases
   readonly #publisher: SubnetPublisher
@@ -87,6 +90,7 @@ export class NodeAgent {
     this.#options = options
     const { clock, log, store, state } = options
     this.#store = new StoreContact(store, log)
+    this.#lateLink = new LateLink(options)
     this.#early = new EarlyForwarding(options)
     this.#publisher = new SubnetPublisher(options)
     this.#persisted = new PersistedLeases(state, clock)
@@ -103,6 +107,8 @@ export class NodeAgent {
       // A subnet.env without our state is that of flanneld, which may still be running.
       const isAlone = options.inherited === undefined && (previous.persisted !== null || previous.file === null)
       if (isAlone) this.#availability.watch()
+      await this.#lateLink.wait(previous, signal)
+      if (signal.aborted) return
       await this.#early.begin(previous)
       if (signal.aborted) return
       const plan = await planStart(options, previous, signal, this.#onStartCall)
@@ -188,6 +194,7 @@ export class NodeAgent {
     const hostProblem = missing.find(needsAttention)
     const conditions: Condition[] = [
       ...(this.#stage === 'running' ? [] : [condition('node-not-running', 'node', { stage: this.#stage })]),
+      ...this.#lateLink.conditions,
       ...this.#store.conditions(lease !== null),
       ...(joined?.configCheck.conditions ?? []),
       ...leaseConditions(lease),
@@ -374,8 +381,16 @@ export class NodeAgent {
   }
 }
 
-function persistedOf({ plan, forwarder, manager }: Joined, { store }: AgentOptions): PersistedLease {
+function persistedOf({ plan, forwarder, manager, changes }: Joined, { store }: AgentOptions): PersistedLease {
   const { underlayAddress } = forwarder.node.tunnels[0]
+  const { attachment } = changes.underlay
   const machine = store.host?.machine ?? undefined
-  return { lease: manager.lease, config: plan.rawConfig, annotated: plan.annotated, underlayAddress, machine }
+  return {
+    lease: manager.lease,
+    config: plan.rawConfig,
+    annotated: plan.annotated,
+    underlayAddress,
+    attachment,
+    machine,
+  }
 }

@@ -9,7 +9,7 @@ import type { AnnotatedAddresses } from '../../model/lease/assignment.ts'
 import { isUnchanged } from '../../model/lease/diff.ts'
 import { identityOf, type Lease, leaseKey } from '../../model/lease/lease.ts'
 import { withDeadline } from '../../model/lease/lease-store.ts'
-import type { PersistedLease } from '../../model/state/state-directory.ts'
+import { lastUnderlay, type PersistedLease } from '../../model/state/state-directory.ts'
 import type { ReadSubnets } from '../../model/state/subnet-file.ts'
 import type { AgentOptions } from './agent-options.ts'
 
@@ -42,7 +42,7 @@ async function previousRequest(
   { persisted, file }: Traces,
   options: StoreAccess,
 ): Promise<UnderlayRequest> {
-  if (persisted !== null) return underlayRequest(config, backend, persisted.lease)
+  if (persisted !== null) return { ...underlayRequest(config, backend, persisted.lease), last: lastUnderlay(persisted) }
   const leases = file === null ? [] : await readLeases(options)
   const subnet = file?.subnet ?? file?.ipv6Subnet ?? null
   if (subnet === null) return { ...underlayRequest(config, backend, null), previous: leases.flatMap(publicAddresses) }

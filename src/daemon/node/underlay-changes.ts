@@ -52,7 +52,10 @@ export class UnderlayChanges {
       ...underlayWatch,
       clock,
       log,
-      select: (previous) => selectUnderlay({ ...request, previous }),
+      select: (previous) => {
+        const { addresses, attachment } = this.#underlay
+        return selectUnderlay({ ...request, previous, last: { address: addresses[0], attachment } })
+      },
       fixed: underlay.addresses.filter((address) => [...publicAddresses, ...annotated.local].includes(address)),
       move: (to) => this.#track(this.#move(to)),
       onMtu: (mtuBytes) => this.#track(this.#changeMtu(mtuBytes)),

@@ -1,5 +1,6 @@
 // Chooses interface and addresses of this node on the underlay, as a pure function of the output of `ip`. Rules propose
 // interfaces (rules.ts); the first rule with a usable one decides; addresses.ts picks an address of each family.
+
 import {
   containsAddress,
   formatAddress,
@@ -13,6 +14,13 @@ import type { UnderlayOptions } from '../../config/options.ts'
 import type { AddressInfo, LinkInfo } from '../ip.ts'
 import { DEVICE_ALIAS } from '../routes/route-entry.ts'
 import { addressObstacle, addressOf, carries, preferredAddress, usableAddresses } from './addresses.ts'
+import {
+  DetachedError,
+  isAttachedAsBefore,
+  isOnLink,
+  type LastUnderlay,
+  type UnderlayAttachment,
+} from './attachment.ts'
 import {
   byDefaultRoute,
   byLocalAddress,
@@ -52,6 +60,8 @@ export interface UnderlayInterface {
   readonly passedOver: readonly string[]
   /** True if a flag or an annotation has selected the interface. Default: false. */
   readonly isChosenByOperator?: boolean
+  /** Of the first address. Default: it is not known. */
+  readonly attachment?: UnderlayAttachment
 }
 
 /** What the node knows beside its flags. */
@@ -63,6 +73,8 @@ export interface UnderlayRequest {
   readonly podPrefixes: readonly Prefix[]
   /** The addresses by which peers may know this node; empty for a new node. */
   readonly previous: readonly UnderlayAddress[]
+  /** No route moves the node out of this network. Default: the node is new. */
+  readonly last?: LastUnderlay | undefined
   /** Addresses of this host that the operator has put on the Kubernetes Node. Default: none. */
   readonly annotated?: readonly UnderlayAddress[]
   /** A running node follows its address even to an interface that no flag names. Default: the node starts. */
@@ -105,12 +117,17 @@ class Choice {
   readonly #options: UnderlayOptions
   readonly #request: UnderlayRequest
   readonly #families: readonly AddressInfo['family'][]
+  /** The flags that select an interface, with their values. */
+  readonly #flags: string
 
   constructor(facts: UnderlayFacts, options: UnderlayOptions, request: UnderlayRequest) {
     this.#facts = facts
     this.#options = options
     this.#request = request
     this.#families = NEEDED_FAMILIES[request.families]
+    this.#flags = this.#rulesOfInterfaceFlags()
+      .map(({ name }) => name)
+      .join(' ')
   }
 
   made(): UnderlayInterface {
@@ -122,12 +139,39 @@ class Choice {
     for (const rule of rules) {
       const outcome = this.#bestOf(rule)
       if (typeof outcome !== 'string') {
-        passedOver.push(...this.#overruledFlags(rule, outcome.underlay))
-        return { ...outcome.underlay, passedOver, isChosenByOperator: flagged.length > 0 }
+        const { underlay } = rule.followsRoutes ? this.#stayAttached(outcome, rule) : outcome
+        passedOver.push(...underlay.passedOver, ...this.#overruledFlags(rule, underlay))
+        return { ...underlay, passedOver, isChosenByOperator: flagged.length > 0 }
       }
       passedOver.push(flagged.length === 0 ? outcome : `${outcome} (${rule.name})`)
     }
     throw this.#unsuitable(passedOver.join('; '))
+  }
+
+  /** Returns the node's own interface if a route has selected one in another network. @throws DetachedError */
+  #stayAttached(routed: Candidate, rule: UnderlayRule): Candidate {
+    const { last, previous } = this.#request
+    if (last === undefined || this.#mayMoveTo(routed.link, last)) return routed
+    const name = 'interface that this node has used so far'
+    const proposals = [
+      ...byLocalAddress(last.address, name, this.#facts).proposals,
+      ...(last.attachment === undefined ? [] : byWord(last.attachment.interface, this.#facts, previous).proposals),
+    ].filter(({ link }) => link.flags.includes('UP'))
+    const own = this.#bestOf({ name, proposals, whyNone: '' })
+    if (typeof own === 'string') throw new DetachedError(last, routed.link.ifname)
+    if (own.link === routed.link) return routed
+    const passedOver = [
+      `${routed.link.ifname} is in another network, and only --iface moves the node there (${rule.name})`,
+    ]
+    return { ...own, underlay: { ...own.underlay, passedOver } }
+  }
+
+  #mayMoveTo(link: LinkInfo, last: LastUnderlay): boolean {
+    if (isAttachedAsBefore(link, last)) return true
+    if (last.attachment !== undefined) return last.attachment.flags !== this.#flags
+    // With the state of an earlier release, only the address that the host has joined at shows which network is meant.
+    const { ifaceCanReach } = this.#options
+    return ifaceCanReach === undefined || isOnLink(link, ifaceCanReach)
   }
 
   #rulesOfFlags(): UnderlayRule[] {
@@ -222,7 +266,9 @@ class Choice {
     const [first, ...others] = picked.map(({ best }) => addressOf(best))
     const how = reasons.filter((one) => one !== undefined).join('; ')
     const { ifname: name, mtu: mtuBytes } = egress
-    return { link, underlay: { name, addresses: [first!, ...others], loopback, vrf, mtuBytes, how, passedOver: [] } }
+    const attachment = { interface: link.ifname, prefixLength: picked[0]!.best.prefixlen, flags: this.#flags }
+    const addresses = [first!, ...others] as const
+    return { link, underlay: { name, addresses, loopback, vrf, mtuBytes, how, passedOver: [], attachment } }
   }
 
   /**

@@ -27,6 +27,8 @@ export interface UnderlayRule {
   readonly whyNone: string
   /** True if the rule may match interfaces that the operator did not think of. */
   readonly isPattern?: true
+  /** True if the rule proposes another interface as soon as a link and its routes are gone. */
+  readonly followsRoutes?: true
 }
 
 /** `--iface`: an address, a name, an alternative name, or the label of an address. */
@@ -69,7 +71,12 @@ export function byReach(target: UnderlayAddress, facts: UnderlayFacts): Underlay
   const holders = withAddresses(({ local }) => local === source, facts).map(({ link }) => link)
   const links = holders.length === 1 ? holders : facts.links.filter(({ ifname }) => ifname === dev)
   const proposals = links.map((link) => ({ link, source }))
-  return { name: `--iface-can-reach ${formatAddress(target)}`, proposals, whyNone: 'there is no route' }
+  return {
+    name: `--iface-can-reach ${formatAddress(target)}`,
+    proposals,
+    whyNone: 'there is no route',
+    followsRoutes: true,
+  }
 }
 
 /** The interfaces by which default routes of all these families leave. */
@@ -85,7 +92,12 @@ export function byDefaultRoute(families: readonly AddressInfo['family'][], facts
   }
   const proposals = lists[0]!.filter(({ link }) => lists.every((list) => list.some((other) => other.link === link)))
   const used = families.map((family, index) => `${INET_NAMES[family]} ${namesOf(lists[index]!)}`)
-  return { name, proposals, whyNone: `the default routes use different interfaces, ${used.join(' and ')}` }
+  return {
+    name,
+    proposals,
+    whyNone: `the default routes use different interfaces, ${used.join(' and ')}`,
+    followsRoutes: true,
+  }
 }
 
 function ofDefaultRoutes(family: AddressInfo['family'], facts: UnderlayFacts): Proposal[] {

@@ -2,6 +2,7 @@
 // network config under which it was granted, and the last set of leases. With these a daemon forwards again while its
 // store is unreachable. Files are replaced as a whole; an unreadable one is warned about and counts as absent. So does
 // a file that was written for another store or key prefix. A file of a newer version is named, and is never replaced.
+
 import { formatAddress, formatMac, parseIpAddress, parseMac, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { sweepTemporaryFiles, writeFileAtomically, writeFileInBackground } from '../../base/atomic-file.ts'
 import { isDirectory, makeDirectory } from '../../base/directories.ts'
@@ -16,9 +17,10 @@ import { fileProblem, readOwnFile, refuseForeignFile, removeOwnFile } from '../.
 import { maskSecrets } from '../../base/secrets.ts'
 import { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import { sanitize } from '../../base/text.ts'
+import type { LastUnderlay, UnderlayAttachment } from '../../host/underlay/attachment.ts'
 import type { AnnotatedAddresses } from '../lease/assignment.ts'
 import { formatSubnetKey, parseSubnetKey } from '../lease/flannel-json.ts'
-import { type Lease, leaseKey } from '../lease/lease.ts'
+import { identityOf, type Lease, leaseKey } from '../lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
 import { STATUS_FILE } from './file-names.ts'
 
@@ -42,11 +44,20 @@ export interface PersistedLease {
   readonly annotated?: AnnotatedAddresses
   /** The address from which the node sent; behind NAT the lease has another. Default: it is not known. */
   readonly underlayAddress?: UnderlayAddress
+  /** Of that address. Default: it is not known. */
+  readonly attachment?: UnderlayAttachment | undefined
   /** The machine on which the node ran, see `readMachineId`. Default: it is not known. */
   readonly machine?: string | undefined
   /** True if another host has taken the subnet: no start forwards by this lease. Default: false. */
   readonly isLost?: boolean
 }
+
+/** Returns the underlay that the node has used. Before release 0.4.0 only the lease has its address. */
+export function lastUnderlay({ lease, underlayAddress, attachment }: PersistedLease): LastUnderlay {
+  return { address: underlayAddress ?? identityOf(lease.attributes), attachment }
+}
+
+type WrittenAttachment = Readonly<Record<'Interface' | 'PrefixLength' | 'Flags', unknown>>
 
 type WrittenAddresses = Readonly<Record<'Local' | 'Published', readonly string[]>>
 
@@ -141,11 +152,12 @@ export class StateDirectory {
   readLease(): PersistedLease | null {
     if (this.#isNewer('lease.json')) return null
     return this.#read('lease.json', (text) => {
-      const { Store, Config, Lease, Annotated, Underlay, Machine, Lost } = JSON.parse(text) as StateFile & {
+      const { Store, Config, Lease, Annotated, Underlay, Attachment, Machine, Lost } = JSON.parse(text) as StateFile & {
         Config: unknown
         Lease: WrittenLease
         Annotated?: WrittenAddresses
         Underlay?: unknown
+        Attachment?: WrittenAttachment
         Machine?: unknown
         Lost?: unknown
       }
@@ -158,6 +170,7 @@ export class StateDirectory {
           lease: fromWritten(Lease),
           ...(Annotated && { annotated: readAddresses(Annotated) }),
           ...(underlayAddress !== null && { underlayAddress }),
+          ...(Attachment && { attachment: readAttachment(Attachment) }),
           ...(typeof Machine === 'string' && { machine: Machine }),
           ...(Lost === true && { isLost: true }),
         }
@@ -168,7 +181,7 @@ export class StateDirectory {
     })
   }
 
-  writeLease({ lease, config, annotated, underlayAddress, machine, isLost }: PersistedLease): void {
+  writeLease({ lease, config, annotated, underlayAddress, attachment, machine, isLost }: PersistedLease): void {
     if (this.#isNewer('lease.json')) return
     // JSON leaves out the fields that are undefined.
     const content = {
@@ -178,6 +191,7 @@ export class StateDirectory {
       Lease: toWritten(lease),
       Annotated: annotated && writtenAddresses(annotated),
       Underlay: underlayAddress === undefined ? undefined : formatAddress(underlayAddress),
+      Attachment: attachment && writtenAttachment(attachment),
       Machine: machine,
       Lost: isLost || undefined,
     }
@@ -254,6 +268,15 @@ export function warnIfNewer(path: string, text: () => string, log: Log): boolean
   const problem = `${path} has version ${Version}, and this flannelette reads up to ${STATE_VERSION}`
   log.warn('state-newer', `${problem}: the file is neither used nor replaced; upgrade again, or delete it and restart`)
   return true
+}
+
+function writtenAttachment(attachment: UnderlayAttachment): WrittenAttachment {
+  return { Interface: attachment.interface, PrefixLength: attachment.prefixLength, Flags: attachment.flags }
+}
+
+function readAttachment({ Interface, PrefixLength, Flags }: WrittenAttachment): UnderlayAttachment | undefined {
+  if (typeof Interface !== 'string' || typeof PrefixLength !== 'number' || typeof Flags !== 'string') return undefined
+  return { interface: Interface, prefixLength: PrefixLength, flags: Flags }
 }
 
 function writtenAddresses({ local, published }: AnnotatedAddresses): WrittenAddresses | undefined {

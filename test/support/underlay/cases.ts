@@ -1,9 +1,11 @@
 // The table of cases for the choice of the underlay: what each host of hosts.ts chooses with which flags.
+
 import { describe, expect, test } from 'vitest'
 import { formatAddress, parseIpv4, parseIpv6, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
 import { inOneLine } from '../../../src/base/errors.ts'
 import { FlagValues } from '../../../src/config/flag-values.ts'
 import { runOptions } from '../../../src/config/options.ts'
+import type { LastUnderlay } from '../../../src/host/underlay/attachment.ts'
 import { type ShowIp, selectUnderlay } from '../../../src/host/underlay/select.ts'
 import type { HostName } from './hosts.ts'
 
@@ -126,7 +128,7 @@ const CASES: Record<HostName, readonly Case[]> = {
 }
 
 /** Returns the outcome for an input in the form of the table. */
-export async function outcomeOf(input: string, show: ShowIp): Promise<string> {
+export async function outcomeOf(input: string, show: ShowIp, last?: LastUnderlay): Promise<string> {
   const words = new Map<string, string[]>()
   for (const [name = '', value = ''] of input.split(' ').map((word) => word.split('='))) {
     words.set(name, [...(words.get(name) ?? []), value])
@@ -137,6 +139,7 @@ export async function outcomeOf(input: string, show: ShowIp): Promise<string> {
     previous: (words.get('was') ?? []).map((text) => parseIpv4(text) ?? parseIpv6(text)!),
     sufficient: words.has('sufficient') ? ('ipv4' as const) : undefined,
     isRunning: words.has('running'),
+    last,
   }
   try {
     const chosen = await selectUnderlay(runOptions(new FlagValues(words, {})), request, show)

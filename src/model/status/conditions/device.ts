@@ -3,7 +3,8 @@ import { withNetworkSet } from '../../../config/network-set-advice.ts'
 import { repeatedSetup } from '../setup-remedies.ts'
 import { type ConditionLines, deleteUnneededRoute, kind, type NoData } from './kind.ts'
 
-const awaitAddress = () => 'the daemon resumes when the address returns or another becomes usable: ip address show'
+const awaitAddress = () =>
+  'the daemon resumes when the interface has an address again, and only --iface moves it to another network: ip address show'
 
 const UNDERLAY = { interface: 'eth0', address: '192.0.2.1' }
 

@@ -1,0 +1,54 @@
+// Where a node is attached to the underlay. A route alone must not move a node to another network: while a VPN is down, the
+// default route leads to its addresses too, and the tunnel would leave the host in the clear.
+import { formatAddress, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { shellWord } from '../../base/text.ts'
+import type { AddressInfo, LinkInfo } from '../ip.ts'
+import { addressOf, usableAddresses } from './addresses.ts'
+
+export interface UnderlayAttachment {
+  /** The device that has the address. */
+  readonly interface: string
+  /** The length of the address's network prefix. */
+  readonly prefixLength: number
+  /** The flags that have selected the interface. By changing them, the operator agrees to a move. */
+  readonly flags: string
+}
+
+/** The underlay that a node has used so far. */
+export interface LastUnderlay {
+  readonly address: UnderlayAddress
+  /** Releases up to 0.4.0 have not persisted it. */
+  readonly attachment?: UnderlayAttachment | undefined
+}
+
+/** The node's interface is unusable, and the routes lead to another network. */
+export class DetachedError extends FlanneletteError {
+  constructor({ address, attachment }: LastUnderlay, other: string) {
+    const own = `${attachment?.interface ?? 'the interface'} with this node's address ${formatAddress(address)}`
+    const remedy = `bring that link up; to move the node instead, add --iface ${shellWord(other)} to run, init or join`
+    super('interface-unsuitable', `${own} is not usable, and ${other} is in another network`, { remedy })
+  }
+}
+
+/** Returns whether the interface is the node's own, or has taken its place in the same network. */
+export function isAttachedAsBefore(link: LinkInfo, { address, attachment }: LastUnderlay): boolean {
+  if (link.ifname === attachment?.interface) return true
+  return usableAddresses(link).some((info) => {
+    // A LAN of 10.0.0.0/8 covers a VPN of 10.8.0.0/24, and is another network.
+    const hasSameLength = attachment === undefined || info.prefixlen === attachment.prefixLength
+    return addressOf(info) === address || (hasSameLength && covers(info, address))
+  })
+}
+
+/** Returns whether the interface reaches the address without a router. */
+export function isOnLink(link: LinkInfo, address: UnderlayAddress): boolean {
+  return usableAddresses(link).some((info) => covers(info, address))
+}
+
+function covers(info: AddressInfo, address: UnderlayAddress): boolean {
+  const own = addressOf(info)
+  if (typeof own !== typeof address) return false
+  const hostBits = BigInt((info.family === 'inet' ? 32 : 128) - info.prefixlen)
+  return BigInt(own) >> hostBits === BigInt(address) >> hostBits
+}

@@ -1,8 +1,8 @@
 // `npm test`: runs Vitest and ends with the line `N passed, N failed, N skipped`.
 //
-//   node test/support/run-tests.mjs [--tier NAME] [--project NAME…] [--seed N] [--root DIR] [--minutes N] [FILTER…]
+//   node test/support/run-tests.mjs [--tier NAME] [--project NAME…] [--seed N] [--root DIR] [--minutes N] [--verbose] [FILTER…]
 //
-// A tier of tiers.mjs gives the defaults of the other arguments.
+// A tier of tiers.mjs gives the defaults of the other arguments. `--verbose` adds Vitest's report, with what tests log.
 // `--root` runs the *.test.mjs of another folder with Vitest's globals: test/long/support/test-runner.long.test.ts tests this
 // file so.
 //
@@ -16,6 +16,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { startVitest } from 'vitest/node'
+import { ProgressReporter } from './progress-reporter.mjs'
 import { TIERS, UNIT } from './tiers.mjs'
 
 const SELF = fileURLToPath(import.meta.url)
@@ -25,11 +26,18 @@ const INSIDE = 'FLANNELETTE_TEST_RUN'
 const MAX_SEED = 999_999_999
 /** Programs of the run itself, as seen at its end; every other process that still runs was started by a test. */
 const OWN = new Set([1, process.pid])
+/** Where a container engine or an installed node keeps what flannelette reads by default. Tests find these empty. */
+const HIDDEN_DIRECTORIES = '/etc/cni /etc/flannelette /etc/kube-flannel /var/lib/cni /var/lib/flannelette{,-etcd}'
+const HIDDEN_FILES = '/etc/default/flannelette /etc/{default,sysconfig}/flanneld'
+/** Variables of the caller that would configure the programs under test. */
+const HIDDEN_VARIABLES = /^(FLANNELD_|FLANNELETTE_(?!TEST_)|ETCD|KUBE|AWS_|NODE_NAME$|NOTIFY_SOCKET$|\w+_PROXY$)/i
 
 const options = parse(process.argv.slice(2))
 if (options.seed !== undefined) process.env.FLANNELETTE_TEST_SEED = options.seed
+for (const name of Object.keys(process.env)) if (HIDDEN_VARIABLES.test(name)) delete process.env[name]
 const done = process.env[INSIDE] === undefined ? await outside() : await inside()
-process.exit(done)
+// `process.exit` would discard what a slow reader of the pipe has not taken yet.
+process.stdout.write('', () => process.exit(done))
 
 function parse(argv) {
   const { values, positionals } = parseArgs({
@@ -40,6 +48,7 @@ function parse(argv) {
       seed: { type: 'string' },
       project: { type: 'string', multiple: true },
       root: { type: 'string' },
+      verbose: { type: 'boolean' },
       minutes: { type: 'string' },
     },
   })
@@ -57,6 +66,7 @@ function parse(argv) {
     minutes: Number(values.minutes ?? tier.minutes),
     projects: values.project ?? tier.projects,
     seed,
+    verbose: values.verbose,
   }
 }
 
@@ -80,6 +90,8 @@ async function outside() {
     mount -t tmpfs tmpfs /run && mkdir /run/netns /run/flannelette /run/cgroup
     mount --rbind /sys/fs/cgroup /run/cgroup
     mount -t sysfs sysfs /sys
+    for path in ${HIDDEN_DIRECTORIES}; do [ ! -d $path ] || mount -t tmpfs -o mode=755 tmpfs $path; done
+    for path in ${HIDDEN_FILES}; do [ ! -f $path ] || { touch /run/empty; mount --bind /run/empty $path; }; done
     "$@" & wait $!`
   // With extra certificates every Node process parses all certificates at its start, for a network that the run lacks.
   const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined, [INSIDE]: String(process.pid) }
@@ -110,14 +122,9 @@ async function outside() {
 async function inside({ leftOut = [] } = {}) {
   printSeed()
   const before = { namespaces: namespaces(), processes: new Set(processes().map(({ pid }) => pid)) }
-  const reporter = {
-    onTestCaseResult: printFailure,
-    onTestSuiteResult: printHookFailure,
-    onTestModuleEnd: printHookFailure,
-  }
   const vitest = await startVitest('test', options.filters, {
     watch: false,
-    reporters: ['default', reporter],
+    reporters: [...(options.verbose ? ['default'] : []), new ProgressReporter()],
     passWithNoTests: true, // report() fails a run without tests
     ...(options.root === undefined
       ? { project: options.projects, config: CONFIG }
@@ -134,28 +141,17 @@ function printSeed() {
   if (options.seed !== undefined) console.log(`seed ${options.seed}; add --seed ${options.seed} to repeat this run`)
 }
 
-/** Vitest prints the causes at the end, which may be an hour later, and never in a run that is stopped. */
-function printFailure(test) {
-  const { state, errors } = test.result()
-  if (state === 'failed') printErrors(test.fullName, errors)
-}
-
-function printHookFailure(suite) {
-  printErrors(suite.fullName ?? suite.relativeModuleId, suite.errors())
-}
-
-function printErrors(name, errors) {
-  for (const { message, stack, diff = '' } of errors) console.log(`${name}: ${stack ?? message}\n${diff}`)
-}
-
 function countTests(vitest) {
-  const outcome = { passed: 0, failed: 0, skips: [], failures: [] }
+  const outcome = { passed: 0, skips: [], failures: [] }
   for (const module of vitest.state.getTestModules()) {
     for (const error of module.errors()) outcome.failures.push(`${module.relativeModuleId}: ${error.message}`)
+    for (const suite of module.children.allSuites()) {
+      if (suite.errors().length > 0) outcome.failures.push(`${module.relativeModuleId}: a hook of ${suite.fullName}`)
+    }
     for (const test of module.children.allTests()) {
       const result = test.result()
       if (result.state === 'passed') outcome.passed += 1
-      else if (result.state === 'failed') outcome.failed += 1
+      else if (result.state === 'failed') outcome.failures.push(`${module.relativeModuleId}: ${test.fullName}`)
       else if (result.state === 'skipped' && result.note) outcome.skips.push(`${test.fullName}: ${result.note}`)
       else outcome.failures.push(`${module.relativeModuleId}: ${test.fullName}: ${result.state} without a reason`)
     }
@@ -164,10 +160,10 @@ function countTests(vitest) {
   return outcome
 }
 
-function report({ passed, failed, skips, failures }, leftOut) {
+function report({ passed, skips, failures }, leftOut) {
   for (const skip of [...skips, ...leftOut]) console.log(`skipped  ${skip}`)
   for (const failure of failures) console.log(`failed   ${failure}`)
-  const bad = failed + failures.length
+  const bad = failures.length
   if (passed + bad === 0) console.log('failed   no test ran')
   console.log(`${passed} passed, ${bad} failed, ${skips.length + leftOut.length} skipped`)
   return bad > 0 || passed === 0 ? 1 : 0

@@ -2,11 +2,11 @@
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
-/** Runs a suite of that one file; the lines are what the runner printed after Vitest's own report. */
+/** Runs a suite of that one file. */
 function runSuite(text: string, ...words: string[]): { status: number | null; lines: string[] } {
   const folder = temporaryDirectory()
   writeFileSync(join(folder, 'planted.test.mjs'), text)
@@ -41,6 +41,28 @@ test('a failing test, and a file that does not load, fail the run', () => {
 test('the cause of a failed hook is printed at once when its suite ends', () => {
   const hook = `describe('a', () => { beforeAll(() => { throw new Error('planted') }); test('b', () => {}) })`
   expect(runSuite(hook).lines).toContain('a: Error: planted')
+})
+
+test('a hook that fails after its tests have passed fails the run', () => {
+  const hook = `describe('a', () => { afterAll(() => { throw new Error('planted') }); test('b', () => {}) })`
+  expect(runSuite(hook).lines.at(-1)).toBe('1 passed, 1 failed, 0 skipped')
+})
+
+test('only a failed test is printed, with its log, line, difference and cause; --verbose prints every log', () => {
+  const suite = `test('good', () => console.log('log of good'))
+    test('bad', () => { console.log('log of bad'); expect([1]).toEqual([2]) })
+    test('wrapped', () => { throw new Error('outer', { cause: new Error('inner') }) })`
+  const output = runSuite(suite).lines.join('\n')
+  expect(output).not.toContain('good')
+  expect(output).toMatch(/log of bad\nbad: AssertionError.*planted.test.mjs:2:.*- +2,.*caused by: Error: inner/s)
+  expect(output).toContain('files 1/1, passed 1, failed 2\nfailed   planted.test.mjs: bad')
+  expect(runSuite(suite, '--verbose').lines).toContain('log of good')
+})
+
+test("the caller's settings of flannel and of proxies do not reach the tests", () => {
+  vi.stubEnv('FLANNELD_IFACE', 'planted').stubEnv('https_proxy', 'planted')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  expect(runSuite(`test('a', () => { expect(Object.values(process.env)).not.toContain('planted') })`).status).toBe(0)
 })
 
 test('a suite without tests fails', () => {

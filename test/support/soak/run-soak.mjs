@@ -18,10 +18,14 @@ const command = `npm run test:soak -- --seed ${settings.seed} --minutes ${settin
 console.log(command)
 // The soak limits each of its waits. This limit only catches a hang of the soak itself.
 const limitMinutes = 5 * settings.minutes + 20
-const runner = spawn(process.execPath, [RUNNER, '--project', 'long', '--minutes', String(limitMinutes), TEST_FILE], {
-  stdio: 'inherit',
-  env: { ...process.env, FLANNELETTE_TEST_SOAK: JSON.stringify(settings) },
-})
+const runner = spawn(
+  process.execPath,
+  [RUNNER, '--verbose', '--project', 'long', '--minutes', String(limitMinutes), TEST_FILE],
+  {
+    stdio: 'inherit',
+    env: { ...process.env, FLANNELETTE_TEST_SOAK: JSON.stringify(settings) },
+  },
+)
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => runner.kill(signal))
 const [exitCode] = await once(runner, 'exit')
 if (exitCode !== 0) console.log(`to repeat this soak: ${command}`)

@@ -25,14 +25,14 @@ DEMO_COMMANDS="$LAB_COMMANDS iperf3:iperf3 ethtool:ethtool"
 TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
 TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl groff:groff-base conntrack:conntrack"
 TEST_COMMANDS="$TEST_COMMANDS /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox ps:procps"
-TEST_COMMANDS="$TEST_COMMANDS wireguard-go:wireguard-go wg:wireguard-tools mmdebstrap:mmdebstrap"
+TEST_COMMANDS="$TEST_COMMANDS wireguard-go:wireguard-go wg:wireguard-tools xxd:xxd hexdump:bsdextrautils mmdebstrap:mmdebstrap"
 K8S_COMMANDS='bwrap:bubblewrap faketime:faketime'
 CLUSTER_COMMANDS='git:git containerd:containerd runc:runc buildah:buildah mmdebstrap:mmdebstrap'
 # Without a Chinese font, browsers draw boxes of another width.
 BROWSER_COMMANDS='chromium:chromium /usr/share/fonts/truetype/wqy/wqy-microhei.ttc:fonts-wqy-microhei'
 BENCH_COMMANDS='sockperf:sockperf nginx:nginx wrk:wrk redis-server:redis-server redis-benchmark:redis-tools'
 LONG_COMMANDS="$BENCH_COMMANDS git:git nebula:nebula ovs-vswitchd:openvswitch-switch"
-LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish xxd:xxd hexdump:bsdextrautils'
+LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish'
 LONG_COMMANDS+=" $BROWSER_COMMANDS firefox-esr:firefox-esr"
 PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps'
 # test/support/package/clean-machine.ts boots the roots in this folder and never writes to them.

@@ -1,6 +1,13 @@
-// Userspace and kernel VXLAN hosts in one network: one direction on each underlay. test/long has all pairs of settings.
+// Userspace and kernel VXLAN hosts in one network: one direction on each underlay. test/long has all pairs of settings,
+// and measures rates.
 import { describeInterop, FROM_KERNEL, TO_KERNEL } from '../../support/scenarios/interop.ts'
 
-describeInterop({ underlay: 'veth', udpChecksum: true, directions: [FROM_KERNEL] })
-describeInterop({ family: 'ipv6', underlay: 'uso', udpChecksum: false, directions: [FROM_KERNEL] })
-describeInterop({ underlay: 'wire', udpChecksum: true, directions: [TO_KERNEL] })
+describeInterop({ underlay: 'veth', udpChecksum: true, directions: [FROM_KERNEL], measuresRates: false })
+describeInterop({
+  family: 'ipv6',
+  underlay: 'uso',
+  udpChecksum: false,
+  directions: [FROM_KERNEL],
+  measuresRates: false,
+})
+describeInterop({ underlay: 'wire', udpChecksum: true, directions: [TO_KERNEL], measuresRates: false })

@@ -103,7 +103,8 @@ describe('a Node socket', () => {
 
   test('stays full while the link is slow, and sends all datagrams in order', async () => {
     const sockets = harness()
-    slowLoopback(sockets.namespace)
+    // Nearly nothing passes until the pending sends have been checked.
+    const setRate = slowLoopback(sockets.namespace, '8mb', '8kbit')
     libc.setsockopt(sockets.nearFd, SOL_SOCKET, SO_SNDBUF, 0)
     const exchange = new Exchange(sockets)
     const completed: CompletedSend[] = []
@@ -112,6 +113,7 @@ describe('a Node socket', () => {
     for (let turns = 0; turns < 20; turns++) await immediate()
     expect(sockets.near.isFull).toBe(true)
     expect(completed.length).toBeLessThan(300)
+    setRate('8mbit')
     await until(() => completed.length === 600)
     expect(completed.every(({ errno }) => errno === 0)).toBe(true)
     expect([sockets.near.isFull, sockets.rooms()]).toEqual([false, 1])

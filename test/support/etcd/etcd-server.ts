@@ -15,6 +15,8 @@ const PROBE_LIMITS = ['--command-timeout=2s', '--dial-timeout=1s']
 const FIRST_FREE_PORT = 10_000
 const FREE_PORTS = 20_000
 const PORTS_OF_A_PROCESS = 100
+/** Vitest numbers the workers that run at the same time. Their process ids could select the same range. */
+const PORT_RANGE_INDEX = process.ppid + Number(process.env.VITEST_POOL_ID ?? 0)
 /**
  * Client port of servers in namespaces, different for each test file: files run at the same time with the same addresses, and
  * a machine refuses a second daemon with the same address in the same store, which is known by its address and port.
@@ -238,7 +240,7 @@ let portsGiven = 0
 /** A TCP port of loopback without a listener that no connection and no other test process uses. */
 export async function freePort(): Promise<number> {
   for (;;) {
-    const within = (process.pid * PORTS_OF_A_PROCESS) % FREE_PORTS
+    const within = (PORT_RANGE_INDEX * PORTS_OF_A_PROCESS) % FREE_PORTS
     const port = FIRST_FREE_PORT + within + (portsGiven++ % PORTS_OF_A_PROCESS)
     const server = createServer().listen(port, '127.0.0.1')
     try {

@@ -1,4 +1,5 @@
 // Kubernetes stores on the API model without sockets, under a virtual clock, with the faults of a connection.
+
 import { writeFileSync } from 'node:fs'
 import { PassThrough } from 'node:stream'
 import { onTestFinished } from 'vitest'
@@ -9,6 +10,8 @@ import { CONFIG } from '../etcd/store-harness.ts'
 import { RecordingLog } from '../host/recording-log.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { settle, VirtualClock } from '../host/virtual-clock.ts'
+import { SEED } from '../seed.ts'
+import { seededRandom } from '../wire/seeded-random.ts'
 import { ADMIN_TOKEN, ApiModel, type ApiObject, DAEMON_TOKEN } from './api-model.ts'
 import { shippedRules } from './objects.ts'
 
@@ -25,7 +28,7 @@ export class MemoryCluster {
   /** Called with each request; answers in place of the model unless it returns `undefined`. */
   intercept: (request: ApiRequest) => (ApiResponse & { body: PassThrough }) | undefined = () => undefined
   /** For the pauses of the stores. */
-  random = Math.random
+  random = seededRandom(SEED)
   #isDown = false
   readonly #bodies = new Set<PassThrough>()
 

@@ -1,6 +1,7 @@
 // The kinds of forwarding as rows of one table: a lab, the address family of the pods, the peer, and what must hold for
 // this kind besides what must hold for all. `npm test` has the short rows, test/long the others; a new backend is a
 // row.
+
 import { describe, expect, test } from 'vitest'
 import { FAMILY_NAMES, IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
@@ -13,6 +14,7 @@ import {
   expectPodsReachEachOther,
   labUnderTest,
 } from '../lab/lab-under-test.ts'
+import { expectFewLostSegments } from '../lab/lossless.ts'
 import { expectTransfer } from '../lab/transfer.ts'
 import { expectKernelEntries, expectOnUnderlay, type ForwardingCheck } from './forwarding-checks.ts'
 
@@ -70,11 +72,6 @@ export function isShortCase({ name, family, peer }: ForwardingCase): boolean {
 }
 
 const PINGS = 10
-/** TCP survives a tunnel that loses merged packets, or those with partial checksums, by sending most segments twice. */
-const MAX_RETRANSMITTED_SHARE = 0.2
-const SEGMENT_BYTES = 1400
-/** Thousands of segments, in bursts that become super-packets. A stream without a limit would keep all cores busy. */
-const BITRATE = '100M'
 
 export function describeForwarding({ name, lab: options, family, peer, checks, engine = true }: ForwardingCase): void {
   describe(`${name}, ${FAMILY_NAMES[family]} inside, from a userspace to a ${peer} node`, () => {
@@ -95,19 +92,7 @@ export function describeForwarding({ name, lab: options, family, peer, checks, e
       'transfers 1 MiB unharmed from %s to %s, and TCP with few retransmissions',
       async (from, to) => {
         await expectTransfer(lab().endpoint(from), lab().endpoint(to, family), 1)
-        const measure = async () => {
-          const { bitsPerSecond, bytes, retransmits } = await lab().iperf(from, to, {
-            seconds: 1,
-            bitrate: BITRATE,
-            family,
-          })
-          console.log(
-            `${name} ${FAMILY_NAMES[family]} ${from} → ${to} (${peer}): TCP ${(bitsPerSecond / 1e6).toFixed(0)} Mbit/s`,
-          )
-          return (retransmits! * SEGMENT_BYTES) / bytes
-        }
-        // On a busy machine a process may get no time during a measurement, which is then repeated.
-        await expect.poll(measure, { timeout: 30_000, interval: 0 }).toBeLessThan(MAX_RETRANSMITTED_SHARE)
+        await expectFewLostSegments(lab().endpoint(from), lab().endpoint(to, family))
       },
     )
 

@@ -1,5 +1,6 @@
 // Userspace and kernel VXLAN in one lab: host1 and host3 have the userspace dataplane, host2 the kernel's. What must hold
 // on every underlay, with and without outer checksums, for the short and the long suite.
+
 import { describe, expect, test } from 'vitest'
 import type { WorkerDriver } from '../../../dataplane/index.ts'
 import { FAMILY_NAMES, IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
@@ -15,6 +16,7 @@ import {
   ipOn,
   labUnderTest,
 } from '../lab/lab-under-test.ts'
+import { expectEveryDatagram, expectFewLostSegments } from '../lab/lossless.ts'
 import { expectTransfer } from '../lab/transfer.ts'
 
 /** Sending and receiving pod. */
@@ -49,6 +51,8 @@ export interface InteropOptions {
   /** True if the kernel's device computes outer checksums. */
   readonly udpChecksum: boolean
   readonly directions: readonly (readonly [string, string])[]
+  /** False leaves out the tests of rates, which need a share of the CPU. Default: true. */
+  readonly measuresRates?: boolean
   /** Of the userspace hosts. */
   readonly driver?: WorkerDriver
   /** Which addresses of the pods are used; 4 when left out. */
@@ -56,7 +60,7 @@ export interface InteropOptions {
 }
 
 export function describeInterop(options: InteropOptions): void {
-  const { underlay, udpChecksum, directions, driver = 'offload', family = 'ipv4' } = options
+  const { underlay, udpChecksum, directions, driver = 'offload', family = 'ipv4', measuresRates = true } = options
   const checksum = udpChecksum ? 'udpcsum' : 'noudpcsum'
   describe(`a kernel peer of the ${driver} driver over ${underlay}, ${checksum}, ${FAMILY_NAMES[family]} inside`, () => {
     const daemonArguments = ['--driver', driver]
@@ -72,8 +76,14 @@ export function describeInterop(options: InteropOptions): void {
     test('every ping between its pods and those of the other nodes is answered', () =>
       expectPodsReachEachOther(lab(), PINGS, family))
 
+    test.each(directions)('loses few TCP segments and no datagram from %s to %s', async (from, to) => {
+      await expectFewLostSegments(lab().endpoint(from), lab().endpoint(to, family))
+      await expectEveryDatagram(lab().endpoint(from), lab().endpoint(to, family))
+    })
+
+    const measured = measuresRates ? directions : []
     const label = `${underlay} ${checksum}`
-    test.each(directions)('carries TCP from %s to %s', async (from, to) => {
+    test.each(measured)('carries TCP from %s to %s', async (from, to) => {
       const measure = async () => {
         const bitrate = String(TCP_HEADROOM * LEAST_TCP[driver])
         const { bitsPerSecond } = await lab().iperf(from, to, { seconds: SECONDS, bitrate, family })
@@ -83,7 +93,7 @@ export function describeInterop(options: InteropOptions): void {
       await expect.poll(measure, REPEATED).toBeGreaterThan(LEAST_TCP[driver])
     })
 
-    test.each(directions)('carries 100 Mbit/s of UDP from %s to %s with at most 0.1 % lost', (from, to) =>
+    test.each(measured)('carries 100 Mbit/s of UDP from %s to %s with at most 0.1 % lost', (from, to) =>
       expectNoLoss({ lab: lab(), from, to, family }, label),
     )
 

@@ -1,11 +1,11 @@
 // Writes and reads a large capture of a TCP transfer, and checks that memory does not grow with it.
+
 import { appendFileSync, createReadStream, statSync } from 'node:fs'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { expect } from 'vitest'
 import { PcapngWriter } from '../../../src/tools/trace/capture/pcapng-writer.ts'
 import { readCapture } from '../../../src/tools/trace/capture/read-capture.ts'
 import { countingBytes, superFromTun, tcpPacket } from '../engine/packets.ts'
+import { collectGarbage } from '../host/collect-garbage.ts'
 import { captureFile, toolLines } from './capture-tools.ts'
 import { NAMES, tracedPair } from './traced-pair.ts'
 
@@ -14,11 +14,8 @@ const SEGMENTS = 45
 
 /** `usedBytes` measures the memory of this process. */
 export async function expectLargeCapture(mebibytes: number, usedBytes: () => number): Promise<void> {
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc')
   const liveMib = () => {
-    collect()
-    collect() // waits for the buffers that the first collection frees in the background
+    collectGarbage()
     return usedBytes() / MIB
   }
   const { a, b, onA, onB, journeys } = tracedPair()

@@ -70,7 +70,8 @@ export async function doctorIn(
   args: readonly string[],
   wrap: (argv: readonly string[]) => Promise<readonly string[]> = async (argv) => argv,
 ): Promise<{ exitCode: number; report: Report }> {
-  const argv = await wrap(flannelette('doctor', '-o', 'json', ...args))
+  // The guest sees the files of the machine, where a container engine may have installed a CNI config.
+  const argv = await wrap(flannelette('doctor', '-o', 'json', '--cni-dir', '/run/no-cni-configs', ...args))
   const { exitCode, stdout } = await runIn(guest, argv)
   return { exitCode, report: JSON.parse(stdout) as Report }
 }

@@ -1,4 +1,5 @@
 // A host keeps its subnet at any address, and a clone of its disk never takes the lease of the original.
+
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { parseIpv4 } from '../../../../dataplane/index.ts'
@@ -13,6 +14,10 @@ import { CONFIG, ETH0, type Host, makeHost } from '../../../support/host/agent-h
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 import { keyOf } from '../../../support/host/wireguard-leases.ts'
+import { SEED } from '../../../support/seed.ts'
+import { seededRandom } from '../../../support/wire/seeded-random.ts'
+
+const random = seededRandom(SEED)
 
 interface Machine {
   readonly disk: Host
@@ -66,7 +71,7 @@ class Network {
       store.readReservation = () => store.read(makeLease(parseSubnetKey(invitation)!, UNKNOWN_ATTRIBUTES, null, 0))
     }
     rmSync(disk.subnetFile, { force: true })
-    const node = disk.boot({ store, clock, random: Math.random, ...at(octet), ...changes })
+    const node = disk.boot({ store, clock, random, ...at(octet), ...changes })
     const replaceKey = () => this.#keys.set(disk, keyOf(++this.#keyCount)).get(disk)
     if (this.#isWireguard) Object.assign(node.backend, { leaseData: this.#keys.get(disk), replaceKey })
     await this.#whileTimePasses(node.agent.start())
@@ -324,7 +329,7 @@ test('in a file store a clone leaves a running holder its lease, and a host that
   writeFileSync(`${directory}/config`, CONFIG)
   const start = async (disk: Host, octet: number) => {
     const tools = { clock: disk.clock, log: disk.log, random: () => 0, hostName: 'db1', machine: 'one' }
-    const node = disk.boot({ store: new FileStore(directory, tools), random: Math.random, ...at(octet) })
+    const node = disk.boot({ store: new FileStore(directory, tools), random, ...at(octet) })
     await node.agent.start()
     return node
   }

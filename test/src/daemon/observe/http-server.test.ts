@@ -1,6 +1,6 @@
 // The HTTP servers of the daemon answer or disconnect a hostile client, and serve the next one.
 import { once } from 'node:events'
-import { connect, Socket } from 'node:net'
+import { type AddressInfo, connect, createServer, Socket } from 'node:net'
 import fc from 'fast-check'
 import { expect, onTestFinished, test } from 'vitest'
 import {
@@ -89,13 +89,19 @@ test('a client that does not read its answer is disconnected', async () => {
     asked++
     response.end(large)
   }
-  const { port, clients } = await serve(answer, { silenceMs: 100 })
-  const stalled = connect({ port, host: '127.0.0.1' })
+  const listener = createServer().listen(0, '127.0.0.1')
+  onTestFinished(() => void listener.close())
+  await once(listener, 'listening')
+  const stalled = connect({ port: (listener.address() as AddressInfo).port, host: '127.0.0.1' })
   stalled.on('error', () => {})
   stalled.pause()
   stalled.write(request('/'))
+  // The server gets the connection only when the request has arrived, so the limit cannot expire before it.
+  const [accepted] = await once(listener, 'connection')
+  await expect.poll(() => accepted.readableLength).toBeGreaterThan(0)
+  createHttpServer(answer, { ...HTTP_LIMITS, silenceMs: 100 }).emit('connection', accepted)
   await expect.poll(() => asked).toBe(1)
-  await expect.poll(clients).toBe(0)
+  await expect.poll(() => accepted.destroyed).toBe(true)
   stalled.destroy()
 })
 

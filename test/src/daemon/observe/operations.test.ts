@@ -1,7 +1,6 @@
 // Every output of a node reports the same health for any set of conditions: the command `status` over the local socket,
 // status.json, probes and metrics over HTTP, and the line that systemd receives.
-import { once } from 'node:events'
-import { type AddressInfo, createServer } from 'node:net'
+
 import fc from 'fast-check'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { SharedDescriptors } from '../../../../src/base/shared-descriptors.ts'
@@ -14,6 +13,7 @@ import { aboutOf, type Condition, messageOf, severityOf } from '../../../../src/
 import type { PeerPath } from '../../../../src/model/status/peer-paths.ts'
 import { flagValues } from '../../../support/commands/operator-input.ts'
 import { CONDITION_EXAMPLES } from '../../../support/docs/conditions-page.ts'
+import { freePort } from '../../../support/etcd/etcd-server.ts'
 import { makeHost, reassignSubnet } from '../../../support/host/agent-host.ts'
 import { datagramReceiver } from '../../../support/host/datagram-receiver.ts'
 import { hostLease } from '../../../support/host/peer-lease.ts'
@@ -22,14 +22,6 @@ import { hostLease } from '../../../support/host/peer-lease.ts'
 vi.mock('../../../../src/cli/interruption.ts', () => ({ interruption: () => new AbortController().signal }))
 
 const PEERS = [2, 3, 4, 5]
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
-  await once(server.close(), 'close')
-  return port
-}
 
 /** A node agent that is not started yet, with all outputs of a daemon. */
 async function observedNode() {

@@ -6,7 +6,6 @@ import { statSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { dirname, join } from 'node:path'
 import { Readable } from 'node:stream'
-import { setTimeout as pause } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { type BpfProgram, monotonicClock, type RecordedStep } from '../../../../dataplane/index.ts'
 import { joinSinks, RingSink } from '../../../../dataplane/trace/ring-sink.ts'
@@ -108,9 +107,8 @@ describe('the trace stream', () => {
     const burst = Array(500).fill(icmpEcho({ payload: countingBytes(1400) }))
     for (let round = 0; round < 10; round++) {
       expect(worker.send(...burst)).toBe(500)
-      await pause(15)
+      await expect.poll(() => other.reads.length, { interval: 5 }).toBe(500 * (round + 1))
     }
-    await expect.poll(() => other.reads.length).toBe(5000)
     const late = follow(stalled)
     await expect.poll(() => late.reads.length + late.lost).toBe(5000)
     expect(late.lost).toBeGreaterThan(0)

@@ -4,8 +4,6 @@ import { createHook } from 'node:async_hooks'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { usageError } from '../../../../src/base/errors.ts'
 import type { Journey } from '../../../../src/tools/trace/journey/journey.ts'
@@ -14,6 +12,7 @@ import type { ClusterReader } from '../../../../src/web/server/cluster-reader.ts
 import { WebServer } from '../../../../src/web/server/web-server.ts'
 import { tripIn } from '../../../../src/web/simulation/sample-trip.ts'
 import type { RecentJourneys } from '../../../../src/web/source.ts'
+import { collectGarbage } from '../../../support/host/collect-garbage.ts'
 import { answerOf, watch } from '../../../support/web/served-page.ts'
 
 const JOURNEY = { timeNs: 2n ** 70n, bytes: Uint8Array.of(0, 10, 255), text: 'a\n\n→' } as unknown as Journey
@@ -94,12 +93,9 @@ test.each(HOSTILE)('%s: answers %s, counts it, and reads nothing', async (reason
 
 test('2,400 hostile requests leave no memory behind', { timeout: 60_000 }, async () => {
   const { send } = await serve()
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc')
   const bytesAfter = async (rounds: number) => {
     for (let round = 0; round < rounds; round++) await Promise.all(HOSTILE.map(([, , [bytes]]) => send(bytes!)))
-    collect()
-    collect()
+    collectGarbage()
     const { heapUsed, arrayBuffers } = process.memoryUsage()
     return heapUsed + arrayBuffers
   }

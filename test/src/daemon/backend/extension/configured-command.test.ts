@@ -1,5 +1,6 @@
 // Commands of the config as processes: their words, their output, their end.
-import { existsSync } from 'node:fs'
+
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import {
@@ -10,6 +11,7 @@ import {
 } from '../../../../../src/daemon/backend/extension/configured-command.ts'
 import { hasEnded } from '../../../../../src/host/process.ts'
 import { temporaryDirectory } from '../../../../support/host/temporary-directory.ts'
+import { until } from '../../../../support/until.ts'
 
 const RUN: CommandRun = { variables: {}, environment: { PATH: process.env.PATH }, input: '\n', limitMs: 10_000 }
 
@@ -70,13 +72,13 @@ test('a process that a command leaves running does not delay its outcome, and is
 })
 
 test('a command ends with the process that runs it', async () => {
-  const marker = join(temporaryDirectory(), 'survived')
-  const end = runConfigured({ text: `(sleep 1; touch ${marker}) & sleep 60`, shell: true }, RUN)
+  const pidFile = join(temporaryDirectory(), 'pid')
+  const end = runConfigured({ text: `sleep 60 & echo $! >${pidFile}; sleep 60`, shell: true }, RUN)
+  const pid = Number(await until(() => readFileSync(pidFile, 'utf8')))
   expect(process.listeners('exit')).toContain(killRunningCommands)
   killRunningCommands()
   expect(await end).toMatchObject({ failure: 'ended by SIGKILL (9)' })
-  await new Promise((resolve) => setTimeout(resolve, 1500))
-  expect(existsSync(marker)).toBe(false)
+  await expect.poll(() => hasEnded(pid)).toBe(true)
 })
 
 test('truncated output is marked', async () => {

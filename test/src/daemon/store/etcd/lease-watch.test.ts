@@ -1,4 +1,5 @@
 // The watch over leases against a server that does what a test says, on a clock that a test moves.
+
 import fc from 'fast-check'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { WatchMessage } from '../../../../../src/daemon/store/etcd/calls.ts'
@@ -10,6 +11,7 @@ import { formatLeaseValue } from '../../../../../src/model/lease/flannel-json.ts
 import type { LeaseNews } from '../../../../../src/model/lease/lease-store.ts'
 import { subnetsOf } from '../../../../support/etcd/store-harness.ts'
 import { stubStore } from '../../../../support/etcd/stub-etcd.ts'
+import { collectGarbage } from '../../../../support/host/collect-garbage.ts'
 import { peerLease } from '../../../../support/host/peer-lease.ts'
 import { VirtualClock } from '../../../../support/host/virtual-clock.ts'
 import { seededRandom } from '../../../../support/wire/seeded-random.ts'
@@ -188,12 +190,14 @@ describe('many failures', () => {
     etcd.away = true
     etcd.breakStreams()
     etcd.asked.length = 0
+    collectGarbage()
     const heap = process.memoryUsage().heapUsed
     let ms = 0
     for (; etcd.asked.length < 1000; ms += 60_000) {
       await clock.advance(60_000)
       expect(clock.timers).toBeLessThanOrEqual(2)
     }
+    collectGarbage()
     expect(process.memoryUsage().heapUsed - heap).toBeLessThan(50e6)
     expect(ms / etcd.asked.length).toBeGreaterThan(MAX_BACKOFF_MS / 2)
     expect(ms / etcd.asked.length).toBeLessThan(MAX_BACKOFF_MS)

@@ -29,6 +29,11 @@ export function configChanges(rawBefore: string, rawAfter: string): ConfigChange
     }))
 }
 
+/** A text that is not a JSON object equals only itself. */
+export function isSameConfig(first: string, second: string): boolean {
+  return first === second || (hasKeys(first) && configChanges(first, second).length === 0)
+}
+
 /** `Backend.VNI: not set → 2` */
 export function changeInWords({ key, before, after }: ConfigChange): string {
   return `${key}: ${before ?? 'not set'} → ${after ?? 'not set'}`

@@ -24,15 +24,14 @@ import { type BackendHost, KERNEL_TRIALS, openBackend, reportUnopened } from './
 import type { RouteTools } from './backend/routes/peer-routes.ts'
 import { queueMemory } from './backend/userspace/queue-memory.ts'
 import { UserspaceBackend } from './backend/userspace/userspace.ts'
-import type { ConfigFollower } from './node/config-follower.ts'
 import { HostIntegration } from './node/host-integration.ts'
 import type { InheritedNode } from './node/inherited-node.ts'
 import { NodeAgent } from './node/node-agent.ts'
 import { resourcesOf } from './node/node-plan.ts'
 import { leaseStanding } from './node/node-report.ts'
 import { ResumeCheck } from './node/resume.ts'
-import type { WayBack } from './node/way-back.ts'
 import { Liveness } from './observe/liveness.ts'
+import type { Rollout } from './rollout/rollout.ts'
 import type { MeteredStore } from './store/metered-store.ts'
 import type { SupervisorLink } from './supervisor/link.ts'
 
@@ -57,11 +56,11 @@ export interface Context extends ProcessContext {
   readonly instance: OwnInstance
   readonly descriptors: SharedDescriptors
   readonly inherited: InheritedNode | undefined
-  readonly wayBack: WayBack
+  readonly rollout: Rollout
 }
 
-export function createAgent(context: Context, configFollower?: ConfigFollower): NodeAgent {
-  const { options, clock, log, store, state, instance, inherited, wayBack, changes, watchHost: watch } = context
+export function createAgent(context: Context): NodeAgent {
+  const { options, clock, log, store, state, instance, inherited, rollout, changes, watchHost: watch } = context
   const resume = new ResumeCheck({ clock, monotonicMs: () => performance.now(), validate: () => agent.wake() })
   const routes = { log, clock, table: routeTable(), watch }
   const host = backendHost(context, routes, {
@@ -74,8 +73,7 @@ export function createAgent(context: Context, configFollower?: ConfigFollower): 
     unopenedBackend: reportUnopened(host),
     state,
     inherited,
-    wayBack,
-    configFollower,
+    rollout,
     hostWork: new HostIntegration({
       ...options,
       clock,
@@ -108,7 +106,7 @@ export function createAgent(context: Context, configFollower?: ConfigFollower): 
   return agent
 }
 
-type BackendContext = Omit<Context, 'state' | 'instance' | 'wayBack'>
+type BackendContext = Omit<Context, 'state' | 'instance' | 'rollout'>
 
 /** Returns a host on which a backend can be prepared beside a running daemon: it shares nothing, and logs nothing. */
 export function hostForCheck(context: Omit<BackendContext, 'descriptors' | 'inherited'>): BackendHost {

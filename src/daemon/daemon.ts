@@ -23,11 +23,11 @@ import type { ProcessContext } from './create-agent.ts'
 import { assemble, assembleAgain, type Daemon, rejectAtSignal, serve, startAlone, takeOver } from './life-cycle.ts'
 import { RestartNeededError } from './node/inherited-node.ts'
 import type { NodeAgent } from './node/node-agent.ts'
-import { WayBack } from './node/way-back.ts'
 import { Liveness } from './observe/liveness.ts'
 import type { ServePage } from './observe/operations.ts'
 import { takeServiceVariables } from './observe/systemd.ts'
 import { isOnTerminal, openLog, stopSignal } from './own-process.ts'
+import { Rollout } from './rollout/rollout.ts'
 import { FileStore } from './store/file/file-store.ts'
 import { MeteredStore } from './store/metered-store.ts'
 import { linkToSupervisor } from './supervisor/link.ts'
@@ -69,16 +69,14 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
   const store = new MeteredStore(await openStore(options, log, clock), clock)
   const state = new StateDirectory(options.stateDirectory, log, store.locations)
   const instance = new OwnInstance(options, log)
-  const wayBack = new WayBack({ state, clock, log })
+  const checkStart = (rawConfig: string) => checkBesideDaemon(rawConfig, { ...ofProcess, store, state }, openStore)
+  const rollout = new Rollout({ state, clock, log, checkStart: options.appliesConfig ? checkStart : undefined })
   const own = { version: packageVersion(), flags: fixedFlags(options), service: takeServiceVariables(process.env) }
-  let isReplacement = false
   const beforeEnd = (rawConfig: string) => {
     if (supervisor === null) return
-    isReplacement = true
-    wayBack.begin(state.readLease(), rawConfig)
+    rollout.dispatch({ type: 'replacing', config: rawConfig, persisted: state.readLease() })
     supervisor.send({ type: 'replacing' })
   }
-  const checkStart = (rawConfig: string) => checkBesideDaemon(rawConfig, { ...ofProcess, store, state }, openStore)
   const connect = () => {
     if (supervisor === null) return options.takeOver ? Predecessor.connect(options, own) : null
     return findPredecessor({ ...ofProcess, supervisor, own, store, state, checkStart, beforeEnd })
@@ -86,8 +84,8 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
   const predecessor = await Promise.race([connect(), rejectAtSignal(signal)])
   const { service, node: inherited } = predecessor?.offer ?? { service: own.service }
   const descriptors = new SharedDescriptors(predecessor?.descriptors)
-  const parts = { state, instance, descriptors, inherited, wayBack, servePage, signal, checkStart }
-  const setting = { ...ofProcess, ...parts, own: { ...own, service }, isReplacement: () => isReplacement }
+  const parts = { state, instance, descriptors, inherited, rollout, servePage, signal }
+  const setting = { ...ofProcess, ...parts, own: { ...own, service } }
   let daemon = assemble(setting, store)
   const nextDaemon = async () => assembleAgain(setting, new MeteredStore(await openStore(options, log, clock), clock))
   if (!isOnTerminal(options)) process.on('SIGHUP', () => resync(daemon.agent, log))
@@ -96,28 +94,25 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
   await state.claim(descriptors)
   if (predecessor !== null) {
     await instance.register(descriptors)
-    wayBack.inherit(predecessor.offer.node.failedChange)
+    rollout.inherit(predecessor.offer.node)
     await takeOver(daemon, predecessor, beforeEnd)
     const ending = await serve(daemon, predecessor.awaitExit()).catch((error: unknown) => {
-      wayBack.fail(error)
+      rollout.fail(error)
       throw error
     })
     if (ending !== 'config-changed') return ending
     daemon = await nextDaemon()
   }
   try {
-    wayBack.resume()
+    rollout.resume()
     for (;;) {
       try {
         await instance.register(descriptors)
         const ending = await serve(daemon, startAlone(daemon))
         if (ending !== 'config-changed') return ending
       } catch (error) {
-        if (!isReplacement && isInvalidLocalConfig(error, store)) wayBack.endTrial()
-        const failed = wayBack.fail(error)
-        // After a replacement the supervisors decide which of them goes back.
-        if (failed === null || isReplacement) throw error
-        wayBack.goBack(failed)
+        rollout.fail(error, isInvalidLocalConfig(error, store))
+        if (rollout.current.state === 'ended') throw error
       }
       daemon = await nextDaemon()
     }

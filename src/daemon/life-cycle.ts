@@ -6,10 +6,10 @@ import { STATE_LOCK } from '../model/state/state-directory.ts'
 import { isReady } from '../model/status/node-state.ts'
 import { outlivesDaemon } from './backend/node.ts'
 import { type Context, createAgent } from './create-agent.ts'
-import { ConfigFollower } from './node/config-follower.ts'
 import { awaitHealth, awaitTrial } from './node/inherited-node.ts'
 import type { NodeAgent } from './node/node-agent.ts'
 import { Operations, type ServePage } from './observe/operations.ts'
+import { watchStart } from './rollout/watch-start.ts'
 import type { MeteredStore } from './store/metered-store.ts'
 import { reportReady } from './takeover/detach.ts'
 import { Handover, type SuccessorProcess } from './takeover/handover.ts'
@@ -21,26 +21,18 @@ import type { Predecessor, Successor } from './takeover/predecessor.ts'
  */
 const STOP_LIMIT_MS = { keep: 1500, remove: 8000, restart: 8000 } as const
 
-/** Time for which a supervised daemon must stay alive before the supervisor of its predecessor stops standing by, milliseconds. */
-const PROBATION_MS = 2000
-
 /** What stays the same when a process starts its node again, for a change or after its failure. */
 export interface Setting extends Omit<Context, 'store'> {
   readonly own: Successor
   readonly servePage: ServePage
   /** Resolves with the name of the signal that stops the node. */
   readonly signal: Promise<string>
-  /** True if this supervised daemon has made another one end. After a failure the supervisors then decide who goes back. */
-  readonly isReplacement: () => boolean
-  /** Tries a network config beside the running node. */
-  readonly checkStart: (rawConfig: string) => Promise<unknown>
 }
 
 export interface Daemon extends Setting, Context {
   readonly agent: NodeAgent
   readonly operations: Operations
   readonly handover: Handover
-  readonly configFollower: ConfigFollower
 }
 
 /** The exit code of the process, or the reason for which it starts its node again. */
@@ -51,8 +43,7 @@ export function assemble(setting: Setting, store: MeteredStore): Daemon {
   const { options, clock, log, descriptors, own, supervisor } = setting
   const context = { ...setting, store }
   const agentClock = pausable(clock)
-  const configFollower = new ConfigFollower(setting)
-  const agent = createAgent({ ...context, clock: agentClock }, options.appliesConfig ? configFollower : undefined)
+  const agent = createAgent({ ...context, clock: agentClock })
   const handover = new Handover({ agent, clock: agentClock, descriptors, log, daemon: own })
   const operations = new Operations({
     ...context,
@@ -63,7 +54,7 @@ export function assemble(setting: Setting, store: MeteredStore): Daemon {
     report: () => agent.report(),
     onTakeover: (stream) => void handover.accept(stream),
   })
-  return { ...context, agent, operations, handover, configFollower }
+  return { ...context, agent, operations, handover }
 }
 
 /** As {@link assemble}, after an earlier start of this process has ended. The new start takes nothing over. */
@@ -101,7 +92,7 @@ export async function takeOver(daemon: Daemon, predecessor: Predecessor, beforeE
     const trial = unlessEnded(forwarding.then(() => awaitTrial(() => agent.report(), clock)))
     await predecessor.replace(trial.then(() => beforeEnd(node.config)))
   } catch (error) {
-    daemon.wayBack.endTrial() // the running daemon continues
+    daemon.rollout.dispatch({ type: 'takeover-failed' }) // the running daemon continues
     await Promise.allSettled([operations.release(), stopAgent(daemon, 'keep')])
     throw error
   }
@@ -113,8 +104,9 @@ export async function takeOver(daemon: Daemon, predecessor: Predecessor, beforeE
 
 /** Runs the node until it is stopped, lost or taken over, or must start again. */
 export async function serve(daemon: Daemon, starting: Promise<void>): Promise<Ending> {
-  const { options, agent, operations, handover, instance, signal, log, wayBack, configFollower } = daemon
-  const running = awaitStart(daemon, starting).then(() => configFollower.restartDue)
+  const { options, agent, operations, handover, instance, signal, log, rollout } = daemon
+  const restartDue = rollout.awaitRestartDue()
+  const running = awaitStart(daemon, starting).then(() => restartDue)
   let hasHandedOver = false
   try {
     const event = await Promise.race([running, agent.lost, signal, handover.done])
@@ -123,8 +115,7 @@ export async function serve(daemon: Daemon, starting: Promise<void>): Promise<En
       return await leave(daemon, event)
     }
     handover.cancel()
-    // A stop is no failure of a change. But an older supervisor that takes the node back needs the config that worked.
-    if (!daemon.isReplacement()) wayBack.endTrial()
+    rollout.dispatch({ type: 'stopped' })
     if (event instanceof FlanneletteError) return EXIT.failed
     if (event === 'config-changed') {
       // systemd is not told of this stop: the unit stays active, and no unit that requires it ends.
@@ -150,28 +141,25 @@ export async function serve(daemon: Daemon, starting: Promise<void>): Promise<En
 
 /** Reports the end of the start. Resolves when a change has passed its trial. @throws after it has stopped the node */
 async function awaitStart(daemon: Daemon, starting: Promise<void>): Promise<void> {
-  const { options, agent, operations, supervisor, wayBack, inherited } = daemon
-  let hasPassed = false
+  const { options, agent, operations, supervisor, rollout, inherited, clock } = daemon
   const started = starting.then(() => {
     if (agent.report().stage !== 'running') return // the start was stopped
     operations.ready()
     if (options.detach) reportReady()
     supervisor?.started(() => ({
       isReady: operations.isIdle || isReady(agent.report().conditions),
-      isProven: hasPassed && !wayBack.hasOldConfig,
+      isProven: !rollout.isOnTrial && !rollout.hasOldConfig,
     }))
   })
   try {
-    const probationMs = daemon.isReplacement() ? PROBATION_MS : 0
-    await wayBack.watch(started, { report: () => agent.report(), probationMs, mustForward: inherited === undefined })
+    await watchStart(started, { rollout, clock, report: () => agent.report(), mustForward: inherited === undefined })
   } catch (error) {
-    // A start that fails has undone itself. One that is late still holds device and ports, which the way back needs.
-    if (agent.report().stage === 'stopping' || !wayBack.isOnTrial) throw error
+    // A start that fails has undone itself. One that is late still holds device and ports, which the rollback needs.
+    if (agent.report().stage === 'stopping' || !rollout.isOnTrial) throw error
     await Promise.allSettled([stopAgent(daemon, 'keep')])
     await Promise.race([Promise.allSettled([started]), setTimeout(STOP_LIMIT_MS.keep, null, { ref: false })])
     throw error
   }
-  hasPassed = true
   supervisor?.beat()
 }
 

@@ -12,10 +12,9 @@ import type { Condition } from '../../model/status/conditions.ts'
 import type { DataplaneName } from '../../model/status/daemon-status.ts'
 import type { Backend, BackendReport } from '../backend/backend.ts'
 import type { LocalNode, NodePlan } from '../backend/node.ts'
-import type { ConfigFollower } from './config-follower.ts'
+import type { Rollout } from '../rollout/rollout.ts'
 import type { InheritedNode } from './inherited-node.ts'
 import type { UnderlayWatch } from './underlay-follower.ts'
-import type { WayBack } from './way-back.ts'
 
 /** Firewall rules and routes on the host that do not belong to the backend. */
 export interface HostWork {
@@ -38,9 +37,7 @@ export interface AgentOptions {
   /** The node of the running daemon that this one replaces. Default: no daemon runs. */
   readonly inherited?: InheritedNode | undefined
   /** Default: a start with a changed config that fails stays failed. */
-  readonly wayBack?: WayBack
-  /** Default: a changed config waits for the next start of the daemon. */
-  readonly configFollower?: ConfigFollower | undefined
+  readonly rollout?: Rollout
   readonly hostWork: HostWork
   readonly clock: Clock
   readonly log: Log

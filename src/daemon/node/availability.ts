@@ -17,7 +17,7 @@ const LAST_CALL_MS = 2000
 
 type AvailabilityOptions = Pick<
   AgentOptions,
-  'store' | 'state' | 'clock' | 'log' | 'changes' | 'wayBack' | 'underlayWatch'
+  'store' | 'state' | 'clock' | 'log' | 'changes' | 'rollout' | 'underlayWatch'
 >
 
 export class Availability {
@@ -57,8 +57,8 @@ export class Availability {
 
   /** Reports why the start has failed, unless the node goes back to an earlier config, or another process may be forwarding. */
   async startFailed(error: unknown): Promise<void> {
-    const { store, clock, wayBack } = this.#options
-    if (this.#loop === null || store.publishUnavailable === undefined || isOutage(error) || wayBack?.isOnTrial) return
+    const { store, clock, rollout } = this.#options
+    if (this.#loop === null || store.publishUnavailable === undefined || isOutage(error) || rollout?.isOnTrial) return
     if (await this.#mayBeServed(error)) return
     const call = store.publishUnavailable(`the start has failed: ${inOneLine(error)}`)
     await withDeadline(clock, call, store.name, LAST_CALL_MS).catch(this.#warn)

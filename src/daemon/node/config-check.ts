@@ -1,5 +1,5 @@
 // A node keeps the network config of its start: device, routes and pods depend on it. When the store holds another config
-// later, or none, a condition says what has changed and what it takes to use it. config-follower.ts may then apply it.
+// later, or none, a condition says what has changed and what it takes to use it. The rollout may then apply it.
 import { FlanneletteError } from '../../base/errors.ts'
 import { memoizeLast } from '../../base/memoize.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
@@ -16,7 +16,7 @@ const MAX_CHANGES = 5
 const AFFECTS_PODS = /^(?:enableipv[46]|(?:ipv6)?(?:network|subnet(?:len|min|max))|backend\.(?:type|mtu))$/i
 
 export interface ConfigCheckOptions
-  extends Pick<AgentOptions, 'store' | 'state' | 'clock' | 'log' | 'resyncMs' | 'wayBack' | 'configFollower'> {
+  extends Pick<AgentOptions, 'store' | 'state' | 'clock' | 'log' | 'resyncMs' | 'rollout'> {
   /** The config that this node runs with. */
   readonly rawConfig: string
   /** No call is made to a store that the watch has lost. */
@@ -40,7 +40,7 @@ export class ConfigCheck {
   }
 
   get conditions(): readonly Condition[] {
-    return [...(this.#options.wayBack?.conditions ?? []), ...this.#conditionLog.conditions]
+    return [...(this.#options.rollout?.conditions ?? []), ...this.#conditionLog.conditions]
   }
 
   resync(): void {
@@ -52,7 +52,7 @@ export class ConfigCheck {
   }
 
   async #check(): Promise<CheckResult> {
-    const { store, state, clock, isReachable, wayBack, configFollower } = this.#options
+    const { store, state, clock, isReachable, rollout } = this.#options
     if (!isReachable()) return 'in-sync'
     let stored: string
     try {
@@ -64,13 +64,10 @@ export class ConfigCheck {
       this.#conditionLog.replace([condition('config-deleted', SUBJECT, { remedy })])
       return 'in-sync'
     }
-    const { conditions, isFollowed } = this.#compare(stored, this.#options)
-    if (conditions.length === 0) {
-      wayBack?.onConfigInStore()
-      configFollower?.onConfigInStore()
-    }
+    const { conditions, isFollowed } = this.#compare(stored, rollout?.whyFailed(stored) ?? '', this.#options)
     this.#conditionLog.replace(conditions)
-    if (isFollowed) await configFollower?.follow(stored)
+    if (conditions.length === 0) rollout?.onStoreAgrees()
+    else rollout?.dispatch({ type: 'store-differs', config: stored, mayApply: isFollowed })
     return 'in-sync'
   }
 }
@@ -81,15 +78,15 @@ interface Comparison {
   readonly isFollowed: boolean
 }
 
-function compareConfigs(stored: string, options: ConfigCheckOptions): Comparison {
-  const { rawConfig, whyNotStart, wayBack, configFollower } = options
+function compareConfigs(stored: string, whyFailed: string, options: ConfigCheckOptions): Comparison {
+  const { rawConfig, whyNotStart, rollout } = options
   const changed = configChanges(rawConfig, stored)
   if (changed.length === 0) return { conditions: [], isFollowed: false }
   const shown = changed.slice(0, MAX_CHANGES).map(changeInWords)
   if (changed.length > MAX_CHANGES) shown.push(`${changed.length - MAX_CHANGES} more`)
   const changes = hasKeys(stored) ? shown.join(', ') : 'the whole text'
-  const why = whyNotStart(stored) || (wayBack?.whyFailed(stored) ?? '')
-  const isFollowed = why === '' && configFollower?.mayApply(stored) === true
+  const why = whyNotStart(stored) || whyFailed
+  const isFollowed = why === '' && rollout?.mayApply(stored) === true
   const remedy = why === '' ? howToApply(changed, isFollowed) : `this node cannot start with it: ${why}`
   return { conditions: [condition('config-changed', SUBJECT, { changes, remedy })], isFollowed }
 }

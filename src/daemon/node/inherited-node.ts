@@ -12,6 +12,7 @@ import { fromWritten, toWritten, type WrittenLease } from '../../model/state/sta
 import { type Condition, messageOf, traitsOf } from '../../model/status/conditions.ts'
 import { needsAttention } from '../../model/status/node-state.ts'
 import type { NodePlan } from '../backend/node.ts'
+import type { FailedConfig } from '../rollout/rollout-state.ts'
 import type { NodeReport } from './node-report.ts'
 
 /** Time for which a successor forwards before the running daemon ends, milliseconds. */
@@ -34,6 +35,8 @@ export interface InheritedNode {
   readonly isHealthy: boolean
   /** Why a change has failed, if the node has gone back from one. */
   readonly failedChange?: string
+  /** The config of that change. Release 0.4.0 does not send it. */
+  readonly failedConfig?: FailedConfig | undefined
 }
 
 /**

@@ -153,7 +153,8 @@ export class NodeAgent {
     this.#publisher.stop()
     await this.#joined?.manager.pause()
     await this.#persisted.flush()
-    return describeNode(this.report(), this.#joined?.plan.rawConfig ?? '')
+    const node = describeNode(this.report(), this.#joined?.plan.rawConfig ?? '')
+    return { ...node, failedConfig: this.#options.rollout?.failedConfig }
   }
 
   /** Continues after a successor has failed, and restores what that has changed. */

@@ -47,7 +47,7 @@ export async function readConfig(
   signal: AbortSignal,
   onStore: OnStore,
 ): Promise<StartConfig> {
-  const { store, clock, log, inherited, wayBack } = options
+  const { store, clock, log, inherited, rollout } = options
   if (inherited !== undefined) return decode(inherited.config)
   let known = persisted === null ? null : persistedConfig(persisted)
   // The cluster may give a subnet to another node as soon as it no longer assigns it to this one.
@@ -65,14 +65,14 @@ export async function readConfig(
       // A config that has no room for the subnets of the running pods cannot be used.
       if (assignment && persisted && isAssigned(persisted.lease, assignment)) assignedSubnets(read.config, assignment)
       onStore(true, null)
-      const chosen = wayBack?.choose(read.rawConfig, persisted) ?? read.rawConfig
+      const chosen = rollout?.choose(read.rawConfig, persisted) ?? read.rawConfig
       return { ...(chosen === read.rawConfig ? read : decode(chosen)), assignment }
     } catch (error) {
       if (!(error instanceof FlanneletteError)) throw error
       const { code } = error
       onStore(!isOutage(error), error)
       const isUnusable = store.remote && code === 'config-invalid'
-      if (isUnusable && known !== null) wayBack?.keepOldConfig()
+      if (isUnusable && known !== null) rollout?.dispatch({ type: 'config-invalid' })
       if ((isOutage(error) || isUnusable) && known !== null) return { ...known, assignment, outage: error }
       if (signal.aborted) throw error
       const backoffMs = backoff.next()

@@ -2,19 +2,18 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { activityOf, killGroup } from '../../host/process.ts'
 import { CHECK_MS, HangDetector } from './hang-detector.ts'
-import { type DaemonEvent, type DaemonMessage, HEARTBEAT_MS, SUCCESSION_VARIABLE, type Succession } from './link.ts'
+import { type DaemonMessage, HEARTBEAT_MS, SUCCESSION_VARIABLE, type Succession } from './link.ts'
 
 export interface DaemonExit {
   /** `null` for a daemon that a signal has ended, or that could not be started. */
   readonly code: number | null
   /** How the daemon ended, as the predicate of a sentence. */
   readonly how: string
+  readonly pid: number | undefined
 }
 
 export class SupervisedDaemon {
   readonly #child: ChildProcess
-  readonly #events = new Set<DaemonEvent>()
-  #hasEnded = false
   /** Resolves after the last message. Never rejects. */
   readonly exited: Promise<DaemonExit>
 
@@ -46,7 +45,6 @@ export class SupervisedDaemon {
     awaitBeat()
     child.on('message', (message: DaemonMessage) => {
       if (message.type === 'heartbeat') awaitBeat()
-      else this.#events.add(message.type)
       onMessage(message)
     })
     child.on('error', (error) => {
@@ -57,23 +55,10 @@ export class SupervisedDaemon {
     this.exited = new Promise((resolve) => {
       child.on('close', (code, signal) => {
         clearTimeout(timer)
-        this.#hasEnded = true
         const how = cause ?? (signal === null ? `exited with code ${code}` : `was ended by ${signal}`)
-        resolve({ code: cause === null ? code : null, how })
+        resolve({ code: cause === null ? code : null, how, pid: child.pid })
       })
     })
-  }
-
-  get pid(): number | undefined {
-    return this.#child.pid
-  }
-
-  get hasEnded(): boolean {
-    return this.#hasEnded
-  }
-
-  hasReported(event: DaemonEvent): boolean {
-    return this.#events.has(event)
   }
 
   /** Sends SIGTERM. A daemon that is stopped by SIGSTOP does not react, and is killed as one that hangs. */
@@ -81,8 +66,7 @@ export class SupervisedDaemon {
     this.#child.kill('SIGTERM')
   }
 
-  /** Passes SIGHUP on, except to a daemon that is starting, which may not handle it yet. */
   resync(): void {
-    if (this.hasReported('started')) this.#child.kill('SIGHUP')
+    this.#child.kill('SIGHUP')
   }
 }

@@ -80,7 +80,10 @@ function hostEffects(before: BackendConfig, after: BackendConfig): string[] {
   if (newPorts.length > 0) effects.push(`Firewalls on and between the hosts must pass UDP ${newPorts.join(' and ')}.`)
   if (isNewType && protocol === 'ipip') effects.push('Firewalls on and between the hosts must pass IP protocol 4.')
   if (isNewType && after.wireguard !== undefined) {
-    effects.push("Each host needs the kernel's WireGuard with the program wg, or wireguard-go.")
+    effects.push(
+      "Each host needs the kernel's WireGuard with the program wg, or wireguard-go.",
+      'A node that cannot start with WireGuard keeps its tunnel without encryption, and its status says so.',
+    )
   }
   if (isNewType && before.wireguard !== undefined) {
     effects.push('Packets between hosts are no longer encrypted, and hosts behind NAT are no longer reached.')

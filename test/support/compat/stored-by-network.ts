@@ -11,7 +11,7 @@ import { describePresent, describeWanted } from '../../../src/cni/containers/doc
 import { DOCKER, ENGINE_NETWORK, hasNetwork, OWN_LABEL } from '../../../src/cni/containers/engine-network.ts'
 import { readShare } from '../../../src/cni/containers/subnet-share.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
-import { WayBack } from '../../../src/daemon/node/way-back.ts'
+import { Rollout } from '../../../src/daemon/rollout/rollout.ts'
 import { holderKey } from '../../../src/daemon/store/etcd/name-keys.ts'
 import { formatSubnetKey } from '../../../src/model/lease/flannel-json.ts'
 import { formatHolder } from '../../../src/model/lease/holder.ts'
@@ -44,11 +44,11 @@ export const NETWORK_CHECKS = {
     const { WorkingConfig, WorkingLease, TriedConfig } = JSON.parse(files['change.json']!)
     const log = new RecordingLog()
     const state = new StateDirectory(directory, log)
-    const wayBack = new WayBack({ state, log, clock: new VirtualClock() })
-    wayBack.resume()
+    const rollout = new Rollout({ state, log, clock: new VirtualClock() })
+    rollout.resume()
     const persisted = state.readLease()!
     expect(log.lines).toMatchObject([{ event: 'change-failed' }])
-    expect(wayBack.choose(TriedConfig, persisted)).toBe(WorkingConfig)
+    expect(rollout.choose(TriedConfig, persisted)).toBe(WorkingConfig)
     expect(toWritten(persisted.lease)).toEqual(WorkingLease)
   },
   'holder in etcd': async (files) => {

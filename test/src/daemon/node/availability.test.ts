@@ -4,7 +4,7 @@ import { expect, test, vi } from 'vitest'
 import { ChangeSignal } from '../../../../src/base/change-signal.ts'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
 import type { AgentOptions } from '../../../../src/daemon/node/agent-options.ts'
-import { WayBack } from '../../../../src/daemon/node/way-back.ts'
+import { Rollout } from '../../../../src/daemon/rollout/rollout.ts'
 import type { LinkInfo } from '../../../../src/host/ip.ts'
 import { StateDirectory } from '../../../../src/model/state/state-directory.ts'
 import { condition } from '../../../../src/model/status/conditions.ts'
@@ -118,11 +118,11 @@ test.each([
   expect(await toldByFailedStart(host, busy, { underlayWatch })).toEqual(expected)
 })
 
-test('a change that fails says nothing, because the way back follows', async () => {
+test('a change that fails says nothing, because the rollback follows', async () => {
   const { host } = await stopped()
   host.shared.config = CONFIG.replace('vxlan', 'udp')
-  const wayBack = new WayBack({ ...host, state: new StateDirectory(`${host.directory}/state`, host.log) })
-  expect(await toldByFailedStart(host, NO_TUN, { wayBack })).toEqual([])
+  const rollout = new Rollout({ ...host, state: new StateDirectory(`${host.directory}/state`, host.log) })
+  expect(await toldByFailedStart(host, NO_TUN, { rollout })).toEqual([])
 })
 
 test('a node whose pods have another subnet is unavailable from its start until their bridge is gone', async () => {

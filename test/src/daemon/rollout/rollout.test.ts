@@ -1,10 +1,13 @@
 // Starts with a changed network config: when the change counts as failed, and how the next start goes back.
+
 import { existsSync, statSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
 import { emptyReport } from '../../../../src/daemon/backend/report.ts'
 import type { AgentOptions } from '../../../../src/daemon/node/agent-options.ts'
-import { CHANGE_LIMIT_MS, WayBack } from '../../../../src/daemon/node/way-back.ts'
+import { Rollout } from '../../../../src/daemon/rollout/rollout.ts'
+import { CHANGE_LIMIT_MS } from '../../../../src/daemon/rollout/rollout-state.ts'
+import { watchStart } from '../../../../src/daemon/rollout/watch-start.ts'
 import { explainChange } from '../../../../src/model/state/change-record.ts'
 import { StateDirectory } from '../../../../src/model/state/state-directory.ts'
 import { SupervisorClaims } from '../../../../src/model/state/supervisor-claims.ts'
@@ -20,14 +23,14 @@ const recordOf = (host: Host) => `${host.directory}/state/change.json`
 
 /** A new process on the host. */
 function boot(host: Host, changes: Partial<AgentOptions> = {}) {
-  const wayBack = new WayBack({ state: stateOf(host), clock: host.clock, log: host.log })
-  wayBack.resume()
-  const node = host.boot({ wayBack, ...changes })
+  const rollout = new Rollout({ state: stateOf(host), clock: host.clock, log: host.log })
+  rollout.resume()
+  const node = host.boot({ rollout, ...changes })
   const report = () => node.agent.report()
   return {
     ...node,
-    wayBack,
-    start: () => wayBack.watch(node.agent.start(), { report, probationMs: 0, mustForward: true }),
+    rollout,
+    start: () => watchStart(node.agent.start(), { rollout, clock: host.clock, report, mustForward: true }),
     port: () => report().node?.port,
     failure: () => report().conditions.flatMap((found) => (found.code === 'change-failed' ? messageOf(found) : [])),
   }
@@ -39,12 +42,13 @@ async function booted(host: Host, changes: Partial<AgentOptions> = {}) {
   return node
 }
 
-/** A host whose start with a new port has failed. */
+/** A host on which a new pod has failed with a new port. */
 async function afterFailedChange() {
   const { host } = await stopped()
   host.shared.config = NEW_PORT
   const failing = boot(host, { openBackend: () => Promise.reject(PORT_BUSY) })
-  await failing.start().catch((error: unknown) => failing.wayBack.fail(error))
+  failing.rollout.dispatch({ type: 'replacing', config: NEW_PORT, persisted: stateOf(host).readLease() })
+  await failing.start().catch((error: unknown) => failing.rollout.fail(error))
   return host
 }
 
@@ -63,7 +67,7 @@ test('after a change has failed the node forwards with the config that last work
   const node = await booted(host)
   expect(node.port()).toBe(8472)
   expect(node.agent.state).toBe('degraded')
-  expect(node.wayBack.hasOldConfig).toBe(true)
+  expect(node.rollout.hasOldConfig).toBe(true)
   expect(node.failure()).toEqual([expect.stringContaining('UDP 4789 is in use')])
   await host.clock.advance(RESYNC_MS)
   expect(host.log.messages('change-failed')).toEqual([expect.stringContaining('UDP 4789 is in use')])
@@ -91,7 +95,7 @@ test.each([
   expect(stateOf(host).readLease()?.config).toBe(CONFIG)
 })
 
-test('the restart after the way back tries the change again', async () => {
+test('the restart after the rollback tries the change again', async () => {
   const host = await afterFailedChange()
   await (await booted(host)).agent.stop('keep')
   const node = await booted(host)
@@ -107,7 +111,7 @@ test('a config that was corrected in the meantime is tried at once', async () =>
   expect(node.failure()).toEqual([])
 })
 
-test('the way back needs no store', async () => {
+test('the rollback needs no store', async () => {
   const host = await afterFailedChange()
   host.shared.setOutage('switched off')
   const node = await booted(host, { store: remote(host) })
@@ -186,7 +190,7 @@ test('a successor reports the failed change of its predecessor', async () => {
   const host = await afterFailedChange()
   const inherited = await (await booted(host)).agent.pause()
   const successor = boot(host, { inherited })
-  successor.wayBack.inherit(inherited.failedChange)
+  successor.rollout.inherit(inherited)
   await successor.start()
   expect(inherited.isHealthy).toBe(true)
   expect(successor.failure()).toEqual([expect.stringContaining('UDP 4789 is in use')])

@@ -1,4 +1,4 @@
-// Changes that cannot work, on the real kernel. More ways to fail are in way-back.slow.test.ts.
+// Changes that cannot work, on the real kernel. More ways to fail are in rollback.slow.test.ts.
 import { expect, onTestFinished, test } from 'vitest'
 import { answered } from '../../support/lab/answered.ts'
 import { readyDaemon, runDaemons, startDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'

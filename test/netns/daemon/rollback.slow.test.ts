@@ -1,7 +1,9 @@
 // Successors that hang or die late, containers that are started again, and backends that cannot work, on the real kernel.
+import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { writeChange } from '../../../src/model/state/change-record.ts'
 import { answered } from '../../support/lab/answered.ts'
-import { networkStateOf, readyDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
+import { networkStateOf, readyDaemon, startDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
 import { container, PATIENTLY } from '../../support/lab/supervised-container.ts'
 import { occupyPort, setBackend, statusOfHost, wentBack } from '../../support/scenarios/failed-change.ts'
 import { signalAtLine } from '../../support/scenarios/self-signal.ts'
@@ -78,4 +80,24 @@ test('a new container without an old one goes back by itself, and is not ready b
   expect(next.isReady()).toBe(false)
   setBackend(host, { Type: 'vxlan', VNI: 1 })
   await next.ready()
+})
+
+test('a reload of a node that has rolled back does not try the config again', async () => {
+  const [host] = twoHosts()
+  const flags = ['--apply-config', '--iptables-resync=1']
+  await (await readyDaemon(host, 0)).end('SIGTERM')
+  setBackend(host, { Type: 'vxlan', Port: 4789 })
+  const lease = JSON.parse(readFileSync(`${host.stateDirectory}/lease.json`, 'utf8'))
+  const TriedConfig = readFileSync(`${host.store}/config`, 'utf8')
+  writeChange(host.stateDirectory, { WorkingConfig: lease.Config, WorkingLease: lease.Lease, TriedConfig })
+  startDaemon(host, flags)
+  await wentBack(host, 'the daemon ended')
+  const successor = startDaemon(host, [...flags, '--take-over'])
+  await successor.logged('took-over')
+  await successor.logged('config-changed')
+  expect(successor.output).toContain('this node cannot start with it')
+
+  setBackend(host, { Type: 'vxlan', Port: 4790 })
+  await expect.poll(() => statusOfHost(host), PATIENTLY).toMatchObject({ state: 'ready', node: { port: 4790 } })
+  expect(successor.output.match(/"config-applying"/g)).toHaveLength(1)
 })

@@ -1,9 +1,11 @@
 // `--apply-config`: when a running node asks for a new start, and when it must not.
+
 import { expect, test, vi } from 'vitest'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
 import type { AgentOptions } from '../../../../src/daemon/node/agent-options.ts'
-import { ConfigFollower, RECHECK_MS } from '../../../../src/daemon/node/config-follower.ts'
-import { WayBack } from '../../../../src/daemon/node/way-back.ts'
+import { Rollout } from '../../../../src/daemon/rollout/rollout.ts'
+import { RECHECK_MS } from '../../../../src/daemon/rollout/rollout-state.ts'
+import { watchStart } from '../../../../src/daemon/rollout/watch-start.ts'
 import { StateDirectory } from '../../../../src/model/state/state-directory.ts'
 import { CONFIG, type Host, makeHost, stopped } from '../../../support/host/agent-host.ts'
 
@@ -14,19 +16,19 @@ const PORT_BUSY = new FlanneletteError('port-busy', 'UDP 4789 is in use')
 
 function boot(host: Host, changes: Partial<AgentOptions> = {}) {
   const tools = { state: new StateDirectory(`${host.directory}/state`, host.log), clock: host.clock, log: host.log }
-  const wayBack = new WayBack(tools)
-  wayBack.resume()
   const checkStart = vi.fn(async (_rawConfig: string) => {})
-  const configFollower = new ConfigFollower({ ...tools, wayBack, checkStart })
+  const rollout = new Rollout({ ...tools, checkStart })
+  rollout.resume()
+  rollout.inherit(changes.inherited ?? {})
   const restart = vi.fn()
-  void configFollower.restartDue.then(restart)
-  const { agent, status } = host.boot({ wayBack, configFollower, resyncMs: RESYNC_MS, ...changes })
-  const start = () => wayBack.watch(agent.start(), { report: () => agent.report(), probationMs: 0, mustForward: true })
-  return { wayBack, checkStart, restart, start, conditions: () => status().conditions ?? [] }
+  void rollout.awaitRestartDue().then(restart)
+  const { agent, status } = host.boot({ rollout, resyncMs: RESYNC_MS, ...changes })
+  const start = () => watchStart(agent.start(), { ...tools, rollout, report: () => agent.report(), mustForward: true })
+  return { agent, checkStart, restart, start, conditions: () => status().conditions ?? [] }
 }
 
-async function following(host = makeHost()) {
-  const node = boot(host)
+async function following(host = makeHost(), changes: Partial<AgentOptions> = {}) {
+  const node = boot(host, changes)
   await node.start()
   const store = async (config: string) => {
     host.shared.config = config
@@ -80,16 +82,39 @@ test('the undo of a refused change ends the condition, and the change is checked
   expect(node.restart).toHaveBeenCalled()
 })
 
-test('a node that has gone back leaves that config alone until it was undone', async () => {
+async function rolledBack() {
   const { host } = await stopped()
   host.shared.config = NEW_PORT
-  const failing = boot(host, { openBackend: () => Promise.reject(PORT_BUSY) })
-  await failing.start().catch((error: unknown) => failing.wayBack.fail(error))
-  const node = await following(host)
+  await expect(boot(host, { openBackend: () => Promise.reject(PORT_BUSY) }).start()).rejects.toBe(PORT_BUSY)
+  return following(host)
+}
+
+async function reload({ agent, host }: Awaited<ReturnType<typeof following>>, changes = {}) {
+  const inherited = JSON.parse(JSON.stringify({ ...(await agent.pause()), ...changes }))
+  await agent.stop('keep')
+  return following(host, { inherited })
+}
+
+test.each([
+  ['the same daemon', rolledBack],
+  ['after two reloads', async () => reload(await reload(await rolledBack()))],
+  ['after an upgrade from 0.4.0', async () => reload(await rolledBack(), { failedConfig: undefined })],
+])('a node that has rolled back leaves that config alone until it was undone: %s', async (_, start) => {
+  const node = await start()
+  const { host } = node
   await host.clock.advance(10 * RECHECK_MS)
   expect(node.checkStart).not.toHaveBeenCalled()
   await node.store(CONFIG)
   expect(node.restart).not.toHaveBeenCalled()
   await node.store(NEW_PORT)
+  expect(node.restart).toHaveBeenCalled()
+})
+
+test('after a reload a rejected config is still applied when its obstacle is gone', async () => {
+  const first = await following()
+  first.checkStart.mockRejectedValue(PORT_BUSY)
+  await first.store(NEW_PORT)
+  const node = await reload(first)
+  await node.host.clock.advance(RESYNC_MS)
   expect(node.restart).toHaveBeenCalled()
 })

@@ -1,6 +1,7 @@
 // `flannelette config`: checks a network config, and prints the values of this node's flags and variables.
 
 import { EXIT, FlanneletteError, usageError, withRemedy } from '../base/errors.ts'
+import { orNull } from '../base/or-null.ts'
 import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { readDescriptor, readFileBytes } from '../base/text-input.ts'
@@ -9,7 +10,9 @@ import { type ConfigReport, checkConfigFile } from '../config/check-network-conf
 import { flagNames } from '../config/flag-table.ts'
 import { FlagValues, shownValues } from '../config/flag-values.ts'
 import { type RunOptions, runOptions } from '../config/options.ts'
+import { instanceOf } from '../model/instances/registry.ts'
 import type { HostChoice } from '../model/status/start-facts.ts'
+import { flagsSetIn, readDaemonFlags } from './daemon-flags.ts'
 import { addRunFlags, FLAG_NOTES, givenFlags } from './run.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText } from './usage/result.ts'
@@ -52,9 +55,9 @@ function checkCommand(write: (text: string) => void, exit: (code: number) => voi
     const given = givenFlags(command)
     const [unused] = flags.host ? [] : given.keys()
     if (unused !== undefined) throw usageError(`--${unused} has no effect without --host`, 'add --host')
-    const options = flags.host ? runOptions(new FlagValues(given, process.env)) : null
+    const start = flags.host ? await hostStart(new FlagValues(given, process.env)) : null
     const { text: rawConfig, findings, derived } = checkConfigFile(readBytes(file))
-    const host = options === null || derived === null ? null : await hostOutcome(rawConfig, options)
+    const host = start === null || derived === null ? null : await hostOutcome(rawConfig, start)
     const valid = derived !== null && !(host !== null && 'error' in host)
     const name = file === '-' ? 'standard input' : file
     const terminal = terminalOf(process.stdout)
@@ -65,11 +68,31 @@ function checkCommand(write: (text: string) => void, exit: (code: number) => voi
   })
 }
 
-async function hostOutcome(rawConfig: string, options: RunOptions): Promise<HostOutcome> {
+interface HostStart {
+  readonly options: RunOptions
+  /** The pid of the running daemon, if the options have its flags. */
+  readonly daemon: number | null
+}
+
+/** Adds the flags of a running daemon: all of them, or, if the operator describes another start, those that this command lacks. */
+async function hostStart(values: FlagValues): Promise<HostStart> {
+  const alone = { options: runOptions(values), daemon: null }
+  const daemon = process.geteuid?.() === 0 ? (await instanceOf(alone.options.stateDirectory))?.pid : undefined
+  const ofDaemon = daemon === undefined ? null : readDaemonFlags(daemon)
+  if (daemon === undefined || ofDaemon === null) return alone
+  const given = flagsSetIn(values)
+  const isOtherStart = [...given.keys()].some((name) => name !== 'state-dir' && HOST_FLAGS.includes(name))
+  const added = [...ofDaemon].filter(([name]) => !isOtherStart || !HOST_FLAGS.includes(name))
+  // The daemon's flags may contradict the given ones, which then count alone.
+  const options = orNull(() => runOptions(new FlagValues(new Map([...added, ...given]), process.env)))
+  return options === null ? alone : { options, daemon }
+}
+
+async function hostOutcome(rawConfig: string, { options, daemon }: HostStart): Promise<HostOutcome> {
   const { openStore } = await import('../daemon/daemon.ts')
-  const { checkOnHost } = await import('../daemon/node/host-check.ts')
+  const { changesRunningNode, checkStart } = await import('../daemon/rollout/check-start.ts')
   try {
-    return await checkOnHost(rawConfig, options, openStore)
+    return await checkStart(rawConfig, { options, openStore, isChange: changesRunningNode(rawConfig, options, daemon) })
   } catch (error) {
     if (!(error instanceof FlanneletteError)) throw error
     return { error: { code: error.code, message: error.message, remedy: error.remedy } }

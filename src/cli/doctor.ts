@@ -1,6 +1,7 @@
 // `flannelette doctor`: checks this host, reports problems with their remedies, and changes nothing.
 
 import { EXIT, usageError } from '../base/errors.ts'
+import { orNull } from '../base/or-null.ts'
 import { terminalOf } from '../base/terminal.ts'
 import {
   DEFAULT_ENVIRONMENT_FILE,
@@ -21,6 +22,7 @@ import { examine } from '../tools/doctor/checks/all.ts'
 import { isStoreAway, silentHosts } from '../tools/doctor/diagnosis.ts'
 import type { Facts } from '../tools/doctor/facts.ts'
 import { gatherFacts } from '../tools/doctor/gather.ts'
+import { readDaemonFlags } from './daemon-flags.ts'
 import { bundleText, type DoctorReport, doctorData, doctorText, summaryOf } from './doctor-output.ts'
 import { addRunFlags, givenFlags } from './run.ts'
 import { startRequestOf } from './start-flags.ts'
@@ -114,14 +116,23 @@ function refuseContradictions(flags: Flags, given: GivenFlags): void {
   }
 }
 
-/** Reads what the next start would meet; `null` for --host-only, and if a daemon runs and no flags replace its own. */
+/** Reads what the next start would meet; `null` for --host-only, and if it would change nothing in a running daemon. */
 async function readNextStart(flags: Flags, given: GivenFlags, daemon: number | null): Promise<StartFacts | null> {
   if (!flags.preflight || flags.hostOnly) return null
-  if (daemon !== null && given.size === 0 && flags.environmentFile === undefined) return null
+  if (daemon !== null && given.size === 0 && flags.environmentFile === undefined) return readRestart(daemon)
   const { options, origin } = startRequestOf(given, flags.environmentFile ?? DEFAULT_ENVIRONMENT_FILE, process.env)
   const { stateDir: stateDirectory = options.stateDirectory, subnetFile = options.subnetFile } = flags
   const { readStartFacts } = await import('../daemon/preflight.ts')
   return readStartFacts({ options: { ...options, stateDirectory, subnetFile }, origin }, daemon)
+}
+
+async function readRestart(daemon: number): Promise<StartFacts | null> {
+  const flags = readDaemonFlags(daemon)
+  // The flags may need a variable that this shell lacks, such as NODE_NAME.
+  const request = flags && orNull(() => startRequestOf(flags, DEFAULT_ENVIRONMENT_FILE, process.env))
+  if (request === null) return null
+  const { readRestartFacts } = await import('../daemon/preflight.ts')
+  return readRestartFacts(request.options, daemon)
 }
 
 /** The unit does not see the variables of this shell. */

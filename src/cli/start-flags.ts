@@ -19,7 +19,7 @@ const FLAG_VARIABLES = ['FLANNELLETTE_OPTS', 'FLANNELETTE_OPTS']
 /** @throws FlanneletteError `usage` for flags that a start would refuse; Error if the file cannot be read */
 export function startRequestOf(given: GivenFlags, file: string, environment: Environment): StartRequest {
   const variables = given.size > 0 ? new Map<string, string>() : readVariables(file)
-  const flags = given.size > 0 ? given : parseFlags(flagWords(variables), file)
+  const flags = given.size > 0 ? given : parseRunFlags(flagWords(variables), file)
   const values = new FlagValues(flags, { ...environment, ...Object.fromEntries(variables) })
   const options = given.size > 0 ? runOptions(values) : withSetupRole(runOptions(values))
   // The unit does not see the variables of this shell, so the verdict names those on which it depends.
@@ -39,7 +39,7 @@ export function unitStartOf(text: string): UnitStart {
   const parsed = parseUnitEnvironment(text).variables
   const words = flagWords(parsed)
   const variables = Object.fromEntries(parsed)
-  return { words, variables, values: new FlagValues(parseFlags(words, DEFAULT_ENVIRONMENT_FILE), variables) }
+  return { words, variables, values: new FlagValues(parseRunFlags(words, DEFAULT_ENVIRONMENT_FILE), variables) }
 }
 
 function flagWords(variables: ReadonlyMap<string, string>): string[] {
@@ -56,7 +56,8 @@ function readVariables(file: string): Map<string, string> {
   }
 }
 
-function parseFlags(words: readonly string[], file: string): GivenFlags {
+/** @throws FlanneletteError `usage`, whose message begins with `file` */
+export function parseRunFlags(words: readonly string[], file: string): GivenFlags {
   const command = addRunFlags(new CliCommand('run'))
     .exitOverride()
     .configureOutput({ outputError: () => {} })

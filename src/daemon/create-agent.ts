@@ -1,8 +1,8 @@
 // Makes the agent of a node from the flags: the only place that names concrete dataplanes.
 
 import { formatAddress } from '../../dataplane/index.ts'
-import type { ChangeSignal } from '../base/change-signal.ts'
-import type { Clock } from '../base/clock.ts'
+import { ChangeSignal } from '../base/change-signal.ts'
+import { type Clock, systemClock } from '../base/clock.ts'
 import { type ClosableLog, silentLog } from '../base/log.ts'
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
@@ -10,12 +10,13 @@ import type { RunOptions } from '../config/options.ts'
 import { keyFileOf } from '../config/wireguard-options.ts'
 import { answersPing } from '../host/address-in-use.ts'
 import { readLink } from '../host/ip.ts'
-import { isRoute, isRouting, type sharedMonitor } from '../host/route-monitor.ts'
+import { isRoute, isRouting, sharedMonitor } from '../host/route-monitor.ts'
 import { routeTable } from '../host/routes/route-table.ts'
 import { interfaceWith } from '../host/underlay/own-address.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
 import { usableMemoryBytes } from '../host/usable-memory.ts'
 import type { OwnInstance } from '../model/instances/own-instance.ts'
+import type { LeaseStore } from '../model/lease/lease-store.ts'
 import type { StateDirectory } from '../model/state/state-directory.ts'
 import type { LeaseStanding } from './backend/backend.ts'
 import { ExtensionJournal } from './backend/extension/journal.ts'
@@ -31,6 +32,7 @@ import { resourcesOf } from './node/node-plan.ts'
 import { leaseStanding } from './node/node-report.ts'
 import { ResumeCheck } from './node/resume.ts'
 import { Liveness } from './observe/liveness.ts'
+import { checkFirewallChange } from './rollout/firewall-check.ts'
 import type { Rollout } from './rollout/rollout.ts'
 import type { MeteredStore } from './store/metered-store.ts'
 import type { SupervisorLink } from './supervisor/link.ts'
@@ -74,6 +76,7 @@ export function createAgent(context: Context): NodeAgent {
     state,
     inherited,
     rollout,
+    checkFirewallChange: (change) => checkFirewallChange(change, options),
     hostWork: new HostIntegration({
       ...options,
       clock,
@@ -106,13 +109,17 @@ export function createAgent(context: Context): NodeAgent {
   return agent
 }
 
-type BackendContext = Omit<Context, 'state' | 'instance' | 'rollout'>
+interface BackendContext
+  extends Pick<Context, 'options' | 'clock' | 'log' | 'descriptors' | 'inherited' | 'liveness' | 'changes'> {
+  readonly store: Pick<LeaseStore, 'replacesFlannel'>
+}
 
 /** Returns a host on which a backend can be prepared beside a running daemon: it shares nothing, and logs nothing. */
-export function hostForCheck(context: Omit<BackendContext, 'descriptors' | 'inherited'>): BackendHost {
+export function hostForCheck(options: RunOptions, store: BackendContext['store']): BackendHost {
+  const context = { options, store, clock: systemClock(), changes: new ChangeSignal() }
   const log = { ...silentLog, close: () => {} }
   const own = { log, descriptors: new SharedDescriptors(), liveness: new Liveness(), inherited: undefined }
-  const routes = { log, clock: context.clock, table: routeTable(), watch: context.watchHost }
+  const routes = { log, clock: context.clock, table: routeTable(), watch: sharedMonitor([]) }
   return backendHost({ ...context, ...own }, routes, {
     onStall: async () => false,
     standing: () => ({ isCurrent: false, isOwnExpired: false, unusedSubnets: [] }),
@@ -125,7 +132,7 @@ function backendHost(
   { onStall, standing }: { onStall: (stallMs: number) => Promise<boolean>; standing: () => LeaseStanding },
 ): BackendHost {
   const { dataplane, udpChecksum, stateDirectory } = options
-  const { replacesFlannel } = store
+  const { replacesFlannel = false } = store
   const onChange = changes.notify
   return {
     log,

@@ -27,6 +27,7 @@ import { Liveness } from './observe/liveness.ts'
 import type { ServePage } from './observe/operations.ts'
 import { takeServiceVariables } from './observe/systemd.ts'
 import { isOnTerminal, openLog, stopSignal } from './own-process.ts'
+import { checkStart } from './rollout/check-start.ts'
 import { Rollout } from './rollout/rollout.ts'
 import { FileStore } from './store/file/file-store.ts'
 import { MeteredStore } from './store/metered-store.ts'
@@ -34,7 +35,6 @@ import { linkToSupervisor } from './supervisor/link.ts'
 import { isDetached, startDetached } from './takeover/detach.ts'
 import { fixedFlags } from './takeover/fixed-flags.ts'
 import { Predecessor } from './takeover/predecessor.ts'
-import { checkBesideDaemon } from './takeover/start-check.ts'
 import { findPredecessor } from './takeover/succession.ts'
 
 /**
@@ -69,8 +69,8 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
   const store = new MeteredStore(await openStore(options, log, clock), clock)
   const state = new StateDirectory(options.stateDirectory, log, store.locations)
   const instance = new OwnInstance(options, log)
-  const checkStart = (rawConfig: string) => checkBesideDaemon(rawConfig, { ...ofProcess, store, state }, openStore)
-  const rollout = new Rollout({ state, clock, log, checkStart: options.appliesConfig ? checkStart : undefined })
+  const checkChange = (rawConfig: string) => checkStart(rawConfig, { options, openStore, isChange: true })
+  const rollout = new Rollout({ state, clock, log, checkStart: options.appliesConfig ? checkChange : undefined })
   const own = { version: packageVersion(), flags: fixedFlags(options), service: takeServiceVariables(process.env) }
   const beforeEnd = (rawConfig: string) => {
     if (supervisor === null) return
@@ -79,7 +79,7 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
   }
   const connect = () => {
     if (supervisor === null) return options.takeOver ? Predecessor.connect(options, own) : null
-    return findPredecessor({ ...ofProcess, supervisor, own, store, state, checkStart, beforeEnd })
+    return findPredecessor({ ...ofProcess, supervisor, own, store, state, checkStart: checkChange, beforeEnd })
   }
   const predecessor = await Promise.race([connect(), rejectAtSignal(signal)])
   const { service, node: inherited } = predecessor?.offer ?? { service: own.service }

@@ -17,8 +17,8 @@ import { isNetworkAdmin } from '../host/process.ts'
 import type { HostChoice, StartFacts } from '../model/status/start-facts.ts'
 import { chooseDataplane, KERNEL_TRIALS, kernelObstacle } from './backend/open-backend.ts'
 import { openStore } from './daemon.ts'
-import { checkOnHost } from './node/host-check.ts'
 import { listenersOf } from './observe/probe-server.ts'
+import { changesRunningNode, checkStart } from './rollout/check-start.ts'
 import { withStore } from './with-store.ts'
 
 /** The flags of the next start. */
@@ -46,7 +46,8 @@ export async function readStartFacts(request: StartRequest, daemon: number | nul
     const families = IP_FAMILIES.filter((family) => config[family] !== null)
     const { type, port, ipv6Port } = decodeBackend(config)
     network = { type, port, families, ...(ipv6Port === undefined ? {} : { ipv6Port }) }
-    underlay = await checkOnHost(rawConfig, options, openStore)
+    const isChange = changesRunningNode(rawConfig, options, daemon)
+    underlay = await checkStart(rawConfig, { options, openStore, isChange })
     forwarder = await tryForwarder(type, options)
   } catch (error) {
     if (!(error instanceof FlanneletteError)) throw error
@@ -67,6 +68,14 @@ export async function readStartFacts(request: StartRequest, daemon: number | nul
     usesNftables,
     forwarder,
   }
+}
+
+/** As {@link readStartFacts}, with the daemon's own flags. Resolves with `null` unless the store holds a changed config. */
+export async function readRestartFacts(options: RunOptions, daemon: number): Promise<StartFacts | null> {
+  // The daemon's status reports a store that cannot be read.
+  const rawConfig = await readStoredConfig(options).catch(() => null)
+  if (rawConfig === null || !changesRunningNode(rawConfig, options, daemon)) return null
+  return readStartFacts({ options, origin: 'the flags of the running daemon', rawConfig }, daemon)
 }
 
 /** @throws FlanneletteError `host-command` if the operator has named the kernel dataplane, and this host cannot have it */

@@ -13,8 +13,8 @@ import { parseNetworkConfig } from '../config/network-config.ts'
 import type { RunOptions } from '../config/options.ts'
 import { openStore } from '../daemon/daemon.ts'
 import { planCleanup } from '../daemon/node/cleanup.ts'
-import { checkOnHost } from '../daemon/node/host-check.ts'
 import { readStartFacts } from '../daemon/preflight.ts'
+import { checkStart } from '../daemon/rollout/check-start.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
 import { findFlanneld } from '../host/ownership.ts'
 import { instanceOf } from '../model/instances/registry.ts'
@@ -131,7 +131,7 @@ async function changeToIpv4(options: RunOptions, rawConfig: string): Promise<str
   const words = Object.entries(keys).map(([name, value]) => `Backend.${name}=${value}`)
   const changed = editConfig(rawConfig, parseAssignments(words))
   // Another obstacle remains if this check fails too, and the caller reports that.
-  return checkOnHost(changed, options, openStore).then(
+  return checkStart(changed, { options, openStore, isChange: false }).then(
     () => shellCommand('flannelette', 'network', 'set', ...words),
     () => null,
   )

@@ -4,7 +4,8 @@ import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../config/flag-table.ts'
 import type { GivenFlags } from '../../config/flag-values.ts'
 import type { RunOptions } from '../../config/options.ts'
-import { checkChangeOnHost } from '../../daemon/check-change.ts'
+import { openStore } from '../../daemon/daemon.ts'
+import { checkStart } from '../../daemon/rollout/check-start.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
 import type { ChangeRequest } from '../../setup/network/change.ts'
 import { withCalls } from '../../setup/store/access.ts'
@@ -37,7 +38,8 @@ export async function withNetwork<Result>(
     throw new FlanneletteError('store-refused', 'a host that has joined may not change the network config', { remedy })
   }
   const etcd = namesEtcd ? options.etcd : storeAccess(options).etcd
-  const checkOnHost = role === null ? null : (rawConfig: string) => checkChangeOnHost(rawConfig, options)
+  const checkOnHost =
+    role === null ? null : (rawConfig: string) => checkStart(rawConfig, { options, openStore, isChange: true })
   try {
     return await withCalls(etcd, (calls) => use({ stored: new StoredConfig(calls, etcd.prefix), checkOnHost }))
   } catch (error) {

@@ -1,4 +1,5 @@
 // Options of a node agent. Everything that uses the host is passed in, so that tests can replace it.
+
 import type { UnderlayAddress } from '../../../dataplane/index.ts'
 import type { ChangeSignal } from '../../base/change-signal.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -12,6 +13,7 @@ import type { Condition } from '../../model/status/conditions.ts'
 import type { DataplaneName } from '../../model/status/daemon-status.ts'
 import type { Backend, BackendReport } from '../backend/backend.ts'
 import type { LocalNode, NodePlan } from '../backend/node.ts'
+import type { ChangedNetwork } from '../rollout/firewall-check.ts'
 import type { Rollout } from '../rollout/rollout.ts'
 import type { InheritedNode } from './inherited-node.ts'
 import type { UnderlayWatch } from './underlay-follower.ts'
@@ -38,6 +40,8 @@ export interface AgentOptions {
   readonly inherited?: InheritedNode | undefined
   /** Default: a start with a changed config that fails stays failed. */
   readonly rollout?: Rollout
+  /** Rejects if a changed config would cut pods off, which no trial notices. Default: it is not checked. */
+  readonly checkFirewallChange?: (change: ChangedNetwork) => Promise<void>
   readonly hostWork: HostWork
   readonly clock: Clock
   readonly log: Log

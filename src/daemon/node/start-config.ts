@@ -48,7 +48,7 @@ export async function readConfig(
   onStore: OnStore,
 ): Promise<StartConfig> {
   const { store, clock, log, inherited, rollout } = options
-  if (inherited !== undefined) return decode(inherited.config)
+  if (inherited !== undefined) return decodeStartConfig(inherited.config)
   let known = persisted === null ? null : persistedConfig(persisted)
   // The cluster may give a subnet to another node as soon as it no longer assigns it to this one.
   const loseSubnet = () => {
@@ -61,12 +61,12 @@ export async function readConfig(
     try {
       if (store.readAssignment !== undefined) assignment = await withDeadline(clock, store.readAssignment(), store.name)
       if (assignment && persisted && !persisted.isLost && !isAssigned(persisted.lease, assignment)) loseSubnet()
-      const read = decode(await withDeadline(clock, store.readNetworkConfig(), store.name))
+      const read = decodeStartConfig(await withDeadline(clock, store.readNetworkConfig(), store.name))
       // A config that has no room for the subnets of the running pods cannot be used.
       if (assignment && persisted && isAssigned(persisted.lease, assignment)) assignedSubnets(read.config, assignment)
       onStore(true, null)
       const chosen = rollout?.choose(read.rawConfig, persisted) ?? read.rawConfig
-      return { ...(chosen === read.rawConfig ? read : decode(chosen)), assignment }
+      return { ...(chosen === read.rawConfig ? read : decodeStartConfig(chosen)), assignment }
     } catch (error) {
       if (!(error instanceof FlanneletteError)) throw error
       const { code } = error
@@ -109,7 +109,7 @@ async function awaitChange(
 }
 
 /** @throws FlanneletteError `config-invalid` */
-function decode(rawConfig: string): StartConfig {
+export function decodeStartConfig(rawConfig: string): StartConfig {
   const config = parseNetworkConfig(rawConfig)
   return { rawConfig, config, backend: decodeBackend(config), assignment: null, outage: null }
 }
@@ -117,7 +117,7 @@ function decode(rawConfig: string): StartConfig {
 /** Returns the config of an earlier run; `null` if it cannot be decoded, or the node cannot start from its lease. */
 export function persistedConfig({ config, isLost }: PersistedLease): StartConfig | null {
   if (isLost) return null
-  return orNull(() => decode(config))
+  return orNull(() => decodeStartConfig(config))
 }
 
 /** Whether the store does not answer, or refuses every call: a node continues with what it has persisted. */

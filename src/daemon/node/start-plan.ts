@@ -74,11 +74,18 @@ export async function planStart(
   const persisted = applyAssignment(start, previous.persisted, options)
   for (const { message } of checkNetworkConfig(start.rawConfig).findings) options.log.warn('config-notice', message)
   removeStaleFiles(podNetworks(start.config), options)
-  return planOnHost(start, { ...previous, persisted }, options)
+  const plan = await planOnHost(start, { ...previous, persisted }, options)
+  if (options.rollout?.isOnTrial) await options.checkFirewallChange?.(plan)
+  return plan
 }
 
+type PlanOptions = Pick<
+  AgentOptions,
+  'store' | 'clock' | 'log' | 'selectUnderlay' | 'publicAddresses' | 'tunnelFlags' | 'udpFlags'
+>
+
 /** Chooses the underlay and plans the node for a config. Changes nothing. @throws FlanneletteError as `planStart` */
-export async function planOnHost(start: StartConfig, previous: PreviousRun, options: AgentOptions): Promise<StartPlan> {
+export async function planOnHost(start: StartConfig, previous: PreviousRun, options: PlanOptions): Promise<StartPlan> {
   const { log } = options
   const { config, backend, assignment } = start
   const { persisted, file, published } = previous
@@ -131,7 +138,7 @@ export function removeStaleFiles(known: KnownSubnets, options: AgentOptions) {
 function logUnderlay(
   underlay: UnderlayInterface,
   addresses: PublicAddresses,
-  { publicAddresses, log }: AgentOptions,
+  { publicAddresses, log }: PlanOptions,
 ): void {
   for (const sentence of underlay.passedOver) log.warn('underlay-passed-over', sentence)
   const ipv6 = addresses.publicIpv6
@@ -147,7 +154,7 @@ function logUnderlay(
 }
 
 /** Neither a backend without a tunnel nor WireGuard uses a flag of tunnels, and ipip none of UDP. */
-function warnOfUnusedFlags({ type }: BackendConfig, options: AgentOptions): void {
+function warnOfUnusedFlags({ type }: BackendConfig, options: PlanOptions): void {
   const { carrier, engine, protocol } = BACKENDS[type]
   const { tunnelFlags = [], udpFlags = [], log } = options
   const warn = (sources: readonly string[], why: string) => {

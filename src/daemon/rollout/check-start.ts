@@ -1,0 +1,96 @@
+// Answers "would a start with this network config work on this host?" for rollouts, `network set`, the preflight and
+// `config check --host`. It plans the node with the code of a start, and leaves nothing on the host.
+import { formatAddress } from '../../../dataplane/index.ts'
+import { type Clock, systemClock } from '../../base/clock.ts'
+import { FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { type Log, silentLog } from '../../base/log.ts'
+import { isSameConfig } from '../../config/config-changes.ts'
+import type { RunOptions } from '../../config/options.ts'
+import { isNetworkAdmin, sharesNetwork } from '../../host/process.ts'
+import { refuseNetworkOverlap } from '../../host/routes/network-overlap.ts'
+import { selectUnderlay } from '../../host/underlay/select.ts'
+import { assignedSubnets } from '../../model/lease/assignment.ts'
+import { identityInWords } from '../../model/lease/lease.ts'
+import type { LeaseStore } from '../../model/lease/lease-store.ts'
+import { tryPublishing } from '../../model/state/published-subnet.ts'
+import { StateDirectory } from '../../model/state/state-directory.ts'
+import { readSubnetFile } from '../../model/state/subnet-file.ts'
+import type { HostChoice } from '../../model/status/start-facts.ts'
+import { vtepsOf } from '../backend/node.ts'
+import { hostForCheck } from '../create-agent.ts'
+import { addsRoutes } from '../node/own-addresses.ts'
+import { decodeStartConfig, persistedConfig } from '../node/start-config.ts'
+import { planOnHost, type StartPlan } from '../node/start-plan.ts'
+import { checkBackend } from './backend-check.ts'
+import { checkFirewallChange } from './firewall-check.ts'
+
+interface StartCheck {
+  readonly options: RunOptions
+  readonly openStore: (options: RunOptions, log: Log, clock: Clock) => Promise<LeaseStore>
+  /**
+   * True if the start would change a node, so that its files, devices, ports and firewall are tried too. That takes
+   * CAP_NET_ADMIN. On a host that is no node yet, flanneld may still hold them, and doctor's other checks apply.
+   */
+  readonly isChange: boolean
+}
+
+/** @throws FlanneletteError with which the start would end */
+export async function checkStart(rawConfig: string, { options, openStore, isChange }: StartCheck): Promise<HostChoice> {
+  const warnings: string[] = []
+  const warn = (event: string, message: string) => {
+    if (event !== 'option-without-effect') warnings.push(message)
+  }
+  const log = { ...silentLog, warn }
+  const store = await openStore(options, log, systemClock())
+  const plan = await planWithStore(rawConfig, options, store, log).finally(() => store.close())
+  const { backend, node, underlay } = plan
+  if (addsRoutes(backend)) for (const tunnel of vtepsOf(node)) await refuseNetworkOverlap(tunnel)
+  if (isChange) {
+    tryPublishing(options)
+    const persisted = readRunningLease(options)
+    // Without its lease the running daemon may hold any device and port of the new config.
+    const running = (persisted && persistedConfig(persisted)?.backend) ?? backend
+    await checkBackend({ config: backend, node, running, host: hostForCheck(options, store) })
+    await checkFirewallChange({ ...plan, persisted }, options)
+  }
+  return {
+    interface: underlay.name,
+    addresses: underlay.addresses.map(formatAddress),
+    publicIp: identityInWords(plan.addresses),
+    how: underlay.how,
+    underlayMtu: underlay.mtuBytes,
+    overlayMtu: node.tunnels[0].mtuBytes,
+    warnings,
+  }
+}
+
+/** Returns whether the daemon with this pid runs with another config, and this process can try the change beside it. */
+export function changesRunningNode(rawConfig: string, options: RunOptions, daemon: number | null): boolean {
+  if (daemon === null || !isNetworkAdmin() || !sharesNetwork(daemon)) return false
+  const persisted = readRunningLease(options)
+  return persisted !== null && !isSameConfig(rawConfig, persisted.config)
+}
+
+/** The running daemon holds its devices and ports also if the flags name another store. */
+function readRunningLease({ stateDirectory }: RunOptions): StartPlan['persisted'] {
+  return new StateDirectory(stateDirectory, silentLog).readLease()
+}
+
+async function planWithStore(rawConfig: string, options: RunOptions, store: LeaseStore, log: Log): Promise<StartPlan> {
+  const start = decodeStartConfig(rawConfig)
+  const persisted = new StateDirectory(options.stateDirectory, log, store.locations).readLease()
+  const assignment = await store.readAssignment?.().catch((error: unknown) => {
+    if (!(error instanceof FlanneletteError) || !error.retryable) throw error
+    log.warn('store-awaited', `a start would wait: ${inOneLine(error)}`)
+    return null
+  })
+  if (assignment) assignedSubnets(start.config, assignment)
+  const previous = { persisted, file: readSubnetFile(options.subnetFile), published: [] }
+  return planOnHost({ ...start, assignment: assignment ?? null }, previous, {
+    store,
+    log,
+    clock: systemClock(),
+    selectUnderlay: (request) => selectUnderlay(options, request),
+    publicAddresses: [options.publicIp, options.publicIpv6].filter((address) => address !== undefined),
+  })
+}

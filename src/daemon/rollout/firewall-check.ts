@@ -1,0 +1,86 @@
+// Refuses a change to `EnableNFTables` that would cut pods off. With iptables the node's forward rules stand in the chain
+// FORWARD, before its policy. With nftables they have their own table, and a packet that they accept still meets that policy.
+import { formatPrefix } from '../../../dataplane/index.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { orNull } from '../../base/or-null.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { type NetworkConfig, parseNetworkConfig } from '../../config/network-config.ts'
+import type { RunOptions } from '../../config/options.ts'
+import { isInstalled, MissingProgramError } from '../../host/command.ts'
+import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
+import { describeRule, type HostRuleset, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
+import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
+import { type Flow, type LocalPods, outsideFlow, podFlows } from '../../host/flows.ts'
+import { type LinkInfo, showJson } from '../../host/ip.ts'
+import { bridgedPods } from '../../host/pod-bridge.ts'
+import { tunnelFor } from '../../model/lease/lease.ts'
+import type { PersistedLease } from '../../model/state/state-directory.ts'
+import type { NodePlan } from '../backend/node.ts'
+
+/** The new config with its plan, and the lease under the config that has worked. */
+export interface ChangedNetwork {
+  readonly config: NetworkConfig
+  readonly node: NodePlan
+  readonly persisted: PersistedLease | null
+}
+
+/** @throws FlanneletteError `host-command` */
+export async function checkFirewallChange(
+  { config, node, persisted }: ChangedNetwork,
+  { iptablesForwardRules, ipMasq }: RunOptions,
+): Promise<void> {
+  if (persisted === null || !config.enableNftables) return
+  const hasUsedIptables =
+    orNull(() => parseNetworkConfig(persisted.config))?.enableNftables === false && isInstalled('iptables')
+  if (!hasUsedIptables || !(iptablesForwardRules || ipMasq)) return
+  if (!isInstalled('nft')) throw new MissingProgramError('nft')
+  if (!iptablesForwardRules) return
+  const ruleset = withoutForwardRules(await readRuleset())
+  const links = await showJson<LinkInfo>('ip', ['address', 'show'])
+  const { tunnels, underlayInterface } = node
+  const blocked = tunnels.flatMap(({ deviceName, networks }) =>
+    networks.flatMap(({ family, network }) => {
+      const subnet = tunnelFor(persisted.lease, family)?.subnet
+      const flows = podsOfBridges({ family, network, subnet }, links).flatMap((pods) => [
+        ...podFlows(pods, { device: deviceName || underlayInterface, gateway: null }),
+        outsideFlow(pods, underlayInterface),
+      ])
+      const policy = findDroppingPolicy(flows, ruleset)
+      return policy === undefined ? [] : [{ policy, network: formatPrefix(network) }]
+    }),
+  )
+  if (blocked[0] === undefined) return
+  const commands = blocked.flatMap(({ policy, network }) =>
+    ['-s', '-d'].map((end) => shellCommand(policy.program, '-A', 'FORWARD', end, network, '-j', 'ACCEPT')),
+  )
+  throw new FlanneletteError(
+    'host-command',
+    `with EnableNFTables the packets of pods would be dropped by ${describeRule(blocked[0].policy)}`,
+    {
+      remedy: `leave that key off, or accept them now and at each boot: ${commands.join(' && ')}`,
+    },
+  )
+}
+
+function podsOfBridges(pods: LocalPods, links: readonly LinkInfo[]): LocalPods[] {
+  const bridged = pods.subnet === undefined ? [] : bridgedPods(pods.subnet, links)
+  return bridged.length === 0 ? [pods] : bridged.map((bridge) => ({ ...pods, ...bridge }))
+}
+
+function withoutForwardRules(ruleset: HostRuleset): HostRuleset {
+  const chains = ruleset.chains.map((chain) => {
+    return { ...chain, rules: chain.rules.filter(({ name }) => !name.text.includes('FLANNEL-FWD')) }
+  })
+  return { ...ruleset, chains }
+}
+
+/** Any other rule that drops a flow does so before the change too. */
+function findDroppingPolicy(flows: readonly Flow[], ruleset: HostRuleset): RuleName | undefined {
+  return flows
+    .map(({ packet }) => firewallVerdict(ruleset, packet))
+    .flatMap((verdict) => (verdict.kind === 'dropped' ? [verdict.rule] : []))
+    .find(
+      ({ program, table, chain, position }) =>
+        program !== 'nft' && table === 'filter' && chain === 'FORWARD' && position === null,
+    )
+}

@@ -1,0 +1,66 @@
+// The daemon, the preflight and `config check --host` give one answer on a changed config, on the real kernel.
+import { expect, test } from 'vitest'
+import { attempt, run } from '../../../src/host/command.ts'
+import {
+  CONFIG,
+  flannelette,
+  type Host,
+  readyDaemon,
+  startDaemon,
+  twoHosts,
+  writeConfig,
+} from '../../support/lab/daemon-under-test.ts'
+import { PATIENTLY } from '../../support/lab/supervised-container.ts'
+import { occupyPort, setBackend, statusOfHost, wentBack } from '../../support/scenarios/failed-change.ts'
+
+/** Resolves with the errors of both commands. Neither is given the daemon's flags. */
+async function askCommands({ namespace, stateDirectory, store }: Host) {
+  const ask = async (...words: string[]) => {
+    const argv = flannelette(...words, '--state-dir', stateDirectory, '--json')
+    return JSON.parse((await attempt(argv, { namespace, timeoutMs: 60_000 })).stdout)
+  }
+  const findings: Record<string, string>[] = (await ask('doctor', '--preflight')).findings
+  return {
+    preflight: findings.find(({ check, severity }) => check === 'start' && severity !== 'ok'),
+    configCheck: (await ask('config', 'check', '--host', `${store}/config`)).host.error,
+  }
+}
+
+function bothSay(text: string) {
+  const error = { message: expect.stringContaining(text) }
+  return { preflight: error, configCheck: error }
+}
+
+test('a new port that another program holds is found beside the running daemon, and its own port is no obstacle', async () => {
+  const [host] = twoHosts()
+  await readyDaemon(host, 0)
+  occupyPort(host, 4789)
+  setBackend(host, { Type: 'vxlan', Port: 4789 })
+  expect(await askCommands(host)).toMatchObject(bothSay('4789 is in use'))
+  setBackend(host, { Type: 'vxlan', MTU: 1400 })
+  expect(await askCommands(host)).toEqual({})
+})
+
+test('nftables behind a FORWARD policy of DROP is refused, also at a restart, until the printed rules exist', async () => {
+  const [host] = twoHosts()
+  const sh = (line: string) => run(['sh', '-c', line], { namespace: host.namespace })
+  await sh('iptables -P FORWARD DROP')
+  const first = startDaemon(host, ['--apply-config', '--iptables-resync=1'])
+  await first.ready(0)
+  writeConfig(host.store, { ...CONFIG, EnableNFTables: true })
+  await wentBack(host, 'would be dropped')
+  const answers = await askCommands(host)
+  expect(answers).toMatchObject(bothSay('would be dropped'))
+
+  await first.end('SIGTERM')
+  const second = startDaemon(host)
+  await second.logged('change-failed')
+  await wentBack(host, 'would be dropped')
+  await sh('iptables -S FORWARD | grep FLANNEL-FWD')
+
+  await second.end('SIGTERM')
+  await sh(answers.configCheck.remedy.split(': ')[1])
+  startDaemon(host)
+  await expect.poll(() => statusOfHost(host).state, PATIENTLY).toBe('ready')
+  await sh('! iptables -S FORWARD | grep FLANNEL-FWD')
+})

@@ -13,7 +13,7 @@ HERE=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
 PROJECT=$(realpath "$HERE/../../..")
 # What the builds of nodejs.org and those for musl link, and debian/control depends on.
 SYSTEM_LIBRARIES='^(ld-linux.*|lib(c|c\.musl-.*|m|dl|rt|pthread|gcc_s|stdc\+\+))\.so'
-OTHER_RUNTIME='unpack Node 22 for Linux from nodejs.org, and add: -- --node PATH/bin/node'
+OTHER_RUNTIME='unpack the latest LTS of Node for Linux from nodejs.org, and add: -- --node PATH/bin/node'
 
 fail() { # message, remedy
   printf 'dist: %s; %s\n' "$1" "$2" >&2
@@ -176,3 +176,6 @@ for platform in "${without_node[@]}"; do
 done
 (cd "$out" && sha256sum "${files[@]}" >SHA256SUMS)
 du -h "${files[@]/#/$out/}" "$out/SHA256SUMS"
+for runtime in "${runtimes[@]}"; do
+  bash "$HERE/check-node.sh" "$runtime" "$(date -u +%F)"
+done

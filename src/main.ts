@@ -1,5 +1,4 @@
 #!/usr/bin/env node
-// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
 import { realpathSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { CommanderError } from 'commander'
@@ -10,10 +9,11 @@ import { shellCommand } from './base/shell-command.ts'
 import { escapeWrites } from './base/standard-streams.ts'
 import { terminalOf } from './base/terminal.ts'
 import { packageVersion } from './base/version.ts'
-// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
 import { addCommands } from './cli/command-table.ts'
 import { classifyFailure, type Failure, type FailureForm, failureFormOf, failureLine } from './cli/failure-line.ts'
 import { drain, interrupt, interruption, outputLoss } from './cli/interruption.ts'
+// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
+import { findStrayCharacter } from './cli/stray-characters.ts'
 import { CliCommand } from './cli/usage/command.ts'
 import { helpText } from './cli/usage/help.ts'
 import type { Writers } from './cli/usage/result.ts'
@@ -25,6 +25,8 @@ const DRAIN_LIMIT_MS = 1000
 export interface Output extends Writers {
   /** Format of the line about a failure; default: for operators. */
   readonly form?: FailureForm
+  /** A likely cause in the command line, which the line about a failure adds. */
+  readonly hint?: string | null
 }
 
 /**
@@ -67,7 +69,8 @@ export async function program(
 }
 
 /** Runs one command line. Resolves with the exit code, or `undefined` when the command leaves it as it is. */
-export async function main(argv: readonly string[], output: Output): Promise<number | undefined> {
+export async function main(argv: readonly string[], writers: Output): Promise<number | undefined> {
+  const output = { ...writers, hint: findStrayCharacter(argv, process.env) }
   let code: number | undefined
   const exit = (given: number) => {
     code = given
@@ -107,8 +110,9 @@ function report(thrown: unknown, output: Output): number {
   return EXIT.failed
 }
 
-function printFailure(failure: Failure, { err, form = 'plain' }: Output): void {
-  err(failureLine(failure, form, systemClock().wallMs()))
+function printFailure(failure: Failure, { err, form = 'plain', hint }: Output): void {
+  const message = hint ? `${failure.message} (${hint})` : failure.message
+  err(failureLine({ ...failure, message }, form, systemClock().wallMs()))
 }
 
 /** Converts Commander's error to our format: `error: unknown option '--x'` gets our name and a remedy. */

@@ -1,8 +1,8 @@
 // The flags with which the daemon of this host would start, for `doctor --preflight`: those on doctor's command line, else
 // those in the environment file of the systemd unit. Variables count as they do for `run`.
 
-import { usageError } from '../base/errors.ts'
-import { splitArguments } from '../config/environment-file.ts'
+import { FlanneletteError, usageError } from '../base/errors.ts'
+import { type EnvironmentFile, splitArguments } from '../config/environment-file.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../config/flag-table.ts'
 import { type Environment, FlagValues, fromGoFlags, type GivenFlags } from '../config/flag-values.ts'
 import { runOptions } from '../config/options.ts'
@@ -16,12 +16,16 @@ import { CliCommand } from './usage/command.ts'
 /** The variables of that file which the unit passes as arguments. The first is the spelling of version 0.1.0. */
 const FLAG_VARIABLES = ['FLANNELLETTE_OPTS', 'FLANNELETTE_OPTS']
 
+const EMPTY_FILE: EnvironmentFile = { variables: new Map(), problems: [] }
+
 /** @throws FlanneletteError `usage` for flags that a start would refuse; Error if the file cannot be read */
 export function startRequestOf(given: GivenFlags, file: string, environment: Environment): StartRequest {
-  const variables = given.size > 0 ? new Map<string, string>() : readVariables(file)
-  const flags = given.size > 0 ? given : parseRunFlags(flagWords(variables), file)
-  const values = new FlagValues(flags, { ...environment, ...Object.fromEntries(variables) })
-  const options = given.size > 0 ? runOptions(values) : withSetupRole(runOptions(values))
+  const { variables, problems } = given.size > 0 ? EMPTY_FILE : readFile(file)
+  const { values, options } = namingLines(file, problems, () => {
+    const flags = given.size > 0 ? given : parseRunFlags(flagWords(variables), file)
+    const values = new FlagValues(flags, { ...environment, ...Object.fromEntries(variables) })
+    return { values, options: given.size > 0 ? runOptions(values) : withSetupRole(runOptions(values)) }
+  })
   // The unit does not see the variables of this shell, so the verdict names those on which it depends.
   const ofShell = values.settings
     .filter(({ origin, source }) => origin === 'environment' && !variables.has(source))
@@ -36,10 +40,22 @@ export function startRequestOf(given: GivenFlags, file: string, environment: Env
 
 /** Returns the start of the unit with this text in its environment file. @throws FlanneletteError `usage` */
 export function unitStartOf(text: string): UnitStart {
-  const parsed = parseUnitEnvironment(text).variables
+  const { variables: parsed, problems } = parseUnitEnvironment(text)
   const words = flagWords(parsed)
   const variables = Object.fromEntries(parsed)
-  return { words, variables, values: new FlagValues(parseRunFlags(words, DEFAULT_ENVIRONMENT_FILE), variables) }
+  const file = DEFAULT_ENVIRONMENT_FILE
+  const values = namingLines(file, problems, () => new FlagValues(parseRunFlags(words, file), variables))
+  return { words, variables, values }
+}
+
+/** Adds to an error of `parse` the first line that systemd reads otherwise than its author expects, which is the likely cause. */
+function namingLines<Result>(file: string, [problem]: EnvironmentFile['problems'], parse: () => Result): Result {
+  try {
+    return parse()
+  } catch (error) {
+    if (problem === undefined || !(error instanceof FlanneletteError)) throw error
+    throw usageError(`${error.message} (line ${problem.line} of ${file} ${problem.message})`, problem.remedy)
+  }
 }
 
 function flagWords(variables: ReadonlyMap<string, string>): string[] {
@@ -47,11 +63,11 @@ function flagWords(variables: ReadonlyMap<string, string>): string[] {
 }
 
 /** A missing file sets nothing, as for the unit. */
-function readVariables(file: string): Map<string, string> {
+function readFile(file: string): EnvironmentFile {
   try {
-    return readUnitEnvironment(file).variables
+    return readUnitEnvironment(file)
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT' && file === DEFAULT_ENVIRONMENT_FILE) return new Map()
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT' && file === DEFAULT_ENVIRONMENT_FILE) return EMPTY_FILE
     throw error
   }
 }

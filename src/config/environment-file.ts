@@ -32,6 +32,7 @@ const UNQUOTED = /(?:\\[\s\S]?|[^\\\r\n])*/y
 const VALID_NAME = /^[A-Za-z_]\w*$/
 /** What a decoder of UTF-8 makes of other bytes. */
 const NOT_UTF8 = '\ufffd'
+const BYTE_ORDER_MARK = '\ufeff'
 
 class Scanner {
   readonly #text: string
@@ -75,13 +76,20 @@ export function parseEnvironmentFile(text: string, continuesComments: ContinuesC
       continue
     }
     const name = withoutEndBlanks(scanner.take(NAME)![0])
+    const hasMark = name.startsWith(BYTE_ORDER_MARK)
+    if (hasMark)
+      report('is ignored by systemd: it begins with a byte order mark', 'save the file as UTF-8 without a BOM')
     if (scanner.take(EQUALS) === null) {
+      if (hasMark) continue
       report('is ignored by systemd: it has no "="', 'write NAME=VALUE, or end the line before it with a backslash')
       continue
     }
-    const { value, isClosed } = readValue(scanner)
+    const { value, isClosed, hasComment } = readValue(scanner)
     if ((name + value).includes(NOT_UTF8)) return refusedFile(line, 'is not UTF-8')
     if (!isClosed) report('opens a quote that takes the rest of the file into its value', 'close the quote')
+    if (hasMark) continue
+    if (hasComment)
+      report('ends in a comment, which systemd takes as part of the value', 'move the comment to a line of its own')
     if (VALID_NAME.test(name)) variables.set(name, value)
     else if (/^export\s/.test(name)) report('is ignored by systemd, which does not know "export"', 'remove that word')
     else report('is ignored by systemd: its name is invalid', 'use letters, digits and "_" before the "="')
@@ -103,16 +111,19 @@ function skipComment(scanner: Scanner, continuesComments: ContinuesComments): bo
 }
 
 /** A value is any number of quoted parts, then unquoted text, in which quotes are ordinary characters. */
-function readValue(scanner: Scanner): { value: string; isClosed: boolean } {
+function readValue(scanner: Scanner): { value: string; isClosed: boolean; hasComment: boolean } {
   let value = ''
   for (;;) {
-    scanner.take(INDENT)
+    const [indent] = scanner.take(INDENT)!
     const single = scanner.take(SINGLE_QUOTED)
     const quoted = single ?? scanner.take(DOUBLE_QUOTED)
-    if (quoted === null) return { value: value + unescapePlain(scanner.take(UNQUOTED)![0]), isClosed: true }
+    if (quoted === null) {
+      const [plain] = scanner.take(UNQUOTED)!
+      return { value: value + unescapePlain(plain), isClosed: true, hasComment: /[ \t]#/.test(indent + plain) }
+    }
     const [, content = '', closingQuote] = quoted
     value += single === null ? unescapeQuoted(content) : content
-    if (closingQuote === '') return { value, isClosed: false }
+    if (closingQuote === '') return { value, isClosed: false, hasComment: false }
   }
 }
 

@@ -21,14 +21,18 @@ export interface KeyAssignment {
 type Fields = Record<string, unknown>
 
 /** Shorter than a PSK, which ends in `=` and so looks like a key without a value. */
-const ASSIGNMENT = /^(backend\.)?([a-z][a-z0-9]{0,31})=(.*)$/is
+const ASSIGNMENT = /^(backend\.)?([a-z][a-z0-9]{0,31})\s*=\s*(.*)$/is
 
 const { Backend: _backend, ...TOP_KEYS } = NETWORK_KEYS
 
 /** An error does not quote the word, which may be a secret. @throws FlanneletteError `usage` */
 export function parseAssignments(words: readonly string[]): KeyAssignment[] {
   const assignments = words.map((word, index) => {
-    const [, backend, name, text = ''] = ASSIGNMENT.exec(word) ?? []
+    const [, backend, name, text = ''] = ASSIGNMENT.exec(word.trim()) ?? []
+    if (backend === undefined && name?.toLowerCase() === 'backend') {
+      const type = backendNamed(text.toLowerCase())?.type ?? 'NAME'
+      throw usageError('Backend is an object, whose keys are set one by one', `write Backend.Type=${type}`)
+    }
     if (name !== undefined) return { isOfBackend: backend !== undefined, name, text }
     throw usageError(`argument ${index + 1} is not KEY=VALUE`, 'write it without blanks, such as Backend.MTU=1400')
   })

@@ -54,3 +54,10 @@ test.each([
   expect(stderr).toContain(message)
   expect(exitCode).toBe(2)
 })
+
+test.each(['FLANNELETTE_OPTS="--ip-masq" # NAT', 'FLANNELETTE_OPTS=--ip-masq # NAT', 'FLANNELETTE_WORKERS=2 # cores'])(
+  'the refusal of %j names the comment',
+  (line) => {
+    expect(() => requestOf(`\n${line}\n`)).toThrow(/line 2 of \S+ ends in a comment/)
+  },
+)

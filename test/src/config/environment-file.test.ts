@@ -26,6 +26,10 @@ test.each([
   ['hunter2', 'no "="'],
   ['1A=hunter2', 'name is invalid'],
   ['A="hunter2', 'opens a quote'],
+  ['A=hunter2 # old', 'ends in a comment'],
+  ['A="hunter2" # old', 'ends in a comment'],
+  ['\ufeffA=hunter2', 'byte order mark'],
+  ['\ufeff# hunter2', 'byte order mark'],
   ['A=hunter2\ufffd', 'the whole file'],
 ])('the line %j is named by its number, and not quoted', (line, words) => {
   const { problems } = parse(`# comment\nB="1\n2"\n\n${line}\n`)

@@ -79,3 +79,15 @@ test.each([
 test.each(['udp', 'ipip'])('a new network of both families refuses %s', (backend) => {
   expect(() => newConfigText({ network: Network, backend, ipv6Network: 'fd00:1::/48' })).toThrow(/carries no IPv6/)
 })
+
+test.each(['Backend.MTU=1400\r', 'Backend.MTU=1400 ', '\ufeffBackend.MTU = 1400\u00a0'])(
+  'the pasted word %j works',
+  (word) => {
+    expect(edited({ Network, Backend: { Type: 'vxlan' } }, word).Backend).toEqual({ Type: 'vxlan', MTU: 1400 })
+  },
+)
+
+test('a value for Backend itself leads to Backend.Type', () => {
+  const error = expect.objectContaining({ remedy: 'write Backend.Type=wireguard' })
+  expect(() => parseAssignments(['Backend=WireGuard'])).toThrow(error)
+})

@@ -1,4 +1,5 @@
 #!/usr/bin/env node
+// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
 import { realpathSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { CommanderError } from 'commander'
@@ -12,7 +13,6 @@ import { packageVersion } from './base/version.ts'
 import { addCommands } from './cli/command-table.ts'
 import { classifyFailure, type Failure, type FailureForm, failureFormOf, failureLine } from './cli/failure-line.ts'
 import { drain, interrupt, interruption, outputLoss } from './cli/interruption.ts'
-// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
 import { findStrayCharacter } from './cli/stray-characters.ts'
 import { CliCommand } from './cli/usage/command.ts'
 import { helpText } from './cli/usage/help.ts'

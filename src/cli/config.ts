@@ -90,7 +90,7 @@ async function hostStart(values: FlagValues): Promise<HostStart> {
 
 async function hostOutcome(rawConfig: string, { options, daemon }: HostStart): Promise<HostOutcome> {
   const { openStore } = await import('../daemon/daemon.ts')
-  const { changesRunningNode, checkStart } = await import('../daemon/rollout/check-start.ts')
+  const { changesRunningNode, checkStart } = await import('../daemon/check-start.ts')
   try {
     return await checkStart(rawConfig, { options, openStore, isChange: changesRunningNode(rawConfig, options, daemon) })
   } catch (error) {

@@ -16,9 +16,9 @@ import { attempt, isInstalled } from '../host/command.ts'
 import { isNetworkAdmin } from '../host/process.ts'
 import type { HostChoice, StartFacts } from '../model/status/start-facts.ts'
 import { chooseDataplane, KERNEL_TRIALS, kernelObstacle } from './backend/open-backend.ts'
+import { changesRunningNode, checkStart } from './check-start.ts'
 import { openStore } from './daemon.ts'
 import { listenersOf } from './observe/probe-server.ts'
-import { changesRunningNode, checkStart } from './rollout/check-start.ts'
 import { withStore } from './with-store.ts'
 
 /** The flags of the next start. */

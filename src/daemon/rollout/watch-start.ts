@@ -2,8 +2,7 @@
 import { type Clock, delay } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { type Condition, messageOf } from '../../model/status/conditions.ts'
-import { failedCheck } from '../../model/status/node-state.ts'
-import type { NodeReport } from '../node/node-report.ts'
+import { failedCheck, type NodeStage } from '../../model/status/node-state.ts'
 import type { Rollout } from './rollout.ts'
 import { CHANGE_LIMIT_MS } from './rollout-state.ts'
 
@@ -12,10 +11,15 @@ const POLL_MS = 500
 /** Time for which a supervised daemon must stay alive before the supervisor of its predecessor stops standing by, milliseconds. */
 const PROBATION_MS = 2000
 
+interface StartReport {
+  readonly stage: NodeStage
+  readonly conditions: readonly Condition[]
+}
+
 interface WatchedStart {
   readonly rollout: Rollout
   readonly clock: Clock
-  readonly report: () => NodeReport
+  readonly report: () => StartReport
   /** False for a successor, which has forwarded before its predecessor ended. */
   readonly mustForward: boolean
 }
@@ -59,6 +63,6 @@ function stopsAllPackets(fault: Condition): boolean {
 }
 
 /** A pending peer does not count: one faulty peer must not keep this node from a config that all others use. */
-function isForwarding({ stage, conditions }: NodeReport): boolean {
+function isForwarding({ stage, conditions }: StartReport): boolean {
   return stage === 'running' && !conditions.some(stopsAllPackets)
 }

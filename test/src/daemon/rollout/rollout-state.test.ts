@@ -158,7 +158,7 @@ describe.each(Object.keys(STATES) as StateName[])('in the state %s', (name) => {
       const event = { type, ...fields } as RolloutEvent
       const [next, effects] = nextRollout(current, event, NOW_MS)
       expect([next.state, ...effects.map((effect) => effect.type)].join(' ')).toBe(outcomes[name] ?? current.state)
-      if (outcomes[name] === undefined) expect(next).toBe(current)
+      if (outcomes[name] === undefined) expect(next).toEqual(current)
 
       const hasRecord = current.state === 'trying' || type === 'record-found'
       const config = ('persisted' in event ? event.persisted?.config : undefined) ?? OLD

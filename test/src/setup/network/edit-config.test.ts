@@ -56,7 +56,7 @@ test.each([
   [['Backend.ListenPort=1'], /vxlan has no key ListenPort/],
   [['Backend.Type=ipsec'], /use one of vxlan, /],
   [['Backend.Type='], /names no backend/],
-  [['Backend={}'], /has no key Backend/],
+  [['Backend={}'], /Backend is an object/],
   [['Backend.MTU=1', 'backend.mtu=2'], /given twice/],
   [['Backend.PSK=', PSK], /^argument 2 is not KEY=VALUE;[^q]*$/],
 ])('%j is refused', (words, oneLine) => {

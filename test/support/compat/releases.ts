@@ -15,8 +15,16 @@ export const SECOND_RELEASE: Release = { version: '0.2.0', commit: 'fb2bf816' }
 /** Its build prints the version 0.2.0. */
 export const THIRD_RELEASE: Release = { version: '0.3.0', commit: '5076d425' }
 export const FOURTH_RELEASE: Release = { version: '0.4.0', commit: 'fea39b09' }
+/** Its build prints the version 0.5.0-dev. */
+const FIFTH_RELEASE: Release = { version: '0.4.1', commit: 'e0ff9d5e' }
 /** Oldest first. */
-export const RELEASES: readonly Release[] = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE]
+export const RELEASES: readonly Release[] = [
+  FIRST_RELEASE,
+  SECOND_RELEASE,
+  THIRD_RELEASE,
+  FOURTH_RELEASE,
+  FIFTH_RELEASE,
+]
 /** For a test that means whichever release is the newest. */
 export const LAST_RELEASE: Release = RELEASES.at(-1)!
 

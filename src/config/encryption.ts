@@ -7,8 +7,14 @@ import { parseNetworkConfig } from './network-config.ts'
 /** `psk`: the tunnel stays encrypted, with another pre-shared key or without one. */
 type EncryptionLoss = 'encryption' | 'psk'
 
+/** A config of a restored store that a node does not apply. */
+export interface RestoredConfig {
+  readonly loss: EncryptionLoss
+  readonly backend: string
+}
+
 /** Returns false also for a config that cannot be decoded. */
-function isEncrypted(rawConfig: string): boolean {
+export function isEncrypted(rawConfig: string): boolean {
   return wireguardOf(rawConfig) !== null
 }
 
@@ -20,7 +26,7 @@ export function encryptionLoss(rawBefore: string, rawAfter: string): EncryptionL
   return key !== null && key !== presharedKeyOf(rawAfter) ? 'psk' : null
 }
 
-function presharedKeyOf(rawConfig: string): string | null {
+export function presharedKeyOf(rawConfig: string): string | null {
   return wireguardOf(rawConfig)?.presharedKey ?? null
 }
 

@@ -66,7 +66,7 @@ export async function runDaemon(given: RunOptions, servePage: ServePage): Promis
 async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise<number> {
   const { options, clock, log, supervisor } = ofProcess
   const signal = stopSignal(options)
-  const store = new MeteredStore(await openStore(options, log, clock), clock)
+  const store = new MeteredStore(await openStore(options, log, clock, 'daemon'), clock)
   const state = new StateDirectory(options.stateDirectory, log, store.locations)
   const instance = new OwnInstance(options, log)
   const checkChange = (rawConfig: string) => checkStart(rawConfig, { options, openStore, isChange: true })
@@ -87,7 +87,8 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
   const parts = { state, instance, descriptors, inherited, rollout, servePage, signal }
   const setting = { ...ofProcess, ...parts, own: { ...own, service } }
   let daemon = assemble(setting, store)
-  const nextDaemon = async () => assembleAgain(setting, new MeteredStore(await openStore(options, log, clock), clock))
+  const nextDaemon = async () =>
+    assembleAgain(setting, new MeteredStore(await openStore(options, log, clock, 'daemon'), clock))
   if (!isOnTerminal(options)) process.on('SIGHUP', () => resync(daemon.agent, log))
   if (!state.exists) await requireStore(store, clock)
   const created = [state.path, REGISTRY_DIRECTORY].flatMap((path) => missingDirectories(resolve(path)))
@@ -155,7 +156,12 @@ async function requireStore(store: LeaseStore, clock: Clock): Promise<void> {
 }
 
 /** @throws FlanneletteError `usage` for a store that this version does not know */
-export async function openStore(options: RunOptions, log: Log, clock: Clock): Promise<LeaseStore> {
+export async function openStore(
+  options: RunOptions,
+  log: Log,
+  clock: Clock,
+  user: 'daemon' | 'command' = 'command',
+): Promise<LeaseStore> {
   const { store, etcd, kubernetes, appliesConfig } = options
   // The hosts of a lab share the hostname of their machine.
   const hostName = options.hostName ?? process.env[LAB_HOST_VARIABLE]?.split('/')[1] ?? hostname()
@@ -171,7 +177,8 @@ export async function openStore(options: RunOptions, log: Log, clock: Clock): Pr
   if (store === 'etcd') {
     // Its client is large: other daemons do not load it.
     const { openEtcdStore } = await import('./store/etcd/etcd-store.ts')
-    return openEtcdStore(etcd, tools, knownMembers(options.stateDirectory))
+    const node = { stateDirectory: options.stateDirectory, isDaemon: user === 'daemon', appliesConfig }
+    return openEtcdStore(etcd, { ...tools, node }, knownMembers(options.stateDirectory))
   }
   if (kubernetes !== null) {
     const { openKubernetesStore } = await import('./store/kubernetes/kubernetes-store.ts')

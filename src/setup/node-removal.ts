@@ -81,7 +81,8 @@ export async function removeNode(options: RunOptions, { netfilter, deletesStore 
 }
 
 async function releaseLease(options: RunOptions, { changed, warn }: Report): Promise<void> {
-  const persisted = new StateDirectory(options.stateDirectory, silentLog).readLease()
+  const state = new StateDirectory(options.stateDirectory, silentLog)
+  const persisted = state.readLease()
   if (persisted === null || persisted.isLost) return
   const own = persisted.lease
   const isAtAddress = await hasAddressOfLease(persisted)
@@ -91,7 +92,14 @@ async function releaseLease(options: RunOptions, { changed, warn }: Report): Pro
     // The copy of a disk has the lease of the original until its own daemon has started.
     const isCertain =
       isAtAddress && sameHolder(stored, own) && !areOtherMachines(persisted.machine, store.host?.machine)
-    const inquiry = { store, clock: systemClock(), log: silentLog, answersPing, signal: new AbortController().signal }
+    const inquiry = {
+      store,
+      state,
+      clock: systemClock(),
+      log: silentLog,
+      answersPing,
+      signal: new AbortController().signal,
+    }
     const why = isCertain ? null : await whyNotOwn(stored, persisted, inquiry)
     if (why !== null)
       return warn(`the lease of ${subnetsInWords(own)} stays, because it is that of another host: ${why}`)

@@ -6,7 +6,9 @@ import { configChanges } from '../../config/config-changes.ts'
 import { ETCD_FLAGS } from '../../config/flag-table.ts'
 import type { ChangePlan, ChangeRequest, ChangeResult } from '../../setup/network/change.ts'
 import { isPsk, type KeyAssignment, parseAssignments } from '../../setup/network/edit-config.ts'
+import { hasStore, STORE_DIRECTORY } from '../../setup/store/layout.ts'
 import { confirm } from '../confirm.ts'
+import { noteOutdatedBackup } from '../outdated-backup.ts'
 import { addRunFlags, givenFlags } from '../run.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
@@ -131,5 +133,11 @@ async function runChange(
   const { changes, effects, restartNeeded, rawConfig } = result
   const outcome = result.outcome === 'declined' && flags.dryRun ? 'dry-run' : result.outcome
   const data = { outcome, changes, effects, restartNeeded, config: configData(rawConfig).config }
-  out(resultText(flags.output, data, outcomeText(outcome, command.name() === 'undo', terminalOf(process.stdout))))
+  const isConfirmation = outcome === 'unchanged' && effects.length > 0
+  const text = isConfirmation
+    ? 'Confirmed the network config.\n'
+    : outcomeText(outcome, command.name() === 'undo', terminalOf(process.stdout))
+  out(resultText(flags.output, data, text))
+  const isOwnStore = !givenFlags(command).has('etcd-endpoints') && hasStore(STORE_DIRECTORY)
+  if (outcome === 'changed' && isOwnStore) noteOutdatedBackup(err)
 }

@@ -58,6 +58,7 @@ export function planText({ changes, effects, restartNeeded }: ChangePlan, termin
       : `Restart the daemon of ${pluralize(restartNeeded.length, 'node')} afterwards: ${namedFew(restartNeeded)}. ` +
         'flanneld and nodes of an older init or join keep the old config until then; the others apply it by themselves.'
   const points = [...effects, restart].map((sentence) => paragraph(sentence, terminal, '- '))
+  if (changes.length === 0) return `This confirms the network config:\n${points.join('')}\n`
   return `The network config changes:\n${changeLines(changes, terminal)}\n${points.join('')}\n`
 }
 

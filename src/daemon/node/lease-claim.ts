@@ -15,7 +15,7 @@ import { previousLeaseTest } from './previous-lease.ts'
 import type { StartPlan } from './start-plan.ts'
 
 /** The means by which a host finds out whether a lease is its own. */
-export interface Inquiry extends Pick<AgentOptions, 'store' | 'clock' | 'log' | 'answersPing'> {
+export interface Inquiry extends Pick<AgentOptions, 'store' | 'state' | 'clock' | 'log' | 'answersPing'> {
   readonly signal: AbortSignal
 }
 
@@ -44,11 +44,14 @@ export async function prepareClaim(plan: StartPlan, options: AgentOptions, signa
     await refuseSharedAddress(reserved, plan, options, inquiry)
     return { ...claim, reserved }
   }
-  if (persisted === null || !(hasMoved(plan) || hasOtherUnderlay(plan, options))) return claim
+  if (persisted === null) return claim
   const stored = await withDeadline(clock, store.read(persisted.lease), store.name)
   if (stored === null) return claim
   await refuseSharedAddress(stored, plan, options, inquiry)
-  if (hasAddressOfPlan(stored, plan) || isOnThisHost(stored) || !continuesLease(stored, persisted)) return claim
+  if (hasAddressOfPlan(stored, plan) || isOnThisHost(stored)) return claim
+  const isElsewhere = hasMoved(plan) || hasOtherUnderlay(plan, options)
+  const mayBeOwn = isRestoredLease(stored, persisted, options) || (isElsewhere && continuesLease(stored, persisted))
+  if (!mayBeOwn) return claim
   const why = await whyNotOwn(stored, persisted, inquiry)
   if (why !== null) {
     log.warn('clone-detected', `this host has the state of another node, and becomes a new node: ${why}`)
@@ -71,7 +74,8 @@ export async function claimAfterOutage(moved: Lease, persisted: PersistedLease, 
   if (stored === null) return withDeadline(clock, store.renew(moved), store.name)
   // The answer to an earlier attempt was lost.
   if (sameAttributes(stored.attributes, moved.attributes)) return stored
-  const why = continuesLease(stored, persisted)
+  const mayBeOwn = continuesLease(stored, persisted) || isRestoredLease(stored, persisted, inquiry)
+  const why = mayBeOwn
     ? await whyNotOwn(stored, persisted, inquiry)
     : `${identityInWords(stored.attributes)} has taken it`
   if (why !== null) {
@@ -86,6 +90,16 @@ export async function claimAfterOutage(moved: Lease, persisted: PersistedLease, 
 /** Returns whether `stored`, the lease of the persisted subnet, was written from this state directory or a copy of it. */
 export function continuesLease(stored: Lease, { lease, isLost }: PersistedLease): boolean {
   return !isLost && (sameAttributes(stored.attributes, lease.attributes) || sameTunnelEnd(stored, lease))
+}
+
+/**
+ * Returns whether `stored` is from before a move of this node, as in a restored store. It may be of another backend. The MAC
+ * or key serves for a move under a release that recorded no addresses; at a later revision it would be that of a clone.
+ */
+function isRestoredLease(stored: Lease, { lease, isLost }: PersistedLease, { state }: Pick<Inquiry, 'state'>): boolean {
+  if (isLost) return false
+  if (state.readFormerAddresses(lease).includes(identityOf(stored.attributes))) return true
+  return stored.revision < lease.revision && sameTunnelEnd(stored, lease)
 }
 
 /**

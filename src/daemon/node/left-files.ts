@@ -17,6 +17,7 @@ import { CHANGE_FILE } from '../../model/state/change-record.ts'
 import {
   API_SOCKET,
   CLOUD_ROUTE_FILE,
+  SEEN_CONFIG_FILE,
   STATUS_FILE,
   STORE_MEMBERS_FILE,
   WEB_URL_FILE,
@@ -62,7 +63,16 @@ export interface LeftFile {
 
 /** Files of a state directory that only a running daemon needs. */
 const RUNTIME_FILES = [CLOUD_ROUTE_FILE, WEB_URL_FILE, STATUS_FILE, API_SOCKET, 'lock']
-const PERSISTED_FILES = ['mac', 'mac-v6', 'lease.json', 'leases.json', STORE_MEMBERS_FILE, CHANGE_FILE, JOURNAL_FILE]
+const PERSISTED_FILES = [
+  'mac',
+  'mac-v6',
+  'lease.json',
+  'leases.json',
+  STORE_MEMBERS_FILE,
+  SEEN_CONFIG_FILE,
+  CHANGE_FILE,
+  JOURNAL_FILE,
+]
 
 /** Returns the files that exist, in the order of their removal. Changes nothing. */
 export async function findLeftFiles(paths: NodePaths, host: HostEvidence): Promise<LeftFile[]> {

@@ -273,6 +273,7 @@ export class NodeAgent {
       log,
       renewMarginMs,
       claim,
+      formerAddresses: (own) => state.readFormerAddresses(own),
       onLeases: (leases) => {
         void this.#onLeases(joined, leases, isFirstSnapshot)
         isFirstSnapshot = false

@@ -43,9 +43,11 @@ export class StoreContact {
     const { name, isReachable, why: cause } = this.report()
     const data = { cause, remedy: this.#error?.remedy || null }
     if (!hasLease) return cause === '' ? [] : [condition('store-waiting', name, data)]
-    if (isReachable) return []
+    const { restoredConfig } = this.#store
+    const restored = restoredConfig ? [condition('config-restored', 'network config', restoredConfig)] : []
+    if (isReachable) return restored
     if (this.#error instanceof InvitationEndedError) return [condition('node-removed', this.#error.hostName, {})]
     const code = this.#error?.code === 'store-refused' ? 'store-refused' : 'store-unreachable'
-    return [condition(code, name, data)]
+    return [condition(code, name, data), ...restored]
   }
 }

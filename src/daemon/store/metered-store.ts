@@ -57,6 +57,10 @@ export class MeteredStore implements LeaseStore {
     return this.#store.host
   }
 
+  get restoredConfig(): LeaseStore['restoredConfig'] {
+    return this.#store.restoredConfig
+  }
+
   get learnedEndpoint(): string | undefined {
     return this.#store.learnedEndpoint
   }

@@ -17,6 +17,7 @@
 // key that another program overwrites is written again at most twice in half a minute.
 // A loss is final: `onLost` is called once and the manager stops. An unreachable store is not a loss: the lease is
 // `suspect` from the first failed renewal or the end of its lifetime on, and forwarding continues.
+import type { UnderlayAddress } from '../../../dataplane/index.ts'
 import { type Clock, delay, LONGEST_TIMER_MS, type Timer } from '../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
@@ -27,6 +28,7 @@ import { makeLease } from './flannel-json.ts'
 import { hasKey, type Lease, type LeaseAttributes, leaseKey, nameOf, sameHolder } from './lease.ts'
 import { type LeaseNews, type LeaseStore, type OnStore, type UnreadableEntry, withDeadline } from './lease-store.ts'
 import {
+  type Circumstances,
   judgeOwnKey,
   type LeaseState,
   leaseState,
@@ -48,6 +50,8 @@ export interface LeaseManagerOptions {
    * @throws FlanneletteError `lease-conflict` if the lease belongs to another host
    */
   readonly claim?: ((lease: Lease) => Promise<Lease>) | undefined
+  /** Returns the public addresses from which the node has moved with this lease. Default: it has never moved. */
+  readonly formerAddresses?: (lease: Lease) => readonly UnderlayAddress[]
   /** Called with every validated snapshot, own lease included. */
   onLeases(leases: readonly Lease[]): void
   /** Called when the own lease was renewed, rewritten or taken over: revision and expiry are new. */
@@ -266,7 +270,16 @@ export class LeaseManager {
   /** A store that assigns subnets reports a conflict only when it has assigned another one. */
   #isLoss(conflict: FlanneletteError): boolean {
     if (!(conflict instanceof LeaseConflictError)) return this.#options.store.assignsSubnets
-    return provenLoss([conflict.rival], this.#own, false) !== null
+    return provenLoss([conflict.rival], this.#own, { ...this.#circumstances(), isAssigned: false }) !== null
+  }
+
+  #circumstances(): Circumstances {
+    const { store, formerAddresses } = this.#options
+    return {
+      isReturning: this.#store?.reachable === false,
+      isAssigned: store.assignsSubnets,
+      isFormerAddress: (address) => formerAddresses?.(this.lease).includes(address) === true,
+    }
   }
 
   #failed(error: unknown): void {
@@ -315,7 +328,7 @@ export class LeaseManager {
     // A snapshot from before the reconnection, or from before our last write, does not show the current own key.
     const isOutdated = revision < this.lease.revision
     const mayBeLost = !isOutdated && assigned === undefined && (found === null || !sameHolder(found, this.lease))
-    const loss = mayBeLost ? provenLoss(leases, this.#own, store.assignsSubnets) : null
+    const loss = mayBeLost ? provenLoss(leases, this.#own, this.#circumstances()) : null
     if (loss !== null) return this.#lose(loss)
     const mustRead = isOutdated || this.#store?.reachable === false
     const seen = mustRead ? await this.#call(store.read(this.lease)) : inSnapshot
@@ -355,10 +368,7 @@ export class LeaseManager {
       await (store.assignsSubnets ? this.#writeBackSparingly() : this.#writeBack(this.lease))
       return
     }
-    const verdict = judgeOwnKey(seen, this.#own, {
-      isReturning: this.#store?.reachable === false,
-      isAssigned: store.assignsSubnets,
-    })
+    const verdict = judgeOwnKey(seen, this.#own, this.#circumstances())
     if (verdict === 'ours') this.#confirm(seen)
     else if (verdict === 'outdated') await this.#replaceOutdated(seen)
     else if (verdict === 'overwritten') await this.#replaceOverwritten(storeRevision)
@@ -390,9 +400,11 @@ export class LeaseManager {
     return seen.revision < this.lease.revision || (!assignsSubnets && !isUnchanged(seen, this.lease))
   }
 
-  async #replaceOutdated({ revision }: Lease): Promise<void> {
+  async #replaceOutdated(seen: Lease): Promise<void> {
+    const { revision } = seen
     const message = `own lease ${nameOf(this.lease)} has an earlier MAC or address in the store: writing it again`
     this.#options.log.warn('lease-outdated', message, { revision })
+    if (!hasKey(seen, leaseKey(this.lease))) await this.#call(this.#options.store.release(seen))
     await this.#writeBack({ ...this.lease, revision })
   }
 

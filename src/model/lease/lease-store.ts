@@ -1,10 +1,12 @@
 // The daemon's interface to a datastore. The store allocates subnets: it chooses a free subnet (with
 // the shared, pure `allocate`), or it knows the one that its cluster has assigned. test/compliance/lease-store.ts tests that every
 // implementation behaves in the same way.
+
 import type { Prefix, UnderlayAddress } from '../../../dataplane/index.ts'
 import type { Clock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
+import type { RestoredConfig } from '../../config/encryption.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import type { Assignment } from './assignment.ts'
 import type { Holder, HostNames } from './holder.ts'
@@ -111,7 +113,12 @@ export interface LeaseStore {
   readonly learnedEndpoint?: string | undefined
   /** What this store publishes about this host. Absent where leases have names. */
   readonly host?: Pick<Holder, 'name' | 'machine'> | undefined
-  /** Raw network config JSON. @throws FlanneletteError `config-missing` (retryable), `store-unreadable` (retryable) */
+  /** Set if the last `readNetworkConfig` has resolved with the node's own config. */
+  readonly restoredConfig?: RestoredConfig | undefined
+  /**
+   * Resolves with the raw network config JSON. That is the node's own config while a restored etcd has one with less encryption.
+   * @throws FlanneletteError `config-missing` (retryable), `store-unreadable` (retryable)
+   */
   readNetworkConfig(): Promise<string>
   /**
    * Resolves as soon as the store contains a network config, valid or not, and when `signal` aborts. Survives

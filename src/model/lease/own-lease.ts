@@ -18,7 +18,10 @@
 //                                  earlier MAC or address of this node
 //   our address, another MAC       at our revision (the file was edited), or found on the return from an outage (a dump was
 //                                  loaded, with new revisions): written again. A host that has our address writes later, too
+//   a former address of ours       found on the return from an outage: the store was restored; written again
+//   ours, with or without IPv6     the same, but its key is deleted first
 //   assigned to our name           taken over if it is unchanged, otherwise written again: the name decides, not the address
+import type { UnderlayAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { collide, isUnchanged, sameAttributes } from './diff.ts'
 import {
@@ -31,6 +34,7 @@ import {
   leaseKey,
   nameOf,
   sameHolder,
+  sameSubnet,
 } from './lease.ts'
 import { isVacant } from './vacant-lease.ts'
 import { publicKeyOf } from './wireguard-lease.ts'
@@ -122,13 +126,15 @@ export interface Circumstances {
   readonly isReturning?: boolean
   /** True if the store assigns subnets. */
   readonly isAssigned?: boolean
+  /** Returns whether this node has moved from that public address with its subnet. */
+  readonly isFormerAddress?: (address: UnderlayAddress) => boolean
 }
 
 /** Judges `seen`, the current lease at the own key. */
 export function judgeOwnKey(
   seen: Lease,
   own: ClaimedLease,
-  { isReturning, isAssigned }: Circumstances = {},
+  { isReturning, isAssigned, isFormerAddress }: Circumstances = {},
 ): OwnKeyVerdict {
   const { lease, kind, unanswered } = own
   const isConfirmed = kind === 'held' || kind === 'renewal-failed'
@@ -141,8 +147,14 @@ export function judgeOwnKey(
   if (isAssigned) return isEqual ? 'ours' : 'overwritten'
   // The store was restored from a backup that was taken between `invite` and `join`.
   if (isVacant(seen) && lease.expiresAtMs === null) return 'outdated'
-  if (!isEqual && isEarlierLease(seen, lease, isReturning || kind === 'unconfirmed')) return 'outdated'
-  if (identityOf(seen.attributes) !== identityOf(lease.attributes)) return ownerChanged(lease, seen)
+  const isAfterOutage = isReturning || kind === 'unconfirmed'
+  if (!isEqual && isEarlierLease(seen, lease, isAfterOutage)) return 'outdated'
+  const isBeforeMove = hasKey(seen, leaseKey(lease)) && isFormerAddress?.(identityOf(seen.attributes))
+  if (isBeforeMove && (isAfterOutage || seen.revision <= lease.revision)) return 'outdated'
+  const hasOwnAddress = identityOf(seen.attributes) === identityOf(lease.attributes)
+  const wasAtAddress = hasOwnAddress || isFormerAddress?.(identityOf(seen.attributes))
+  if (isAfterOutage && wasAtAddress && hasOtherFamilies(seen, lease)) return 'outdated'
+  if (!hasOwnAddress) return ownerChanged(lease, seen)
   const isReserved = seen.expiresAtMs === null || lease.expiresAtMs === null
   const mayBeOurWrite = kind === 'unconfirmed' || unanswered !== null
   const isOurs = mayBeOurWrite || isReserved || seen.revision <= lease.revision
@@ -153,13 +165,17 @@ export function judgeOwnKey(
  * Returns the loss that these leases prove without a further call to the store: another node holds addresses of the own
  * subnets, and this node does not. `null` otherwise.
  */
-export function provenLoss(leases: readonly Lease[], own: OwnLease, isAssigned: boolean): FlanneletteError | null {
+export function provenLoss(
+  leases: readonly Lease[],
+  own: OwnLease,
+  circumstances: Circumstances,
+): FlanneletteError | null {
   if (own.kind === 'lost') return null
   const subnets = leaseKey(own.lease)
   const holders = leases.filter((lease) => collide(lease, subnets))
   // A lease of this node has another address before and after a move.
   const isOfOtherNode = (lease: Lease) =>
-    !sameHolder(lease, own.lease) && judgeOwnKey(lease, own, { isAssigned }) instanceof FlanneletteError
+    !sameHolder(lease, own.lease) && judgeOwnKey(lease, own, circumstances) instanceof FlanneletteError
   const [rival] = holders
   return rival !== undefined && holders.every(isOfOtherNode) ? ownerChanged(own.lease, rival) : null
 }
@@ -169,6 +185,12 @@ export function sameTunnelEnd(a: Lease, b: Lease): boolean {
   const mac = a.tunnels[0].vtepMac
   const key = publicKeyOf(a)
   return (mac !== null && mac === b.tunnels[0].vtepMac) || (key !== null && key === publicKeyOf(b))
+}
+
+/** Returns whether the network has gained or lost IPv6 between the two leases. A reservation is the operator's to change. */
+function hasOtherFamilies(seen: Lease, own: Lease): boolean {
+  const isReserved = seen.expiresAtMs === null || own.expiresAtMs === null
+  return !isReserved && sameSubnet(seen, own) && seen.tunnels.length !== own.tunnels.length
 }
 
 /** A node keeps its MAC or key when its address changes, and its address when it gets a new one. */

@@ -9,3 +9,5 @@ export const STATUS_FILE = 'status.json'
 export const CLOUD_ROUTE_FILE = 'cloud-route'
 /** Holds the members of the store of `init`. */
 export const STORE_MEMBERS_FILE = 'store-members.json'
+/** Holds the last write of the network config that a node with encryption has seen in etcd. */
+export const SEEN_CONFIG_FILE = 'seen-config.json'

@@ -13,16 +13,16 @@ import { parseJsonObject } from '../../base/json-object.ts'
 import type { Log } from '../../base/log.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
 import { orNull } from '../../base/or-null.ts'
-import { fileProblem, readOwnFile, refuseForeignFile, removeOwnFile } from '../../base/own-file.ts'
+import { fileProblem, kindAt, readOwnFile, refuseForeignFile, removeOwnFile } from '../../base/own-file.ts'
 import { maskSecrets } from '../../base/secrets.ts'
 import { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import { sanitize } from '../../base/text.ts'
 import type { LastUnderlay, UnderlayAttachment } from '../../host/underlay/attachment.ts'
 import type { AnnotatedAddresses } from '../lease/assignment.ts'
 import { formatSubnetKey, parseSubnetKey } from '../lease/flannel-json.ts'
-import { identityOf, type Lease, leaseKey } from '../lease/lease.ts'
+import { identityOf, type Lease, leaseKey, sameSubnet } from '../lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
-import { STATUS_FILE } from './file-names.ts'
+import { SEEN_CONFIG_FILE, STATUS_FILE } from './file-names.ts'
 
 /** The name under which a successor gets the lock of the directory. */
 export const STATE_LOCK = 'state lock'
@@ -32,6 +32,9 @@ const CLAIM_TIMEOUT_MS = 2000
 
 /** `Version` of lease.json, leases.json and the journal of an extension; docs/formats.md. */
 export const STATE_VERSION = 1
+
+/** Number of earlier public addresses that lease.json keeps. */
+const MAX_FORMER_ADDRESSES = 64
 
 /** MACs by the family of the tunnel's underlay addresses. */
 const MAC_FILES: Readonly<Record<IpFamily, string>> = { ipv4: 'mac', ipv6: 'mac-v6' }
@@ -125,6 +128,7 @@ export class StateDirectory {
   unclaim(): void {
     if (this.#previousStatus === null) removeOwnFile(`${this.path}/${STATUS_FILE}`)
     else this.#write(STATUS_FILE, this.#previousStatus)
+    if (kindAt(`${this.path}/lease.json`) === null) removeOwnFile(`${this.path}/${SEEN_CONFIG_FILE}`)
     removeOwnFile(`${this.path}/lock`)
   }
 
@@ -183,6 +187,7 @@ export class StateDirectory {
 
   writeLease({ lease, config, annotated, underlayAddress, attachment, machine, isLost }: PersistedLease): void {
     if (this.#isNewer('lease.json')) return
+    const former = this.readFormerAddresses(lease)
     // JSON leaves out the fields that are undefined.
     const content = {
       Version: STATE_VERSION,
@@ -194,9 +199,25 @@ export class StateDirectory {
       Attachment: attachment && writtenAttachment(attachment),
       Machine: machine,
       Lost: isLost || undefined,
+      Former: former.length === 0 ? undefined : former.map(formatAddress),
     }
     // The network config may have a secret, such as the PSK of WireGuard.
     this.#write('lease.json', `${JSON.stringify(content)}\n`, maskSecrets(config) === config ? 0o644 : 0o600)
+  }
+
+  /** Returns the other public addresses at which this node has held the subnet of `lease`. A restored store may have any. */
+  readFormerAddresses(lease: Lease): readonly UnderlayAddress[] {
+    // `readLease` reports a file that cannot be read.
+    const addresses = orNull(() => {
+      const text = readOwnFile(`${this.path}/lease.json`)
+      const file: StateFile & { Lease: WrittenLease; Lost?: true; Former?: string[] } = JSON.parse(text)
+      const last = fromWritten(file.Lease)
+      if (file.Lost || !this.#isOwnStore(file.Store) || !sameSubnet(last, lease)) return []
+      return [identityOf(last.attributes), ...(file.Former ?? []).flatMap((address) => parseIpAddress(address) ?? [])]
+    })
+    return (addresses ?? [])
+      .filter((address) => address !== identityOf(lease.attributes))
+      .slice(0, MAX_FORMER_ADDRESSES)
   }
 
   /** The last set of leases, own one included; empty when there is none. */

@@ -1,9 +1,12 @@
 // `flannelette network set` and `undo`: check a new network config, say what it means, and write it.
 import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
+import { pluralize } from '../../base/text.ts'
 import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import { type ConfigChange, configChanges } from '../../config/config-changes.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
+import { isEncrypted } from '../../config/encryption.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
+import { publicKeyOf } from '../../model/lease/wireguard-lease.ts'
 import type { HostChoice } from '../../model/status/start-facts.ts'
 import { setupError } from '../record.ts'
 import type { LastChange, ReadConfig, StoredConfig } from '../store/stored-config.ts'
@@ -42,7 +45,25 @@ const NO_CHANGE: ChangePlan = { changes: [], effects: [], restartNeeded: [], rem
 /** Writes nothing when it fails. @throws FlanneletteError `usage`, `config-invalid`, `setup-failed`, and of the store */
 export async function setKeys(assignments: readonly KeyAssignment[], request: ChangeRequest): Promise<ChangeResult> {
   const read = await request.stored.read()
-  return change(read, editConfig(read.text, assignments), 'set', request)
+  const text = editConfig(read.text, assignments)
+  const namesBackend = assignments.some(({ isOfBackend, name }) => isOfBackend && name.toLowerCase() === 'type')
+  if (text === read.text && namesBackend && !isEncrypted(text)) return confirmUnencrypted(read, request)
+  return change(read, text, 'set', request)
+}
+
+/** Nodes that have kept their encryption after a restore give it up when the same config is written again. */
+async function confirmUnencrypted(read: ReadConfig, { stored, agrees }: ChangeRequest): Promise<ChangeResult> {
+  const leases = await stored.readLeases()
+  const encrypting = leases.filter((lease) => publicKeyOf(lease) !== null)
+  if (encrypting.length === 0) return { ...NO_CHANGE, outcome: 'unchanged', rawConfig: read.text }
+  const plan: ChangePlan = {
+    ...NO_CHANGE,
+    effects: [`Encryption ends on ${pluralize(encrypting.length, 'node')} with an earlier config.`],
+    restartNeeded: await stored.readNodesToRestart(encrypting),
+  }
+  if (!(await agrees(plan))) return { ...plan, outcome: 'declined', rawConfig: read.text }
+  await stored.replace(read, read.text, 'confirm')
+  return { ...plan, outcome: 'unchanged', rawConfig: read.text }
 }
 
 /** Takes the last `network set` back, once. @throws FlanneletteError as {@link setKeys} */

@@ -86,18 +86,18 @@ export class StoredConfig {
   }
 
   /**
-   * An undo deletes the record, so that a second one does not make the change again.
+   * An undo deletes the record, so that a second one does not make the change again. A confirmation leaves it as it is.
    * @throws FlanneletteError `setup-failed` if the config was written since `read`, and of the store
    */
-  async replace(read: ReadConfig, text: string, kind: 'set' | 'undo'): Promise<void> {
+  async replace(read: ReadConfig, text: string, kind: 'set' | 'undo' | 'confirm'): Promise<void> {
     const config = this.#key('config')
     const undo = this.#key('config-undo').from
     const record = JSON.stringify({ version: UNDO_VERSION, before: read.text, after: text })
     const puts = [{ key: config.from, value: text, leaseId: null }]
-    const writes =
-      kind === 'set' ? { puts: [...puts, { key: undo, value: record, leaseId: null }] } : { puts, deletes: [undo] }
+    if (kind === 'set') puts.push({ key: undo, value: record, leaseId: null })
+    const deletes = kind === 'undo' ? [undo] : []
     const when = [{ ...config, modRevision: read.revision }]
-    const { done, pairs } = await this.#calls.commit({ when, ...writes, readOtherwise: config })
+    const { done, pairs } = await this.#calls.commit({ when, puts, deletes, readOtherwise: config })
     // A transaction whose answer was lost is sent again, and then finds its own text.
     if (done || pairs[0]?.value === text) return
     throw setupError(

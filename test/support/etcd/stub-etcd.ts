@@ -205,14 +205,15 @@ export class StubEtcd implements EtcdCalls {
 
   #put(key: string, value: string, leaseId: string | null): void {
     const createRevision = this.#pairs.get(key)?.createRevision ?? this.revision
-    const pair = { key, value, leaseId, createRevision, modRevision: this.revision }
+    const version = (this.#pairs.get(key)?.version ?? 0) + 1
+    const pair = { key, value, leaseId, version, createRevision, modRevision: this.revision }
     this.#pairs.set(key, pair)
     this.#notify({ type: 'put', pair })
   }
 
   #delete(key: string): void {
     if (!this.#pairs.delete(key)) return
-    const pair = { key, value: '', leaseId: null, createRevision: 0, modRevision: this.revision }
+    const pair = { key, value: '', leaseId: null, version: 0, createRevision: 0, modRevision: this.revision }
     this.#notify({ type: 'delete', pair })
   }
 

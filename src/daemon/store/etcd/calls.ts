@@ -9,6 +9,8 @@ export interface KeyValue {
   readonly value: string
   readonly createRevision: number
   readonly modRevision: number
+  /** The number of writes since the key was created. */
+  readonly version: number
   /** The etcd lease after whose end the server deletes the key, `null` for none. */
   readonly leaseId: string | null
 }

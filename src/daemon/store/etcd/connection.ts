@@ -257,6 +257,7 @@ function keyValueOf(pair: IKeyValue): KeyValue {
     value: pair.value.toString('utf8'),
     createRevision: Number(pair.create_revision),
     modRevision: Number(pair.mod_revision),
+    version: Number(pair.version),
     leaseId: pair.lease === '0' ? null : pair.lease,
   }
 }

@@ -39,6 +39,7 @@ import { learningMembers } from './member-list.ts'
 import { missingConfigError } from './missing-config.ts'
 import { NameKeys } from './name-keys.ts'
 import { findReservation, vacated } from './reservation.ts'
+import { type GuardedNode, RestoreGuard } from './restore-guard.ts'
 import { WatchSession } from './watch-session.ts'
 
 /** Number of lost races after which acquiring fails, as with flannel. */
@@ -63,11 +64,16 @@ interface Written {
   readonly answer: ChangeAnswer
 }
 
+interface EtcdStoreOptions extends StoreOptions {
+  /** The node that must not lose its encryption by a restore. Default: the store is not used for a node. */
+  readonly node?: GuardedNode
+}
+
 /**
  * @param members the members of a store of `init`, which the node uses besides its endpoints
  * @throws FlanneletteError `usage` when a TLS file cannot be read
  */
-export function openEtcdStore(etcd: EtcdOptions, options: StoreOptions, members?: KnownMembers): LeaseStore {
+export function openEtcdStore(etcd: EtcdOptions, options: EtcdStoreOptions, members?: KnownMembers): LeaseStore {
   const listEndpoints = () => members?.endpoints(etcd.endpoints) ?? etcd.endpoints
   return new EtcdStore(etcd, new EtcdConnection(etcd, options.log, listEndpoints), options, members)
 }
@@ -91,12 +97,13 @@ export class EtcdStore implements LeaseStore {
   readonly #members: KnownMembers | undefined
   readonly #keys: LeaseKeys
   readonly #names: NameKeys
+  readonly #guard: RestoreGuard | undefined
   /** `null` unless the user is that of an invited host. */
   readonly #invitee: Invitee | null
   /** The etcd lease of the last write of this process: it outlives a key that another program deletes. */
   #lastLeaseId: string | null = null
 
-  constructor(etcd: EtcdOptions, calls: EtcdCalls, options: StoreOptions, members?: KnownMembers) {
+  constructor(etcd: EtcdOptions, calls: EtcdCalls, options: EtcdStoreOptions, members?: KnownMembers) {
     const { endpoints, prefix } = etcd
     this.name = storeName(endpoints, prefix)
     this.#members = members
@@ -109,6 +116,11 @@ export class EtcdStore implements LeaseStore {
     this.#keys = new LeaseKeys(inBytes(prefix), options.clock)
     this.#invitee = parseInvitedUser(etcd.username)
     this.#names = new NameKeys(prefix, calls, options, this.#invitee !== null)
+    this.#guard = options.node && new RestoreGuard(options.node, this.locations, options.log)
+  }
+
+  get restoredConfig(): LeaseStore['restoredConfig'] {
+    return this.#guard?.restoredConfig
   }
 
   get host(): LeaseStore['host'] {
@@ -137,9 +149,10 @@ export class EtcdStore implements LeaseStore {
   }
 
   async readNetworkConfig(): Promise<string> {
-    const { pairs } = await this.#calls.range(this.#configKey)
+    const { pairs, clusterId } = await this.#calls.range(this.#configKey)
     if (pairs[0] === undefined) throw await missingConfigError(this.#etcd, this.#calls)
-    return pairs[0].value
+    const { value: text, modRevision: revision, version: writes } = pairs[0]
+    return this.#guard?.choose({ text, clusterId, revision, writes }) ?? text
   }
 
   async awaitNetworkConfig(signal: AbortSignal): Promise<void> {

@@ -86,7 +86,8 @@ function objectionTo(config: string): string {
 
 function planLease(key: string, { value, ttlSeconds }: V2Key, keys: LeaseKeys, table: LeaseTable): KeyCopy {
   const from = inBytes(key)
-  const { lease, unreadable } = keys.read({ key: from, value, createRevision: 0, modRevision: 0, leaseId: null })
+  const pair = { key: from, value, createRevision: 0, modRevision: 0, version: 0, leaseId: null }
+  const { lease, unreadable } = keys.read(pair)
   const entry = { key, value, ttlSeconds }
   if (lease === null) return { ...entry, holder: null, empty: { from, to: null }, state: 'skip', why: unreadable!.why }
   const verdict = judge(lease, table.leases, table.known(from) !== undefined)

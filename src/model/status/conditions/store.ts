@@ -1,6 +1,8 @@
 // Conditions of the store and the leases.
 
 import { withRemedy } from '../../../base/errors.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
+import type { RestoredConfig } from '../../../config/encryption.ts'
 import { REMOVE_NODE } from '../setup-remedies.ts'
 import { type ConditionLines, deleteLease, type Failed, kind, type NoData } from './kind.ts'
 
@@ -13,6 +15,12 @@ const otherConfig = ({ remedy }: { remedy: string }, _: string, message: string)
   begins: ['config-changed', withRemedy(message, remedy)],
   ends: ['config-back', 'the network config in the store is the one of this node'],
 })
+
+function restoredConfigRemedy({ loss, backend }: RestoredConfig): string {
+  if (loss === 'psk') return 'set a new key on the first host: wg genpsk | flannelette network set Backend.PSK=-'
+  const consent = shellCommand('flannelette', 'network', 'set', `Backend.Type=${backend}`)
+  return `on the first host run flannelette network set Backend.Type=wireguard, or to give up encryption: ${consent}`
+}
 
 export const STORE_CONDITIONS = {
   'store-waiting': kind<Failed>({
@@ -61,6 +69,20 @@ export const STORE_CONDITIONS = {
     message: ({ changes }) => `the network config in the store has changed (${changes})`,
     remedy: ({ remedy }) => remedy,
     log: otherConfig,
+  }),
+  'config-restored': kind<RestoredConfig>({
+    severity: 'degraded',
+    about: 'store',
+    isDerived: true,
+    summary: 'a restore has weakened the network config',
+    example: ['network config', { loss: 'encryption', backend: 'vxlan' }],
+    message: ({ loss }) =>
+      `the store was restored to a network config without ${loss === 'psk' ? 'the PSK of this node' : 'encryption'}, and this node keeps its own config`,
+    remedy: restoredConfigRemedy,
+    log: (data, _, message) => ({
+      begins: ['config-restored', withRemedy(message, restoredConfigRemedy(data))],
+      ends: ['config-restored-ended', 'this node no longer refuses a restored network config'],
+    }),
   }),
   'config-deleted': kind({
     severity: 'notice',

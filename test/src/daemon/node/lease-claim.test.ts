@@ -42,9 +42,13 @@ class Network {
   /** The WireGuard key on each disk. */
   readonly #keys = new Map<Host, string>()
   #keyCount = 0
-  readonly #isWireguard: boolean
+  #isWireguard = false
 
   constructor(backend = 'vxlan') {
+    this.setBackend(backend)
+  }
+
+  setBackend(backend: string): void {
     this.#isWireguard = backend === 'wireguard'
     this.etcd.put('/net/config', CONFIG.replace('vxlan', backend))
   }
@@ -165,6 +169,61 @@ describe.each(['vxlan', 'wireguard', 'host-gw'])('with %s', (backend) => {
     expect(moved.status()).toMatchObject({ state: 'ready', peers: [{ hostName: 'web1' }], conflicts: [] })
     expect(peer.status().peers).toMatchObject([{ subnet, publicIp: '192.0.2.50' }])
   })
+})
+
+describe.each([
+  ['vxlan', 'vxlan'],
+  ['host-gw', 'host-gw'],
+  ['vxlan', 'wireguard'],
+])('a store with %s is restored after a host has moved twice, and has run with %s', (before, after) => {
+  async function movedSinceBackup() {
+    const network = new Network(before)
+    const { host, subnet } = await network.stopped('db1', 1)
+    const backup = network.etcd.revision
+    await (await network.boot(host, 40)).stop()
+    network.setBackend(after)
+    const node = await network.boot(host, 50)
+    const restore = () => {
+      network.etcd.restore(backup)
+      network.setBackend(after)
+    }
+    return { network, host, subnet, node, restore }
+  }
+
+  test.each([50, 60])('the host keeps its subnet when it boots at 192.0.2.%i', async (octet) => {
+    const { network, host, subnet, node, restore } = await movedSinceBackup()
+    await node.stop()
+    restore()
+    const again = await network.boot(host, octet)
+    expect(again.status()).toMatchObject({ state: 'ready', lease: { subnet, publicIp: `192.0.2.${octet}` }, peers: [] })
+  })
+
+  test('the running host writes its lease again', async () => {
+    const { network, subnet, node, restore } = await movedSinceBackup()
+    restore()
+    await network.clock.advance(30_000)
+    expect(node.status()).toMatchObject({ state: 'ready', lease: { subnet } })
+    expect(Object.values(await network.keys('subnets'))).toEqual([expect.stringContaining('192.0.2.50')])
+  })
+
+  test('a clone on another machine does not take the restored lease', async () => {
+    const { network, host, subnet, node, restore } = await movedSinceBackup()
+    await node.stop()
+    restore()
+    const clone = await network.boot(network.clone(host, 'another machine'), 60)
+    expect(clone.status().lease!.subnet).not.toBe(subnet)
+  })
+})
+
+test('a host that has moved under an earlier release knows its restored lease by the MAC', async () => {
+  const network = new Network()
+  const { host, subnet } = await network.stopped('db1', 1)
+  const backup = network.etcd.revision
+  await (await network.boot(host, 50)).stop()
+  const file = `${host.disk.directory}/state/lease.json`
+  writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), Former: undefined }))
+  network.etcd.restore(backup)
+  expect((await network.boot(host, 50)).status().lease).toMatchObject({ subnet })
 })
 
 describe('a start that reads a new config, and then cannot write its lease', () => {

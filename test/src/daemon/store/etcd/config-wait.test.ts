@@ -50,7 +50,7 @@ test('does not end at a deletion', async () => {
   expect(resolved).not.toHaveBeenCalled()
 })
 
-const PAIR = { key: '/net/config', value: '', createRevision: 0, modRevision: 0, leaseId: null }
+const PAIR = { key: '/net/config', value: '', version: 0, createRevision: 0, modRevision: 0, leaseId: null }
 
 test.each([
   ['a stream that breaks', (etcd: StubEtcd) => etcd.breakStreams()],

@@ -335,7 +335,7 @@ test('after any events the table lists what collecting and sorting all keys give
     const table = new LeaseTable(new LeaseKeys(PREFIX, new VirtualClock()))
     const events: WatchMessage['events'] = writes.map(([key, value], modRevision) => ({
       type: value === null ? 'delete' : 'put',
-      pair: { key, value: value ?? '', createRevision: 0, modRevision, leaseId: null },
+      pair: { key, value: value ?? '', version: 0, createRevision: 0, modRevision, leaseId: null },
     }))
     table.apply({ events } as WatchMessage)
     expect(table.leases).toEqual(sortedLeases(keys.flatMap((key) => table.known(key)?.lease ?? [])))

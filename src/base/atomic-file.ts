@@ -11,7 +11,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs'
-import { open, rename } from 'node:fs/promises'
+import { open, rename, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { isDirectory, makeDirectory } from './directories.ts'
 import { closing, kindAt, readOwnFile, refuseForeignFile, removeOwnFile } from './own-file.ts'
@@ -61,14 +61,18 @@ export function holdsAlready(path: string, content: string): boolean {
 }
 
 /** Same as writeFileAtomically, without blocking the event loop: for megabytes, which take long to reach the disk. */
-export async function writeFileInBackground(path: string, content: string, options: AtomicWriteOptions): Promise<void> {
+export async function writeFileInBackground(
+  path: string,
+  content: string | AsyncIterable<Uint8Array>,
+  options: AtomicWriteOptions,
+): Promise<void> {
   refuseForeignFile(path)
   makeDirectory(dirname(path))
   const temporary = temporaryIn(dirname(path))
   try {
     const file = await open(temporary, 'wx', options.mode)
     try {
-      await file.writeFile(content)
+      await writeFile(file, content)
       await file.chmod(options.mode)
       if (options.durable) await file.sync()
     } finally {

@@ -1,24 +1,33 @@
 // `flannelette backup`: writes the one file from which `init --restore` makes a first host.
-import { resolve } from 'node:path'
+import { usageError } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { sanitize } from '../base/text.ts'
 import { STORE_DIRECTORY } from '../setup/store/layout.ts'
+import { interruption } from './interruption.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 
 export function backupCommand(output: Writers, directory = STORE_DIRECTORY): CliCommand {
   return new CliCommand('backup')
     .description('write the data and the secrets of the store of `init` to a file, while it runs')
-    .argument('<file>', 'a new file, or an earlier backup of this network')
+    .argument('<file>', 'a new file, an earlier backup of this network, a folder, or - for standard output')
     .outputForms()
     .note('Run it as root on the first host. Keep the file on another host: it holds all secrets of the network.')
     .example('flannelette backup network.backup', 'write the backup')
     .example('flannelette backup /mnt/safe/network.backup --json', 'replace the last one from a script')
+    .example('flannelette backup - | gpg -c -o network.backup.gpg', 'encrypt it with a passphrase')
     .exitCodes({ failed: 'etcd does not answer', notPermitted: 'not run as root' })
     .action(async (given: string, flags: { output: OutputForm }) => {
       const { writeBackup } = await import('../setup/store/backup.ts')
-      const file = resolve(given)
-      const bytes = await writeBackup(directory, file)
+      const { isStandardOutput } = await import('../setup/store/backup-file.ts')
+      if (isStandardOutput(given) && flags.output !== 'text') {
+        throw usageError(
+          'standard output cannot take both the backup and the result',
+          'give a file, or leave out --json and -o',
+        )
+      }
+      const { file, bytes } = await writeBackup(directory, given, interruption())
+      if (isStandardOutput(given)) return
       const lines = [
         `wrote ${sanitize(file)}, which holds all secrets of the network`,
         'Keep it on another host. If this host is lost, run on a member, or on a new host:',

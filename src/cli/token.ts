@@ -3,6 +3,7 @@ import { Option } from 'commander'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { STORE_DIRECTORY } from '../setup/store/layout.ts'
+import { noteOutdatedBackup } from './outdated-backup.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 
@@ -47,6 +48,7 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
       if (flags.replace) {
         await replaceToken(directory)
         output.err('replaced the token; nodes that have joined continue\n')
+        noteOutdatedBackup(output.err)
       }
       const { address, token } = readJoinLine(directory)
       const text = flags.quiet ? token : shellCommand('flannelette', 'join', address, '--token', token)

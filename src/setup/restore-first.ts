@@ -10,37 +10,46 @@ import { exclusively, SetupRecord, setupError } from './record.ts'
 import { Foreground } from './services/foreground.ts'
 import { STORE_SERVICE } from './services/service.ts'
 import { Systemd } from './services/systemd.ts'
-import { type Backup, readBackup } from './store/backup.ts'
+import type { Backup } from './store/backup-format.ts'
 import { parseStoreRecord, STORE_DIRECTORY } from './store/layout.ts'
 import { findEtcd } from './store/prepare.ts'
 import { restoreStore } from './store/restore.ts'
+import type { RestorePlan, UnpackedBackup } from './store/restore-plan.ts'
+import { withBackup } from './store/restore-snapshot.ts'
 import { nodeEtcd, recordMember } from './store-services.ts'
 
-/** @param agrees asks the operator before a member is removed */
-export function restoreFirstHost(
+/** @param file a path, or `-` for standard input */
+export function restoreFirstHost(request: SetupRequest, file: string, agrees: RestorePlan['agrees']): Promise<void> {
+  const source = { file, directory: STORE_DIRECTORY, signal: request.signal }
+  return exclusively(() => withBackup(source, (unpacked) => restoreHost(request, unpacked, agrees)))
+}
+
+async function restoreHost(
   request: SetupRequest,
-  file: string,
-  agrees: (question: string) => Promise<boolean>,
+  unpacked: UnpackedBackup,
+  agrees: RestorePlan['agrees'],
 ): Promise<void> {
   const { report, signal, readUnitStart } = request
-  return exclusively(async () => {
-    const backup = readBackup(file)
-    const etcd = findEtcd()
-    const record = SetupRecord.read()
-    const hasOtherCa = existsSync(CA_FILE) && readOwnFile(CA_FILE) !== backup.ca
-    if (record !== null && (record.kind.role === 'external' || hasOtherCa)) {
-      throw setupError('this host is a node of another network than the backup', 'run flannelette leave first')
-    }
-    const services = record?.kind.manager === 'foreground' ? new Foreground() : new Systemd()
-    const service = { isRunning: () => services.isRunning(STORE_SERVICE), stop: () => services.stop(STORE_SERVICE) }
-    await refuseUnfitHost(request, record?.kind.role ?? 'first', backup)
-    const knownEndpoints = record?.has('node') ? nodeEtcd(new NodeOptions(readUnitStart).run).endpoints : []
-    if (record !== null) recordMember(record)
-    await restoreStore({ directory: STORE_DIRECTORY, backup, etcd, service, knownEndpoints, agrees, report, signal })
-    if (record?.kind.role !== 'joined') return
-    record.changeRole('first')
-    report.changed('made this host the first host of the network')
-  })
+  const { backup } = unpacked
+  const etcd = findEtcd()
+  const record = SetupRecord.read()
+  const hasOtherCa = existsSync(CA_FILE) && readOwnFile(CA_FILE) !== backup.ca
+  if (record !== null && (record.kind.role === 'external' || hasOtherCa)) {
+    throw setupError('this host is a node of another network than the backup', 'run flannelette leave first')
+  }
+  const services = record?.kind.manager === 'foreground' ? new Foreground() : new Systemd()
+  const service = { isRunning: () => services.isRunning(STORE_SERVICE), stop: () => services.stop(STORE_SERVICE) }
+  await refuseUnfitHost(request, record?.kind.role ?? 'first', backup)
+  const node = record?.has('node') ? new NodeOptions(readUnitStart).run : null
+  const ofNode = {
+    knownEndpoints: node === null ? [] : nodeEtcd(node).endpoints,
+    stateDirectory: node?.stateDirectory ?? null,
+  }
+  if (record !== null) recordMember(record)
+  await restoreStore({ ...unpacked, ...ofNode, directory: STORE_DIRECTORY, etcd, service, agrees, report, signal })
+  if (record?.kind.role !== 'joined') return
+  record.changeRole('first')
+  report.changed('made this host the first host of the network')
 }
 
 /** Makes the checks of the `init` that follows, because nothing undoes a restore. Changes nothing. */

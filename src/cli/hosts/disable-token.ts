@@ -6,6 +6,7 @@ import { SetupRecord } from '../../setup/record.ts'
 import type { Login } from '../../setup/store/access.ts'
 import { readStoreRecord, STORE_DIRECTORY } from '../../setup/store/layout.ts'
 import { agreement } from '../confirm.ts'
+import { noteOutdatedBackup } from '../outdated-backup.ts'
 import { setupRequestOf } from '../setup/new-node.ts'
 import { printedProgress } from '../setup/progress.ts'
 import { unitStartOf } from '../start-flags.ts'
@@ -36,5 +37,6 @@ export async function disableToken({ output, force, yes }: Flags, writers: Write
   const ownNode = hasNode ? { options: new NodeOptions(unitStartOf).run, useLogin } : null
   const agrees = agreement('token --disable asks before it removes anything', yes)
   const outcome = await disableSharedLogin({ directory, ownNode, isForced: force === true, agrees, report })
+  if (outcome === 'disabled') noteOutdatedBackup(writers.err)
   writers.out(resultText(output, { outcome, changes: report.changes, warnings: report.warnings }, OUTCOMES[outcome]))
 }

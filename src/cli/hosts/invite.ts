@@ -5,6 +5,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { STORE_DIRECTORY } from '../../setup/store/layout.ts'
 import { formatToken, parseToken } from '../../setup/store/token.ts'
+import { noteOutdatedBackup } from '../outdated-backup.ts'
 import { printedProgress } from '../setup/progress.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
@@ -42,6 +43,7 @@ export function inviteCommand({ out, err }: Writers, directory = STORE_DIRECTORY
           `${nodeInWords(node)} uses the shared login until it joins with this token; it keeps its containers`,
         )
       }
+      if (isNew) noteOutdatedBackup(err)
       const { address, token: shared } = readJoinLine(directory)
       const token = formatToken({ ...parseToken(shared), secret: password, invitee: invitation })
       const text = flags.quiet ? token : shellCommand('flannelette', 'join', address, '--token', token)

@@ -6,6 +6,7 @@ import { paragraph } from '../../base/wrap.ts'
 import type { Removal } from '../../setup/hosts/remove-node.ts'
 import type { Admission } from '../../setup/store/node-list.ts'
 import { agreement } from '../confirm.ts'
+import { noteOutdatedBackup } from '../outdated-backup.ts'
 import { printedProgress } from '../setup/progress.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
@@ -43,6 +44,7 @@ export function removeNodeCommand(
     const network = await networkOf(command)
     const agrees = agreement('remove-node asks before it removes anything', yes)
     const { outcome, node } = await removeOtherNode({ network, word, agrees, report })
+    if (outcome === 'removed' && network.directory !== null) noteOutdatedBackup(err)
     const sentence = outcomeText(outcome, sanitize(word, 300), node?.admitted ?? null)
     const result = { outcome, node: word, changes: report.changes, warnings: report.warnings }
     out(resultText(output, result, paragraph(sentence, terminalOf(process.stdout))))

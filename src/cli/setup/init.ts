@@ -14,6 +14,7 @@ import { type FirstNode, initWithEtcd, initWithOwnStore } from '../../setup/init
 import type { NodeFlags } from '../../setup/node-options.ts'
 import { restoreFirstHost } from '../../setup/restore-first.ts'
 import { DEFAULT_STORE_PORT } from '../../setup/store/layout.ts'
+import type { Consent } from '../../setup/store/restore-plan.ts'
 import { agreement } from '../confirm.ts'
 import { wholeNumber } from '../option-values.ts'
 import { addRunFlags, givenFlags } from '../run.ts'
@@ -58,10 +59,10 @@ export function initCommand(writers: Writers): CliCommand {
     .addOption(
       new Option(
         '--restore <file>',
-        'become the first host of the network in this file of `flannelette backup`',
+        'become the first host of the network in this file of `flannelette backup`; - is standard input',
       ).conflicts(SETTINGS_OF_A_BACKUP),
     )
-    .option('-y, --yes', 'with --restore: do not ask before members are removed')
+    .option('-y, --yes', 'with --restore: do not ask; this never ends encryption')
   addRunFlags(addNewNodeFlags(command, 'that of the default route', 'a restored store'), ETCD_FLAGS)
   // The default of `run` would read as if `init` used an etcd on port 2379.
   command.options.find(({ long }) => long === '--etcd-endpoints')?.default(undefined)
@@ -79,7 +80,9 @@ export function initCommand(writers: Writers): CliCommand {
       isInviteOnly: flags.inviteOnly === true,
       isAfterRestore: flags.restore !== undefined,
     }
-    const agrees = agreement('init --restore asks before it changes anything', flags.yes)
+    const ask = agreement('init --restore asks before it changes anything', flags.yes)
+    const agrees = async (question: string, consent: Consent): Promise<boolean> =>
+      consent === 'optional' && !process.stdin.isTTY ? true : ask(question)
     if (flags.restore !== undefined) await restoreFirstHost(request, flags.restore, agrees)
     const node = await (etcd === null ? initWithOwnStore(request) : initWithEtcd(request, etcd))
     const line = node.join === null ? initLine(etcd ?? {}) : joinLine(node.join)

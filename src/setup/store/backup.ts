@@ -1,118 +1,97 @@
-// The file of `flannelette backup`: JSON in gzip, whose checksum shows damage. It has the secrets of the first host, and a
-// snapshot that etcd takes while it runs.
-import { existsSync } from 'node:fs'
-import { dirname } from 'node:path'
-import { gunzipSync, gzipSync } from 'node:zlib'
-import type { Etcd3 } from 'etcd3'
-import { writeFileAtomically } from '../../base/atomic-file.ts'
-import { isDirectory } from '../../base/directories.ts'
-import { FlanneletteError, usageError } from '../../base/errors.ts'
-import { INPUT_LIMITS, InputTooLargeError, refusePastLimit } from '../../base/input-limits.ts'
-import { type JsonObject, parseJsonObject } from '../../base/json-object.ts'
-import { fileProblem, readOwnBytes, readOwnFile } from '../../base/own-file.ts'
-import { keyUnder } from '../../config/etcd-options.ts'
+// `flannelette backup`: writes the secrets of the first host, and a snapshot that etcd takes while it runs.
+import { once } from 'node:events'
+import type { Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { createGzip } from 'node:zlib'
+import { formatPrefix } from '../../../dataplane/index.ts'
+import { usageError } from '../../base/errors.ts'
+import { fileProblem, readOwnFile } from '../../base/own-file.ts'
+import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
+import { withCalls } from './access.ts'
+import { type BackupTarget, backupTarget } from './backup-file.ts'
+import { type Backup, encodeBackup } from './backup-format.ts'
 import { actAsFirstMember } from './first-member.ts'
+import { readInvitations } from './invitations.ts'
 import { storePaths } from './layout.ts'
 import { readMembers } from './members.ts'
 import { asRoot, rootOptions } from './provision.ts'
 import { upgradeStore } from './upgrade.ts'
 
-const FORMAT = 'flannelette backup'
-/** See docs/formats.md. */
-const VERSION = 1
-
-export interface Backup {
-  /** The texts of `store.json`, `ca.pem` and `ca.key`. */
-  readonly record: string
-  readonly ca: string
-  readonly caKey: string
-  readonly etcdVersion: string
-  /** The URLs of the members. */
-  readonly members: readonly string[]
-  /** By it a host is checked before the snapshot is restored. `null` if the store had none. */
-  readonly networkConfig: string | null
-  /** In base64. */
-  readonly snapshot: string
+export interface WrittenBackup {
+  readonly file: string
+  readonly bytes: number
 }
 
 /**
- * Writes the backup of the store in `directory`, and returns its size in bytes. It replaces only a backup of the same network.
- * @throws FlanneletteError `usage`, `not-permitted`, `store-unreadable`, `store-refused`, `input-too-large`
+ * Writes the backup of the store in `directory`. @param given the operator's argument, see `backupTarget`
+ * @throws FlanneletteError `usage`, `not-permitted`, `store-unreadable`, `store-refused`, `input-too-large`, `interrupted`
  */
-export async function writeBackup(directory: string, file: string): Promise<number> {
+export async function writeBackup(directory: string, given: string, signal?: AbortSignal): Promise<WrittenBackup> {
   const root = rootOptions(directory)
+  const target = await backupTarget(given, readOwnFile(storePaths(directory).ca, 'certificate'))
+  const backup = await describeStore(directory, root)
+  const bytes = await asRoot(root, async ({ maintenance }) => {
+    // The last message of the stream is the SHA-256 of the others, which the restore checks.
+    const messages = (await maintenance.snapshot()) as unknown as Readable
+    // After a stale login this function runs again, so it writes nothing until etcd has accepted the call.
+    await once(messages, 'readable')
+    return writeCompressed(
+      encodeBackup(
+        backup,
+        messages.map(({ blob }) => blob),
+      ),
+      target,
+      signal,
+    )
+  })
+  return { file: target.name, bytes }
+}
+
+async function describeStore(directory: string, root: EtcdOptions): Promise<Backup> {
   const paths = storePaths(directory)
-  const ca = readOwnFile(paths.ca, 'certificate')
-  if (!isDirectory(dirname(file))) throw usageError(`${dirname(file)} is not a directory`, 'give another path')
-  if (existsSync(file) && !isBackupOf(ca, file)) {
-    throw usageError(`${file} exists, and is not a backup of this network`, 'give another path, or remove it')
-  }
   const ofEtcd = await asRoot(root, async (etcd) => {
     await upgradeStore(etcd)
     await actAsFirstMember(etcd, directory)
     const members = (await readMembers(etcd)).map(({ url }) => url)
     const { version: etcdVersion } = await etcd.maintenance.status()
     const networkConfig = await etcd.get(keyUnder(root.prefix, 'config')).string()
-    return { etcdVersion, members, networkConfig, snapshot: (await readSnapshot(etcd)).toString('base64') }
+    return { etcdVersion, members, networkConfig }
   })
-  const secrets = { record: readOwnFile(paths.record, 'secret'), ca, caKey: readOwnFile(paths.caKey, 'certificate') }
-  const text = JSON.stringify({ format: FORMAT, version: VERSION, ...secrets, ...ofEtcd })
-  refusePastLimit('the store', 'backup', text.length)
-  const content = gzipSync(text)
+  // The names serve only a warning of the restore, so an unreadable invitation must not prevent the backup.
+  const invitations = await withCalls(root, readInvitations).catch(() => [])
+  return {
+    record: readOwnFile(paths.record, 'secret'),
+    ca: readOwnFile(paths.ca, 'certificate'),
+    caKey: readOwnFile(paths.caKey, 'certificate'),
+    ...ofEtcd,
+    createdAt: new Date().toISOString(),
+    invitations: invitations.map(({ name, subnet }) => ({ name, subnet: formatPrefix(subnet) })),
+  }
+}
+
+/** Resolves with the number of bytes written. */
+async function writeCompressed(
+  text: AsyncIterable<string>,
+  target: BackupTarget,
+  signal?: AbortSignal,
+): Promise<number> {
+  const packed = createGzip()
+  // A failure also destroys `packed`, so the target fails with it, and removes its temporary file.
+  pipeline(text, packed, { signal }).catch(() => {})
+  let bytes = 0
+  async function* counted(): AsyncGenerator<Buffer> {
+    for await (const chunk of packed) {
+      bytes += chunk.length
+      yield chunk
+    }
+  }
   try {
-    writeFileAtomically(file, content, { mode: 0o600, durable: true })
+    await target.write(counted())
+    return bytes
   } catch (cause) {
-    throw new FlanneletteError('usage', `cannot write ${file}: ${fileProblem(cause)}`, { remedy: 'give another path' })
+    packed.destroy()
+    signal?.throwIfAborted()
+    const isOfTarget = (cause as NodeJS.ErrnoException).syscall !== undefined
+    throw isOfTarget ? usageError(`cannot write ${target.name}: ${fileProblem(cause)}`, 'give another path') : cause
   }
-  return content.length
-}
-
-/** @throws FlanneletteError `usage`, `input-too-large` */
-export function readBackup(file: string): Backup {
-  const { format, version, record, ca, caKey, etcdVersion, members, networkConfig, snapshot } = unpack(file) ?? {}
-  if (format === FORMAT && typeof version === 'number' && version > VERSION) {
-    const message = `${file} has version ${version}, and this flannelette reads version ${VERSION}`
-    throw usageError(message, 'install the version of flannelette that wrote it')
-  }
-  const hasSecrets = typeof record === 'string' && typeof ca === 'string' && typeof caKey === 'string'
-  const hasData = typeof etcdVersion === 'string' && typeof snapshot === 'string' && Array.isArray(members)
-  if (format === FORMAT && hasSecrets && hasData) {
-    const config = typeof networkConfig === 'string' ? networkConfig : null
-    return { record, ca, caKey, etcdVersion, members: members.map(String), networkConfig: config, snapshot }
-  }
-  const remedy = 'give a file that flannelette backup has written; unpack an archive of tar in /var/lib, and run init'
-  throw usageError(`${file} is damaged, or is not a backup`, remedy)
-}
-
-function unpack(file: string): JsonObject | null {
-  let content: Buffer
-  try {
-    content = readOwnBytes(file, 'backup')
-  } catch (cause) {
-    if (cause instanceof FlanneletteError) throw cause
-    throw usageError(`cannot read ${file}: ${fileProblem(cause)}`, 'give the file that flannelette backup has written')
-  }
-  try {
-    return parseJsonObject(gunzipSync(content, { maxOutputLength: INPUT_LIMITS.backup.most }).toString())
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') throw new InputTooLargeError(file, 'backup')
-    // The caller reports damage of any kind.
-    return null
-  }
-}
-
-function isBackupOf(ca: string, file: string): boolean {
-  return unpack(file)?.ca === ca
-}
-
-/** The last message of the stream is the SHA-256 of the others, which the restore checks. */
-async function readSnapshot({ maintenance }: Etcd3): Promise<Buffer> {
-  const stream = await maintenance.snapshot()
-  const parts: Buffer[] = []
-  await new Promise<void>((resolve, reject) => {
-    stream.on('data', ({ blob }) => parts.push(blob))
-    stream.on('error', reject)
-    stream.on('end', resolve)
-  })
-  return Buffer.concat(parts)
 }

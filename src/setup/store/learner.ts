@@ -27,6 +27,14 @@ export async function refuseLearner(directory: string): Promise<void> {
   )
 }
 
+/** Resolves with whether the etcd of this host has started, with or without a quorum. */
+export function answersPeers(directory: string): Promise<boolean> {
+  return listMembers(directory, readMemberConfig(directory).port).then(
+    () => true,
+    () => false,
+  )
+}
+
 async function listMembers(directory: string, port: number): Promise<unknown> {
   const { memberCa, memberChain, memberKey } = storePaths(directory)
   const request = get(`${peerUrl({ address: LOOPBACK, port })}/members`, {

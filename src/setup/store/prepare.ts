@@ -1,19 +1,18 @@
 // Creates the files of the store, so that its etcd requires a login from its first start in service.
-import { spawn } from 'node:child_process'
-import { chmodSync, existsSync, mkdirSync, renameSync, rmSync, statSync } from 'node:fs'
+import { chmodSync, existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import { makeDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { parseJsonObject } from '../../base/json-object.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { sanitize, shellWord } from '../../base/text.ts'
-import { endingWithParent, isInstalled, MissingProgramError } from '../../host/command.ts'
+import { shellWord } from '../../base/text.ts'
+import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import { clientOptions, retrying, withEtcd } from './access.ts'
 import { createAccounts, STORE_USERS } from './accounts.ts'
 import { certifyMember, createCa, isCertifiable, LOOPBACK_NAMES } from './certificates.ts'
 import { clientIdentity } from './client-identity.ts'
+import { startEtcd } from './etcd-process.ts'
 import { readEtcdVersion } from './etcd-version.ts'
 import {
   hasStore,
@@ -42,8 +41,6 @@ export interface StorePlan {
 
 /** Milliseconds in which a new etcd must answer, also on an SD card. */
 export const ETCD_START_MS = 60_000
-/** Characters of etcd's log that are kept for a message. */
-const LOG_TAIL = 16_384
 
 /** Returns the path of etcd. @throws MissingProgramError with one command that installs all that a store needs */
 export function findEtcd(): string {
@@ -138,9 +135,7 @@ async function createData(
   const server = startEtcd(etcdArguments(etcd, `${work}/etcd.yaml`))
   try {
     await retrying(ETCD_START_MS, signal, () =>
-      withEtcd(options, ({ kv }) => kv.range({ key: Buffer.from('/') })).catch((error: unknown) => {
-        throw server.failure() ?? error
-      }),
+      server.call(() => withEtcd(options, ({ kv }) => kv.range({ key: Buffer.from('/') }))),
     )
     await withEtcd(options, (client) => createAccounts(client, record, isInviteOnly))
     await server.stop()
@@ -150,43 +145,4 @@ async function createData(
     await server.stop()
     rmSync(work, { recursive: true, force: true })
   }
-}
-
-/** Runs etcd as a child of this process. @param member a directory whose owner runs it. Default: this user */
-export function startEtcd(argv: readonly [string, ...string[]], member?: string) {
-  const owner = member === undefined ? null : statSync(member)
-  const user = owner === null ? {} : { uid: owner.uid, gid: owner.gid }
-  const [program, ...args] = endingWithParent(argv)
-  const child = spawn(program, args, { env: { PATH: process.env.PATH }, stdio: ['ignore', 'ignore', 'pipe'], ...user })
-  let log = ''
-  let hasEnded = false
-  child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    log = (log + text).slice(-LOG_TAIL)
-  })
-  child.on('error', (error) => {
-    log = error.message
-  })
-  const ended = new Promise<void>((done) => {
-    child.on('close', () => {
-      hasEnded = true
-      done()
-    })
-  })
-  return {
-    /** Returns `null` while etcd runs. */
-    failure: () =>
-      hasEnded ? new FlanneletteError('host-command', `etcd ended at its start: ${lastEntry(log)}`) : null,
-    /** etcd has flushed its write-ahead log before each answer, and SIGKILL also ends one that hangs. */
-    stop: () => {
-      child.kill('SIGKILL')
-      return ended
-    },
-  }
-}
-
-/** Returns the last line of etcd's log; of a line in JSON, its message and error. */
-function lastEntry(log: string): string {
-  const line = log.trimEnd().split('\n').at(-1) || 'no output'
-  const { msg = line, error } = parseJsonObject(line) ?? {}
-  return sanitize(error === undefined ? String(msg) : `${msg}: ${error}`, 300)
 }

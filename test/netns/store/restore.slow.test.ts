@@ -1,68 +1,23 @@
-// Backup, restore and the logins of members, with real etcds. A further member runs in a namespace of its own.
-import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+// A restore on a further member, and the logins of members, with real etcds. A further member runs in a namespace of its own.
+import { existsSync, rmSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
-import { backupCommand } from '../../../src/cli/backup.ts'
 import { clientOptions, retrying, withEtcd } from '../../../src/setup/store/access.ts'
 import { addMember } from '../../../src/setup/store/add-member.ts'
-import { readBackup, writeBackup } from '../../../src/setup/store/backup.ts'
+import { writeBackup } from '../../../src/setup/store/backup.ts'
 import { actAsFirstMember } from '../../../src/setup/store/first-member.ts'
-import { verifyJoin } from '../../../src/setup/store/join.ts'
 import { storePaths } from '../../../src/setup/store/layout.ts'
 import { memberOptions } from '../../../src/setup/store/member-login.ts'
 import { readMembers } from '../../../src/setup/store/members.ts'
 import { promoteMember } from '../../../src/setup/store/membership.ts'
-import { findEtcd, prepareStore } from '../../../src/setup/store/prepare.ts'
+import { prepareStore } from '../../../src/setup/store/prepare.ts'
 import { asRoot, provisionStore, rootOptions } from '../../../src/setup/store/provision.ts'
-import { type RestorePlan, restoreStore } from '../../../src/setup/store/restore.ts'
 import { upgradeStore } from '../../../src/setup/store/upgrade.ts'
-import { CONFIG } from '../../support/etcd/etcd-network.ts'
-import { jsonOfCommand } from '../../support/etcd/first-host.ts'
 import { createOwnStore, etcdctlAsRoot, MemberProcess } from '../../support/etcd/own-store.ts'
+import { restoreFrom } from '../../support/etcd/restore-from.ts'
 import { ip, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const LIMIT = { timeout: 300_000 }
-
-function planFor(directory: string, file: string): RestorePlan {
-  return {
-    directory,
-    backup: readBackup(file),
-    etcd: findEtcd(),
-    service: { isRunning: async () => false, stop: async () => {} },
-    knownEndpoints: [],
-    agrees: async () => true,
-    report: { changed() {}, warn() {}, note() {} },
-  }
-}
-
-test('a backup of a running store restores it on another host, but not beside the original', LIMIT, async () => {
-  const files = temporaryDirectory()
-  const { directory, member, plan, token, access } = await createOwnStore()
-  const file = `${files}/backup`
-  writeFileSync(`${files}/other`, 'text')
-  await expect(writeBackup(directory, `${files}/other`)).rejects.toThrow(/is not a backup of this network/)
-  await writeBackup(directory, file)
-  expect(etcdctlAsRoot(directory, 'put probe kept').code).toBe(0)
-  const result = await jsonOfCommand((output) => backupCommand(output, directory), [file])
-  expect(result).toEqual({ version: 1, file, bytes: statSync(file).size, exitCode: 0 })
-  expect(readBackup(file).networkConfig).toBe(CONFIG)
-  expect(statSync(file).mode & 0o777).toBe(0o600)
-  writeFileSync(`${files}/cut`, readFileSync(file).subarray(0, -9))
-  expect(() => readBackup(`${files}/cut`)).toThrow(/is damaged/)
-
-  const restored = `${files}/store`
-  await expect(restoreStore(planFor(restored, file))).rejects.toThrow(/the store still works/)
-  expect(existsSync(restored)).toBe(false)
-  await member.stop('SIGKILL')
-  await restoreStore(planFor(restored, file))
-  await prepareStore({ ...plan, directory: restored, addresses: ['127.0.0.2'] })
-  new MemberProcess(restored)
-  const again = await provisionStore({ directory: restored, networkConfig: '{}' })
-  expect(again).toMatchObject({ token, networkConfig: CONFIG })
-  expect(await verifyJoin(again)).toMatchObject({ password: access.password })
-  expect(etcdctlAsRoot(restored, 'get probe').text).toContain('kept')
-  expect(await withEtcd(rootOptions(restored), readMembers)).toMatchObject([{ address: '127.0.0.2', isFirst: true }])
-})
 
 test('a member of version 0.3.0 gains its login, and continues alone when the quorum is lost', LIMIT, async () => {
   const files = temporaryDirectory()
@@ -101,7 +56,7 @@ test('a member of version 0.3.0 gains its login, and continues alone when the qu
   expect(existsSync(`${home}-again`)).toBe(false)
   await writeBackup(directory, `${files}/backup`)
   await Promise.all([member.stop('SIGKILL'), further.stop('SIGKILL')])
-  await expect(restoreStore(planFor(home, `${files}/backup`))).rejects.toThrow(/does not vote/)
+  await expect(restoreFrom(`${files}/backup`, home)).rejects.toThrow(/does not vote/)
   member.start()
   further.start()
   await retrying(60_000, undefined, () => promoteMember(login, id))
@@ -115,7 +70,7 @@ test('a member of version 0.3.0 gains its login, and continues alone when the qu
 
   // The survivor continues in this namespace, where the first member has freed the ports.
   await Promise.all([member.stop('SIGKILL'), further.stop('SIGKILL')])
-  await restoreStore(planFor(home, `${files}/backup`))
+  await restoreFrom(`${files}/backup`, home)
   await prepareStore({ ...plan, directory: home })
   new MemberProcess(home)
   expect((await provisionStore({ directory: home, networkConfig: '{}' })).access.endpoints).toHaveLength(1)

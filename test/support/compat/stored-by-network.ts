@@ -20,7 +20,7 @@ import { isVacant } from '../../../src/model/lease/vacant-lease.ts'
 import { StateDirectory, toWritten } from '../../../src/model/state/state-directory.ts'
 import { KnownMembers, MEMBER_KEY_PREFIX } from '../../../src/model/state/store-members.ts'
 import { NETWORK_PREFIX } from '../../../src/setup/store/access.ts'
-import { readBackup } from '../../../src/setup/store/backup.ts'
+import { readBackup } from '../../../src/setup/store/backup-file.ts'
 import { signRequests } from '../../../src/setup/store/certificate-requests.ts'
 import { hasName, installCertificate } from '../../../src/setup/store/certificates.ts'
 import { invitationKeys, invitationPassword, readInvitations } from '../../../src/setup/store/invitations.ts'
@@ -122,10 +122,12 @@ export const NETWORK_CHECKS = {
     expect(Members).toEqual(['https://192.0.2.1:2479'])
     expect(new KnownMembers(directory).read()).toEqual({ members: Members, former: Former })
   },
-  backup: (files, directory) => {
+  backup: async (files, directory) => {
     const content = Buffer.from(files['backup in base64']!, 'base64')
     writeFileSync(join(directory, 'backup'), content)
-    const backup = readBackup(join(directory, 'backup'))
+    const chunks: Buffer[] = []
+    const fields = await readBackup(join(directory, 'backup'), { onSnapshot: (bytes) => chunks.push(bytes) })
+    const backup = { ...fields, snapshot: Buffer.concat(chunks).toString('base64') }
     const stored = JSON.parse(gunzipSync(content).toString())
     expect({ format: stored.format, version: stored.version, ...backup }).toMatchObject(stored)
     expect(parseStoreRecord(backup.record, 'the backup').address).toBe('192.0.2.1')

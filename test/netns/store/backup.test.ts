@@ -1,0 +1,82 @@
+// The guards of a backup and of its restore, with a real etcd.
+import { once } from 'node:events'
+import { existsSync, readdirSync, statSync, truncateSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { expect, test } from 'vitest'
+import { silentLog } from '../../../src/base/log.ts'
+import { backupCommand } from '../../../src/cli/backup.ts'
+import { StateDirectory } from '../../../src/model/state/state-directory.ts'
+import { withEtcd } from '../../../src/setup/store/access.ts'
+import { writeBackup } from '../../../src/setup/store/backup.ts'
+import { readBackup } from '../../../src/setup/store/backup-file.ts'
+import { verifyJoin } from '../../../src/setup/store/join.ts'
+import { storePaths } from '../../../src/setup/store/layout.ts'
+import { readMembers } from '../../../src/setup/store/members.ts'
+import { prepareStore } from '../../../src/setup/store/prepare.ts'
+import { provisionStore, rootOptions } from '../../../src/setup/store/provision.ts'
+import { CONFIG } from '../../support/etcd/etcd-network.ts'
+import { firstHost, jsonOfCommand } from '../../support/etcd/first-host.ts'
+import { createOwnStore, etcdctlAsRoot, MemberProcess } from '../../support/etcd/own-store.ts'
+import { restoreFrom } from '../../support/etcd/restore-from.ts'
+import { hostLease } from '../../support/host/peer-lease.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+
+test('a backup is private, and restores its store on another host, but not beside the original', async () => {
+  const files = temporaryDirectory()
+  const { directory, member, plan, token, access } = await createOwnStore()
+  const file = `${files}/backup`
+  await writeBackup(directory, file)
+  expect(etcdctlAsRoot(directory, 'put probe kept').code).toBe(0)
+  const result = await jsonOfCommand((output) => backupCommand(output, directory), [file])
+  expect(result).toEqual({ version: 1, file, bytes: statSync(file).size, exitCode: 0 })
+  expect(await readBackup(file)).toMatchObject({ networkConfig: CONFIG })
+  expect(statSync(file).mode & 0o777).toBe(0o600)
+
+  const restored = `${files}/store`
+  await expect(restoreFrom(file, restored)).rejects.toThrow(/the store still works/)
+  expect(readdirSync(files)).toEqual(['backup'])
+  await member.stop('SIGKILL')
+  expect(await restoreFrom(file, restored)).toMatch(/is \w+ old.*does not encrypt.*was removed.*replaced or disabled/s)
+  await prepareStore({ ...plan, directory: restored, addresses: ['127.0.0.2'] })
+  new MemberProcess(restored)
+  const again = await provisionStore({ directory: restored, networkConfig: '{}' })
+  expect(again).toMatchObject({ token, networkConfig: CONFIG })
+  expect(await verifyJoin(again)).toMatchObject({ password: access.password })
+  expect(etcdctlAsRoot(restored, 'get probe').text).toContain('kept')
+  expect(await withEtcd(rootOptions(restored), readMembers)).toMatchObject([{ address: '127.0.0.2', isFirst: true }])
+})
+
+test('only damaged data are set aside, and the restore keeps the newer token and the encryption', async () => {
+  const { directory, member, plan, provision, address, token: oldToken } = await createOwnStore()
+  const file = `${temporaryDirectory()}/backup`
+  await firstHost(directory).invite('db1')
+  await writeBackup(directory, file)
+  const { token } = await firstHost(directory).token('--replace')
+  await member.stop('SIGKILL')
+
+  const otherProgram = createServer((socket) => socket.destroy()).listen(plan.port + 1, '127.0.0.1')
+  await once(otherProgram, 'listening')
+  await expect(restoreFrom(file, directory).finally(() => otherProgram.close())).rejects.toThrow(/already in use/)
+  expect(readdirSync(directory).join()).not.toContain('damaged')
+
+  // The node of this host encrypts, and has seen the lease of db1 go.
+  const stateDirectory = temporaryDirectory()
+  const state = new StateDirectory(stateDirectory, silentLog)
+  const config = JSON.stringify({ ...JSON.parse(CONFIG), Backend: { Type: 'wireguard' } })
+  const lease = hostLease(1, '10.244.250.0/24')
+  state.writeLease({ lease, config })
+  await state.writeLeases([lease])
+  const database = `${storePaths(directory).data}/member/snap/db`
+  truncateSync(database, 9000)
+  const asScript = { stateDirectory, agrees: async (_: string, consent: string) => consent === 'optional' }
+  await expect(restoreFrom(file, directory, asScript)).rejects.toThrow('nothing was changed')
+  expect(statSync(database).size).toBe(9000)
+
+  const printed = await restoreFrom(file, directory, { stateDirectory })
+  expect(printed).toMatch(/are damaged.*keeps the config of this node.*remove-node db1/s)
+  expect(existsSync(`${/aside in (\S+)/.exec(printed)![1]}/data/member/snap/db`)).toBe(true)
+  member.start()
+  expect(await provision()).toMatchObject({ token, networkConfig: config })
+  await verifyJoin({ address, token })
+  await expect(verifyJoin({ address, token: oldToken })).rejects.toThrow(/was replaced/)
+})

@@ -63,6 +63,11 @@ export class PrivateHost {
     return new PrivateHost(this.namespace, this.#pid, flannelette().with(1, program))
   }
 
+  /** Returns the path by which other processes reach a file of this host. */
+  pathOf(path: string): string {
+    return `/proc/${this.#pid}/root${path}`
+  }
+
   /** Resolves with the output of a script that must succeed. */
   sh(script: string): Promise<string> {
     return run([...this.#enter, 'sh', '-ec', script], { timeoutMs: LIMIT_MS })

@@ -1,0 +1,31 @@
+// Random operations of an owner on real etcd members: protection never weakens, no host loses its subnet, and ready nodes
+// forward (docs/soak.md).
+import { onTestFailed, test } from 'vitest'
+import { programOf } from '../../support/compat/releases.ts'
+import { initNetwork, perform } from '../../support/owner/operations.ts'
+import { OwnedNetwork } from '../../support/owner/owned-network.ts'
+import { planOperations } from '../../support/owner/plan.ts'
+import { ROOT } from '../../support/rules/source-tree.ts'
+
+const OPERATIONS = 9
+const LOG_CHARACTERS = 4000
+// The default seeds have a restore after encryption, a late link, members with both etcds, and a restore after a move.
+const { FLANNELETTE_TEST_SEEDS = '4 5 11 13', FLANNELETTE_TEST_BUILD = ROOT } = process.env
+const SEEDS = FLANNELETTE_TEST_SEEDS.trim().split(/\s+/).map(Number)
+if (!SEEDS.every(Number.isInteger))
+  throw new Error('FLANNELETTE_TEST_SEEDS must have whole numbers, separated by blanks')
+
+test.each(SEEDS)('the network survives the operations of seed %i', async (seed) => {
+  const network = await OwnedNetwork.create(programOf(FLANNELETTE_TEST_BUILD))
+  const begun: string[] = []
+  onTestFailed(() => {
+    for (const { number, log } of network.hosts) console.error(`host ${number}:\n${log.slice(-LOG_CHARACTERS)}`)
+    console.error(`seed ${seed}:\n${begun.join('\n')}`)
+  })
+  await initNetwork(network)
+  for (const operation of planOperations(seed, OPERATIONS)) {
+    begun.push(`${new Date().toISOString()} ${JSON.stringify(operation)}`)
+    await perform(operation, network)
+    await network.checkAll()
+  }
+})

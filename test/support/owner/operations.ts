@@ -1,0 +1,196 @@
+// Carries out an operation of the plan with the commands of the manual.
+import { setTimeout as pause } from 'node:timers/promises'
+import { expect } from 'vitest'
+import { STORE_DIRECTORY, storePaths } from '../../../src/setup/store/layout.ts'
+import { parseToken } from '../../../src/setup/store/token.ts'
+import { type OwnedHost, VPN } from './owned-host.ts'
+import type { OwnedNetwork } from './owned-network.ts'
+import type { Operation } from './plan.ts'
+
+/** Longer than the interval at which a keeper checks its address, milliseconds. */
+const LINK_GONE_MS = 3000
+
+export async function initNetwork(network: OwnedNetwork): Promise<void> {
+  const { first } = network
+  await first.boot('init --iface vpn0 --network 10.244.0.0/16')
+  first.isNode = true
+  first.isMember = true
+  network.token = (await first.command('token -q')).trim()
+}
+
+export async function perform(operation: Operation, network: OwnedNetwork): Promise<void> {
+  const { first, hosts } = network
+  const host = 'host' in operation ? hosts[operation.host]! : first
+  switch (operation.kind) {
+    case 'invite':
+      return invite(host, hosts[operation.at]!, network)
+    case 'join':
+      return join(host, hosts[operation.at]!, network.token)
+    case 'remove':
+      return remove(host, network)
+    case 'add-member':
+      return addMember(host, network)
+    case 'upgrade':
+      host.etcdVersion = '3.5'
+      return reboot(host, network)
+    case 'member-down':
+      return reboot(host, network)
+    case 'set':
+      return setConfig(operation.assignment, network)
+    case 'move':
+      return move(host, operation.reboots, network)
+    case 'late-link':
+      return bootWithLateLink(host, network)
+    case 'link-gone':
+      await host.setLink('down')
+      return bringLinkBack(host, network)
+    case 'reload':
+      return host.reload()
+    case 'replace-token':
+      return replaceToken(network)
+    case 'backup':
+      network.backups.push(`${network.files}/backup${network.backups.length}`)
+      await first.command(`backup ${network.backups.at(-1)}`)
+      return
+    case 'restore':
+      return restore(operation, network)
+  }
+}
+
+/** A new host gets a subnet that no backup has given to another. */
+async function invite(host: OwnedHost, at: OwnedHost, network: OwnedNetwork): Promise<void> {
+  const serial = network.nextSerial()
+  const name = host.invitation?.name ?? `guest${serial}`
+  const subnet = host.subnet ?? `10.244.${150 + serial}.0/24`
+  const token = (await network.first.command(`invite ${name} --subnet ${subnet} -q`)).trim()
+  host.invitation = { name, token }
+  await join(host, at, token)
+}
+
+async function join(host: OwnedHost, at: OwnedHost, token: string): Promise<void> {
+  await host.switchOff()
+  await host.boot(`join ${at.address} --token ${token}`)
+  host.isNode = true
+}
+
+async function remove(host: OwnedHost, network: OwnedNetwork): Promise<void> {
+  const { name, token } = host.invitation!
+  await network.first.command(`remove-node ${name} --yes`)
+  network.revoked.push(token)
+  host.isNode = false
+  host.isMember = false
+  host.invitation = null
+  await host.switchOff()
+  await host.installSystem()
+}
+
+async function addMember(host: OwnedHost, network: OwnedNetwork): Promise<void> {
+  if (network.members.every(({ etcdVersion }) => etcdVersion === '3.5')) host.etcdVersion = '3.5'
+  const folder = `${network.files}/member${network.nextSerial()}`
+  await network.first.command(`add-member ${host.address} ${folder}`)
+  await host.switchOff()
+  await host.boot(`join --member ${folder}`)
+  host.isMember = true
+}
+
+async function reboot(host: OwnedHost, network: OwnedNetwork): Promise<void> {
+  await host.switchOff()
+  await network.checkPaths()
+  await host.boot()
+}
+
+async function setConfig(assignment: string, network: OwnedNetwork): Promise<void> {
+  network.backend = /^Backend\.Type=(\w+)/.exec(assignment)?.[1] ?? network.backend
+  if (network.backend !== 'wireguard') for (const host of network.hosts) host.mustEncrypt = false
+  await network.first.command(`network set ${assignment}`)
+}
+
+async function replaceToken(network: OwnedNetwork): Promise<void> {
+  network.revoked.push(network.token)
+  network.token = (await network.first.command('token --replace -q')).trim()
+}
+
+async function move(host: OwnedHost, reboots: boolean, network: OwnedNetwork): Promise<void> {
+  if (reboots) await host.switchOff()
+  host.address = `${VPN}${10 + network.nextSerial()}`
+  await host.setLink('up')
+  if (reboots) await host.boot()
+  if (host !== network.first || network.members.length > 1) return
+  await expect.poll(() => host.knownMembers(), { timeout: 90_000 }).toContain(`//${host.address}:`)
+  for (const node of network.nodes.slice(1)) {
+    await node.switchOff()
+    await node.boot(`join ${host.address}`)
+  }
+}
+
+async function bootWithLateLink(host: OwnedHost, network: OwnedNetwork): Promise<void> {
+  await host.switchOff()
+  await host.setLink('down')
+  const earlierLog = host.log.length
+  const afterChoiceOfUnderlay = async (): Promise<void> => {
+    await expect.poll(() => host.log.slice(earlierLog), { timeout: 90_000 }).toContain('"event":"underlay-')
+    await bringLinkBack(host, network)
+  }
+  await Promise.all([host.boot(), afterChoiceOfUnderlay()])
+}
+
+/** Meanwhile the host sends to its peers, so that a tunnel outside the VPN would show. */
+async function bringLinkBack(host: OwnedHost, network: OwnedNetwork): Promise<void> {
+  await pause(LINK_GONE_MS)
+  await Promise.all(network.nodes.map(({ subnet }) => host.reaches(subnet!.split('/')[0]!)))
+  await network.checkProtection()
+  await host.setLink('up')
+}
+
+async function restore(
+  { backup, loss, off }: Extract<Operation, { kind: 'restore' }>,
+  network: OwnedNetwork,
+): Promise<void> {
+  const { first, members } = network
+  const stopped = network.nodes.filter((host) => host.isMember || off.some((number) => number === host.number))
+  await Promise.all(stopped.map((host) => host.switchOff()))
+  for (const member of members.slice(1)) {
+    await member.machine.sh(`rm -r ${STORE_DIRECTORY}`)
+    member.isMember = false
+  }
+  if (loss === 'disk') await first.installSystem()
+  else if (loss === 'store') await first.machine.sh(`rm -r ${STORE_DIRECTORY}`)
+  else await first.machine.sh(`truncate -s 9000 ${storePaths(STORE_DIRECTORY).data}/member/snap/db`)
+
+  const printed = await first.boot(`init --restore ${network.backups[backup]} --iface vpn0 --yes`)
+  for (const host of network.nodes.slice(1)) {
+    if (host.invitation !== null && !(await network.admits(host.invitation.token))) await invite(host, first, network)
+    else if (!host.isOn) await host.boot(`join ${first.address}`)
+  }
+  await network.awaitConfig(network.nodes)
+  await revokeAgain(printed, network)
+  await freeLostSubnets(network)
+  if ((await first.status())?.lease?.backendType !== network.backend) {
+    await setConfig(`Backend.Type=${network.backend}`, network)
+  }
+}
+
+/** A login may have come back only if the restore has said so. */
+async function revokeAgain(printed: string, network: OwnedNetwork): Promise<void> {
+  const words = printed.replace(/\s+/g, ' ')
+  for (const token of [...network.revoked]) {
+    if (!(await network.admits(token))) continue
+    const { invitee } = parseToken(token)
+    if (invitee) {
+      expect(words, 'the restore names a removed host').toMatch(new RegExp(`can log in again .*${invitee.name}\\b`))
+      await network.first.command(`remove-node ${invitee.name} --yes`)
+    } else {
+      expect(words, 'the restore warns of a replaced token').toContain('token --replace')
+      await replaceToken(network)
+    }
+  }
+}
+
+/** Frees the leases of first hosts that have lost their disk. */
+async function freeLostSubnets(network: OwnedNetwork): Promise<void> {
+  const { first, nodes } = network
+  const used = await Promise.all(nodes.map(async (host) => (await host.status())?.lease?.subnet))
+  for (const subnet of await network.leasedSubnets()) {
+    if (!used.includes(subnet)) await first.command(`remove-node ${subnet} --yes`)
+  }
+}

@@ -1,0 +1,160 @@
+// A host whose network runs on the link vpn0, while its default route leads to eth0. It has no systemd, so a boot is a run
+// of `init` or `join` in the foreground.
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { existsSync, readFileSync } from 'node:fs'
+import { get } from 'node:http'
+import { json } from 'node:stream/consumers'
+import { expect, onTestFinished } from 'vitest'
+import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
+import { etcdFolder } from '../etcd/etcd-versions.ts'
+import { ip, ownNamespace } from '../host/own-namespace.ts'
+import { PrivateHost, type Started } from '../host/private-host.ts'
+import { OPTIONS_FILE } from '../host/setup-steps.ts'
+
+export const VPN = '10.8.0.'
+export const OUTSIDE = '198.51.100.'
+
+const STATE_DIRECTORY = '/var/lib/flannelette'
+const START = { timeout: 120_000, interval: 100 }
+const COUNT_LEAKS = `nft 'add table ip leaks; add chain ip leaks out { type filter hook postrouting priority 0; };
+add rule ip leaks out oifname "eth0" meta l4proto udp counter'`
+
+export class OwnedHost {
+  readonly machine: PrivateHost
+  readonly number: number
+  address: string
+  etcdVersion: '3.4' | '3.5' = '3.4'
+  isNode = false
+  isMember = false
+  /** The subnet that the host must keep; `null` until it has one. */
+  subnet: string | null = null
+  /** True from when the node encrypts until the owner chooses another backend. */
+  mustEncrypt = false
+  invitation: { readonly name: string; readonly token: string } | null = null
+  readonly #history: Started[] = []
+  readonly #running: Started[] = []
+
+  private constructor(machine: PrivateHost, number: number) {
+    this.machine = machine
+    this.number = number
+    this.address = `${VPN}${number + 1}`
+  }
+
+  /** @param switches the namespace with the bridges eth0 and vpn0 */
+  static async create(number: number, switches: string, program: string): Promise<OwnedHost> {
+    const namespace = ownNamespace()
+    for (const [link, network] of Object.entries({ eth0: OUTSIDE, vpn0: VPN })) {
+      const peer = ['peer', 'name', link, 'netns', namespace]
+      ip('-n', switches, 'link', 'add', `${link}-${number}`, 'up', 'master', link, 'type', 'veth', ...peer)
+      ip('-n', namespace, 'address', 'add', `${network}${number + 1}/24`, 'dev', link)
+      ip('-n', namespace, 'link', 'set', link, 'up')
+    }
+    const machine = await PrivateHost.inNamespace(namespace)
+    const host = new OwnedHost(machine.withProgram(program), number)
+    // wireguard-go outlives the daemon, and ends with its device.
+    onTestFinished(() => host.switchOff())
+    await machine.sh(`ip route add default via ${OUTSIDE}254; ${COUNT_LEAKS}`)
+    await host.installSystem()
+    await expect.poll(() => ip('-n', namespace, 'link', 'show', 'vpn0')).toContain('state UP')
+    return host
+  }
+
+  get isOn(): boolean {
+    return this.#running.length > 0
+  }
+
+  get log(): string {
+    return this.#history.map(({ output }) => output.stderr).join('')
+  }
+
+  get #variables(): string[] {
+    return [`PATH=${etcdFolder(this.etcdVersion)}:${process.env.PATH}`, 'COLUMNS=500']
+  }
+
+  /** Gives the host an empty disk. Its daemon reads the config every second, which shortens the test. */
+  async installSystem(): Promise<void> {
+    await this.machine.sh(`rm -rf /var/lib/* /etc/flannelette /etc/sysctl.d/*flannelette* /etc/machine-id
+      echo ${randomBytes(16).toString('hex')} >/etc/machine-id
+      echo FLANNELETTE_IPTABLES_RESYNC=1 >${OPTIONS_FILE}`)
+    this.subnet = null
+    this.mustEncrypt = false
+  }
+
+  /** Resolves with the standard output of a command that must succeed. */
+  async command(line: string): Promise<string> {
+    const { exitCode, stdout, stderr } = await this.machine.command(line, this.#variables)
+    expect(exitCode, `${line}: ${stderr}`).toBe(0)
+    return stdout
+  }
+
+  /** Resolves with the standard error of the command when its node runs. */
+  async boot(line = this.number === 0 ? 'init' : 'join'): Promise<string> {
+    const { output } = this.#start(line, [])
+    await expect.poll(() => output.stderr, START).toMatch(/running in the foreground|^flannelette: /m)
+    expect(/^flannelette: .*/ms.exec(output.stderr)?.[0], `host ${this.number}`).toBeUndefined()
+    return output.stderr
+  }
+
+  /** Starts a successor with the options of the unit, as `systemctl reload` does. */
+  async reload(): Promise<void> {
+    const options = await this.machine.sh(`set -a; . ${OPTIONS_FILE}; env | grep ^FLANNELETTE_ | grep -v _TEST_`)
+    const { pid } = this.#start('run --take-over', options.trim().split('\n'))
+    await expect.poll(async () => (await this.status())?.pid, START).toBe(pid)
+  }
+
+  async switchOff(): Promise<void> {
+    for (const started of this.#running.splice(0).reverse()) await started.interrupt()
+    await this.machine.sh(`for link in flannel.1 flannel-wg; do ip link delete $link 2>/dev/null || true; done
+      rm -rf /run/flannel /run/flannelette /run/wireguard
+      ip route flush root 10.244.0.0/16
+      nft list tables | grep -v leaks | while read -r table; do nft delete $table; done`)
+  }
+
+  /** Without the link, the default route also leads to the addresses of the VPN. */
+  async setLink(state: 'up' | 'down'): Promise<void> {
+    const address = state === 'up' ? `ip address add ${this.address}/24 dev vpn0` : ''
+    await this.machine.sh(`ip -4 address flush dev vpn0; ip link set vpn0 ${state}; ${address}`)
+  }
+
+  /** Resolves with `null` while no daemon answers. */
+  async status(): Promise<DaemonStatus | null> {
+    const socketPath = this.machine.pathOf(`${STATE_DIRECTORY}/api.sock`)
+    const request = get({ socketPath, path: '/status', agent: false, signal: AbortSignal.timeout(5000) })
+    request.on('error', () => {}) // the promise below reports it
+    return once(request, 'response')
+      .then(([response]) => json(response) as Promise<DaemonStatus>)
+      .catch(() => null)
+  }
+
+  /** Returns the text of a file of the host; empty if it does not exist. */
+  read(path: string): string {
+    return existsSync(this.machine.pathOf(path)) ? readFileSync(this.machine.pathOf(path), 'utf8') : ''
+  }
+
+  /** Returns the raw network config with which the node runs. */
+  config(): string {
+    return JSON.parse(this.read(`${STATE_DIRECTORY}/lease.json`)).Config
+  }
+
+  /** Returns the text in which the node lists the members of the store. */
+  knownMembers(): string {
+    return this.read(`${STATE_DIRECTORY}/store-members.json`)
+  }
+
+  async reaches(address: string): Promise<boolean> {
+    return (await this.machine.sh(`ping -c1 -W1 ${address} || true`)).includes(' 1 received')
+  }
+
+  /** Resolves with the number of UDP packets that have left by eth0. */
+  async leakedPackets(): Promise<number> {
+    return Number(/packets (\d+)/.exec(await this.machine.sh('nft list table ip leaks'))![1])
+  }
+
+  #start(line: string, variables: readonly string[]): Started {
+    const started = this.machine.start(line, [...this.#variables, ...variables])
+    this.#history.push(started)
+    this.#running.push(started)
+    return started
+  }
+}

@@ -1,0 +1,165 @@
+// Three hosts with what their owner has decided, and the checks that the network holds to it.
+import { setTimeout as pause } from 'node:timers/promises'
+import { expect } from 'vitest'
+import { configChanges } from '../../../src/config/config-changes.ts'
+import { invitedUser } from '../../../src/config/invited-user.ts'
+import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
+import { STORE_DIRECTORY, storePaths } from '../../../src/setup/store/layout.ts'
+import { parseToken } from '../../../src/setup/store/token.ts'
+import { ip, ownNamespace } from '../host/own-namespace.ts'
+import { temporaryDirectory } from '../host/temporary-directory.ts'
+import { OUTSIDE, OwnedHost, VPN } from './owned-host.ts'
+import { HOSTS } from './plan.ts'
+
+const SETTLE_MS = 90_000
+const POLL_MS = 200
+const PATHS = storePaths(STORE_DIRECTORY)
+
+export class OwnedNetwork {
+  readonly hosts: readonly OwnedHost[]
+  readonly files = temporaryDirectory()
+  readonly backups: string[] = []
+  /** The tokens of removed hosts, and shared tokens that were replaced. */
+  readonly revoked: string[] = []
+  /** The shared token in force. */
+  token = ''
+  backend = 'vxlan'
+  #serial = 0
+
+  private constructor(hosts: readonly OwnedHost[]) {
+    this.hosts = hosts
+  }
+
+  static async create(program: string): Promise<OwnedNetwork> {
+    const switches = ownNamespace()
+    for (const name of ['eth0', 'vpn0']) ip('-n', switches, 'link', 'add', name, 'up', 'type', 'bridge')
+    return new OwnedNetwork(await Promise.all(HOSTS.map((number) => OwnedHost.create(number, switches, program))))
+  }
+
+  get first(): OwnedHost {
+    return this.hosts[0]!
+  }
+
+  get nodes(): OwnedHost[] {
+    return this.hosts.filter(({ isNode }) => isNode)
+  }
+
+  get members(): OwnedHost[] {
+    return this.hosts.filter(({ isMember }) => isMember)
+  }
+
+  /** Returns a number that no name, address or subnet has had. */
+  nextSerial(): number {
+    return ++this.#serial
+  }
+
+  /** Resolves with whether the store accepts the login in a token. */
+  async admits(token: string): Promise<boolean> {
+    const { invitee, secret } = parseToken(token)
+    const output = await this.#etcdctl(
+      'get /probe',
+      `ETCDCTL_USER=${invitee ? invitedUser(invitee) : 'join'}:${secret}`,
+    )
+    expect(output).toMatch(/permission denied|authentication failed/)
+    return output.includes('permission denied')
+  }
+
+  async leasedSubnets(): Promise<string[]> {
+    const keys = await this.#etcdctl('get --prefix --keys-only /coreos.com/network/subnets/')
+    return [...keys.matchAll(/subnets\/([\d.]+)-(\d+)/g)].map(([, address, length]) => `${address}/${length}`)
+  }
+
+  /** Checks what must hold at every moment, also during an operation. */
+  async checkProtection(): Promise<void> {
+    for (const host of this.nodes) {
+      const name = `host ${host.number}`
+      expect(host.read(PATHS.config), `${name} keeps its member in the VPN`).not.toContain(OUTSIDE)
+      const lease = (await host.status())?.lease
+      if (!lease) continue
+      expect(lease.publicIp, `${name} keeps its tunnel in the VPN`).toContain(VPN)
+      if (host.subnet !== null) expect(lease.subnet, `${name} keeps its subnet`).toBe(host.subnet)
+      if (host.mustEncrypt) expect(lease.backendType, `${name} keeps its encryption`).toBe('wireguard')
+    }
+  }
+
+  /** Waits until every node is ready with the stored config, and reaches all others. */
+  async checkAll(): Promise<void> {
+    await this.awaitConfig(this.nodes)
+    await this.#until(() => this.#whyNotForwarding())
+    for (const host of this.nodes) {
+      host.subnet ??= (await host.status())!.lease!.subnet
+      host.mustEncrypt = this.backend === 'wireguard'
+      expect(await host.leakedPackets(), `packets of host ${host.number} outside the VPN`).toBe(0)
+    }
+    for (const token of this.revoked) expect(await this.admits(token), 'a revoked token is valid').toBe(false)
+  }
+
+  /** Waits until each of these nodes has applied the config in the store, or has refused it as a restored one. */
+  awaitConfig(hosts: readonly OwnedHost[]): Promise<void> {
+    let stored = ''
+    return this.#until(async () => {
+      if (!stored.startsWith('{')) stored = await this.#etcdctl('get --print-value-only /coreos.com/network/config')
+      if (!stored.startsWith('{')) return `the store does not answer: ${stored}`
+      for (const host of hosts) {
+        const status = await host.status()
+        if (!status?.lease || !status.store.reachable) return inWords(host, status)
+        const hasRefused = status.conditions?.some(({ code }) => code === 'config-restored')
+        if (!hasRefused && configChanges(host.config(), stored).length > 0) return inWords(host, status)
+      }
+      return null
+    })
+  }
+
+  /** Waits until the nodes that are on reach each other. They need no store for that. */
+  checkPaths(): Promise<void> {
+    return this.#until(() => this.#brokenPath())
+  }
+
+  async #whyNotForwarding(): Promise<string | null> {
+    for (const host of this.nodes) {
+      const status = await host.status()
+      const isAsDecided = status?.lease?.backendType === this.backend && status.lease.publicIp === host.address
+      if (!isAsDecided || status.state !== 'ready') return inWords(host, status)
+      const isInList = this.members.every(({ address }) => host.knownMembers().includes(`//${address}:`))
+      // A node that has missed a member could lose the store in the next operation.
+      if (this.members.length === HOSTS.length && !isInList) return `host ${host.number} does not know all members`
+    }
+    return this.#brokenPath()
+  }
+
+  async #brokenPath(): Promise<string | null> {
+    const running = this.nodes.filter(({ isOn }) => isOn)
+    for (const to of running) {
+      const address = (await to.status())?.node?.overlayAddress
+      for (const from of running.filter((host) => host !== to)) {
+        if (address === undefined || !(await from.reaches(address))) {
+          return `host ${to.number} does not answer, and ${inWords(from, await from.status())}`
+        }
+      }
+    }
+    return null
+  }
+
+  async #until(findProblem: () => Promise<string | null>): Promise<void> {
+    const endMs = performance.now() + SETTLE_MS
+    for (;;) {
+      const problem = await findProblem()
+      await this.checkProtection()
+      if (problem === null) return
+      if (performance.now() > endMs) throw new Error(problem)
+      await pause(POLL_MS)
+    }
+  }
+
+  #etcdctl(words: string, variable = ''): Promise<string> {
+    const limits = '--dial-timeout 20s --command-timeout 20s'
+    return this.first.machine.sh(`. ${PATHS.etcdctlVariables}; ${variable} etcdctl ${limits} ${words} 2>&1 || true`)
+  }
+}
+
+function inWords(host: OwnedHost, status: DaemonStatus | null): string {
+  if (status === null) return `host ${host.number} has no daemon`
+  const { state, lease, conditions = [] } = status
+  const messages = conditions.map(({ message }) => message).join('; ')
+  return `host ${host.number} is ${state} with ${lease?.backendType} at ${lease?.publicIp}: ${messages}`
+}

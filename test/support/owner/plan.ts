@@ -1,0 +1,138 @@
+// Draws what the owner of three hosts does. The plan depends only on the seed. Host 0 is the first host.
+import { createHash } from 'node:crypto'
+import { seededRandom } from '../wire/seeded-random.ts'
+
+export const HOSTS = [0, 1, 2] as const
+type HostNumber = (typeof HOSTS)[number]
+
+export type Operation =
+  | { readonly kind: 'backup' | 'replace-token' }
+  | { readonly kind: 'set'; readonly assignment: string }
+  | { readonly kind: 'invite' | 'join'; readonly host: HostNumber; readonly at: HostNumber }
+  | {
+      readonly kind: 'remove' | 'add-member' | 'member-down' | 'upgrade' | 'late-link' | 'link-gone' | 'reload'
+      readonly host: HostNumber
+    }
+  | { readonly kind: 'move'; readonly host: HostNumber; readonly reboots: boolean }
+  | {
+      readonly kind: 'restore'
+      /** Counts the backups from 0. */
+      readonly backup: number
+      /** What the first host has lost. Further members lose their store. */
+      readonly loss: 'database' | 'store' | 'disk'
+      /** The nodes that are off during the restore. */
+      readonly off: readonly HostNumber[]
+    }
+
+/** What decides which operations are possible. */
+interface Model {
+  readonly nodes: Set<HostNumber>
+  readonly invited: Set<HostNumber>
+  readonly members: Set<HostNumber>
+  readonly upgraded: Set<HostNumber>
+  backups: number
+  isEncrypted: boolean
+}
+
+type Picker = <T>(choices: readonly T[]) => T
+type Choice = readonly [weight: number, operations: readonly Operation[]]
+
+/** Each plan begins with a second node and a backup, and ends with a restore, so that no seed is without one. */
+export function planOperations(seed: number, count: number): Operation[] {
+  // Neighbouring seeds of the generator begin with nearly the same number.
+  const random = seededRandom(createHash('sha256').update(String(seed)).digest().readUInt32BE())
+  const pick: Picker = (choices) => choices[Math.floor(random() * choices.length)]!
+  const model: Model = {
+    nodes: new Set([0]),
+    invited: new Set(),
+    members: new Set([0]),
+    upgraded: new Set(),
+    backups: 0,
+    isEncrypted: false,
+  }
+  const plan: Operation[] = []
+  const add = (operation: Operation): void => {
+    plan.push(operation)
+    update(model, operation)
+  }
+  add({ kind: pick(['invite', 'join'] as const), host: 1, at: 0 })
+  add({ kind: 'backup' })
+  while (plan.length < count - 1) {
+    const possible = choicesIn(model, pick).filter(([, operations]) => operations.length > 0)
+    add(pick(pick(possible.flatMap(([weight, operations]) => Array.from({ length: weight }, () => operations)))))
+  }
+  add(drawRestore(model, pick))
+  return plan
+}
+
+function choicesIn(model: Model, pick: Picker): Choice[] {
+  const nodes = [...model.nodes]
+  const members = [...model.members]
+  const absent = HOSTS.filter((host) => !model.nodes.has(host))
+  const plainNodes = nodes.filter((host) => !model.members.has(host))
+  const oldMembers = members.filter((host) => !model.upgraded.has(host))
+  const isMixed = oldMembers.length > 0 && oldMembers.length < members.length
+  // A store of two members has no quorum while one of them moves.
+  const movable = members.length === 2 ? plainNodes : nodes
+  const at = pick(isMixed ? oldMembers : members)
+  const backend = model.isEncrypted ? 'vxlan' : 'wireguard'
+  return [
+    [isMixed ? 12 : 1, absent.map((host) => ({ kind: 'invite', host, at }))],
+    [1, absent.map((host) => ({ kind: 'join', host, at }))],
+    [2, [...model.invited].map((host) => ({ kind: 'remove', host }))],
+    [4, plainNodes.map((host) => ({ kind: 'add-member', host }))],
+    [members.length > 1 ? 8 : 1, oldMembers.map((host) => ({ kind: 'upgrade', host }))],
+    [1, members.map((host) => ({ kind: 'member-down', host }))],
+    [model.isEncrypted ? 1 : 3, [{ kind: 'set', assignment: `Backend.Type=${backend}` }]],
+    [1, [{ kind: 'set', assignment: `Backend.MTU=${pick([1380, 1400])}` }]],
+    [4, movable.map((host) => ({ kind: 'move', host, reboots: pick([true, false]) }))],
+    [2, nodes.filter((host) => host !== 0).map((host) => ({ kind: 'late-link', host }))],
+    [1, nodes.map((host) => ({ kind: 'link-gone', host }))],
+    [1, nodes.map((host) => ({ kind: 'reload', host }))],
+    [1, [{ kind: 'replace-token' }]],
+    [2, [{ kind: 'backup' }]],
+    [1, [drawRestore(model, pick)]],
+  ]
+}
+
+function drawRestore({ backups, nodes }: Model, pick: Picker): Operation {
+  return {
+    kind: 'restore',
+    backup: pick(Array.from({ length: backups }, (_, index) => index)),
+    loss: pick(['database', 'store', 'disk'] as const),
+    off: [...nodes].filter((host) => host !== 0 && pick([true, false])),
+  }
+}
+
+function update(model: Model, operation: Operation): void {
+  const { nodes, invited, members, upgraded } = model
+  switch (operation.kind) {
+    case 'invite':
+      nodes.add(operation.host)
+      invited.add(operation.host)
+      break
+    case 'join':
+      nodes.add(operation.host)
+      break
+    case 'remove':
+      for (const hosts of [nodes, invited, members]) hosts.delete(operation.host)
+      break
+    case 'add-member':
+      if ([...members].every((host) => upgraded.has(host))) upgraded.add(operation.host)
+      members.add(operation.host)
+      break
+    case 'upgrade':
+      upgraded.add(operation.host)
+      break
+    case 'set':
+      if (operation.assignment.startsWith('Backend.Type')) model.isEncrypted = !model.isEncrypted
+      break
+    case 'backup':
+      model.backups++
+      break
+    case 'restore':
+      members.clear()
+      members.add(0)
+      break
+  }
+}

@@ -15,8 +15,6 @@ const PROBE_LIMITS = ['--command-timeout=2s', '--dial-timeout=1s']
 const FIRST_FREE_PORT = 10_000
 const FREE_PORTS = 20_000
 const PORTS_OF_A_PROCESS = 100
-/** Vitest numbers the workers that run at the same time. Their process ids could select the same range. */
-const PORT_RANGE_INDEX = process.ppid + Number(process.env.VITEST_POOL_ID ?? 0)
 /**
  * Client port of servers in namespaces, different for each test file: files run at the same time with the same addresses, and
  * a machine refuses a second daemon with the same address in the same store, which is known by its address and port.
@@ -236,19 +234,34 @@ export async function startCluster(
 }
 
 let portsGiven = 0
+let firstOwnPort: Promise<number> | undefined
+
+/** Claims a range of ports by an abstract socket, which the kernel frees when this process ends. */
+async function claimPortRange(): Promise<number> {
+  for (let first = FIRST_FREE_PORT; first < FIRST_FREE_PORT + FREE_PORTS; first += PORTS_OF_A_PROCESS) {
+    if (await isListening(createServer().listen(`\0test-ports-${first}`).unref())) return first
+  }
+  throw new Error('other test processes have all ranges of ports')
+}
+
+async function isListening(server: ReturnType<typeof createServer>): Promise<boolean> {
+  try {
+    await once(server, 'listening')
+    return true
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') return false
+    throw error
+  }
+}
 
 /** A TCP port of loopback without a listener that no connection and no other test process uses. */
 export async function freePort(): Promise<number> {
+  firstOwnPort ??= claimPortRange()
+  const first = await firstOwnPort
   for (;;) {
-    const within = (PORT_RANGE_INDEX * PORTS_OF_A_PROCESS) % FREE_PORTS
-    const port = FIRST_FREE_PORT + within + (portsGiven++ % PORTS_OF_A_PROCESS)
+    const port = first + (portsGiven++ % PORTS_OF_A_PROCESS)
     const server = createServer().listen(port, '127.0.0.1')
-    try {
-      await once(server, 'listening')
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') continue
-      throw error
-    }
+    if (!(await isListening(server))) continue
     server.close()
     await once(server, 'close')
     return port

@@ -2,6 +2,7 @@
 // it.
 import {
   fchmodSync,
+  fchownSync,
   fsyncSync,
   lstatSync,
   openSync,
@@ -21,6 +22,8 @@ export interface AtomicWriteOptions {
   readonly mode: number
   /** True if the content must survive a power cut (costs a flush of the disk). */
   readonly durable: boolean
+  /** Set before the file gets its name, so that no crash leaves one that its user cannot read. Default: this process. */
+  readonly owner?: { readonly uid: number; readonly gid: number } | undefined
 }
 
 /**
@@ -37,6 +40,7 @@ export function writeFileAtomically(path: string, content: string | Uint8Array, 
     closing(openSync(temporary, 'wx', options.mode), (fd) => {
       writeFileSync(fd, content)
       fchmodSync(fd, options.mode)
+      if (options.owner) fchownSync(fd, options.owner.uid, options.owner.gid)
       if (options.durable) fsyncSync(fd)
     })
     renameSync(temporary, path)
@@ -74,6 +78,7 @@ export async function writeFileInBackground(
     try {
       await writeFile(file, content)
       await file.chmod(options.mode)
+      if (options.owner) await file.chown(options.owner.uid, options.owner.gid)
       if (options.durable) await file.sync()
     } finally {
       await file.close()

@@ -1,6 +1,6 @@
 // Recorded changes of whole files, and their undoing. Text is Latin-1 here, which keeps every byte of a file in any
 // encoding.
-import { chownSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { missingDirectories } from '../base/directories.ts'
@@ -39,9 +39,8 @@ export function readWithMode(path: string): { text: string; mode: number } | nul
 
 /** An existing file keeps its owner. */
 export function replaceFile(path: string, text: string, mode: number): void {
-  const previous = statSync(path, { throwIfNoEntry: false })
-  writeFileAtomically(path, Buffer.from(text, 'latin1'), { mode, durable: true })
-  if (previous !== undefined) chownSync(path, previous.uid, previous.gid)
+  const owner = statSync(path, { throwIfNoEntry: false })
+  writeFileAtomically(path, Buffer.from(text, 'latin1'), { mode, durable: true, owner })
 }
 
 export const toLatin1 = (text: string): string => Buffer.from(text).toString('latin1')

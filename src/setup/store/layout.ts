@@ -1,5 +1,5 @@
 // The directory of the etcd that `init` runs. etcd reads and writes only `member/`; the rest is root's.
-import { existsSync, lchownSync, statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
@@ -61,9 +61,9 @@ export function hasStore(directory: string): boolean {
 
 /** Writes a file that only its owner can read, and that survives a power cut. In `member/` that is the user of etcd. */
 export function writePrivateFile(path: string, content: string | Uint8Array): void {
-  writeFileAtomically(path, content, { mode: 0o600, durable: true })
-  const { uid, gid } = statSync(dirname(path))
-  if (basename(dirname(path)) === 'member' && uid !== process.geteuid?.()) lchownSync(path, uid, gid)
+  const directory = dirname(path)
+  const owner = basename(directory) === 'member' ? statSync(directory, { throwIfNoEntry: false }) : undefined
+  writeFileAtomically(path, content, { mode: 0o600, durable: true, owner })
 }
 
 export function writeStoreRecord(directory: string, record: StoreRecord): void {

@@ -1,6 +1,8 @@
 // Changes of etcd's list of members. Each takes a login with the role `root`, and can be repeated.
+
 import type { Etcd3, IMember } from 'etcd3'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { setupError } from '../record.ts'
 import type { Report } from '../report.ts'
 import { retrying, withEtcd } from './access.ts'
 import { decimalId, hexId, type PublishedMember, publishMembers, readMembers } from './members.ts'
@@ -55,6 +57,11 @@ export function warnOfTwoMembers(members: readonly PublishedMember[], report: Re
 export async function updatePeerUrl(etcd: Etcd3, id: string, url: string): Promise<void> {
   const member = await listedMember(etcd, id)
   if (member === undefined || member.peerURLs.includes(url)) return
+  // Before 3.5.31 the update also makes a learner vote (etcd-io/etcd#21737), which can cost the store its quorum.
+  if (member.isLearner) {
+    const remedy = 'run flannelette leave --member-only on its host, and add it again with flannelette add-member'
+    throw setupError('a member that does not vote yet cannot get another address', remedy)
+  }
   await etcd.cluster.memberUpdate({ ID: member.ID, peerURLs: [url] })
 }
 

@@ -1,4 +1,5 @@
 // Invitations, with a real etcd and etcdctl: what an invited host may do, and what ends with `remove-node` and `token --disable`.
+
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
 import { inOneLine } from '../../../src/base/errors.ts'
@@ -11,8 +12,9 @@ import { firstNodeInvitation } from '../../../src/setup/hosts/shared-login.ts'
 import { clientOptions, withEtcd } from '../../../src/setup/store/access.ts'
 import { addMember } from '../../../src/setup/store/add-member.ts'
 import { verifyJoin } from '../../../src/setup/store/join.ts'
+import { updatePeerUrl } from '../../../src/setup/store/membership.ts'
 import { findEtcd, prepareStore } from '../../../src/setup/store/prepare.ts'
-import { provisionStore } from '../../../src/setup/store/provision.ts'
+import { provisionStore, rootOptions } from '../../../src/setup/store/provision.ts'
 import { CONFIG, PREFIX } from '../../support/etcd/etcd-network.ts'
 import { firstHost, joinAs, optionsOfNode } from '../../support/etcd/first-host.ts'
 import {
@@ -150,12 +152,14 @@ test('nodes change to invitations with their subnets, and then the shared login 
   expect(await changed.store.readReservation!()).not.toBeNull()
 })
 
-test('a node is not listed as a member while its etcd has not started', async () => {
+test('a node is not listed as a member while its etcd has not started, and a new address does not make it one', async () => {
   const { directory, access } = await createOwnStore()
   await joinAs(access, 'first', '127.0.0.1', '10.244.1.0/24')
   await joinAs(access, 'second', '127.0.0.2', '10.244.2.0/24')
   const target = `${temporaryDirectory()}/member`
-  await addMember({ directory, home: target, address: '127.0.0.2', target })
+  const id = await addMember({ directory, home: target, address: '127.0.0.2', target })
+  const update = withEtcd(rootOptions(directory), (etcd) => updatePeerUrl(etcd, id, 'https://127.0.0.3:2480'))
+  await expect(update).rejects.toThrow('does not vote yet')
   expect((await firstHost(directory).nodes()).nodes).toMatchObject([
     { name: 'first', isMember: true },
     { name: 'second', isMember: false },

@@ -21,6 +21,8 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
     .exitCodes({ failed: 'etcd does not answer, or refuses the member', notPermitted: 'not run as root' })
     .action(async (address: string, given: string, flags: { output: OutputForm }) => {
       const { addMember } = await import('../setup/store/add-member.ts')
+      const { refuseReplacedHost } = await import('../setup/replaced-host.ts')
+      await refuseReplacedHost(directory)
       const target = resolve(given)
       const id = await addMember({ directory, home: STORE_DIRECTORY, address, target })
       const lines = [

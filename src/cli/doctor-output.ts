@@ -53,7 +53,8 @@ const PROBLEMS: readonly Severity[] = ['error', 'unseen', 'warning']
 export function doctorText(report: DoctorReport, terminal: Terminal, verbose: boolean): string {
   const problems = inOrder(problemsOf(report.findings))
   const diagnosis = diagnoseHost(withStoreFirst(problems, report), report.silentHosts, countChecks(report.findings))
-  const findings = verbose ? inOrder(report.findings) : problems.filter((finding) => finding !== diagnosis.lead)
+  const shown = [...problems, ...report.findings.filter(({ isAlwaysShown }) => isAlwaysShown)]
+  const findings = verbose ? inOrder(report.findings) : shown.filter((finding) => finding !== diagnosis.lead)
   const lines = findings.map((finding, index) => {
     const text = findingText(finding, terminal, verbose)
     if (findings[index - 1]?.group === finding.group) return text

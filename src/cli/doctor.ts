@@ -15,6 +15,7 @@ import { currentLabHost } from '../lab/lab-state.ts'
 import { selectDaemon } from '../model/instances/registry.ts'
 import { readSetupRole } from '../model/state/setup-record.ts'
 import type { StartFacts } from '../model/status/start-facts.ts'
+import { readHealthAsNode } from '../setup/health/read-health.ts'
 import { storePorts } from '../setup/store/layout.ts'
 import { readMemberPort } from '../setup/store-ports.ts'
 import { writeBundle } from '../tools/doctor/bundle.ts'
@@ -149,7 +150,7 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
   const stateDirectory =
     flags.stateDir ?? labHost?.stateDirectory ?? selected?.stateDirectory ?? DEFAULT_STATE_DIRECTORY
   const memberPort = readSetupRole(stateDirectory) === null ? null : readMemberPort()
-  const facts = await gatherFacts({
+  const hostFacts = await gatherFacts({
     stateDirectory,
     storePorts: memberPort === null ? undefined : storePorts(memberPort),
     optionsFile: given.size > 0 ? undefined : (flags.environmentFile ?? DEFAULT_ENVIRONMENT_FILE),
@@ -161,6 +162,8 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
     // Another user may not read the keys that the flags name.
     readUnitStart: process.geteuid?.() === 0 ? readUnitStart : undefined,
   })
+  const asksMembers = !preflight && !hostFacts.inOtherNamespace
+  const facts: Facts = { ...hostFacts, storeHealth: asksMembers ? await readHealthAsNode(stateDirectory) : null }
   const report: DoctorReport = {
     at: new Date(facts.now).toISOString(),
     findings: examine(facts, { preflight }).filter(({ check }) => !(flags.hostOnly && check === 'start')),

@@ -10,8 +10,9 @@ import { pluralize } from '../base/text.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
 import { findStatus, type StatusLocation } from '../model/instances/status-source.ts'
+import { readSetupRole } from '../model/state/setup-record.ts'
 import { isForwarding } from '../model/status/status-line.ts'
-import { exitCodeOf, reportOf, type StatusReport } from '../model/status/status-report.ts'
+import { exitCodeOf, reportOf, type StatusReport, withStoreHealth } from '../model/status/status-report.ts'
 import { peerNames, statusText } from '../model/status/status-text.ts'
 import { drain, interruption } from './interruption.ts'
 import { chooseStateDirectory, parseDuration } from './option-values.ts'
@@ -142,13 +143,21 @@ function isReached({ daemon, ready, status }: StatusReport, goal: Goal): boolean
 }
 
 async function render(report: StatusReport, form: Output, location: StatusLocation): Promise<string> {
-  if (form === 'json' || form === 'yaml') return resultText(form, report)
+  if (form === 'json' || form === 'yaml') return resultText(form, await withMembers(report, location))
   if (form === 'name') return peerNames(report)
   if (form === 'table') {
     const { daemonTableText } = await import('./status-table.ts')
     return daemonTableText(report.status, location)
   }
-  return statusText(report, terminalOf(process.stdout), Date.now(), form === 'wide')
+  return statusText(await withMembers(report, location), terminalOf(process.stdout), Date.now(), form === 'wide')
+}
+
+/** Loads TLS only on a node of `init` or `join`. */
+async function withMembers(report: StatusReport, { stateDirectory }: StatusLocation): Promise<StatusReport> {
+  if (readSetupRole(stateDirectory) === null) return report
+  const { readHealthAsNode } = await import('../setup/health/read-health.ts')
+  const health = await readHealthAsNode(stateDirectory)
+  return health === null ? report : withStoreHealth(report, health)
 }
 
 function goalText(goal: Goal): string {

@@ -24,6 +24,7 @@ const ROWS: readonly (readonly [debianPackage: string, neededBy: string, names: 
   ['wireguard-go', 'WireGuard without the kernel', 'wireguard-go'],
   ['etcd-server', 'a member of the store', 'etcd'],
   ['etcd-client', 'the restore of the store', 'etcdctl etcdutl'],
+  ['dpkg', "nothing: without it the check of etcd's version knows no revision of Debian", 'dpkg-query'],
   ['openssl', 'a member of the store', 'openssl'],
   ['podman', 'podman-network', 'podman'],
   ['docker.io', 'docker-network', 'docker'],

@@ -12,6 +12,7 @@ import { DEFAULT_ENVIRONMENT_FILE } from '../config/flag-table.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import { REGISTRY_DIRECTORY } from '../model/instances/registry.ts'
 import { findStatus } from '../model/instances/status-source.ts'
+import { NODE_TLS_FILES } from '../model/state/setup-record.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { KnownMembers } from '../model/state/store-members.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
@@ -21,7 +22,7 @@ import { enableForwarding } from './forwarding.ts'
 import { readBuiltIns } from './netfilter.ts'
 import { type NodeFlags, NodeOptions, type ReadUnitStart } from './node-options.ts'
 import { checkHost, refuseOtherNode } from './preflight.ts'
-import { SETUP_DIRECTORY, type SetupKind, SetupRecord, setupError } from './record.ts'
+import { type SetupKind, SetupRecord, setupError } from './record.ts'
 import type { Report } from './report.ts'
 import { Foreground } from './services/foreground.ts'
 import { NODE_SERVICE, type Service, type ServiceManager } from './services/service.ts'
@@ -34,9 +35,7 @@ import { refuseUnusedInterface } from './underlay.ts'
 import { undoChange } from './undo.ts'
 import { keepKeyOnDisk } from './wireguard-key.ts'
 
-export const CA_FILE = `${SETUP_DIRECTORY}/ca.pem`
-const CERTIFICATE_FILE = `${SETUP_DIRECTORY}/client.pem`
-const KEY_FILE = `${SETUP_DIRECTORY}/client.key`
+export const CA_FILE = NODE_TLS_FILES.ca
 
 const POLL_MS = 200
 
@@ -54,6 +53,8 @@ export interface SetupRequest {
   readonly storePort?: number | undefined
   /** True if the command restores the store before it makes the changes of a run. Nothing undoes a restore. */
   readonly isAfterRestore?: boolean
+  /** True if the operator confirms that this host is the holder of its invitation, on other hardware. */
+  readonly isSameHost?: boolean
   /** Longest wait for each service, milliseconds. */
   readonly timeoutMs: number
   readonly ignoredChecks: readonly string[]
@@ -156,14 +157,14 @@ export class HostSetup {
     this.useEndpoints(endpoints)
     this.options.set({
       'etcd-cafile': CA_FILE,
-      'etcd-certfile': CERTIFICATE_FILE,
-      'etcd-keyfile': KEY_FILE,
+      'etcd-certfile': NODE_TLS_FILES.cert,
+      'etcd-keyfile': NODE_TLS_FILES.key,
       'etcd-username': username,
       'etcd-password': password,
     })
     this.putFile(CA_FILE, caPem)
-    this.putFile(CERTIFICATE_FILE, certPem)
-    this.putFile(KEY_FILE, keyPem, SECRET_MODE)
+    this.putFile(NODE_TLS_FILES.cert, certPem)
+    this.putFile(NODE_TLS_FILES.key, keyPem, SECRET_MODE)
   }
 
   /** Gives the node verified endpoints of its store. It keeps its state, which names the previous ones. */

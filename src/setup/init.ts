@@ -10,7 +10,9 @@ import { parseNetworkConfig } from '../config/network-config.ts'
 import { readStoredConfig } from '../daemon/preflight.ts'
 import { isEngineBridge } from '../host/engine-bridges.ts'
 import { SECRET_MODE } from './files.ts'
+import { explainLostQuorum } from './health/read-health.ts'
 import { HostSetup, type ReadyNode, type SetupRequest } from './host-setup.ts'
+import { reclaimLease } from './hosts/same-host.ts'
 import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
 import { selectNodeUnderlay } from './member-address.ts'
 import { keysOverIpv4 } from './network/edit-config.ts'
@@ -19,6 +21,7 @@ import type { NodeFlags } from './node-options.ts'
 import { choosePodNetwork, readUsedPrefixes } from './pod-network.ts'
 import { refuseBusyPorts } from './preflight.ts'
 import { exclusively, SETUP_DIRECTORY, setupError } from './record.ts'
+import { refuseReplacedHost } from './replaced-host.ts'
 import { STORE_SERVICE } from './services/service.ts'
 import { isHiddenFromUnit } from './services/units.ts'
 import { putConfigIfAbsent } from './store/access.ts'
@@ -50,6 +53,7 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
     return setup.run(async () => {
       const etcd = findEtcd()
       const isNew = !hasStore(STORE_DIRECTORY)
+      if (!isNew) await refuseReplacedHost(STORE_DIRECTORY)
       const port = isNew ? newStorePort(setup, request) : keptStorePort(request)
       await prepareFirstHost(setup, port, isNew)
       const addresses = await storeAddresses(setup, request)
@@ -59,11 +63,16 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
       const invitedLogin = () => firstNodeInvitation(STORE_DIRECTORY, setup.options.run)
       const provision = (signal: AbortSignal) =>
         provisionStore({ directory: STORE_DIRECTORY, networkConfig: wanted, invitedLogin, signal })
-      const store = await setup.awaiting(STORE_SERVICE, provision, () => 'it does not answer')
+      const store = await setup
+        .awaiting(STORE_SERVICE, provision, () => 'it does not answer')
+        .catch(async (error: unknown) => {
+          throw await explainLostQuorum(error, setup.options.run.stateDirectory)
+        })
       refuseOtherConfig(store.networkConfig, request, 'leave it out: the addresses of containers depend on it')
       const token = await sharedTokenOf(store, STORE_DIRECTORY, request.isInviteOnly === true)
       setup.useStore(store.access)
       if (!isNew) await setup.check(store.networkConfig)
+      if (request.isSameHost) await reclaimLease(setup)
       return { ...(await setup.startNode()), join: { address: store.address, token, port } }
     })
   })

@@ -1,13 +1,17 @@
 // `flannelette join`: makes this host a node of the network that `init` has started on another host.
+
 import { existsSync } from 'node:fs'
 import { usageError } from '../base/errors.ts'
 import { readOwnFile } from '../base/own-file.ts'
+import { subnetTexts } from '../model/lease/lease.ts'
 import { CA_FILE, HostSetup, type ReadyNode, type SetupRequest } from './host-setup.ts'
 import { refuseOtherSubnet } from './hosts/own-login.ts'
+import { reclaimLease } from './hosts/same-host.ts'
 import { becomeMember, resumeMember } from './member.ts'
 import { useStoreAt } from './new-address.ts'
 import { exclusively, setupError } from './record.ts'
 import { verifyJoin } from './store/join.ts'
+import { readOwnLease } from './store/node-list.ts'
 import { preferInterfaceTo } from './underlay.ts'
 
 /**
@@ -33,6 +37,7 @@ export function joinNetwork(
       if (setup.isRepeated) await resumeMember(setup)
       if (server?.token) await useToken(setup, { ...server, token: server.token })
       else if (server !== null) await useStoreAt(setup, server.address)
+      if (request.isSameHost) await reclaimLease(setup)
       if (memberFolder === undefined) return setup.startNode()
       // A member is never undone, and only a node can take it out again. A node that runs is not touched before a refusal.
       const newNode = setup.isRepeated ? null : await setup.startNode()
@@ -43,7 +48,12 @@ export function joinNetwork(
 }
 
 async function useToken(setup: HostSetup, server: { address: string; token: string }): Promise<void> {
-  const access = await verifyJoin({ ...server, signal: setup.request.signal })
+  const own = setup.isRepeated ? readOwnLease(setup.options.run.stateDirectory) : null
+  const access = await verifyJoin({
+    ...server,
+    ownSubnets: own === null ? [] : subnetTexts(own),
+    signal: setup.request.signal,
+  })
   if (setup.isRepeated && existsSync(CA_FILE) && readOwnFile(CA_FILE) !== access.caPem) {
     throw setupError('this host has joined another network', 'run flannelette leave first')
   }

@@ -1,5 +1,6 @@
 // `flannelette leave`: undoes what `init` or `join` has recorded. A further member leaves the store first, and its
-// data go. The data of the first host go only on request.
+// data go. The data of the first host, and a member that the operator has started by hand, go only on request.
+import { existsSync } from 'node:fs'
 import { inOneLine } from '../base/errors.ts'
 import { pluralize } from '../base/text.ts'
 import { refuseContainersInUse, removeContainerNetworks } from '../cni/containers/removal.ts'
@@ -7,9 +8,10 @@ import { withdrawMember } from './member.ts'
 import { NodeOptions, type ReadUnitStart } from './node-options.ts'
 import { otherNodes } from './node-removal.ts'
 import { exclusively, SetupRecord, setupError } from './record.ts'
+import { findSuccessor } from './replaced-host.ts'
 import type { Report } from './report.ts'
 import { Foreground } from './services/foreground.ts'
-import { STORE_SERVICE } from './services/service.ts'
+import { KEEPER_SERVICE, STORE_SERVICE } from './services/service.ts'
 import { Systemd } from './services/systemd.ts'
 import { unitPath } from './services/units.ts'
 import { isFurtherMember } from './store/further-member.ts'
@@ -20,6 +22,8 @@ import { undoChange } from './undo.ts'
 const MAX_NAMED_NODES = 3
 /** What a further member needs to run without a node, as the record names it. */
 const MEMBER_TARGETS: readonly string[] = [STORE_DIRECTORY, STORE_SERVICE, unitPath(STORE_SERVICE)]
+const KEEPER_TARGETS: readonly string[] = [KEEPER_SERVICE, unitPath(KEEPER_SERVICE)]
+const TO_REMOVE_MEMBER = 'run flannelette join with a token, then flannelette leave --delete-store'
 
 interface LeaveRequest {
   readonly deletesStore: boolean
@@ -41,26 +45,34 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
     const deletesStore = request.deletesStore && hasOwnStore && !isMember
     if (record === null && isFurtherMember(STORE_DIRECTORY)) {
       const message = 'this host runs a member of a store, and only a node can reach the store to take it out'
-      request.report.warn(`${message}; run flannelette join with a token, then flannelette leave`)
+      request.report.warn(`${message}; ${TO_REMOVE_MEMBER}`)
     }
     if (record === null && !deletesStore) return 'nothing-to-do'
     // Options that cannot be read end the command here, before its first change.
     const options = record?.has('node') ? new NodeOptions(request.readUnitStart).run : null
-    if (options !== null && record?.kind.role === 'first' && !request.isForced)
+    // A store whose files are damaged must not keep its host from leaving.
+    const isReplaced = record?.kind.role === 'first' && (await findSuccessor().catch(() => null)) !== null
+    if (options !== null && record?.kind.role === 'first' && !isReplaced && !request.isForced)
       refuseWhileUsed(await otherNodes(options))
     if (options !== null) await refuseContainersInUse(options.stateDirectory)
+    const sparesMember = isMember && !request.deletesStore && (await isStartedByHand(record))
     const parts = [
       ...(record === null ? [] : ['cut the containers of this host off the network']),
-      ...(isMember ? ['remove this host from the members of the store, with its copy of the data'] : []),
+      ...(isMember && !sparesMember
+        ? ['remove this host from the members of the store, with its copy of the data']
+        : []),
       ...(deletesStore ? ['delete the store with all leases and its CA'] : []),
     ]
     if (!(await request.agrees(`This will ${parts.join(', and ')}. Go on?`))) return 'declined'
-    const keepsMember = isMember && (await withdrawMember(options, request.isForced, request.report)) === 'keep'
+    let keepsMember = sparesMember
+    if (sparesMember)
+      request.report.warn(`kept the member of the store that was started by hand; to remove it, ${TO_REMOVE_MEMBER}`)
+    else if (isMember) keepsMember = (await withdrawMember(options, request.isForced, request.report)) === 'keep'
     if (isMember && !keepsMember) {
       recordMember(record)
       // A member that was started by hand may have no unit.
       if (!record.has('store')) record.add({ kind: 'store', target: STORE_DIRECTORY })
-    } else if (deletesStore && hasStore(STORE_DIRECTORY)) {
+    } else if (deletesStore && hasStore(STORE_DIRECTORY) && !isReplaced) {
       // A host that has joined may have kept the store of an earlier network.
       await withdrawMember(record?.kind.role === 'first' ? options : null, request.isForced, request.report)
     }
@@ -84,6 +96,43 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
     }
     return 'left'
   })
+}
+
+/** Ends the member of this host. Its node, with subnet and containers, stays. */
+export function leaveMembers(request: LeaveRequest): Promise<LeaveOutcome> {
+  return exclusively(async () => {
+    const record = SetupRecord.read()
+    if (!record?.has('node')) return 'nothing-to-do'
+    const isFirst = record.kind.role === 'first'
+    // Without the directory, an earlier run of this command was killed before its last step.
+    if (isFirst && existsSync(STORE_DIRECTORY) && (await findSuccessor()) === null) {
+      const remedy = 'to replace it, stop its etcd, and run flannelette init --restore BACKUP on another member'
+      throw setupError('the first host must be a member of the store', remedy)
+    }
+    const isMember = !isFirst && isFurtherMember(STORE_DIRECTORY)
+    if (!isFirst && !isMember && !record.has('store')) return 'nothing-to-do'
+    const options = new NodeOptions(request.readUnitStart).run
+    const question = 'This will end the member of the store on this host, and delete its data and its keys. Go on?'
+    if (!(await request.agrees(question))) return 'declined'
+    if (isMember && (await withdrawMember(options, request.isForced, request.report)) === 'keep') {
+      throw setupError('the member has no login with which it could leave', 'upgrade flannelette on the first host')
+    }
+    recordMember(record)
+    const services = record.kind.manager === 'systemd' ? new Systemd() : new Foreground()
+    const context = { ...request, services }
+    await record.undoTargets([...MEMBER_TARGETS, ...KEEPER_TARGETS], (change) => undoChange(change, context))
+    // The record lacks a store that `init` has found or restored, and a member without a unit.
+    await undoChange({ kind: 'store', target: STORE_DIRECTORY }, context)
+    if (isFirst) record.changeRole('joined')
+    return 'left'
+  })
+}
+
+/** Version 0.3.0 had no command that starts a further member, and its `leave` did not touch one. */
+async function isStartedByHand(record: SetupRecord): Promise<boolean> {
+  const store = record.find('store')
+  if (store !== undefined) return store.isAdopted === true
+  return !(await new Foreground().isRunning(STORE_SERVICE))
 }
 
 function refuseWhileUsed(nodes: readonly string[]): void {

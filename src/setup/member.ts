@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { formatAddress } from '../../dataplane/index.ts'
 import { removeEmptyDirectory } from '../base/directories.ts'
-import { inOneLine } from '../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import type { EtcdOptions } from '../config/etcd-options.ts'
 import type { RunOptions } from '../config/options.ts'
@@ -21,6 +21,7 @@ import {
   type ListedMember,
   lacksLogin,
   leaveStore,
+  loginToCheck,
   readMemberFolder,
   removeMemberFiles,
   unknownMember,
@@ -49,11 +50,11 @@ export async function becomeMember(setup: HostSetup, folder: string): Promise<vo
   const node = nodeEtcd(setup.options.run)
   const written = readMemberFolder(source, node)
   if (existsSync(STORE_DIRECTORY) && (isNew || keyIdIn(source) !== keyIdIn(STORE_DIRECTORY))) {
-    const remedy = isNew ? 'move it away' : 'to replace that member, run flannelette leave first'
+    const remedy = isNew ? 'move it away' : 'to replace that member, run flannelette leave --member-only first'
     throw setupError(`${STORE_DIRECTORY} has another member or store`, remedy)
   }
   const login = memberOptions(source, node)
-  const member = await checkMember(written, login, etcd)
+  const member = await checkMember(written, await loginToCheck(written, login, node), etcd)
   if (isNew) {
     await refuseNewMember(member, setup.options.run)
     setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
@@ -96,7 +97,9 @@ async function promote(setup: HostSetup, login: EtcdOptions, { id, address }: Li
   const attempt = () =>
     promoteMember(login, id).catch((error: unknown) => {
       state = inOneLine(error)
-      throw error
+      if (!isWrongPassword(error)) throw error
+      state = 'the keeper of the first host has not created the login of this member'
+      throw new FlanneletteError('store-refused', state, { retryable: true, cause: error })
     })
   try {
     await setup.awaiting(
@@ -114,7 +117,7 @@ async function promote(setup: HostSetup, login: EtcdOptions, { id, address }: Li
       () => {
         setup.record.commit()
         report.warn(
-          'the member stays, because the store does not answer; repeat this command, or run flannelette leave',
+          'the member stays, because the store does not answer; repeat this command, or run flannelette leave --member-only',
         )
       },
     )
@@ -149,14 +152,14 @@ export async function withdrawMember(
     const hasNoLogin = !isFirst && isWrongPassword(error) && (await lacksLogin(STORE_DIRECTORY, loginToLeave(node)))
     if (hasNoLogin || (!isFirst && known.length === 0 && !isForced)) {
       const cure =
-        'upgrade flannelette on the first host, then run flannelette join with a token and flannelette leave here'
+        'upgrade flannelette on the first host, then run flannelette join with a token and flannelette leave --delete-store here'
       report.warn(`${message}; its etcd and ${STORE_DIRECTORY} are kept; to remove them, ${cure}`)
       return 'keep'
     }
     if (!isForced)
       throw setupError(message, 'start the other members, or add --force, which may cost the store its quorum')
     if (isFirst) report.warn(`${message}; flannelette init --restore on a member removes it`)
-    else report.warn(`${message}; remove it on the first host with flannelette remove-node`)
+    else report.warn(`${message}; if the first host still lists it, remove it there with etcdctl member remove`)
   }
   return 'delete'
 }

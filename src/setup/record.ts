@@ -20,7 +20,9 @@ const RECORD_VERSION = 1
 
 /** `target` is a path, the name of a service, or a setting. */
 export type HostChange = { readonly target: string } & (
-  | { readonly kind: 'directory' | 'store' | 'enabled' | 'started' }
+  | { readonly kind: 'directory' | 'enabled' | 'started' }
+  /** `isAdopted`: the operator has created this member, and no command. */
+  | { readonly kind: 'store'; readonly isAdopted?: true }
   /** `previous` has the bytes as Latin-1; `null` if there was no file. */
   | { readonly kind: 'file'; readonly previous: { readonly text: string; readonly mode: number } | null }
   /**
@@ -99,7 +101,11 @@ export class SetupRecord {
   }
 
   has(kind: HostChange['kind']): boolean {
-    return this.#changes.some((change) => change.kind === kind)
+    return this.find(kind) !== undefined
+  }
+
+  find<Kind extends HostChange['kind']>(kind: Kind): (HostChange & { kind: Kind }) | undefined {
+    return this.#changes.find((change): change is HostChange & { kind: Kind } => change.kind === kind)
   }
 
   /** Call it before the change is made. */
@@ -134,6 +140,15 @@ export class SetupRecord {
         if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
       }
     }
+  }
+
+  /** Undoes the changes of these targets, the last one first. The others stay in the record. */
+  async undoTargets(targets: readonly string[], undo: (change: HostChange) => Promise<void>): Promise<void> {
+    for (const change of this.#changes.filter(({ target }) => targets.includes(target)).reverse()) {
+      await undo(change)
+      this.#store(this.#changes.filter((other) => other !== change))
+    }
+    this.#earlier = this.#changes.length
   }
 
   #store(changes: HostChange[]): void {

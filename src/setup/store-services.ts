@@ -77,12 +77,12 @@ export function isOwnAddress(address: string): boolean {
   return isIP(address) === 0 || interfaceWith(address) !== undefined
 }
 
-/** Records a further member that was set up by hand, as version 0.3.0 required, so that `leave` ends it. */
+/** Records a further member that was set up by hand, as version 0.3.0 required, so that `leave` can end it. */
 export function recordMember(record: SetupRecord): void {
   if (!isFurtherMember(STORE_DIRECTORY) || record.has('store')) return
   const unit = unitPath(STORE_SERVICE)
   if (!existsSync(unit)) return
-  record.add({ kind: 'store', target: STORE_DIRECTORY })
+  record.add({ kind: 'store', target: STORE_DIRECTORY, isAdopted: true })
   if (isOwnUnit(readOwnFile(unit))) record.add({ kind: 'file', target: unit, previous: null })
   record.add({ kind: 'enabled', target: STORE_SERVICE })
   record.add({ kind: 'started', target: STORE_SERVICE })

@@ -34,6 +34,9 @@ export function inviteCommand({ out, err }: Writers, directory = STORE_DIRECTORY
       const { inviteHost } = await import('../../setup/store/invite.ts')
       const { nodeInWords } = await import('../../setup/store/node-list.ts')
       const { readJoinLine } = await import('../../setup/store/provision.ts')
+      const { noteLimitation } = await import('../../setup/health/read-health.ts')
+      const { refuseReplacedHost } = await import('../../setup/replaced-host.ts')
+      await refuseReplacedHost(directory)
       const { invitation, password, node, isNew } = await inviteHost({ directory, name, subnets: flags.subnet ?? [] })
       const [subnet, ipv6Subnet = null] = invitation.subnets.map(formatPrefix)
       const report = printedProgress(err)
@@ -43,6 +46,7 @@ export function inviteCommand({ out, err }: Writers, directory = STORE_DIRECTORY
           `${nodeInWords(node)} uses the shared login until it joins with this token; it keeps its containers`,
         )
       }
+      if (isNew) await noteLimitation(directory, report)
       if (isNew) noteOutdatedBackup(err)
       const { address, token: shared } = readJoinLine(directory)
       const token = formatToken({ ...parseToken(shared), secret: password, invitee: invitation })

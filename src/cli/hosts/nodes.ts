@@ -1,7 +1,10 @@
 // `flannelette nodes`: lists the nodes of the network.
+import { withRemedy } from '../../base/errors.ts'
 import { type Column, table } from '../../base/table.ts'
 import { terminalOf } from '../../base/terminal.ts'
+import { membersInWords, type StoreHealth } from '../../model/status/store-health.ts'
 import type { NodeRow } from '../../setup/hosts/node-table.ts'
+import type { Report } from '../../setup/report.ts'
 import { explainNoNetwork } from '../no-network.ts'
 import { printedProgress } from '../setup/progress.ts'
 import { CliCommand } from '../usage/command.ts'
@@ -23,14 +26,25 @@ export function nodesCommand({ out, err }: Writers, networkOf = networkOfCommand
     .outputForms()
   return addNetworkFlags(command).action(async ({ output }: { readonly output: OutputForm }) => {
     const { readNodeTable } = await import('../../setup/hosts/node-table.ts')
+    const { explainLostQuorum, readHealth } = await import('../../setup/health/read-health.ts')
     const report = printedProgress(err)
     const network = await networkOf(command)
+    const { options, isMadeByInit, directory } = network
     const nodes = await readNodeTable(network, report).catch(async (error) => {
-      throw await explainNoNetwork(error, network.options)
+      throw await (isMadeByInit ? explainLostQuorum(error, options.stateDirectory) : explainNoNetwork(error, options))
     })
+    const storeHealth = isMadeByInit ? await readHealth(options.etcd, directory ?? undefined) : null
+    if (storeHealth !== null) reportHealth(storeHealth, report)
     const text = table(HEADING, nodes.map(cellsOf), terminalOf(process.stdout))
-    out(resultText(output, { nodes, warnings: report.warnings }, text))
+    out(resultText(output, { nodes, storeHealth, warnings: report.warnings }, text))
   })
+}
+
+/** Standard output has only the table, for programs that read its lines. */
+function reportHealth({ members, problems, limitation }: StoreHealth, report: Report): void {
+  for (const { message, remedy } of problems) report.warn(withRemedy(message, remedy))
+  report.note(`members of the store: ${membersInWords(members)}`)
+  if (limitation !== null) report.note(limitation)
 }
 
 function cellsOf(node: NodeRow): string[] {

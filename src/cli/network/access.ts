@@ -1,4 +1,5 @@
 // Finds the etcd that `flannelette network` works on: that of the flags, else that of the node of this host.
+
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../config/flag-table.ts'
@@ -8,6 +9,7 @@ import { checkStart } from '../../daemon/check-start.ts'
 import { openStore } from '../../daemon/daemon.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
 import type { ChangeRequest } from '../../setup/network/change.ts'
+import { refuseReplacedHost } from '../../setup/replaced-host.ts'
 import { withCalls } from '../../setup/store/access.ts'
 import { storeAccess } from '../../setup/store/store-access.ts'
 import { StoredConfig } from '../../setup/store/stored-config.ts'
@@ -37,6 +39,7 @@ export async function withNetwork<Result>(
     const remedy = 'run this command on the first host'
     throw new FlanneletteError('store-refused', 'a host that has joined may not change the network config', { remedy })
   }
+  if (purpose === 'write' && role === 'first') await refuseReplacedHost()
   const etcd = namesEtcd ? options.etcd : storeAccess(options).etcd
   const checkOnHost =
     role === null ? null : (rawConfig: string) => checkStart(rawConfig, { options, openStore, isChange: true })

@@ -1,5 +1,6 @@
 // `flannelette leave`: takes this host out of its network, and undoes what `init` or `join` has changed.
-import { leaveNetwork } from '../../setup/leave.ts'
+import { Option } from 'commander'
+import { leaveMembers, leaveNetwork } from '../../setup/leave.ts'
 import { agreement } from '../confirm.ts'
 import { unitStartOf } from '../start-flags.ts'
 import { CliCommand } from '../usage/command.ts'
@@ -10,6 +11,7 @@ interface Flags {
   readonly yes?: boolean
   readonly force?: boolean
   readonly deleteStore?: boolean
+  readonly memberOnly?: boolean
   readonly output: OutputForm
 }
 
@@ -19,11 +21,18 @@ const OUTCOMES = {
   'nothing-to-do': 'Nothing was changed: neither init nor join has set up this host.\n',
 } as const
 
+const OUTCOMES_OF_MEMBER = {
+  ...OUTCOMES,
+  left: 'This host runs no member of the store now, and stays a node.\n',
+  'nothing-to-do': 'Nothing was changed: this host is no node with a member of the store.\n',
+} as const
+
 export function leaveCommand({ out, err }: Writers): CliCommand {
   return new CliCommand('leave')
     .description('release the lease of this host, and undo what init or join has changed')
     .example('flannelette leave', "leave the network; on the first host the store's data stays")
     .example('flannelette leave --yes --delete-store', 'on the first host, after all others: end the network')
+    .example('flannelette leave --member-only', 'stop being a member of the store, and stay a node')
     .exitCodes({
       ok: 'done, also when nothing was set up',
       failed: 'containers, other nodes or the store need this host; or a step failed, at which the next leave goes on',
@@ -34,13 +43,22 @@ export function leaveCommand({ out, err }: Writers): CliCommand {
       '--force',
       'stop the store of the first host although other nodes use it; delete a member although the store is away',
     )
-    .option('--delete-store', "on the first host: also delete the store's data, CA and token")
+    .option(
+      '--delete-store',
+      "also delete the store's data, CA and token on the first host, or a member started by hand",
+    )
+    .addOption(
+      new Option('--member-only', "end only this host's member of the store; its node and containers stay").conflicts(
+        'deleteStore',
+      ),
+    )
     .outputForms()
-    .action(async ({ yes, force = false, deleteStore = false, output }: Flags) => {
+    .action(async ({ yes, force = false, deleteStore = false, memberOnly, output }: Flags) => {
       const report = printedProgress(err)
       const agrees = agreement('leave asks before it changes anything', yes)
       const request = { deletesStore: deleteStore, isForced: force, agrees, report, readUnitStart: unitStartOf }
-      const outcome = await leaveNetwork(request)
-      out(resultText(output, { outcome, changes: report.changes, warnings: report.warnings }, OUTCOMES[outcome]))
+      const outcome = await (memberOnly ? leaveMembers(request) : leaveNetwork(request))
+      const text = (memberOnly ? OUTCOMES_OF_MEMBER : OUTCOMES)[outcome]
+      out(resultText(output, { outcome, changes: report.changes, warnings: report.warnings }, text))
     })
 }

@@ -16,6 +16,7 @@ export interface NewNodeFlags {
   readonly iface?: string
   readonly publicIp?: string
   readonly foreground?: boolean
+  readonly sameHost?: boolean
   readonly timeout: number
   readonly ignoreCheck?: readonly string[]
   readonly output: OutputForm
@@ -41,6 +42,7 @@ export function addNewNodeFlags(command: CliCommand, defaultInterface: string, l
     })
     .option('--iface <name|address>', `underlay interface (default: ${defaultInterface})`)
     .option('--public-ip <address>', 'IPv4 address that other hosts send to (default: that of the interface)')
+    .option('--same-host', 'confirm that this invited host has moved to other hardware; it keeps its subnet')
     .option('--foreground', 'run in the foreground until Ctrl-C, as on a host without systemd')
     .addOption(timeout.argParser(parseDuration).default(120_000, '2m'))
     .option('--ignore-check <check>', 'go on after an error of this check of doctor (repeatable)', collect)
@@ -52,6 +54,7 @@ export function setupRequestOf(flags: NewNodeFlags, { err }: Writers): Request {
   return {
     flags: { ...(iface === undefined ? {} : { iface }), ...(publicIp === undefined ? {} : { 'public-ip': publicIp }) },
     foreground: flags.foreground === true,
+    isSameHost: flags.sameHost === true,
     timeoutMs: flags.timeout,
     ignoredChecks: flags.ignoreCheck ?? [],
     signal: interruption(),

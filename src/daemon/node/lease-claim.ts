@@ -144,8 +144,8 @@ async function requireOwnReservation(reserved: Lease, plan: StartPlan, options: 
   giveUpSubnet(plan.persisted, options)
   const message = `this host has the invitation of another host, and does not take its lease ${subnetsInWords(reserved)}: ${why}`
   const remedy =
-    'run flannelette leave here, and join with a new token from flannelette invite NAME on the first host; ' +
-    'if this host replaces that one, run flannelette remove-node NAME there first'
+    'if this is that host on other hardware, run flannelette join --same-host, on the first host flannelette init --same-host; ' +
+    'on a copy, run flannelette leave, and join with a new token from flannelette invite NAME'
   throw new FlanneletteError('lease-conflict', message, { remedy })
 }
 

@@ -23,7 +23,7 @@
 import { formatMac } from '../../../dataplane/index.ts'
 import { type FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { identityInWords, type Lease, nameOf, subnetsInWords } from '../../model/lease/lease.ts'
+import { identityInWords, type Lease, nameOf, subnetsInWords, subnetTexts } from '../../model/lease/lease.ts'
 import { LeaseManager } from '../../model/lease/lease-manager.ts'
 import { type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
 import { PersistedLeases, readPersistedLeases } from '../../model/state/persisted-leases.ts'
@@ -196,7 +196,7 @@ export class NodeAgent {
     const conditions: Condition[] = [
       ...(this.#stage === 'running' ? [] : [condition('node-not-running', 'node', { stage: this.#stage })]),
       ...this.#lateLink.conditions,
-      ...this.#store.conditions(lease !== null),
+      ...this.#store.conditions(lease !== null, joined ? subnetTexts(joined.manager.lease) : []),
       ...(joined?.configCheck.conditions ?? []),
       ...leaseConditions(lease),
       ...this.#publisher.conditions(),

@@ -39,14 +39,16 @@ export class StoreContact {
     return { name, client, isReachable: this.#isReachable, why, learnedEndpoint, hostNames }
   }
 
-  conditions(hasLease: boolean): readonly Condition[] {
+  /** @param subnets those of the lease, for a remedy */
+  conditions(hasLease: boolean, subnets: readonly string[] = []): readonly Condition[] {
     const { name, isReachable, why: cause } = this.report()
     const data = { cause, remedy: this.#error?.remedy || null }
     if (!hasLease) return cause === '' ? [] : [condition('store-waiting', name, data)]
     const { restoredConfig } = this.#store
     const restored = restoredConfig ? [condition('config-restored', 'network config', restoredConfig)] : []
     if (isReachable) return restored
-    if (this.#error instanceof InvitationEndedError) return [condition('node-removed', this.#error.hostName, {})]
+    if (this.#error instanceof InvitationEndedError)
+      return [condition('node-removed', this.#error.hostName, { subnets })]
     const code = this.#error?.code === 'store-refused' ? 'store-refused' : 'store-unreachable'
     return [condition(code, name, data), ...restored]
   }

@@ -10,6 +10,12 @@ import { SETUP_ROLES, type SetupRole } from '../status/setup-role.ts'
 
 export const SETUP_DIRECTORY = '/etc/flannelette'
 export const SETUP_RECORD_FILE = `${SETUP_DIRECTORY}/setup.json`
+/** The files with which a node connects to the store of `init`. */
+export const NODE_TLS_FILES = {
+  ca: `${SETUP_DIRECTORY}/ca.pem`,
+  cert: `${SETUP_DIRECTORY}/client.pem`,
+  key: `${SETUP_DIRECTORY}/client.key`,
+} as const
 
 /**
  * Returns the role of the node with this state directory, or `null` if neither command has made it. Another daemon of the

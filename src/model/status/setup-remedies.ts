@@ -1,5 +1,6 @@
 // Remedies for a node that `init` or `join` has made. Its operator has set no flag of the store, and the node's login may
 // change little in etcd, so these remedies name commands of flannelette.
+import { shellCommand } from '../../base/shell-command.ts'
 import type { SetupRole } from './setup-role.ts'
 
 /** Why the store that `init` runs does not serve a node. */
@@ -13,7 +14,7 @@ const FULL =
 
 export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record<StoreFault, string>>>> = {
   first: {
-    unreachable: `check the store of this host: ${STORE_STATUS}; ${REPEAT_INIT}`,
+    unreachable: `check the store of this host: ${STORE_STATUS}; flannelette doctor shows its members and its quorum`,
     login: REPEAT_INIT,
     certificate: `check the clock of this host; ${REPEAT_INIT}`,
     'no-leader': NO_LEADER,
@@ -22,7 +23,7 @@ export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record
   joined: {
     unreachable: `if the first host has a new address, run flannelette join ADDRESS with it; else check there: ${STORE_STATUS}`,
     login:
-      'the login of this host has ended: run flannelette invite NAME on the first host, and here the command that it prints; or flannelette leave',
+      'the login of this host has ended: run flannelette invite NAME --subnet CIDR with its subnet on the first host, and here the command that it prints; or flannelette leave',
     certificate:
       'check the clock of this host; if the first host has a new address, run flannelette join ADDRESS with it',
     'no-leader': NO_LEADER,
@@ -41,3 +42,9 @@ export function repeatedSetup(role: SetupRole, flag = ''): string {
 
 /** For another node, whose role is not known. */
 export const PEER_PUBLIC_IP = 'flannelette join --public-ip ADDRESS there, on the first host with init in place of join'
+
+/** Returns the command that invites a host again. Without its subnets it would get others, which `join` refuses. */
+export function inviteAgain(name: string, subnets: readonly string[]): string {
+  const flags = subnets.length === 0 ? [] : ['--subnet', subnets.join(',')]
+  return shellCommand('flannelette', 'invite', name, ...flags)
+}

@@ -12,6 +12,7 @@ import { noticesOf } from './notices.ts'
 import { isWarned, pendingGroups, pendingSentences } from './peer-paths.ts'
 import { isSilent } from './peer-watch.ts'
 import { endInWords, endOf } from './status-line.ts'
+import type { StoreHealth } from './store-health.ts'
 import { holderName } from './store-terms.ts'
 
 export interface StatusReport {
@@ -26,6 +27,8 @@ export interface StatusReport {
   /** The command that the operator should type next. */
   readonly next: string
   readonly status: DaemonStatus
+  /** Present for root on a node of the store of `init`. */
+  readonly storeHealth?: StoreHealth
 }
 
 /** @param flags arguments by which commands find the same daemon; empty for the default daemon */
@@ -43,6 +46,12 @@ export function reportOf({ isLive, status }: StatusFound, flags: readonly string
     next: isLive ? command(nextArguments(status), flags) : nextCommandIfDead(status, flags),
     status,
   }
+}
+
+/** The problems of the store become warnings. They do not change `ready`, which is about this node. */
+export function withStoreHealth(report: StatusReport, storeHealth: StoreHealth): StatusReport {
+  const problems = storeHealth.problems.map(({ message, remedy }) => withRemedy(message, remedy))
+  return { ...report, warnings: [...problems, ...report.warnings], storeHealth }
 }
 
 export function exitCodeOf(report: StatusReport): number {

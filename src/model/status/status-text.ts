@@ -16,6 +16,7 @@ import { backendOf } from './status-backend.ts'
 import { diagnoseStatus } from './status-diagnosis.ts'
 import { answerInWords, endOf, outageInWords, stateInWords } from './status-line.ts'
 import type { StatusReport } from './status-report.ts'
+import { membersInWords } from './store-health.ts'
 import { sessionTotals } from './wireguard-status.ts'
 
 /** Most peers on one screen, those that need attention first; `-o wide` shows all. */
@@ -69,7 +70,7 @@ function deviceInWords({ device, mtu, vni, port }: NonNullable<DaemonStatus['nod
   return `${device}, MTU ${mtu}, ${withVni}${tunnelTransport(backend, port).name}`
 }
 
-function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): string {
+function facts({ status, storeHealth }: StatusReport, terminal: Terminal, nowMs: number): string {
   const { lease, node, store } = status
   const until = (iso: string | null) => (iso === null ? 'never' : `in ${formatSpan(Date.parse(iso) - nowMs)} (${iso})`)
   const lines =
@@ -90,6 +91,8 @@ function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): str
   // Before the node has a lease, a reachable store may lack the network config.
   const why = store.why === '' ? '' : `: ${store.why}`
   lines.push(['store', store.reachable ? `${answerInWords(store)}${why}` : outageInWords(status)])
+  if (storeHealth !== undefined) lines.push(['members', membersInWords(storeHealth.members)])
+  if (storeHealth?.limitation) lines.push(['note', storeHealth.limitation])
   lines.push([
     'table',
     `generation ${status.generation}, ${pluralize(status.peers.length, 'peer')}, ${status.pendingPeers} pending`,

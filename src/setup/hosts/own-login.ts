@@ -1,8 +1,10 @@
 // The change of this host's node to an invitation, which keeps its subnet and its containers.
+
 import { formatPrefix, samePrefix } from '../../../dataplane/index.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import { subnetTexts } from '../../model/lease/lease.ts'
+import { inviteAgain } from '../../model/status/setup-remedies.ts'
 import { HostSetup, type SetupRequest } from '../host-setup.ts'
 import { exclusively, setupError } from '../record.ts'
 import { Systemd } from '../services/systemd.ts'
@@ -16,8 +18,9 @@ export function refuseOtherSubnet(username: string, stateDirectory: string): voi
   if (invitee === null || own === null || samePrefix(own.tunnels[0].subnet, invitee.subnet)) return
   const subnets = subnetTexts(own).join(',')
   const message = `this host has the subnet ${subnets}, and the invitation is for ${formatPrefix(invitee.subnet)}`
-  const invite = shellCommand('flannelette', 'invite', 'NAME', '--subnet', subnets)
-  throw setupError(message, `to keep the subnet, run on the first host: ${invite}; or run flannelette leave first`)
+  const replace = `${shellCommand('flannelette', 'remove-node', invitee.name)} && ${inviteAgain(invitee.name, subnetTexts(own))}`
+  const keep = `to keep the subnet, and if no other host uses that invitation, run on the first host: ${replace}`
+  throw setupError(message, `run flannelette leave first; or, ${keep}`)
 }
 
 /** Gives the node of the first host another login, and restarts its daemon. A failure leaves the node as it was. */

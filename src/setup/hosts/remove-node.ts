@@ -1,4 +1,5 @@
 // `flannelette remove-node`: frees the lease of another node. For an invited host it also ends the login.
+
 import { setTimeout as pause } from 'node:timers/promises'
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
@@ -7,7 +8,9 @@ import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
 import { withStore } from '../../daemon/with-store.ts'
 import { identityInWords, type Lease, sameHolder, subnetsInWords } from '../../model/lease/lease.ts'
+import { noteLimitation } from '../health/read-health.ts'
 import { setupError } from '../record.ts'
+import { refuseReplacedHost } from '../replaced-host.ts'
 import type { Report } from '../report.ts'
 import { withCalls, withEtcd } from '../store/access.ts'
 import { deleteAccount } from '../store/accounts.ts'
@@ -49,6 +52,7 @@ const ON_FIRST_HOST = 'run this command on the first host'
 
 /** @throws FlanneletteError `usage`, `setup-failed`, `lease-conflict`, and those of the store */
 export async function removeOtherNode({ network, word, agrees, report }: RemovalRequest): Promise<Removal> {
+  if (network.directory !== null) await refuseReplacedHost(network.directory)
   const nodes = await readNodes(network)
   const node = findNode(word, nodes)
   if (node === null) return { outcome: 'nothing-to-do', node }
@@ -134,6 +138,7 @@ async function withdraw(
   report.changed(`freed ${invitation.subnets.map(formatPrefix).join(' and ')}`)
   await endOpenWatches(directory, report)
   await deleteKeys(keys.record)
+  await noteLimitation(directory, report)
 }
 
 /** Deletes the lease only as it was listed: another node may have taken the subnet while the operator was asked. */

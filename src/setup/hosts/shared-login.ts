@@ -1,4 +1,5 @@
 // The end of the shared login (`token --disable`), and the login of the first host's own node, which needs no token.
+
 import { hostname } from 'node:os'
 import type { Prefix } from '../../../dataplane/index.ts'
 import { isHostName } from '../../base/host-name.ts'
@@ -6,6 +7,7 @@ import { pluralize } from '../../base/text.ts'
 import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { leaseKey } from '../../model/lease/lease.ts'
+import { noteLimitation } from '../health/read-health.ts'
 import { setupError } from '../record.ts'
 import type { Report } from '../report.ts'
 import type { Login } from '../store/access.ts'
@@ -57,6 +59,7 @@ export async function disableSharedLogin(request: DisableRequest): Promise<Disab
   await endOpenWatches(directory, report)
   // This key goes last: as long as it exists, a repetition does all steps again.
   await asRoot(root, deleteNodePassword)
+  await noteLimitation(directory, report)
   if (dependent.length > 0) report.warn('the leases of those nodes stay for now; flannelette remove-node frees one')
   return 'disabled'
 }

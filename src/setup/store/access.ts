@@ -9,6 +9,7 @@ import { EtcdConnection } from '../../daemon/store/etcd/connection.ts'
 import { decisiveError, type EtcdFailure, failureOf, storeError } from '../../daemon/store/etcd/failure.ts'
 import type { ClientIdentity } from './client-identity.ts'
 
+export { readTlsMaterial, type TlsMaterial } from '../../daemon/store/etcd/credentials.ts'
 export { isWrongPassword } from '../../daemon/store/etcd/failure.ts'
 export { otherEndpoints } from './members.ts'
 

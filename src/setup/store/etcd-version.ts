@@ -29,6 +29,10 @@ export function refuseOtherVersion(own: string, members: readonly string[]): voi
   throw new FlanneletteError('setup-failed', message, { remedy })
 }
 
+export function isAtLeast(version: string, other: string): boolean {
+  return (minorsAhead(version, other) || numbersIn(version)[2] - numbersIn(other)[2]) >= 0
+}
+
 /** Another major version counts as far away. */
 export function minorsAhead(version: string, other: string): number {
   const [major, minor] = numbersIn(version)
@@ -36,7 +40,7 @@ export function minorsAhead(version: string, other: string): number {
   return (major - otherMajor) * 1000 + minor - otherMinor
 }
 
-function numbersIn(version: string): [major: number, minor: number] {
-  const [major = 0, minor = 0] = version.split('.').map((part) => Number.parseInt(part, 10))
-  return [major, minor]
+function numbersIn(version: string): [major: number, minor: number, patch: number] {
+  const [major = 0, minor = 0, patch = 0] = version.split('.').map((part) => Number.parseInt(part, 10))
+  return [major, minor, patch]
 }

@@ -12,7 +12,7 @@ import { readEtcdVersion, refuseOtherVersion } from './etcd-version.ts'
 import { hasStore, httpsUrl, storePaths, writePrivateFile } from './layout.ts'
 import { type Member, memberConfig, peerUrl, readMemberConfig } from './member-config.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from './member-login.ts'
-import { hexId, type PublishedMember, publishMembers } from './members.ts'
+import { hexId, type PublishedMember, publishMembers, readMembers } from './members.ts'
 import { removeMember } from './membership.ts'
 
 /** The key comes first, so that a removal that is killed leaves no secret. */
@@ -45,6 +45,17 @@ export interface ListedMember extends Member {
   readonly isLearner: boolean
   /** A member that has started once cannot start again without its data. */
   readonly hasStarted: boolean
+}
+
+/**
+ * Resolves with the login for `checkMember`. A folder of version 0.3.0 has none until the first host has seen its etcd run, so
+ * that of the node serves.
+ */
+export async function loginToCheck(member: Member, login: EtcdOptions, node: EtcdOptions): Promise<EtcdOptions> {
+  // `checkMember` reports a store that does not answer.
+  const published = await withEtcd(node, readMembers).catch(() => [])
+  const url = httpsUrl(member.address, member.port)
+  return published.some((entry) => entry.url === url && entry.keyId === null) ? node : login
 }
 
 /**

@@ -3,10 +3,10 @@ import { isIP } from 'node:net'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { maskSecrets } from '../../base/secrets.ts'
-import { shellCommand } from '../../base/shell-command.ts'
 import { formatSpan, sanitize } from '../../base/text.ts'
 import { keyUnder, parseEndpoints } from '../../config/etcd-options.ts'
 import { invitedUser } from '../../config/invited-user.ts'
+import { inviteAgain } from '../../model/status/setup-remedies.ts'
 import {
   clientOptions,
   isWrongPassword,
@@ -26,6 +26,8 @@ export interface JoinRequest {
   /** `HOST` or `HOST:PORT`; an IPv6 address with a port has brackets. */
   readonly address: string
   readonly token: string
+  /** Those of a host that is a node already, for the remedy of a withdrawn invitation. */
+  readonly ownSubnets?: readonly string[]
   readonly signal?: AbortSignal | undefined
   readonly clock?: Pick<Clock, 'wallMs'>
 }
@@ -45,7 +47,7 @@ export async function verifyJoin(request: JoinRequest): Promise<NodeAccess & { n
   const { caPem, wallMs } = await contactPinned(endpoint, token.pin, identity, request.signal)
   if (wallMs !== null) refuseClockOffset(server, (request.clock ?? systemClock()).wallMs(), wallMs)
   const trust = { endpoints: [endpoint], caPem, ...identity }
-  const access = { ...trust, ...(await logIn(trust, token, server)) }
+  const access = { ...trust, ...(await logIn(trust, token, server, request.ownSubnets ?? [])) }
   return withEtcd(clientOptions(access), async (etcd) => {
     const [config] = (await etcd.kv.range({ key: Buffer.from(keyUnder(NETWORK_PREFIX, 'config')) })).kvs
     if (config === undefined) {
@@ -57,7 +59,12 @@ export async function verifyJoin(request: JoinRequest): Promise<NodeAccess & { n
 }
 
 /** Resolves with the login of the node: that of the invitation, or the shared one, for which the token is traded. */
-async function logIn(trust: Omit<NodeAccess, keyof Login>, token: JoinToken, server: string): Promise<Login> {
+async function logIn(
+  trust: Omit<NodeAccess, keyof Login>,
+  token: JoinToken,
+  server: string,
+  ownSubnets: readonly string[],
+): Promise<Login> {
   const { invitee, secret } = token
   const login = { username: invitee === undefined ? STORE_USERS.join : invitedUser(invitee), password: secret }
   try {
@@ -71,7 +78,7 @@ async function logIn(trust: Omit<NodeAccess, keyof Login>, token: JoinToken, ser
       const remedy = 'use the one that `flannelette token` prints on the first host, or an invitation if it is disabled'
       throw new FlanneletteError('store-refused', `${known}, but the token was replaced`, { remedy })
     }
-    const remedy = `on the first host: ${shellCommand('flannelette', 'invite', invitee.name)}`
+    const remedy = `on the first host: ${inviteAgain(invitee.name, ownSubnets)}`
     throw new FlanneletteError('store-refused', `${known}, but the invitation was withdrawn`, { remedy })
   }
 }

@@ -23,7 +23,7 @@ export async function refuseLearner(directory: string): Promise<void> {
   if (own?.isLearner !== true) return
   throw setupError(
     'the member of this host does not vote, so it cannot continue the store alone',
-    'run this command on a member that votes; without one, run flannelette leave --force here, and repeat this command',
+    'run this command on a member that votes; without one, run flannelette leave --member-only --force here, and repeat this command',
   )
 }
 

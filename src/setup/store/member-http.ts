@@ -1,4 +1,5 @@
 // The HTTP pages of a member. They need the client certificate, but neither a login nor a quorum.
+
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { get } from 'node:https'
@@ -6,6 +7,7 @@ import { parseJsonObject } from '../../base/json-object.ts'
 import type { TlsMaterial } from '../../daemon/store/etcd/credentials.ts'
 import { tlsTrust } from '../../daemon/store/tls-trust.ts'
 import { hostIn } from '../../model/state/store-members.ts'
+import type { MemberHealth } from '../../model/status/store-health.ts'
 
 /** etcd's responses have less than 100. */
 const MAX_RESPONSE_CHARACTERS = 4096
@@ -24,15 +26,47 @@ export async function readVersions(url: string, tls: TlsMaterial, limitMs: numbe
   return server === null ? null : { server, cluster: versionIn(page?.etcdcluster) }
 }
 
+/** Takes `limitMs` for a member that is away. */
+export async function probeMember(
+  url: string,
+  tls: TlsMaterial,
+  limitMs: number,
+): Promise<Pick<MemberHealth, 'state' | 'version'>> {
+  let isOpen = false
+  const onSilence = () => {
+    isOpen = true
+  }
+  const version = versionIn((await readPage(`${url}/version`, tls, limitMs, onSilence))?.etcdserver)
+  if (version === null) return { state: isOpen ? 'waiting' : 'unreachable', version }
+  const isHealthy = async (query = '') => (await readPage(`${url}/health${query}`, tls, limitMs))?.health === 'true'
+  if (await isHealthy()) return { state: 'healthy', version }
+  if (!(await isHealthy('?exclude=NOSPACE'))) return { state: 'unhealthy', version }
+  // An election may have ended between the two requests.
+  return { state: (await isHealthy()) ? 'healthy' : 'full', version }
+}
+
 function versionIn(value: unknown): string | null {
   return typeof value === 'string' && /^\d+\.\d+\.\d[\w.+-]{0,32}$/.test(value) ? value : null
 }
 
-async function readPage(url: string, tls: TlsMaterial, limitMs: number): Promise<Record<string, unknown> | null> {
+/** @param onSilence called if the time ends on an open connection */
+async function readPage(
+  url: string,
+  tls: TlsMaterial,
+  limitMs: number,
+  onSilence?: () => void,
+): Promise<Record<string, unknown> | null> {
   const { ca, ...identity } = tls
   const trust = { ...tlsTrust(hostIn(url), ca), rejectUnauthorized: true }
-  const request = get(url, { ...identity, ...trust, agent: false, signal: AbortSignal.timeout(limitMs) })
+  const signal = AbortSignal.timeout(limitMs)
+  const request = get(url, { ...identity, ...trust, agent: false, signal })
   request.on('error', () => {}) // destroying the request reports one
+  let isConnected = false
+  request.once('socket', (socket) => {
+    socket.once('connect', () => {
+      isConnected = true
+    })
+  })
   try {
     const [response] = (await once(request, 'response')) as [IncomingMessage]
     let text = ''
@@ -43,6 +77,7 @@ async function readPage(url: string, tls: TlsMaterial, limitMs: number): Promise
     return parseJsonObject(text)
   } catch {
     // A member that is away is a result for the callers, not a failure.
+    if (isConnected && signal.aborted) onSilence?.()
     return null
   } finally {
     request.destroy()

@@ -11,6 +11,7 @@ import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import type { KernelTrial } from '../../host/kernel-trial.ts'
 import type { ProgramFault } from '../../host/program-faults.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
+import type { StoreHealth } from '../../model/status/store-health.ts'
 import type { Finding } from './finding.ts'
 import { tunnelPorts } from './known-backend.ts'
 import type { NodeView } from './node-view.ts'
@@ -119,6 +120,8 @@ export interface Facts {
   readonly peerSteps?: readonly PeerStep[]
   /** What the next start would meet; absent without `--preflight`, or when the running daemon is judged. */
   readonly start?: StartFacts | undefined
+  /** Absent or `null` unless the node uses the store of `init`. */
+  readonly storeHealth?: StoreHealth | null
   /** The TCP ports of the store's member on this host; absent without one. */
   readonly storePorts?: readonly [client: number, peer: number]
   /** The environment file of the unit; absent or `null` if there is none that doctor may read. */

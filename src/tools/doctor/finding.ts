@@ -17,6 +17,8 @@ export interface Finding {
   readonly message: string
   /** The remedy or command; `null` when there is nothing to do. */
   readonly remedy: string | null
+  /** Present for a note that the output has without `--verbose` too. */
+  readonly isAlwaysShown?: true
   /** Possible causes that doctor cannot tell apart, the likeliest first, each with its test. */
   readonly guesses?: readonly string[]
   /** Checks whose errors explain this finding; explain.ts replaces them by `explainedBy`. */

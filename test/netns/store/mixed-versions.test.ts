@@ -1,7 +1,9 @@
 // A store whose members are upgraded from etcd 3.4 to 3.5, with the real programs of Debian 12 and 13.
+
 import { expect, test } from 'vitest'
 import type { EtcdOptions } from '../../../src/config/etcd-options.ts'
 import { InvitationEndedError } from '../../../src/model/lease/invitation-ended.ts'
+import { readHealth } from '../../../src/setup/health/read-health.ts'
 import { clientOptions, withCalls, withEtcd } from '../../../src/setup/store/access.ts'
 import { addMember } from '../../../src/setup/store/add-member.ts'
 import { readInvitations } from '../../../src/setup/store/invitations.ts'
@@ -13,6 +15,8 @@ import { firstHost } from '../../support/etcd/first-host.ts'
 import { threeMembers } from '../../support/etcd/three-members.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
+const PATIENCE = { timeout: 60_000 }
+
 function logsIn(login: EtcdOptions, url: string): Promise<boolean> {
   return withEtcd({ ...login, endpoints: [url] }, async () => true).catch(() => false)
 }
@@ -23,6 +27,10 @@ test('logins work at every member of a mixed store, and damaged ones are repaire
   await first.restart('3.5')
   await second.restart('3.5')
   await first.serves()
+
+  const { warnings, storeHealth } = await host.nodes()
+  expect(warnings.join()).toMatch(/mixed versions of etcd: 3\.5\.\d+ on 127.0.0.1, .* 3\.4\.\d+ on 127.0.0.3/)
+  expect(storeHealth.limitation).toContain('CVE-2026-33343')
 
   const { token } = await host.invite('db1')
   const invited = clientOptions(await verifyJoin({ address: third.url, token }))
@@ -50,6 +58,8 @@ test('logins work at every member of a mixed store, and damaged ones are repaire
   for (const login of [...repairable, unstarted]) await damage(login)
   await third.process.stop()
   await first.serves()
+  const problems = async () => (await readHealth(root, directory))?.problems.map(({ message }) => message)
+  await expect.poll(problems, PATIENCE).toContain('in the store, 2 of 3 members answer: 127.0.0.3 (does not answer)')
   await expect(host.invite('db2')).rejects.toThrow('member with etcd 3.4, but 127.0.0.3 serves no clients')
   await expect(host.token('--replace')).rejects.toThrow('member with etcd 3.4')
 

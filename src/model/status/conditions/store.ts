@@ -3,7 +3,7 @@
 import { withRemedy } from '../../../base/errors.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { RestoredConfig } from '../../../config/encryption.ts'
-import { REMOVE_NODE } from '../setup-remedies.ts'
+import { inviteAgain, REMOVE_NODE } from '../setup-remedies.ts'
 import { type ConditionLines, deleteLease, type Failed, kind, type NoData } from './kind.ts'
 
 const NO_ETCD = {
@@ -50,14 +50,15 @@ export const STORE_CONDITIONS = {
     message: ({ cause }) => `${cause}, forwarding continues with the last table`,
     remedy: ({ remedy }) => remedy,
   }),
-  'node-removed': kind<NoData>({
+  'node-removed': kind<{ readonly subnets: readonly string[] }>({
     severity: 'not-ready',
     about: 'lease',
     deniesStore: true,
-    example: ['db1', {}],
+    example: ['db1', { subnets: ['10.244.1.0/24'] }],
     message: (_, name) =>
       `this host (${name}) was removed from the network, or the store was restored from a backup without its invitation`,
-    remedy: () => 'run flannelette leave; or run flannelette invite NAME on the first host, and join again',
+    remedy: ({ subnets }, name) =>
+      `run flannelette leave; or join with the token that this prints on the first host: ${inviteAgain(name, subnets)}`,
   }),
   'config-changed': kind({
     severity: 'notice',

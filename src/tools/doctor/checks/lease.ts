@@ -20,11 +20,14 @@ import { error, type Finding, note, ok, unreadable, warning } from '../finding.t
 import { storePortsOpen } from './flows.ts'
 import { optionsFile } from './options-file.ts'
 import { nextStart } from './start.ts'
+import { storeMembers, storeVersions } from './store-members.ts'
 
 export const LEASE_CHECKS: readonly Check[] = [
   { id: 'start', preflight: 'only', judge: nextStart },
   { id: 'options-file', preflight: true, judge: optionsFile },
-  { id: 'store', judge: store },
+  { id: 'store', causes: ['store-members'], judge: store },
+  { id: 'store-members', judge: storeMembers },
+  { id: 'store-versions', judge: storeVersions },
   { id: 'store-ports', preflight: true, judge: storePortsOpen },
   { id: 'lease', judge: lease },
   { id: 'unreadable-leases', judge: unreadableLeases },

@@ -26,6 +26,8 @@ test('finds nothing on a healthy host, and looks at everything', () => {
     'checksums',
     'start',
     'options-file',
+    'store-members',
+    'store-versions',
     'store-ports',
     'source-filter',
     'cloud-routes',

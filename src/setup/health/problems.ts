@@ -1,0 +1,113 @@
+// Derives the quorum and the problems of the store from the states and versions of its members.
+import { sanitize } from '../../base/text.ts'
+import { STORE_REMEDIES } from '../../model/status/setup-remedies.ts'
+import {
+  countInWords,
+  isServing,
+  type MemberHealth,
+  membersInWords,
+  type StoreHealth,
+  type StoreProblem,
+} from '../../model/status/store-health.ts'
+import { STORE_SERVICE } from '../services/service.ts'
+import { isAtLeast, minorsAhead } from '../store/etcd-version.ts'
+import { limitationOf } from './limitation.ts'
+import type { LocalEtcd } from './local-etcd.ts'
+
+const UPGRADE_STEPS = 'docs/store.md#upgrade-etcd'
+/** Earlier releases of 3.5 keep a stale list of members in the database, from which 3.6 starts. */
+const NEEDED_BEFORE_3_6 = '3.5.26'
+
+/** @param local `null` on a host without a member */
+export function evaluateStore(members: readonly MemberHealth[], local: LocalEtcd | null): StoreHealth {
+  const hasQuorum = quorumOf(members)
+  const problems = [
+    memberProblem(members, hasQuorum),
+    fullDatabase(members),
+    local && installedProblem(members, local),
+    mixedVersions(members),
+  ]
+  const limitation = limitationOf(members, local?.packageVersion ?? null)
+  return { members, hasQuorum, problems: problems.filter((problem) => problem !== null), limitation }
+}
+
+/** etcd's check of health is a read that needs a quorum, so one healthy member proves it. */
+function quorumOf(members: readonly MemberHealth[]): boolean | null {
+  if (members.some(isServing)) return true
+  return members.length > 1 && members.some(({ state }) => state !== 'unreachable') ? false : null
+}
+
+/** Returns `null` also if no member can be reached: the fault may be on this host, and the daemon reports it. */
+function memberProblem(members: readonly MemberHealth[], hasQuorum: boolean | null): StoreProblem | null {
+  const failed = members.filter((member) => !isServing(member))
+  if (hasQuorum === null || failed.length === 0) return null
+  const state = `${countInWords(members)}: ${membersInWords(failed)}`
+  if (hasQuorum) {
+    const remedy = `on that host: systemctl status ${STORE_SERVICE}; if it is lost, on the first host: flannelette remove-node NAME`
+    return { about: 'members', severity: 'warning', message: `in the store, ${state}`, remedy }
+  }
+  const remedy =
+    'run more than half of the members at these addresses, where they must reach each other; ' +
+    'or continue with one member: docs/store.md#when-the-quorum-is-lost'
+  return { about: 'members', severity: 'error', message: `the store has lost its quorum; ${state}`, remedy }
+}
+
+function fullDatabase(members: readonly MemberHealth[]): StoreProblem | null {
+  if (!members.some(({ state }) => state === 'full')) return null
+  const message = 'the database of the store is full, so no lease can be written'
+  return { about: 'members', severity: 'error', message, remedy: STORE_REMEDIES.first.full }
+}
+
+function mixedVersions(members: readonly MemberHealth[]): StoreProblem | null {
+  const versions = versionsOf(members)
+  if (versions.every((version) => minorsAhead(version, versions[0]!) === 0)) return null
+  const listed = members.flatMap(({ address, version }) => (version === null ? [] : `${version} on ${address}`))
+  const message = `the members of the store run mixed versions of etcd: ${listed.join(', ')}`
+  return { about: 'versions', severity: 'warning', message, remedy: `upgrade the older ones: ${UPGRADE_STEPS}` }
+}
+
+/** Compares the program that the member of this host runs with the one that its next start would run. */
+function installedProblem(members: readonly MemberHealth[], { running, installed }: LocalEtcd): StoreProblem | null {
+  const own = members.find(({ isThisHost }) => isThisHost)?.version ?? null
+  const stillRuns = `the member of this host still runs ${own ?? 'etcd'} from`
+  const replaced = `${stillRuns} a file that was replaced`
+  const restart = `while all members are healthy: systemctl restart ${STORE_SERVICE}`
+  const warning = (message: string, remedy: string): StoreProblem => ({
+    about: 'versions',
+    severity: 'warning',
+    message,
+    remedy,
+  })
+  if (running?.isReplaced && running.path !== installed?.path) return warning(replaced, `follow ${UPGRADE_STEPS}`)
+  if (installed === null) return null
+
+  const program = `etcd ${sanitize(installed.version)} is installed as ${sanitize(installed.path)}`
+  const obstacle = whyNotUpgrade(installed.version, versionsOf(members))
+  if (running !== null && running.path !== installed.path) {
+    // An older etcd in PATH is no upgrade that waits for its restart.
+    if (own === null || isAtLeast(own, installed.version)) return null
+    if (obstacle !== null)
+      return warning(`${program}, but ${obstacle}`, `do not start the member with it: ${UPGRADE_STEPS}`)
+    const remedy = `name the new program with systemctl edit --full ${STORE_SERVICE}; then, ${restart}`
+    return warning(`${program}, but ${stillRuns} ${sanitize(running.path)}`, remedy)
+  }
+  if (obstacle === null) return running === null ? null : warning(`${program}, but ${replaced}`, restart)
+  const remedy = `install a version that fits before this member starts again: ${UPGRADE_STEPS}`
+  return { about: 'versions', severity: 'error', message: `${program}, but ${obstacle}`, remedy }
+}
+
+/** Returns why a member must not start with that version, as a clause; `null` if it may. */
+function whyNotUpgrade(version: string, running: readonly string[]): string | null {
+  const [oldest] = running.toSorted(minorsAhead)
+  if (oldest === undefined) return null
+  const ahead = minorsAhead(version, oldest)
+  if (ahead < 0) return `the store runs ${oldest}, and an older minor version cannot open it`
+  if (ahead > 1) return `a member runs ${oldest}, and an upgrade cannot skip a minor version`
+  const stale = running.find((other) => !isAtLeast(other, NEEDED_BEFORE_3_6))
+  if (stale === undefined || minorsAhead(version, '3.6') !== 0) return null
+  return `a member runs ${stale}, and all must run ${NEEDED_BEFORE_3_6} or later first`
+}
+
+function versionsOf(members: readonly MemberHealth[]): string[] {
+  return members.flatMap(({ version }) => version ?? [])
+}

@@ -1,0 +1,79 @@
+// Asks each member of the store of `init` for its health and its version. This works without a quorum and without a daemon.
+
+import { FlanneletteError } from '../../base/errors.ts'
+import { orNull } from '../../base/or-null.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { NODE_TLS_FILES } from '../../model/state/setup-record.ts'
+import { hostIn, knownMembers } from '../../model/state/store-members.ts'
+import { lostQuorum, type StoreHealth } from '../../model/status/store-health.ts'
+import type { Report } from '../report.ts'
+import { readTlsMaterial, type TlsMaterial, withEtcd } from '../store/access.ts'
+import { hasName } from '../store/certificates.ts'
+import { httpsUrl, STORE_DIRECTORY, storePaths } from '../store/layout.ts'
+import { readMemberConfig } from '../store/member-config.ts'
+import { probeMember } from '../store/member-http.ts'
+import { readMemberCertificate } from '../store/member-login.ts'
+import { readMembers } from '../store/members.ts'
+import { rootOptions } from '../store/root-login.ts'
+import { readLocalEtcd } from './local-etcd.ts'
+import { evaluateStore } from './problems.ts'
+
+/** A member that is switched off delays `status` by this time. */
+const RESPONSE_MS = 3000
+
+/** Asks the members that a node has last learned. Resolves with `null` for another store, and for a user who is not root. */
+export async function readHealthAsNode(stateDirectory: string): Promise<StoreHealth | null> {
+  const urls = knownMembers(stateDirectory)?.read().members ?? []
+  const read = (path: string): string => readOwnFile(path, 'certificate')
+  const { ca, cert, key } = NODE_TLS_FILES
+  // The daemon reports a file that is missing.
+  const tls = orNull(() => ({ ca: read(ca), cert: read(cert), key: read(key) }))
+  return tls === null ? null : probeStore(urls, tls, STORE_DIRECTORY)
+}
+
+/** Asks the members that the store lists now. Resolves with `null` if it does not list them. */
+export async function readHealth(login: EtcdOptions, directory = STORE_DIRECTORY): Promise<StoreHealth | null> {
+  // The callers have done their work, which a store that has just gone away must not turn into a failure.
+  const members = await withEtcd(login, readMembers).catch(() => [])
+  const urls = members.filter(({ isLearner }) => !isLearner).map(({ url }) => url)
+  return probeStore(urls.sort(), readTlsMaterial(login), directory)
+}
+
+/** For the commands of the first host that limit or end a login: says what etcd cannot enforce. */
+export async function noteLimitation(directory: string, report: Report): Promise<void> {
+  const health = await readHealth(rootOptions(directory), directory)
+  if (health?.limitation) report.note(health.limitation)
+}
+
+/** Returns the error to report for a store that has not answered: the loss of its quorum, if that is the cause. */
+export async function explainLostQuorum(error: unknown, stateDirectory: string): Promise<unknown> {
+  if (!(error instanceof FlanneletteError) || !['store-unreadable', 'setup-timeout'].includes(error.code)) return error
+  const problem = lostQuorum(await readHealthAsNode(stateDirectory))
+  if (problem === undefined) return error
+  return new FlanneletteError(error.code, problem.message, { remedy: problem.remedy, cause: error })
+}
+
+async function probeStore(urls: readonly string[], tls: TlsMaterial, directory: string): Promise<StoreHealth | null> {
+  if (urls.length === 0) return null
+  // Most hosts have no member.
+  const ownUrl = orNull(() => findOwnUrl(urls, tls, directory))
+  const members = await Promise.all(
+    urls.map(async (url) => {
+      const isThisHost = url === ownUrl
+      // A host that is behind NAT or has moved does not reach its member at the published address.
+      const target = isThisHost ? httpsUrl('127.0.0.1', Number(new URL(url).port)) : url
+      return { address: hostIn(url), isThisHost, ...(await probeMember(target, tls, RESPONSE_MS)) }
+    }),
+  )
+  return evaluateStore(members, ownUrl === null ? null : await readLocalEtcd(directory))
+}
+
+/** The certificate of the first host also has its earlier addresses, of which a store without a quorum still lists one. */
+function findOwnUrl(urls: readonly string[], { ca }: TlsMaterial, directory: string): string | null {
+  // A host may have kept the store of an earlier network.
+  if (readOwnFile(storePaths(directory).memberCa, 'certificate') !== ca) return null
+  const { address } = readMemberConfig(directory)
+  const certificate = readMemberCertificate(directory)
+  return urls.find((url) => hostIn(url) === address) ?? urls.find((url) => hasName(certificate, hostIn(url))) ?? null
+}

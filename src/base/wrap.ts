@@ -8,8 +8,8 @@ const COMMAND_STARTS = [
   'ip (?:link|address|neigh|route|rule|netns) ',
   "kubectl (?:describe|edit) |aws ec2 |chmod \\d|tail [./'$]",
   "nft '?(?:add|insert|delete|list|monitor) ",
-  '(?:etcdctl|systemctl|modprobe|apt-get) ',
-  'uci (?:set|add_list|commit) |ufw (?:route|prepend|allow) ',
+  '(?:etcdctl|systemctl|modprobe|apt-get|printf|podman network) ',
+  'ufw (?:route|prepend|allow) ',
   'flannelette (?:run|status|ping|trace|doctor|why|history|explain|cleanup|config|network|lab)\\b',
 ]
 /** The escaped quote stands between the two quoted parts of a word such as `'it'\''s'`. */

@@ -5,6 +5,15 @@ export const DOCKER_BRIDGE = 'docker-flannel'
 /** Podman names its bridges so, with netavark and with CNI. */
 const PODMAN_BRIDGE = /^(cni-)?podman\d+$/
 
+export function isPodmanBridge(name: string): boolean {
+  return PODMAN_BRIDGE.test(name)
+}
+
+/** Includes the bridges that Docker has named itself. */
+export function isDockerBridge(name: string): boolean {
+  return name === DOCKER_BRIDGE || /^(docker\d|br-[\da-f]{12})$/.test(name)
+}
+
 export function isEngineBridge(name: string): boolean {
   return name === DOCKER_BRIDGE || PODMAN_BRIDGE.test(name)
 }

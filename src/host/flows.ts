@@ -8,7 +8,9 @@ import { ENCAPSULATIONS, type Encapsulation } from '../config/encapsulations.ts'
 import { DEFAULT_BRIDGE, podAddress } from '../config/subnet-addresses.ts'
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
 import { routingMark } from './firewall/verdict/verdict.ts'
+import type { LinkInfo } from './ip.ts'
 import { type DescribedPacket, describePacket, type NeededPacket } from './packet.ts'
+import { type BridgedPod, bridgedPods, type ConfiguredBridge } from './pod-bridge.ts'
 import type { PolicyRule, RouteQuery } from './routes/policy-rules.ts'
 import {
   describeDecision,
@@ -45,6 +47,7 @@ interface Routing extends RouteDecision {
 export interface HostFlows {
   readonly ruleset: HostRuleset
   readonly flows: readonly Flow[]
+  readonly configuredBridges?: readonly ConfiguredBridge[]
 }
 
 /** The ends of the kernel's default ip_local_port_range, from which VTEPs and pods take their source ports. */
@@ -97,15 +100,21 @@ export function tunnelFlows(ends: TunnelEnds): Flow[] {
   })
 }
 
-/** The pods of this node in one family. */
-export interface LocalPods {
+/** The pods of this node in one family, with their bridge if that is known. */
+export interface LocalPods extends Partial<BridgedPod> {
   readonly family: IpFamily
   readonly network?: Prefix | undefined
   readonly subnet?: Prefix | undefined
-  /** Name of their bridge; absent before a pod has run. */
-  readonly bridge?: string | undefined
-  /** An address of a pod on that bridge; default: the first of the subnet. */
-  readonly pod?: string | undefined
+}
+
+/** Returns the pods of each bridge that the host has or has configured; without any, those of an unknown bridge. */
+export function podsOfBridges(
+  { family, network, subnet }: LocalPods,
+  links: readonly LinkInfo[],
+  configured: readonly ConfiguredBridge[],
+): LocalPods[] {
+  const bridged = subnet === undefined ? [] : bridgedPods(subnet, links, configured)
+  return (bridged.length > 0 ? bridged : [{}]).map((pods) => ({ family, network, subnet, ...pods }))
 }
 
 /**
@@ -120,8 +129,9 @@ export function podFlows(
 ): Flow[] {
   const subnet = remote?.subnet ?? otherSubnet(pods)
   const sent = fromPod(pods, subnet && podAddress(subnet, 1), hop.device)
-  const flow = { kind: 'pods', peer: remote?.peer, network: pods.network && formatPrefix(pods.network) } as const
-  const bridge = remote === undefined || pods.bridge === undefined ? undefined : { device: pods.bridge, gateway: null }
+  const flow = { kind: 'pods', peer: remote?.peer, ...scopeOf(pods) } as const
+  const device = pods.isAbsent ? undefined : pods.bridge
+  const bridge = remote === undefined || device === undefined ? undefined : { device, gateway: null }
   const flows = [
     ...variantsOf(sent).map((packet) => ({ ...flow, packet, expected: bridge && hop })),
     ...variantsOf(reversed(sent)).map((packet) => ({ ...flow, packet, expected: bridge })),
@@ -158,13 +168,35 @@ const OUTSIDE = { ipv4: '203.0.113.77', ipv6: '2001:db8:ffff::77' } as const
 /** Returns a connection of a pod to the internet, which leaves by `device`. */
 export function outsideFlow(pods: LocalPods, device: string): Flow {
   const packet = { ...fromPod(pods, OUTSIDE[pods.family], device), destinationPort: 443 }
-  return { kind: 'outside', network: pods.network && formatPrefix(pods.network), packet }
+  return { kind: 'outside', ...scopeOf(pods), packet }
+}
+
+const DNS_PORT = 53
+
+/** Returns the queries of a pod to the name server on its bridge. A client repeats a query over TCP for a long response. */
+export function dnsFlows(pods: LocalPods): Flow[] {
+  if (pods.nameServer === undefined) return []
+  const query: DescribedPacket = {
+    ...fromPod(pods, pods.nameServer, undefined),
+    direction: 'input',
+    destinationPort: DNS_PORT,
+    hasSamplePorts: false,
+  }
+  return (['udp', 'tcp'] as const).map((protocol) => ({
+    kind: 'dns',
+    ...scopeOf(pods),
+    packet: { ...query, protocol },
+  }))
+}
+
+function scopeOf({ network, bridge }: LocalPods): Pick<Flow, 'network' | 'isBridgeAssumed'> {
+  return { network: network && formatPrefix(network), isBridgeAssumed: bridge === undefined }
 }
 
 function fromPod(
   { family, subnet, bridge, pod }: LocalPods,
   destination: string | undefined,
-  outputDevice: string,
+  outputDevice: string | undefined,
 ): DescribedPacket {
   return {
     family,

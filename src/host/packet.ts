@@ -20,7 +20,7 @@ export interface DescribedPacket {
   readonly sourcePort?: number | undefined
   readonly destinationPort?: number | undefined
   /** True if the ports only stand for any ports, so that no message shows them. */
-  readonly hasSamplePorts?: true
+  readonly hasSamplePorts?: boolean
   /** Name of the device on which it arrives; ignored for `output`. */
   readonly inputDevice?: string | undefined
   /** Name of the device by which it leaves; ignored for `input`. */
@@ -46,9 +46,11 @@ interface OriginalDestination {
 export interface NeededPacket {
   /**
    * `outside`: from a pod to an address outside the pod network. `neighbours`: between a pod and its bridge.
-   * `store`: from another host to the etcd of this one.
+   * `store`: from another host to the etcd of this one. `dns`: from a pod to the name server on its bridge.
    */
-  readonly kind: 'tunnel' | 'pods' | 'outside' | 'neighbours' | 'store'
+  readonly kind: 'tunnel' | 'pods' | 'outside' | 'neighbours' | 'store' | 'dns'
+  /** True if the pods have no bridge yet, so that the packet has the usual name of one, which no remedy may print. */
+  readonly isBridgeAssumed?: boolean
   /** Public address of the peer; absent where the flow stands for any peer. */
   readonly peer?: string | undefined
   /** The pod network, text form; absent for a tunnel, or if it is not known. */

@@ -3,6 +3,7 @@ import {
   containsAddress,
   formatAddress,
   lastAddress,
+  overlaps,
   type Prefix,
   parseIpAddress,
   parseIpPrefix,
@@ -22,23 +23,61 @@ export function bridgesIn(prefixes: readonly Prefix[], links: readonly LinkInfo[
   })
 }
 
+/** A bridge in the config of Podman or of the CNI plugin, with one of its subnets. */
+export interface ConfiguredBridge {
+  readonly name: string
+  /** Absent if the bridge gets the subnets of the node. */
+  readonly subnet?: string
+  /** The address of the bridge, if the containers send their DNS queries to it. */
+  readonly nameServer?: string | undefined
+}
+
 /** A bridge, and the address of a pod that the kernel reaches through it. */
 export interface BridgedPod {
   readonly bridge: string
   readonly pod: string
+  readonly nameServer?: ConfiguredBridge['nameServer']
+  /** True if the bridge is configured, and its first pod has yet to create it. */
+  readonly isAbsent?: boolean
 }
 
+type BridgeRange = Omit<BridgedPod, 'pod'> & { readonly range: Prefix }
+
 /** Returns a pod for each bridge in the subnet. A container engine may have a bridge with a part of the subnet. */
-export function bridgedPods(subnet: Prefix, links: readonly LinkInfo[]): BridgedPod[] {
-  const ranges = bridgesIn([subnet], links).map((link) => ({ bridge: link.ifname, range: rangeOf(link, subnet) }))
-  return ranges.flatMap(({ bridge, range }) => {
+export function bridgedPods(
+  subnet: Prefix,
+  links: readonly LinkInfo[],
+  configured: readonly ConfiguredBridge[] = [],
+): BridgedPod[] {
+  const ranges = bridgeRanges(subnet, links, configured)
+  return ranges.flatMap(({ range, ...bridge }) => {
     const smaller = ranges.filter((other) => other.range.length > range.length)
     // The first two addresses of a subnet are those of the VTEP and the bridge, the last one is for broadcasts.
     const pod = [offsetAddress(range.address, 2), offsetAddress(lastAddress(range), -1)].find(
       (address) => !smaller.some((other) => containsAddress(other.range, address)),
     )
-    return pod === undefined ? [] : { bridge, pod: formatAddress(pod) }
+    return pod === undefined ? [] : { ...bridge, pod: formatAddress(pod) }
   })
+}
+
+function bridgeRanges(
+  subnet: Prefix,
+  links: readonly LinkInfo[],
+  configured: readonly ConfiguredBridge[],
+): BridgeRange[] {
+  const planned = configured.flatMap(({ name, subnet: text, nameServer }): BridgeRange[] => {
+    const range = text === undefined ? subnet : parseIpPrefix(text)
+    if (range === null || !containsAddress(subnet, range.address)) return []
+    return [{ bridge: name, range, nameServer, isAbsent: true }]
+  })
+  const ranges = bridgesIn([subnet], links).map((link): BridgeRange => {
+    const nameServer = planned.find(({ bridge }) => bridge === link.ifname)?.nameServer
+    return { bridge: link.ifname, range: rangeOf(link, subnet), nameServer }
+  })
+  for (const bridge of planned) {
+    if (!ranges.some(({ range }) => overlaps(range, bridge.range))) ranges.push(bridge)
+  }
+  return ranges
 }
 
 /** Returns the part of the subnet that is on the link. */

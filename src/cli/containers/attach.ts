@@ -2,10 +2,12 @@
 import { sanitize } from '../../base/text.ts'
 import { AttachedNamespaces, type Connection } from '../../cni/containers/namespaces.ts'
 import { USUAL_INTERFACE } from '../../cni/saved-configs.ts'
-import { DEFAULT_SUBNET_FILE } from '../../config/flag-table.ts'
+import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../../config/flag-table.ts'
+import { currentLabHost } from '../../lab/lab-state.ts'
 import { nodeFile } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
+import { firewallWarnings } from './firewall-warnings.ts'
 import { requireRootFor } from './require-root.ts'
 
 export function attachCommand({ out, err }: Writers): CliCommand {
@@ -23,6 +25,7 @@ export function attachCommand({ out, err }: Writers): CliCommand {
       const { isNew, ipMasq, ...connection } = await namespacesOf(command).attach(name, flags.interface)
       if (!isNew) err(`${sanitize(name)} was attached already\n`)
       if (!ipMasq) err('the daemon runs without --ip-masq, so the namespace may reach only pods and nodes\n')
+      err(await firewallWarnings(currentLabHost()?.stateDirectory ?? DEFAULT_STATE_DIRECTORY, ipMasq))
       out(resultText(flags.output, connection, addressLines([connection])))
     })
 }

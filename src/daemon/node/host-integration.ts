@@ -7,12 +7,13 @@ import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { RunOptions } from '../../config/options.ts'
+import { readConfiguredBridges } from '../../host/configured-bridges.ts'
 import { ContainerRules } from '../../host/firewall/container-rules.ts'
 import { FirewallRules, usableMode } from '../../host/firewall/firewall-rules.ts'
 import { bridgeNetfilterProblem, droppingRules } from '../../host/firewall/host-problems.ts'
 import type { FamilyNetworks, FirewallMode } from '../../host/firewall/rules.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
-import { podFlows } from '../../host/flows.ts'
+import { podFlows, podsOfBridges } from '../../host/flows.ts'
 import type { ReadSetting } from '../../host/forwarding.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { syncBlackholeRoutes } from '../../host/routes/blackhole-route.ts'
@@ -26,13 +27,14 @@ import {
 } from '../../host/stale-entries.ts'
 import type { OwnInstance } from '../../model/instances/own-instance.ts'
 import { inUseBy } from '../../model/instances/registry.ts'
+import { readSetupRole } from '../../model/state/setup-record.ts'
 import { ConditionLog } from '../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
 import { type LocalNode, leasedNetworks, localNetworks } from '../backend/node.ts'
 import type { HostWork } from './agent-options.ts'
 import { BridgeWatch } from './pods/bridge-watch.ts'
 import { ForwardingCheck } from './pods/forwarding-check.ts'
-import { type PolicyRoutingOptions, PolicyRoutingWatch, podsIn } from './policy-routing.ts'
+import { type PolicyRoutingOptions, PolicyRoutingWatch } from './policy-routing.ts'
 
 type RuleFlag = 'ipMasq' | 'ipMasqExclude' | 'ipMasqFullyRandom' | 'iptablesForwardRules' | 'iptablesResyncSeconds'
 
@@ -237,11 +239,18 @@ export class HostIntegration implements HostWork {
     const ruleset = await readRuleset()
     const links = await showJson<LinkInfo>('ip', ['address', 'show']).catch(() => [])
     if (this.#isStopped) return
+    const configured = readConfiguredBridges()
     const flows = tunnels.flatMap(({ deviceName, networks }) => {
       const hop = { device: deviceName || underlayInterface, gateway: null }
-      return networks.flatMap((network) => podFlows(podsIn(network, links), hop))
+      return networks
+        .flatMap((network) => podsOfBridges(network, links, configured))
+        .flatMap((pods) => podFlows(pods, hop))
     })
-    for (const warning of droppingRules(flows, ruleset)) this.#options.log.warn('forward-policy-drop', warning)
+    const { log, stateDirectory } = this.#options
+    // A node of `init` or `join` has no pods without a bridge.
+    const isSetUp = stateDirectory !== undefined && readSetupRole(stateDirectory) !== null
+    const needed = flows.filter(({ isBridgeAssumed }) => !(isSetUp && isBridgeAssumed))
+    for (const warning of droppingRules(needed, ruleset)) log.warn('forward-policy-drop', warning)
   }
 
   /** Resolves with `null` while another daemon of this host has not recorded what it uses. */

@@ -112,7 +112,7 @@ function conditionsOf(flows: readonly Flow[]): Condition[] {
 }
 
 /** Returns the pods of one of the node's networks. */
-export function podsIn({ family, network, subnet }: LocalNetwork, links: readonly LinkInfo[]): LocalPods {
+function podsIn({ family, network, subnet }: LocalNetwork, links: readonly LinkInfo[]): LocalPods {
   return { family, network, subnet, ...bridgedPods(subnet, links)[0] }
 }
 

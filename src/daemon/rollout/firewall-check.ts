@@ -7,12 +7,12 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { type NetworkConfig, parseNetworkConfig } from '../../config/network-config.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
+import { readConfiguredBridges } from '../../host/configured-bridges.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import { describeRule, type HostRuleset, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
-import { type Flow, type LocalPods, outsideFlow, podFlows } from '../../host/flows.ts'
+import { type Flow, outsideFlow, podFlows, podsOfBridges } from '../../host/flows.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
-import { bridgedPods } from '../../host/pod-bridge.ts'
 import { tunnelFor } from '../../model/lease/lease.ts'
 import type { PersistedLease } from '../../model/state/state-directory.ts'
 import type { NodePlan } from '../backend/node.ts'
@@ -37,11 +37,12 @@ export async function checkFirewallChange(
   if (!iptablesForwardRules) return
   const ruleset = withoutForwardRules(await readRuleset())
   const links = await showJson<LinkInfo>('ip', ['address', 'show'])
+  const configured = readConfiguredBridges()
   const { tunnels, underlayInterface } = node
   const blocked = tunnels.flatMap(({ deviceName, networks }) =>
     networks.flatMap(({ family, network }) => {
       const subnet = tunnelFor(persisted.lease, family)?.subnet
-      const flows = podsOfBridges({ family, network, subnet }, links).flatMap((pods) => [
+      const flows = podsOfBridges({ family, network, subnet }, links, configured).flatMap((pods) => [
         ...podFlows(pods, { device: deviceName || underlayInterface, gateway: null }),
         outsideFlow(pods, underlayInterface),
       ])
@@ -60,11 +61,6 @@ export async function checkFirewallChange(
       remedy: `leave that key off, or accept them now and at each boot: ${commands.join(' && ')}`,
     },
   )
-}
-
-function podsOfBridges(pods: LocalPods, links: readonly LinkInfo[]): LocalPods[] {
-  const bridged = pods.subnet === undefined ? [] : bridgedPods(pods.subnet, links)
-  return bridged.length === 0 ? [pods] : bridged.map((bridge) => ({ ...pods, ...bridge }))
 }
 
 function withoutForwardRules(ruleset: HostRuleset): HostRuleset {

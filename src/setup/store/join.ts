@@ -109,6 +109,6 @@ function refuseClockOffset(server: string, ownMs: number, serverMs: number): voi
   const times = `${minute(ownMs)} here, ${minute(serverMs)} there`
   const message = `the clock of this host is ${span} ${ownMs > serverMs ? 'ahead of' : 'behind'} that of ${server} (${times})`
   throw new FlanneletteError('clock-offset', message, {
-    remedy: 'set the wrong one, for example: timedatectl set-ntp true',
+    remedy: 'set the wrong one, for example by turning on NTP',
   })
 }

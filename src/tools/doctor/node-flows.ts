@@ -2,6 +2,7 @@
 
 import { parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { readConfiguredBridges } from '../../host/configured-bridges.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import {
   type Flow,
@@ -9,16 +10,17 @@ import {
   type LocalPods,
   MOST_JUDGED_PEERS,
   podFlows,
+  podsOfBridges,
   routeFlows,
   tunnelFlows,
 } from '../../host/flows.ts'
-import { type LinkInfo, showJson } from '../../host/ip.ts'
-import { bridgedPods } from '../../host/pod-bridge.ts'
+import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
+import type { ConfiguredBridge } from '../../host/pod-bridge.ts'
 import { readPolicyRules } from '../../host/routes/policy-rules.ts'
 import type { Hop } from '../../host/routes/route-lookup.ts'
 import { isLoopback } from '../../host/underlay/topology.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
-import { type CarriedNetwork, carriedNetworks } from './family.ts'
+import { carriedNetworks } from './family.ts'
 import type { NodeView } from './node-view.ts'
 import { type Path, pathOriginOf, pathsTo } from './path.ts'
 
@@ -29,7 +31,9 @@ export async function readHostFlows(view: NodeView, paths = judgedPaths(view)): 
     readPolicyRules(),
     showJson<LinkInfo>('ip', ['-details', 'address', 'show']),
   ])
-  return { ruleset, flows: await routeFlows(flowsAlong(paths, view, links), rules, ruleset) }
+  const configuredBridges = readConfiguredBridges()
+  const flows = await routeFlows(flowsAlong(paths, view, links, configuredBridges), rules, ruleset)
+  return { ruleset, flows, configuredBridges }
 }
 
 /** Returns the paths to at most {@link MOST_JUDGED_PEERS} peers; those from which packets arrive are left out first. */
@@ -40,9 +44,14 @@ export function judgedPaths({ status, peers }: NodeView): Path[] {
 }
 
 /** A pending path has no flows: the daemon reports its reason. */
-export function flowsAlong(paths: readonly Path[], view: NodeView, links: readonly LinkInfo[]): Flow[] {
-  return carriedNetworks({ view }).flatMap((carried) => {
-    const bridges = podsOfBridges(carried, links)
+export function flowsAlong(
+  paths: readonly Path[],
+  view: NodeView,
+  links: readonly LinkInfo[],
+  configured: readonly ConfiguredBridge[] = [],
+): Flow[] {
+  const flows = carriedNetworks({ view }).flatMap((carried) => {
+    const bridges = podsOfBridges(carried, links, configured)
     return paths
       .filter(({ family, isPending }) => family === carried.family && !isPending)
       .flatMap(({ kind, publicIp: peer, subnet, local }) => {
@@ -53,6 +62,22 @@ export function flowsAlong(paths: readonly Path[], view: NodeView, links: readon
         return [...tunnelFlowsOf(view, peer, links), ...ofPods({ device: carried.device, gateway: null })]
       })
   })
+  if (assumesBridge(view)) return flows
+  return flows.filter(({ isBridgeAssumed, packet }) => !isBridgeAssumed || packet.direction !== 'forward')
+}
+
+/** Returns the flows between the pods of this node and those of a peer that may still join. */
+export function flowsOfAnyPeer(
+  view: NodeView,
+  links: readonly LinkInfo[],
+  configured: readonly ConfiguredBridge[],
+): Flow[] {
+  const underlay = view.status?.node?.underlayInterface ?? ''
+  return carriedNetworks({ view }).flatMap(({ family, device }) =>
+    localPods(view, links, configured)
+      .filter((pods) => pods.family === family)
+      .flatMap((pods) => podFlows(pods, { device: device || underlay, gateway: null })),
+  )
 }
 
 /**
@@ -77,8 +102,22 @@ export function tunnelFlowsOf({ status }: NodeView, peer?: string, links: readon
     })
 }
 
-/** Returns the pods of each bridge; before a pod has run, those of the bridge to come. */
-export function podsOfBridges({ family, network, subnet }: CarriedNetwork, links: readonly LinkInfo[]): LocalPods[] {
-  const bridged = subnet === undefined ? [] : bridgedPods(subnet, links)
-  return (bridged.length > 0 ? bridged : [{}]).map((pods) => ({ family, network, subnet, ...pods }))
+export function defaultDeviceIn(routes: readonly RouteInfo[]): string | undefined {
+  return routes.find(({ dst, dev }) => dst === 'default' && dev !== undefined)?.dev
+}
+
+/** Returns the pods of each bridge, in each family. */
+export function localPods(
+  view: NodeView,
+  links: readonly LinkInfo[],
+  configured: readonly ConfiguredBridge[],
+): LocalPods[] {
+  return carriedNetworks({ view })
+    .flatMap((carried) => podsOfBridges(carried, links, configured))
+    .filter(({ bridge }) => bridge !== undefined || assumesBridge(view))
+}
+
+/** A node of `init` or `join` has no pods without a bridge. On another node, a CNI plugin may connect them at any time. */
+function assumesBridge({ status }: NodeView): boolean {
+  return status?.setupRole === undefined
 }

@@ -30,32 +30,26 @@ async function commandsUnder(files: readonly RuleFile[]): Promise<string[][]> {
   return findObstacles(flows, await readRuleset()).map(({ command }) => command?.split('; ') ?? [])
 }
 
-test('the table of firewalld gets a rich rule for the peer, and a zone that forwards only between pods', async () => {
+test('the table of firewalld gets a rich rule for the peer, and a zone with a policy for pods', async () => {
   const text = readFileSync('test/golden/firewall/firewalld.nft', 'utf8')
   const rule =
     "--zone=public '--add-rich-rule=rule priority=-1 family=ipv4 source address=192.0.2.2 port port=8472 protocol=udp accept'"
   expect(await commandsUnder([{ program: 'nft', text }])).toEqual([
     [`firewall-cmd ${rule}`, `firewall-cmd --permanent ${rule}`],
     [
-      'firewall-cmd --permanent --new-zone=flannel',
-      'firewall-cmd --permanent --zone=flannel --add-forward',
-      'firewall-cmd --permanent --zone=flannel --add-interface=cni0 --add-interface=flannel.1',
+      'firewall-cmd --permanent --quiet --new-zone=flannel || true',
+      'firewall-cmd --permanent --zone=flannel --add-interface=flannel+ --add-interface=cni0',
+      'firewall-cmd --permanent --quiet --new-policy=flannel-pods || true',
+      'firewall-cmd --permanent --policy=flannel-pods --add-ingress-zone=flannel',
+      'firewall-cmd --permanent --policy=flannel-pods --add-egress-zone=ANY',
+      "firewall-cmd --permanent --policy=flannel-pods '--add-rich-rule=rule family=ipv4 source address=10.244.0.0/16 accept'",
       'firewall-cmd --reload',
     ],
   ])
 })
 
-test('the table of fw4 gets rules in its configuration, bound to devices and addresses', async () => {
+test('the table of fw4 gets no rule, because fw4 would replace it', async () => {
   const pick = <T>(...values: T[]) => values[0]!
   const site = { family: 'ipv4', addresses: ADDRESSES.ipv4, network: '10.244.0.0/16', pick } as const
-  const [tunnel, pods] = await commandsUnder(routerRules(site, 'inet fw4'))
-  const options = (commands: string[] = []) =>
-    commands.map((one) => one.replace(/^uci \w+ '?firewall\.\w+\.?|'$/g, '')).join(' ')
-  const end = 'uci commit firewall fw4 reload'
-  const from = (device: string) =>
-    `=rule src=* dest=* device=${device} proto=all target=ACCEPT src_ip=10.244.0.0/16 dest_ip=10.244.0.0/16`
-  expect(options(tunnel)).toBe(
-    `=rule src=* device=eth0 proto=udp dest_port=8472 target=ACCEPT src_ip=192.0.2.2 dest_ip=192.0.2.1 ${end}`,
-  )
-  expect(options(pods)).toBe(`${from('cni0')} ${from('flannel.1')} ${end}`)
+  expect(await commandsUnder(routerRules(site, 'inet fw4'))).toEqual([[], []])
 })

@@ -169,7 +169,7 @@ export function offerSockets(deviceName: string, current: () => OpenSockets | nu
 export function smallBufferAdvice(grantedBytes: number): string | null {
   if (grantedBytes === 0 || grantedBytes >= LEAST_RECEIVE_BUFFER) return null
   const lost = 'bursts overflow it, and are dropped as rx-queue-full'
-  return `the receive buffer has ${grantedBytes} of ${LEAST_RECEIVE_BUFFER} bytes: ${lost}; ${shellCommand('sysctl', '-w', `net.core.rmem_max=${LEAST_RECEIVE_BUFFER}`)}, then restart the daemon`
+  return `the receive buffer has ${grantedBytes} of ${LEAST_RECEIVE_BUFFER} bytes: ${lost}; raise the sysctl net.core.rmem_max of the host to ${LEAST_RECEIVE_BUFFER}, then restart the daemon`
 }
 
 /** Opens a pair for each worker where DF is set. If that fails, closes `receiving`: senders would get no ICMP errors. */

@@ -45,8 +45,8 @@ export function isNftLiteral({ table, chain }: ChainName): boolean {
   return /^\w+ [\w./-]+ [\w./-]+$/.test(`${table} ${chain}`)
 }
 
-function isDistinct({ kind, sources }: Passage, hook: string): boolean {
-  if (kind === 'tunnel' || kind === 'store' || kind === 'neighbours' || hook === 'forward') return true
+function isDistinct({ kind, protocol, sources }: Passage, hook: string): boolean {
+  if (protocol !== undefined || kind === 'neighbours' || hook === 'forward') return true
   return kind === 'pods' && sources.length > 0 && !WITHOUT_INPUT_DEVICE.includes(hook)
 }
 
@@ -58,8 +58,8 @@ export function hasLiteralDevices({ inputDevice = '', outputDevice = '' }: Passa
 /** Returns `null` for a passage of any protocol. */
 function protocolMatch({ kind, protocol, port }: Passage): Pick<TunnelTransport, 'iptables' | 'nft'> | null {
   if (protocol === undefined) return null
-  if (kind !== 'store') return tunnelTransport({ protocol }, port)
-  return { iptables: ['-p', 'tcp', '--dport', String(port)], nft: `tcp dport ${port}` }
+  if (kind === 'tunnel') return tunnelTransport({ protocol }, port)
+  return { iptables: ['-p', protocol, '--dport', String(port)], nft: `${protocol} dport ${port}` }
 }
 
 function iptablesCommands(passage: Passage, position: RulePosition): string[] {

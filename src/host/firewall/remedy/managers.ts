@@ -1,13 +1,12 @@
 // Remedies for rules of programs that manage a firewall. These programs replace rules that they did not write, or have a
 // place for the rules of the operator.
 
-import { ipv4 } from '../../../../dataplane/index.ts'
-import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { DescribedPacket } from '../../packet.ts'
 import { fieldsOf } from '../verdict/fields.ts'
 import type { RuleName } from '../verdict/ruleset.ts'
 import { acceptCommands, hasLiteralDevices, type RulePosition } from './accept-rules.ts'
+import { firewalldCommands } from './firewalld.ts'
 import { guardedContainer, type Owner } from './owners.ts'
 import type { Passage } from './passage.ts'
 
@@ -39,64 +38,9 @@ export function isManager(owner: Owner | undefined): boolean {
 }
 
 const MANAGERS: Readonly<Record<string, (blockage: Blockage) => string[] | null>> = {
-  fw4: fw4Commands,
-  firewalld: firewalldCommands,
+  fw4: () => null,
+  firewalld: ({ passages, rule }) => firewalldCommands(passages, rule),
   ufw: ufwCommands,
-}
-
-/** fw4 puts a rule for any zone before the rules of all zones, and accepts replies by itself. */
-function fw4Commands({ passages }: Blockage): string[] {
-  const rules = passages
-    .filter(({ isReply }) => !isReply)
-    .flatMap((passage) => {
-      const { kind, family, direction, inputDevice, outputDevice, sources, destinations, protocol, port } = passage
-      const isOutgoing = direction === 'output' || kind === 'outside'
-      const device = isOutgoing ? outputDevice : inputDevice
-      const section = `firewall.${['flannel', kind, direction, FAMILY_NAMES[family], device].join('_').replace(/\W/g, '_')}`
-      const options = [
-        ...(direction === 'output' ? [] : ['src=*']),
-        ...(direction === 'input' ? [] : ['dest=*']),
-        ...(device === undefined ? [] : [`device=${device}`, ...(isOutgoing ? ['direction=out'] : [])]),
-        `proto=${protocol === 'ipip' ? ipv4.PROTOCOL_IPIP : (protocol ?? 'all')}`,
-        ...(port === undefined ? [] : [`dest_port=${port}`]),
-        'target=ACCEPT',
-      ]
-      const lists = [...sources.map((one) => `src_ip=${one}`), ...destinations.map((one) => `dest_ip=${one}`)]
-      return [
-        shellCommand('uci', 'set', `${section}=rule`),
-        ...options.map((option) => shellCommand('uci', 'set', `${section}.${option}`)),
-        ...lists.map((option) => shellCommand('uci', 'add_list', `${section}.${option}`)),
-      ]
-    })
-  return [...rules, 'uci commit firewall', 'fw4 reload']
-}
-
-/** Pods get a zone that forwards only within itself; the zone `trusted` would also open this host to them. */
-function firewalldCommands({ passages, rule }: Blockage): string[] | null {
-  const permanent = (...words: string[]) => shellCommand('firewall-cmd', '--permanent', ...words)
-  if (passages.every(({ direction }) => direction === 'input')) {
-    const zone = /^(?:filter_)?IN_(?!policy_)(.+?)(?:_(?:pre|deny|post))?$/.exec(rule.chain)?.[1]
-    const match = (protocol: Passage['protocol'], port?: number) =>
-      protocol === 'ipip' ? `protocol value=${ipv4.PROTOCOL_IPIP}` : `port port=${port} protocol=${protocol}`
-    const rules = passages.flatMap(({ family, sources, protocol, port }) =>
-      (sources.length === 0 ? [''] : sources.map((source) => ` source address=${source}`)).map(
-        (source) => `--add-rich-rule=rule priority=-1 family=${family}${source} ${match(protocol, port)} accept`,
-      ),
-    )
-    const words = [...(zone === undefined ? [] : [`--zone=${zone}`]), ...rules]
-    return [shellCommand('firewall-cmd', ...words), permanent(...words)]
-  }
-  // With direct routes one of the devices is that of the underlay, which must stay in its zone.
-  const isTunnelled = ({ kind, inputDevice, outputDevice }: Passage) =>
-    kind === 'pods' && [inputDevice, outputDevice].some((device) => device?.startsWith('flannel'))
-  if (!passages.every(isTunnelled)) return null
-  const devices = new Set(passages.flatMap(({ inputDevice, outputDevice }) => [inputDevice, outputDevice]))
-  return [
-    permanent('--new-zone=flannel'),
-    permanent('--zone=flannel', '--add-forward'),
-    permanent('--zone=flannel', ...[...devices].map((device) => `--add-interface=${device}`)),
-    'firewall-cmd --reload',
-  ]
 }
 
 /** The rules of the command `ufw` follow those of before.rules, which also accept replies. */
@@ -142,8 +86,8 @@ function dockerCommands({ passages, rule, position, packet }: Blockage): string[
 
 /** Returns what the operator should know about the owner's settings, as a clause; `null` if the commands say it all. */
 export function settingOf(owner: Owner | undefined, blockage: Blockage): string | null {
-  const { rule, packet } = blockage
-  if (owner?.name === 'firewalld' && packet.direction === 'forward' && firewalldCommands(blockage) !== null) {
+  const { passages, rule, packet } = blockage
+  if (owner?.name === 'firewalld' && packet.direction === 'forward' && firewalldCommands(passages, rule) !== null) {
     return 'in a separate zone, pods reach only those services of this host that the zone allows'
   }
   if (owner?.name !== 'Docker') return null

@@ -48,6 +48,7 @@ function exemption(flows: readonly NeededPacket[], { rule, place }: RuleAction, 
   const owner = ownerOf(rule)
   const advice = `exempt the destination ${flows[0]!.network ?? 'of pods'} from masquerading`
   if (isManager(owner)) return `${advice} in the settings of ${owner!.name}`
+  if (flows.some(({ isBridgeAssumed }) => isBridgeAssumed)) return advice
   const chain = chains.find(({ name }) => name === place?.chain)
   // The packets pass already, and kernels before 5.5 do not show their input device after routing.
   const passages = passagesOf(flows).map((passage) => ({ ...passage, inputDevice: undefined }))

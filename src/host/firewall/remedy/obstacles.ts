@@ -1,6 +1,7 @@
 // Finds everything in a firewall that stops flows, each with its remedy. A remedy is applied to the model of the rules
 // and the flows are judged again, until all pass: one round of commands is then enough on the host.
 
+import { formatAddress, lastAddress, parseIpPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { describePacket, type NeededPacket } from '../../packet.ts'
 import { tunnelTransport } from '../../tunnel-transport.ts'
@@ -38,10 +39,24 @@ const MOST_ROUNDS = 64
 /** Returns the obstacles, faults first. A pure function. */
 export function findObstacles(flows: readonly NeededPacket[], ruleset: HostRuleset): Obstacle[] {
   const search = new Search(ruleset)
-  const all = [...flows, ...toGuardedContainers(flows, ruleset)]
+  const undecided = flows.filter((flow) => !acceptsUnderlayNetwork(ruleset, flow))
+  const all = [...undecided, ...toGuardedContainers(flows, ruleset)]
   let rounds = 0
   while (rounds < MOST_ROUNDS && search.round(all)) rounds++
   return search.obstacles().sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind))
+}
+
+/**
+ * The remedy for a flow of any peer accepts the network of the underlay. Such a rule cannot be decided without an address,
+ * so the first and the last one of that network stand for the peer.
+ */
+function acceptsUnderlayNetwork(ruleset: HostRuleset, { packet, underlayNetwork = '' }: NeededPacket): boolean {
+  const network = parseIpPrefix(underlayNetwork)
+  if (network === null) return false
+  const peerField = packet.direction === 'input' ? 'source' : 'destination'
+  return [network.address, lastAddress(network)].every(
+    (address) => judgePacket(ruleset, { ...packet, [peerField]: formatAddress(address) }).verdict.kind === 'accepted',
+  )
 }
 
 /** Docker's rules name each container, and the pod of the flows may not exist. */
@@ -80,7 +95,7 @@ function isBetweenHosts({ kind }: NeededPacket): boolean {
 
 /** The rule for a tunnel names the peers; the rule for pods covers the whole network. */
 function coverageKey(flow: NeededPacket): string {
-  return `${passageKey(flow)} ${flow.kind} ${isBetweenHosts(flow) ? flow.peer : ''}`
+  return `${passageKey(flow)} ${isBetweenHosts(flow) ? flow.peer : ''}`
 }
 
 class Search {
@@ -225,19 +240,26 @@ function kindOf({ kind }: Stopping): 'fault' | 'doubt' {
   return kind === 'unknown' ? 'doubt' : 'fault'
 }
 
-function causeOf({ packet }: NeededPacket, { kind, rule }: Stopping, owner: Owner | undefined): string {
-  const what = describePacket(packet)
+function causeOf(flow: NeededPacket, { kind, rule }: Stopping, owner: Owner | undefined): string {
+  const isOfAnyPods = flow.kind === 'pods' && flow.packet.source === undefined
+  const what = describePacket(flow.packet) + (isOfAnyPods ? ' between pods' : '')
   if (kind === 'unknown')
     return `it is not known whether the firewall accepts ${what}: cannot decide ${describeRule(rule)}`
   return `${what} is ${kind} by ${describeRule(rule)}${owner === undefined ? '' : `, a rule of ${owner.name}`}`
 }
 
-function adviceOf(owner: Owner | undefined, { kind, network = 'the pod network', packet }: NeededPacket): string {
+const AWAIT_BRIDGE =
+  'the remedy depends on the bridge of the pods, which does not exist yet: docker-network, podman-network and attach print it, and so does doctor after the first pod'
+
+function adviceOf(owner: Owner | undefined, flow: NeededPacket): string {
+  const { kind, network = 'the pod network', packet } = flow
+  if (flow.isBridgeAssumed) return AWAIT_BRIDGE
   const packets = {
     tunnel: `${tunnelTransport(packet, packet.destinationPort).name} between the nodes`,
     store: `TCP port ${packet.destinationPort} from the other hosts`,
     pods: `packets within ${network} between ${packet.inputDevice} and ${packet.outputDevice}`,
     neighbours: `the ICMPv6 types 135 and 136 on ${packet.inputDevice ?? packet.outputDevice}`,
+    dns: `UDP and TCP port ${packet.destinationPort} from ${packet.inputDevice} to ${packet.destination}`,
     outside: `connections from ${network} on ${packet.inputDevice} to ${packet.outputDevice}`,
   }[kind]
   return isManager(owner)
@@ -247,14 +269,20 @@ function adviceOf(owner: Owner | undefined, { kind, network = 'the pod network',
 
 function obstacleOf({ chain, owner, verdict, rule, index, flows: stopped }: Opening): Obstacle {
   const flows = [...stopped]
+  const known = flows.filter(({ isBridgeAssumed }) => !isBridgeAssumed)
   const first = flows[0]!
-  const blockage = { passages: passagesOf(flows), rule, position: { ...chain, index }, packet: first.packet }
-  const setting = settingOf(owner, blockage)
-  return {
+  const obstacle = {
     kind: kindOf(verdict),
-    cause: causeOf(first, verdict, owner) + (setting === null ? '' : `; ${setting}`),
-    command: openingCommands(owner, blockage)?.join('; ') ?? null,
+    cause: causeOf(first, verdict, owner),
     advice: adviceOf(owner, first),
     flows,
+  }
+  if (known.length === 0) return { ...obstacle, command: null }
+  const blockage = { passages: passagesOf(known), rule, position: { ...chain, index }, packet: first.packet }
+  const setting = settingOf(owner, blockage)
+  return {
+    ...obstacle,
+    cause: obstacle.cause + (setting === null ? '' : `; ${setting}`),
+    command: openingCommands(owner, blockage)?.join('; ') ?? null,
   }
 }

@@ -54,12 +54,12 @@ const OWNERS: readonly Owner[] = [
   {
     name: 'fail2ban',
     pattern: /^(\S+ ){1,2}(f2b|fail2ban)-|--match-set f2b-/,
-    purpose: ban('lift the ban with fail2ban-client unban ADDRESS, and add the nodes to ignoreip in jail.local'),
+    purpose: ban('lift the ban of that address with fail2ban-client, and add the nodes to ignoreip in jail.local'),
   },
   {
     name: 'CrowdSec',
     pattern: /^(\S+ ){1,2}(crowdsec|CROWDSEC)|--match-set crowdsec/,
-    purpose: ban('lift the ban with cscli decisions delete --ip ADDRESS'),
+    purpose: ban('delete the decision on that address with cscli'),
   },
   { name: 'SSHGuard', pattern: /^(\S+ ){1,2}sshguard /, purpose: ban('add the nodes to the whitelist of SSHGuard') },
   {
@@ -67,9 +67,9 @@ const OWNERS: readonly Owner[] = [
     pattern: /^(\S+ ){1,2}LIBVIRT_|^\S+ libvirt_network /,
     purpose: {
       meaning: 'isolates a virtual network',
-      advice: 'give that network the forward mode route or open, or the pods another bridge: virsh net-edit NETWORK',
+      advice: 'give that network the forward mode route or open, or the pods another bridge',
     },
-    withoutMasquerading: 'give that network the forward mode route: virsh net-edit NETWORK',
+    withoutMasquerading: 'give that network the forward mode route',
   },
   {
     name: 'Tailscale',

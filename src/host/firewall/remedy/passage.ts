@@ -13,7 +13,7 @@ export interface Passage {
   /** Addresses or prefixes, text form. */
   readonly sources: readonly string[]
   readonly destinations: readonly string[]
-  /** Present for a tunnel and for the store. */
+  /** Present for a tunnel, the store and DNS. */
   readonly protocol?: NeededPacket['packet']['protocol']
   /** The destination port of that protocol, if it has ports. */
   readonly port?: number | undefined
@@ -25,8 +25,10 @@ export interface Passage {
 const MOST_LISTED = 16
 
 /** Returns a text that is equal for flows that take the same passage. */
-export function passageKey({ packet: { family, direction, inputDevice, outputDevice } }: NeededPacket): string {
-  return [family, direction, direction !== 'output' && inputDevice, direction !== 'input' && outputDevice].join(' ')
+export function passageKey({ kind, packet }: NeededPacket): string {
+  const { family, direction, inputDevice, outputDevice, protocol } = packet
+  const devices = [direction !== 'output' && inputDevice, direction !== 'input' && outputDevice]
+  return [kind, family, direction, ...devices, kind === 'dns' && protocol].join(' ')
 }
 
 export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
@@ -53,6 +55,10 @@ export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
     if (kind === 'neighbours') return [{ ...path, sources: [], destinations: [] }]
     const pods = network === undefined ? [] : [network]
     if (kind === 'pods') return [{ ...path, sources: pods, destinations: pods }]
+    if (kind === 'dns') {
+      const { destination, protocol, destinationPort: port } = packet
+      return [{ ...path, sources: pods, destinations: [destination!], protocol, port }]
+    }
     const back = { ...path, inputDevice: outputDevice, outputDevice: inputDevice }
     return [
       { ...path, sources: pods, destinations: [] },

@@ -1,7 +1,7 @@
 // Checks of the daemon by its status: running, drops, unused peers.
 
 import type { DropReason } from '../../../../dataplane/index.ts'
-import { linkSetCommand, pathOperand, shellCommand } from '../../../base/shell-command.ts'
+import { pathOperand, shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import type { ConditionStatus } from '../../../model/status/condition-status.ts'
@@ -194,8 +194,8 @@ function checksums({ view: { alive, status }, laterCounters }: Facts): Finding[]
   const now = laterCounters?.[counter] ?? before
   if (!alive || now === 0) return []
   const message = `${pluralize(now, 'packet')} arrived with a wrong TCP or UDP checksum, which pods discard`
-  const device = status?.node?.device ?? 'DEVICE'
-  const remedy = `flannelette trace shows the sender; turn off its checksum offload: ${shellCommand('ethtool', '-K', device, 'tx-checksum-ip-generic', 'off')}`
+  const device = status?.node?.device ?? 'the overlay device'
+  const remedy = `flannelette trace shows the sender; there, turn off the offload tx-checksum-ip-generic of ${device} with ethtool`
   return [now > before ? warning(message, remedy) : note(`${message}; none just now`, remedy)]
 }
 
@@ -227,7 +227,7 @@ const DROP_REMEDIES: Readonly<Partial<Record<DropReason, string>>> = {
   'unknown-peer': 'the check "offenders" lists the senders',
   'inner-source-spoofed': 'the check "offenders" lists the senders',
   'bad-checksum':
-    'packets are damaged on the path or by an offload: ethtool -K DEVICE tx-udp-segmentation off on the sender',
+    'packets are damaged on the path or by an offload: turn off tx-udp-segmentation on the interface of the sender',
 }
 
 /** @param reason as in the counters */
@@ -371,7 +371,7 @@ function macTaken({ view, links }: Facts): Finding[] {
   if (!links.readable || node === null || node.mac === NO_MAC) return []
   const same = links.value.filter(({ address, ifname }) => address === node.mac && ifname !== node.device)
   return same.map(({ ifname }) => {
-    const remedy = `${linkSetCommand(ifname, 'address', 'another')}, or delete it`
+    const remedy = 'give that interface another MAC, or delete it'
     return error(`the interface ${ifname} has the VTEP's MAC ${node.mac}`, remedy)
   })
 }

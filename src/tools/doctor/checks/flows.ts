@@ -1,12 +1,14 @@
 // Checks of what the firewall and the routing of this host do to the packets of the tunnel and of pods. The tables of the
 // other files list them, each in its group.
 import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
-import type { IpFamily } from '../../../base/ip-family.ts'
+import { familyOf, type IpFamily } from '../../../base/ip-family.ts'
 import { findMasquerading } from '../../../host/firewall/remedy/masquerading.ts'
 import { type BaseChain, describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
 import {
+  dnsFlows,
   type Flow,
+  type LocalPods,
   MOST_JUDGED_PEERS,
   neighbourFlows,
   outsideFlow,
@@ -14,13 +16,14 @@ import {
   tunnelFlows,
 } from '../../../host/flows.ts'
 import { describePacket } from '../../../host/packet.ts'
+import type { ConfiguredBridge } from '../../../host/pod-bridge.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { answersBy } from '../answering-peers.ts'
 import { type Facts, overlayName, readableLinks, tunnelPort } from '../facts.ts'
-import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
+import { FAMILY_TOOLS } from '../family.ts'
 import { type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { knownBackend, tunnelPorts } from '../known-backend.ts'
-import { podsOfBridges, tunnelFlowsOf } from '../node-flows.ts'
+import { defaultDeviceIn, flowsOfAnyPeer, localPods, tunnelFlowsOf } from '../node-flows.ts'
 import { firewallObstacles, onePerCause, routeObstacles } from '../obstacles.ts'
 
 /** The first of the kernel's default ip_local_port_range. */
@@ -73,19 +76,28 @@ function withRulesToCome(ruleset: HostRuleset, { view, start, installed, kernel 
 }
 
 export function forwardPolicy(facts: Facts): Finding[] {
+  const flows = flowsOfPods(facts)
+  if (flows.length === 0 && facts.hostFlows.readable)
+    return [note('the firewall is checked for pods once they have a bridge')]
   return judgeFirewall(facts, 'the firewall forwards TCP, UDP and ICMP between pods', (present) => {
     const ruleset = withRulesToCome(present, facts)
-    return [...firewallObstacles(flowsOfPods(facts), ruleset), ...neighbourObstacles(facts, ruleset)]
+    return [...firewallObstacles(flows, ruleset), ...neighbourObstacles(facts, ruleset)]
   })
 }
 
 /** Common rules for these messages read the hop limit, which leaves a doubt on a healthy host. */
 function neighbourObstacles(facts: Facts, ruleset: HostRuleset): Finding[] {
   if (ruleset.unread.length > 0) return []
-  const flows = carriedNetworks(facts)
-    .flatMap((carried) => podsOfBridges(carried, readableLinks(facts)))
-    .flatMap(neighbourFlows)
+  const flows = podsOf(facts).flatMap(neighbourFlows)
   return firewallObstacles(flows, ruleset).map((one) => (one.severity === 'warning' ? note(one.message) : one))
+}
+
+export function podsDns(facts: Facts): Finding[] {
+  const flows = podsOf(facts).flatMap(dnsFlows)
+  if (flows.length === 0) return []
+  return judgeFirewall(facts, 'the firewall accepts DNS queries from containers to their bridge', (ruleset) =>
+    firewallObstacles(flows, ruleset).map((found) => ({ ...found, message: `containers need DNS: ${found.message}` })),
+  )
 }
 
 export function podsMasqueraded(facts: Facts): Finding[] {
@@ -108,9 +120,10 @@ export function podsOutside(facts: Facts): Finding[] {
   const { subnetFile, view } = facts
   const node = view.status?.node
   if (node == null || !subnetFile.readable || !/^FLANNEL_IPMASQ=true$/m.test(subnetFile.value ?? '')) return []
-  const flows = carriedNetworks(facts)
-    .flatMap((carried) => podsOfBridges(carried, readableLinks(facts)))
-    .map((pods) => outsideFlow(pods, defaultDevice(facts, pods.family) ?? node.underlayInterface))
+  const flows = podsOf(facts).map((pods) =>
+    outsideFlow(pods, defaultDevice(facts, pods.family) ?? node.underlayInterface),
+  )
+  if (flows.length === 0) return []
   const lacksRules = view.status?.conditions?.some(({ code }) => code === 'masquerade-missing') ?? false
   return judgeFirewall(facts, 'packets of pods to other networks are forwarded and masqueraded', (ruleset) => {
     // The operator may have closed the outside on purpose.
@@ -191,14 +204,15 @@ function flowsOfTunnel(facts: Facts): Flow[] {
   })
 }
 
-/** Before a daemon has run, with flannel's defaults. */
+/** Before a daemon has run, with the choices of its start, else with flannel's defaults. */
 function flowsOfAnyTunnel(facts: Facts): Flow[] {
   if (facts.view.status?.node != null) return tunnelFlowsOf(facts.view)
-  const underlayInterface = defaultDevice(facts, 'ipv4')
+  const chosen = facts.start?.underlay
+  const underlayInterface = chosen?.interface ?? defaultDevice(facts, 'ipv4')
   const addresses = readableLinks(facts).find(({ ifname }) => ifname === underlayInterface)?.addr_info
-  const local = addresses?.find(({ family }) => family === 'inet')?.local
+  const local = chosen?.addresses[0] ?? addresses?.find(({ family }) => family === 'inet')?.local
   return tunnelFlows({
-    family: 'ipv4',
+    family: local === undefined ? 'ipv4' : familyOf(local),
     local,
     peer: undefined,
     port: tunnelPort(facts),
@@ -213,16 +227,18 @@ function flowsOfPods(facts: Facts): Flow[] {
   if (ofPeers.length > 0) return ofPeers
   const node = facts.view.status?.node
   if (node == null) return podFlows({ family: 'ipv4' }, { device: overlayName(facts), gateway: null })
-  return carriedNetworks(facts).flatMap((carried) =>
-    podsOfBridges(carried, readableLinks(facts)).flatMap((pods) =>
-      podFlows(pods, { device: carried.device || node.underlayInterface, gateway: null }),
-    ),
-  )
+  return flowsOfAnyPeer(facts.view, readableLinks(facts), configuredBridges(facts))
+}
+
+function podsOf(facts: Facts): LocalPods[] {
+  return localPods(facts.view, readableLinks(facts), configuredBridges(facts))
+}
+
+function configuredBridges({ hostFlows }: Facts): readonly ConfiguredBridge[] {
+  return hostFlows.readable ? (hostFlows.value.configuredBridges ?? []) : []
 }
 
 function defaultDevice({ routes }: Facts, family: IpFamily): string | undefined {
   const reading = routes[family]
-  return reading.readable
-    ? reading.value.find(({ dst, dev }) => dst === 'default' && dev !== undefined)?.dev
-    : undefined
+  return reading.readable ? defaultDeviceIn(reading.value) : undefined
 }

@@ -2,9 +2,11 @@
 
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
+import { namedFew } from '../../../base/text.ts'
+import { DOCKER_BRIDGE } from '../../../host/engine-bridges.ts'
 import { closedSettings } from '../../../host/forwarding.ts'
 import { featureRemedy, KERNEL_FEATURES } from '../../../host/kernel-features.ts'
-import { type Check, type Facts, overlayNames } from '../facts.ts'
+import { type Check, type Facts, type ManagedDevice, overlayNames } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { hasTunnel } from '../known-backend.ts'
@@ -67,24 +69,46 @@ function bridgeNetfilter({ settings, cniConfigs, inOtherNamespace }: Facts): Fin
   return [(cniConfigs ?? []).length > 0 ? warning(message, remedy) : note(message, remedy)]
 }
 
-/** Commands or settings by which each network manager ignores devices. */
-const UNMANAGED = {
-  NetworkManager: (patterns: readonly string[]) =>
-    `/etc/NetworkManager/conf.d/flannel.conf: [keyfile] unmanaged-devices=interface-name:${patterns.join(';interface-name:')}`,
-  'systemd-networkd': (patterns: readonly string[]) =>
-    `/etc/systemd/network/10-flannel.network: [Match] Name=${patterns.join(' ')}, [Link] Unmanaged=yes`,
-} as const
+/**
+ * The commands by which each network manager ignores devices. They also cover the bridges that the host may get later.
+ * `+=` keeps the devices that other files of NetworkManager list.
+ */
+const UNMANAGED: Readonly<Record<ManagedDevice['by'], (patterns: readonly string[]) => string>> = {
+  NetworkManager: (patterns) => {
+    const devices = patterns.map((pattern) => `interface-name:${pattern}`).join()
+    const lines = printLines('[keyfile]', `unmanaged-devices+=${devices}`)
+    return `${lines} >/etc/NetworkManager/conf.d/zz-flannelette.conf; systemctl reload NetworkManager`
+  },
+  'systemd-networkd': (patterns) => {
+    const lines = printLines('[Match]', `Name=${patterns.join(' ')}`, '[Link]', 'Unmanaged=yes')
+    return `${lines} >/etc/systemd/network/00-flannelette.network; systemctl restart systemd-networkd`
+  },
+}
 
-const USUAL_NAMES = /^(cni|flannel|veth)/
+function printLines(...lines: readonly string[]): string {
+  return shellCommand('printf', '%s\\n', ...lines)
+}
+
+const USUAL_PREFIXES = ['flannel', 'cni', 'veth']
+const ENGINE_PREFIXES = ['podman', DOCKER_BRIDGE]
+/** Most devices that a finding names; a host has a veth for each pod. */
+const MAX_NAMED = 4
+
+function hasPrefix(device: string, prefixes: readonly string[]): boolean {
+  return prefixes.some((prefix) => device.startsWith(prefix))
+}
 
 function managedDevice(facts: Facts): Finding[] {
   const { managed } = facts
   if (!managed.readable) return [unreadable(`network managers: ${managed.why}`)]
   const names = podDevices(facts)
-  const taken = managed.value.filter(({ device }) => names.includes(device) || USUAL_NAMES.test(device))
+  const taken = managed.value.filter(({ device }) => names.includes(device) || hasPrefix(device, USUAL_PREFIXES))
   if (taken.length === 0) return [ok('no network manager manages our devices')]
-  return taken.map(({ device, by }) => {
-    const patterns = ['flannel*', 'cni*', 'veth*', ...(USUAL_NAMES.test(device) ? [] : [device])]
-    return warning(`${by} manages ${device}: it may remove addresses and routes`, UNMANAGED[by](patterns))
+  const prefixes = [...USUAL_PREFIXES, ...ENGINE_PREFIXES]
+  const patterns = [...prefixes.map((prefix) => `${prefix}*`), ...names.filter((name) => !hasPrefix(name, prefixes))]
+  return [...new Set(taken.map(({ by }) => by))].map((manager) => {
+    const devices = taken.filter(({ by }) => by === manager).map(({ device }) => device)
+    const message = `${manager} manages ${namedFew(devices, MAX_NAMED)}: it may remove addresses and routes`
+    return warning(message, UNMANAGED[manager](patterns))
   })
 }

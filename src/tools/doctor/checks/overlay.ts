@@ -200,7 +200,7 @@ function rpFilter(facts: Facts): Finding[] {
   if (isStrict && !isRouted && needsNetworkRoute(view)) {
     const message = `strict rp_filter (${text}) drops packets from the tunnel while the network route is missing`
     const setting = deviceSysctl('ipv4', node.device, 'rp_filter')
-    return [error(message, `${shellCommand('sysctl', '-w', `${setting}=2`)}, and see network-route`)]
+    return [error(message, `${shellCommand('sysctl', '-w', `${setting}=2`)} # and see network-route`)]
   }
   return [ok(`rp_filter: ${text}${isStrict ? ' (strict, and the route exists)' : ''}`)]
 }

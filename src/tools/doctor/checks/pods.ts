@@ -13,7 +13,7 @@ import type { LinkInfo } from '../../../host/ip.ts'
 import { type Check, type CniConfig, type Facts, overlayNames } from '../facts.ts'
 import { carriedNetworks } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
-import { podsMasqueraded, podsOutside } from './flows.ts'
+import { podsDns, podsMasqueraded, podsOutside } from './flows.ts'
 import { ownSubnets } from './pod-bridges.ts'
 import { podReservations } from './reservations.ts'
 
@@ -25,6 +25,7 @@ export const POD_CHECKS: readonly Check[] = [
   { id: 'engine-options', judge: engineOptions },
   { id: 'pods-masqueraded', judge: podsMasqueraded },
   { id: 'pods-outside', judge: podsOutside },
+  { id: 'pods-dns', judge: podsDns },
 ]
 
 interface InterfaceAddress {
@@ -84,7 +85,7 @@ function subnetTwice(facts: Facts): Finding[] {
     )
     if (new Set(covering.map(({ ifname }) => ifname)).size < 2) return []
     const what = covering.map(({ ifname, text }) => `${ifname} (${text})`).join(' and ')
-    const remedy = `find the one without pods: bridge link show; then delete it: ip link delete NAME`
+    const remedy = 'delete the one without pods; this lists the ports of each: bridge link show'
     return [error(`two interfaces cover this node's subnet ${formatPrefix(subnet)}: ${what}`, remedy)]
   })
   return found.length > 0 ? found : [ok("this node's subnet is on one interface at most")]

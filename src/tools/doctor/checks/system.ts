@@ -145,7 +145,7 @@ function udpSegments({ kernelRelease, view, laterCounters }: Facts): Finding[] {
   const counter = 'inbound.dropped.bad-checksum'
   const grown = (laterCounters?.[counter] ?? 0) - (view.status?.counters[counter] ?? 0)
   if (!isOn || grown <= 0) return [ok('segmented UDP sends are not known to be damaged')]
-  const remedy = 'try --udp-gso off on the nodes that send; ethtool -K DEVICE tx-udp-segmentation off'
+  const remedy = 'try --udp-gso off on the nodes that send, or turn off tx-udp-segmentation on their interfaces'
   return [warning(`${grown} packets arrived with a bad checksum just now: a sender's offload may damage them`, remedy)]
 }
 

@@ -175,7 +175,7 @@ function offloads({ offloads: reading, view }: Facts): Finding[] {
   const found: Finding[] = []
   if (reading.value['large-receive-offload'] === true) {
     const message = `${name} has large-receive-offload on, which damages forwarded packets`
-    found.push(warning(message, shellCommand('ethtool', '-K', name, 'lro', 'off')))
+    found.push(warning(message, 'turn that offload off with ethtool'))
   }
   if (reading.value['generic-receive-offload'] === false) {
     const message = `${name} has generic-receive-offload off: datagrams arrive one by one, not in GRO batches`

@@ -22,6 +22,7 @@ test('a rule that drops packets of pods is reported once, a policy behind accept
     family: 'ipv4',
     network: parsePrefix('10.244.0.0/16')!,
     subnet: parsePrefix('10.244.0.0/24')!,
+    bridge: 'cni0',
   } as const
   const flows = podFlows(pods, { device: 'flannel.1', gateway: null })
   const accept = '-A FORWARD -s 10.244.0.0/16 -j ACCEPT'

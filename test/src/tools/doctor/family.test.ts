@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import type { RouteInfo } from '../../../../src/host/ip.ts'
 import { examine } from '../../../../src/tools/doctor/checks/all.ts'
-import type { Facts } from '../../../../src/tools/doctor/facts.ts'
+import { type Facts, readableLinks } from '../../../../src/tools/doctor/facts.ts'
 import {
   bridge,
   IPV6_ROUTES,
@@ -103,7 +103,10 @@ test('a fault of IPv6 is reported for IPv6 only', () => {
   const bad = (facts: Facts) =>
     examine(facts).flatMap(({ severity, remedy }) => (severity === 'error' || severity === 'warning' ? [remedy] : []))
   expect(bad(withIpv6(OFF))).toEqual([expect.stringContaining('net.ipv6.conf.all.forwarding=1')])
-  expect(bad(withIpv6(ip6tables(':FORWARD DROP')))).toEqual([
+  const bridges = ['10.244.1.1/24', 'fd00:10:244:1::1/64'].map((cidr) => bridge('cni0', cidr, 1430))
+  const dualStack = { ...bridges[0]!, addr_info: bridges.flatMap(({ addr_info = [] }) => addr_info) }
+  const others = readableLinks(withIpv6()).filter(({ ifname }) => ifname !== 'cni0')
+  expect(bad(withIpv6({ ...ip6tables(':FORWARD DROP'), ...links(...others, dualStack) }))).toEqual([
     ['-i cni0 -o flannel-v6.1', '-i flannel-v6.1 -o cni0']
       .map((devices) => `ip6tables -A FORWARD ${devices} -s fd00:10:244::/48 -d fd00:10:244::/48 -j ACCEPT`)
       .join('; '),

@@ -1,4 +1,5 @@
 // The key pair of a node, and its file.
+import { execSync } from 'node:child_process'
 import { chmodSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { KeyFile, keyPairOf } from '../../../../../src/daemon/backend/wireguard/key-file.ts'
@@ -48,6 +49,9 @@ test('the file of `wg genkey` is used and left alone, with a warning if other us
   file.save()
   expect([file.keys, readFileSync(path, 'utf8')]).toEqual([keyPairOf(Buffer.alloc(32, 5)), `${keyOf(5)}\n`])
   expect(log.messages('wireguard-key-exposed')).toEqual([expect.stringContaining(`chmod 400 ${path}`)])
+  execSync(/chmod .*/.exec(log.messages('wireguard-key-exposed')[0]!)![0])
+  expect(new KeyFile(path, log).keys).toEqual(file.keys)
+  expect(log.messages('wireguard-key-exposed')).toHaveLength(1)
 })
 
 test('a file that cannot be used fails the start, and is not quoted', () => {

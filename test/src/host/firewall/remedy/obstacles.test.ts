@@ -115,13 +115,8 @@ test.each([
 })
 
 test.each([
-  [
-    'a ban of a peer',
-    tunnel('192.0.2.2'),
-    called('INPUT', 'f2b-all', '-s 192.0.2.2/32 -j DROP'),
-    'fail2ban-client unban',
-  ],
-  ['a virtual network', pods(), called('FORWARD', 'LIBVIRT_FWI', '-o cni0 -j REJECT'), 'virsh net-edit'],
+  ['a ban of a peer', tunnel('192.0.2.2'), called('INPUT', 'f2b-all', '-s 192.0.2.2/32 -j DROP'), 'fail2ban-client'],
+  ['a virtual network', pods(), called('FORWARD', 'LIBVIRT_FWI', '-o cni0 -j REJECT'), 'forward mode route'],
   ['an edited before.rules', pods(), called('FORWARD', 'ufw-before-forward', '-j DROP'), 'settings of ufw'],
   ['a device whose name is a wildcard', pods('br+'), [':FORWARD DROP'], 'change that rule'],
 ])('%s is a fault without an accept', (_, flows, lines, advice) => {

@@ -33,6 +33,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
     'cloud-routes',
     ...ofTunnels,
     'pods-outside',
+    'pods-dns',
     'peer-matrix',
     'peer-steps',
   ])

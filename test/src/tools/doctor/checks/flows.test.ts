@@ -121,6 +121,14 @@ test('without peers the port is opened to the link of the underlay only', () => 
   ])
 })
 
+test.each([
+  ['192.0.2.0/24', 'ok'],
+  ['192.0.2.0/25', 'warning'],
+])('without peers, a port that is open to %s is reported as %s', (network, severity) => {
+  const rules = iptables(OPEN.replace('INPUT', `INPUT -s ${network}`), REJECT)
+  expect(findingsOf('firewall-port', healthy({ ...withPeers(), ...rules }))).toMatchObject([{ severity }])
+})
+
 testCheck('pods-masqueraded', [
   ['for other containers', nat('-s 172.17.0.0/16 ! -o docker0 -j MASQUERADE'), 'ok', 'no rule'],
   ['behind an exception', nat('-d 10.244.0.0/16 -j RETURN', '-j MASQUERADE'), 'ok', 'no rule'],
@@ -234,4 +242,26 @@ test('no finding shows the ports that stand for those of pods', () => {
   const found = findingsOf('forward-policy', healthy(iptables('-A FORWARD -j REJECT')))
   expect(found).toMatchObject([{ severity: 'error' }])
   expect(JSON.stringify(found)).not.toMatch(/7777|32768/)
+})
+
+test('no command names a bridge that the host neither has nor has configured', () => {
+  const links = readable(readableLinks(healthy()).filter(({ ifname }) => ifname !== 'cni0'))
+  const closed = { ...iptables('-A FORWARD -j REJECT'), links }
+  const remedy = expect.stringMatching(/^the remedy depends on the bridge/)
+  expect(findingsOf('forward-policy', neverRun(closed))).toMatchObject([{ severity: 'warning', remedy }])
+  expect(findingsOf('forward-policy', healthy(closed))).toMatchObject([{ severity: 'error', remedy }])
+  expect(findingsOf('forward-policy', withStatus({ setupRole: 'joined' }, closed))).toMatchObject([
+    { severity: 'note' },
+  ])
+})
+
+test.each([
+  [UFW, 'ufw allow in on podman1 from 10.244.0.0/16 to 10.244.1.129 port 53 proto udp'],
+  [[REJECT], 'iptables -I INPUT -i podman1 -s 10.244.0.0/16 -d 10.244.1.129 -p udp --dport 53 -j ACCEPT'],
+])("under %j, DNS to Podman's bridge is opened for UDP and TCP", (rules, command) => {
+  const configuredBridges = [{ name: 'podman1', subnet: '10.244.1.128/25', nameServer: '10.244.1.129' }]
+  const hostFlows = readable({ ruleset: savedRules('ipv4', ...rules), flows: [], configuredBridges })
+  expect(findingsOf('pods-dns', { ...healthy(), links: readable([]), hostFlows })).toMatchObject([
+    { severity: 'error', remedy: `${command}; ${command.replace('udp', 'tcp')}` },
+  ])
 })

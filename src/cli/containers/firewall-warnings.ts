@@ -1,0 +1,19 @@
+// Prints what the firewall of this host must allow for the containers that a command has just connected.
+import { inOneLine } from '../../base/errors.ts'
+import { markColumn, terminalOf } from '../../base/terminal.ts'
+import { paragraph } from '../../base/wrap.ts'
+import { findContainerObstacles } from '../../tools/doctor/container-firewall.ts'
+
+/** Never rejects: the command has done its work, whatever the check finds. */
+export async function firewallWarnings(stateDirectory: string, ipMasq: boolean): Promise<string> {
+  const terminal = terminalOf(process.stderr)
+  const warning = (...lines: string[]): string => paragraph(lines, terminal, `${markColumn('!', terminal)} `)
+  try {
+    const obstacles = await findContainerObstacles(stateDirectory, ipMasq)
+    return obstacles
+      .map(({ message, remedy }) => warning(`${message}. To let containers through:`, remedy ?? ''))
+      .join('')
+  } catch (error) {
+    return warning(`cannot check the firewall: ${inOneLine(error)}`)
+  }
+}

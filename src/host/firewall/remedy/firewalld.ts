@@ -1,0 +1,112 @@
+// Remedies in the commands of firewalld. Policies need its version 0.9.
+import { ipv4 } from '../../../../dataplane/index.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
+import { isDockerBridge, isPodmanBridge } from '../../engine-bridges.ts'
+import type { RuleName } from '../verdict/ruleset.ts'
+import type { Passage } from './passage.ts'
+
+/** Holds the overlay devices and the bridges of pods. The zone `trusted` would open all services of this host to pods. */
+const ZONE = 'flannel'
+/** The devices of all backends, so that the zone outlasts a change of the backend. */
+const OVERLAY_DEVICES = 'flannel+'
+
+/** Returns `null` if firewalld cannot tell the passages from other packets. The commands can be repeated. */
+export function firewalldCommands(passages: readonly Passage[], rule: RuleName): string[] | null {
+  if (passages.some(({ direction }) => direction === 'output')) return null
+  if (passages.every(({ kind }) => kind === 'tunnel' || kind === 'store')) return portCommands(passages, rule)
+  const requests = passages.filter(({ isReply }) => !isReply)
+  return requests.every(({ sources }) => sources.length > 0) ? podCommands(requests) : null
+}
+
+function portCommands(passages: readonly Passage[], rule: RuleName): string[] {
+  const rules = passages.flatMap(({ family, sources, protocol, port }) => {
+    const match =
+      protocol === 'ipip' ? `protocol value=${ipv4.PROTOCOL_IPIP}` : `port port=${port} protocol=${protocol}`
+    const origins = sources.length === 0 ? [''] : sources.map((source) => ` source address=${source}`)
+    return origins.map((origin) => `--add-rich-rule=rule priority=-1 family=${family}${origin} ${match} accept`)
+  })
+  const options = [...zoneOption(rule), shellCommand(...rules)]
+  return ['firewall-cmd', permanent()].map((start) => [start, ...options].join(' '))
+}
+
+/**
+ * Returns the option, as text for a shell, that selects the zone of the rule; none for the default zone. firewalld 1
+ * rejects in a chain of the zone, and firewalld 2 with a rule that names only the interface or the source.
+ */
+function zoneOption({ chain, text }: RuleName): string[] {
+  const zone = /^(?:filter_)?IN_(?!policy_)(.+?)(?:_(?:pre|deny|post))?$/.exec(chain)?.[1]
+  if (zone !== undefined) return [shellCommand(`--zone=${zone}`)]
+  const [, device, source] = /^(?:iifname "([^"]+)"|ip6? saddr ([\da-f.:/]+)) /.exec(text) ?? []
+  if (device === undefined && source === undefined) return []
+  const query =
+    device === undefined ? `--get-zone-of-source=${source}` : `--get-zone-of-interface=${device.replace('*', '+')}`
+  return [`--zone="$(${shellCommand('firewall-cmd', query)})"`]
+}
+
+/**
+ * Allows all that pods need, whichever passage is closed. A bridge loses what its previous zone allowed, and the reload
+ * ends the exception that Podman has made for its running containers.
+ */
+function podCommands(passages: readonly Passage[]): string[] {
+  const bridges = [...new Set(passages.flatMap(bridgesOf))].sort()
+  const hasPodman = bridges.some(isPodmanBridge)
+  // Docker puts its bridges into its own zone, and does not start if another zone has one (ZONE_CONFLICT).
+  const members = [OVERLAY_DEVICES, ...bridges.filter((bridge) => !isDockerBridge(bridge))]
+  // That zone stops no packet, so a stopped bridge is in another one.
+  const misplaced = bridges.filter(isDockerBridge)
+  const fromPods = richRules(passages, (network) => `source address=${network}`)
+  const toNameServer = richRules(passages, (network) => `destination address=${network} service name=dns`)
+  // Direct routes arrive on the underlay interface, which must stay in its zone.
+  const routed = richRules(
+    passages.filter(isRouted),
+    (network) => `source address=${network} destination address=${network}`,
+  )
+  return [
+    create(`--new-zone=${ZONE}`),
+    ...misplaced.map((bridge) => permanent(`--zone=${ZONE}`, `--remove-interface=${bridge}`)),
+    permanent(`--zone=${ZONE}`, ...members.map((device) => `--add-interface=${device}`)),
+    ...(hasPodman ? [permanent(`--zone=${ZONE}`, ...toNameServer)] : []),
+    ...policyCommands('flannel-pods', ZONE, fromPods),
+    ...(routed.length > 0 ? policyCommands('flannel-routes', 'ANY', routed) : []),
+    'firewall-cmd --reload',
+    // The reload of firewalld 1 also removes the rules of published ports, and only Docker restores its own.
+    ...(hasPodman ? ['podman network reload --all'] : []),
+  ]
+}
+
+function policyCommands(name: string, ingressZone: string, rules: readonly string[]): string[] {
+  const settings = [[`--add-ingress-zone=${ingressZone}`], ['--add-egress-zone=ANY'], rules]
+  return [create(`--new-policy=${name}`), ...settings.map((words) => permanent(`--policy=${name}`, ...words))]
+}
+
+/** Returns the options that accept `match` for the pod network of each family. */
+function richRules(passages: readonly Passage[], match: (network: string) => string): string[] {
+  const rules = passages.flatMap(({ family, sources }) =>
+    sources.map((network) => `--add-rich-rule=rule family=${family} ${match(network)} accept`),
+  )
+  return [...new Set(rules)]
+}
+
+/** Returns the bridge whose own packets are stopped, and that of Podman in any case. */
+function bridgesOf(passage: Passage): string[] {
+  const { inputDevice = '', outputDevice = '' } = passage
+  const isFromBridge = !isOverlay(inputDevice) && !isRouted(passage)
+  return isFromBridge ? [inputDevice] : [inputDevice, outputDevice].filter(isPodmanBridge)
+}
+
+function isRouted({ kind, inputDevice = '', outputDevice = '' }: Passage): boolean {
+  return kind === 'pods' && !isOverlay(inputDevice) && !isOverlay(outputDevice)
+}
+
+function isOverlay(device: string): boolean {
+  return device.startsWith('flannel')
+}
+
+/** The creation fails if the zone or policy exists. The next command reports any other cause. */
+function create(option: string): string {
+  return `${permanent('--quiet', option)} || true`
+}
+
+function permanent(...words: readonly string[]): string {
+  return shellCommand('firewall-cmd', '--permanent', ...words)
+}

@@ -1,0 +1,40 @@
+// The part of doctor that `attach`, `podman-network` and `docker-network` run: only then is the bridge of their containers known.
+import { readConfiguredBridges } from '../../host/configured-bridges.ts'
+import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
+import { dnsFlows, outsideFlow } from '../../host/flows.ts'
+import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
+import type { Finding } from './finding.ts'
+import { defaultDeviceIn, flowsAlong, flowsOfAnyPeer, judgedPaths, localPods } from './node-flows.ts'
+import { askNodeView } from './node-view.ts'
+import { firewallObstacles } from './obstacles.ts'
+
+/** A few peers show whether the node has direct routes beside its tunnel. */
+const MAX_PATHS = 8
+
+/**
+ * Resolves with one error for each remedy that the containers need; with none if the daemon does not run.
+ * @param ipMasq true if containers are meant to reach other networks
+ * @throws FlanneletteError `host-command`
+ */
+export async function findContainerObstacles(stateDirectory: string, ipMasq: boolean): Promise<Finding[]> {
+  const view = await askNodeView(stateDirectory)
+  const node = view.status?.node
+  if (!view.alive || node == null) return []
+  const [ruleset, links] = await Promise.all([readRuleset(), showJson<LinkInfo>('ip', ['address', 'show'])])
+  const configured = readConfiguredBridges()
+  const paths = judgedPaths(view).slice(0, MAX_PATHS)
+  const flows = [
+    ...flowsOfAnyPeer(view, links, configured),
+    ...flowsAlong(paths, view, links, configured).filter(({ kind }) => kind === 'pods'),
+  ]
+  for (const pods of localPods(view, links, configured)) {
+    flows.push(...dnsFlows(pods))
+    if (!ipMasq) continue
+    const routes = await showJson<RouteInfo>('ip', [pods.family === 'ipv4' ? '-4' : '-6', 'route', 'show', 'default'])
+    flows.push(outsideFlow(pods, defaultDeviceIn(routes) ?? node.underlayInterface))
+  }
+  // The remedies cover the whole pod network, so the findings count no peers.
+  const forAnyPeer = flows.map((flow) => ({ ...flow, peer: undefined }))
+  const errors = firewallObstacles(forAnyPeer, ruleset).filter(({ severity }) => severity === 'error')
+  return errors.filter(({ remedy }, index) => errors.findIndex((other) => other.remedy === remedy) === index)
+}

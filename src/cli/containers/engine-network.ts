@@ -2,6 +2,7 @@
 import { resolve } from 'node:path'
 import { parseIpPrefix } from '../../../dataplane/index.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import { fixedRange } from '../../cni/containers/address-ranges.ts'
 import { removeDockerNetwork, setUpDockerNetwork } from '../../cni/containers/docker-network.ts'
 import {
   type ContainerEngine,
@@ -18,6 +19,7 @@ import { podAddress } from '../../config/subnet-addresses.ts'
 import { nodeFile } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
+import { firewallWarnings } from './firewall-warnings.ts'
 import { requireRootFor } from './require-root.ts'
 
 interface Flags {
@@ -98,9 +100,14 @@ function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand 
       const { share, changes } = setup
       report(changes)
       for (const warning of kind.warnings(setup)) err(`${warning}\n`)
+      err(await firewallWarnings(stateDirectory, share.ipMasq))
       const { subnets, mtuBytes } = share
       const first = subnets.map((subnet) => podAddress(parseIpPrefix(subnet)!, 1)).join(' and ')
-      const text = `${run} gives containers addresses from ${first} on\n`
-      out(resultText(output, { network: ENGINE_NETWORK, subnets, mtuBytes, changes }, text))
+      const fixedRanges = setup.hasFixedRange ? subnets.map(fixedRange) : []
+      const text = [
+        `${run} gives containers addresses from ${first} on\n`,
+        ...fixedRanges.map((range) => `${range.first} to ${range.last} are kept for containers with a fixed address\n`),
+      ].join('')
+      out(resultText(output, { network: ENGINE_NETWORK, subnets, fixedRanges, mtuBytes, changes }, text))
     })
 }

@@ -6,6 +6,7 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import { DOCKER_BRIDGE } from '../../host/engine-bridges.ts'
+import { hasRoomForFixedRange } from './address-ranges.ts'
 import { creationOptions, describePresent, describeWanted, type InspectedNetwork } from './docker-settings.ts'
 import {
   DOCKER,
@@ -35,8 +36,10 @@ export async function setUpDockerNetwork(host: ContainerHost): Promise<NetworkSe
   const share = readShare(host.subnetFile, 'upper')
   refuseNetworkOf(PODMAN, host.stateDirectory)
   const version = await readMajorVersion()
-  const options = creationOptions(share, version)
   const present = await inspectNetwork()
+  const wantsFixedRange = present === null || (present.IPAM.Config ?? []).some(({ IPRange }) => Boolean(IPRange))
+  const hasFixedRange = wantsFixedRange && hasRoomForFixedRange(share.subnets)
+  const options = creationOptions(share, version, hasFixedRange)
   if (present !== null && !isOwn(present)) throw foreignNetworkError(DOCKER)
   await refuseSharedAddresses(share, present === null ? null : DOCKER_BRIDGE)
 
@@ -54,7 +57,7 @@ export async function setUpDockerNetwork(host: ContainerHost): Promise<NetworkSe
   }
   const isPersistent = await isDaemonService()
   if (isPersistent) changes.push(...(await installEngineUnit(DOCKER, host)))
-  return { share, changes, isPersistent }
+  return { share, hasFixedRange, changes, isPersistent }
 }
 
 /**

@@ -4,6 +4,7 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import { DOCKER_BRIDGE } from '../../host/engine-bridges.ts'
 import type { SubnetEnv } from '../delegate-config.ts'
+import { subnetOptions } from './address-ranges.ts'
 import { describeShare } from './engine-network.ts'
 
 const MTU_OPTION = 'com.docker.network.driver.mtu'
@@ -20,13 +21,17 @@ const FIRST_VERSION_WITHOUT_IPV4 = 28
 
 /** The fields that are read of `docker network inspect`. */
 export interface InspectedNetwork {
-  readonly IPAM: { readonly Config: readonly { readonly Subnet: string }[] | null }
+  readonly IPAM: { readonly Config: readonly { readonly Subnet: string; readonly IPRange?: string }[] | null }
   readonly Options: Readonly<Record<string, string>> | null
   readonly Labels: Readonly<Record<string, string>> | null
 }
 
 /** Returns the options of `docker network create`. @throws FlanneletteError `config-invalid` */
-export function creationOptions({ subnets, mtuBytes }: SubnetEnv, majorVersion: number): string[] {
+export function creationOptions(
+  { subnets, mtuBytes }: SubnetEnv,
+  majorVersion: number,
+  hasFixedRange = false,
+): string[] {
   const families = subnets.map(familyOfSubnet)
   const settings = [
     `${BRIDGE_OPTION}.name=${DOCKER_BRIDGE}`,
@@ -38,7 +43,7 @@ export function creationOptions({ subnets, mtuBytes }: SubnetEnv, majorVersion: 
   }
   return [
     ...familyOptions(families, majorVersion),
-    ...subnets.flatMap((subnet) => ['--subnet', subnet]),
+    ...subnetOptions(subnets, hasFixedRange),
     ...settings.flatMap((setting) => ['--opt', setting]),
   ]
 }

@@ -41,6 +41,8 @@ export const DOCKER: ContainerEngine = {
 
 export interface NetworkSetup {
   readonly share: SubnetEnv
+  /** True if the engine leaves a range to `--ip`. A network that is created again keeps this property. */
+  readonly hasFixedRange: boolean
   readonly changes: readonly string[]
   /** False if no unit repeats the command after each start of the daemon. */
   readonly isPersistent: boolean

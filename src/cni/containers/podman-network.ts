@@ -7,6 +7,7 @@ import { attempt, commandFailure, isInstalled, MissingProgramError, run } from '
 import { containerRulesFile, findLostTables } from '../../host/firewall/container-rules.ts'
 import { KernelRefusal, programFailure } from '../../host/firewall/program-failure.ts'
 import { KERNEL_FEATURES } from '../../host/kernel-features.ts'
+import { hasRoomForFixedRange, subnetOptions } from './address-ranges.ts'
 import {
   DOCKER,
   describeShare,
@@ -30,7 +31,7 @@ import { type ContainerHost, readShare, refuseSharedAddresses } from './subnet-s
 /** The fields that are read of `podman network inspect`. */
 interface InspectedNetwork {
   readonly network_interface: string
-  readonly subnets?: readonly { readonly subnet: string }[]
+  readonly subnets?: readonly { readonly subnet: string; readonly lease_range?: object }[]
   readonly options?: { readonly mtu?: string }
   readonly labels?: Readonly<Record<string, string>>
 }
@@ -45,6 +46,8 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<NetworkSe
   const present = await inspectNetwork()
   if (present !== null && !isOwn(present)) throw foreignNetworkError(PODMAN)
   await refuseSharedAddresses(share, present?.network_interface ?? null)
+  const wantsFixedRange = present === null || (present.subnets ?? []).some((subnet) => subnet.lease_range !== undefined)
+  const hasFixedRange = wantsFixedRange && hasRoomForFixedRange(share.subnets)
   const changes: string[] = []
   const before = present && describeNetwork(present)
   const wanted = describeShare(share.subnets, share.mtuBytes)
@@ -60,12 +63,11 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<NetworkSe
     changes.push(`wrote ${file}: packets to other pods keep their source address`)
   }
   if (before !== wanted) {
-    const subnets = share.subnets.flatMap((subnet) => ['--subnet', subnet])
     await runEngine(
       PODMAN,
       'network',
       'create',
-      ...subnets,
+      ...subnetOptions(share.subnets, hasFixedRange),
       '--opt',
       `mtu=${share.mtuBytes}`,
       '--label',
@@ -77,7 +79,7 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<NetworkSe
   await run(['nft', '-f', '-'], { input: rules })
   const isPersistent = await isDaemonService()
   if (isPersistent) changes.push(...(await installEngineUnit(PODMAN, host)))
-  return { share, changes, isPersistent }
+  return { share, hasFixedRange, changes, isPersistent }
 }
 
 /** Changes nothing. @throws FlanneletteError `host-command` on a kernel without nf_tables or its NAT */

@@ -1,0 +1,45 @@
+// Divides the subnet of an engine's network between addresses that the engine chooses and those that the operator fixes
+// with `--ip`. Neither engine reserves the fixed address of a stopped container, so another one could take it after a boot.
+import {
+  formatAddress,
+  formatPrefix,
+  lastAddress,
+  type Prefix,
+  parseIpPrefix,
+  prefixBehind,
+} from '../../../dataplane/index.ts'
+import { offsetAddress } from '../../config/subnet-addresses.ts'
+
+/** A smaller subnet has at most five addresses for containers, and is not divided. */
+const MIN_HOST_BITS = 4
+
+export interface AddressRange {
+  readonly first: string
+  readonly last: string
+}
+
+export function hasRoomForFixedRange(subnets: readonly string[]): boolean {
+  return subnets
+    .map((subnet) => parseIpPrefix(subnet)!)
+    .every(({ address, length }) => (typeof address === 'number' ? 32 : 128) - length >= MIN_HOST_BITS)
+}
+
+/** Returns the options of `network create`, which are the same for Podman and Docker. */
+export function subnetOptions(subnets: readonly string[], hasFixedRange: boolean): string[] {
+  return subnets.flatMap((subnet) => {
+    const range = hasFixedRange ? ['--ip-range', formatPrefix(automaticRange(subnet))] : []
+    return ['--subnet', subnet, ...range]
+  })
+}
+
+/** Leaves out the last address of the subnet, which IPv4 uses for broadcasts. */
+export function fixedRange(subnet: string): AddressRange {
+  const upper = prefixBehind(automaticRange(subnet))
+  return { first: formatAddress(upper.address), last: formatAddress(offsetAddress(lastAddress(upper), -1)) }
+}
+
+/** Docker takes only a prefix as its range, so the largest one is half of the subnet. */
+function automaticRange(subnet: string): Prefix {
+  const prefix = parseIpPrefix(subnet)!
+  return { ...prefix, length: prefix.length + 1 }
+}

@@ -10,7 +10,7 @@
 #   compat     builds of the released commits, and what k8s has
 #   cluster    a container runtime and images, and what compat has
 #   package    clean Debian roots
-#   ci         one clean Debian root, and what compat has
+#   ci         two roots of Debian 12, and what compat has
 #   pictures   a browser with fonts
 #   all        everything, with the large packages that only long tests need
 #
@@ -39,6 +39,7 @@ PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf
 CACHE=/var/cache/flannelette-test
 # What docs/containers.md installs, and the program of its image.
 CONTAINER_HOST_PACKAGES='docker.io podman crun netavark aardvark-dns iptables nftables etcd-server openssl containernetworking-plugins busybox-static'
+MANAGER_PACKAGES='firewalld ufw network-manager docker-compose podman-compose redis-server'
 KUBERNETES='kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm'
 NODE_VERSIONS='20 22 24 26'
 # Referees for the clients of AWS and GCE: test/support/cloud-referees/python.ts.
@@ -210,6 +211,12 @@ make_container_roots() {
   make_root trixie-containers trixie "$hook" --include="$CONTAINER_HOST_PACKAGES docker-cli"
 }
 
+make_manager_root() { # suite, further packages
+  local units='docker.service docker.socket containerd.service etcd firewalld NetworkManager redis-server'
+  make_root "$1-managers" "$1" --dpkgopt=force-unsafe-io --customize-hook="chroot \"\$1\" systemctl --quiet disable $units" \
+    --include="$CONTAINER_HOST_PACKAGES $MANAGER_PACKAGES ${2:-}"
+}
+
 make_debian_11_board() {
   make_root bullseye-board bullseye --variant=essential --include="$BOARD_PACKAGES user-mode-linux"
 }
@@ -300,6 +307,8 @@ install_modules
   fail "Debian's versions of etcd could not be fetched" 'see the words above; is there a network?'
 case $MODE in package | ci | all) make_root bookworm bookworm ;; esac
 case $MODE in package | boards | all) make_container_roots ;; esac
+case $MODE in package | ci | all) make_manager_root bookworm ;; esac
+case $MODE in package | all) make_manager_root trixie docker-cli ;; esac
 case $MODE in boards | all) [ "$(uname -m)" != "$UML_MACHINE" ] || make_debian_11_board ;; esac
 [ "$MODE" != boards ] || make_arm64_board
 case $MODE in package | all) cache_dependencies ;; esac

@@ -15,6 +15,7 @@ export const TIERS = {
       'test/compat/',
       'test/long/web/server.long.test.ts',
       'test/long/package/install.long.test.ts',
+      'test/long/package/managers/docker-zone.long.test.ts',
     ],
     minutes: 20,
   },

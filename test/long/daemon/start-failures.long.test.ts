@@ -214,6 +214,10 @@ test.each(Object.entries(FAILURES))('%s: one line with the remedy, and the host 
   expect(daemon.warnings).toEqual([])
   expect(networkStateOf(host)).toEqual(before)
   expect(leasesIn(host.store)).toEqual([])
+  const deletion = /ip link delete dev [\w.]+/.exec(daemon.messages[0]!)?.[0]
+  if (deletion === undefined) return
+  runsIp(deletion.replace('ip ', ''))(host)
+  await readyDaemon(host, 0, [...flags])
 })
 
 test('a start against a missing store makes no state directory', async () => {

@@ -25,13 +25,13 @@ import {
   BUSYBOX_IMAGE,
   expectTrueAddresses,
   HOST_POLL,
+  JOIN_LINE,
   containersStep as step,
   WebContainer,
 } from '../../support/package/web-container.ts'
 
 const EXAMPLE_SERVER = '10.244.1.130'
 const RUN = 'podman run --network flannelette'
-const JOIN_LINE = /flannelette join \S+ --token \S+/
 
 /**
  * What `leave` must restore. Podman keeps its own chains and directories after its last container. Docker's bridge gets a

@@ -29,7 +29,8 @@ while read -r namespace; do
     export SYSTEMD_NSPAWN_API_VFS_WRITABLE=network
     exec unshare --cgroup --pid --fork --mount-proc sh -c 'mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"' sh \\
       systemd-nspawn --quiet --boot --register=no --keep-unit --link-journal=no --directory=root --machine="$namespace" \\
-      --capability=CAP_NET_ADMIN --network-namespace-path="/run/netns/$namespace" --bind="$3:/mnt" $storage -- --unit="$4"
+      --resolv-conf=off --capability=CAP_NET_ADMIN --network-namespace-path="/run/netns/$namespace" \\
+      --bind="$3:/mnt" $storage -- --unit="$4"
   ) </dev/null && code=0 || code=$?
   find "$group" -type d -delete
   [ "$code" = 0 ] || exit "$code"

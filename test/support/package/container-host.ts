@@ -1,5 +1,9 @@
 // Hosts with Debian, systemd, Podman and a disabled Docker on one switch. A reboot keeps the disk of a host, and gives it a
 // new network stack.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { onTestFinished } from 'vitest'
 import { execIn, ip, ownNamespace } from '../host/own-namespace.ts'
 import { CleanMachine } from './clean-machine.ts'
 
@@ -8,6 +12,14 @@ export const CONTAINER_ROOTS = {
   12: '/var/cache/flannelette-test/bookworm-containers',
   13: '/var/cache/flannelette-test/trixie-containers',
 } as const
+
+/** The same with Compose, redis, and with firewalld, ufw and NetworkManager, which are disabled. */
+export const MANAGER_ROOTS = {
+  12: '/var/cache/flannelette-test/bookworm-managers',
+  13: '/var/cache/flannelette-test/trixie-managers',
+} as const
+
+export const GATEWAY = '192.0.2.254'
 
 /**
  * What Podman needs inside another container, and BusyBox under the name that it has in a registry. Podman 4 chooses its
@@ -26,7 +38,7 @@ podman network ls
 mkdir -p /tmp/image/bin
 cp /bin/busybox /tmp/image/bin
 seq 5000 >/tmp/image/page
-for applet in httpd wget cat; do ln -s busybox /tmp/image/bin/$applet; done
+for applet in httpd wget cat sh; do ln -s busybox /tmp/image/bin/$applet; done
 tar -c -C /tmp/image . | podman import --quiet --change 'ENV PATH=/bin' - docker.io/library/busybox
 systemctl enable podman-restart.service`
 
@@ -60,10 +72,10 @@ export class Switch {
   readonly #namespace = ownNamespace()
   readonly #ports = new Set<string>()
 
-  /** The switch is also the gateway, 192.0.2.254. */
+  /** The switch is also the gateway. */
   constructor() {
     this.#ip('link add lan up type bridge')
-    this.#ip('address add 192.0.2.254/24 dev lan')
+    this.#ip(`address add ${GATEWAY}/24 dev lan`)
   }
 
   /** Returns a new namespace on the port with this number, which replaces the last one there. */
@@ -79,10 +91,23 @@ export class Switch {
       'echo 0 >/proc/sys/net/ipv4/ip_forward',
       `ip address add ${address}/24 dev eth0`,
       'ip link set eth0 up',
-      'ip route add default via 192.0.2.254',
+      `ip route add default via ${GATEWAY}`,
     ]
     execIn(namespace, 'sh', '-ec', steps.join('\n'))
     return namespace
+  }
+
+  /** Makes the gateway a name server, and the web server outside.test. It has no route to the pods. */
+  serveOutside(): void {
+    const program = [process.execPath, join(import.meta.dirname, 'outside-server.mjs'), GATEWAY]
+    const server = spawn('ip', ['netns', 'exec', this.#namespace, ...program], {
+      stdio: ['ignore', 'ignore', 'inherit'],
+    })
+    const ended = once(server, 'exit')
+    onTestFinished(async () => {
+      server.kill()
+      await ended
+    })
   }
 
   disconnect(number: number): void {

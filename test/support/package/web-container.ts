@@ -5,6 +5,7 @@ import { textOf } from '../rules/source-tree.ts'
 import type { CleanMachine } from './clean-machine.ts'
 
 export const BUSYBOX_IMAGE = 'docker.io/library/busybox'
+export const JOIN_LINE = /flannelette join \S+ --token \S+/
 export const HOST_POLL = { timeout: 60_000, interval: 500 }
 
 /** Returns the commands under a heading of the page. */

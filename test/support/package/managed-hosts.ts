@@ -1,0 +1,187 @@
+// Two hosts on which a real manager of the firewall or the network runs with its defaults. An operator types the commands
+// that flannelette prints, once. Containers must then work, also after a reload of the manager and after a reboot.
+import { expect, type TestContext } from 'vitest'
+import { temporaryDirectory } from '../host/temporary-directory.ts'
+import type { CleanMachine } from './clean-machine.ts'
+import { GATEWAY, MANAGER_ROOTS, Switch, startDocker } from './container-host.ts'
+import { packageObstacle, packInto } from './release.ts'
+import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE, WebContainer } from './web-container.ts'
+
+const MANAGERS = {
+  // The underlay gets a zone like the default one, so that a rule in the wrong zone has no effect.
+  firewalld: {
+    start: () =>
+      'systemctl enable --now firewalld; firewall-cmd --permanent --zone=work --add-interface=eth0; firewall-cmd --reload',
+    reload: 'firewall-cmd --reload',
+    isFirewall: true,
+  },
+  ufw: { start: () => 'ufw --force enable', reload: 'ufw reload', isFirewall: true },
+  NetworkManager: {
+    start: (address: string) => `
+      systemctl enable --now NetworkManager
+      nmcli connection add type ethernet con-name lan ifname eth0 ip4 ${address}/24 gw4 ${GATEWAY} ipv4.dns ${GATEWAY}
+      nmcli connection up lan`,
+    reload: 'systemctl restart NetworkManager; nm-online --wait-for-startup',
+    isFirewall: false,
+  },
+  // By default it manages no device. This file matches all but the underlay, which the switch has configured.
+  'systemd-networkd': {
+    start: () => `
+      printf '[Match]\\nName=!eth0 lo\\n[Network]\\nKeepConfiguration=yes\\nKeepMaster=yes\\n' >/etc/systemd/network/50-all.network
+      systemctl mask systemd-networkd-wait-online; systemctl enable --now systemd-networkd`,
+    reload: 'systemctl restart systemd-networkd',
+    isFirewall: false,
+  },
+}
+
+type Manager = keyof typeof MANAGERS
+export const ENGINES = ['docker', 'podman', 'attach'] as const
+type Engine = (typeof ENGINES)[number]
+
+/** From the first command of a line to its end. Without a terminal, flannelette does not wrap lines. */
+const PRINTED_COMMANDS =
+  /(?:firewall-cmd --|ufw (?:allow|route|prepend) |ip6?tables -|nft '?(?:add|insert) |printf ).*/g
+
+/** Serves /etc/hostname, as the containers do. */
+const SERVE = 'busybox httpd -f -h /'
+
+class ManagedHost {
+  readonly machine: CleanMachine
+  readonly port: number
+  readonly address: string
+  readonly #engine: Engine
+  webAddress = ''
+
+  constructor(machine: CleanMachine, port: number, engine: Engine) {
+    this.machine = machine
+    this.port = port
+    this.address = `192.0.2.${port}`
+    this.#engine = engine
+  }
+
+  /** Runs a command of flannelette, and then each command that it prints. Resolves with its output. */
+  async follow(command: string): Promise<string> {
+    const printed = await this.machine.run(`exec 2>&1; ${command}`)
+    expect.soft(printed).not.toContain('cni0')
+    for (const line of printed.match(PRINTED_COMMANDS) ?? []) {
+      expect.soft(await this.machine.attempt(line), line).toMatchObject({ exitCode: 0 })
+    }
+    return printed
+  }
+
+  async startWeb(): Promise<void> {
+    const engine = this.#engine
+    if (engine === 'attach') {
+      await this.#attach()
+      return
+    }
+    await this.follow(`flannelette ${engine}-network`)
+    const options = `--name web --hostname host${this.port} --restart always --stop-signal KILL -p 8080:80`
+    await this.machine.run(`${engine} run -d --network flannelette ${options} ${BUSYBOX_IMAGE} httpd -f`)
+    this.webAddress = await new WebContainer(this.machine, engine).address()
+  }
+
+  /** An engine starts its container after a boot, and may give it another address. A namespace is attached again. */
+  async resumeWeb(): Promise<void> {
+    if (this.#engine === 'attach') {
+      await this.machine.run('flannelette status --wait')
+      expect(await this.#attach()).not.toMatch(PRINTED_COMMANDS)
+      return
+    }
+    const web = new WebContainer(this.machine, this.#engine)
+    await expect.poll(() => web.address(), HOST_POLL).not.toBe('')
+    this.webAddress = await web.address()
+  }
+
+  async #attach(): Promise<string> {
+    const printed = await this.follow('ip netns add web; flannelette attach web')
+    this.webAddress = /^([\d.]+)\/\d+$/m.exec(printed)![1]!
+    await this.machine.run(`systemd-run nsenter --net=/run/netns/web ${SERVE}`)
+    return printed
+  }
+
+  fetchInContainer(server: string): Promise<string> {
+    const enter = this.#engine === 'attach' ? 'nsenter --net=/run/netns/web' : `${this.#engine} exec web`
+    return this.fetch(server, enter)
+  }
+
+  /** Resolves with the name of the server, or with the error. */
+  fetch(server: string, enter = ''): Promise<string> {
+    return this.machine.run(`${enter} busybox timeout 3 busybox wget -qO- http://${server}/etc/hostname 2>&1 || true`)
+  }
+}
+
+async function expectTraffic(host: ManagedHost, peer: ManagedHost, engine: Engine, when: string): Promise<void> {
+  const response = (what: string, fetch: () => Promise<string>) =>
+    expect.poll(fetch, { ...HOST_POLL, message: `${what} of host${host.port} ${when}` })
+  await response('peer', () => host.fetchInContainer(peer.webAddress)).toBe(`host${peer.port}`)
+  await response('outbound traffic', () => host.fetchInContainer(GATEWAY)).toBe('outside')
+  await response('DNS', () => host.fetchInContainer('outside.test')).toBe('outside')
+  // A namespace has neither a name nor published ports.
+  if (engine === 'attach') return
+  await response('published port', () => peer.fetch(`${host.address}:8080`)).toBe(`host${host.port}`)
+}
+
+/** The remedies must not open another service of the host, to the LAN or to the overlay. */
+async function expectClosedService(host: ManagedHost, peer: ManagedHost): Promise<void> {
+  const gateway = host.webAddress.replace(/\d+$/, (last) => (Number(last) < 128 ? '1' : '129'))
+  await host.machine.run(`systemd-run ${SERVE} -p 9000`)
+  await expect.poll(() => host.fetch(`${gateway}:9000`), HOST_POLL).toBe(`host${host.port}`)
+  const responses = await Promise.all([peer.fetch(`${host.address}:9000`), peer.fetchInContainer(`${gateway}:9000`)])
+  expect(responses).not.toContain(`host${host.port}`)
+}
+
+interface Variant {
+  /** Of Debian, on the first host and on the one that joins. */
+  readonly versions?: readonly (keyof typeof MANAGER_ROOTS)[]
+  readonly backend?: string
+}
+
+export async function tryManager(
+  context: TestContext,
+  name: Manager,
+  engine: Engine,
+  { versions = [12, 13], backend = 'vxlan' }: Variant = {},
+): Promise<void> {
+  const roots = versions.map((version) => MANAGER_ROOTS[version])
+  const obstacle = packageObstacle(...roots)
+  if (obstacle !== null) context.skip(obstacle)
+  const manager = MANAGERS[name]
+  const release = temporaryDirectory()
+  await packInto(release)
+  const lan = new Switch()
+  lan.serveOutside()
+  const boot = async (port: number): Promise<ManagedHost> => {
+    const host = new ManagedHost(await lan.boot(port, roots[port - 1]!, release), port, engine)
+    await host.machine.run(`echo nameserver ${GATEWAY} >/etc/resolv.conf\n${manager.start(host.address)}`)
+    if (engine === 'docker') await startDocker(host.machine)
+    await host.machine.run('dpkg --install flannelette_*.deb')
+    return host
+  }
+  const [first, second] = await Promise.all([boot(1), boot(2)])
+  const onBoth = (step: (host: ManagedHost, peer: ManagedHost) => Promise<unknown>) =>
+    Promise.all([step(first, second), step(second, first)])
+
+  await second.follow(JOIN_LINE.exec(await first.follow(`flannelette init --backend ${backend}`))![0])
+  await onBoth((host) => host.startWeb())
+  await onBoth(async (host) => {
+    const printed = await host.follow('flannelette doctor || true')
+    // Only doctor reports a network manager. For a firewall, a command of doctor would be a second round.
+    expect.soft(printed.match(PRINTED_COMMANDS) ?? []).toHaveLength(manager.isFirewall ? 0 : 1)
+  })
+  await onBoth((host, peer) => expectTraffic(host, peer, engine, 'after the remedies'))
+
+  await onBoth(({ machine }) => machine.run(manager.reload))
+  // firewalld 1 also flushes Podman's rules for published ports, and the manual gives this command for that.
+  if (name === 'firewalld' && engine === 'podman') await first.machine.run('podman network reload --all')
+  await onBoth((host, peer) => expectTraffic(host, peer, engine, 'after the reload'))
+
+  await onBoth(({ machine, port }) => machine.reboot(() => lan.connect(port)))
+  await onBoth((host) => host.resumeWeb())
+  await onBoth((host, peer) => expectTraffic(host, peer, engine, 'after the reboot'))
+  await onBoth(async (host, peer) => {
+    await host.machine.run(`systemctl is-active ${name}`)
+    if (manager.isFirewall) await expectClosedService(host, peer)
+    await expect.poll(() => host.machine.run('flannelette doctor --strict'), HOST_POLL).toContain('nothing wrong found')
+  })
+}

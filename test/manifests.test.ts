@@ -1,12 +1,15 @@
 // The manifests against the API types of the Kubernetes client, and against this version. `npm run check:manifests`.
-import { readdirSync, readFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { readdirSync, readFileSync, utimesSync } from 'node:fs'
 import { dirname } from 'node:path'
 import * as api from '@kubernetes/client-node/dist/gen/models/all.js'
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { packageVersion } from '../src/base/version.ts'
 import { checkNetworkConfig } from '../src/config/check-network-config.ts'
+import { startHeartbeatFile } from '../src/daemon/supervisor/heartbeat-file.ts'
 import { main } from '../src/main.ts'
+import { temporaryDirectory } from './support/host/temporary-directory.ts'
 import { shippedObject, shippedObjects } from './support/kubernetes/objects.ts'
 import { ROOT } from './support/rules/source-tree.ts'
 
@@ -52,8 +55,22 @@ test('a new pod can start beside the old one, and only its own daemon makes it r
   const readyFile = args.join(' ').match(/--supervise .*--ready-file=(\S+)/)[1]
   for (const probe of [startupProbe, readinessProbe]) expect(probe.exec.command.join(' ')).toContain(readyFile)
   const mount = template.spec.containers[0].volumeMounts.find(({ mountPath }) => mountPath === dirname(readyFile))
-  expect(template.spec.volumes).toContainEqual({ name: mount.name, emptyDir: {} })
+  expect(template.spec.volumes).toContainEqual({ name: mount.name, emptyDir: { medium: 'Memory' } })
   expect(template.metadata.annotations).toEqual({ 'kubectl.kubernetes.io/default-container': name })
+})
+
+test('the liveness probe fails for an old heartbeat, and passes with an image that has none', () => {
+  const [{ livenessProbe }] = shippedObject('DaemonSet').spec.template.spec.containers
+  const readyFile = `${temporaryDirectory()}/ready`
+  const [shell, option, script] = livenessProbe.exec.command
+  const probe = () => spawnSync(shell, [option, script.replace('/run/flannelette/ready', readyFile)]).status
+  const stop = startHeartbeatFile(readyFile, expect.unreachable)
+  expect(probe()).toBe(0)
+  const past = new Date(Date.now() - 20_000)
+  utimesSync(`${readyFile}.heartbeat`, past, past)
+  expect(probe()).toBe(1)
+  stop()
+  expect(probe()).toBe(0)
 })
 
 test.each(['kubernetes/daemonset.yaml', 'uninstall/daemonset.yaml', 'helm/Chart.yaml', 'Dockerfile'])(

@@ -61,7 +61,7 @@ const EFFECTS: [name: string, value: unknown, read: (chart: Rendered) => unknown
     ['flannel.cniConfDir', '/etc/other/net.d', hostPath('cni'), '/etc/other/net.d'],
     ['flannel.cniConf', JSON.stringify(CNI_CONFIG), ({ cniConfig }) => cniConfig, CNI_CONFIG],
     ['flannel.skipCNIConfigInstallation', true, ({ pod }) => names(pod.initContainers), ['install-cni-plugin']],
-    ['flannel.healthz.port', 9099, ({ daemon }) => daemon.livenessProbe.httpGet.port, 9099],
+    ['flannel.healthz.port', 9099, ({ daemon }) => daemon.args.at(-1), '--healthz-port=9099'],
     ['flannel.healthz.livenessProbe', { periodSeconds: 31 }, ({ daemon }) => daemon.livenessProbe.periodSeconds, 31],
     ['flannel.healthz.readinessProbe', { periodSeconds: 11 }, ({ daemon }) => daemon.readinessProbe.periodSeconds, 11],
     [
@@ -196,6 +196,13 @@ describe('a value of our chart', () => {
       ])
     },
   )
+
+  test('livenessProbe.httpGet replaces the command of the probe', () => {
+    const httpGet = { host: '127.0.0.1', path: '/healthz', port: 8081 }
+    const { livenessProbe } = render({ livenessProbe: { httpGet } }).daemon
+    expect(livenessProbe.httpGet).toEqual(httpGet)
+    expect(livenessProbe).not.toHaveProperty('exec')
+  })
 
   test('namedHealthzPort is refused where it would keep the second pod off the node', () => {
     expect(refusedValues({ namedHealthzPort: true })).toEqual({

@@ -90,8 +90,9 @@ test('the pods of the DaemonSet install the plugin and become ready; pods of two
     const daemon = start()
     await daemon.logged('ready')
     await expect.poll(() => exec(readinessProbe.exec.command)).toMatchObject({ exitCode: 0 })
-    for (const path of [livenessProbe.httpGet.path, '/readyz']) {
-      const url = `http://${host.address}:${livenessProbe.httpGet.port}${path}`
+    expect(await exec(livenessProbe.exec.command)).toMatchObject({ exitCode: 0 })
+    for (const path of ['/healthz', '/readyz']) {
+      const url = `http://${host.address}:8081${path}`
       expect(
         await run([process.execPath, '-e', `fetch('${url}').then(({ status }) => console.log('' + status))`], host),
       ).toBe('200\n')

@@ -20,7 +20,7 @@ args:
 # Further variables of the daemon, as `env` and `envFrom` of a container: for example a Secret with the keys of aws-vpc.
 env: []
 envFrom: []
-# 0 serves no /healthz, and leaves out the liveness probe.
+# The port of /healthz and /readyz, for monitoring; the probes do not use it. 0 serves neither, and leaves out the liveness probe.
 healthzPort: 8081
 # true declares the port under the name healthz, as for a PodMonitor. It needs maxSurge: 0 or OnDelete, because a declared
 # port keeps the second pod of an update off the node.

@@ -119,10 +119,15 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 2
           # The supervisor replaces a daemon that hangs within seconds. This probe acts if the supervisor hangs, too.
+          # It uses no port, because a pod with that hostPort would get the request. An older image has no heartbeat, and passes.
           livenessProbe:
-            httpGet:
-              path: /healthz
-              port: 8081
+            exec:
+              command:
+                - sh
+                - -c
+                - |
+                  stale=$(find /run/flannelette/ready.heartbeat -mmin +0.25 2>/dev/null)
+                  test -z "$stale" || { echo "the supervisor has shown no heartbeat for 15 s"; exit 1; }
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 6
@@ -173,8 +178,10 @@ spec:
           hostPath:
             path: /run/wireguard
             type: DirectoryOrCreate
+        # In memory, so that a full or slow disk fails no probe.
         - name: instances
-          emptyDir: {}
+          emptyDir:
+            medium: Memory
         - name: tmp
           emptyDir: {}
         # With the last leases a restarted daemon forwards while the API server is down.

@@ -11,6 +11,7 @@ import type { RunOptions } from '../../config/options.ts'
 import { explainChange } from '../../model/state/change-record.ts'
 import { SupervisorClaims } from '../../model/state/supervisor-claims.ts'
 import { isOnTerminal, openLog, stopSignal } from '../own-process.ts'
+import { startHeartbeatFile } from './heartbeat-file.ts'
 import type { Succession } from './link.ts'
 import { ReadyFile } from './ready-file.ts'
 import { SupervisedDaemon } from './supervised-daemon.ts'
@@ -35,6 +36,7 @@ class Supervisor {
   readonly #claims: SupervisorClaims
   readonly #stateDirectory: string
   readonly #readyFile: ReadyFile
+  readonly #stopHeartbeat: (() => void) | undefined
   /** Opened at the first line, because the logger takes memory and most supervisors never write one. */
   readonly #log: () => ReturnType<typeof openLog>
   readonly #events: SupervisorEvent[] = []
@@ -49,7 +51,9 @@ class Supervisor {
     this.#log = memoizeLast(() => openLog(options, this.#clock))
     this.#stateDirectory = options.stateDirectory
     this.#claims = new SupervisorClaims(options.stateDirectory, process.env.POD_NAME || randomUUID())
-    this.#readyFile = new ReadyFile(options.readyFile, (message) => this.#log().warn('ready-file-unwritable', message))
+    const warn = (message: string): void => this.#log().warn('ready-file-unwritable', message)
+    this.#readyFile = new ReadyFile(options.readyFile, warn)
+    if (options.readyFile !== undefined) this.#stopHeartbeat = startHeartbeatFile(options.readyFile, warn)
     void stopSignal(options).then(() => this.#post({ type: 'signal' }))
     if (!isOnTerminal(options)) process.on('SIGHUP', () => this.#resync())
   }
@@ -62,6 +66,7 @@ class Supervisor {
       this.#state = next
       for (const effect of effects) await this.#carryOut(effect)
     }
+    this.#stopHeartbeat?.()
     return this.#state.phase.exitCode
   }
 

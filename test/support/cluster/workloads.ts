@@ -37,9 +37,9 @@ export function whoServer(name: string, folder: string, port: number): string[] 
 }
 
 const OBJECTS: Readonly<Record<keyof Workloads, readonly object[]>> = {
-  web1: [pod('web1', 'node1'), service('web1', 'web1', { ports: [{ port: 80 }] })],
+  web1: [webPod('web1', 'node1'), service('web1', 'web1', { ports: [{ port: 80 }] })],
   web2: [
-    pod('web2', 'node2'),
+    webPod('web2', 'node2'),
     service('web2', 'web2', { type: 'NodePort', ports: [{ port: 80, nodePort: NODE_PORT }] }),
     service('web2-local', 'web2', {
       type: 'NodePort',
@@ -92,12 +92,12 @@ async function running(cluster: Cluster, name: string): Promise<Workload | undef
   }
 }
 
-function pod(name: string, nodeName: NodeName): object {
+export function webPod(name: string, nodeName: NodeName, hostPort = HOST_PORT): object {
   const container = {
     name,
     image: IMAGES.tools,
     command: whoServer(name, '/tmp', 80),
-    ports: [{ containerPort: 80, hostPort: HOST_PORT }],
+    ports: [{ containerPort: 80, hostPort }],
   }
   return {
     apiVersion: 'v1',

@@ -142,9 +142,15 @@ spec:
             {{- toYaml $values.readinessProbe | nindent 12 }}
           {{- if $values.healthzPort }}
           livenessProbe:
-            httpGet:
-              path: /healthz
-              port: {{ $values.healthzPort }}
+            {{- if not $values.livenessProbe.httpGet }}
+            exec:
+              command:
+                - sh
+                - -c
+                - |
+                  stale=$(find /run/flannelette/ready.heartbeat -mmin +0.25 2>/dev/null)
+                  test -z "$stale" || { echo "the supervisor has shown no heartbeat for 15 s"; exit 1; }
+            {{- end }}
             {{- toYaml $values.livenessProbe | nindent 12 }}
           {{- end }}
           resources: {{ toJson $values.resources }}
@@ -195,7 +201,8 @@ spec:
             path: /run/wireguard
             type: DirectoryOrCreate
         - name: instances
-          emptyDir: {}
+          emptyDir:
+            medium: Memory
         - name: tmp
           emptyDir: {}
         - name: state

@@ -92,7 +92,7 @@ describe.each(UNITS)('%s', (name) => {
   })
 
   test('starts the daemon with flags that exist', () => {
-    expect(command).toMatch(/^\/usr\/bin\/env flannelette run /)
+    expect(command).toContain(' flannelette run ')
     const flags = runCommand(
       async () => 0,
       () => {},

@@ -113,7 +113,7 @@ export class CleanMachine {
   async run(script: string): Promise<string> {
     const { exitCode, stdout, stderr } = await this.attempt(script)
     if (exitCode === 0) return stdout.trim()
-    const log = await this.attempt('journalctl -u "flannelette*" -n 40')
+    const log = await this.attempt('journalctl -u "flannel*" -n 40')
     throw new Error(`${script}\nexit code ${exitCode}\n${stdout}${stderr}${log.stdout}`)
   }
 

@@ -6,16 +6,19 @@
 set -eu
 
 # One line for each setting. kube-network-policies needs the chart's liveness probe to survive an update with two pods on a node.
+# The daemon's container is the one named kube-flannel, or else the first.
 # shellcheck disable=SC2016 # the variables are those of the template
 TEMPLATE='
 {{with .spec.template.spec}}
   the service account {{.serviceAccountName}}
   {{range .initContainers}}the init container {{.name}}
   {{end}}
+  {{$daemon := (index .containers 0).name}}
+  {{range .containers}}{{if eq .name "kube-flannel"}}{{$daemon = .name}}{{end}}{{end}}
   {{range .containers}}
-    the container {{.name}}
+    {{if ne .name $daemon}}the container {{.name}}{{end}}
     {{if eq .name "kube-network-policies"}}{{if not .livenessProbe}}unprobed{{end}}{{end}}
-    {{if eq .name "kube-flannel"}}
+    {{if eq .name $daemon}}
       {{range $index, $word := .command}}{{if $index}}the argument {{$word}}{{end}}
       {{end}}
       {{range .args}}the argument {{.}}

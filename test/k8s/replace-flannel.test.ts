@@ -82,11 +82,27 @@ describe('with kubectl', () => {
       expect(daemonSet()).toMatchObject({ ...ours, selector: before.selector })
       expect(daemonSet().template.spec.containers[0].ports).toBeUndefined()
       expect(network().Backend).toEqual(ENCRYPTED)
-      expectSuccess(steps.replace.slice(steps.replace.indexOf('kubectl -n kube-flannel patch')))
+      expectSuccess(steps.replace.replace(/\n.*(?=kubectl patch --local)/s, '\n'))
       expectSuccess(steps.undo)
       expect(daemonSet()).toEqual(before)
     },
   )
+
+  test('a DaemonSet with another name, namespace, selector and name of its container is replaced and restored', () => {
+    const [config, flannel] = edited('repository', (pod) => Object.assign(pod.containers[0], { name: 'cni' })).slice(-2)
+    config!.metadata.namespace = 'kube-system'
+    flannel!.metadata = { name: 'kube-flannel', namespace: 'kube-system' }
+    flannel!.spec.selector.matchLabels = { app: 'pod-network' }
+    flannel!.spec.template.metadata.labels = { app: 'pod-network' }
+    const inSystem = (words: string[], input?: string) => kubectl([...words, '--namespace=kube-system'], input)
+    const spec = () => JSON.parse(inSystem(['get', 'daemonset/kube-flannel', '--output=json'])).spec
+    inSystem(['apply', '-f', '-'], manifestOf([config!, flannel!]))
+    const before = spec()
+    expectSuccess(steps.replace.replace(/namespace=\S+ name=\S+/, 'namespace=kube-system name=kube-flannel'))
+    expect(spec().template.spec).toMatchObject(shippedObject('DaemonSet').spec.template.spec)
+    expectSuccess(steps.undo)
+    expect(spec()).toEqual(before)
+  })
 
   test.for<[string, () => ApiObject[]]>([
     ['"ipsec" is not supported', () => flannelObjects('release', { backend: { Type: 'ipsec', PSK: KEY } })],

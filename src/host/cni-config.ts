@@ -4,6 +4,15 @@ import { isJsonObject, type JsonObject, parseJsonObject } from '../base/json-obj
 
 export const DEFAULT_CNI_DIRECTORY = '/etc/cni/net.d'
 
+/** Returns the directories that may hold CNI plugins, separated by colons. */
+export function cniPluginPath({ CNI_PATH }: NodeJS.ProcessEnv = process.env): string {
+  return CNI_PATH || '/opt/cni/bin:/usr/lib/cni:/usr/libexec/cni'
+}
+
+export function isFlannelPlugin(type: unknown): boolean {
+  return type === 'flannel' || type === 'flannelette-cni'
+}
+
 /** Returns whether runtimes read a file of this name. */
 export function isCniConfigName(name: string): boolean {
   return /\.(conf|conflist|json)$/.test(name)

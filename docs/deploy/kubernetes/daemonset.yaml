@@ -165,6 +165,9 @@ spec:
             - name: cni
               mountPath: /etc/cni/net.d
               readOnly: true
+            - name: cni-plugin
+              mountPath: /opt/cni/bin
+              readOnly: true
             - name: reservations
               mountPath: /var/lib/cni/networks
               readOnly: true

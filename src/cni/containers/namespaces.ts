@@ -1,6 +1,7 @@
 // Connects network namespaces to the pod network as a container runtime does: with the config that the CNI plugin makes of
 // subnet.env, and its delegates `bridge` and `host-local`. The records lie beside subnet.env, so a boot removes them
 // together with the namespaces.
+
 import { existsSync, rmSync, statfsSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
@@ -8,6 +9,7 @@ import { FlanneletteError, usageError } from '../../base/errors.ts'
 import type { JsonObject } from '../../base/json-object.ts'
 import { fileProblem } from '../../base/own-file.ts'
 import { sanitize } from '../../base/text.ts'
+import { cniPluginPath } from '../../host/cni-config.ts'
 import { attempt, commandFailure, run } from '../../host/command.ts'
 import { ipFamilies, type LinkInfo, parseIpJson, showJson } from '../../host/ip.ts'
 import { findPlugin, runDelegate, withAttachmentLock } from '../delegate.ts'
@@ -17,8 +19,6 @@ import { SavedConfigs } from '../saved-configs.ts'
 import { readShare, refuseSharedAddresses } from './subnet-share.ts'
 
 const BRIDGE = 'cni-netns'
-/** The usual directory, that of Debian, and that of Fedora and Alpine. */
-const CNI_PATH = '/opt/cni/bin:/usr/lib/cni:/usr/libexec/cni'
 /** statfs(2): the type of the file system of namespaces. */
 const NSFS_MAGIC = 0x6e736673
 /** One lock serves all namespaces, because they share the bridge. */
@@ -222,17 +222,13 @@ function attachmentIn(netns: string, ifname: string): Attachment {
 
 function variables(command: 'ADD' | 'DEL', { containerID, ifname }: Attachment, netns: string) {
   const own = { CNI_COMMAND: command, CNI_CONTAINERID: containerID, CNI_IFNAME: ifname, CNI_NETNS: netns }
-  return { PATH: process.env.PATH, CNI_PATH: pluginPath(), ...own }
-}
-
-function pluginPath(): string {
-  return process.env.CNI_PATH || CNI_PATH
+  return { PATH: process.env.PATH, CNI_PATH: cniPluginPath(), ...own }
 }
 
 /** @throws FlanneletteError `host-command` */
 function requirePlugins(): void {
   try {
-    for (const type of ['bridge', 'host-local']) findPlugin(type, { CNI_PATH: pluginPath() })
+    for (const type of ['bridge', 'host-local']) findPlugin(type, { CNI_PATH: cniPluginPath() })
   } catch (cause) {
     const remedy = 'install it: apt-get install containernetworking-plugins; or name its directory in CNI_PATH'
     throw new FlanneletteError('host-command', (cause as Error).message, { remedy, cause })

@@ -42,6 +42,12 @@ export interface ManagedDevice {
   readonly by: 'NetworkManager' | 'systemd-networkd'
 }
 
+export interface CniPlugins {
+  /** Where the container runtime is taken to look for plugins. */
+  readonly directories: readonly string[]
+  readonly missing: readonly string[]
+}
+
 /** One file of the CNI directory: the plugin types in it, in order; empty when it cannot be read. */
 export interface CniConfig {
   readonly file: string
@@ -142,6 +148,8 @@ export interface Facts {
   readonly engineOptions: { readonly path: string; readonly text: string } | null
   /** In the order in which container runtimes read them; `null` without a CNI directory. */
   readonly cniConfigs: readonly CniConfig[] | null
+  /** The plugins of the first CNI config; `null` if it is not flannel's, or their directory is unknown. */
+  readonly cniPlugins: CniPlugins | null
   /** The folders in which host-local reserves the addresses of pods. */
   readonly reservations: Reading<readonly ReservationFolder[]>
 }

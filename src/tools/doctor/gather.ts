@@ -33,6 +33,7 @@ import { askPeers } from './ping/peer-matrix.ts'
 import { askPeerSteps, withFlows } from './ping/peer-steps.ts'
 import { probePodSources } from './ping/pod-source.ts'
 import { networkProbes, readPathOrigin } from './ping/probes.ts'
+import { readCniPlugins } from './read-cni-plugins.ts'
 import { readOptionsFile } from './read-options-file.ts'
 import { readReservations } from './read-reservations.ts'
 
@@ -114,6 +115,9 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
       readEngineOptions(daemonArguments, options.subnetFile),
     ),
     cniConfigs: await readFor('cni-order', 'CNI configs', async () => readCniConfigs(options.cniDirectory)),
+    cniPlugins: await readFor('cni-plugins', 'CNI plugins', async () =>
+      readCniPlugins(firstCniConfig(options.cniDirectory)),
+    ),
     reservations: await attemptRead(async () => readReservations(options.cniDirectory)),
     ...(options.storePorts && { storePorts: options.storePorts }),
     optionsFile: await readUnitOptions(options, view, pid),
@@ -403,6 +407,11 @@ function readCniConfigs(directory: string): CniConfig[] | null {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
     throw error
   }
+}
+
+function firstCniConfig(directory: string): string {
+  const [first] = readCniConfigs(directory) ?? []
+  return first === undefined ? '' : (readIfPresent(join(directory, first.file)) ?? '')
 }
 
 function pluginTypes(text: string): string[] {

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { isJsonObject } from '../../base/json-object.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readRegularFile } from '../../base/own-file.ts'
-import { isCniConfigName, pluginsIn } from '../../host/cni-config.ts'
+import { isCniConfigName, isFlannelPlugin, pluginsIn } from '../../host/cni-config.ts'
 import { bridgeOf, HOST_LOCAL_DIRECTORY, namesIn, reservationFolder } from '../../host/reservations.ts'
 
 export interface ReservationFolder {
@@ -21,7 +21,7 @@ export function readReservations(cniDirectory: string, standard = HOST_LOCAL_DIR
     // The check `cni-order` reports a config that cannot be read.
     const text = orNull(() => readRegularFile(join(cniDirectory, file), 'cniInput')) ?? ''
     for (const { name, type, ipam, delegate } of pluginsIn(text)) {
-      const path = type === 'flannel' || type === 'flannelette-cni' ? reservationFolder(String(name), ipam) : null
+      const path = isFlannelPlugin(type) ? reservationFolder(String(name), ipam) : null
       if (path !== null) usesBridge.set(path, bridgeOf(isJsonObject(delegate) ? delegate : {}) !== null)
     }
   }

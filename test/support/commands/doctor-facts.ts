@@ -274,6 +274,7 @@ export function healthy(more: Partial<Facts> = {}): Facts {
     subnetFile: readable(SUBNET_FILE),
     engineOptions: { path: '/run/docker_opts.env', text: 'DOCKER_OPTS=" --bip=10.244.1.1/24 --mtu=1450"\n' },
     reservations: readable([]),
+    cniPlugins: { directories: ['/opt/cni/bin'], missing: [] },
     cniConfigs: [{ file: '10-flannel.conflist', types: ['flannel', 'portmap'] }],
     ...more,
   })

@@ -8,7 +8,9 @@ import {
   parsePrefix,
   samePrefix,
 } from '../../../../dataplane/index.ts'
+import { sanitize } from '../../../base/text.ts'
 import { bridgeFaults } from '../../../host/bridge-faults.ts'
+import { isFlannelPlugin } from '../../../host/cni-config.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { type Check, type CniConfig, type Facts, overlayNames } from '../facts.ts'
 import { carriedNetworks } from '../family.ts'
@@ -22,6 +24,7 @@ export const POD_CHECKS: readonly Check[] = [
   { id: 'subnet-twice', judge: subnetTwice },
   { id: 'reservations', judge: podReservations },
   { id: 'cni-order', preflight: true, judge: cniOrder },
+  { id: 'cni-plugins', judge: missingCniPlugins },
   { id: 'engine-options', judge: engineOptions },
   { id: 'pods-masqueraded', judge: podsMasqueraded },
   { id: 'pods-outside', judge: podsOutside },
@@ -92,7 +95,7 @@ function subnetTwice(facts: Facts): Finding[] {
 }
 
 function usesFlannel({ types }: CniConfig): boolean {
-  return types.includes('flannel') || types.includes('flannelette-cni')
+  return types.some(isFlannelPlugin)
 }
 
 function cniOrder({ cniConfigs }: Facts): Finding[] {
@@ -106,6 +109,17 @@ function cniOrder({ cniConfigs }: Facts): Finding[] {
   }
   const message = `the first CNI config is not flannel's: ${listed}; pods get addresses of another plugin`
   return [error(message, `remove ${first.file}, or give flannel's a name that sorts before it`)]
+}
+
+/** A warning, not an error: a runtime may search further directories, and CRI-O needs no `loopback`. */
+function missingCniPlugins({ cniPlugins }: Facts): Finding[] {
+  if (cniPlugins === null) return []
+  const place = cniPlugins.directories.join(' and ')
+  if (cniPlugins.missing.length === 0) return [ok(`the CNI plugins are in ${place}`)]
+  const names = sanitize(cniPlugins.missing.join(', '))
+  const message = `CNI plugins are missing in ${place}: ${names}; pods cannot start, unless the runtime has its own`
+  const source = "Debian's package containernetworking-plugins has the reference plugins in /usr/lib/cni"
+  return [warning(message, `copy them into the plugin directory of this node; ${source}`)]
 }
 
 function engineOptions(facts: Facts): Finding[] {

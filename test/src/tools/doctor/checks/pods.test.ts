@@ -45,6 +45,15 @@ testCheck('cni-order', [
   ['empty', { cniConfigs: [] }, 'note', /no config/],
 ])
 
+testCheck('cni-plugins', [
+  [
+    'two are missing',
+    { cniPlugins: { directories: ['/opt/cni/bin'], missing: ['bridge', 'loopback'] } },
+    'warning',
+    'missing in /opt/cni/bin: bridge, loopback',
+  ],
+])
+
 testCheck('engine-options', [
   [
     'old',

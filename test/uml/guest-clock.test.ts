@@ -55,6 +55,8 @@ test('a clock set 3 h ahead and 3 h back: the lease is held and renewed once, wh
     const now = (await statusIn(guest))!
     expect(now).toMatchObject({ state: 'ready', generation: before.generation, peers: [{ publicIp: OUTSIDE }] })
     expect(now.lease).toMatchObject({ state: 'held', subnet: lease.subnet, revision: lease.revision })
+    const leftMs = Date.parse(now.lease!.expiresAt!) - Date.parse(now.since)
+    expect(Math.round(leftMs / 3_600_000)).toBe(24)
     expect(now.health).toMatchObject({ live: true, ready: true })
   }
   expect(JSON.stringify(logOf(booted).slice(logged), ['event', 'msg'])).toBe('[]')

@@ -54,7 +54,7 @@ export interface LeaseManagerOptions {
   readonly formerAddresses?: (lease: Lease) => readonly UnderlayAddress[]
   /** Called with every validated snapshot, own lease included. */
   onLeases(leases: readonly Lease[]): void
-  /** Called when the own lease was renewed, rewritten or taken over: revision and expiry are new. */
+  /** Called when the own lease was renewed, rewritten or taken over, or a step of the clock has moved its expiry. */
   onOwnLease(lease: Lease): void
   /** Called when the store becomes reachable or unreachable, or the reason changes. */
   readonly onStore: OnStore
@@ -83,6 +83,8 @@ type Snapshot = Extract<LeaseNews, { type: 'snapshot' }>
 const WATCH_RESTART_MS = 1000
 /** Shortest time between two ticks: a deadline in the past must not spin. */
 const SHORTEST_TICK_MS = 1000
+/** A larger change between the wall clock and the boot clock means that the wall clock was set. */
+const MAX_CLOCK_DRIFT_MS = 60_000
 
 export class LeaseManager {
   readonly #options: LeaseManagerOptions
@@ -124,10 +126,10 @@ export class LeaseManager {
   }
 
   report(): LeaseReport {
-    const { lease, renewAtMs, expiresAtMs } = this.#own
+    const { renewAtMs, expiresAtMs } = this.#own
     const nowMs = this.#options.clock.bootMs()
     return {
-      lease,
+      lease: this.#leaseByWallClock(),
       state: leaseState(this.#own, nowMs),
       isExpired: nowMs >= expiresAtMs,
       renewedWallMs: this.#lastRenewalWallMs,
@@ -210,7 +212,27 @@ export class LeaseManager {
     })
   }
 
+  /** Returns the lease with an expiry that follows a step of the wall clock, as on a board that has booted in 1970. */
+  #leaseByWallClock(): Lease {
+    const { clock } = this.#options
+    const { kind, lease, expiresAtMs } = this.#own
+    // Only the store's confirmation ties the lifetime to the boot clock.
+    if (kind !== 'held' || lease.expiresAtMs === null) return lease
+    const wallMs = clock.wallMs() + expiresAtMs - clock.bootMs()
+    if (Math.abs(wallMs - lease.expiresAtMs) <= MAX_CLOCK_DRIFT_MS) return lease
+    return { ...lease, expiresAtMs: Math.round(wallMs / 1000) * 1000 }
+  }
+
+  /** Has the moved expiry persisted, so that the next start does not take the lease for expired. */
+  #followWallClock(): void {
+    const lease = this.#leaseByWallClock()
+    if (lease === this.lease) return
+    this.#own = { ...this.#own, lease }
+    this.#options.onOwnLease(lease)
+  }
+
   async #tick(now: number, wasSuspended: boolean): Promise<void> {
+    this.#followWallClock()
     await this.#claim()
     if (wasSuspended) await this.#readAgain()
     if (!this.#done && now >= this.#own.renewAtMs) await this.#renew()

@@ -121,10 +121,14 @@ function storeStep(target: Target, view: NodeView, now: number): Outcome {
   const what = `lease ${lease.subnet}, ${addressAndName(lease)}`
   if (target.kind === 'self') return outcome('bad', `${what} is this node's own`, 'name another node')
   const left = lease.expiresAt === null ? null : Date.parse(lease.expiresAt) - now
-  if (left !== null && left <= 0) {
+  const isOverdue = left !== null && left <= 0
+  // A store that answers removes an expired lease. The expiry here is an estimate, which a step of the clock makes wrong.
+  const isInStore = view.alive && view.status?.store.reachable === true
+  if (isOverdue && !isInStore) {
     return outcome('bad', `${what} expired ${formatSpan(-left)} ago`, `check that the daemon on ${lease.publicIp} runs`)
   }
-  const until = left === null ? 'never expires' : `for ${formatSpan(left)} more`
+  let until = 'never expires'
+  if (left !== null) until = isOverdue ? 'still in the store' : `for ${formatSpan(left)} more`
   if (view.status === null) return outcome('warning', `${what}, as a previous daemon stored it (${until})`, see)
   const otherVni = vniNotice(lease, view.status)
   if (otherVni !== null) return outcome('bad', messageOf(otherVni), remedyOf(otherVni))

@@ -152,6 +152,18 @@ describe('renewal', () => {
     expect(renewalsOf(calls)).toEqual([82_800 * SECOND])
   })
 
+  test.each([-3, 500_000])(
+    'the reported and the persisted expiry follow a step of the wall clock by %i h',
+    async (hours) => {
+      const { clock, manager, owned, lease } = await makeManager()
+      const expiresAtMs = lease.expiresAtMs! + hours * HOUR
+      clock.stepWall(hours * HOUR)
+      expect(manager.report().lease.expiresAtMs).toBe(expiresAtMs)
+      await clock.advance(HOUR)
+      expect(owned).toEqual([{ ...lease, expiresAtMs }])
+    },
+  )
+
   test.each([-3, 3])('comes before the end although the wall clock was set by %i h since the grant', async (hours) => {
     const { clock, calls } = await makeManager({ granted: (clock) => clock.stepWall(hours * HOUR) })
     await clock.advance(LEASE_TTL_MS - MARGIN_MS)

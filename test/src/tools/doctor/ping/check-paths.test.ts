@@ -143,7 +143,8 @@ describe('the first step', () => {
   const persisted = { ...neverRun().view, peers: [peer(2)] }
 
   test.each([
-    ['expired', '192.0.2.2', expired, 'bad', /expired 2m ago/],
+    ['expired', '192.0.2.2', { ...expired, alive: false }, 'bad', /expired 2m ago/],
+    ['in the store after its estimated expiry', '192.0.2.2', expired, 'good', /still in the store/],
     ['not used', '192.0.2.2', withStatus({ peers: [], leftOut }).view, 'bad', /is not used: no-mac: no VTEP MAC/],
     ['of a daemon that is gone', '192.0.2.2', withoutDaemon().view, 'warning', /the daemon does not run/],
     ['persisted by a previous daemon', '192.0.2.2', persisted, 'warning', /as a previous daemon stored it/],

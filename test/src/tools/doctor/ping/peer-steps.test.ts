@@ -37,7 +37,10 @@ test('a route on which only the host answers, and not its pod side', async () =>
   expect(await found(network, HOST_GW)).toMatchObject(finding('error', /^192\.0\.2\.3 .* step pod-side/))
 })
 
-test('the expired lease of a peer', async () => {
+test('the lease of a peer is past its estimated expiry: a fault only while the store is unreachable', async () => {
   const facts = withPeers(peer(2, { expiresAt: '2026-03-01T11:00:00.000Z' }))
-  expect(await found({ answers: ALL }, WITH_DF, facts)).toMatchObject(finding('error', /expired 1h ago/))
+  expect(await found({ answers: ALL }, WITH_DF, facts)).toEqual([])
+  const status = { ...facts.view.status!, store: { ...facts.view.status!.store, reachable: false } }
+  const cutOff = { ...facts, view: { ...facts.view, status } }
+  expect(await found({ answers: ALL }, WITH_DF, cutOff)).toMatchObject(finding('error', /expired 1h ago/))
 })

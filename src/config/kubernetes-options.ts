@@ -29,7 +29,8 @@ export function kubernetesOptions(values: FlagValues): KubernetesOptions {
     ),
     netConfigPath: values.text('net-config-path'),
     setsNodeCondition: values.boolean('set-node-network-unavailable'),
-    node: NODE_NAME || (POD_NAME && POD_NAMESPACE ? { namespace: POD_NAMESPACE, name: POD_NAME } : null),
+    // A unit passes the host name, which the kubelet has registered in lower case.
+    node: NODE_NAME?.toLowerCase() || (POD_NAME && POD_NAMESPACE ? { namespace: POD_NAMESPACE, name: POD_NAME } : null),
   }
 }
 

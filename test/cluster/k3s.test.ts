@@ -1,15 +1,15 @@
-// The steps of docs/k3s.md as printed, on nodes that are laid out as k3s lays them out. Each test starts where the one before
+// The steps of docs/k3s.md for a whole cluster, on nodes that are laid out as those of k3s. Each test starts where the one before
 // it ended: the undo of the new cluster leaves a cluster with k3s's own flannel.
 import { expect, test } from 'vitest'
-import { isInstalled } from '../../src/host/command.ts'
+import { isInstalled, run } from '../../src/host/command.ts'
 import { NODES, type NodeName, POD_NETWORK } from '../support/cluster/addresses.ts'
 import { clusterUnderTest } from '../support/cluster/cluster-under-test.ts'
-import { inDaemonPod } from '../support/cluster/install.ts'
+import { inDaemonPod, rolledOut } from '../support/cluster/install.ts'
 import { nodeInventory } from '../support/cluster/inventory.ts'
 import { BOARD, K3S_POD_NETWORK, K3sImitation, SERVER } from '../support/cluster/k3s-imitation.ts'
 import { expectAllPaths } from '../support/cluster/paths.ts'
 import { until } from '../support/cluster/until.ts'
-import { deleteWorkloads, startWorkload } from '../support/cluster/workloads.ts'
+import { deleteWorkloads, startWorkload, startWorkloads } from '../support/cluster/workloads.ts'
 import { TaskPage } from '../support/docs/task-page.ts'
 
 const NO_FLANNELD = 'there is no flanneld in PATH'
@@ -44,9 +44,42 @@ async function expectMixedCluster(): Promise<void> {
   await expectAllPaths(cluster(), 'on')
 }
 
-test('a new cluster: the board forwards in userspace, the other node in the kernel, and every path works', async () => {
+async function unavailableNodes(): Promise<number> {
+  const { items } = JSON.parse(await cluster().read('/api/v1/nodes'))
+  return items.filter(({ status }) => status.conditions.some(({ reason }) => reason === 'FlannelIsDown')).length
+}
+
+async function taints(): Promise<string> {
+  return cluster().kubectl(['get', 'nodes', '--output=jsonpath={..taints[*].key}'])
+}
+
+test('the undo of an install with the wrong podCidr leaves no node tainted', async () => {
   await step('A new cluster', 1)
   for (const node of NODES) await k3s.restart(node)
+  await step('A new cluster', 3, NODES)
+  const install = page.commands('A new cluster', 4).replace(/\n.*rollout status.*/, ' --set podCidr=10.99.0.0/16')
+  await k3s.run(SERVER, install)
+  await until('the failure of both daemons', async () => (await unavailableNodes()) === NODES.length)
+  await until('the taint', async () => (await taints()).includes('network-unavailable'))
+
+  for (const number of [2, 3]) await step('Undo', number)
+  expect(await unavailableNodes()).toBe(0)
+  await until('the end of the taint', async () => !(await taints()).includes('network-unavailable'))
+})
+
+test('without a registry the manifest alone starts the daemons, whose doctor names a missing CNI plugin', async () => {
+  const manifests = '/var/lib/rancher/k3s/server/manifests'
+  for (const number of [1, 2]) await step('Without a registry', number)
+  await k3s.run(SERVER, `kubectl apply -f ${manifests}`)
+  await rolledOut(cluster())
+
+  await k3s.run(BOARD, 'rm /opt/cni/bin/{bridge,loopback}')
+  const findings = await inDaemonPod(cluster(), BOARD, ['sh', '-c', 'flannelette doctor || true'])
+  expect(findings).toContain('missing in /opt/cni/bin: bridge, loopback')
+  await k3s.run(SERVER, `kubectl delete -f ${manifests}`)
+})
+
+test('a new cluster: the board forwards in userspace, the other node in the kernel, and every path works', async () => {
   await step('A new cluster', 3, NODES)
   await step('A new cluster', 4)
 
@@ -64,19 +97,19 @@ test("the undo gives the device and the pod to k3s's flannel, and leaves no file
   // `kubectl drain` refuses a pod without a controller.
   await cluster().kubectl(['delete', 'pod', 'web2'])
 
-  await step('Undo', 1)
-  await step('Undo', 2)
-  await step('Undo', 3, [BOARD])
-  for (const number of [4, 5, 6, 7]) await step('Undo', number)
+  for (const number of [1, 2, 3]) await step('Undo', number)
+  await step('Undo', 4, NODES)
+  await step('Undo', 5)
+  await step('Remove the board', 1, [BOARD])
+  await step('Remove the board', 2)
 
+  const entries =
+    'ip route show dev flannel.1; ip -4 neighbour show dev flannel.1 nud permanent; bridge fdb show dev flannel.1'
+  await expect.poll(() => k3s.run(SERVER, entries), { timeout: 60_000 }).toBe('')
   expect(await deviceAndPodOfServer()).toEqual(before)
   const ours = /^(file \/(etc|opt|var)\/|process ).*(flannelette|\/etc\/cni\/.*flannel|bin\/flannel$)/
   const lines = (await nodeInventory(cluster(), SERVER)).filter((line) => !line.includes('/var/lib/rancher/'))
   expect(lines.filter((line) => ours.test(line))).toEqual([])
-  const { spec } = JSON.parse(await cluster().read(`/api/v1/nodes/${SERVER}`))
-  expect(spec.taints ?? []).not.toContainEqual(
-    expect.objectContaining({ key: 'node.kubernetes.io/network-unavailable' }),
-  )
   await deleteWorkloads(cluster())
 })
 
@@ -89,7 +122,6 @@ test('an existing cluster: the board joins, and the other node keeps its device 
   const before = await deviceAndPodOfServer()
   await cluster().powerOn(BOARD)
   await until('the Node of the board', () => cluster().read(`/api/v1/nodes/${BOARD}`))
-  await step('Undo', 7, [BOARD])
   await cluster().on(BOARD, ['rm', '-r', '/opt/cni/bin'])
 
   await step('An existing cluster', 1, NODES)
@@ -107,5 +139,24 @@ test('an existing cluster: the board joins, and the other node keeps its device 
   expect(await nodeInventory(cluster(), SERVER)).not.toContain(
     `file /var/lib/cni/networks/cbr0/${before.addresses.ipv4}`,
   )
-  expect(page.unused).toEqual([])
+})
+
+test('after the undo, a board that is the only server runs pods that reach the other node', async (context) => {
+  context.skip(!isInstalled('flanneld'), NO_FLANNELD)
+  const title = 'A board that is the only server'
+  const agent = SERVER
+  k3s.server = BOARD
+  await step('An existing cluster', 2, [BOARD])
+
+  for (const number of [1, 2, 3]) await step('Undo', number, [BOARD])
+  await step('Undo', 4, NODES)
+  for (const number of [1, 2]) await step(title, number, [BOARD])
+  await k3s.run(agent, page.commands(title, 2).replace('restart k3s', 'restart k3s-agent'))
+  await step(title, 3, [BOARD])
+
+  const { web1, web2 } = await startWorkloads(cluster())
+  await run([...web1.enter, 'ping', '-c', '1', '-w', '30', web2.addresses.ipv4])
+  await until('nodes without a taint', async () => (await taints()) === '')
+  // k3s-board.test.ts has the other steps.
+  expect(page.unused.filter((name) => !/^(Change only|Undo the change of) the board/.test(name))).toEqual([])
 })

@@ -280,7 +280,7 @@ case $MODE in
   test | uml) commands=$TEST_COMMANDS ;;
   bench) commands="$TEST_COMMANDS $BENCH_COMMANDS" ;;
   k8s) commands="$TEST_COMMANDS $K8S_COMMANDS" ;;
-  cluster) commands="$TEST_COMMANDS $CLUSTER_COMMANDS" ;;
+  cluster) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $CLUSTER_COMMANDS" ;;
   package) commands="$TEST_COMMANDS $PACKAGE_COMMANDS" ;;
   boards) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $BOARD_COMMANDS $ARM64_COMMANDS" ;;
   compat) commands="$TEST_COMMANDS git:git chromium:chromium" ;;
@@ -306,7 +306,7 @@ install_modules
 [ "$MODE" = demo ] || bash test/support/etcd/debian-etcd.sh </dev/null ||
   fail "Debian's versions of etcd could not be fetched" 'see the words above; is there a network?'
 case $MODE in package | ci | all) make_root bookworm bookworm ;; esac
-case $MODE in package | boards | all) make_container_roots ;; esac
+case $MODE in package | boards | cluster | all) make_container_roots ;; esac
 case $MODE in package | ci | all) make_manager_root bookworm ;; esac
 case $MODE in package | all) make_manager_root trixie docker-cli ;; esac
 case $MODE in boards | all) [ "$(uname -m)" != "$UML_MACHINE" ] || make_debian_11_board ;; esac

@@ -53,6 +53,7 @@ export function configure(folder: string, settings: ClusterSettings): ControlPla
   const cluster = { server: `https://${withPort(apiAddress, API_PORT)}`, 'certificate-authority': ca }
   addAccount(folder, cluster, 'admin', 'admin', 'system:masters')
   addAccount(folder, cluster, 'kube-proxy', 'system:kube-proxy', 'system:authenticated')
+  addAccount(folder, cluster, 'k3scontroller', 'system:k3s-controller', 'system:authenticated')
   for (const node of NODES) addAccount(folder, cluster, node, `system:node:${node}`, 'system:nodes')
   writeFileSync(`${folder}/containerd.toml`, containerdConfig(DEFAULT_CNI_FOLDERS))
   writeFileSync(`${folder}/kubelet.json`, JSON.stringify(kubeletConfig(ca)))

@@ -1,6 +1,6 @@
 // k3s as far as the pod network is concerned, on the nodes of the test cluster: its folders, its setting `flannel-backend`, and
 // its built-in flannel, for which a flanneld stands. node1 is the server. node2 is an agent on a board without vxlan.
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { parse } from 'yaml'
 import { run } from '../../../src/host/command.ts'
 import { asOperator, operatorFolder } from '../kubernetes/replace-steps.ts'
@@ -18,7 +18,6 @@ export const K3S_POD_NETWORK = '10.42.0.0/16'
 const DATA = '/var/lib/rancher/k3s/data'
 const OWN_CNI_FOLDERS = { plugins: `${DATA}/cni`, configs: '/var/lib/rancher/k3s/agent/etc/cni/net.d' }
 const NET_CONF = '/var/lib/rancher/k3s/agent/etc/flannel/net-conf.json'
-const UNITS: Readonly<Record<NodeName, string>> = { node1: 'k3s', node2: 'k3s-agent' }
 
 const CNI_CONFIG = {
   name: 'cbr0',
@@ -51,6 +50,8 @@ const SERVICE_COMMANDS = `systemctl() { echo "called: systemctl $*"; }
 reboot() { echo 'called: reboot'; }`
 
 export class K3sImitation {
+  /** The node whose settings count for the cluster. */
+  server: NodeName = SERVER
   readonly #cluster: Cluster
   readonly #operatorFolder: string
 
@@ -67,8 +68,12 @@ export class K3sImitation {
     await k3s.unpack('first-release')
     for (const node of NODES) {
       await cluster.on(node, ['rm', '-r', DEFAULT_CNI_FOLDERS.plugins])
-      // The manual names this registry.
-      const names = [`docker.io/library/${IMAGES.current}`, `registry.example/${IMAGES.current}`]
+      // The manual names this registry and this tag.
+      const names = [
+        `docker.io/library/${IMAGES.current}`,
+        `registry.example/${IMAGES.current}`,
+        'docker.io/library/flannelette:local',
+      ]
       await cluster.on(node, ['ctr', '--namespace=k8s.io', 'images', 'tag', ...names])
     }
     const launcher = await cluster.on(BOARD, [
@@ -90,11 +95,12 @@ export class K3sImitation {
   async run(node: NodeName, commands: string): Promise<string> {
     const script = `${SERVICE_COMMANDS}\n${commands.replaceAll('BOARD', BOARD)}`
     const output = await this.#cluster.on(node, asOperator(this.#operatorFolder, script))
+    const unit = node === this.server ? 'k3s' : 'k3s-agent'
     for (const [, call] of output.matchAll(/^called: (.*)/gm)) {
-      if (call === `systemctl restart ${UNITS[node]}`) await this.restart(node)
+      if (call === `systemctl restart ${unit}`) await this.restart(node)
       // Without k3s a host that has booted again is of no concern to the cluster.
       else if (call === 'reboot') await this.#cluster.powerOff(node)
-      else if (call !== `systemctl disable --now ${UNITS[node]}`) throw new Error(`${node} cannot do: ${call}`)
+      else if (call !== `systemctl disable --now ${unit}`) throw new Error(`${node} cannot do: ${call}`)
     }
     return output
   }
@@ -102,10 +108,16 @@ export class K3sImitation {
   /** Restarts containerd and the built-in flannel with the setting of the server. Pods keep running. */
   async restart(node: NodeName): Promise<void> {
     const cluster = this.#cluster
-    const hasFlannel = this.#flannelBackend() !== 'none'
+    const backend = await this.#flannelBackend()
     if (await this.#pidOf(node, 'flanneld')) await cluster.signal(node, 'flanneld', 'SIGTERM')
     await until('the end of flanneld', async () => (await this.#pidOf(node, 'flanneld')) === '', 100)
+    await this.restartContainerd(node, backend !== 'none')
+    if (backend !== 'none') await this.#startFlannel(node, backend)
+  }
 
+  /** k3s uses its own CNI folders while its flannel is on. */
+  async restartContainerd(node: NodeName, hasFlannel: boolean): Promise<void> {
+    const cluster = this.#cluster
     const folders = hasFlannel ? OWN_CNI_FOLDERS : DEFAULT_CNI_FOLDERS
     if (hasFlannel) await this.#write(node, `${folders.configs}/10-flannel.conflist`, JSON.stringify(CNI_CONFIG))
     writeFileSync(`${cluster.folder}/containerd.toml`, containerdConfig(folders))
@@ -113,15 +125,13 @@ export class K3sImitation {
     await cluster.signal(node, 'containerd', 'SIGTERM')
     await until('a new containerd', async () => ![old, ''].includes(await this.#pidOf(node, 'containerd')), 100)
     await until('the answer of containerd', () => cluster.on(node, ['ctr', 'version']))
-
-    if (hasFlannel) await this.#startFlannel(node)
   }
 
-  async #startFlannel(node: NodeName): Promise<void> {
+  async #startFlannel(node: NodeName, backend: string): Promise<void> {
     const cluster = this.#cluster
     // A node has another PATH.
     const flanneld = await run(['sh', '-c', 'command -v flanneld'])
-    await this.#write(node, NET_CONF, JSON.stringify({ Network: K3S_POD_NETWORK, Backend: { Type: 'vxlan' } }))
+    await this.#write(node, NET_CONF, JSON.stringify({ Network: K3S_POD_NETWORK, Backend: { Type: backend } }))
     await cluster.on(node, ['rm', '-f', '/run/flannel/subnet.env'])
     cluster.startOn(node, [
       ...['env', `NODE_NAME=${node}`, flanneld.trim(), '--kube-subnet-mgr', '--ip-masq'],
@@ -132,9 +142,9 @@ export class K3sImitation {
     await until('subnet.env of flanneld', () => cluster.on(node, ['cat', '/run/flannel/subnet.env']))
   }
 
-  #flannelBackend(): string {
-    const path = `${this.#cluster.procOf(SERVER)}/root/etc/rancher/k3s/config.yaml.d/flannelette.yaml`
-    return existsSync(path) ? parse(readFileSync(path, 'utf8'))['flannel-backend'] : 'vxlan'
+  async #flannelBackend(): Promise<string> {
+    const { stdout } = await this.#cluster.tryOn(this.server, ['sh', '-c', 'cat /etc/rancher/k3s/config.yaml.d/*.yaml'])
+    return parse(stdout)?.['flannel-backend'] ?? 'vxlan'
   }
 
   /** Returns an empty text if the program does not run on the node. */

@@ -129,7 +129,7 @@ test('a proxy that refuses is named without its password', async () => {
 
 test('NODE_NAME precedes the pod, and without both the store does not open', () => {
   const pod = { POD_NAME: 'a', POD_NAMESPACE: 'b' }
-  const nodes = [{ ...pod, NODE_NAME: 'n' }, pod, { POD_NAME: 'a' }].map(
+  const nodes = [{ ...pod, NODE_NAME: 'N' }, pod, { POD_NAME: 'a' }].map(
     (environment) => optionsOf({}, environment).node,
   )
   expect(nodes).toEqual(['n', { name: 'a', namespace: 'b' }, null])

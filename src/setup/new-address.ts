@@ -2,6 +2,7 @@
 import { formatAddress } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { hostIn } from '../model/state/store-members.ts'
+import { PUBLISH_STORE_ADDRESS } from '../model/status/setup-remedies.ts'
 import type { HostSetup } from './host-setup.ts'
 import { isWrongPassword, withEtcd } from './store/access.ts'
 import { joinEndpoint } from './store/join.ts'
@@ -16,7 +17,7 @@ export async function useStoreAt(setup: HostSetup, address: string): Promise<voi
     if (!(cause instanceof FlanneletteError)) throw cause
     const remedy = isWrongPassword(cause)
       ? 'this host has lost its login; join with a new token'
-      : 'give the address that flannelette token prints on the first host'
+      : `give the address that flannelette token prints on the first host; if that one is wrong, ${PUBLISH_STORE_ADDRESS}`
     throw new FlanneletteError(cause.code, cause.message, { remedy, cause })
   })
   setup.useEndpoints([endpoint, ...others])

@@ -48,3 +48,7 @@ export function inviteAgain(name: string, subnets: readonly string[]): string {
   const flags = subnets.length === 0 ? [] : ['--subnet', subnets.join(',')]
   return shellCommand('flannelette', 'invite', name, ...flags)
 }
+
+/** For a first host whose published address does not lead to it. */
+export const PUBLISH_STORE_ADDRESS =
+  'run there flannelette init --iface NAME, or behind NAT flannelette init --public-ip ADDRESS'

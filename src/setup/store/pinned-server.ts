@@ -6,9 +6,13 @@ import type { IncomingMessage } from 'node:http'
 import { get } from 'node:https'
 import { isIP } from 'node:net'
 import { connect, type DetailedPeerCertificate } from 'node:tls'
+import { parseIpAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { sanitize } from '../../base/text.ts'
 import { tlsTrust } from '../../daemon/store/tls-trust.ts'
+import { carriesAddress } from '../../host/interface.ts'
+import { PUBLISH_STORE_ADDRESS } from '../../model/status/setup-remedies.ts'
 import { refuseInterrupted } from './access.ts'
 import type { ClientIdentity } from './client-identity.ts'
 import { pinOf } from './token.ts'
@@ -44,7 +48,7 @@ export async function contactPinned(
     refuseInterrupted(signal)
     // In TLS 1.2 this alert ends the handshake before the chain can be read. The store with that CA would not send it.
     if (/alert (bad certificate|unknown ca)/.test(String(cause))) throw otherCa(url.host)
-    throw contactError(url.host, target.port, timeout.aborted ? 'ETIMEDOUT' : codeOf(cause), cause)
+    throw contactError(url.host, target, timeout.aborted ? 'ETIMEDOUT' : codeOf(cause), cause)
   }
   const chain = await readChain(target, limit).catch(failed)
   const ca = chain.find((certificate) => pinOf(certificate) === pin)
@@ -104,20 +108,35 @@ function codeOf(error: unknown): string {
   return (error as NodeJS.ErrnoException).code ?? ''
 }
 
-function contactError(server: string, port: number, code: string, cause: unknown): FlanneletteError {
+/** The guests of Vagrant, for example, all have 10.0.2.15. */
+function isAddressOfThisHost(host: string): boolean {
+  const address = parseIpAddress(host)
+  return address !== null && !/^(127\.|::1$)/.test(host) && carriesAddress(address)
+}
+
+function contactError(server: string, { host, port }: Target, code: string, cause: unknown): FlanneletteError {
   const unreachable = (why: string, remedy: string) =>
     new FlanneletteError('store-unreadable', `cannot reach the store at ${server}: ${why}`, { remedy, cause })
-  const firewall = `check the address, and that no firewall blocks TCP port ${port}`
+  const noContact =
+    'if the first host has moved, use the join ADDRESS that flannelette token prints there; ' +
+    `if it publishes the wrong address, ${PUBLISH_STORE_ADDRESS}; else check that no firewall blocks TCP port ${port}`
   const reason = sanitize((cause as { reason?: string }).reason ?? (cause as Error).message, 400)
-  if (code === 'ECONNREFUSED') {
-    return unreachable('the port is closed', `${firewall}; on the first host: systemctl status flannelette-etcd`)
+  if (code === 'ECONNREFUSED' && isAddressOfThisHost(host)) {
+    const remedy =
+      'if the first host has it too, it publishes the wrong address: run there flannelette init --iface NAME, with the interface that leads to this host'
+    return unreachable(`${host} is an address of this host`, remedy)
   }
-  if (code === 'ETIMEDOUT') return unreachable(`no answer within ${CONTACT_MS / 1000} s`, firewall)
-  if (code === 'EHOSTUNREACH' || code === 'ENETUNREACH') return unreachable('no route to it', firewall)
+  if (code === 'ECONNREFUSED') {
+    return unreachable('the port is closed', `on the first host: systemctl status flannelette-etcd; ${noContact}`)
+  }
+  if (code === 'ETIMEDOUT') return unreachable(`no answer within ${CONTACT_MS / 1000} s`, noContact)
+  if (code === 'EHOSTUNREACH' || code === 'ENETUNREACH') return unreachable('no route to it', noContact)
   if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return unreachable('its name cannot be resolved', CHECK_ADDRESS)
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
-    const message = `the certificate of the store is not valid for ${server}: ${reason}`
-    return new FlanneletteError('store-refused', message, { remedy: 'join with one of its names', cause })
+    const message = `the first host does not publish this address, so the certificate of its store is not valid for ${server}: ${reason}`
+    const publish = shellCommand('flannelette', 'init', '--public-ip', isIP(host) === 4 ? host : 'ADDRESS')
+    const remedy = `join with one of its names; or, if it is behind NAT, first run there: ${publish}`
+    return new FlanneletteError('store-refused', message, { remedy, cause })
   }
   if (/CERT|SIGNATURE/.test(code) && !code.startsWith('ERR_SSL_')) {
     const message = `the server at ${server} sends the CA that the token pins, but no valid certificate of it (${reason}), so no secret was sent`

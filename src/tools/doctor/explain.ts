@@ -11,6 +11,7 @@ export const PATH_CHECKS: readonly string[] = [
   'overlay-device',
   'kernel-vtep',
   'network-route',
+  'peer-address',
   'route-lookup',
   'rp-filter',
   'duplicate-identity',

@@ -99,6 +99,7 @@ export function probesOf(network: Network) {
       }
     },
     podAddress: async () => null,
+    isOwnAddress: () => false,
     askTunnel: async (_, { packet }) => {
       ports.push(packet.destinationPort ?? 0)
       return refused ? 'refused' : 'silent'

@@ -27,6 +27,7 @@ import { leaseSubnets } from '../path.ts'
 import { RETRY_REMEDY } from '../ping/steps.ts'
 import { cloudRoutes } from './cloud-routes.ts'
 import { routeLookup } from './flows.ts'
+import { peerAddresses } from './peer-address.ts'
 import { podBridges } from './pod-bridges.ts'
 import { tunnelRoutes } from './tunnel-routes.ts'
 
@@ -37,9 +38,10 @@ export const OVERLAY_CHECKS: readonly Check[] = [
   { id: 'cloud-routes', judge: cloudRoutes },
   { id: 'peer-routes', judge: peerRoutes },
   { id: 'tunnel-routes', appliesTo: hasTunnel, judge: tunnelRoutes },
+  { id: 'peer-address', judge: peerAddresses },
   {
     id: 'route-lookup',
-    causes: ['underlay-interface', 'overlay-device', 'ip-forward', 'bridge-address'],
+    causes: ['underlay-interface', 'overlay-device', 'ip-forward', 'bridge-address', 'peer-address'],
     judge: routeLookup,
   },
   { id: 'rp-filter', appliesTo: hasTunnel, judge: rpFilter },

@@ -63,7 +63,7 @@ function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin): F
   if (row.refused) {
     const remedy = `on ${publicIp}, check that the daemon runs: flannelette doctor`
     const protocol = local.backend.protocol === 'udp' ? 'UDP' : local.backend.title
-    return [error(`${name} refuses ${protocol}: no program listens there`, remedy)]
+    return [{ ...error(`${name} refuses ${protocol}: no program listens there`, remedy), causes: ['peer-address'] }]
   }
   if (row.direct && row.vtepMs === null) {
     return [{ ...error(`${name} does not answer on its direct route`, ping), causes: PATH_CHECKS }]

@@ -14,6 +14,7 @@ import { type Path, type PathOrigin, pathsTo, type StepKind } from '../path.ts'
 import { type Outcome, outcome, type StepName, type StepResult } from './outcome.ts'
 import type { PingRun } from './ping-run.ts'
 import type { Ask, Probes } from './probes.ts'
+import { withAddressAdvice } from './published-address.ts'
 import { askHost, STEPS } from './steps.ts'
 import type { Target } from './target.ts'
 
@@ -69,7 +70,8 @@ async function* takeSteps(
   for (const [path, kind] of inOrder(paths)) {
     const { beside, suffix } = path
     if (path.kind === 'tunnel' && beside?.kind === 'tunnel' && blocked.has(beside)) continue
-    const found = blocked.has(path) ? skipped(path, kind) : await STEPS[kind](path, run)
+    let found = blocked.has(path) ? skipped(path, kind) : await STEPS[kind](path, run)
+    if (kind === 'underlay' && status !== null) found = await withAddressAdvice(found, path, status, run)
     if ((kind === 'vtep' || kind === 'route') && found.verdict === 'bad') blocked.add(path)
     yield report(`${kind}${suffix}`, found, signal)
   }

@@ -7,6 +7,7 @@ import { memoizeByObject } from '../../../base/memoize.ts'
 import { type EchoOptions, type EchoResult, echo } from '../../../host/echo.ts'
 import { traceDrop } from '../../../host/firewall/verdict/nft-trace.ts'
 import type { HostFlows } from '../../../host/flows.ts'
+import { carriesAddress } from '../../../host/interface.ts'
 import { type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
 import { askIpip } from '../../../host/ipip-refusal.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
@@ -22,6 +23,7 @@ export interface Probes {
   echo(address: string, options: EchoOptions): Promise<EchoResult>
   /** Returns an address of this host in its own subnet, such as that of the pods' bridge; `null` if it has none. */
   podAddress(family: IpFamily): Promise<string | null>
+  isOwnAddress(address: number | bigint): boolean
   /** Port 0 asks whether IP in IP is refused. */
   askTunnel(address: string, transport: TunnelTransport): Promise<UdpAnswer>
   /** The firewall of this host, and the routes of the packets along a path. */
@@ -101,6 +103,7 @@ export function networkProbes(view: NodeView): Probes {
         source: options.source ?? (hosts.has(address) ? ownFor(address) : undefined),
       }),
     podAddress: async (family) => (await podAddresses(view)).find((address) => familyOf(address) === family) ?? null,
+    isOwnAddress: carriesAddress,
     askTunnel: async (address, { packet: { destinationPort: port } }) => {
       const localAddress = ownFor(address)
       if (localAddress === undefined) return 'silent'

@@ -1,0 +1,55 @@
+// Signs that a peer is silent because the address in its lease is wrong, which no route or firewall rule would mend.
+import { isIP } from 'node:net'
+import { parseIpAddress } from '../../../../dataplane/index.ts'
+import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
+import { hasPublicAddress } from '../../../model/status/lease-status.ts'
+import { PUBLISH_STORE_ADDRESS } from '../../../model/status/setup-remedies.ts'
+import type { Path } from '../path.ts'
+import { type Outcome, outcome } from './outcome.ts'
+import type { PingRun } from './ping-run.ts'
+
+/** Returns the outcome of the underlay step, with other advice if the peer's address is in doubt. */
+export async function withAddressAdvice(
+  found: Outcome,
+  path: Path,
+  status: DaemonStatus,
+  run: PingRun,
+): Promise<Outcome> {
+  const { publicIp } = path
+  const address = parseIpAddress(publicIp)
+  // This host has answered the probe itself. WireGuard may still work, because it learns the address of a peer.
+  if (address !== null && run.probes.isOwnAddress(address) && (await run.vtep(path)).received === 0) {
+    const { cause, remedy } = sharedAddressFault(publicIp, status)
+    return outcome('bad', cause, remedy)
+  }
+  const isSilent = found.verdict === 'bad' && found.averageMs === null
+  const doubt = isSilent ? firstHostDoubt(publicIp, status) : null
+  return doubt === null ? found : { ...found, next: `${doubt}. Otherwise ${found.next}` }
+}
+
+/** For a peer that publishes an address of this host, as the guests of Vagrant do. */
+export function sharedAddressFault(publicIp: string, { setupRole }: DaemonStatus): { cause: string; remedy: string } {
+  const command =
+    setupRole === undefined
+      ? 'start its daemon with --iface NAME'
+      : 'run there flannelette init --iface NAME, or join --iface NAME if it has joined'
+  return {
+    cause: `a peer publishes the wrong address: this host has ${publicIp} too`,
+    remedy: `choose that peer's interface towards this host: ${command}`,
+  }
+}
+
+/** A lease does not say whether it is the first host's, so this compares the peers with the addresses of the store. */
+export function firstHostDoubt(publicIp: string, { store, peers, lease, setupRole }: DaemonStatus): string | null {
+  if (setupRole !== 'joined') return null
+  const servers = [...store.name.matchAll(/https:\/\/([\w.-]+):/g)].map(([, host]) => host!)
+  if (!store.reachable) {
+    if (!servers.includes(publicIp)) return null
+    return 'the store at this address is silent too; if the first host has moved, run here: flannelette join ADDRESS'
+  }
+  const nodes = lease === null ? peers : [lease, ...peers]
+  const unpublished = servers.find((server) => !nodes.some((node) => hasPublicAddress(node, server)))
+  // A name may stand for the published address.
+  if (unpublished === undefined || isIP(unpublished) === 0) return null
+  return `this host reaches the store at ${unpublished}; if this peer is the first host, it publishes the wrong address: ${PUBLISH_STORE_ADDRESS}`
+}

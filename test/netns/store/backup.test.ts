@@ -67,10 +67,11 @@ test('only damaged data are set aside, and the restore keeps the newer token and
   state.writeLease({ lease, config })
   await state.writeLeases([lease])
   const database = `${storePaths(directory).data}/member/snap/db`
-  truncateSync(database, 9000)
+  // With a longer rest, etcd may write to the file before it crashes.
+  truncateSync(database, 100)
   const asScript = { stateDirectory, agrees: async (_: string, consent: string) => consent === 'optional' }
   await expect(restoreFrom(file, directory, asScript)).rejects.toThrow('nothing was changed')
-  expect(statSync(database).size).toBe(9000)
+  expect(statSync(database).size).toBe(100)
 
   const printed = await restoreFrom(file, directory, { stateDirectory })
   expect(printed).toMatch(/are damaged.*keeps the config of this node.*remove-node db1/s)

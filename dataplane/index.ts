@@ -43,6 +43,7 @@ export { hasWasmSimd } from './memory/kernels.ts'
 export { type AddressOf, PacketMemory } from './memory/packet-memory.ts'
 export {
   type DataplaneSettings,
+  DEFAULT_BACKLOG_BYTES,
   DEFAULT_ENGINE_SETTINGS,
   type EngineSettings,
   type OperatorSettings,

@@ -45,6 +45,8 @@ export interface OperatorSettings {
   readonly busyPollUs?: number
   /** UDP source ports that flows are spread over: 1 (the service port) to 256. */
   readonly sourcePorts: number
+  /** True if all flows to a peer with a userspace dataplane use the first of these ports, and so share sends. Default: false. */
+  readonly sharesSourcePort?: boolean
   readonly udpGso: UdpGsoMode
   /** True if GSO packets and partial checksums may cross the TUN. */
   readonly tunOffload: boolean
@@ -59,7 +61,7 @@ export interface OperatorSettings {
 }
 
 /** The settings that the engine uses. Of these only the MTU changes while it runs, see Engine.setMtu. */
-export interface EngineSettings extends Pick<OperatorSettings, 'sourceCheck' | 'sourceAllow'> {
+export interface EngineSettings extends Pick<OperatorSettings, 'sourceCheck' | 'sourceAllow' | 'sharesSourcePort'> {
   /** This node's overlay address, unsigned 32-bit: the source of ICMP errors. `null`: no ICMP errors. */
   readonly overlayAddress: number | null
   /** This node's IPv6 overlay address, unsigned 128-bit. `null`: no ICMPv6 errors. */
@@ -71,6 +73,11 @@ export interface EngineSettings extends Pick<OperatorSettings, 'sourceCheck' | '
   readonly mtuBytes: number
   /** True if TCP segments are coalesced towards the TUN. */
   readonly mergeTcp: boolean
+  /**
+   * True if coalescing goes on behind a full segment with PSH, as RFC 9293 allows. Where the round trip is long, as on a busy
+   * host, Linux sends super-packets of two segments and sets PSH on each. Each would cost a write and an ACK. Default: false.
+   */
+  readonly mergePastPush?: boolean
   /** True if UDP datagrams are coalesced towards the TUN (safe from kernel 6.8.5 on). */
   readonly mergeUdp: boolean
 }
@@ -101,4 +108,12 @@ export interface DataplaneSettings extends OperatorSettings, EngineSettings {
   readonly maxSegments: number
   /** The source ports that the raw driver writes into its headers. */
   readonly rawPorts: RawPorts
+  /**
+   * Bytes that may wait in each direction of a worker with the driver `offload`, while other flows overtake them. With 0,
+   * packets move in the order of their arrival. Default: {@link DEFAULT_BACKLOG_BYTES}.
+   */
+  readonly backlogBytes?: number
 }
+
+/** Holds what a TCP stream has in flight, which Linux limits to 4 MiB by default (tcp_wmem), twice over. */
+export const DEFAULT_BACKLOG_BYTES = 8 * 1024 * 1024

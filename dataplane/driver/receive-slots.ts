@@ -17,12 +17,15 @@ export class ReceiveSlots {
   readonly tos: Uint8Array
   /** 1 when the datagram was longer than its slot or its control data was lost (MSG_TRUNC, MSG_CTRUNC). */
   readonly truncated: Uint8Array
+  /** Offset of a datagram that lies in its receiver's own memory, else 0. */
+  readonly borrowedAt: Int32Array
   /** Datagrams lost by the socket's full queue since it was opened (SO_RXQ_OVFL). Written by the socket. */
   overflowed = 0
   /** Index of the first slot of the next receive: slots before it are still in use. */
   first = 0
   /** Most datagrams that the next receive is to return; at least 1. */
   wanted: number
+  readonly #memory: PacketMemory
   readonly #slots: number
 
   constructor(memory: PacketMemory, capacity: number) {
@@ -34,6 +37,8 @@ export class ReceiveSlots {
     this.port = new Uint16Array(capacity)
     this.tos = new Uint8Array(capacity)
     this.truncated = new Uint8Array(capacity)
+    this.borrowedAt = new Int32Array(capacity)
+    this.#memory = memory
     this.#slots = memory.reserve(capacity * SLOT_BYTES)
   }
 
@@ -44,5 +49,16 @@ export class ReceiveSlots {
 
   at(slot: number): number {
     return this.#slots + slot * SLOT_BYTES
+  }
+
+  /** Moves a datagram to another slot. */
+  move(to: number, from: number): void {
+    this.#memory.move(this.at(to), this.at(from), Math.min(this.length[from]!, SLOT_BYTES))
+    this.length[to] = this.length[from]!
+    this.segmentSize[to] = this.segmentSize[from]!
+    this.peer[to] = this.peer[from]!
+    this.port[to] = this.port[from]!
+    this.tos[to] = this.tos[from]!
+    this.truncated[to] = this.truncated[from]!
   }
 }

@@ -56,3 +56,6 @@ export interface UnderlaySocket {
    */
   onSendCompleted?(listener: (completed: CompletedSend) => void): void
 }
+
+/** The receiving half of a socket. */
+export type Receiver = Pick<UnderlaySocket, 'receive'>

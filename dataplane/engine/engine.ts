@@ -24,10 +24,10 @@ export class Engine {
   #movedPackets = 0
 
   constructor(options: EngineOptions) {
-    const { nowMs, peerAddresses = IPV4_PEER_ADDRESSES } = options
+    const { nowMs, receiver = options.socket, peerAddresses = IPV4_PEER_ADDRESSES } = options
     this.#peerAddresses = peerAddresses
     this.#activity = new PeerActivity(nowMs, this.#table)
-    const shared = { ...options, peerAddresses, table: this.#table, activity: this.#activity }
+    const shared = { ...options, receiver, peerAddresses, table: this.#table, activity: this.#activity }
     this.#drops = new DropRecorder(options.dropLog ?? dropLogMemory(), shared)
     this.#outbound = new Outbound({ ...shared, drops: this.#drops })
     this.#inbound = new Inbound({ ...shared, drops: this.#drops })

@@ -14,7 +14,7 @@
 // Over veth a peer's kernel VTEP leaves work to the receiver that its network card would do: packets whose checksum
 // field holds only the pseudo-header sum, and super-packets of up to 64 KiB in one datagram. Neither is damaged.
 import { ReceiveSlots } from '../driver/receive-slots.ts'
-import type { UnderlaySocket } from '../driver/underlay-socket.ts'
+import type { Receiver } from '../driver/underlay-socket.ts'
 import type { DropReason } from '../drop-reason.ts'
 import type { Encapsulation } from '../encap/encapsulation.ts'
 import type { ForwardingTable } from '../forwarding/forwarding-table.ts'
@@ -73,7 +73,7 @@ export class Inbound {
   readonly congestion: CongestionSignal
   readonly #memory: PacketMemory
   readonly #view: DataView
-  readonly #socket: UnderlaySocket
+  readonly #receiver: Receiver
   readonly #encapsulation: Encapsulation
   readonly #encapBytes: number
   readonly #counters: Counters
@@ -101,7 +101,7 @@ export class Inbound {
     this.#memory = memory
     this.#view = memory.view
     this.#answers = new Answers(memory.view)
-    this.#socket = options.socket
+    this.#receiver = options.receiver
     this.#encapsulation = encapsulation
     this.#encapBytes = encapsulation.headerBytes
     this.#counters = counters
@@ -113,7 +113,7 @@ export class Inbound {
     this.#writer = new TunWriter(memory, options.device, counters, support)
     this.#drops = options.drops
     this.#writer.drops = options.drops
-    this.#coalescer = new Coalescer(memory, this.#writer, support)
+    this.#coalescer = new Coalescer(memory, this.#writer, support, settings.mergePastPush === true)
     const own = new OwnSubnets(settings.subnet, settings.ipv6Subnet)
     this.#peerAddresses = peerAddresses
     this.rejectedSources = new RejectedSources(options.nowMs, peerAddresses)
@@ -151,7 +151,7 @@ export class Inbound {
     slots.first = 0
     while (packets < maxPackets) {
       slots.wanted = datagramsToAsk(maxPackets - packets, total, packets)
-      const received = this.#socket.receive(slots)
+      const received = this.#receiver.receive(slots)
       if (received <= 0) {
         error = received
         break
@@ -179,7 +179,7 @@ export class Inbound {
   /** Step 1: one datagram, or the frames of a GRO batch. Returns the packets that it counts as in a turn. */
   #datagram(slot: number): number {
     const slots = this.#slots
-    const at = slots.at(slot)
+    const at = slots.borrowedAt[slot] || slots.at(slot)
     const length = slots.length[slot]!
     const segmentSize = slots.segmentSize[slot]!
     this.#datagramSerial += 1
@@ -229,8 +229,7 @@ export class Inbound {
    * apart.
    */
   #isOneFrame(at: number, length: number): boolean {
-    const left = length - this.#encapBytes
-    return this.#packet.read(this.#view, at + this.#encapBytes, left) === null && this.#packet.length === left
+    return this.#packet.fills(this.#view, at + this.#encapBytes, length - this.#encapBytes)
   }
 
   /**

@@ -1,6 +1,6 @@
 // The options of an engine, and the state that its two directions share.
 import type { PacketDevice } from '../driver/packet-device.ts'
-import type { UnderlaySocket } from '../driver/underlay-socket.ts'
+import type { Receiver, UnderlaySocket } from '../driver/underlay-socket.ts'
 import type { Encapsulation } from '../encap/encapsulation.ts'
 import type { ForwardingTable } from '../forwarding/forwarding-table.ts'
 import type { PacketMemory } from '../memory/packet-memory.ts'
@@ -15,6 +15,8 @@ export interface EngineOptions {
   readonly memory: PacketMemory
   readonly device: PacketDevice
   readonly socket: UnderlaySocket
+  /** Receives in place of `socket`, as a scheduler in front of it does. */
+  readonly receiver?: Receiver
   readonly encapsulation: Encapsulation
   readonly counters: Counters
   readonly settings: EngineSettings

@@ -3,7 +3,6 @@
 import { MAX_DATAGRAM_BYTES } from '../driver/send-batch.ts'
 import { type TunnelGsoDevice, TunnelSuperPacket } from '../driver/tunnel-gso.ts'
 import type { ForwardingTable } from '../forwarding/forwarding-table.ts'
-import { USERSPACE_MAC_OCTET } from '../forwarding/remote-vtep.ts'
 import * as ipv4 from '../wire/ipv4.ts'
 import * as virtioNet from '../wire/virtio-net.ts'
 import { cellOf, MESSAGE_SIZES } from './accounting/counters.ts'
@@ -34,7 +33,7 @@ export class TunnelGso {
     const segments = packet.segments(gsoSize)
     return (
       this.#device.isEnabled &&
-      !(this.#device.isForKernelPeers && table.macHigh(entry) >> 8 === USERSPACE_MAC_OCTET) &&
+      !(this.#device.isForKernelPeers && table.isUserspacePeer(entry)) &&
       packet.protocol === ipv4.PROTOCOL_TCP &&
       (virtioNet.getFlags(memory.view, packet.at - virtioNet.HEADER_LEN) & virtioNet.FLAG_NEEDS_CSUM) !== 0 &&
       // The kernel completes the outer checksum only when it segments.

@@ -67,6 +67,7 @@ export class Outbound {
   readonly #counters: Counters
   readonly #drops: DropRecorder
   #mtu: number
+  readonly #sharesSourcePort: boolean
   readonly #sender: BatchSender
   readonly #frames: OutboundFrames
   readonly #icmp: IcmpAnswer
@@ -98,6 +99,7 @@ export class Outbound {
     this.congestion = new CongestionSignal(memory, options.counters, 'outbound')
     this.#drops = options.drops
     this.#mtu = settings.mtuBytes
+    this.#sharesSourcePort = settings.sharesSourcePort === true
     this.#sender = new BatchSender(options, (batch) => this.#onSent(batch))
     this.#frames = new OutboundFrames(options, this.#packet, this.#sender)
     this.#icmp = new IcmpAnswer(options)
@@ -224,7 +226,7 @@ export class Outbound {
     this.requests.add(this.#view, packet)
     const isOwn = this.#own.containsSource(this.#view, packet)
     if (!isOwn) this.#counters.add(FOREIGN_SOURCE, packet.segments(gsoSize))
-    packet.sender = this.#senderFor(fits)
+    packet.sender = this.#senderFor(entry, fits)
     if (!fits) this.#counters.add(OVERSIZED, packet.segments(gsoSize))
     if (gsoSize !== 0) {
       this.movedPackets += packet.segments(gsoSize) - 1
@@ -247,9 +249,12 @@ export class Outbound {
   }
 
   /** Where outer DF is set, a packet that does not fit its path leaves from a port without DF. */
-  #senderFor(fits: boolean): number {
+  #senderFor(entry: number, fits: boolean): number {
     const { senders, paths } = this.#socket
-    return fits || paths === undefined ? senderOf(this.#view, this.#packet, senders) : paths.fragmentingSender
+    if (!fits && paths !== undefined) return paths.fragmentingSender
+    // No kernel speaks flannel's plain UDP.
+    if (this.#sharesSourcePort && (this.#table.isUserspacePeer(entry) || this.#encapsulation.name === 'udp')) return 0
+    return senderOf(this.#view, this.#packet, senders)
   }
 
   /** Step 3. */

@@ -12,7 +12,7 @@ import { IPV6_WORDS, ipv6FromWords, lastAtMost, lastIpv6AtMost, wordsOfIpv6 } fr
 import { Admissions, encodeAdmissions } from './admissions.ts'
 import { PeerIds } from './peer-ids.ts'
 import { encodeIndex, indexWords, RangeIndex } from './range-index.ts'
-import { type ForwardingEntry, NO_ADDITIONS, type UnderlayAddress } from './remote-vtep.ts'
+import { type ForwardingEntry, NO_ADDITIONS, type UnderlayAddress, USERSPACE_MAC_OCTET } from './remote-vtep.ts'
 import { encodePeers, TablePeers } from './table-peers.ts'
 
 /** Returned by lookups when no entry covers the address. */
@@ -178,6 +178,11 @@ export class ForwardingTable {
   /** Lower 32 bits of the VTEP MAC, signed. */
   macLow(entry: number): number {
     return this.#signed[HEADER_WORDS + entry * ENTRY_WORDS + MAC_LOW]!
+  }
+
+  /** Returns whether the peer probably has a userspace dataplane; see USERSPACE_MAC_OCTET. */
+  isUserspacePeer(entry: number): boolean {
+    return this.macHigh(entry) >> 8 === USERSPACE_MAC_OCTET
   }
 
   vni(entry: number): number {

@@ -6,7 +6,7 @@
  * `tun-short-tail`: also with a shorter last segment. `tun-checksum`: packets are written with a partial checksum.
  * `udp-gso`, `udp-gro`: datagrams are sent and received in batches of one call. `tunnel-gso`: super-packets are sent
  * whole; listed once it is asked for or considered. `wasm-simd`: checksums use the vector instructions of the CPU; listed
- * only if they are missing. `flow-queues`: flows wait in separate queues, and light ones go first.
+ * only if they are missing. `flow-queues`: light flows overtake the backlog of a worker.
  */
 export type FeatureName =
   | 'tun-tso'

@@ -33,6 +33,11 @@ export function copy(to: usize, from: usize, length: u32): void {
   for (; done < length; done++) store<u8>(to + done, load<u8>(from + done))
 }
 
+/** Copies whole packets. The regions may overlap. */
+export function move(to: usize, from: usize, length: u32): void {
+  memory.copy(to, from, length)
+}
+
 /** Adds the `left` bytes at `at` to an unfolded sum, folds it, and swaps its bytes. */
 @inline
 function finish(total: u64, at: usize, left: u32): u32 {

@@ -57,6 +57,8 @@ export class PacketMemory {
   readonly copyAndSum: (to: number, from: number, length: number) => number
   /** Copies a header to a region that does not overlap it. `copyWithin` is slow on shared memory. */
   readonly copy: (to: number, from: number, length: number) => void
+  /** Copies whole packets, for which it is faster than {@link copy}. The regions may overlap. */
+  readonly move: (to: number, from: number, length: number) => void
   /** Counts the frames behind the one at `at` with identical headers. */
   readonly countIdenticalHeaders: CountIdenticalHeaders
   #reserved = FIRST_OFFSET
@@ -72,6 +74,7 @@ export class PacketMemory {
     this.sum = kernels.sum as PacketMemory['sum']
     this.copyAndSum = kernels.copyAndSum as PacketMemory['copyAndSum']
     this.copy = kernels.copy as PacketMemory['copy']
+    this.move = kernels.move as PacketMemory['move']
     this.countIdenticalHeaders = kernels.countIdenticalHeaders as CountIdenticalHeaders
   }
 

@@ -12,7 +12,6 @@ import type {
   WorkerSetup,
   WorkerTable,
 } from './messages.ts'
-import { openQueueWatch, type QueueWatch } from './queue-watch.ts'
 import { type StartLoop, startInThread } from './running-loop.ts'
 import { openWakeUpFd, type WakeUpFd } from './wake-up-fd.ts'
 import { WorkerSupervisor } from './worker-supervisor.ts'
@@ -26,7 +25,7 @@ type ConfirmedCommand = Extract<WorkerCommand, { type: 'mtu' | 'standby' | 'ping
 export interface DataplaneWorkerOptions {
   readonly settings: DataplaneSettings
   /** The caller closes them, after {@link DataplaneWorker.stop}. */
-  readonly descriptors: Omit<WorkerDescriptors, 'wakeUpFd' | 'epollFd'>
+  readonly descriptors: Omit<WorkerDescriptors, 'wakeUpFd'>
   /** Called for events that the worker reports: failed descriptors, stalls, rejected sources. */
   onReport(report: WorkerReport): void
   /** The thread ended without a stop; the next one starts in `delayMs`. */
@@ -39,8 +38,7 @@ export class DataplaneWorker {
   readonly #traffic = new WorkerTraffic()
   readonly #supervisor: WorkerSupervisor
   readonly #wakeUp: WakeUpFd
-  /** `null` without flow queues. */
-  readonly #watch: QueueWatch | null
+  readonly #readLosses: () => number
   readonly #options: DataplaneWorkerOptions
   readonly #tableWaiters = new Map<number, () => void>()
   /** One for each command that is not confirmed yet, oldest first. */
@@ -57,10 +55,10 @@ export class DataplaneWorker {
   /** The wake-up fd is closed, and its number may belong to another file: no command is posted any more. */
   #ended = false
 
-  private constructor(options: DataplaneWorkerOptions, wakeUp: WakeUpFd, watch: QueueWatch | null, run: StartLoop) {
+  private constructor(options: DataplaneWorkerOptions, wakeUp: WakeUpFd, readLosses: () => number, run: StartLoop) {
     this.#options = options
     this.#wakeUp = wakeUp
-    this.#watch = watch
+    this.#readLosses = readLosses
     this.#mtuBytes = options.settings.mtuBytes
     this.#supervisor = new WorkerSupervisor({
       run,
@@ -77,16 +75,11 @@ export class DataplaneWorker {
   /** Its thread starts with the first table: until then packets stay in the kernel's queues. @throws Error as openWakeUpFd */
   static async start(options: DataplaneWorkerOptions): Promise<DataplaneWorker> {
     const run = await starterOf(options.settings.driver)
-    const { socketFd, moreSocketFds = [], moreTunFds = [] } = options.descriptors
-    const wakeUp = await openWakeUpFd()
-    try {
-      const socketFds = moreSocketFds.length === 0 ? [] : [socketFd, ...moreSocketFds]
-      const watch = moreTunFds.length + moreSocketFds.length === 0 ? null : await openQueueWatch(socketFds)
-      return new DataplaneWorker(options, wakeUp, watch, run)
-    } catch (error) {
-      wakeUp.close()
-      throw error
-    }
+    const { socketFd, moreSocketFds = [] } = options.descriptors
+    const { socketDrops } = await import('../io/linux/libc.ts')
+    // The worker itself learns of a loss only with the next datagram of that socket, which may never come.
+    const readLosses = () => [socketFd, ...moreSocketFds].reduce((sum, fd) => sum + Math.max(socketDrops(fd), 0), 0)
+    return new DataplaneWorker(options, await openWakeUpFd(), readLosses, run)
   }
 
   /** Datagrams that the full queues of the worker's sockets have lost. */
@@ -94,7 +87,7 @@ export class DataplaneWorker {
     // A full queue is read after its last loss, so an idle node needs no system call here.
     const receives = this.counters.get('inbound.calls.receive')
     if (!this.#ended && receives !== this.#losses.receives) {
-      this.#losses = { receives, overflowed: this.#watch?.overflowed() ?? 0 }
+      this.#losses = { receives, overflowed: this.#readLosses() }
     }
     return Math.max(this.#losses.overflowed, this.counters.get('socket.overflowed'))
   }
@@ -166,7 +159,6 @@ export class DataplaneWorker {
     if (!this.#ended) {
       this.overflowed()
       this.#wakeUp.close()
-      this.#watch?.close()
     }
     this.#ended = true
     this.#releaseTableWaiters(Number.POSITIVE_INFINITY)
@@ -183,7 +175,7 @@ export class DataplaneWorker {
     const isFirst = this.counters.get('worker.restarts') === 0
     return {
       settings: { ...settings, mtuBytes: this.#mtuBytes, warmUp: settings.warmUp && isFirst },
-      descriptors: { ...descriptors, ...this.#replacedTun, wakeUpFd: this.#wakeUp.fd, epollFd: this.#watch?.epollFd },
+      descriptors: { ...descriptors, ...this.#replacedTun, wakeUpFd: this.#wakeUp.fd },
       counters: this.counters.buffer,
       dropLog: this.traces.dropLog,
       traces: this.traces.running,

@@ -20,8 +20,6 @@ export interface WorkerDescriptors extends TunDescriptors {
   readonly socketFd: number
   /** Further UDP sockets of the port, for the drivers `offload` and `plain`. Default: none. */
   readonly moreSocketFds?: readonly number[] | undefined
-  /** The epoll instance of a worker with flow queues. Without one the worker waits in poll(2), and takes long turns. */
-  readonly epollFd?: number | undefined
   /** Sockets that only send, one for each source port; with none, everything is sent from the service port. */
   readonly senderFds: readonly number[]
   /** Sockets for the paths to peers where outer DF is set, else `null`; for the drivers `offload` and `plain`. */

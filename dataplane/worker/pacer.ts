@@ -20,7 +20,7 @@ interface ThreadScheduler {
   yieldCpu(): void
 }
 
-export interface Waits {
+interface Waits {
   /** Returns how many descriptors are ready, or -errno. */
   wait(timeoutMs: number): number
 }

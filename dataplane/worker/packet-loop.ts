@@ -8,20 +8,22 @@ import { encapsulationOf } from '../encap/choose.ts'
 import { Counters } from '../engine/accounting/counters.ts'
 import { ENGINE_MEMORY_BYTES, Engine } from '../engine/engine.ts'
 import { Ipv6PeerAddresses } from '../engine/source-check/peer-addresses.ts'
-import { EpollSet } from '../io/linux/epoll-set.ts'
 import * as libc from '../io/linux/libc.ts'
 import { POLLERR, PollSet } from '../io/linux/poll-set.ts'
 import { PacketMemory } from '../memory/packet-memory.ts'
+import { type DataplaneSettings, DEFAULT_BACKLOG_BYTES } from '../settings.ts'
 import { heartbeatCell } from '../trace/record-ring.ts'
 import { joinSinks, RingSink } from '../trace/ring-sink.ts'
+import { Backlog } from './backlog.ts'
 import { type DriverEvents, type OpenDriver, openDriver } from './driver.ts'
 import { IdleDetector } from './idle-detector.ts'
 import type { TunDescriptors, WorkerCommand, WorkerReport, WorkerSetup, WorkerTable, WorkerTrace } from './messages.ts'
 import { monotonicClock } from './monotonic-clock.ts'
-import { FLOW_QUANTA, LONG_QUANTA, QueueTurns } from './queue-turns.ts'
+import { ReadyQueues } from './ready-queues.ts'
 import { ScheduledDevice } from './scheduled-device.ts'
+import { ScheduledReceiver } from './scheduled-receiver.ts'
 import { StallDetector } from './stall-detector.ts'
-import type { Traffic } from './traffic.ts'
+import { Turns } from './turns.ts'
 
 /** Longest sleep while work may fall due, milliseconds. */
 const SLEEP_MS = 1000
@@ -43,6 +45,15 @@ interface PacketLoopChannel extends DriverEvents {
   report(what: WorkerReport): void
 }
 
+/** Packet memory that a loop reserves. The kernel backs only the part that is used. */
+export function loopMemoryBytes(settings: DataplaneSettings): number {
+  return ENGINE_MEMORY_BYTES + 2 * backlogBytesOf(settings)
+}
+
+function backlogBytesOf({ driver, backlogBytes = DEFAULT_BACKLOG_BYTES }: DataplaneSettings): number {
+  return driver === 'offload' ? backlogBytes : 0
+}
+
 export class PacketLoop {
   /** The events to wait for before the next {@link turn}: the queues of the TUN, the sockets, the wake-up fd. */
   readonly waits: PollSet
@@ -51,7 +62,7 @@ export class PacketLoop {
   readonly #channel: PacketLoopChannel
   readonly #memory: PacketMemory
   readonly #engine: Engine
-  readonly #turns: QueueTurns
+  readonly #turns: Turns
   /** Buffer for reads of the wake-up fd. */
   readonly #wakeUpBytes: number
   readonly #idleness: IdleDetector
@@ -77,7 +88,7 @@ export class PacketLoop {
   constructor(
     setup: WorkerSetup,
     channel: PacketLoopChannel,
-    memory = new PacketMemory(ENGINE_MEMORY_BYTES, libc.addressOf),
+    memory = new PacketMemory(loopMemoryBytes(setup.settings), libc.addressOf),
   ) {
     const { settings, descriptors } = setup
     this.#memory = memory
@@ -86,38 +97,36 @@ export class PacketLoop {
     const addresses = typeof settings.underlayAddress === 'bigint' ? new Ipv6PeerAddresses() : null
     this.driver = openDriver({ memory, setup, events: channel, addresses })
     this.#takeTun(descriptors)
-    const { epollFd, moreSocketFds = [] } = descriptors
+    const { moreSocketFds = [] } = descriptors
     this.#socketFds = [this.driver.receiveFd, ...moreSocketFds]
     const polled = [...this.#tunFds, ...this.#socketFds, descriptors.wakeUpFd]
-    this.waits = epollFd === undefined ? new PollSet(memory, polled) : new EpollSet(memory, epollFd, polled)
-    const quanta = epollFd === undefined ? LONG_QUANTA : FLOW_QUANTA
-    const readFrom = (queue: number) => this.driver.tun.readFrom(this.#tunFds[queue]!)
-    const device = new ScheduledDevice(
-      { device: this.driver.device, readFrom },
-      this.#tunFds.length,
-      quanta.deviceBytes,
-    )
+    this.waits = new PollSet(memory, polled)
+    const { driver } = this
+    const encapsulation = encapsulationOf(settings)
+    const newBacklog = () => new Backlog(memory, backlogBytesOf(settings))
+    const queues = new ReadyQueues(this.#tunFds.length, (queue) => driver.tun.readFrom(this.#tunFds[queue]!))
+    const sockets = new ReadyQueues(this.#socketFds.length, (socket) => driver.receiveFrom?.(this.#socketFds[socket]!))
+    const device = new ScheduledDevice(memory, driver.device, queues, newBacklog())
+    const receiver = new ScheduledReceiver(memory, driver.socket, sockets, newBacklog(), encapsulation.headerBytes)
     this.#wakeUpBytes = memory.reserve(EVENTFD_BYTES)
     const counters = new Counters(setup.counters)
     this.#idleness = new IdleDetector(counters)
     this.#engine = new Engine({
       memory,
       device,
-      socket: this.driver.socket,
-      encapsulation: encapsulationOf(settings),
+      socket: driver.socket,
+      receiver,
+      encapsulation,
       counters,
       settings,
       nowMs: () => this.#nowMs,
       dropLog: setup.dropLog,
       ...(addresses === null ? {} : { peerAddresses: addresses }),
     })
-    this.#turns = new QueueTurns({
+    this.#turns = new Turns({
       engine: this.#engine,
       device,
-      deviceQueues: this.#tunFds.length,
-      sockets: this.#socketFds.length,
-      quanta,
-      receiveFrom: (socket) => this.driver.receiveFrom?.(this.#socketFds[socket]!),
+      receiver,
       onDeviceFailed: (errno) => this.#loseTun(errno),
       onSocketFailed: (errno) => this.#restSockets(errno),
     })
@@ -129,14 +138,13 @@ export class PacketLoop {
 
   /** Longest wait before the next {@link turn}, milliseconds. */
   get sleepMs(): number {
-    if (this.#engine.isHolding) return 0
+    if (this.#turns.hasBacklog) return 0
     const isIdle = this.#idleness.isIdle && this.#sinks.size === 0
     return isIdle && !this.#stalls.isPaused && this.#socketRestsUntilMs === 0 ? IDLE_SLEEP_MS : this.#sleepMs
   }
 
-  /** What the last {@link turn} has moved. */
-  get traffic(): Traffic {
-    return this.#turns.traffic
+  get hasEndedBurst(): boolean {
+    return this.#turns.hasEndedBurst
   }
 
   /** Handles the events of the last wait, which found `ready` descriptors. Returns false after a stop command. */
@@ -151,7 +159,7 @@ export class PacketLoop {
     if (this.#nextMtu !== null && !this.#stalls.isPaused) this.#takeMtu(this.#nextMtu)
     this.#engine.recheckPaths()
     if (!this.#isStandby) this.#move()
-    if (!running) this.#turns.flush()
+    if (!running) this.#turns.drain()
     this.reportPending()
     if (this.#heartbeats.length > 0) this.#writeHeartbeat()
     return running
@@ -160,8 +168,8 @@ export class PacketLoop {
   /** One turn of the inbound direction alone, for a socket with events. */
   receive(): void {
     this.#nowMs = this.#clock()
-    const result = this.#engine.inbound()
-    if (result < 0) this.#restSockets(-result)
+    this.#turns.receiver.queues.setAll(true)
+    this.#turns.inbound()
     this.reportPending()
   }
 
@@ -197,7 +205,6 @@ export class PacketLoop {
       if (command.type === 'ping') this.#channel.report({ type: 'pong' })
       if (command.type === 'mtu') this.#nextMtu = command.mtuBytes
       if (command.type === 'device') {
-        this.#pollTun(true) // a new descriptor may have the number of an old one
         this.#takeTun(command)
         this.#pollTun()
       }
@@ -224,6 +231,7 @@ export class PacketLoop {
   }
 
   #setStandby(isStandby: boolean): void {
+    this.#turns.drain()
     this.#isStandby = isStandby
     this.#pollSockets(!isStandby)
     this.#pollTun()
@@ -237,14 +245,16 @@ export class PacketLoop {
       this.#pollSockets(true)
     }
     const queues = this.#tunFds.length
-    for (let result = 0; result < waits.results; result++) {
-      const index = waits.indexIn(result)
-      const events = waits.eventsIn(result)
-      if (events === 0 || index === queues + this.#socketFds.length) continue
-      if ((events & POLLERR) !== 0 && index >= queues) this.driver.discardErrors(this.#socketFds[index - queues]!)
-      this.#turns.wake(index)
+    for (let queue = 0; queue < queues; queue++) this.#turns.device.queues.set(queue, waits.ready(queue) !== 0)
+    for (let socket = 0; socket < this.#socketFds.length; socket++) {
+      const events = waits.ready(queues + socket)
+      if ((events & POLLERR) !== 0) this.driver.discardErrors(this.#socketFds[socket]!)
+      this.#turns.receiver.queues.set(socket, events !== 0)
     }
-    this.#turns.take(this.#nowMs)
+    const received = this.#turns.inbound()
+    // A pod's kernel acknowledges during the write, so its response need not wait for the next turn.
+    if (received > 0 && this.#mayReadTun) this.#turns.device.queues.set(0, true)
+    this.#turns.outbound()
   }
 
   #takeTun({ tunFd, moreTunFds = [], tunWriteFd = tunFd }: TunDescriptors): void {
@@ -265,7 +275,8 @@ export class PacketLoop {
    * again when they were refused now.
    */
   #takeMtu(mtuBytes: number): void {
-    this.#turns.emptyDevice(EMPTYING_READS)
+    this.#turns.drain()
+    if (this.#mayReadTun) this.#turns.emptyDevice(EMPTYING_READS * this.#tunFds.length)
     if (this.driver.isFull()) return // the device is not empty yet
     this.#nextMtu = null
     this.#engine.setMtu(mtuBytes)
@@ -273,11 +284,14 @@ export class PacketLoop {
     this.#channel.report({ type: 'mtu', mtuBytes })
   }
 
-  /** Polls and reads the TUN, except after a failure, during a pause and in standby. `isLeftOut` ends only the polling. */
+  get #mayReadTun(): boolean {
+    return !this.#hasTunFailed && !this.#stalls.isPaused && !this.#isStandby
+  }
+
+  /** Polls the TUN while it may be read, unless it `isLeftOut`. */
   #pollTun(isLeftOut = false): void {
-    const mayRead = !this.#hasTunFailed && !this.#stalls.isPaused && !this.#isStandby
-    this.#turns.mayRead = mayRead
-    for (const [queue, fd] of this.#tunFds.entries()) this.waits.setDescriptor(queue, mayRead && !isLeftOut ? fd : -1)
+    const isPolled = this.#mayReadTun && !isLeftOut
+    for (const [queue, fd] of this.#tunFds.entries()) this.waits.setDescriptor(queue, isPolled ? fd : -1)
   }
 
   #pollSockets(isPolled: boolean): void {

@@ -1,73 +1,49 @@
-// The queues of a TUN as one device, read in the order of a scheduler. One run of the engine reads all light queues, so that
-// their packets share sends. The device looks empty as soon as a queue has used its quantum.
+// The TUN as the engine reads it in one turn: first the packets that need not wait, then a part of the backlog.
 import type { PacketDevice } from '../driver/packet-device.ts'
-import { type Lane, LIGHT, NO_QUEUE, QueueScheduler } from './queue-scheduler.ts'
-
-/** What a read costs besides its bytes, so that a quantum of small packets does not take much longer than one of large ones. */
-const READ_COST_BYTES = 256
-
-/** A device with several queues, of which one is read at a time. */
-export interface QueuedDevice {
-  readonly device: PacketDevice
-  /** Selects the queue that `device` reads. */
-  readFrom(queue: number): void
-}
+import type { PacketMemory } from '../memory/packet-memory.ts'
+import * as virtioNet from '../wire/virtio-net.ts'
+import type { Backlog } from './backlog.ts'
+import type { ReadyQueues } from './ready-queues.ts'
 
 export class ScheduledDevice implements PacketDevice {
-  readonly scheduler: QueueScheduler
-  /** True if the reads since {@link begin} have used up the quantum of a queue. */
-  hasUsedQuantum = false
-  readonly #queues: QueuedDevice
-  #lane: Lane = LIGHT
-  #state: 'closed' | 'open' | 'unscheduled' = 'closed'
+  readonly queues: ReadyQueues
+  readonly backlog: Backlog
+  readonly #memory: PacketMemory
+  readonly #device: PacketDevice
 
-  constructor(queues: QueuedDevice, count: number, quantumBytes: number) {
-    this.#queues = queues
-    this.scheduler = new QueueScheduler(count, quantumBytes)
-  }
-
-  /** Offers all light queues, or the next bulk queue. */
-  begin(lane: Lane): void {
-    this.hasUsedQuantum = false
-    this.#lane = lane
-    this.#state = 'open'
-    this.#selectNext()
-  }
-
-  /** Offers one queue whole, whatever its place and its quantum. */
-  beginUnscheduled(queue: number): void {
-    this.#state = 'unscheduled'
-    this.#queues.readFrom(queue)
-  }
-
-  /** Offers nothing. */
-  end(): void {
-    this.#state = 'closed'
+  constructor(memory: PacketMemory, device: PacketDevice, queues: ReadyQueues, backlog: Backlog) {
+    this.queues = queues
+    this.backlog = backlog
+    this.#memory = memory
+    this.#device = device
   }
 
   read(at: number, capacity: number): number {
-    while (this.#state !== 'closed') {
-      const bytes = this.#queues.device.read(at, capacity)
-      if (bytes < 0 || this.#state === 'unscheduled') return bytes
-      if (bytes > 0) {
-        this.hasUsedQuantum = this.scheduler.charge(this.#lane, bytes + READ_COST_BYTES)
-        if (this.hasUsedQuantum) this.end()
-        return bytes
-      }
-      this.scheduler.emptied(this.#lane)
-      if (this.#lane === LIGHT) this.#selectNext()
-      else this.end()
+    const { queues, backlog } = this
+    while (!queues.isEmpty && backlog.readsLeft > 0) {
+      const queue = queues.selectNext()
+      // Beside a backlog most bytes will wait too, so they are read where they would wait.
+      const readAt = backlog.isEmpty ? at : backlog.nextAt(capacity)
+      const bytes = this.#device.read(readAt, capacity)
+      if (bytes <= 0) queues.set(queue, false)
+      if (bytes < 0) return bytes
+      if (bytes === 0) continue
+      backlog.countRead(bytes)
+      if (!backlog.isSorting) return bytes
+      const flow = backlog.flowOf(readAt + virtioNet.HEADER_LEN, bytes - virtioNet.HEADER_LEN)
+      const passes = backlog.tryToPass(flow, bytes)
+      const to = passes ? at : backlog.push(flow, bytes)
+      if (to !== readAt) this.#memory.move(to, readAt, bytes)
+      if (passes) return bytes
     }
-    return 0
+    if (!backlog.mayRelease) return 0
+    const bytes = backlog.firstLength
+    this.#memory.move(at, backlog.firstAt, bytes)
+    backlog.shift()
+    return bytes
   }
 
   write(iovecs: number, count: number): number {
-    return this.#queues.device.write(iovecs, count)
-  }
-
-  #selectNext(): void {
-    const queue = this.scheduler.next(this.#lane)
-    if (queue === NO_QUEUE) this.end()
-    else this.#queues.readFrom(queue)
+    return this.#device.write(iovecs, count)
   }
 }

@@ -13,12 +13,15 @@ import { openSenders, openUdpSockets } from '../io/linux/udp-open.ts'
 import { localPort } from '../io/linux/udp-socket.ts'
 import { sampleBursts } from '../io/memory/sample-bursts.ts'
 import type { PacketMemory } from '../memory/packet-memory.ts'
+import { CHUNK_BYTES } from '../memory/record-queue.ts'
 import type { DataplaneSettings } from '../settings.ts'
 import type { WorkerSetup } from './messages.ts'
 import { PacketLoop } from './packet-loop.ts'
 
+/** Small, because the warm-up touches all of its memory. */
+const BACKLOG_BYTES = 2 * CHUNK_BYTES
 /** Packet memory that {@link warmUp} needs, bytes. */
-export const WARM_UP_MEMORY_BYTES = 2 * ENGINE_MEMORY_BYTES
+export const WARM_UP_MEMORY_BYTES = 2 * (ENGINE_MEMORY_BYTES + 2 * BACKLOG_BYTES)
 /** Less than the time that a worker has to stop, milliseconds. */
 const WARM_UP_MS = 1000
 /** Holds the largest burst. */
@@ -37,20 +40,19 @@ interface Endpoint {
   readonly podFd: number
   readonly socketFd: number
   readonly senderFds: readonly number[]
-  readonly epollFd: number | undefined
 }
 
 /**
  * Takes a second, and leaves `memory` empty. Returns the packets that crossed both loops: 0 if the kernel refuses a socket,
- * or a firewall drops them. With `hasFlowQueues` the loops wait and take turns as a worker with flow queues does.
+ * or a firewall drops them.
  */
-export function warmUp(settings: DataplaneSettings, memory: PacketMemory, hasFlowQueues = false): number {
+export function warmUp(settings: DataplaneSettings, memory: PacketMemory): number {
   // Makes V8 optimize a function after a quarter of the usual work. Its flags differ between versions.
   if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=16000')
   const opened: number[] = []
   try {
-    const near = openEndpoint(settings, 1, hasFlowQueues, opened)
-    const far = openEndpoint(settings, 2, hasFlowQueues, opened)
+    const near = openEndpoint(settings, 1, opened)
+    const far = openEndpoint(settings, 2, opened)
     return near === null || far === null ? 0 : exchange(near, far, memory)
   } finally {
     for (const fd of opened) libc.close(fd)
@@ -80,7 +82,7 @@ function exchange(near: Endpoint, far: Endpoint, memory: PacketMemory): number {
 }
 
 /** The endpoint's subnets are single addresses of the node's. Adds its descriptors to `opened`. */
-function openEndpoint(node: DataplaneSettings, index: number, usesEpoll: boolean, opened: number[]): Endpoint | null {
+function openEndpoint(node: DataplaneSettings, index: number, opened: number[]): Endpoint | null {
   const pair = libc.datagramPair(QUEUE_BYTES)
   if (typeof pair === 'number') return null
   opened.push(...pair)
@@ -89,16 +91,14 @@ function openEndpoint(node: DataplaneSettings, index: number, usesEpoll: boolean
   const socketFd = sockets[0]!.fd
   const senderFds = openSenders(node.underlayAddress, Math.min(node.sourcePorts, 4))
   opened.push(socketFd, ...senderFds)
-  const epollFd = usesEpoll ? libc.epollCreate() : undefined
-  if (epollFd !== undefined && epollFd < 0) return null
-  if (epollFd !== undefined) opened.push(epollFd)
   const settings = {
     ...node,
+    backlogBytes: BACKLOG_BYTES,
     mac: FIRST_MAC + index,
     subnet: node.subnet && { address: node.subnet.address + index, length: 32 },
     ipv6Subnet: node.ipv6Subnet && { address: node.ipv6Subnet.address + BigInt(index), length: 128 },
   }
-  return { settings, tunFd: pair[0], podFd: pair[1], socketFd, senderFds, epollFd }
+  return { settings, tunFd: pair[0], podFd: pair[1], socketFd, senderFds }
 }
 
 function subnetsOf({ settings }: Endpoint) {
@@ -106,13 +106,13 @@ function subnetsOf({ settings }: Endpoint) {
 }
 
 function setupOf(own: Endpoint, peer: Endpoint, counters: Counters): WorkerSetup {
-  const { settings, tunFd, socketFd, senderFds, epollFd } = own
+  const { settings, tunFd, socketFd, senderFds } = own
   const { underlayAddress, mac, vni } = peer.settings
   const vtep = { underlayAddress, port: localPort(peer.socketFd), mac, vni }
   const entries = subnetsOf(peer).map((prefix) => ({ prefix, vtep }))
   return {
     settings,
-    descriptors: { tunFd, socketFd, senderFds, pathFds: null, wakeUpFd: -1, epollFd },
+    descriptors: { tunFd, socketFd, senderFds, pathFds: null, wakeUpFd: -1 },
     counters: counters.buffer,
     dropLog: dropLogMemory(),
     traces: [],

@@ -15,7 +15,7 @@ const OVERFLOWED = cellOf('socket.overflowed')
 /** The descriptors of one worker. */
 export interface WorkerQueue {
   readonly tunFd: number
-  /** Further queues of the TUN. A worker with several queues or sockets serves them in turn, light ones first. */
+  /** Further queues of the TUN. A worker with several queues or sockets reads them in rotation. */
   readonly moreTunFds?: readonly number[]
   /** The descriptor that is written; see openOverlayFlowQueues. Default: `tunFd`. */
   readonly tunWriteFd?: number | undefined

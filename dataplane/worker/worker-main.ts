@@ -9,8 +9,13 @@ import { PacketMemory } from '../memory/packet-memory.ts'
 import { EventLoopRunner } from './event-loop-runner.ts'
 import type { WorkerCommand, WorkerReport, WorkerSetup } from './messages.ts'
 import { pacerFor } from './pacer.ts'
-import { PacketLoop } from './packet-loop.ts'
-import { TrafficPacer } from './traffic-pacer.ts'
+import { loopMemoryBytes, PacketLoop } from './packet-loop.ts'
+
+/**
+ * Interrupt moderation, microseconds: the next burst of a transfer gathers meanwhile. A worker that each burst wakes is moved
+ * to the CPU that delivers the bursts, while another one is idle. The kernel adds its timer slack.
+ */
+const BURST_PAUSE_US = 50
 
 const port = parentPort!
 const setup = workerData as WorkerSetup
@@ -20,8 +25,8 @@ const nextCommand = (): WorkerCommand | undefined => receiveMessageOnPort(port)?
 /** Returns the memory for which V8 has compiled the hot path. */
 async function warmMemory(): Promise<PacketMemory> {
   const { warmUp, WARM_UP_MEMORY_BYTES } = await import('./warm-up.ts')
-  const memory = new PacketMemory(WARM_UP_MEMORY_BYTES, libc.addressOf)
-  report({ type: 'warmed-up', packets: warmUp(setup.settings, memory, setup.descriptors.epollFd !== undefined) })
+  const memory = new PacketMemory(Math.max(WARM_UP_MEMORY_BYTES, loopMemoryBytes(setup.settings)), libc.addressOf)
+  report({ type: 'warmed-up', packets: warmUp(setup.settings, memory) })
   return memory
 }
 
@@ -40,10 +45,15 @@ if (setup.settings.driver === 'dgram') {
   const loop = new PacketLoop(setup, channel, setup.settings.warmUp ? await warmMemory() : undefined)
   const scheduler = new LinuxThreadScheduler()
   const onPriority = (errno: number) => report({ type: 'priority', errno, isFiltered: scheduler.isFiltered() })
-  const pacer = new TrafficPacer(pacerFor(setup.settings, scheduler, onPriority), scheduler, loop.traffic)
+  const pacer = pacerFor(setup.settings, scheduler, onPriority)
   // A function, because V8 does not optimize the body of a module that awaits.
   const waitAndTurn = (): boolean => {
-    const ready = pacer.wait(loop.waits, loop.sleepMs)
+    let ready = 0
+    if (loop.hasEndedBurst) {
+      ready = pacer.wait(loop.waits, 0)
+      if (ready === 0) scheduler.pause(BURST_PAUSE_US)
+    }
+    if (ready === 0) ready = pacer.wait(loop.waits, loop.sleepMs)
     if (ready < 0 && ready !== -EINTR) throw new Error(`poll failed (errno ${-ready})`)
     return loop.turn(ready)
   }

@@ -276,7 +276,7 @@ const DATAPLANE = [
     'n',
     16,
     [1, 256],
-    'UDP source ports for flows (1-256); 1: the service port; above 1 with --driver raw: all local ports',
+    'UDP source ports for flows (1-256); unless given, one worker uses one of them towards userspace peers; 1: the service port; above 1 with --driver raw: all local ports',
     USERSPACE,
   ),
   own.choice('udp-checksum', 'mode', ['on', 'off'], 'outer UDP checksum of the kernel dataplane', KERNEL),

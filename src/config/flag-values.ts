@@ -52,6 +52,11 @@ export class FlagValues {
     return this.list(name).at(-1) ?? null
   }
 
+  /** Returns whether a flag or a variable has set the value, even to its default. */
+  isGiven(name: string): boolean {
+    return this.#setting(name).origin !== 'default'
+  }
+
   /** The flag or variable that set the value. */
   source(name: string): string {
     const { source, origin } = this.#setting(name)

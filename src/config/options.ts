@@ -154,7 +154,7 @@ export function runOptions(values: FlagValues): RunOptions {
     peerKeepaliveSeconds: values.integer('peer-keepalive'),
     ...(values.last('api-socket') === null ? {} : { apiSocket: values.text('api-socket') }),
     dataplane: values.choice('dataplane'),
-    isDataplaneSet: values.settings.some(({ flag, origin }) => flag.name === 'dataplane' && origin !== 'default'),
+    isDataplaneSet: values.isGiven('dataplane'),
     userspace,
     autoWorkers: values.text('workers') === 'auto' && hasOwnThreads(userspace.driver),
     udpChecksum: values.text('udp-checksum') === 'on',
@@ -190,7 +190,7 @@ function refuseStartFlags(values: FlagValues): void {
 function storeOf(values: FlagValues): string {
   const store = values.text('store')
   if (!values.boolean('kube-subnet-mgr')) return store
-  const isGiven = values.settings.some(({ flag, origin }) => flag.name === 'store' && origin !== 'default')
+  const isGiven = values.isGiven('store')
   if (!isGiven || store === 'kubernetes') return 'kubernetes'
   throw usageError(
     `${values.source('kube-subnet-mgr')} contradicts ${values.last('store')?.asWritten}`,
@@ -216,6 +216,7 @@ function operatorSettings(values: FlagValues): UserspaceSettings {
     realtime: realtime && hasOwnThreads(driver),
     busyPollUs: hasOwnThreads(driver) ? busyPollUs : 0,
     sourcePorts: values.integer('source-ports'),
+    sharesSourcePort: driver === 'offload' && workers === 1 && !values.isGiven('source-ports'),
     udpGso: values.choice('udp-gso'),
     tunOffload: values.text('tun-offload') === 'on',
     tunnelGso: values.text('tunnel-gso') !== 'auto' && values.boolean('tunnel-gso'),

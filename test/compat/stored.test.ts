@@ -63,8 +63,7 @@ describe.each(RELEASES)('version $version', (release) => {
 
     const daemon = await readyDaemon(host, 1)
     expect(daemon.status).toMatchObject(same)
-    const hasFlowQueues = isSince(release, THIRD_RELEASE)
-    expect(daemon.warnings).toEqual(hasFlowQueues ? [] : [expect.stringContaining('allows only one queue')])
+    expect(daemon.warnings).toEqual([])
     await daemon.end('SIGTERM')
 
     for (const [name, text] of Object.entries(state)) writeFileSync(join(host.stateDirectory, name), text)

@@ -1,4 +1,4 @@
-// Takeovers and restarts between this build and the releases. Version 0.2.0 has no flow queues, and 0.1.0 no takeover.
+// Takeovers and restarts between this build and the releases. Version 0.1.0 has no takeover.
 import { expect, type TestContext, test } from 'vitest'
 import {
   FIRST_RELEASE,
@@ -46,13 +46,12 @@ test.for([1, 2])(
     const next = await replace(old, startDaemon(host, [workers, '--take-over']))
     await ping.nextAnswer()
     expect((await ping.end()).lost).toEqual([])
-    expect(flowQueuesOf(next)).toEqual({ on: false, why: expect.stringContaining('the previous daemon had none') })
+    expect(flowQueuesOf(next)?.on).toBe(true)
 
-    // Only for several workers did the release create a device that allows several queues.
     await next.end('SIGTERM')
     const restarted = await readyDaemon(host, 1, [workers])
     await untilAnswered(peer.namespace, restarted.overlayAddress, 10_000)
-    expect(flowQueuesOf(restarted)?.on).toBe(count > 1)
+    expect(flowQueuesOf(restarted)?.on).toBe(true)
   },
 )
 
@@ -83,5 +82,27 @@ test.for(releasesSince(THIRD_RELEASE))(
     expect(flowQueuesOf(last)?.on).toBe(true)
     await new NumberedFlows(own, other).settle()
     await new NumberedFlows(other, own).settle()
+  },
+)
+
+test.for(releasesSince(THIRD_RELEASE))(
+  'this build reads all queues and sockets that version $version has opened, and hands them back',
+  async (release, context) => {
+    const start = released(context, release)
+    const [host, peer] = twoHosts()
+    const old = start(host)
+    const far = await readyDaemon(peer, 1, ['--source-ports=16'])
+    await old.ready(1)
+    const own = { namespace: host.namespace, address: old.overlayAddress }
+    const other = { namespace: peer.namespace, address: far.overlayAddress }
+    const outbound = new NumberedFlows(own, other)
+    const inbound = new NumberedFlows(other, own)
+    let running = old
+    for (const successor of [() => startDaemon(host, ['--take-over']), () => start(host, '--take-over')]) {
+      running = await inbound.during(replace(running, successor()))
+      await outbound.settle()
+      await inbound.settle()
+    }
+    expect(inbound.overtaken).toBe(0)
   },
 )

@@ -48,6 +48,11 @@ export class InnerPacket {
     return this.version === 6 ? this.#readIpv6(view, available) : 'not-ip'
   }
 
+  /** Parses the `length` bytes at `at`, and returns whether they are exactly one packet. */
+  fills(view: DataView, at: number, length: number): boolean {
+    return this.read(view, at, length) === null && this.length === length
+  }
+
   /** Packets that it stands for with at most `gsoSize` payload bytes in each; 1 for a `gsoSize` of 0. */
   segments(gsoSize: number): number {
     return gsoSize === 0 ? 1 : Math.ceil((this.length - this.headerBytes) / gsoSize)

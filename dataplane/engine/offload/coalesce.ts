@@ -3,7 +3,8 @@
 // within a batch; the order within a flow never changes. Payloads are gathered from where they arrived, not copied.
 //
 // Every packet offered here has a verified (or partial) checksum, so that the coalesced packet may carry a partial one
-// (NEEDS_CSUM) without hiding damage. The rules are those of the kernel's GRO (net/ipv4/tcp_offload.c).
+// (NEEDS_CSUM) without hiding damage. The rules are those of the kernel's GRO (net/ipv4/tcp_offload.c), except for PSH:
+// see EngineSettings.mergePastPush.
 import { isRefusedShape } from '../../driver/errno.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import type { StepSink } from '../../step.ts'
@@ -35,17 +36,19 @@ export class Coalescer {
   readonly #view: DataView
   readonly #writer: TunWriter
   readonly #support: TunGsoSupport
+  readonly #mergesPastPush: boolean
   readonly #member = new InnerPacket()
   readonly #table: RunTable
   /** The run of the latest packet, while it is open, and the offset of that packet. */
   #tail: Run | null = null
   #tailAt = 0
 
-  constructor(memory: PacketMemory, writer: TunWriter, support: TunGsoSupport) {
+  constructor(memory: PacketMemory, writer: TunWriter, support: TunGsoSupport, mergesPastPush: boolean) {
     this.#memory = memory
     this.#view = memory.view
     this.#writer = writer
     this.#support = support
+    this.#mergesPastPush = mergesPastPush
     this.#table = new RunTable(memory.view, () => writer.reserveIovecs(MAX_PACKETS))
   }
 
@@ -60,7 +63,8 @@ export class Coalescer {
       const isShort = packet.length - packet.headerBytes < run.payloadBytes
       if (mayMerge && this.#continues(run, packet) && (!isShort || this.#support.takesShortTail)) {
         this.#append(run, id, packet, frameBytes)
-        if (pushed || isShort || run.packets === MAX_PACKETS) this.#flush(run)
+        const isLast = isShort || (pushed && !this.#mergesPastPush)
+        if (isLast || run.packets === MAX_PACKETS) this.#flush(run)
         else this.#remember(run, packet.at)
         return
       }
@@ -289,7 +293,7 @@ export class Coalescer {
     if (anyPassed) this.#support.onRefused(gsoType, length < head.headerBytes + run.payloadBytes)
   }
 
-  /** Undoes {@link #patchHeader}, and the PSH flag copied from the last packet. */
+  /** Undoes {@link #patchHeader}, and the PSH flag copied from a later packet. */
   #restoreHeader(run: Run): void {
     const { head } = run
     const view = this.#view

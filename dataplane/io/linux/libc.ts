@@ -10,17 +10,16 @@ if (koffi.sizeof('void *') !== 8) throw new Error('the dataplane needs 64-bit po
 // musl's loader answers to this name too.
 const library = koffi.load('libc.so.6')
 
-const EPOLL_CLOEXEC = 0x80000
 const F_DUPFD_CLOEXEC = 1030
 /**
- * Numbers of the calls that go through syscall(2). glibc before 2.41 has no sched_setattr. In musl sched_setscheduler
+ * Numbers of the calls that go through syscall(2). In musl sched_setscheduler
  * always fails, sendmmsg makes one system call for each message, and recvmmsg writes to each header first.
  */
 const CALL_NUMBERS = {
-  x64: { schedSetscheduler: 144, schedSetattr: 314, recvmmsg: 299, sendmmsg: 307 },
-  ppc64: { schedSetscheduler: 156, schedSetattr: 355, recvmmsg: 343, sendmmsg: 349 },
+  x64: { schedSetscheduler: 144, recvmmsg: 299, sendmmsg: 307 },
+  ppc64: { schedSetscheduler: 156, recvmmsg: 343, sendmmsg: 349 },
   /** arm64 and all newer architectures (asm-generic/unistd.h). */
-  generic: { schedSetscheduler: 119, schedSetattr: 274, recvmmsg: 243, sendmmsg: 269 },
+  generic: { schedSetscheduler: 119, recvmmsg: 243, sendmmsg: 269 },
 } as const
 const SYS = CALL_NUMBERS[process.arch === 'x64' || process.arch === 'ppc64' ? process.arch : 'generic']
 const PR_SET_NAME = 15
@@ -49,9 +48,6 @@ const calls = {
   fcntl: declare('int fcntl(int, int, int)'),
   eventfdWrite: declare('int eventfd_write(int, uint64_t)'),
   poll: declare('int poll(uintptr_t, unsigned long, int)'),
-  epollCreate: declare('int epoll_create1(int)'),
-  epollControl: declare('int epoll_ctl(int, int, int, void *)'),
-  epollWait: declare('int epoll_wait(int, uintptr_t, int, int)'),
   socket: declare('int socket(int, int, int)'),
   socketpair: declare('int socketpair(int, int, int, void *)'),
   bind: declare('int bind(int, void *, unsigned int)'),
@@ -65,7 +61,6 @@ const calls = {
   recvfrom: declare('long recvfrom(int, void *, size_t, int, void *, void *)'),
   prctl: declare('int prctl(int, const char *)'),
   schedSetscheduler: declare('int syscall(long, long, long, void *)'),
-  schedSetattr: declare('long syscall(long, long, void *, long)'),
   schedYield: declare('int sched_yield()'),
   clockGettime: declare('int clock_gettime(int, uintptr_t)'),
   memcpy: declare('uintptr_t memcpy(void *, void *, size_t)'),
@@ -125,21 +120,6 @@ export function pollAside(fds: number, count: number, timeoutMs: number, done: (
   calls.poll.async(fds, count, timeoutMs, (error, ready) => done(error === null ? ready : -1))
 }
 
-/** Returns an epoll(7) instance that is closed on exec. */
-export function epollCreate(): number {
-  return orErrno(calls.epollCreate(EPOLL_CLOEXEC))
-}
-
-/** `event` is a `struct epoll_event`. */
-export function epollControl(epollFd: number, operation: number, fd: number, event: Uint8Array): number {
-  return orErrno(calls.epollControl(epollFd, operation, fd, event))
-}
-
-/** `events` is the address of an array of `struct epoll_event`. Returns how many were filled. */
-export function epollWait(epollFd: number, events: number, count: number, timeoutMs: number): number {
-  return orErrno(calls.epollWait(epollFd, events, count, timeoutMs))
-}
-
 /** Names the calling thread for ps(1) and top(1); at most 15 bytes. */
 export function setThreadName(name: string): number {
   return orErrno(calls.prctl(PR_SET_NAME, name))
@@ -149,11 +129,6 @@ export function setThreadName(name: string): number {
 export function schedSetscheduler(policy: number, priority: number): number {
   const parameters = new Uint8Array(Int32Array.of(priority).buffer)
   return orErrno(calls.schedSetscheduler(SYS.schedSetscheduler, 0, policy, parameters))
-}
-
-/** Sets a `struct sched_attr` for the calling thread. */
-export function schedSetattr(attributes: Uint8Array): number {
-  return orErrno(calls.schedSetattr(SYS.schedSetattr, 0, attributes, 0))
 }
 
 export function schedYield(): number {

@@ -5,7 +5,7 @@ import * as libc from './libc.ts'
 const POLLFD_BYTES = 8
 const EVENTS = 4
 const REVENTS = 6
-export const POLLIN = 0x1
+const POLLIN = 0x1
 export const POLLOUT = 0x4
 export const POLLERR = 0x8
 
@@ -46,20 +46,6 @@ export class PollSet {
   /** Events of descriptor `index` after {@link wait}, as in poll(2) */
   ready(index: number): number {
     return this.#view.getUint16(this.#at + index * POLLFD_BYTES + REVENTS, true)
-  }
-
-  /** How many results the last wait has left. Every ready descriptor has one; a result may also be without events. */
-  get results(): number {
-    return this.#count
-  }
-
-  /** The index of the descriptor of that result. */
-  indexIn(result: number): number {
-    return result
-  }
-
-  eventsIn(result: number): number {
-    return this.ready(result)
   }
 
   #set(index: number, fd: number): void {

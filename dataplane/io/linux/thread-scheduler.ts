@@ -1,5 +1,4 @@
 // The scheduling policy and the CPU time of the calling thread (sched(7)).
-import { getPriority } from 'node:os'
 import { EPERM } from '../../driver/errno.ts'
 import * as libc from './libc.ts'
 
@@ -10,15 +9,11 @@ const SCHED_RESET_ON_FORK = 0x4000_0000
 /** The lowest real-time priority: below the threads of interrupts, and within the smallest RLIMIT_RTPRIO. */
 const PRIORITY = 1
 const CLOCK_THREAD_CPUTIME_ID = 3
-/** Size and offsets of `struct sched_attr` (sched_setattr(2)). */
-const ATTR = { bytes: 48, flags: 8, nice: 16, runtime: 24 } as const
-const SCHED_FLAG_KEEP_POLICY = 0x08
 
 export class LinuxThreadScheduler {
   /** `struct timespec` as four little-endian words, of which the upper two stay 0. */
   readonly #time = new Uint32Array(new SharedArrayBuffer(16))
   readonly #timeAddress = libc.addressOf(new Uint8Array(this.#time.buffer))
-  readonly #attributes = Buffer.alloc(ATTR.bytes)
   /** Nothing ever wakes a thread that waits for this cell. */
   readonly #never = new Int32Array(new SharedArrayBuffer(4))
 
@@ -37,19 +32,6 @@ export class LinuxThreadScheduler {
   setRealtime(isRealtime: boolean): number {
     const policy = isRealtime ? SCHED_FIFO : SCHED_OTHER
     return libc.schedSetscheduler(policy | SCHED_RESET_ON_FORK, isRealtime ? PRIORITY : 0)
-  }
-
-  /**
-   * Asks for time slices of that length at normal priority, which needs no privilege and changes no share of the CPU. Linux
-   * before 6.12 ignores it. Returns 0 or -errno.
-   */
-  setTimeSlice(microseconds: number): number {
-    const attributes = this.#attributes
-    attributes.writeUInt32LE(ATTR.bytes)
-    attributes.writeUInt32LE(SCHED_FLAG_KEEP_POLICY, ATTR.flags)
-    attributes.writeInt32LE(getPriority(), ATTR.nice)
-    attributes.writeUInt32LE(1000 * microseconds, ATTR.runtime)
-    return libc.schedSetattr(attributes)
   }
 
   pause(microseconds: number): void {

@@ -1,5 +1,5 @@
 // `--workers N` and `--source-ports N` of a daemon: packets pass through all of them, a persistent device with one queue
-// is used or recreated, with a warning, and the device of a running daemon is not taken.
+// is used, or recreated with a warning, and the device of a running daemon is not taken.
 import { expect, test } from 'vitest'
 import { readLink } from '../../../src/host/ip.ts'
 import { DEVICE_ALIAS } from '../../../src/host/routes/route-entry.ts'
@@ -42,12 +42,12 @@ test('the number of workers may change over a persistent device: one with a sing
     expect(milliseconds).toBeLessThan(STOP_LIMIT_MS)
   }
   expect(queues).toEqual([
-    [1, false],
-    [16, true],
-    [18, true],
-    [16, true],
+    [1, true],
+    [2, true],
+    [3, true],
+    [1, true],
   ])
-  expect(recreated).toEqual([['downgrade'], ['device-recreated'], [], []])
+  expect(recreated).toEqual([[], ['device-recreated'], [], []])
   for (const shape of shapes) expect(shape).toEqual(shapes[0])
 })
 
@@ -71,7 +71,7 @@ test('status reports the number of source ports', async () => {
   await one.ready(1)
   expect(many.status?.entropy).toBe('16 source ports')
   expect(one.status?.entropy).toBe('none')
-  expect(execIn(second.namespace, 'ss', '-Hlun').match(/192\.0\.2\.2:\d+/g)).toEqual(Array(16).fill('192.0.2.2:8472'))
+  expect(execIn(second.namespace, 'ss', '-Hlun').match(/192\.0\.2\.2:\d+/g)).toEqual(['192.0.2.2:8472'])
   // Sockets that only send are bound too.
-  expect(execIn(first.namespace, 'ss', '-Hlun').match(/192\.0\.2\.1:\d+/g)).toHaveLength(16 + 16)
+  expect(execIn(first.namespace, 'ss', '-Hlun').match(/192\.0\.2\.1:\d+/g)).toHaveLength(1 + 16)
 })

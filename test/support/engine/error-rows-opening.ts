@@ -9,7 +9,6 @@ import { testSegmentedSend } from '../../../dataplane/io/linux/gso-self-test.ts'
 import { deviceMtu, openFlowQueues, openTun, openTunQueues, setPersistent } from '../../../dataplane/io/linux/tun.ts'
 import { openSenders, openUdpSocket, openUdpSockets } from '../../../dataplane/io/linux/udp-open.ts'
 import { closeDescriptor } from '../../../dataplane/linux.ts'
-import { openQueueWatch } from '../../../dataplane/worker/queue-watch.ts'
 import { openWakeUpFd } from '../../../dataplane/worker/wake-up-fd.ts'
 import { type ErrorRow, row, rowsOf } from './error-row.ts'
 import { closes, GRANTED_FD, grantAllBut, scripted } from './scripted-libc.ts'
@@ -78,10 +77,6 @@ const TUN_ROWS: readonly ErrorRow[] = [
   ...rowsOf('ioctlPointer', 'TUNSETQUEUE', { EINVAL }, 'no flow queues, nothing left open', (errno) => {
     refuseRequest('ioctlPointer', TUNSETQUEUE, errno)
     expect([openFlowQueues('flannel.1', 2), closes()]).toEqual([{ step: 'attach', errno }, 3])
-  }),
-  ...rowsOf('epollCreate', 'the flow queues of a worker', { EMFILE, ENOMEM }, 'it does not start', async (errno) => {
-    refuseCall('epollCreate', errno)
-    await expect(openQueueWatch([])).rejects.toThrow(`errno ${errno}`)
   }),
   ...rowsOf('ioctlPointer', 'TUNSETVNETHDRSZ', { EINVAL }, 'fails as "offload", nothing left open', (errno) => {
     refuseRequest('ioctlPointer', TUNSETVNETHDRSZ, errno)

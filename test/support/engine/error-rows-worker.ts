@@ -9,17 +9,15 @@ import { EAGAIN, EBADFD, EINTR, EINVAL, EIO } from '../../../dataplane/driver/er
 import { ReceiveSlots } from '../../../dataplane/driver/receive-slots.ts'
 import { Counters } from '../../../dataplane/engine/accounting/counters.ts'
 import { encodeForwardingTable } from '../../../dataplane/forwarding/forwarding-table.ts'
-import { LinuxThreadScheduler } from '../../../dataplane/io/linux/thread-scheduler.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import type { WorkerDriver } from '../../../dataplane/settings.ts'
 import { EventLoopRunner } from '../../../dataplane/worker/event-loop-runner.ts'
 import type { WorkerReport, WorkerSetup } from '../../../dataplane/worker/messages.ts'
-import { TrafficPacer } from '../../../dataplane/worker/traffic-pacer.ts'
 import { WorkerTraffic } from '../../../dataplane/worker/worker-traffic.ts'
 import { type ErrorRow, row, rowsOf } from './error-row.ts'
 import { grantAllBut, scripted } from './scripted-libc.ts'
 
-const { EPERM, EBADF, ENOENT, ENOMEM, ENOSPC, ENOPROTOOPT, EMFILE } = constants.errno
+const { EPERM, EBADF, ENOMEM, ENOPROTOOPT, EMFILE } = constants.errno
 const TUN = 0
 const SOCKET = 1
 const WAKE = 2
@@ -27,7 +25,6 @@ const POLLIN = 0x1
 const POLLERR = 0x8
 const POLLHUP = 0x10
 const POLLNVAL = 0x20
-const EPOLL_CTL_ADD = 1
 const POLLFD_BYTES = 8
 const REVENTS = 6
 /** The number of descriptors of a worker's poll; it also polls one alone, for room. */
@@ -125,17 +122,6 @@ async function runWorker(
   return { reports, polled, error }
 }
 
-/** Runs a worker with flow queues, whose sleeps return these values; the sleep after the last fails with EIO. */
-function runWithEpoll(sleeps: number[], control: (operation: number) => number = () => 0): Promise<WorkerRun> {
-  const setup = setupOf('offload')
-  const descriptors = { ...setup.descriptors, moreTunFds: [6], moreSocketFds: [7], epollFd: 8 }
-  const answer = (name: string, args: readonly number[]) => {
-    if (name === 'epollControl') return control(args[1]!)
-    return name === 'epollWait' ? (sleeps.shift() ?? -EIO) : quiet(name, args)
-  }
-  return runWorker([], answer, true, { ...setup, descriptors })
-}
-
 async function failWarmUp(call: string, errno: number): Promise<void> {
   grantAllBut((name) => (name === call ? errno : undefined))
   const { warmUp, WARM_UP_MEMORY_BYTES } = await import('../../../dataplane/worker/warm-up.ts')
@@ -168,20 +154,6 @@ export const WORKER_ROWS: readonly ErrorRow[] = [
   ...rowsOf('poll', "a worker's sleep", { ENOMEM, EINVAL }, 'the worker ends, and is restarted', async (errno) => {
     const { error } = await runWorker([{ result: -errno }], quiet)
     expect(error?.message).toContain(`errno ${errno}`)
-  }),
-  ...rowsOf('epollWait', "a worker's sleep", { EINTR }, 'sleeps again', async (errno) => {
-    expect((await runWithEpoll([-errno, -errno])).error?.message).toContain(`errno ${EIO}`)
-  }),
-  ...rowsOf('epollWait', "a worker's sleep", { EBADF }, 'the worker ends, and is restarted', async (errno) => {
-    expect((await runWithEpoll([-errno])).error?.message).toContain(`errno ${errno}`)
-  }),
-  ...rowsOf('epollControl', 'adding', { ENOMEM, ENOSPC }, 'the worker ends, and is restarted', async (errno) => {
-    const { error } = await runWithEpoll([], (operation) => (operation === EPOLL_CTL_ADD ? -errno : 0))
-    expect(error?.message).toBe(`epoll cannot watch descriptor 3 (errno ${errno})`)
-  }),
-  ...rowsOf('epollControl', 'removing', { ENOENT, EBADF }, 'the worker runs', async (errno) => {
-    const { error } = await runWithEpoll([], (operation) => (operation === EPOLL_CTL_ADD ? 0 : -errno))
-    expect(error?.message).toContain(`errno ${EIO}`)
   }),
   ...rowsOf('poll', 'the TUN', { POLLERR, POLLHUP, POLLNVAL }, 'device lost, reported once', async (events) => {
     const run = await runWorker([{ events: [TUN, events] }, {}, {}], failing('read', EBADFD))
@@ -241,12 +213,6 @@ export const WORKER_ROWS: readonly ErrorRow[] = [
       expect(scripted.made).not.toContain('schedSetscheduler')
     },
   ),
-  ...rowsOf('schedSetattr', 'a worker', { EPERM, EINVAL }, 'it waits with the usual time slice', (errno) => {
-    scripted.otherwise(failing('schedSetattr', errno))
-    const traffic = { isShort: true, hasPassedTransfer: false, hasEndedBurst: false }
-    const pacer = new TrafficPacer({ wait: () => 1 }, new LinuxThreadScheduler(), traffic)
-    expect([pacer.wait({ wait: () => 0 }, 0), scripted.made]).toEqual([1, ['schedSetattr']])
-  }),
   ...rowsOf('schedYield', 'a worker', { EPERM }, 'it polls without yielding', async (errno) => {
     const polls = [{}, { result: 0, events: [WAKE, 0] }] as const
     const run = await runWorker(polls, failing('schedYield', errno), true, pacedSetup({ busyPollUs: 1_000_000 }))

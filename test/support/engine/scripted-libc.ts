@@ -92,15 +92,11 @@ export const libcModule = {
   write: given('write'),
   setThreadName: given('setThreadName'),
   schedSetscheduler: given('schedSetscheduler'),
-  schedSetattr: given('schedSetattr'),
   schedYield: given('schedYield'),
   clockGettime: given('clockGettime'),
   datagramPair: () => scripted.call('datagramPair') || [GRANTED_FD, GRANTED_FD],
   writev: given('writev'),
   poll: given('poll'),
-  epollCreate: given('epollCreate'),
-  epollControl: given('epollControl'),
-  epollWait: given('epollWait'),
   pollAside: (fds: number, count: number, timeoutMs: number, done: (ready: number) => void) => {
     const ready = scripted.call('pollAside', [fds, count, timeoutMs])
     setImmediate(() => done(ready))

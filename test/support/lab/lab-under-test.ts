@@ -140,8 +140,7 @@ export const NOISE = 'outbound.dropped.link-local-or-multicast'
 export function expectCleanCounters(counters: DaemonCounters, provoked: readonly string[] = []): void {
   expect(imbalanceOf(counters)).toEqual({ packets: 0, bytes: 0 })
   const names = Object.keys(newDrops({}, counters))
-  const isRoutine = (name: string) => name === NOISE || name.endsWith('.standing-queue') // transfers beside requests have the latter
-  expect(names.filter((name) => !isRoutine(name) && !provoked.includes(name))).toEqual([])
+  expect(names.filter((name) => name !== NOISE && !provoked.includes(name))).toEqual([])
 }
 
 /** Drop counters that grew from `before` to `after`, with how much: `inbound.dropped.vni-unknown` → 3. */

@@ -129,11 +129,8 @@ export class DeviceSupervisor {
   /** The workers keep running, so the new device needs as many queues as the lost one. */
   async #reopen(local: LocalVtep, onReplaced: OnReplaced): Promise<void> {
     const lost = this.opened
-    const withoutFlowQueues = lost.flowQueues.on ? undefined : lost.flowQueues
-    const settings = { ...this.#settings, fixedFlowQueues: lost.queues.length } // a predecessor may have chosen it
-    const opened = await openDevice(local.deviceName, settings, this.#log, withoutFlowQueues)
+    const opened = await openDevice(local.deviceName, this.#settings, this.#log, lost.queues.length)
     try {
-      if (opened.queues.length !== lost.queues.length) throw new Error(opened.flowQueues.why)
       await this.configure(local, opened)
       await persistOverlayDevice(opened.queues[0]!.fd, outlivesDaemon(local))
     } catch (error) {

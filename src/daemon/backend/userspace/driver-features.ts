@@ -52,13 +52,16 @@ export async function findFeatures(
     ...coalescingFeatures(settings, release()),
     ...missingCpuFeatures(),
   ]
-  if (!isUdp) return { maxSegments: 1, features: ofDevice }
+  if (!isUdp) return { maxSegments: 1, features: [...ofDevice, flowQueuesFeature(settings)] }
   if (driver === 'offload') {
     const { maxSegments, features } = await chooseUnderlayFeatures(underlayAddress, receiving[0]!, udpGso)
-    return { maxSegments, features: [...ofDevice, ...features] }
+    return { maxSegments, features: [...ofDevice, ...features, flowQueuesFeature(settings)] }
   }
   if (!receivesGroBatches(driver)) for (const { fd } of receiving) await receiveDatagramsOneByOne(fd)
-  return { maxSegments: 1, features: [...ofDevice, ...socketFeatures(driver, receiving[0]!.receivesMerged)] }
+  return {
+    maxSegments: 1,
+    features: [...ofDevice, ...socketFeatures(driver, receiving[0]!.receivesMerged), flowQueuesFeature(settings)],
+  }
 }
 
 function missingCpuFeatures(): Feature[] {
@@ -108,4 +111,10 @@ export function socketFeatures(driver: Exclude<WorkerDriver, 'offload'>, receive
     ? enabledFeature('udp-gro', 'granted by the kernel')
     : unsupportedFeature('udp-gro', 'refused by the kernel')
   return [disabledFeature('udp-gso', 'outer headers are our own, one packet per call'), merged]
+}
+
+/** Whether workers keep a backlog, which other flows overtake. It needs nothing of the kernel. */
+function flowQueuesFeature({ driver }: Pick<OperatorSettings, 'driver'>): Feature {
+  if (driver === 'offload') return enabledFeature('flow-queues', 'light flows overtake the backlog of a worker')
+  return disabledFeature('flow-queues', `--driver ${driver} has one queue for each worker`)
 }

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import type { OperatorSettings } from '../../../../dataplane/index.ts'
-import { errno, type Feature, readDeviceMtu, type TunFailure } from '../../../../dataplane/linux.ts'
+import { errno, readDeviceMtu, type TunFailure } from '../../../../dataplane/linux.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
@@ -27,7 +27,6 @@ import { hasIpv6Address, hasRoute } from '../../../host/routes/proc-route.ts'
 import type { LocalVtep, VtepPlan } from '../node.ts'
 import { warnOfRemovedAddresses } from '../removed-addresses.ts'
 import { adoptQueues, type DeviceQueues, openQueues } from './device-queues.ts'
-import type { QueueMemory } from './queue-memory.ts'
 
 /**
  * Creates or opens the device; see openQueues. One that an earlier run made with one queue cannot serve several workers, and
@@ -35,9 +34,9 @@ import type { QueueMemory } from './queue-memory.ts'
  */
 export async function openDevice(
   deviceName: string,
-  settings: OperatorSettings & QueueMemory,
+  settings: OperatorSettings,
   log: Log,
-  withoutFlowQueues?: Feature,
+  queues: number = settings.workers,
 ): Promise<DeviceQueues> {
   const present = await inspectOverlayDevice(deviceName)
   if (present.kind === 'foreign') {
@@ -47,13 +46,13 @@ export async function openDevice(
   }
   // The kernel refuses this only for a device with one queue; to one with several it would attach another queue.
   if (present.kind === 'ours' && isAttached(present.link)) throw deviceBusy(deviceName)
-  let opened = await openQueues(deviceName, settings, withoutFlowQueues)
+  let opened = await openQueues(deviceName, settings, queues)
   if (present.kind === 'ours' && 'step' in opened && opened.step === 'attach' && opened.errno === errno.EINVAL) {
     const lost = await lostRoutesClause(deviceName)
     const why = `${deviceName} was made for one worker`
     log.warn('device-recreated', `replaced the device: ${why}; packets are lost for a moment${lost}`)
     await removeOverlayLink(deviceName)
-    opened = await openQueues(deviceName, settings, withoutFlowQueues)
+    opened = await openQueues(deviceName, settings, queues)
   }
   if ('step' in opened) throw tunError(deviceName, opened)
   return opened

@@ -1,4 +1,4 @@
-// The sockets of the userspace dataplane: some that receive for each worker, all on the service port, and a few that
+// The sockets of the userspace dataplane: one that receives for each worker, all on the service port, and a few that
 // send from other ports. The backend `ipip` has raw sockets in their place (ipip-sockets.ts).
 
 import {
@@ -29,16 +29,15 @@ import { withPort } from '../../../base/text.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { localPortRange } from '../../../host/sysctl.ts'
 import type { VtepPlan } from '../node.ts'
-import { wantedQueues } from './device-queues.ts'
 import { openRawSockets } from './ipip-sockets.ts'
 import { maxReceiveBytes, type QueueMemory } from './queue-memory.ts'
 
 type SocketSettings = OperatorSettings & QueueMemory
 
 export interface UnderlaySockets {
-  /** The first of each worker. */
+  /** One for each worker. */
   readonly receiving: readonly OpenUdpSocket[]
-  /** Further sockets of the port, dealt out to the workers in turn: their flow queues. Default: none. */
+  /** Further sockets of the port from a predecessor of version 0.3 or 0.4, dealt out to the workers in turn. Default: none. */
   readonly moreReceivingFds?: readonly number[]
   /** One for each source port; empty when all is sent from the service port. */
   readonly sendingFds: readonly number[]
@@ -80,26 +79,16 @@ export async function openSockets(local: VtepPlan, settings: SocketSettings, log
     return withPorts({ receiving, sendingFds: [], paths, idleFds: [idleFd] }, local, settings)
   }
   if (settings.driver === 'raw') await refuseWithoutRawSocket()
-  const opened = await openPort(local, settings)
-  const ofPort = await fitBuffers(opened, settings, log)
-  const paths = await openPaths(local, settings, ofPort)
+  const opened = await openUnderlaySockets(underlayAddress, local.port, settings.workers, settings.outerDf)
+  if ('step' in opened) throw socketError(underlayAddress, local.port, opened.errno)
+  const receiving = await fitBuffers(opened, settings, log)
+  const paths = await openPaths(local, settings, receiving)
   const sendingFds = await openSendingSockets(underlayAddress, wantedSenders(settings), settings.outerDf)
   if (sendingFds.length < wantedSenders(settings)) {
     const got = `${sendingFds.length} of ${settings.sourcePorts} source ports could be opened`
     log.warn('source-ports-reduced', `${got}: flows spread less over links and cores of the underlay`)
   }
-  const receiving = ofPort.slice(0, settings.workers)
-  const moreReceivingFds = ofPort.slice(settings.workers).map(({ fd }) => fd)
-  return withPorts({ receiving, moreReceivingFds, sendingFds, paths }, local, settings)
-}
-
-/** Opens a socket for each flow queue, or else for each worker. */
-async function openPort({ underlayAddress, port }: VtepPlan, settings: SocketSettings): Promise<OpenUdpSocket[]> {
-  const open = (count: number) => openUnderlaySockets(underlayAddress, port, count, settings.outerDf)
-  const wanted = await open(wantedQueues(settings))
-  const opened = 'step' in wanted ? await open(settings.workers) : wanted
-  if ('step' in opened) throw socketError(underlayAddress, port, opened.errno)
-  return opened
+  return withPorts({ receiving, sendingFds, paths }, local, settings)
 }
 
 /** Shrinks the receive buffers to their share of the memory. Warns if the kernel has granted less than that, and too little. */

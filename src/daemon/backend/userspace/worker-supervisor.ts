@@ -12,6 +12,7 @@ import type { RouteTools } from '../routes/peer-routes.ts'
 import type { PlannedTable } from '../routes/table-additions.ts'
 import type { DeviceQueues } from './device-queues.ts'
 import { findFeatures } from './driver-features.ts'
+import { maxBacklogBytes, type QueueMemory } from './queue-memory.ts'
 import type { TunnelGsoSupervisor } from './tunnel-gso.ts'
 import { socketsOfWorker, type UnderlaySockets } from './underlay-sockets.ts'
 import { RecentRejections, WorkerCounters } from './worker-counters.ts'
@@ -21,7 +22,7 @@ import { WorkerPriority } from './worker-priority.ts'
 const RECOVERY_MS = 3000
 
 export interface WorkerSupervisorOptions extends Pick<RouteTools, 'clock' | 'log'> {
-  readonly settings: OperatorSettings
+  readonly settings: OperatorSettings & QueueMemory
   /** Called when a worker cannot read the device any more. */
   readonly onDeviceFailed: (deviceName: string, errno: number) => void
   /** Called for each event that a worker reports. */
@@ -91,10 +92,17 @@ export class WorkerSupervisor {
     const descriptors = { tun: device.queues[0]!, receiving: sockets.receiving, underlayAddress: node.underlayAddress }
     const isUdp = ENCAPSULATIONS[node.encapsulation].protocol === 'udp'
     const { maxSegments, features } = await findFeatures(settings, { ...descriptors, isUdp })
-    this.counters.begin([...features, device.flowQueues])
+    this.counters.begin(features)
     const warmUp = settings.warmUp && this.#generation === 0 // not during a move, when packets are waiting
     this.#group = await WorkerGroup.start({
-      settings: { ...settings, ...nodeSettings(node, features), maxSegments, warmUp, rawPorts: sockets.rawPorts },
+      settings: {
+        ...settings,
+        ...nodeSettings(node, features),
+        maxSegments,
+        warmUp,
+        rawPorts: sockets.rawPorts,
+        backlogBytes: maxBacklogBytes(settings, settings.workers),
+      },
       queues: Array.from({ length: settings.workers }, (_, worker) => {
         const [tunFd, ...moreTunFds] = shareOfWorker(tunFds, worker, settings.workers)
         return { tunFd: tunFd!, moreTunFds, tunWriteFd: device.writeFd, tap, ...socketsOfWorker(sockets, worker) }
@@ -186,6 +194,7 @@ export function nodeSettings(local: LocalVtep, features: readonly Feature[]) {
     ipv6Subnet,
     mtuBytes: local.mtuBytes,
     mergeTcp: isOn('tun-gso-tcp4'),
+    mergePastPush: true,
     mergeUdp: isOn('tun-gso-udp'),
   }
 }

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { InnerPacket } from '../../../../dataplane/engine/inner/inner-packet.ts'
 import { senderOf } from '../../../../dataplane/engine/inner/sender-of.ts'
-import { enginePair, packetsIn } from '../../../support/engine/engine-pair.ts'
+import { enginePair, entriesFor, NODE_B, type NodeOptions, packetsIn } from '../../../support/engine/engine-pair.ts'
 import {
   countingBytes,
   fromTun,
@@ -26,9 +26,10 @@ function senderFor(bytes: Uint8Array, senders = POOL): number {
 }
 
 /** Node A with a pool of source ports, and the port index and the number of frames of each message that it sends. */
-function sending() {
+function sending(options: NodeOptions = {}) {
   const sent: { readonly sender: number; readonly packets: number }[] = []
   const pair = enginePair({
+    ...options,
     wrapSocket: (socket) => ({
       maxSegments: socket.maxSegments,
       senders: POOL,
@@ -96,6 +97,18 @@ describe('messages', () => {
     expect(sent.map(({ packets }) => packets)).toEqual(bySender.map((packets) => packets.length))
     expect(sent.map(({ sender }) => sender)).toEqual(bySender.map(([packet]) => senderFor(packet!)))
     expect(packetsIn(b.receive())).toEqual(bySender.flat())
+  })
+
+  it.for([
+    ['a userspace peer', 1, 'vxlan', 0xfa0000000002, true],
+    ['a peer of plain UDP', 1, 'udp', 0, true],
+    ['a kernel peer', POOL, 'vxlan', 0x0a0000000002, true],
+    ['a userspace peer, where the operator wants ports,', POOL, 'vxlan', 0xfa0000000002, false],
+  ] as const)('to %s leave from %i ports', ([, ports, encapsulation, mac, sharesSourcePort]) => {
+    const { a, sent } = sending({ encapsulation, settings: { sharesSourcePort } })
+    a.learn(...entriesFor({ ...NODE_B, mac }, encapsulation))
+    a.send(...Array.from({ length: 200 }, (_, n) => udpPacket({ sourcePort: 10_000 + n })))
+    expect(new Set(sent.map(({ sender }) => sender)).size).toBe(ports)
   })
 
   it('of a flow are filled as with one port', () => {

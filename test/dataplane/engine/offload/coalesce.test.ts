@@ -159,6 +159,13 @@ describe.each(FAMILIES)('PSH, $name', ({ segment, ipBytes }) => {
     expect(tcp.getFlags(viewOf(first!.packet), ipBytes)).toBe(FLAG_ACK | FLAG_PSH)
   })
 
+  it.for([receivePackets, receiveBatch])('does not end one with mergePastPush, and moves to its end', (receive) => {
+    const given = [segment(0), pushed(1), segment(2), pushed(3), pushed(4), segment(5)]
+    const { written } = receive(given, { settings: { mergePastPush: true } })
+    expect(lengthsOf(written)).toEqual([headers + 6 * SIZE])
+    expect(written.flatMap(resplit)).toEqual([...[0, 1, 2, 3, 4].map((n) => segment(n)), pushed(5)])
+  })
+
   it('never starts a super-packet', () => {
     expectSeparate([pushed(0), segment(1)])
     expectSeparate([pushed(0), pushed(1), pushed(2)])

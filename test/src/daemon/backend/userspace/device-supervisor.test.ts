@@ -1,13 +1,7 @@
 // The repair of an overlay device that another process has changed, with a fake device.
 import { describe, expect, test, vi } from 'vitest'
 import type { OperatorSettings } from '../../../../../dataplane/index.ts'
-import {
-  closeDescriptor,
-  enabledFeature,
-  type OpenTun,
-  persistOverlayDevice,
-  unsupportedFeature,
-} from '../../../../../dataplane/linux.ts'
+import { closeDescriptor, type OpenTun, persistOverlayDevice } from '../../../../../dataplane/linux.ts'
 import { DeviceSupervisor } from '../../../../../src/daemon/backend/userspace/device-supervisor.ts'
 import * as overlayDevice from '../../../../../src/daemon/backend/userspace/overlay-device.ts'
 import { RouteConflictError } from '../../../../../src/host/overlay-link.ts'
@@ -18,8 +12,6 @@ import { RecordingLog } from '../../../../support/host/recording-log.ts'
 const LOCAL = localVtep()
 const SETTINGS = { driver: 'offload', workers: 2, tunOffload: true } as OperatorSettings
 const EIO = 5
-const IN_USE = enabledFeature('flow-queues', '2 queues')
-const ONE_QUEUE = { queues: [{ fd: 20 } as OpenTun], flowQueues: unsupportedFeature('flow-queues', 'no descriptors') }
 
 vi.mock('../../../../../src/daemon/backend/userspace/overlay-device.ts')
 vi.mock('../../../../../dataplane/linux.ts', { spy: true })
@@ -29,9 +21,9 @@ const steps: string[] = []
 
 async function opened() {
   let nextFd = 10
-  host.openDevice.mockImplementation(async (_name, { workers }) => {
+  host.openDevice.mockImplementation(async (_name, { workers }, _log, queues = workers) => {
     steps.push('open')
-    return { queues: Array.from({ length: workers }, () => ({ fd: nextFd++ }) as OpenTun), flowQueues: IN_USE }
+    return { queues: Array.from({ length: queues }, () => ({ fd: nextFd++ }) as OpenTun) }
   })
   host.adoptDevice.mockResolvedValue(null)
   host.isConfigured.mockResolvedValue(true)
@@ -118,14 +110,13 @@ describe('a device', () => {
     expect(device.impairment).toEqual(condition('device-lost', 'flannel.1', {}))
   })
 
-  test('that is created again with fewer queues than the workers read is closed, and tried again', async () => {
+  test('that is created again gets as many queues as a predecessor has handed over', async () => {
     const { device, repair } = await opened()
+    host.adoptDevice.mockResolvedValue({ queues: [1, 2, 3, 4].map((fd) => ({ fd }) as OpenTun) })
+    await device.open('flannel.1')
     device.lose('flannel.1', EIO)
-    host.openDevice.mockResolvedValueOnce(ONE_QUEUE)
     await repair()
-    expect([steps, device.impairment?.code]).toEqual([['close 20'], 'device-lost'])
-    await repair()
-    expect(device.impairment).toBeNull()
+    expect(steps).toContain('replace 12,13,14,15')
   })
 
   test('that is opened for a trial is closed at once', async () => {

@@ -65,7 +65,7 @@ vi.mock('../../../../../src/daemon/backend/userspace/underlay-sockets.ts', () =>
 }))
 vi.mock('../../../../../src/daemon/backend/userspace/device-supervisor.ts', () => ({
   DeviceSupervisor: class {
-    opened = { queues: [{ fd: -1, offloads: [] }], flowQueues: { name: 'flow-queues', on: true } }
+    opened = { queues: [{ fd: -1, offloads: [] }] }
     configure = async () => {}
     open = async () => {}
     keep = async () => {}

@@ -1,0 +1,127 @@
+// The scheduler of one direction. In a turn the worker empties the kernel's queue. Each flow may move one quantum at once, and
+// the rest of it waits in the backlog, of which the turn then moves a part. So a request overtakes a download, and no packet
+// overtakes its own flow. Nothing is dropped: while the backlog is full, packets wait in the kernel.
+import { InnerPacket } from '../engine/inner/inner-packet.ts'
+import { flowHashOf } from '../engine/inner/sender-of.ts'
+import type { PacketMemory } from '../memory/packet-memory.ts'
+import { RecordQueue } from '../memory/record-queue.ts'
+
+/** Three super-packets. A request waits for so much of a download; with less, the download needs more system calls. */
+export const QUANTUM_BYTES = 180_000
+/** A turn reads no more than this, so that the other direction runs as well. */
+const TURN_BYTES = 1_500_000
+const TURN_READS = 1024
+/** Flows are told apart by so many values of their hash. A power of two. */
+const FLOWS = 4096
+/** Each record begins with the number of its flow. */
+const FLOW_BYTES = 4
+
+export class Backlog {
+  readonly #view: DataView
+  readonly #records: RecordQueue
+  readonly #hasMemory: boolean
+  readonly #packet = new InnerPacket()
+  /** For each flow: its records, the last turn in which it has moved bytes at once, and how many. */
+  readonly #recordsOf = new Int32Array(FLOWS)
+  readonly #turnOf = new Uint16Array(FLOWS)
+  readonly #bytesOf = new Int32Array(FLOWS)
+  #turn = 0
+  /** True if records are left from an earlier turn. Otherwise their flows have had their quantum in this one. */
+  #hasWaited = false
+  /** What this turn has read, added to the backlog, and taken from it. */
+  #reads = 0
+  #readBytes = 0
+  #addedBytes = 0
+  #releasedBytes = 0
+
+  /** With a `maxBytes` of 0, all packets move in the order of their arrival. */
+  constructor(memory: PacketMemory, maxBytes: number) {
+    this.#view = memory.view
+    this.#records = new RecordQueue(memory, maxBytes)
+    this.#hasMemory = this.#records.freeChunks > 0
+  }
+
+  get isEmpty(): boolean {
+    return this.#records.count === 0
+  }
+
+  beginTurn(): void {
+    this.#turn = (this.#turn + 1) & 0xffff
+    this.#hasWaited = !this.isEmpty
+    this.#reads = 0
+    this.#readBytes = 0
+    this.#addedBytes = 0
+    this.#releasedBytes = 0
+  }
+
+  /** How many more super-packets or GRO batches the turn may read at once. */
+  get readsLeft(): number {
+    if (this.#readBytes >= TURN_BYTES || this.#releasedBytes > 0) return 0
+    const left = TURN_READS - this.#reads
+    return this.#hasMemory ? Math.min(left, this.#records.freeChunks) : left
+  }
+
+  /** False while no packet can have to wait, so that a worker that keeps up does not look at flows. */
+  get isSorting(): boolean {
+    return !this.isEmpty || (this.#hasMemory && this.#readBytes > QUANTUM_BYTES)
+  }
+
+  get readBytes(): number {
+    return this.#readBytes
+  }
+
+  countRead(bytes: number): void {
+    this.#reads += 1
+    this.#readBytes += bytes
+  }
+
+  /** Returns the number of the flow of the IP packet at `at`. Malformed packets count as one flow. */
+  flowOf(at: number, length: number): number {
+    const flaw = this.#packet.read(this.#view, at, length)
+    return flaw === null ? flowHashOf(this.#view, this.#packet) & (FLOWS - 1) : 0
+  }
+
+  /** Charges `bytes` to the flow's quantum and returns true, or returns false if they must wait. */
+  tryToPass(flow: number, bytes: number): boolean {
+    const usedBytes = this.#turnOf[flow] === this.#turn ? this.#bytesOf[flow]! : 0
+    if (this.#recordsOf[flow]! > 0 || usedBytes >= QUANTUM_BYTES) return false
+    this.#turnOf[flow] = this.#turn
+    this.#bytesOf[flow] = usedBytes + bytes
+    return true
+  }
+
+  /** Where {@link push} would put a record of that length. */
+  nextAt(length: number): number {
+    return this.#records.nextAt(FLOW_BYTES + length) + FLOW_BYTES
+  }
+
+  /** Appends a record of that flow, and returns its offset for the caller to fill. */
+  push(flow: number, length: number): number {
+    const at = this.#records.push(FLOW_BYTES + length)
+    this.#view.setInt32(at, flow, true)
+    this.#recordsOf[flow]! += 1
+    this.#addedBytes += length
+    return at + FLOW_BYTES
+  }
+
+  /** A turn releases one quantum, or as much as has overtaken the backlog, so that many short flows cannot starve it. */
+  get mayRelease(): boolean {
+    if (this.isEmpty || !this.#hasWaited) return false
+    return this.#releasedBytes < Math.max(QUANTUM_BYTES, this.#readBytes - this.#addedBytes)
+  }
+
+  get firstAt(): number {
+    return this.#records.firstAt + FLOW_BYTES
+  }
+
+  get firstLength(): number {
+    return this.#records.firstLength - FLOW_BYTES
+  }
+
+  /** Removes the first record. Its bytes stay until the next turn, because a turn reads nothing once it releases. */
+  shift(): void {
+    this.#recordsOf[this.#view.getInt32(this.#records.firstAt, true)]! -= 1
+    this.#releasedBytes += this.firstLength
+    this.#records.shift()
+  }
+}

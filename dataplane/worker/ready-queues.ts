@@ -1,0 +1,37 @@
+// The kernel's queues of one direction that may hold packets. A worker has one queue of the TUN and one socket, unless its
+// daemon has taken over from version 0.3 or 0.4, or a user of the library gives it more. It then reads them in rotation.
+
+export class ReadyQueues {
+  readonly #isReady: Uint8Array
+  readonly #select: (queue: number) => void
+  #ready = 0
+  #current = 0
+
+  /** `select` directs the next reads to that queue. */
+  constructor(queues: number, select: (queue: number) => void) {
+    this.#isReady = new Uint8Array(queues)
+    this.#select = select
+  }
+
+  get isEmpty(): boolean {
+    return this.#ready === 0
+  }
+
+  set(queue: number, isReady: boolean): void {
+    const value = isReady ? 1 : 0
+    this.#ready += value - this.#isReady[queue]!
+    this.#isReady[queue] = value
+  }
+
+  setAll(isReady: boolean): void {
+    for (let queue = 0; queue < this.#isReady.length; queue++) this.set(queue, isReady)
+  }
+
+  /** Selects the next queue that is ready, of which there must be one, and returns it. */
+  selectNext(): number {
+    do this.#current = this.#current + 1 < this.#isReady.length ? this.#current + 1 : 0
+    while (this.#isReady[this.#current] === 0)
+    this.#select(this.#current)
+    return this.#current
+  }
+}

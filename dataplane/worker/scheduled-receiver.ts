@@ -1,0 +1,108 @@
+// The socket as the engine receives from it in one turn: first the frames that need not wait, then a part of the backlog.
+// Flows share source ports, so one GRO batch may hold frames of both kinds.
+import type { ReceiveSlots } from '../driver/receive-slots.ts'
+import type { Receiver } from '../driver/underlay-socket.ts'
+import { InnerPacket } from '../engine/inner/inner-packet.ts'
+import type { PacketMemory } from '../memory/packet-memory.ts'
+import type { Backlog } from './backlog.ts'
+import type { ReadyQueues } from './ready-queues.ts'
+
+/** Offsets in a record of the backlog: what the socket has said of the frames, and then the frames. */
+const RECORD = { peer: 0, port: 4, segmentSize: 6, tos: 8, frames: 12 } as const
+
+export class ScheduledReceiver implements Receiver {
+  readonly queues: ReadyQueues
+  readonly backlog: Backlog
+  readonly #memory: PacketMemory
+  readonly #socket: Receiver
+  readonly #encapBytes: number
+  readonly #packet = new InnerPacket()
+
+  constructor(memory: PacketMemory, socket: Receiver, queues: ReadyQueues, backlog: Backlog, encapBytes: number) {
+    this.queues = queues
+    this.backlog = backlog
+    this.#memory = memory
+    this.#socket = socket
+    this.#encapBytes = encapBytes
+  }
+
+  receive(slots: ReceiveSlots): number {
+    const { queues, backlog } = this
+    while (!queues.isEmpty && backlog.readsLeft > 0) {
+      const queue = queues.selectNext()
+      slots.wanted = Math.min(slots.wanted, backlog.readsLeft)
+      const received = this.#socket.receive(slots)
+      if (received <= 0) queues.set(queue, false)
+      if (received < 0) return received
+      const passing = this.#sort(slots, received)
+      if (passing > 0) return passing
+    }
+    let released = 0
+    for (; released < slots.room && backlog.mayRelease; released++) this.#release(slots, slots.first + released)
+    return released
+  }
+
+  /** Moves the frames that must wait to the backlog, and closes the gaps. Returns how many slots are still filled. */
+  #sort(slots: ReceiveSlots, received: number): number {
+    let end = slots.first
+    for (let slot = slots.first; slot < slots.first + received; slot++) {
+      const length = slots.length[slot]!
+      slots.borrowedAt[slot] = 0
+      this.backlog.countRead(length)
+      if (this.backlog.isSorting && length > 0 && slots.truncated[slot] === 0) {
+        this.#sortFrames(slots, slot)
+        if (slots.length[slot] === 0) continue
+      }
+      if (slot !== end) slots.move(end, slot)
+      end += 1
+    }
+    return end - slots.first
+  }
+
+  /** Consecutive frames of a flow pass or wait together. Only the last frame of a batch may be short, and it stays the last. */
+  #sortFrames(slots: ReceiveSlots, slot: number): void {
+    const at = slots.at(slot)
+    const length = slots.length[slot]!
+    const isOneFrame = this.#packet.fills(this.#memory.view, at + this.#encapBytes, length - this.#encapBytes)
+    const step = isOneFrame || slots.segmentSize[slot] === 0 ? length : slots.segmentSize[slot]!
+    let keptBytes = 0
+    for (let start = 0, end = 0; start < length; start = end) {
+      const flow = this.#flowOf(at + start, Math.min(step, length - start))
+      do end = Math.min(end + step, length)
+      while (end < length && this.#flowOf(at + end, Math.min(step, length - end)) === flow)
+      if (this.backlog.tryToPass(flow, end - start)) {
+        if (keptBytes < start) this.#memory.move(at + keptBytes, at + start, end - start)
+        keptBytes += end - start
+      } else this.#hold(slots, slot, flow, at + start, end - start)
+    }
+    slots.length[slot] = keptBytes
+  }
+
+  #flowOf(frameAt: number, frameBytes: number): number {
+    return this.backlog.flowOf(frameAt + this.#encapBytes, frameBytes - this.#encapBytes)
+  }
+
+  #hold(slots: ReceiveSlots, slot: number, flow: number, at: number, length: number): void {
+    const { view } = this.#memory
+    const record = this.backlog.push(flow, RECORD.frames + length)
+    view.setInt32(record + RECORD.peer, slots.peer[slot]!)
+    view.setUint16(record + RECORD.port, slots.port[slot]!)
+    view.setUint16(record + RECORD.segmentSize, slots.segmentSize[slot]!)
+    view.setUint8(record + RECORD.tos, slots.tos[slot]!)
+    this.#memory.move(record + RECORD.frames, at, length)
+  }
+
+  #release(slots: ReceiveSlots, slot: number): void {
+    const { view } = this.#memory
+    const record = this.backlog.firstAt
+    const length = this.backlog.firstLength - RECORD.frames
+    slots.length[slot] = length
+    slots.peer[slot] = view.getInt32(record + RECORD.peer)
+    slots.port[slot] = view.getUint16(record + RECORD.port)
+    slots.segmentSize[slot] = view.getUint16(record + RECORD.segmentSize)
+    slots.tos[slot] = view.getUint8(record + RECORD.tos)
+    slots.truncated[slot] = 0
+    slots.borrowedAt[slot] = record + RECORD.frames
+    this.backlog.shift()
+  }
+}

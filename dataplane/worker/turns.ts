@@ -1,0 +1,88 @@
+// What a worker moves between two waits. Each direction reads the queues that are ready, and releases a part of its backlog.
+import type { Engine } from '../engine/engine.ts'
+import type { ScheduledDevice } from './scheduled-device.ts'
+import type { ScheduledReceiver } from './scheduled-receiver.ts'
+
+/** The backlog ends a turn, and not the engine. */
+const ALL_PACKETS = 2 ** 20
+/** A turn that receives this much is part of a transfer. */
+const BURST_BYTES = 40_000
+
+interface TurnsOptions {
+  readonly engine: Engine
+  /** The device and the receiver of `engine`. */
+  readonly device: ScheduledDevice
+  readonly receiver: ScheduledReceiver
+  onDeviceFailed(errno: number): void
+  onSocketFailed(errno: number): void
+}
+
+export class Turns {
+  readonly device: ScheduledDevice
+  readonly receiver: ScheduledReceiver
+  readonly #engine: Engine
+  readonly #options: TurnsOptions
+
+  constructor(options: TurnsOptions) {
+    this.device = options.device
+    this.receiver = options.receiver
+    this.#engine = options.engine
+    this.#options = options
+  }
+
+  /** True while packets wait in this worker, which then must not sleep. */
+  get hasBacklog(): boolean {
+    return !this.device.backlog.isEmpty || !this.receiver.backlog.isEmpty
+  }
+
+  /** True if the last turn has caught up with a transfer, whose next burst is probably on its way. */
+  get hasEndedBurst(): boolean {
+    return this.receiver.backlog.readBytes >= BURST_BYTES && !this.hasBacklog
+  }
+
+  /** Returns the number of packets and super-packets that have moved. */
+  outbound(): number {
+    const { queues, backlog } = this.device
+    if (queues.isEmpty && backlog.isEmpty) return 0
+    backlog.beginTurn()
+    // The last segments of a super-packet share the send of the next one, if that already waits.
+    const reads = this.#engine.outbound(ALL_PACKETS, true)
+    if (backlog.isEmpty) this.flush()
+    if (reads >= 0) return reads
+    queues.setAll(false)
+    this.#options.onDeviceFailed(-reads)
+    return 0
+  }
+
+  /** Returns the number of datagrams and GRO batches that have moved. */
+  inbound(): number {
+    const { queues, backlog } = this.receiver
+    backlog.beginTurn()
+    if (queues.isEmpty && backlog.isEmpty) return 0
+    const result = this.#engine.inbound(ALL_PACKETS)
+    if (result < 0) this.#options.onSocketFailed(-result)
+    return Math.max(result, 0)
+  }
+
+  /** Sends the segments that the engine holds for the next turn. */
+  flush(): void {
+    if (this.#engine.isHolding) this.#engine.outbound(0)
+  }
+
+  /** Moves all packets that wait in this worker, and reads no others. A successor finds only those in the kernel's queues. */
+  drain(): void {
+    this.device.queues.setAll(false)
+    this.receiver.queues.setAll(false)
+    while (this.hasBacklog) {
+      this.outbound()
+      this.inbound()
+    }
+  }
+
+  /** Moves the packets of the device until it is empty, or `maxPackets` have moved. */
+  emptyDevice(maxPackets: number): void {
+    this.device.queues.setAll(true)
+    for (let left = maxPackets; left > 0 && !this.device.queues.isEmpty; ) left -= this.outbound()
+    this.drain()
+  }
+}

@@ -1,0 +1,47 @@
+// The queue of records against an array, and the memory that it touches.
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
+import { CHUNK_BYTES, RecordQueue } from '../../../dataplane/memory/record-queue.ts'
+
+const CHUNKS = 4
+const memory = new PacketMemory((CHUNKS + 1) * CHUNK_BYTES)
+
+function emptyQueue() {
+  memory.reset()
+  return new RecordQueue(memory, CHUNKS * CHUNK_BYTES)
+}
+
+test('records leave whole and in order, and give all chunks back', () => {
+  const step = fc.oneof(fc.constant('shift'), fc.nat(100), fc.integer({ min: 60_000, max: 65_560 }))
+  fc.assert(
+    fc.property(fc.array(step, { minLength: 100, maxLength: 300 }), (steps) => {
+      const queue = emptyQueue()
+      const expected = []
+      const shift = () => {
+        const record = memory.bytes.subarray(queue.firstAt, queue.firstAt + queue.firstLength)
+        expect(expected.shift().equals(record)).toBe(true)
+        queue.shift()
+      }
+      for (const [index, length] of steps.entries()) {
+        if (length !== 'shift' && queue.freeChunks > 0) {
+          expected.push(Buffer.alloc(length, index))
+          memory.bytes.set(expected.at(-1), queue.push(length))
+        } else if (expected.length > 0) shift()
+      }
+      while (expected.length > 0) shift()
+      expect(queue).toMatchObject({ count: 0, freeChunks: CHUNKS })
+    }),
+    { numRuns: 30 },
+  )
+})
+
+test('a short queue stays within two chunks, however many records pass it', () => {
+  const queue = emptyQueue()
+  const offsets = [queue.push(60_000)]
+  for (let record = 0; record < 100; record++) {
+    offsets.push(queue.push(60_000))
+    queue.shift()
+  }
+  expect(Math.max(...offsets) - Math.min(...offsets)).toBeLessThan(2 * CHUNK_BYTES)
+})

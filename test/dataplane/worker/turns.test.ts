@@ -1,0 +1,205 @@
+// The turns of a worker over an engine with queues and sockets in memory: what leaves in which turn, without a clock.
+import fc from 'fast-check'
+import { describe, expect, test } from 'vitest'
+import { EIO } from '../../../dataplane/driver/errno.ts'
+import { ENGINE_MEMORY_BYTES } from '../../../dataplane/engine/engine.ts'
+import { MemoryUnderlay } from '../../../dataplane/io/memory/memory-socket.ts'
+import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
+import { CHUNK_BYTES } from '../../../dataplane/memory/record-queue.ts'
+import { Backlog, QUANTUM_BYTES } from '../../../dataplane/worker/backlog.ts'
+import { ReadyQueues } from '../../../dataplane/worker/ready-queues.ts'
+import { ScheduledDevice } from '../../../dataplane/worker/scheduled-device.ts'
+import { ScheduledReceiver } from '../../../dataplane/worker/scheduled-receiver.ts'
+import { Turns } from '../../../dataplane/worker/turns.ts'
+import { entryFor, MemoryNode, NODE_A, NODE_B, PORT } from '../../support/engine/engine-pair.ts'
+import { countingBytes, fromTun, ip, superFromTun, tcpPacket, viewOf } from '../../support/engine/packets.ts'
+
+const QUEUES = 2
+const MSS = 1398
+/** A full super-packet, which does not fit into one send. */
+const FULL = 46 * MSS
+const HEADER_BYTES = 40
+const TUNNEL_BYTES = 22
+const DOWNLOAD = 1000
+const REQUEST = 2000
+const PATHS = {
+  outbound: { source: '10.244.1.2', destination: '10.244.2.3' },
+  inbound: { source: '10.244.2.3', destination: '10.244.1.2' },
+}
+/** Every flow sends these bytes, of which 251 make a period. */
+const STREAM = Buffer.alloc(FULL + 65_536, countingBytes(251))
+const payloadAt = (sequence, bytes) => STREAM.subarray(sequence % 251, (sequence % 251) + bytes)
+
+const memory = new PacketMemory(2 * ENGINE_MEMORY_BYTES + 48 * 2 ** 20)
+const download = (superPackets) => Array(superPackets).fill([DOWNLOAD, FULL])
+
+/** Node A and its peer, with TCP flows in one direction. Each packet that arrives is checked for its order and bytes. */
+function worker(direction, chunks = 16) {
+  memory.reset()
+  const underlay = new MemoryUnderlay(memory)
+  const queues = Array.from({ length: QUEUES }, () => [])
+  const addressOf = (socket) => `192.0.2.${10 + socket}`
+  const sockets = queues.map((_, socket) =>
+    underlay.open({ address: ip(addressOf(socket)), port: PORT, queueLength: 128 }),
+  )
+  const state = { queue: 0, errno: 0, failures: [] }
+  const ready = () => new ReadyQueues(QUEUES, (queue) => Object.assign(state, { queue }))
+  const backlog = () => new Backlog(memory, chunks * CHUNK_BYTES)
+  const read = (at) => {
+    if (state.errno !== 0) return -state.errno
+    const packet = queues[state.queue].shift() ?? new Uint8Array()
+    memory.bytes.set(packet, at)
+    return packet.length
+  }
+  const receive = (slots) => (state.errno === 0 ? sockets[state.queue].receive(slots) : -state.errno)
+  const write = (iovecs, count) => node.device.write(iovecs, count)
+  const device = new ScheduledDevice(memory, { read, write }, ready(), backlog())
+  const receiver = new ScheduledReceiver(memory, { receive }, ready(), backlog(), TUNNEL_BYTES)
+  const node = new MemoryNode(underlay, NODE_A, {
+    wrapDevice: () => device,
+    wrapSocket: (own) => ({
+      maxSegments: own.maxSegments,
+      receive: (slots) => receiver.receive(slots),
+      send: (batch) => own.send(batch),
+    }),
+  })
+  const peer = new MemoryNode(underlay, NODE_B, { queueLength: 128 })
+  node.learn(entryFor(NODE_B))
+  const onFailed = (errno) => state.failures.push(errno)
+  const turns = new Turns({ engine: node.engine, device, receiver, onDeviceFailed: onFailed, onSocketFailed: onFailed })
+
+  /** Bytes of each flow, by its port. */
+  const sent = {}
+  const arrived = {}
+  const nextPacket = ([sourcePort, bytes]) => {
+    const sequence = sent[sourcePort] ?? 0
+    sent[sourcePort] = sequence + bytes
+    const packet = tcpPacket({ ...PATHS[direction], sourcePort, sequence, payload: payloadAt(sequence, bytes) })
+    return bytes > MSS ? superFromTun(packet, MSS) : fromTun(packet)
+  }
+  const collect = () => {
+    peer.learn(entryFor(NODE_A))
+    for (const { packet } of [...peer.receive(), ...node.takeWritten()]) {
+      const port = viewOf(packet).getUint16(20)
+      const sequence = viewOf(packet).getUint32(24)
+      const payload = packet.subarray(HEADER_BYTES)
+      expect(sequence).toBe(arrived[port] ?? 0)
+      expect(payloadAt(sequence, payload.length).equals(payload)).toBe(true)
+      arrived[port] = sequence + payload.length
+    }
+  }
+  /** Puts packets, each a port and a size, into one of the kernel's queues. */
+  const queue = (packets, index = 0) => {
+    if (direction === 'outbound') return queues[index].push(...packets.map(nextPacket))
+    peer.learn(entryFor({ ...NODE_A, underlay: addressOf(index) }))
+    peer.sendFromTun(...packets.map(nextPacket))
+  }
+  const turn = () => {
+    device.queues.setAll(true)
+    receiver.queues.setAll(true)
+    turns[direction]()
+    collect()
+  }
+  const isKernelEmpty = () => queues.every(({ length }) => length === 0) && sockets.every(({ waiting }) => !waiting)
+  const untilAsleep = () => {
+    while (turns.hasBacklog || !isKernelEmpty()) turn()
+  }
+  return { turns, state, sent, arrived, queue, turn, collect, isKernelEmpty, untilAsleep }
+}
+
+describe.for(['outbound', 'inbound'])('%s', (direction) => {
+  /** A worker whose backlog holds most of a download. */
+  function downloading() {
+    const running = worker(direction)
+    running.queue(download(50))
+    while (!running.isKernelEmpty()) running.turn()
+    expect(running.turns.hasBacklog).toBe(true)
+    return running
+  }
+
+  test.for([1, MSS, FULL])('a packet of %i bytes overtakes a download, even in the same GRO batch', (bytes) => {
+    const { queue, turn, arrived } = downloading()
+    const before = arrived[DOWNLOAD]
+    queue([...download(1), [REQUEST, bytes], ...download(1)])
+    turn()
+    expect(arrived[REQUEST]).toBe(bytes)
+    expect(arrived[DOWNLOAD] - before).toBeLessThan(QUANTUM_BYTES + 2 * FULL)
+  })
+
+  test('short transfers never enter the backlog', () => {
+    const { queue, turn, turns, sent, arrived } = worker(direction)
+    for (let flow = 0; flow < 10; flow++) queue(Array(2).fill([REQUEST + flow, 50_000]))
+    turn()
+    expect(turns.hasBacklog).toBe(false)
+    expect(arrived).toEqual(sent)
+  })
+
+  test('the backlog gets as much of a turn as the flows that overtake it', () => {
+    const { queue, turn, arrived } = downloading()
+    const before = arrived[DOWNLOAD]
+    queue(Array.from({ length: 12 }, (_, flow) => [REQUEST + flow, FULL]))
+    turn()
+    expect(arrived[DOWNLOAD] - before).toBeGreaterThanOrEqual(11 * FULL)
+  })
+
+  test('a full backlog leaves packets in the kernel, and loses none', () => {
+    const { queue, turn, isKernelEmpty, untilAsleep, sent, arrived } = worker(direction, 2)
+    queue(download(20))
+    turn()
+    expect(isKernelEmpty()).toBe(false)
+    untilAsleep()
+    expect(arrived).toEqual(sent)
+  })
+
+  test('draining moves all that was read, and leaves the rest to a successor', () => {
+    const { queue, turns, collect, sent, arrived } = downloading()
+    queue([[REQUEST, 1]])
+    turns.drain()
+    collect()
+    expect(arrived).toEqual({ [DOWNLOAD]: sent[DOWNLOAD] })
+  })
+
+  test('a failed descriptor is reported, and the backlog still leaves', () => {
+    const { state, turn, turns, collect, sent, arrived } = downloading()
+    state.errno = EIO
+    turn()
+    turns.drain()
+    collect()
+    expect(state.failures).toEqual([EIO])
+    expect(arrived).toEqual(sent)
+  })
+
+  test('a queue that is never empty does not starve another', () => {
+    const { queue, turn, arrived } = worker(direction, 0)
+    queue(download(40), 1)
+    queue([[REQUEST, 1]], 0)
+    turn()
+    expect(arrived[REQUEST]).toBe(1)
+  })
+
+  test('every flow arrives whole and in order, whatever the sizes and the limit', () => {
+    const bytes = fc.oneof(fc.constant(FULL), fc.constant(FULL), fc.constantFrom(1, MSS, 3 * MSS), fc.nat(FULL))
+    const burst = fc.array(fc.tuple(fc.constantFrom(1, 1, 1, 2, 2, 3, 4), bytes), { minLength: 15, maxLength: 20 })
+    fc.assert(
+      fc.property(fc.constantFrom(0, 1, 3, 16), fc.tuple(burst, burst, burst), (chunks, bursts) => {
+        const { queue, turn, untilAsleep, sent, arrived } = worker(direction, chunks)
+        for (const packets of bursts) {
+          queue(packets)
+          turn()
+        }
+        untilAsleep()
+        expect(arrived).toEqual(sent)
+      }),
+      { numRuns: 25 },
+    )
+  })
+})
+
+test('emptying the device moves every queue and the backlog', () => {
+  const { queue, turns, collect, sent, arrived } = worker('outbound', 2)
+  queue(download(40), 0)
+  queue([[REQUEST, 1]], 1)
+  turns.emptyDevice(4096)
+  collect()
+  expect(arrived).toEqual(sent)
+})

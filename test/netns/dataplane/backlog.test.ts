@@ -1,0 +1,53 @@
+// The backlogs of a worker on the real kernel. Addresses, ports and sizes are fixed, so no result depends on the machine.
+import { describe, expect, test } from 'vitest'
+import { entryFor } from '../../support/engine/engine-pair.ts'
+import { udpPacket, viewOf } from '../../support/engine/packets.ts'
+import { FAR_POD, HERE, POD, runningWorker, THERE, TUN_NAME } from '../../support/engine/running-worker.ts'
+import { ip } from '../../support/host/own-namespace.ts'
+import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
+
+/** One turn reads all of these datagrams, and moves only a part of them. */
+const BULK = 900
+const BULK_BYTES = 1400
+const LIGHT_FLOWS = 16
+
+describe.for(['outbound', 'inbound'])('%s', (direction) => {
+  /** A worker in standby. A bulk flow waits in the kernel's queue, and behind it one datagram of each light flow. */
+  async function filled() {
+    const { namespace, group, host, pod, peer } = await runningWorker()
+    ip('-n', namespace, 'link', 'set', TUN_NAME, 'txqueuelen', '4000')
+    await group.replaceTable([entryFor(THERE)])
+    await group.setStandby(true)
+    for (let serial = 0; serial < BULK + LIGHT_FLOWS; serial++) {
+      const payload = new Uint8Array(serial < BULK ? BULK_BYTES : 2)
+      viewOf(payload).setUint16(payload.length - 2, serial)
+      const flow = { sourcePort: serial < BULK ? 1 : serial, destinationPort: 5000, payload }
+      const macs = { destinationMac: HERE.mac, sourceMac: THERE.mac }
+      if (direction === 'outbound') await host.write(udpPacket({ ...flow, source: POD, destination: FAR_POD }))
+      else await peer.write(vxlanFrame(udpPacket({ ...flow, source: FAR_POD, destination: POD }), macs))
+    }
+    const arrivals = async () => {
+      const datagrams = await (direction === 'outbound' ? peer : pod).readMany(BULK + LIGHT_FLOWS)
+      return datagrams.map((datagram) => viewOf(datagram).getUint16(datagram.length - 2))
+    }
+    return { group, arrivals }
+  }
+
+  test('every light flow overtakes the backlog of another flow, which keeps its order', async () => {
+    const { group, arrivals } = await filled()
+    await group.setStandby(false)
+    const serials = await arrivals()
+    expect(serials.slice(0, BULK / 2).filter((serial) => serial >= BULK)).toHaveLength(LIGHT_FLOWS)
+    expect(serials.filter((serial) => serial < BULK)).toEqual([...Array(BULK).keys()])
+  })
+
+  test.for(['standby', 'stop'])('a %s leaves no packet in the worker', async (end) => {
+    const { group, arrivals } = await filled()
+    await group.setStandby(false)
+    // A busy wait, so that the command follows the first turn closely.
+    const deadlineMs = performance.now() + 20_000
+    while (group.workers[0].counters.get(`${direction}.packets.read`) === 0 && performance.now() < deadlineMs);
+    await (end === 'stop' ? group.stop() : group.setStandby(true))
+    expect(await arrivals()).toHaveLength(BULK + LIGHT_FLOWS)
+  })
+})

@@ -41,9 +41,9 @@ export async function program(
   const root = new CliCommand('flannelette')
     .description('flannel with a userspace dataplane')
     .version(packageVersion(), '-V, --version', 'print the version')
-    .example('flannelette run --etcd-endpoints http://192.0.2.10:2379', 'join a flannel cluster')
-    .example('flannelette status', 'check the node')
     .example('flannelette lab demo', 'try it on this machine: three hosts with pods')
+    .example('flannelette init', 'start a network, and print the command for the other hosts')
+    .example('flannelette run --etcd-endpoints http://192.0.2.10:2379', 'join a flannel cluster')
     .exitCodes({
       failed: 'failed',
       usage: 'wrong usage or configuration',

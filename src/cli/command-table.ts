@@ -4,15 +4,13 @@ import { packageVersion } from '../base/version.ts'
 import type { RunOptions } from '../config/options.ts'
 import type { ServePage } from '../daemon/observe/operations.ts'
 import type { CliCommand } from './usage/command.ts'
+import { OVERVIEW } from './usage/overview.ts'
 import type { Writers } from './usage/result.ts'
 
 /** Loads and creates a command. `exit` receives the exit code of a command that sets one. */
 type LoadCommand = (output: Writers, exit: (code: number) => void) => Promise<CliCommand>
 
-/** By name, in the order of the help. */
-type Commands = Readonly<Record<string, LoadCommand>>
-
-const TO_RUN: Commands = {
+const COMMANDS: Readonly<Record<string, LoadCommand>> = {
   init: async (output) => (await import('./setup/init.ts')).initCommand(output),
   join: async (output) => (await import('./setup/join.ts')).joinCommand(output),
   leave: async (output) => (await import('./setup/leave.ts')).leaveCommand(output),
@@ -36,36 +34,22 @@ const TO_RUN: Commands = {
   cleanup: async () => (await import('./cleanup.ts')).cleanupCommand(),
   version: async (output) => (await import('./version.ts')).versionCommand(output),
   completion: async (output) => (await import('./completion/commands.ts')).completionCommand(output),
-}
-
-const TO_DIAGNOSE: Commands = {
   status: async (output, exit) => (await import('./status.ts')).statusCommand(output, exit),
   doctor: async (_, exit) => (await import('./doctor.ts')).doctorCommand(exit),
   ping: async (_, exit) => (await import('./ping-node.ts')).pingNodeCommand(exit),
   why: async (output, exit) => (await import('./trace/why.ts')).whyCommand(output, exit),
   trace: async (_, exit) => (await import('./trace/trace.ts')).traceCommand(exit),
   history: async (output) => (await import('./trace/history.ts')).historyCommand(output),
-}
-
-const TO_LEARN: Commands = {
   playground: async (output) => (await import('./playground.ts')).playgroundCommand(output),
   lab: async () => (await import('./lab/lab.ts')).labCommand(),
   explain: async (output, exit) => (await import('./trace/explain.ts')).explainCommand(output, exit),
   bench: async (output, exit) => (await import('./bench.ts')).benchCommand(output, exit),
-}
-
-/** Other programs call these commands, and the help leaves them out. */
-const HIDDEN: Commands = {
   'install-cni-config': async (output) => (await import('./install-cni-config.ts')).installCniConfigCommand(output),
   'keep-store': async (output) => (await import('./setup/keep-store.ts')).keepStoreCommand(output),
   __complete: async (output) => (await import('./completion/commands.ts')).candidatesCommand(output),
   extcap: async (output, exit) => (await import('./trace/extcap.ts')).extcapCommand(output, exit),
   'man-pages': async () => (await import('./usage/man-pages.ts')).manPagesCommand(),
 }
-
-/** By their headings in the help. */
-const GROUPS = { 'Run a network': TO_RUN, Diagnose: TO_DIAGNOSE, Learn: TO_LEARN }
-const COMMANDS: Commands = Object.assign({}, ...Object.values(GROUPS), HIDDEN)
 
 /** Only a daemon with `--web-listen` loads the server. */
 const servePage: ServePage = async (...given) => (await import('../web/server/node-page.ts')).serveNodePage(...given)
@@ -98,9 +82,12 @@ export async function addCommands(
   exit: (code: number) => void,
 ): Promise<void> {
   const commands = await Promise.all(neededFor(argv).map((name) => COMMANDS[name]!(output, exit)))
-  for (const command of commands) {
-    const [heading] = Object.entries(GROUPS).find(([, group]) => command.name() in group) ?? []
-    if (heading === undefined) root.addCommand(command, { hidden: true })
-    else root.addCommand(command.helpGroup(heading))
+  for (const [heading, summaries] of Object.entries(OVERVIEW)) {
+    for (const [name, summary] of Object.entries(summaries)) {
+      const command = commands.find((loaded) => loaded.name() === name)
+      if (command !== undefined) root.addCommand(command.helpGroup(heading).summary(summary))
+    }
   }
+  const unlisted = commands.filter((command) => !root.commands.includes(command))
+  for (const command of unlisted) root.addCommand(command, { hidden: true })
 }

@@ -25,7 +25,11 @@ export function pageOf(command: CliCommand): Page {
   const explained = command.registeredArguments.filter(({ description }) => description !== '')
   const lists: TermList[] = [
     { title: 'Arguments', entries: explained.map((one) => [one.name(), meaningOf(one)]) },
-    ...grouped(command.listedCommands, (one) => [one.helpGroup() || 'Commands', one.name(), one.description()]),
+    ...grouped(command.listedCommands, (listed) => [
+      listed.helpGroup() || 'Commands',
+      listed.name(),
+      listed.summary() || listed.description(),
+    ]),
     ...grouped(options, (one) => [one.helpGroupHeading ?? 'Options', termOf(one), meaningOf(one)]),
   ]
   const exits = Object.entries(EXIT).flatMap(([name, code]) => {

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { mainProgram } from '../../../src/base/own-program.ts'
-import { pageOf } from '../../../src/cli/usage/page.ts'
+import { helpText } from '../../../src/cli/usage/help.ts'
 import { program } from '../../../src/main.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
@@ -48,11 +48,16 @@ test('each command is found under its own name', async () => {
   }
 })
 
-test('the main help lists each command once, under run, diagnose or learn', async () => {
+test('the main help begins with the first steps, and gives each command for operators one line', async () => {
   const root = await program({ out: () => {}, err: () => {} }, () => {})
-  const { lists } = pageOf(root)
-  expect(lists.map(({ title }) => title)).toEqual(['Run a network', 'Diagnose', 'Learn', 'Options'])
-  const groups = lists.slice(0, -1).map(({ entries }) => entries.map(([name]) => name))
-  expect(groups.flat()).toEqual(root.listedCommands.map((command) => command.name()))
-  expect(groups).toEqual(['run', 'doctor', 'lab'].map((name) => expect.arrayContaining([name])))
+  const help = helpText(root, { colour: false, unicode: false, columns: 80 })
+  const lines = help
+    .slice(0, help.indexOf('\nOptions:'))
+    .split('\n')
+    .filter((line) => line.startsWith('  '))
+  const listed = lines.map((line) => line.trim().split(' ')[0])
+  expect(listed).toEqual(root.listedCommands.map((command) => command.name()))
+  expect(listed.slice(0, 4)).toEqual(['playground', 'lab', 'init', 'join'])
+  const unlisted = root.commands.map((command) => command.name()).filter((name) => !listed.includes(name))
+  expect(unlisted).toEqual(['install-cni-config', 'keep-store', '__complete', 'extcap', 'man-pages'])
 })

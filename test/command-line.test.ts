@@ -33,8 +33,8 @@ test('every call of flannelette in the commands of the manual is accepted', asyn
     .flatMap((path) => codeBlocks(textOf(`docs/${path}`).replace(/^ +```/gm, '```'), 'sh'))
     .flatMap((block) => block.replaceAll('\\\n', ' ').split('\n'))
     .flatMap((line) => /(?:^ *|sudo |\| |-- |ssh \S+ )(flannelette .*)/.exec(line)?.[1] ?? [])
-    // That backend exists only after the steps of docs/contributing.md, and the parser looks for that folder.
-    .filter((call) => !call.includes('--backend tenth') && !call.includes('--build old='))
+    // The parser looks for that folder.
+    .filter((call) => !call.includes('--build old='))
   expect(calls).toContain('flannelette lab down')
   for (const call of new Set(calls)) await expectAccepted(call)
 })

@@ -14,7 +14,7 @@ import { isAtLeast, minorsAhead } from '../store/etcd-version.ts'
 import { limitationOf } from './limitation.ts'
 import type { LocalEtcd } from './local-etcd.ts'
 
-const UPGRADE_STEPS = 'docs/store.md#upgrade-etcd'
+const UPGRADE_STEPS = 'docs/running-a-network.md#upgrade-etcd'
 /** Earlier releases of 3.5 keep a stale list of members in the database, from which 3.6 starts. */
 const NEEDED_BEFORE_3_6 = '3.5.26'
 
@@ -48,7 +48,7 @@ function memberProblem(members: readonly MemberHealth[], hasQuorum: boolean | nu
   }
   const remedy =
     'run more than half of the members at these addresses, where they must reach each other; ' +
-    'or continue with one member: docs/store.md#when-the-quorum-is-lost'
+    'or continue with one member: docs/running-a-network.md#when-the-quorum-is-lost'
   return { about: 'members', severity: 'error', message: `the store has lost its quorum; ${state}`, remedy }
 }
 

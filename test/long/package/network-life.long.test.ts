@@ -62,7 +62,8 @@ class Life {
   }
 
   get unusedSteps(): string[] {
-    return this.#page.unused
+    // etcd-upgrade.long.test.ts follows these two sections.
+    return this.#page.unused.filter((step) => !/^(Upgrade etcd|When the quorum is lost) /.test(step))
   }
 
   /** Runs a step, and checks the containers. A failure prints the status and the journal of each host. */
@@ -173,7 +174,7 @@ class Life {
     await this.#first.lose()
     this.#nodes = [this.#second, this.#third]
     await expectAllAnswer(this.#nodes)
-    for (const number of [1, 2]) await this.#second.agree(this.#page.commands('Replace a lost first host', number))
+    for (const number of [1, 2]) await this.#second.agree(this.#page.commands('Restore a backup', number))
     await expectReady(this.#nodes)
     expect(await nodesSeenBy(this.#third)).toMatchObject([
       { name: 'host2', answers: true, isMember: true },

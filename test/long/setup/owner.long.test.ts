@@ -1,5 +1,5 @@
 // Random operations of an owner on real etcd members: protection never weakens, no host loses its subnet, and ready nodes
-// forward (docs/soak.md).
+// forward (docs/contributing.md).
 import { onTestFailed, test } from 'vitest'
 import { programOf } from '../../support/compat/releases.ts'
 import { initNetwork, perform } from '../../support/owner/operations.ts'

@@ -1,4 +1,4 @@
-// The steps of docs/store.md with real members and daemons. The test's own namespace is the first host.
+// The store of `init` with real members and daemons. The test's own namespace is the first host.
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'

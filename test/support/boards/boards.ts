@@ -1,4 +1,4 @@
-// The hosts of `npm run test:boards`: what each is made of, and what it lacks. docs/requirements.md lists them.
+// The hosts of `npm run test:boards`: what each is made of, and what it lacks.
 import type { KernelFeatureName } from '../../../src/host/kernel-features.ts'
 import { CONTAINER_ROOTS } from '../package/container-host.ts'
 import type { IptablesVariant } from './disk.ts'
@@ -115,10 +115,3 @@ export function oldKernelBoard(minor: 4 | 9 | 19): Board {
     describesTun: minor >= 17,
   }
 }
-
-/** What at least one board with a kernel of its own lacks. `doctor` has separate checks for the first two. */
-export const LACKS_OF_BOARDS: ReadonlySet<KernelFeatureName> = new Set([
-  'vxlan',
-  'bridge-netfilter',
-  ...[MAINLINE_DEFCONFIG, NXP_DEFCONFIG, NO_NETFILTER, DEBIAN_11_BOARD, ARM64_BOARD].flatMap(({ lacks }) => lacks),
-])

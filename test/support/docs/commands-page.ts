@@ -31,9 +31,6 @@ version 0.1.0. flannel's flags are also read from \`FLANNELD_NAME\`, such as \`F
 wins. An empty variable counts as not set, and the variable of a repeatable flag holds one value. A wrong value ends the
 start with exit code 2. \`flannelette config show --origin\` prints the value and the origin of every flag.`
 
-const SOURCE_CHECK = `With \`--source-check strict\`, a received packet must come from the peer behind which its inner source lies. With \`peer\`,
-any node with a lease may send any inner source. \`off\` accepts every sender, as the kernel's VXLAN does.`
-
 const SHARED_FLAGS = ['--output', '--json', '--name', '--state-dir']
 
 const code = (text: string): string => `\`${text}\``
@@ -84,7 +81,6 @@ export async function commandsPage(): Promise<string> {
     runFlags(true),
     "### flannelette's flags",
     runFlags(false),
-    SOURCE_CHECK,
   ]
   return `${parts.join('\n\n')}\n`
 }

@@ -78,8 +78,8 @@ export function deadLinks(files: readonly SourceFile[]): string[] {
 }
 
 const NAME_IN_CODE = /`(?:--)?([a-z]+(?:-[a-z]+)+|[a-z]+[A-Z][A-Za-z]*)`/g
-/** This section of the changelog also names what earlier releases had. */
-export const UPGRADE_STEPS = /^## Upgrade steps$[\s\S]*?(?=^## )/m
+/** This last section of the changelog also names what earlier releases had. */
+export const UPGRADE_STEPS = /^## Upgrade steps$[\s\S]*/m
 const DEFINES_NAMES = /^(src|dataplane|bench)\/|^package\.json$/
 
 /** Names in pages of docs, as `lease-lost`, `--ip-masq` or `pendingPeers`, that no source defines or uses. */

@@ -1,5 +1,5 @@
 // A soak: rounds of random events on a network with more hosts than subnets, each followed by a calm period and the checks.
-// docs/soak.md describes it.
+// docs/contributing.md describes it.
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'

@@ -7,6 +7,7 @@ import { EAGAIN, EINTR } from '../driver/errno.ts'
 import { encapsulationOf } from '../encap/choose.ts'
 import { Counters } from '../engine/accounting/counters.ts'
 import { ENGINE_MEMORY_BYTES, Engine } from '../engine/engine.ts'
+import { JoiningDevice } from '../engine/offload/joining-device.ts'
 import { Ipv6PeerAddresses } from '../engine/source-check/peer-addresses.ts'
 import * as libc from '../io/linux/libc.ts'
 import { POLLERR, PollSet } from '../io/linux/poll-set.ts'
@@ -113,7 +114,7 @@ export class PacketLoop {
     this.#idleness = new IdleDetector(counters)
     this.#engine = new Engine({
       memory,
-      device,
+      device: new JoiningDevice(memory, device, counters),
       socket: driver.socket,
       receiver,
       encapsulation,

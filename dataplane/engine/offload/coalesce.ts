@@ -23,6 +23,7 @@ import {
   verifyTransport,
 } from '../inner/transport-checksum.ts'
 import { MAX_PACKETS, type Run, RunTable } from './run-table.ts'
+import { continuesTcp, hasSameIpHeader } from './same-headers.ts'
 import type { TunGsoSupport } from './tun-gso-support.ts'
 import type { TunWriter } from './tun-writer.ts'
 
@@ -161,55 +162,9 @@ export class Coalescer {
   #continues(run: Run, packet: InnerPacket): boolean {
     const { head } = run
     const payload = packet.length - packet.headerBytes
-    if (
-      packet.headerBytes !== head.headerBytes ||
-      payload > run.payloadBytes ||
-      head.headerBytes + run.payloadTotal + payload > MAX_IP_BYTES ||
-      packet.tos !== head.tos
-    ) {
-      return false
-    }
-    if (!(packet.version === 4 ? this.#continuesIpv4(run, packet.at) : this.#continuesIpv6(head.at, packet.at))) {
-      return false
-    }
-    return packet.protocol === ipv4.PROTOCOL_UDP || this.#continuesTcp(run, packet)
-  }
-
-  #continuesIpv4(run: Run, at: number): boolean {
-    const view = this.#view
-    const head = run.head.at
-    const fragmentWord = ipv4.getFragmentWord(view, at)
-    if (ipv4.getTtl(view, at) !== ipv4.getTtl(view, head)) return false
-    if (fragmentWord !== ipv4.getFragmentWord(view, head)) return false
-    // Without DF the identification matters for reassembly: it must be what segmentation of the super-packet gives.
-    if ((fragmentWord & ipv4.DONT_FRAGMENT) !== 0) return true
-    return ipv4.getIdentification(view, at) === ((ipv4.getIdentification(view, head) + run.packets) & 0xffff)
-  }
-
-  #continuesIpv6(head: number, at: number): boolean {
-    const view = this.#view
-    if (ipv6.getFlowLabel(view, at) !== ipv6.getFlowLabel(view, head)) return false
-    return ipv6.getHopLimit(view, at) === ipv6.getHopLimit(view, head)
-  }
-
-  #continuesTcp(run: Run, packet: InnerPacket): boolean {
-    const view = this.#view
-    const head = run.head.at + run.head.ipBytes
-    const transport = packet.at + packet.ipBytes
-    if (
-      (tcp.getSequence(view, transport) | 0) !== run.nextSequence ||
-      tcp.getAcknowledgment(view, transport) !== tcp.getAcknowledgment(view, head) ||
-      tcp.getUrgentPointer(view, transport) !== tcp.getUrgentPointer(view, head) ||
-      ((tcp.getControlWord(view, transport) ^ tcp.getControlWord(view, head)) & ~tcp.PSH_IN_CONTROL_WORD) !== 0
-    ) {
-      return false
-    }
-    const optionBytes = packet.headerBytes - packet.ipBytes - tcp.HEADER_LEN
-    for (let done = 0; done < optionBytes; done += 4) {
-      const option = tcp.HEADER_LEN + done
-      if (view.getInt32(transport + option) !== view.getInt32(head + option)) return false
-    }
-    return true
+    if (payload > run.payloadBytes || head.headerBytes + run.payloadTotal + payload > MAX_IP_BYTES) return false
+    if (!hasSameIpHeader(this.#view, head, packet, run.packets)) return false
+    return packet.protocol === ipv4.PROTOCOL_UDP || continuesTcp(this.#view, head, packet, run.nextSequence)
   }
 
   #begin(run: Run, id: number, packet: InnerPacket, frameBytes: number, partial: boolean): void {

@@ -20,7 +20,7 @@ export const DROP_REASONS = {
   'tun-queue-full': { where: 'outbound', about: "the kernel's TUN queue was full, or no daemon ran (tx_dropped)" },
   // inbound: underlay → TUN
   'rx-truncated': { where: 'inbound', about: 'the datagram was larger than its buffer (MSG_TRUNC)' },
-  'rx-queue-full': { where: 'inbound', about: "the socket's receive queue overflowed (SO_RXQ_OVFL)" },
+  'rx-queue-full': { where: 'inbound', about: "the socket's receive queue overflowed" },
   'vxlan-short': {
     where: 'inbound',
     about: 'too short for a VXLAN and an Ethernet header',

@@ -19,7 +19,7 @@ export class ReceiveSlots {
   readonly truncated: Uint8Array
   /** Offset of a datagram that lies in its receiver's own memory, else 0. */
   readonly borrowedAt: Int32Array
-  /** Datagrams lost by the socket's full queue since it was opened (SO_RXQ_OVFL). Written by the socket. */
+  /** Datagrams lost by the socket's full queue since it was opened. Written by a socket with a queue of its own. */
   overflowed = 0
   /** Index of the first slot of the next receive: slots before it are still in use. */
   first = 0

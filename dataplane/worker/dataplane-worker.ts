@@ -77,8 +77,10 @@ export class DataplaneWorker {
     const run = await starterOf(options.settings.driver)
     const { socketFd, moreSocketFds = [] } = options.descriptors
     const { socketDrops } = await import('../io/linux/libc.ts')
-    // The worker itself learns of a loss only with the next datagram of that socket, which may never come.
-    const readLosses = () => [socketFd, ...moreSocketFds].reduce((sum, fd) => sum + Math.max(socketDrops(fd), 0), 0)
+    const { stopOverflowMessages } = await import('../io/linux/udp-open.ts')
+    const socketFds = [socketFd, ...moreSocketFds]
+    for (const fd of socketFds) stopOverflowMessages(fd)
+    const readLosses = () => socketFds.reduce((sum, fd) => sum + Math.max(socketDrops(fd), 0), 0)
     return new DataplaneWorker(options, await openWakeUpFd(), readLosses, run)
   }
 

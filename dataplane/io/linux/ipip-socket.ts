@@ -9,7 +9,7 @@ import { IOVEC_BYTES, type PacketMemory } from '../../memory/packet-memory.ts'
 import * as ipv4 from '../../wire/ipv4.ts'
 import * as udp from '../../wire/udp.ts'
 import * as libc from './libc.ts'
-import { MessageHeaders, type ReceivedControl } from './message-header.ts'
+import { MessageHeaders } from './message-header.ts'
 import { PathProbe } from './path-probe.ts'
 import { POLLOUT, PollSet } from './poll-set.ts'
 import { SendErrors } from './send-errors.ts'
@@ -44,7 +44,6 @@ export class IpipSocket implements UnderlaySocket {
   readonly #writable: PollSet
   readonly #errors = new SendErrors(4)
   #mayWait = false
-  readonly #control: ReceivedControl = { segmentSize: 0, tos: 0, overflowed: 0 }
   #receiveHeaders: MessageHeaders | null = null
   /** Offset of the outer headers of the slots, without their options. */
   #outerHeaders = 0
@@ -85,10 +84,8 @@ export class IpipSocket implements UnderlaySocket {
       slots.peer[slot] = headers.sourcePeer(slot)
       slots.tos[slot] = ipv4.getTos(view, outer)
       slots.truncated[slot] = (headers.receivedFlags(slot) & MSG_TRUNC) !== 0 ? 1 : 0
-      headers.readControl(slot, this.#control)
       headers.resetReceive(slot)
     }
-    slots.overflowed = this.#control.overflowed
     return received
   }
 

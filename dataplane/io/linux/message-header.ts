@@ -3,7 +3,6 @@
 import type { SocketAddresses } from '../../driver/socket-addresses.ts'
 import { IOVEC_BYTES, type PacketMemory } from '../../memory/packet-memory.ts'
 import * as ipv6 from '../../wire/ipv6.ts'
-import { SOL_SOCKET } from './socket-constants.ts'
 
 /** struct mmsghdr: struct msghdr (56 bytes) and msg_len. */
 const MMSGHDR_BYTES = 64
@@ -41,9 +40,8 @@ const IP_TTL = 2
 const IPV6_TCLASS = 67
 const UDP_SEGMENT = 103
 const UDP_GRO = 104
-const SO_RXQ_OVFL = 40
 
-/** Control data of one message: segment size, TOS and overflow count need 24 bytes each. */
+/** Control data of one message: segment size and TOS need 24 bytes each. */
 const CONTROL_BYTES = 96
 
 /** The socket family of an address: IPv4 addresses are numbers, IPv6 addresses bigints. */
@@ -215,7 +213,6 @@ export class MessageHeaders {
       if (level === SOL_UDP && type === UDP_GRO) into.segmentSize = view.getUint32(data, true)
       else if (level === SOL_IP && type === IP_TOS) into.tos = view.getUint8(data)
       else if (level === SOL_IPV6 && type === IPV6_TCLASS) into.tos = view.getUint32(data, true) & 0xff
-      else if (level === SOL_SOCKET && type === SO_RXQ_OVFL) into.overflowed = view.getUint32(data, true)
       at += (entryBytes + 7) & ~7
     }
   }
@@ -234,5 +231,4 @@ export class MessageHeaders {
 export interface ReceivedControl {
   segmentSize: number
   tos: number
-  overflowed: number
 }

@@ -101,12 +101,19 @@ export function enlargeSendBuffer(fd: number): void {
   }
 }
 
-/** With CAP_NET_ADMIN beyond the sysctl limit, else up to it. Each receive also reports the overflows of the buffer. */
+/** With CAP_NET_ADMIN beyond the sysctl limit, else up to it. */
 export function enlargeReceiveBuffer(fd: number, bytes = BUFFER_BYTES): void {
   if (libc.setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, bytes) < 0) {
     libc.setsockopt(fd, SOL_SOCKET, SO_RCVBUF, bytes)
   }
-  libc.setsockopt(fd, SOL_SOCKET, SO_RXQ_OVFL, 1)
+}
+
+/**
+ * Clears SO_RXQ_OVFL, which a socket inherited from version 0.4 or older has. After an overflow, Linux 7.3 with hardened usercopy
+ * can kill the thread that receives this control message (an oops in put_cmsg). SO_MEMINFO has the same count.
+ */
+export function stopOverflowMessages(fd: number): void {
+  libc.setsockopt(fd, SOL_SOCKET, SO_RXQ_OVFL, 0)
 }
 
 /** Shrinks a receive buffer that is larger than `maxBytes`. The kernel doubles the size that it is given. */

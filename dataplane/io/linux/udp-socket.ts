@@ -59,7 +59,7 @@ export class UdpSocket implements UnderlaySocket {
   readonly #addresses: SocketAddresses | null
   readonly #writable: PollSet
   readonly #sendHeaders: MessageHeaders
-  readonly #control: ReceivedControl = { segmentSize: 0, tos: 0, overflowed: 0 }
+  readonly #control: ReceivedControl = { segmentSize: 0, tos: 0 }
   readonly #messagesPerCall: number
   #receiveHeaders: MessageHeaders | null = null
   /** True if segmented sends are tried: until the kernel has refused them in use. */
@@ -70,9 +70,6 @@ export class UdpSocket implements UnderlaySocket {
   #hasSent = false
   /** Local ports by descriptor, read when a trace first needs them. */
   readonly #ports: number[] = []
-  /** Datagrams that the full queue of each receiving socket has lost, by descriptor, and their sum. */
-  readonly #overflowedOf = new Map<number, number>()
-  #overflowed = 0
 
   constructor(memory: PacketMemory, options: UdpSocketOptions) {
     this.maxSegments = options.maxSegments
@@ -117,7 +114,6 @@ export class UdpSocket implements UnderlaySocket {
     // Any number of ICMP errors may follow each other, and none is a failure of the socket.
     if (received < 0) return this.#errors !== null && mayBeIcmpError(-received) ? 0 : received
     const control = this.#control
-    control.overflowed = 0
     for (let slot = first; slot < first + received; slot++) {
       control.segmentSize = 0
       control.tos = 0
@@ -130,15 +126,7 @@ export class UdpSocket implements UnderlaySocket {
       slots.truncated[slot] = (headers.receivedFlags(slot) & (MSG_TRUNC | MSG_CTRUNC)) !== 0 ? 1 : 0
       headers.resetReceive(slot)
     }
-    if (control.overflowed !== 0) this.#countOverflow(control.overflowed)
-    slots.overflowed = this.#overflowed
     return received
-  }
-
-  /** The kernel reports the total of one socket, and nothing while that is zero. */
-  #countOverflow(total: number): void {
-    this.#overflowed += (total - (this.#overflowedOf.get(this.#fd) ?? 0)) >>> 0
-    this.#overflowedOf.set(this.#fd, total)
   }
 
   #prepareReceive(slots: ReceiveSlots): MessageHeaders {

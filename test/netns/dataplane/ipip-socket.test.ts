@@ -110,28 +110,20 @@ test('each packet reaches one of four workers, and those of the others are not c
     sender.send(Array.from({ length: 40 }, (_, flow) => udpPacket({ sourcePort: 1000 + flow, identification: round })))
   }
   await expect.poll(() => receivers.flatMap(({ receive }) => receive()).length).toBe(80)
-  for (const { receive, slots } of receivers) {
+  for (const { receive, fd } of receivers) {
     expect(receive().length).toBeGreaterThan(0)
-    expect(slots.overflowed).toBe(0)
+    expect(libc.socketDrops(fd)).toBe(0)
   }
 })
 
 test('a full queue counts its losses and sends no ICMP error', async () => {
   const { second, sender, receivers } = twoHosts()
-  const { fd, receive, slots } = receivers[0]!
+  const { fd, receive } = receivers[0]!
   const SO_RCVBUF = 8
   libc.setsockopt(fd, 1, SO_RCVBUF, 0)
   sender.send(Array(50).fill(udpPacket()))
-  let sent = 50
-  // The kernel reports losses with the next packet.
-  const accountedFor = () => {
-    receive()
-    sender.send([udpPacket()])
-    sent += 1
-    return receive().length + slots.overflowed - sent
-  }
-  await expect.poll(accountedFor).toBe(0)
-  expect(slots.overflowed).toBeGreaterThan(0)
+  await expect.poll(() => receive().length + libc.socketDrops(fd)).toBe(50)
+  expect(libc.socketDrops(fd)).toBeGreaterThan(0)
   expect(execIn(second, 'nstat', '-asz', 'IcmpOutDestUnreachs')).toMatch(/IcmpOutDestUnreachs\s+0\s/)
 })
 

@@ -47,6 +47,7 @@ function harness({ maxSegments = Number.POSITIVE_INFINITY, plain = false, ...opt
     memory,
     near,
     far: socketOf(far),
+    farFd: far.fd,
     merges: far.receivesMerged && !plain,
     oneByOne: plain,
     largestBytes: loopback.isIpv6 ? 65527 : 65507,
@@ -222,10 +223,7 @@ describe('a receive queue that overflows', () => {
     }
     const arrived = (await exchange.rest()).length
     expect(arrived).toBeLessThan(sent)
-    // The count travels with the next datagram that finds room.
-    exchange.send({ bytes: countingBytes(10) })
-    expect(await exchange.arrived(1)).toHaveLength(1)
-    expect(exchange.slots.overflowed).toBe(sent - arrived)
+    expect(libc.socketDrops(sockets.farFd)).toBe(sent - arrived)
   })
 })
 

@@ -27,7 +27,6 @@ const SO_RCVBUF = 8
 const SO_REUSEPORT = 15
 const SO_SNDBUFFORCE = 32
 const SO_RCVBUFFORCE = 33
-const SO_RXQ_OVFL = 40
 const IP_MTU_DISCOVER = 10
 const IP_RECVTOS = 13
 const UDP_SEGMENT = 103
@@ -203,15 +202,10 @@ const OPTION_ROWS: readonly ErrorRow[] = [
     refuseOption('setsockopt', SOL_UDP, UDP_GRO, errno)
     expect(open()).toMatchObject({ fd: GRANTED_FD, maxSegments: 127, receivesMerged: false })
   }),
-  ...[
-    ['IP_RECVTOS', SOL_IP, IP_RECVTOS],
-    ['SO_RXQ_OVFL', SOL_SOCKET, SO_RXQ_OVFL],
-  ].flatMap(([name, level, option]) =>
-    rowsOf('setsockopt', name as string, { ENOPROTOOPT }, 'the socket works without it', (errno) => {
-      refuseOption('setsockopt', level as number, option as number, errno)
-      expect(open()).toMatchObject({ fd: GRANTED_FD, maxSegments: 127, receivesMerged: true })
-    }),
-  ),
+  ...rowsOf('setsockopt', 'IP_RECVTOS', { ENOPROTOOPT }, 'the socket works without it', (errno) => {
+    refuseOption('setsockopt', SOL_IP, IP_RECVTOS, errno)
+    expect(open()).toMatchObject({ fd: GRANTED_FD, maxSegments: 127, receivesMerged: true })
+  }),
   ...rowsOf('setsockopt', 'SO_REUSEPORT', { ENOPROTOOPT }, 'the second bind fails', (errno) => {
     let binds = 0
     grantAllBut((name, [, level, option]) => {

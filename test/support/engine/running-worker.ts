@@ -59,6 +59,8 @@ interface GroupOptions {
   readonly sourcePorts?: number
   readonly driver?: WorkerDriver
   readonly outerDf?: OuterDf
+  /** Called for each receiving socket before the workers start. */
+  readonly prepareSocket?: (fd: number) => void
   readonly settings?: Partial<Built.WorkerGroupOptions['settings']>
 }
 
@@ -73,6 +75,7 @@ export async function startGroup(namespace: string, tunFds: readonly number[], g
   const reports: WorkerReport[] = []
   const deaths: Death[] = []
   if (driver === 'dgram') for (const { fd } of sockets) receiveOneByOne(fd)
+  for (const { fd } of sockets) given.prepareSocket?.(fd)
   const options: Built.WorkerGroupOptions = {
     queues: tunFds.map((tunFd, index) => ({
       tunFd,

@@ -42,7 +42,7 @@ export const engine: Translation<typeof english> = {
       'tx-error': '发送失败，errno 为其他值',
       'tun-queue-full': '内核的 TUN 队列已满，或守护进程未运行（tx_dropped）',
       'rx-truncated': '数据报大于接收缓冲区（MSG_TRUNC）',
-      'rx-queue-full': '套接字的接收队列溢出（SO_RXQ_OVFL）',
+      'rx-queue-full': '套接字的接收队列溢出',
       'vxlan-short': '长度不足以容纳 VXLAN 头部和以太网头部',
       'vxlan-no-vni': 'I 标志未置位：VNI 无效',
       'vxlan-reserved-bits': '保留位被置位（或未启用 GBP 却设置了 GBP 位）',

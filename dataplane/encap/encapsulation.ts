@@ -9,6 +9,8 @@ export interface Encapsulation {
   readonly headerBytes: number
   /** True if both ends decrement the inner TTL, as routers do (flannel's plain UDP); VXLAN ends do not. */
   readonly countsHop: boolean
+  /** True if no kernel speaks this tunnel, so that every peer has a userspace dataplane. */
+  readonly isUserspaceOnly?: boolean
   /** The protocol of the outer IP header, for a tunnel without a UDP header. Default: UDP. */
   readonly ipProtocol?: number
   /**

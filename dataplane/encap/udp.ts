@@ -7,6 +7,7 @@ export class UdpEncapsulation implements Encapsulation {
   readonly name = 'udp'
   readonly headerBytes = 0
   readonly countsHop = true
+  readonly isUserspaceOnly = true
 
   write(): void {}
 

@@ -252,8 +252,7 @@ export class Outbound {
   #senderFor(entry: number, fits: boolean): number {
     const { senders, paths } = this.#socket
     if (!fits && paths !== undefined) return paths.fragmentingSender
-    // No kernel speaks flannel's plain UDP.
-    if (this.#sharesSourcePort && (this.#table.isUserspacePeer(entry) || this.#encapsulation.name === 'udp')) return 0
+    if (this.#sharesSourcePort && (this.#table.isUserspacePeer(entry) || this.#encapsulation.isUserspaceOnly)) return 0
     return senderOf(this.#view, this.#packet, senders)
   }
 

@@ -1,7 +1,7 @@
 // What a worker moves between two waits. Each direction reads the queues that are ready, and releases a part of its backlog.
 import type { Engine } from '../engine/engine.ts'
-import type { ScheduledDevice } from './scheduled-device.ts'
-import type { ScheduledReceiver } from './scheduled-receiver.ts'
+import type { ScheduledDevice } from '../engine/scheduler/scheduled-device.ts'
+import type { ScheduledReceiver } from '../engine/scheduler/scheduled-receiver.ts'
 
 /** The backlog ends a turn, and not the engine. */
 const ALL_PACKETS = 2 ** 20

@@ -82,6 +82,14 @@ test('the defaults of run are those of flannel where flannel has them', async ()
   expect(await optionsOf('')).toEqual(DEFAULTS)
 })
 
+test.for([
+  ['--source-ports=16', {}],
+  ['', { FLANNELETTE_SOURCE_PORTS: '16' }],
+  ['--workers=2', {}],
+])('flows use all source ports with %j and %j', async ([line, environment]) => {
+  expect((await optionsOf(line, environment)).userspace).toMatchObject({ sourcePorts: 16, sharesSourcePort: false })
+})
+
 test('every flag of flannel arrives', async () => {
   const options = await optionsOf(`
     --etcd-endpoints=https://a:1,https://b:2 --etcd-prefix=/p --etcd-keyfile=/k --etcd-certfile=/c

@@ -1,13 +1,13 @@
 // Which reads of the TUN are joined, and that all others pass unchanged and in order.
 import { describe, expect, test } from 'vitest'
-import { EIO } from '../../../../dataplane/driver/errno.ts'
-import { Counters } from '../../../../dataplane/engine/accounting/counters.ts'
-import { JoiningDevice, SMALL_BYTES } from '../../../../dataplane/engine/offload/joining-device.ts'
-import { READ_BYTES } from '../../../../dataplane/engine/outbound-frames.ts'
-import { PacketMemory } from '../../../../dataplane/memory/packet-memory.ts'
-import { FLAG_ACK, FLAG_FIN, FLAG_PSH } from '../../../../dataplane/wire/tcp.ts'
-import { FAMILIES } from '../../../support/engine/families.ts'
-import { countingBytes, fromTun, superFromTun } from '../../../support/engine/packets.ts'
+import { EIO } from '../../../dataplane/driver/errno.ts'
+import { Counters } from '../../../dataplane/engine/accounting/counters.ts'
+import { JoiningDevice, SMALL_BYTES } from '../../../dataplane/engine/joining-device.ts'
+import { READ_BYTES } from '../../../dataplane/engine/outbound-frames.ts'
+import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
+import { FLAG_ACK, FLAG_FIN, FLAG_PSH } from '../../../dataplane/wire/tcp.ts'
+import { FAMILIES } from '../../support/engine/families.ts'
+import { countingBytes, fromTun, superFromTun } from '../../support/engine/packets.ts'
 
 const MSS = 1000
 const STREAM = countingBytes(100_000)

@@ -1,10 +1,11 @@
 // The scheduler of one direction. In a turn the worker empties the kernel's queue. Each flow may move one quantum at once, and
 // the rest of it waits in the backlog, of which the turn then moves a part. So a request overtakes a download, and no packet
 // overtakes its own flow. Nothing is dropped: while the backlog is full, packets wait in the kernel.
-import { InnerPacket } from '../engine/inner/inner-packet.ts'
-import { flowHashOf } from '../engine/inner/sender-of.ts'
-import type { PacketMemory } from '../memory/packet-memory.ts'
-import { RecordQueue } from '../memory/record-queue.ts'
+
+import type { PacketMemory } from '../../memory/packet-memory.ts'
+import { RecordQueue } from '../../memory/record-queue.ts'
+import { InnerPacket } from '../inner/inner-packet.ts'
+import { flowHashOf } from '../inner/sender-of.ts'
 
 /** Three super-packets. A request waits for so much of a download; with less, the download needs more system calls. */
 export const QUANTUM_BYTES = 180_000

@@ -1,9 +1,9 @@
 // The socket as the engine receives from it in one turn: first the frames that need not wait, then a part of the backlog.
 // Flows share source ports, so one GRO batch may hold frames of both kinds.
-import type { ReceiveSlots } from '../driver/receive-slots.ts'
-import type { Receiver } from '../driver/underlay-socket.ts'
-import { InnerPacket } from '../engine/inner/inner-packet.ts'
-import type { PacketMemory } from '../memory/packet-memory.ts'
+import type { ReceiveSlots } from '../../driver/receive-slots.ts'
+import type { Receiver } from '../../driver/underlay-socket.ts'
+import type { PacketMemory } from '../../memory/packet-memory.ts'
+import { InnerPacket } from '../inner/inner-packet.ts'
 import type { Backlog } from './backlog.ts'
 import type { ReadyQueues } from './ready-queues.ts'
 

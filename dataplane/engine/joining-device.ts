@@ -2,18 +2,18 @@
 //
 // Where the round trip is long, Linux sends super-packets of two segments, and sets PSH on each. A kernel peer ends its GRO at
 // every PSH, so each pair would cost a send, a pass through the peer's stack, and an ACK. No packet waits for a successor.
-import type { PacketDevice } from '../../driver/packet-device.ts'
-import type { PacketMemory } from '../../memory/packet-memory.ts'
-import * as ipv4 from '../../wire/ipv4.ts'
-import * as ipv6 from '../../wire/ipv6.ts'
-import * as tcp from '../../wire/tcp.ts'
-import * as virtioNet from '../../wire/virtio-net.ts'
-import { type Counters, cellOf } from '../accounting/counters.ts'
-import { InnerPacket, sameHosts } from '../inner/inner-packet.ts'
-import { pseudoHeaderSum, setHeaderChecksum } from '../inner/transport-checksum.ts'
-import { gsoSizeOf } from '../outbound-check.ts'
-import { READ_BYTES } from '../outbound-frames.ts'
-import { continuesTcp, hasSameIpHeader } from './same-headers.ts'
+import type { PacketDevice } from '../driver/packet-device.ts'
+import type { PacketMemory } from '../memory/packet-memory.ts'
+import * as ipv4 from '../wire/ipv4.ts'
+import * as ipv6 from '../wire/ipv6.ts'
+import * as tcp from '../wire/tcp.ts'
+import * as virtioNet from '../wire/virtio-net.ts'
+import { type Counters, cellOf } from './accounting/counters.ts'
+import { InnerPacket, sameHosts } from './inner/inner-packet.ts'
+import { pseudoHeaderSum, setHeaderChecksum } from './inner/transport-checksum.ts'
+import { continuesTcp, hasSameIpHeader } from './offload/same-headers.ts'
+import { gsoSizeOf } from './outbound-check.ts'
+import { READ_BYTES } from './outbound-frames.ts'
 
 /** Only super-packets below this size are joined, so the result always fits into one datagram of tunnel GSO. */
 export const SMALL_BYTES = 32_000

@@ -1,7 +1,7 @@
 // The TUN as the engine reads it in one turn: first the packets that need not wait, then a part of the backlog.
-import type { PacketDevice } from '../driver/packet-device.ts'
-import type { PacketMemory } from '../memory/packet-memory.ts'
-import * as virtioNet from '../wire/virtio-net.ts'
+import type { PacketDevice } from '../../driver/packet-device.ts'
+import type { PacketMemory } from '../../memory/packet-memory.ts'
+import * as virtioNet from '../../wire/virtio-net.ts'
 import type { Backlog } from './backlog.ts'
 import type { ReadyQueues } from './ready-queues.ts'
 

@@ -37,7 +37,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} gets no answer from {{ or $labels.node "a peer" }}'
-          description: Run `flannelette doctor --peers` on the node. Without --peer-keepalive a one-way flow looks the same.
+          description: Run `flannelette doctor --peers` on the node.
       - alert: FlanneletteLeaseExpires
         # 1800 s is half of the default --subnet-lease-renew-margin. With another margin, use half of that and keep
         # `for` shorter still: a threshold above the margin can fire before every renewal.

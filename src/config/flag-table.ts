@@ -215,7 +215,7 @@ const PROBES = [
     'seconds',
     0,
     [0, 3600],
-    'seconds without a packet from a peer after which it gets an empty probe (0-3600); 0: no probes',
+    'seconds without a packet from a peer after which it gets an empty probe (0-3600); unset: only peers that leave traffic unanswered; set to 0: no probes',
     { unit: 'seconds' },
   ),
   own.text('api-socket', 'path', '', 'local socket for other commands (default: api.sock in the state directory)'),

@@ -85,8 +85,10 @@ export interface RunOptions extends UnderlayOptions {
   readonly metricsPeers: boolean
   /** DNS names under which probes and metrics are served; lower case, without a final dot. */
   readonly httpAllowHosts: readonly string[]
-  /** Silence of a peer after which it gets a keepalive, up to 3600; 0: none are sent. */
+  /** Silence of a peer after which it gets a keepalive, up to 3600; 0: no regular ones are sent. */
   readonly peerKeepaliveSeconds: number
+  /** True if, without regular keepalives, a peer gets one before it is reported as silent. */
+  readonly probesSilentPeers: boolean
   /** Path of the local socket; absent: in the state directory. */
   readonly apiSocket?: string
   readonly dataplane: DataplaneKind
@@ -152,6 +154,7 @@ export function runOptions(values: FlagValues): RunOptions {
     metricsPeers: values.text('metrics-peers') === 'on',
     httpAllowHosts: values.list('http-allow-host').map(parseHostName),
     peerKeepaliveSeconds: values.integer('peer-keepalive'),
+    probesSilentPeers: !values.isGiven('peer-keepalive'),
     ...(values.last('api-socket') === null ? {} : { apiSocket: values.text('api-socket') }),
     dataplane: values.choice('dataplane'),
     isDataplaneSet: values.isGiven('dataplane'),

@@ -44,6 +44,7 @@ const DEFAULTS = {
   metricsPeers: true,
   httpAllowHosts: [],
   peerKeepaliveSeconds: 0,
+  probesSilentPeers: true,
   wireguard: { program: 'wireguard-go', keyFile: null, socketDirectory: '/var/run/wireguard' },
   dataplane: 'userspace',
   userspace: {

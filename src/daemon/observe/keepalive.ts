@@ -12,7 +12,7 @@ import type { PeerWatch } from '../../model/status/peer-watch.ts'
 
 const ROUND_MS = 1000
 /** Most keepalives of a round: even if the dataplane drops all of them, the rate stays below that of the drop alert. */
-const MOST_PER_ROUND = 8
+const MAX_PER_ROUND = 8
 
 /** Sends keepalives until stopped. @throws FlanneletteError `not-permitted` without CAP_NET_RAW, `host-command` */
 export async function startKeepalive(watch: PeerWatch, clock: Clock): Promise<Watch> {
@@ -20,7 +20,7 @@ export async function startKeepalive(watch: PeerWatch, clock: Clock): Promise<Wa
   const monotonicMs = monotonicClock()
   const check = async (): Promise<CheckResult> => {
     const replied = new Set(Object.values(sockets).flatMap((socket) => socket?.replies() ?? []))
-    const due = watch.nextKeepalives(replied, MOST_PER_ROUND, monotonicMs())
+    const due = watch.nextKeepalives(replied, MAX_PER_ROUND, monotonicMs())
     for (const address of due) sockets[familyOf(address)]?.send(address)
     return 'in-sync'
   }
@@ -30,6 +30,36 @@ export async function startKeepalive(watch: PeerWatch, clock: Clock): Promise<Wa
       void loop.stop()
       for (const socket of Object.values(sockets)) socket?.close()
     },
+  }
+}
+
+/**
+ * Sends keepalives only while packets of pods have no answer, to tell one-way traffic from a silent peer. At other times it
+ * has no socket and no timer, so that an idle daemon sleeps.
+ */
+export class OnDemandKeepalive implements Watch {
+  readonly #watch: PeerWatch
+  readonly #clock: Clock
+  #sender: Promise<Watch | null> | null = null
+
+  constructor(watch: PeerWatch, clock: Clock) {
+    this.#watch = watch
+    this.#clock = clock
+  }
+
+  /** Must be called after each update of the peer watch. */
+  update(): void {
+    if (!this.#watch.hasUnanswered) {
+      this.stop()
+      return
+    }
+    // The daemon does not require CAP_NET_RAW. Without a socket, the counters alone decide the state of a peer.
+    this.#sender ??= startKeepalive(this.#watch, this.#clock).catch(() => null)
+  }
+
+  stop(): void {
+    void this.#sender?.then((sender) => sender?.stop())
+    this.#sender = null
   }
 }
 

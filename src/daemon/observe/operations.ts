@@ -22,7 +22,7 @@ import type { NodeReport } from '../node/node-report.ts'
 import type { MeteredStore } from '../store/metered-store.ts'
 import { type ApiOptions, ApiServer } from './api-server.ts'
 import { HealthWatch, LoopLag } from './health.ts'
-import { startKeepalive } from './keepalive.ts'
+import { OnDemandKeepalive, startKeepalive } from './keepalive.ts'
 import type { Liveness } from './liveness.ts'
 import type { MetricSources, metricsPage } from './metrics.ts'
 import { listenersOf, ProbeServer } from './probe-server.ts'
@@ -73,6 +73,7 @@ export interface OperationsOptions {
     | 'metricsPeers'
     | 'httpAllowHosts'
     | 'peerKeepaliveSeconds'
+    | 'probesSilentPeers'
   >
 }
 
@@ -95,7 +96,7 @@ export class Operations {
   #lastStatus: DaemonStatus | null = null
   #page: PageServer | null = null
   #systemd: SystemdNotifier | null = null
-  #keepalive: Watch | null = null
+  #keepalive: (Watch & { update?(): void }) | null = null
   #hostWatch: Watch | undefined
   /** True while systemd gets the line of each status that is checked for the file. */
   #sendsLines = false
@@ -149,6 +150,7 @@ export class Operations {
     // Loaded now: at the first scrape the daemon may be out of file descriptors, or its package may have been upgraded.
     if (run.metricsAddress !== undefined) this.#metricsPage = (await import('./metrics.ts')).metricsPage
     if (run.peerKeepaliveSeconds > 0) this.#keepalive = await startKeepalive(this.#watch, clock)
+    else if (run.probesSilentPeers) this.#keepalive = new OnDemandKeepalive(this.#watch, clock)
     await this.#probes.start(descriptors)
     if (run.webListen === undefined || servePage === undefined) return
     this.#page = await servePage(run.webListen, { run, descriptors, status: () => this.#recentStatus() })
@@ -233,6 +235,7 @@ export class Operations {
       }),
       launch: this.#launch,
     }
+    this.#keepalive?.update?.()
     return this.#lastStatus
   }
 

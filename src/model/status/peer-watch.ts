@@ -52,7 +52,7 @@ export interface TunnelSample {
 }
 
 export class PeerWatch {
-  /** Time without an answer after which a peer gets a keepalive, milliseconds; 0: none are sent. */
+  /** Time without an answer after which a peer gets a keepalive, milliseconds; 0: only while packets of pods get no answer. */
   readonly keepaliveMs: number
   readonly #tunnels = new Map<UnderlayAddress, TunnelHistory>()
   #wallOffsetMs: number | null = null
@@ -70,6 +70,12 @@ export class PeerWatch {
     }
     history.update(sample, nowMs)
     return history.state(nowMs)
+  }
+
+  /** True while packets of pods to some peer have had no answer. */
+  get hasUnanswered(): boolean {
+    for (const tunnel of this.#tunnels.values()) if (tunnel.hasUnanswered) return true
+    return false
   }
 
   /** Drops the history of the tunnels that had no update at `nowMs`. */
@@ -152,7 +158,7 @@ class TunnelHistory {
   state(nowMs: number): PeerState | null {
     if (!this.isUsed || (this.#traffic === undefined && this.#keepaliveMs === 0)) return null
     const { packets = 0, sinceMs = nowMs } = this.#unanswered ?? {}
-    const missesKeepalives = this.#missedKeepalives >= MISSED_KEEPALIVES
+    const missesKeepalives = this.#keepaliveMs > 0 && this.#missedKeepalives >= MISSED_KEEPALIVES
     if (packets >= UNANSWERED_PACKETS && nowMs - sinceMs >= UNANSWERED_MS) return 'no-answer'
     if (missesKeepalives && this.#hasReplied) return 'no-answer'
     const wasAsked = missesKeepalives || nowMs - this.#firstSentMs >= UNANSWERED_MS
@@ -162,8 +168,16 @@ class TunnelHistory {
     return packets > 0 ? 'sending' : 'idle'
   }
 
+  get hasUnanswered(): boolean {
+    return this.#unanswered !== null
+  }
+
   /** Time of the next keepalive. A peer that keeps answering gets only the first one, which shows whether it replies at all. */
   get dueMs(): number {
+    if (this.#keepaliveMs === 0) {
+      if (this.#unanswered === null) return Number.POSITIVE_INFINITY
+      return Math.max(this.#unanswered.sinceMs, this.#keepaliveSentMs) + REPLY_MS
+    }
     if (this.#keepaliveSentMs === NEVER) return this.#addedMs + REPLY_MS
     if (this.#isAwaitingReply) return Number.POSITIVE_INFINITY
     const regularMs = Math.max(this.#answeredMs, this.#keepaliveSentMs) + this.#keepaliveMs

@@ -53,7 +53,7 @@ function peerWith(keepaliveSeconds: number, { isCounted = true, address = 2 as n
       const sample = { publicAddress: address, overlayAddress: address, isUsed }
       const update = () => watch.update({ ...sample, traffic: isCounted ? { ...traffic } : undefined }, nowMs)
       update()
-      const asked = keepaliveSeconds === 0 ? [] : watch.nextKeepalives(replied, 1, nowMs)
+      const asked = watch.nextKeepalives(replied, 1, nowMs)
       replied = new Set(replies ? asked : [])
       count('sent', asked.length, emptyBytes)
       count('received', replied.size, emptyBytes)
@@ -67,7 +67,26 @@ function peerWith(keepaliveSeconds: number, { isCounted = true, address = 2 as n
 
 const BUSY = { sent: 9, received: 9, replies: true }
 
-describe('without keepalives', () => {
+describe('without regular keepalives', () => {
+  test('a peer that only receives is never silent, until it fails', () => {
+    const pass = peerWith(0)
+    expect(pass(120, { sent: 9, replies: true }).states).toEqual(['sending', 'active'])
+    expect(pass(15, { sent: 9 }).states).toEqual(['active', 'no-answer'])
+    expect(pass(7, { sent: 9, replies: true }).states.at(-1)).toBe('active')
+  })
+
+  test('a single datagram raises no alarm', () => {
+    const pass = peerWith(0)
+    pass(1, { sent: 1 })
+    expect(pass(900, { replies: true })).toEqual({ states: ['sending', 'active', 'idle'], keepalives: 1 })
+  })
+
+  test('an idle peer gets none, nor does one that answers', () => {
+    const pass = peerWith(0)
+    expect(pass(900).keepalives).toBe(0)
+    expect(pass(900, BUSY).keepalives).toBe(0)
+  })
+
   test('a peer is active while it answers, and idle before and after', () => {
     const pass = peerWith(0)
     expect([pass(900), pass(5, BUSY), pass(31)].flatMap(({ states }) => states)).toEqual([

@@ -51,6 +51,10 @@ export interface LinkInfo {
   readonly ifalias?: string
   /** Name of the lower device, if it is in the same namespace. */
   readonly link?: string
+  /** Index of the lower device or the veth peer, if it is in another namespace. */
+  readonly link_index?: number
+  /** The ID that this namespace has for that other one. */
+  readonly link_netnsid?: number
   readonly linkinfo?: {
     readonly info_kind?: string
     readonly info_slave_kind?: string

@@ -1,5 +1,6 @@
-// Doctor reads the status before it sends its probes. The daemon calls a peer silent after any packets without an
-// answer, such as those of a one-way flow or to a pod that is gone. A peer that has answered a probe since is not silent.
+// Doctor reads the status before it sends its probes. The daemon may call a peer silent after a one-way flow, if it
+// sends no keepalives. A peer that has answered a probe since is not silent.
+import type { LargePacketProbe } from './ping/large-packets.ts'
 import type { Facts } from './facts.ts'
 import type { PeerView } from './node-view.ts'
 
@@ -21,12 +22,15 @@ export function hasAnsweredProbe(facts: Facts): boolean {
 }
 
 /** Returns whether the probes along each path were answered, by its subnet or its host. A path without probes is absent. */
-export function answersBy(key: 'subnet' | 'publicIp', { largePackets, peerMatrix }: Facts): Map<string, boolean> {
-  const answers = new Map<string, boolean>()
-  for (const probe of largePackets?.readable ? largePackets.value : []) answers.set(probe[key], probe.smallPasses)
-  for (const row of peerMatrix?.rows ?? []) {
-    answers.set(row[key], row.vtepMs !== null)
-    if (row.ipv6Tunnel !== undefined) answers.set(row.ipv6Tunnel[key], row.ipv6Tunnel.vtepMs !== null)
-  }
-  return answers
+export function answersBy(key: 'subnet' | 'publicIp', facts: Facts): Map<string, boolean> {
+  return new Map(probedTunnels(facts).map((probe) => [probe[key], probe.smallPasses || probe.loss !== undefined]))
+}
+
+type ProbedTunnel = Pick<LargePacketProbe, 'publicIp' | 'subnet' | 'direct' | 'smallPasses' | 'loss'>
+
+/** Returns the tunnels and direct routes that this run has probed, with or without `--peers`. */
+export function probedTunnels({ largePackets, peerMatrix }: Facts): ProbedTunnel[] {
+  const rows = (peerMatrix?.rows ?? []).flatMap((row) => (row.ipv6Tunnel ? [row, row.ipv6Tunnel] : [row]))
+  const ofMatrix = rows.map((row) => ({ ...row, smallPasses: row.vtepMs !== null }))
+  return [...(largePackets?.readable ? largePackets.value : []), ...ofMatrix]
 }

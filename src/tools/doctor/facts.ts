@@ -1,6 +1,7 @@
 // The facts about a host that doctor judges. Gathering (gather.ts) and judging (checks/) are separate, so that every
 // check is a function of plain data.
 
+import type { PodPort } from '../../host/pod-ports.ts'
 import type { Prefix } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
 import type { BackendRow } from '../../config/backend-rows.ts'
@@ -106,6 +107,8 @@ export interface Facts {
   /** The daemon's counters a second later; `null` when they were not read again. */
   readonly laterCounters: Readonly<Record<string, number>> | null
   readonly links: Reading<readonly LinkInfo[]>
+  /** The veths among the links that may belong to pods. Default: none. */
+  readonly podPorts?: readonly PodPort[]
   /** Routes of the main table. */
   readonly routes: Readonly<Record<IpFamily, Reading<readonly RouteInfo[]>>>
   /** By path below /proc/sys; absent: no such setting, or not readable. */

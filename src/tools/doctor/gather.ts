@@ -1,6 +1,7 @@
 // Collects the facts that doctor judges. Only reads and probes: nothing on the host is changed. A value that cannot be
 // read (no root, a program that is not installed) is a fact with its reason and does not affect other facts.
 
+import { readPodPorts } from '../../host/pod-ports.ts'
 import { accessSync, closeSync, constants, existsSync, openSync, readdirSync, readFileSync, statfsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { release } from 'node:os'
@@ -118,6 +119,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     cniPlugins: await readFor('cni-plugins', 'CNI plugins', async () =>
       readCniPlugins(firstCniConfig(options.cniDirectory)),
     ),
+    podPorts: network.links.readable && !options.preflight ? await readPodPorts(network.links.value) : [],
     reservations: await attemptRead(async () => readReservations(options.cniDirectory)),
     ...(options.storePorts && { storePorts: options.storePorts }),
     optionsFile: await readUnitOptions(options, view, pid),

@@ -193,7 +193,7 @@ describe("ping's verdict", () => {
     [[step('underlay', 'warning'), step('vtep', 'good')], '! host3 answers, but some packets are lost.'],
     [
       [step('underlay', 'unproven'), step('route', 'good')],
-      '✓ No step failed, but host3 has not answered a probe either.',
+      '? No step failed, but host3 has not answered a probe either.',
     ],
   ])('is the first line: %#', (steps, verdict) => {
     expect(textOf(...steps).split('\n')[0]).toBe(verdict)

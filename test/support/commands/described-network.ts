@@ -98,6 +98,7 @@ export function probesOf(network: Network) {
         refusal: answered > 0 || answers.includes(address) ? '' : refusal,
       }
     },
+    connect: async (address, { count }) => Array.from({ length: count }, () => answers.includes(address)),
     podAddress: async () => null,
     isOwnAddress: () => false,
     askTunnel: async (_, { packet }) => {

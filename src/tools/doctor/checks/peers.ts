@@ -45,7 +45,7 @@ function judgePeer(row: MatrixRow, local: PathOrigin): PeerFinding[] {
     if (isGone(row) && isGone(ipv6Tunnel)) return found
     return [...found, ...about(ipv6Tunnel, judgeTunnel(ipv6Tunnel, local.tunnels.ipv6, local))]
   }
-  if (vtepMs === null || ipv6Ms !== null) return found
+  if (vtepMs === null || ipv6Ms !== null || row.loss?.kind === 'per-flow') return found
   return about(row, [
     error(`${publicIp} (${subnet}) is reached by IPv4, but not by IPv6`, shellCommand('flannelette', 'ping', publicIp)),
   ])
@@ -65,6 +65,8 @@ function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin): F
     const protocol = local.backend.protocol === 'udp' ? 'UDP' : local.backend.title
     return [{ ...error(`${name} refuses ${protocol}: no program listens there`, remedy), causes: ['peer-address'] }]
   }
+  // The check `packet-loss` reports a peer that responds to other probes than pings.
+  if (row.loss !== undefined && row.vtepMs === null) return []
   if (row.direct && row.vtepMs === null) {
     return [{ ...error(`${name} does not answer on its direct route`, ping), causes: PATH_CHECKS }]
   }
@@ -81,7 +83,7 @@ function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin): F
     return [{ ...finding, remedy: ping, guesses: silenceCauses(port, row.natEndpoint) }]
   }
   if (!row.whole) return [judgeSmallPath(row, name, tunnel, local)]
-  if (!row.fragmented) {
+  if (!row.fragmented && row.loss === undefined) {
     return [warning(`${name} does not answer fragmented packets`, 'check that no firewall on the path drops fragments')]
   }
   if (row.underlayMs === null) return [note(`${name} does not answer ICMP on the underlay; the tunnel works`)]

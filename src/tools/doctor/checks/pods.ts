@@ -1,4 +1,5 @@
 // Checks of what is built from subnet.env: bridge, CNI configs, options of a container engine.
+import { bridgePorts } from './bridge-ports.ts'
 import {
   formatPrefix,
   lastAddress,
@@ -21,8 +22,9 @@ import { podReservations } from './reservations.ts'
 
 export const POD_CHECKS: readonly Check[] = [
   { id: 'bridge-address', judge: bridgeAddress },
+  { id: 'bridge-ports', causes: ['bridge-address'], judge: bridgePorts },
   { id: 'subnet-twice', judge: subnetTwice },
-  { id: 'reservations', judge: podReservations },
+  { id: 'reservations', causes: ['bridge-ports'], judge: podReservations },
   { id: 'cni-order', preflight: true, judge: cniOrder },
   { id: 'cni-plugins', judge: missingCniPlugins },
   { id: 'engine-options', judge: engineOptions },

@@ -1,11 +1,12 @@
 // Checks of the interface below the tunnel: sizes, offloads, the UDP port, and filters on the host.
 
+import { packetLoss } from './packet-loss.ts'
 import { formatAddress } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
 import { withNetworkSet } from '../../../config/network-set-advice.ts'
-import { engineNetworkRemedy, isEngineBridge } from '../../../host/engine-bridges.ts'
+import { engineNetworkRemedy } from '../../../host/engine-bridges.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
 import { isLoopback, isPort } from '../../../host/underlay/topology.ts'
@@ -27,6 +28,7 @@ import { sourceFilter } from './source-filter.ts'
 export const UNDERLAY_CHECKS: readonly Check[] = [
   { id: 'underlay-interface', preflight: true, judge: underlayInterface },
   { id: 'mtu', appliesTo: hasTunnel, judge: mtu },
+  { id: 'packet-loss', causes: PATH_CHECKS, judge: packetLoss },
   { id: 'large-packets', judge: largePackets },
   { id: 'source-filter', causes: PATH_CHECKS, judge: sourceFilter },
   { id: 'offloads', appliesTo: hasTunnel, judge: offloads },
@@ -111,8 +113,8 @@ function mtu(facts: Facts): Finding[] {
   }
   for (const { ifname, mtu: has } of podBridges(facts)) {
     if (has <= node.mtu) continue
-    // Docker 20.10 sets the MTU only on the ports, and the kernel gives a bridge without ports 1500.
-    if (isEngineBridge(ifname) && !links.value.some(({ master }) => master === ifname)) continue
+    // The kernel gives a bridge without ports the MTU 1500, and lowers it with the first port.
+    if (!links.value.some(({ master }) => master === ifname)) continue
     const message = `${ifname} has MTU ${has}, the overlay ${node.mtu}: packets of pods are refused or fragmented`
     found.push(warning(message, bridgeMtuRemedy(ifname, node.mtu)))
   }
@@ -139,6 +141,7 @@ function largePackets(facts: Facts): Finding[] {
   const silent = silentPeers(probes.value, facts)
   const holes = answering.filter(isBlackHole)
   if (holes.length + silent.length === 0) {
+    if (answering.length === 0) return []
     const peers = answering.map(({ publicIp }) => publicIp).join(', ')
     return [ok(`no large packets are lost on the path to ${peers}`)]
   }
@@ -158,7 +161,7 @@ function largePackets(facts: Facts): Finding[] {
 
 /** The check of silence warns of the peers that the daemon knows to be silent. */
 function silentPeers(probes: readonly LargePacketProbe[], { view }: Facts): Finding[] {
-  const peers = probes.filter(({ smallPasses }) => !smallPasses).map(({ publicIp }) => publicIp)
+  const peers = probes.filter(({ smallPasses, loss }) => !smallPasses && loss === undefined).map(({ publicIp }) => publicIp)
   if (peers.length === 0) return []
   const known = view.peers.filter(isSilent).flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6])
   const finding = peers.every((peer) => known.includes(peer)) ? note : warning

@@ -1,6 +1,7 @@
 // `flannelette ping NODE`: checks the lease of a node, then every path to it, step by step. Each step has a verdict;
 // the first one that fails shows where the fault is.
 
+import { measureLoss } from './loss.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
@@ -64,15 +65,23 @@ async function* takeSteps(
   const ask = askWithRetry(options)
   const underlay = memoizeByObject((path: Path) => askHost(path, ask, probes))
   const vtep = memoizeByObject((path: Path) => ask(path.answeringIp))
+  const loss = memoizeByObject(async (path: Path) => {
+    const { averageMs } = await (path.kind === 'route' ? underlay(path) : vtep(path))
+    const echo: Probes['echo'] = (address, series) => probes.echo(address, { ...series, signal })
+    return measureLoss(path.answeringIp, averageMs !== null, { ...probes, echo })
+  })
   const startCommand = !alive && status?.dataplane === 'userspace' ? commandsOf(status.launch).start : null
-  const run: PingRun = { paths, probes, signal, startCommand, ask, underlay, vtep }
-  const blocked = new Set<Path>()
+  const run: PingRun = { paths, probes, signal, startCommand, ask, underlay, vtep, loss }
+  /** The paths on which pings do not pass, each with the outcome that has shown it. */
+  const blocked = new Map<Path, Outcome>()
   for (const [path, kind] of inOrder(paths)) {
     const { beside, suffix } = path
     if (path.kind === 'tunnel' && beside?.kind === 'tunnel' && blocked.has(beside)) continue
-    let found = blocked.has(path) ? skipped(path, kind) : await STEPS[kind](path, run)
+    const blocker = blocked.get(path)
+    let found = blocker ? skipped(path, kind, blocker) : await STEPS[kind](path, run)
     if (kind === 'underlay' && status !== null) found = await withAddressAdvice(found, path, status, run)
-    if ((kind === 'vtep' || kind === 'route') && found.verdict === 'bad') blocked.add(path)
+    const stopsPings = found.verdict === 'bad' || found.loss?.kind === 'icmp-filtered'
+    if ((kind === 'vtep' || kind === 'route') && stopsPings) blocked.set(path, found)
     yield report(`${kind}${suffix}`, found, signal)
   }
 }
@@ -91,7 +100,8 @@ function inOrder(paths: readonly Path[]): (readonly [Path, StepKind])[] {
   return stages.flatMap((stage) => steps.filter(([, kind]) => stage.includes(kind)))
 }
 
-function skipped({ kind, beside, tunnel }: Path, step: StepKind): Outcome {
+function skipped({ kind, beside, tunnel }: Path, step: StepKind, blocker: Outcome): Outcome {
+  if (blocker.loss !== undefined) return outcome('skipped', 'a lost ping would prove nothing on this path')
   if (kind === 'route') return outcome('skipped', 'no packet gets there')
   const which = step === 'sizes' && beside?.kind === 'tunnel' ? `over ${FAMILY_NAMES[tunnel.underlayFamily]}: ` : ''
   return outcome('skipped', `${which}nothing passes the tunnel`)

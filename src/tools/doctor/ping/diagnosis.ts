@@ -1,18 +1,23 @@
 // The result of `ping` in one plain sentence, from the first step that did not pass.
+import { describeLoss } from './loss.ts'
 import type { Diagnosis } from '../../../base/diagnosis.ts'
 import type { StepName, StepResult } from './outcome.ts'
 import type { Target } from './target.ts'
 
-/** Returns the step that decides the verdict: the first that failed, else the first with a warning. */
+/** Returns the step that decides the verdict: the first that failed, else one that has measured loss, else the first with a warning. */
 function decidingStep(steps: readonly StepResult[]): StepResult | undefined {
-  return steps.find(({ verdict }) => verdict === 'bad') ?? steps.find(({ verdict }) => verdict === 'warning')
+  return steps.find(({ verdict }) => verdict === 'bad') ?? steps.find(({ loss }) => loss !== undefined) ?? steps.find(({ verdict }) => verdict === 'warning')
 }
 
 /** @param host the name of the target, or the word by which the operator gave it */
 export function diagnosePing(host: string, target: Target['kind'], steps: readonly StepResult[]): Diagnosis {
   const step = decidingStep(steps)
-  if (step === undefined) return { sign: 'good', sentence: successSentence(host, steps), next: null }
+  if (step === undefined) return { ...withoutFailure(host, steps), next: null }
   const family = step.name.endsWith('-ipv6') ? 'Over IPv6: ' : ''
+  if (step.loss !== undefined) {
+    const sentence = `${family}${describeLoss(step.loss, host)}.`
+    return { sign: step.verdict === 'bad' ? 'bad' : '!', sentence, next: step.next }
+  }
   if (step.verdict === 'warning') return { sign: '!', sentence: family + warningSentence(host, step), next: step.next }
   const sentence = step.name === 'store' ? LEASE_FAILURES[target](host) : failureSentence(host, step, steps)
   return { sign: 'bad', sentence: family + sentence, next: step.next }
@@ -22,10 +27,10 @@ function hasPassed(steps: readonly StepResult[], ...names: StepName[]): boolean 
   return steps.some(({ name, verdict }) => names.includes(name) && verdict === 'good')
 }
 
-function successSentence(host: string, steps: readonly StepResult[]): string {
-  if (hasPassed(steps, 'vtep', 'vtep-ipv6')) return `${host} answers through the tunnel.`
-  if (hasPassed(steps, 'underlay', 'pod-side')) return `${host} answers.`
-  return `No step failed, but ${host} has not answered a probe either.`
+function withoutFailure(host: string, steps: readonly StepResult[]): Omit<Diagnosis, 'next'> {
+  if (hasPassed(steps, 'vtep', 'vtep-ipv6')) return { sign: 'good', sentence: `${host} answers through the tunnel.` }
+  if (hasPassed(steps, 'underlay', 'pod-side')) return { sign: 'good', sentence: `${host} answers.` }
+  return { sign: '?', sentence: `No step failed, but ${host} has not answered a probe either.` }
 }
 
 const LEASE_FAILURES: Readonly<Record<Target['kind'], (host: string) => string>> = {

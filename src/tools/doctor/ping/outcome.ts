@@ -1,4 +1,5 @@
 // The result of one step of a path check.
+import type { PacketLoss } from './loss.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { EchoResult } from '../../../host/echo.ts'
 import type { Path, StepKind } from '../path.ts'
@@ -18,6 +19,8 @@ export interface Outcome {
   readonly next: string | null
   /** Set if the cause is on this host: `judged` from its rules and routes, or `traced` by the kernel. */
   readonly obstacle?: 'judged' | 'traced'
+  /** Present if some probes pass and others do not. */
+  readonly loss?: PacketLoss
 }
 
 export type StepName = 'store' | `${StepKind}${Path['suffix']}`

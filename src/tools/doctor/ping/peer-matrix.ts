@@ -1,5 +1,6 @@
 // `doctor --peers`: the same probes to every peer along each path to it, several peers at a time. checks/peers.ts
 // judges the answers.
+import { despiteLoss, measureLoss, type PacketLoss } from './loss.ts'
 import { mapConcurrently } from '../../../base/serial-queue.ts'
 import type { NodeView } from '../node-view.ts'
 import { type Path, type PathOrigin, probedPaths } from '../path.ts'
@@ -25,6 +26,8 @@ export interface TunnelRow {
   readonly sizes?: LargestPacket
   /** Where a peer of WireGuard was last heard from, if that is an address of a NAT. */
   readonly natEndpoint?: string
+  /** Present if some probes pass and others do not. */
+  readonly loss?: PacketLoss
 }
 
 export interface MatrixRow extends TunnelRow {
@@ -50,16 +53,22 @@ async function askPeer(first: Path, second: Path | undefined, probes: Probes): P
   if (second === undefined) return row
   // IPv6 packets through the tunnel of IPv4 look the same on the underlay: their sizes need no measurement.
   if (!second.steps.includes('sizes')) {
-    return { ...(await row), ipv6Ms: (await ask(second.answeringIp)).averageMs }
+    const ipv4 = await row
+    const ipv6 = await despiteLoss(ask, ipv4.loss ?? null)(second.answeringIp)
+    return { ...ipv4, ipv6Ms: ipv6.averageMs }
   }
   const [ipv4, ipv6Tunnel] = await Promise.all([row, askTunnel(second, ask, probes)])
   return { ...ipv4, ipv6Ms: ipv6Tunnel.vtepMs, ipv6Tunnel }
 }
 
-async function askTunnel(path: Path, ask: Ask, probes: Probes): Promise<TunnelRow> {
+async function askTunnel(path: Path, askBriefly: Ask, probes: Probes): Promise<TunnelRow> {
   const { publicIp, subnet, answeringIp } = path
   const full = path.tunnel.mtuBytes
-  const [underlay, tunnel] = await Promise.all([askUnderlay(path, ask, probes), ask(answeringIp)])
+  const askBoth = (ask: Ask) => Promise.all([askUnderlay(path, ask, probes), ask(answeringIp)])
+  const [firstUnderlay, firstTunnel] = await askBoth(askBriefly)
+  const loss = await measureLoss(answeringIp, firstTunnel.received > 0, probes)
+  const ask = despiteLoss(askBriefly, loss)
+  const [underlay, tunnel] = loss === null ? [firstUnderlay, firstTunnel] : await askBoth(ask)
   // Large probes are sent one after the other, see sizes.ts.
   const sizes = tunnel.received > 0 ? await largestTo(answeringIp, full, ask) : null
   const fragments = sizes && (await ask(answeringIp, { packetBytes: Math.floor(full * 1.5), dontFragment: false }))
@@ -72,6 +81,7 @@ async function askTunnel(path: Path, ask: Ask, probes: Probes): Promise<TunnelRo
     underlayMs: underlay.echoes.averageMs,
     vtepMs: tunnel.averageMs,
     whole: passes,
+    ...(loss !== null && { loss }),
     ...(path.natEndpoint !== undefined && { natEndpoint: path.natEndpoint }),
     ...(sizes === null || passes ? {} : { sizes }),
     fragmented: fragments !== null && fragments.received > 0,

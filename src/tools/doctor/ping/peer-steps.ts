@@ -28,7 +28,9 @@ export async function askPeerSteps(
   { rows, local }: { readonly rows: readonly MatrixRow[]; readonly local: PathOrigin },
   probes: Probes,
 ): Promise<PeerStep[]> {
-  const rowOf = new Map(rows.map((row) => [row.subnet, row]))
+  // The steps would only find the loss again that the matrix has measured.
+  const lossless = rows.filter(({ loss, ipv6Tunnel }) => loss === undefined && ipv6Tunnel?.loss === undefined)
+  const rowOf = new Map(lossless.map((row) => [row.subnet, row]))
   // A peer with a pending subnet has no path to check.
   const peers = view.peers.filter(({ ways }) => !ways?.some(({ way }) => way === 'none'))
   const answering = peers.filter(({ subnet }) => passes(rowOf.get(subnet)))

@@ -1,4 +1,5 @@
 // What the steps of one run of `ping` share.
+import type { PacketLoss } from './loss.ts'
 import type { EchoResult } from '../../../host/echo.ts'
 import type { Path } from '../path.ts'
 import type { Outcome } from './outcome.ts'
@@ -17,6 +18,8 @@ export interface PingRun {
   readonly underlay: (path: Path) => Promise<Outcome>
   /** Answer of the peer's VTEP through the tunnel. */
   readonly vtep: (path: Path) => Promise<EchoResult>
+  /** Resolves with `null` if the path loses no probe, or all. */
+  readonly loss: (path: Path) => Promise<PacketLoss | null>
 }
 
 /** Sends one request with a short wait, unless the call says otherwise. */

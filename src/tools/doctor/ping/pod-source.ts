@@ -71,7 +71,8 @@ export async function probePodSources(
   asked: readonly LargePacketProbe[],
   probes: SourceProbes,
 ): Promise<PodSourceProbe[]> {
-  const answering = new Set(asked.filter(({ smallPasses }) => smallPasses).map(({ subnet }) => subnet))
+  // On a path with loss, a missing reply does not prove a filter.
+  const answering = new Set(asked.filter(({ smallPasses, loss }) => smallPasses && loss === undefined).map(({ subnet }) => subnet))
   const paths = view.peers.flatMap((peer) => probedPaths(peer, local)).filter(({ subnet }) => answering.has(subnet))
   const found = await Promise.all(paths.map((path) => probePodSource(path, probes)))
   return found.filter((probe) => probe !== null)

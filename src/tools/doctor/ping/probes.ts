@@ -1,6 +1,7 @@
 // The probes of the network along paths, and their implementation with programs. Tests provide a simulated network
 // instead.
 
+import { probeTcp, type TcpProbeOptions } from '../../../host/tcp-probe.ts'
 import { icmpv4 } from '../../../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
@@ -21,6 +22,8 @@ import { findLargest, type LargestPacket, type SizeAnswer } from './sizes.ts'
 
 export interface Probes {
   echo(address: string, options: EchoOptions): Promise<EchoResult>
+  /** Attempts TCP connections, as {@link probeTcp} does. */
+  connect(address: string, options: TcpProbeOptions): Promise<boolean[] | null>
   /** Returns an address of this host in its own subnet, such as that of the pods' bridge; `null` if it has none. */
   podAddress(family: IpFamily): Promise<string | null>
   isOwnAddress(address: number | bigint): boolean
@@ -94,13 +97,15 @@ export function networkProbes(view: NodeView): Probes {
   const own = [status?.node?.underlayAddress, status?.node?.ipv6Device?.underlayAddress]
   const ownFor = (address: string) => own.find((one) => one !== undefined && familyOf(one) === familyOf(address))
   const hosts = new Set(peers.flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6]))
+  // Policy rules may route the source address of the tunnel differently than the one that the kernel would choose.
+  const sourceFor = (address: string) => (hosts.has(address) ? ownFor(address) : undefined)
   return {
-    // Policy rules may route the source address of the tunnel differently than the one that the kernel would choose.
+    connect: (address, options) => probeTcp(address, { ...options, source: sourceFor(address) }),
     echo: (address, options) =>
       echo(address, {
         ...options,
         pattern: icmpv4.PROBE_PATTERN,
-        source: options.source ?? (hosts.has(address) ? ownFor(address) : undefined),
+        source: options.source ?? sourceFor(address),
       }),
     podAddress: async (family) => (await podAddresses(view)).find((address) => familyOf(address) === family) ?? null,
     isOwnAddress: carriesAddress,

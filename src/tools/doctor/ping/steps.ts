@@ -1,6 +1,7 @@
 // The steps that check a path to a peer, one function each: underlay, VTEP or route, sizes, pod side. Each probes the
 // network and interprets the answer or its absence. check-paths.ts runs them in order.
 
+import { describeLoss, despiteLoss, lossAdvice } from './loss.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { EchoOptions } from '../../../host/echo.ts'
@@ -33,6 +34,7 @@ async function underlayStep(path: Path, run: PingRun): Promise<Outcome> {
   const judged = await run.underlay(path)
   if (path.kind === 'route' || judged.averageMs !== null) return judged
   if (judged.verdict === 'unproven' && (await run.vtep(path)).received > 0) return judged
+  if (judged.verdict === 'unproven' && (await run.loss(path)) !== null) return judged
   const icmp = publicIp.includes(':') ? 'icmp6' : 'icmp'
   const filter = `host ${publicIp} and (${icmp} or ${tunnelTransport(path.local.backend, port).capture.join(' ')})`
   const capture = shellCommand('tcpdump', '-ni', await egressDevice(path, run), filter)
@@ -87,11 +89,22 @@ export async function askHost(host: PeerHost, ask: Ask, probes: Probes): Promise
   return outcome('bad', text + echoes.refusal, `${neighbour}${shellCommand('ip', 'route', 'get', publicIp)}`)
 }
 
+const LOSS_VERDICTS = { random: 'warning', pings: 'warning', 'per-flow': 'bad', 'icmp-filtered': 'unproven' } as const
+
+/** Resolves with `null` unless the path passes some probes and loses others. */
+async function partialFailure(path: Path, run: PingRun): Promise<Outcome | null> {
+  const loss = await run.loss(path)
+  if (loss === null) return null
+  return { ...outcome(LOSS_VERDICTS[loss.kind], describeLoss(loss, path.answeringIp), lossAdvice(loss, path)), loss }
+}
+
 async function vtepStep(path: Path, run: PingRun): Promise<Outcome> {
   if (path.isPending) return pending(path)
   const result = await run.vtep(path)
   const text = `ICMP ${path.answeringIp} through the tunnel: `
   const peer = (path.beside ?? path).publicIp
+  const partial = result.received > 0 || result.refusal === '' ? await partialFailure(path, run) : null
+  if (partial !== null) return { ...partial, averageMs: result.averageMs }
   if (result.received > 0) return answered(text, result, peer)
   if (run.startCommand !== null) {
     return outcome('bad', text + silent(result), `this host has no tunnel without its daemon: ${run.startCommand}`)
@@ -148,11 +161,14 @@ async function silentTunnelAdvice(path: Path, run: PingRun, isUnderlayBad: boole
 }
 
 /** Checks that this host sends packets for the peer's pods directly to the peer, without the tunnel. */
-async function routeStep(path: Path, { probes }: PingRun): Promise<Outcome> {
+async function routeStep(path: Path, run: PingRun): Promise<Outcome> {
   if (path.isPending) return pending(path)
   const { subnet, publicIp, why, local } = path
-  const obstacle = routeObstacles((await probes.flowsAlong(path)).flows).find(({ severity }) => severity === 'error')
+  const obstacle = routeObstacles((await run.probes.flowsAlong(path)).flows).find(({ severity }) => severity === 'error')
   if (obstacle !== undefined) return { ...outcome('bad', obstacle.message, obstacle.remedy), obstacle: 'judged' }
+  const partial = await partialFailure(path, run)
+  // A host that ignores pings on the underlay may still reply from its bridge.
+  if (partial !== null && partial.verdict !== 'unproven') return partial
   const reason = why === '' ? '' : ` (${why})`
   const via = local.backend.carrier === 'cloud' ? "the cloud's route" : publicIp
   return outcome('good', `${subnet} via ${via} on ${local.underlayInterface}, without a tunnel${reason}`)
@@ -169,7 +185,7 @@ export const RETRY_REMEDY = 'the daemon tries again by itself; its log shows eac
 async function tunnelSizesStep(path: Path, run: PingRun): Promise<Outcome> {
   const { tunnel, local, answeringIp, publicIp } = path
   const { verdict } = await run.underlay(path.steps.includes('underlay') ? path : path.beside!)
-  const ask = askOnce(run)
+  const ask = despiteLoss(askOnce(run), await run.loss(path))
   const [inTunnel, onUnderlay] = await Promise.all([
     largestTo(answeringIp, tunnel.mtuBytes, ask),
     verdict === 'unproven' ? null : largestTo(publicIp, local.underlayMtuBytes, ask),
@@ -185,7 +201,8 @@ async function tunnelSizesStep(path: Path, run: PingRun): Promise<Outcome> {
 async function linkSizesStep(path: Path, run: PingRun): Promise<Outcome> {
   const { verdict } = await run.underlay(path)
   if (verdict === 'unproven' || verdict === 'bad') return outcome('skipped', 'the host itself does not answer')
-  return judgeLinkSizes(path, await largestTo(path.publicIp, path.local.underlayMtuBytes, askOnce(run)))
+  const ask = despiteLoss(askOnce(run), await run.loss(path))
+  return judgeLinkSizes(path, await largestTo(path.publicIp, path.local.underlayMtuBytes, ask))
 }
 
 /** Probes of this host are not forwarded, so the fate of packets of its pods is judged from rules and routes. */

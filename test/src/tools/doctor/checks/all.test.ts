@@ -21,7 +21,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
   const ofWireguard = ['wireguard-program', 'wireguard-offloads', 'wireguard-ports', 'wireguard-handshakes']
   const ofTunnels = [...ofWireguard, 'ipip-module', 'raw-sockets', 'ipip-devices']
   // The others run only with --preflight, --ip-masq or --peers, or on a host with a unit or a store.
-  // `checksums` speaks only of damage.
+  // `checksums` and `packet-loss` speak only of damage.
   expect(silent).toEqual([
     'checksums',
     'start',
@@ -29,6 +29,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
     'store-members',
     'store-versions',
     'store-ports',
+    'packet-loss',
     'source-filter',
     'cloud-routes',
     ...ofTunnels,

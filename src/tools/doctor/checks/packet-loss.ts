@@ -1,0 +1,34 @@
+// Reports the peers that only a share of the packets, or only some flows, reach.
+import { PEERS_ASKED } from '../ping/large-packets.ts'
+import { addressAndName } from '../../../model/status/node-names.ts'
+import { probedTunnels } from '../answering-peers.ts'
+import type { Facts } from '../facts.ts'
+import { error, type Finding, note, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
+import { describeLoss, lossAdvice, type PacketLoss } from '../ping/loss.ts'
+
+/** From this share of lost round trips on, TCP connections stall. */
+const SEVERE_SHARE = 0.1
+
+export function packetLoss(facts: Facts): Finding[] {
+  const findings = probedTunnels(facts).flatMap(({ publicIp, direct, loss }): PeerFinding[] => {
+    if (loss === undefined) return []
+    const peer = facts.view.peers.find((candidate) => candidate.publicIp === publicIp)
+    const message = describeLoss(loss, peer === undefined ? publicIp : addressAndName(peer))
+    const finding = findingFor(loss, message, lossAdvice(loss, { kind: direct ? 'route' : 'tunnel', publicIp }))
+    return [{ key: `${loss.kind} ${finding.severity}`, peer: `${publicIp} (${loss.lost} of ${loss.sent})`, finding }]
+  })
+  return [...oneForAllPeers(findings), ...unprobedPeers(facts)]
+}
+
+/** A host that is in order may still have a broken path to a peer that was left out. */
+function unprobedPeers({ largePackets, view: { peers } }: Facts): Finding[] {
+  if (!largePackets?.readable || largePackets.value.length === 0 || peers.length <= PEERS_ASKED) return []
+  const message = `only ${PEERS_ASKED} of ${peers.length} peers were probed`
+  return [{ ...note(message, 'add --peers to probe all'), isAlwaysShown: true }]
+}
+
+function findingFor({ kind, sent, lost }: PacketLoss, message: string, remedy: string): Finding {
+  if (kind === 'icmp-filtered') return { ...note(message, remedy), isAlwaysShown: true }
+  const isSevere = kind === 'per-flow' || (kind === 'random' && lost / sent >= SEVERE_SHARE)
+  return isSevere ? error(message, remedy) : warning(message, remedy)
+}

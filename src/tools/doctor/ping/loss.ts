@@ -1,0 +1,101 @@
+// Measures partial failures of a path. Connection attempts sample many flows, and a series of pings samples one flow many
+// times. Random loss hits both alike, whereas a fault that depends on the flow takes all of the pings or none.
+import { shellCommand } from '../../../base/shell-command.ts'
+import type { EchoOptions } from '../../../host/echo.ts'
+import type { Path } from '../path.ts'
+import type { Ask, Probes } from './probes.ts'
+
+export interface PacketLoss {
+  /**
+   * - `random`: a share of the packets is lost.
+   * - `per-flow`: some flows pass, and others do not.
+   * - `pings`: a share of the pings is lost, and the peer's firewall lets no other probe confirm that.
+   * - `icmp-filtered`: all pings are lost, and no connection attempt.
+   */
+  readonly kind: 'random' | 'per-flow' | 'pings' | 'icmp-filtered'
+  readonly sent: number
+  readonly lost: number
+}
+
+/** With 16 source ports of which one fails, 95 % of the rounds meet that port. */
+const FLOWS = { count: 48 } as const
+const LONG_SERIES: EchoOptions = { count: 100, intervalMs: 5 }
+const SHORT_SERIES: EchoOptions = { count: 20, intervalMs: 10 }
+/** Below this probability, chance does not explain that all pings had the same fate. */
+const SIGNIFICANCE = 0.001
+
+type LossProbes = Pick<Probes, 'echo' | 'connect'>
+
+/**
+ * Resolves with `null` if nothing is lost, or everything. Loss counts only if a second round has it too, because a busy
+ * host may respond late.
+ * @param answersPing whether the address has just replied to a ping
+ */
+export async function measureLoss(address: string, answersPing: boolean, probes: LossProbes): Promise<PacketLoss | null> {
+  const first = await probes.connect(address, FLOWS)
+  if (first === null || isFiltered(first)) return answersPing ? measurePingLoss(address, probes) : null
+  if (answersPing && !first.includes(false)) return null
+
+  const [second, pings] = await Promise.all([probes.connect(address, FLOWS), probes.echo(address, LONG_SERIES)])
+  if (second === null || isFiltered(second)) return null
+  if (!first.includes(false) || !second.includes(false)) {
+    return pings.received === 0 ? { kind: 'icmp-filtered', sent: pings.sent, lost: pings.sent } : null
+  }
+  const sent = first.length + second.length
+  const lost = [...first, ...second].filter((hasResponse) => !hasResponse).length
+  let chance = 1
+  if (pings.received === 0) chance = (lost / sent) ** pings.sent
+  if (pings.received === pings.sent) chance = (1 - lost / sent) ** pings.sent
+  return { kind: chance < SIGNIFICANCE ? 'per-flow' : 'random', sent, lost }
+}
+
+/** A firewall drops all attempts, or with a rate limit all but the first ones. */
+function isFiltered(responses: readonly boolean[]): boolean {
+  const firstLost = responses.indexOf(false)
+  return firstLost >= 0 && !responses.includes(true, firstLost)
+}
+
+async function measurePingLoss(address: string, { echo }: LossProbes): Promise<PacketLoss | null> {
+  const first = await echo(address, SHORT_SERIES)
+  if (first.received === first.sent) return null
+  const second = await echo(address, SHORT_SERIES)
+  // A rate limit for pings is used up by the first series.
+  if (second.received === second.sent || second.received <= MAX_REFILL) return null
+  const sent = first.sent + second.sent
+  return { kind: 'pings', sent, lost: sent - first.received - second.received }
+}
+
+/** Replies that the usual limit of one ping per second allows during a short series. */
+const MAX_REFILL = 3
+/** Even if three of four probes are lost, only one such series in 100,000 gets no reply. */
+const LOSSY_SERIES: EchoOptions = { count: 40, intervalMs: 10, anyAnswer: true }
+
+/** Returns an `ask` that repeats its probe so often that the loss is not mistaken for a limit of the packet size. */
+export function despiteLoss(ask: Ask, loss: PacketLoss | null): Ask {
+  if (loss === null) return ask
+  return (address, more) => ask(address, { ...more, ...LOSSY_SERIES })
+}
+
+/** Returns what happens on the path to a host, as a clause. */
+export function describeLoss({ kind, sent, lost }: PacketLoss, host: string): string {
+  const share = `${Math.round((100 * lost) / sent)} %`
+  const counts = `(${lost} of ${sent})`
+  const byKind = {
+    random: `${share} of the probes to ${host} are lost ${counts}`,
+    'per-flow': `${share} of the connections to ${host} fail ${counts}, while other flows pass`,
+    pings: `${share} of the pings to ${host} are lost ${counts}`,
+    'icmp-filtered': `${host} responds to TCP but not to pings, so packet sizes were not checked`,
+  }
+  return byKind[kind]
+}
+
+export function lossAdvice({ kind }: PacketLoss, path: Pick<Path, 'kind' | 'publicIp'>): string {
+  if (kind === 'icmp-filtered') return 'allow ICMP echo between the two hosts'
+  if (kind === 'per-flow') {
+    const ports = path.kind === 'tunnel' ? "the tunnel's source ports" : 'the source ports'
+    return `look between the hosts for a firewall rule that passes only some of ${ports}, or for one broken link of a bond or an ECMP route`
+  }
+  const ping = shellCommand('ping', '-c', '100', '-i', '0.05', path.publicIp)
+  const advice = `measure the network between the hosts: ${ping}; read the drop counters on both: ip -s link`
+  return kind === 'pings' ? `unless its firewall limits the rate of pings, ${advice}` : advice
+}

@@ -158,7 +158,7 @@ test.for(['iptables', 'nftables'])(
         return (stdout + stderr).replace(/\s+/g, ' ')
       }
       expect(await onNode('pod1.1')).toMatch(
-        /Not here: .*only the endpoint \S+ was followed.*:80 becomes .*restores the source/,
+        /Not here: .*no obstacle on this node: \S+, \S+, \S+.*:80 becomes .*restores the source/,
       )
       expect(await onNode('pod2.1')).toContain('run the command on the node of one of them')
     }

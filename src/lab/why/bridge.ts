@@ -1,4 +1,5 @@
 // What a bridge of a lab does with a frame: its ports, the MACs that it has learned, and its rules.
+import { checkPodPort } from '../../tools/why/pods.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { isNftLiteral } from '../../host/firewall/remedy/accept-rules.ts'
 import { type ChainName, describeRule } from '../../host/firewall/verdict/ruleset.ts'
@@ -55,8 +56,10 @@ export async function crossBridge(course: Course, owner: Stack, crossing: Crossi
   const ports = names.map((name) => linkNamed(owner, name))
   const bridge = bridgeOf(owner, crossing)
   for (const [index, port] of ports.entries()) {
-    if (bridge === undefined || port?.master !== bridge.ifname)
+    if (bridge === undefined || port?.master !== bridge.ifname) {
+      await checkPodPort(course, owner, names[index] === sender.name ? packet.source : packet.destination)
       return closed.stop(`${names[index]} is not on the bridge`)
+    }
     if (port.ifname === receiver.name) checkPort(course, owner, port, packet)
     const state = port.linkinfo?.info_slave_data?.state
     if (state !== 'forwarding') return closed.stop(`the port ${port.ifname} of ${bridge.ifname} is ${state}`)

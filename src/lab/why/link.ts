@@ -101,7 +101,8 @@ async function carry(course: Course, read: ReadLab, crossing: Crossing): Promise
   }
   if (segment.underlay !== null) checkFaults(course, read.lab, departure, receiver.stack)
   if (segment.bridgeOwner === SWITCH) checkVpc(course, read.lab, departure, receiver.stack)
-  const delivered = isBridged ? restoreBridged(course, bridgeOwner, packet) : packet
+  const bridge = bridgeOwner && linkNamed(bridgeOwner, port?.master)
+  const delivered = isBridged && bridge ? await restoreBridged(course, bridgeOwner, bridge, packet) : packet
   trail.headers = withFieldsOf(trail.headers, delivered)
   if (receiver.stack.station.kind === 'pod') passPort(trail, receiver.stack.station, receiver.stack.name, 'in')
   checkPort(course, receiver.stack, receiver.link, packet)

@@ -15,12 +15,6 @@ export interface RequestTranslation {
   readonly isStateless: boolean
 }
 
-/** The destinations among which NAT chooses, each as `ADDRESS:PORT`. */
-export interface EndpointChoice {
-  readonly followed: string
-  readonly others: readonly string[]
-}
-
 export interface Decision {
   /** A host, a pod, or the `link` between two of them. */
   readonly where: string
@@ -31,11 +25,15 @@ export interface Decision {
   readonly text: string
   /** The drop reason, where the engine drops the packet. */
   readonly reason?: string
+  /** Present if the packet is dropped, in an engine or elsewhere. */
+  readonly cause?: Death
+  /** Set on a decision of the request's leg that stops its reply. */
+  readonly affects?: 'reply'
   readonly notes?: readonly string[]
   readonly remedy?: string
 }
 
-type Details = Pick<Decision, 'reason' | 'notes' | 'remedy'>
+type Details = Pick<Decision, 'reason' | 'cause' | 'affects' | 'notes' | 'remedy'>
 
 /** The causes of death to which a source without a lease leads, for the packet itself or for its reply. */
 const DEATHS_BY_SOURCE: readonly Death[] = ['inner-source-spoofed', 'no-peer', 'reverse-path', 'unroutable', 'no-route']
@@ -45,6 +43,7 @@ interface CourseOptions {
   readonly trail?: Trail
   /** For the course of a reply, those of its request. */
   readonly translations?: RequestTranslation[]
+  readonly endpointIndex?: number
   readonly isReal?: boolean
   readonly goal?: EnginePass | undefined
 }
@@ -59,8 +58,10 @@ export class Course {
   hasEnded = false
   /** `null` unless a decision has stopped the packet. */
   death: Death | null = null
-  /** `null` unless NAT has several destinations for the packet. */
-  endpoints: EndpointChoice | null = null
+  /** The destinations among which NAT chooses, each as `ADDRESS:PORT`; empty unless there are several. */
+  endpoints: readonly string[] = []
+  /** Selects the one of them that is followed. */
+  readonly endpointIndex: number
   /** In the order of the request's path. */
   readonly translations: RequestTranslation[]
   /** True for a packet that an engine has recorded. It has met the hosts as they were a moment ago. */
@@ -73,9 +74,10 @@ export class Course {
   /** True if the packet may have left the path that is followed. An obstacle on that path is then not certain. */
   #mayBeElsewhere = false
 
-  constructor({ trail = new Trail([]), translations = [], isReal = false, goal }: CourseOptions = {}) {
+  constructor({ trail = new Trail([]), translations = [], endpointIndex = 0, isReal = false, goal }: CourseOptions = {}) {
     this.trail = trail
     this.translations = translations
+    this.endpointIndex = endpointIndex
     this.isReal = isReal
     this.goal = goal
   }
@@ -113,7 +115,7 @@ export class Course {
       stop: (text: string, details?: Details) => {
         if (this.#mayBeElsewhere) return cannotFollow(text, details)
         const remedy = DEATHS_BY_SOURCE.includes(death) ? this.sourceRemedy : null
-        return drop(text, remedy === null ? details : { ...details, remedy })
+        return drop(text, { ...details, cause: death, ...(remedy !== null && { remedy }) })
       },
       cannotFollow,
     }

@@ -1,9 +1,10 @@
 // The answer of `why` in one plain sentence. The obstacle's own words, with its rule or route, are a detail below it.
-import type { DropReason } from '../../../dataplane/index.ts'
+import type { Death } from './way/stop.ts'
+import { endpointsWith } from './endpoints.ts'
 import type { Diagnosis } from '../../base/diagnosis.ts'
 import type { Decision } from './course.ts'
 import type { WhyAnswer } from './walk.ts'
-import { legOf, WHY_WORDS } from './wording.ts'
+import { affectedLeg, WHY_WORDS } from './wording.ts'
 
 /** `packet` is `the request` or `the reply`. */
 type Phrase = (where: string, packet: string) => string
@@ -12,7 +13,6 @@ type Phrase = (where: string, packet: string) => string
 const STOPS: Readonly<Record<string, Phrase>> = {
   firewall: (where, packet) => `a firewall rule on ${where} drops ${packet}`,
   route: (where, packet) => `the routes of ${where} do not let ${packet} through`,
-  forwarding: (where, packet) => `${where} does not forward packets, so ${packet} ends there`,
   neighbour: (where, packet) => `${where} does not have the right MAC address for the next hop of ${packet}`,
   fdb: (where, packet) => `${where} does not know to which host it must send ${packet}`,
   daemon: (where, packet) => `the daemon on ${where} does not forward, so ${packet} ends there`,
@@ -22,8 +22,12 @@ const STOPS: Readonly<Record<string, Phrase>> = {
   deliver: (where, packet) => `${packet} reaches ${where}, which does not accept it`,
 }
 
-/** By reason, for a packet that the tunnel drops. */
-const DROPS: Readonly<Partial<Record<DropReason, Phrase>>> = {
+/** By drop cause, where that says more than the step. */
+const DROPS: Readonly<Partial<Record<Death, Phrase>>> = {
+  'not-forwarding': (where, packet) => `${where} does not forward packets, so ${packet} ends there`,
+  'reverse-path': (where, packet) => `the reverse path filter (rp_filter) of ${where} drops ${packet}`,
+  ttl: (where, packet) => `the TTL of ${packet} runs out at ${where}`,
+  unasked: () => 'the request arrives, but its reply is not translated back, so the sender does not accept it',
   'no-route': (where, packet) => `${where} knows no host that holds the destination of ${packet}`,
   'too-big': (where, packet) => `${packet} is too large for the tunnel of ${where}`,
   'vni-unknown': (where, packet) => `${where} drops ${packet}, because the two hosts use different VNIs`,
@@ -41,7 +45,7 @@ const DOUBTS: Readonly<Record<string, Phrase>> = {
 }
 
 /** `from` and `to` name the ends as the operator did. */
-export function diagnoseWhy({ verdict, obstacle, legs }: WhyAnswer, from: string, to: string): Diagnosis {
+export function diagnoseWhy({ verdict, obstacle, legs, endpoints }: WhyAnswer, from: string, to: string): Diagnosis {
   if (verdict === 'yes') {
     return { sign: 'good', sentence: `Yes: a packet from ${from} reaches ${to}, and the reply comes back.`, next: null }
   }
@@ -50,13 +54,20 @@ export function diagnoseWhy({ verdict, obstacle, legs }: WhyAnswer, from: string
     return { sign: 'good', sentence, next: WHY_WORDS.askOthers }
   }
   const where = obstacle.where === 'link' ? 'a link' : obstacle.where
-  const packet = `the ${legOf(obstacle, legs).name}`
+  const packet = `the ${affectedLeg(obstacle, legs)}`
   const next = obstacle.remedy || null
   if (verdict === 'no') return { sign: 'bad', sentence: `No: ${stopPhrase(obstacle)(where, packet)}.`, next }
+  if (endpoints !== undefined && obstacle.result === 'stopped') {
+    const failures = endpointsWith(endpoints, 'no').length
+    const share = `${failures} of the ${endpoints.others.length + 1} endpoints of ${to} ${failures === 1 ? 'fails' : 'fail'}`
+    return { sign: 'bad', sentence: `Not always: ${share}. For ${endpoints.followed}, ${stopPhrase(obstacle)(where, packet)}.`, next }
+  }
   const doubt = DOUBTS[obstacle.step]?.(where, packet) ?? `${packet} may be lost at ${where}`
   return { sign: '?', sentence: `Not sure: ${doubt}.`, next }
 }
 
-function stopPhrase({ step, reason }: Decision): Phrase {
-  return DROPS[reason as DropReason] ?? STOPS[step] ?? ((where, packet) => `${packet} is dropped at ${where}`)
+function stopPhrase({ step, reason, cause, text }: Decision): Phrase {
+  const isAboutPort = step === 'bridge' && (cause === 'link-down' || cause === 'no-neighbour')
+  if (isAboutPort) return (where, packet) => `${packet} is lost at ${where}, because ${text}`
+  return DROPS[cause ?? (reason as Death)] ?? STOPS[step] ?? ((where, packet) => `${packet} is dropped at ${where}`)
 }

@@ -1,9 +1,39 @@
-// The endpoints of a Service in the sentences of an answer.
+// Combines the results for the endpoints of a Service, among which NAT chooses for each connection.
 import { namedFew } from '../../base/text.ts'
+import type { WhyVerdict } from './judge.ts'
+import type { WhyAnswer } from './walk.ts'
 
+/** Each endpoint is written as `ADDRESS:PORT`. */
+export interface Endpoints {
+  /** The endpoint whose legs the answer has: the first of those with the worst verdict. */
+  readonly followed: string
+  readonly others: readonly string[]
+  /** In the order of the rules, at most {@link MAX_ENDPOINTS}. */
+  readonly verdicts: readonly (WhyVerdict & { readonly endpoint: string })[]
+}
+
+/** Most endpoints that are followed. Each takes some calls of `ip`. */
+export const MAX_ENDPOINTS = 100
 /** Most endpoints that a sentence names; the JSON has all. */
 const MAX_NAMED = 8
+export const WORST_FIRST: readonly WhyVerdict['verdict'][] = ['no', 'unknown', 'not-here', 'yes']
 
 export function listEndpoints(endpoints: readonly string[]): string {
   return namedFew(endpoints, MAX_NAMED)
+}
+
+/** Returns the endpoints that have this verdict. */
+export function endpointsWith({ verdicts }: Endpoints, wanted: WhyVerdict['verdict']): string[] {
+  return verdicts.filter(({ verdict }) => verdict === wanted).map(({ endpoint }) => endpoint)
+}
+
+/** `answers` are in the order of `endpoints`. If only some endpoints fail, the fate of a connection is unknown. */
+export function combineEndpoints(endpoints: readonly string[], answers: readonly WhyAnswer[]): WhyAnswer {
+  const worst = answers.toSorted((a, b) => WORST_FIRST.indexOf(a.verdict) - WORST_FIRST.indexOf(b.verdict))[0]!
+  const followed = endpoints[answers.indexOf(worst)]!
+  const others = endpoints.filter((endpoint) => endpoint !== followed)
+  const verdicts = answers.map(({ verdict, obstacle }, index) => ({ endpoint: endpoints[index]!, verdict, obstacle }))
+  const failures = answers.filter(({ verdict }) => verdict === 'no').length
+  const isPartial = failures > 0 && failures < endpoints.length
+  return { ...worst, verdict: isPartial ? 'unknown' : worst.verdict, endpoints: { followed, others, verdicts } }
 }

@@ -1,6 +1,7 @@
 // Address translation on the path of a packet: destination NAT, by which kube-proxy implements Services, a change of the
 // source, and the reverse translation of the reply by connection tracking.
 
+import { existsSync } from 'node:fs'
 import { shellCommand } from '../../base/shell-command.ts'
 import { withPort } from '../../base/text.ts'
 import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
@@ -11,7 +12,7 @@ import { covers } from '../../host/routes/policy-rules.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import type { Course, RequestTranslation } from './course.ts'
 import { filtersBridge } from './devices.ts'
-import { listEndpoints } from './endpoints.ts'
+import { listEndpoints, MAX_ENDPOINTS } from './endpoints.ts'
 import type { SourceChange } from './firewall.ts'
 import { isInPodNetwork, missingLease } from './leases.ts'
 import type { ImaginedPacket } from './packet.ts'
@@ -26,7 +27,7 @@ interface Translated {
   readonly isStateless?: boolean
 }
 
-/** Returns the packet with the destination by which the kernel routes it. Of several destinations the first is followed. */
+/** Returns the packet with the destination by which the kernel routes it. */
 export async function translateDestination(
   course: Course,
   position: Position,
@@ -38,14 +39,16 @@ export async function translateDestination(
   if (packet.isOuter || stack.ruleset.chains.length === 0) return unchanged
   const described = await describeArrival(position, hasReversePath)
   if (described === null) return unchanged
-  const [target, ...others] = destinationTargets(stack.ruleset, described)
+  const targets = destinationTargets(stack.ruleset, described)
+  const isFirstChoice = targets.length > 1 && course.endpoints.length === 0
+  const target = targets[isFirstChoice ? course.endpointIndex : 0]
   if (target === undefined) {
     checkOtherPorts(course, stack, described)
     return unchanged
   }
   // The kernel has routed its own packet already.
   if (target.isStateless && position.inputDevice === undefined) return unchanged
-  recordTargets(course, position, target, others)
+  recordTargets(course, position, target, targets)
   const { destination, destinationPort } = packet
   const isLocal = linkWithAddress(stack, destination) !== undefined
   return {
@@ -73,16 +76,26 @@ function recordTargets(
   course: Course,
   { stack, packet }: Position,
   target: NatTarget,
-  more: readonly NatTarget[],
+  targets: readonly NatTarget[],
 ): void {
   const followed = withPort(target.address, target.port)
-  const others = more.map(({ address, port }) => withPort(address, port))
+  const endpoints = targets.map(({ address, port }) => withPort(address, port))
+  const others = endpoints.filter((endpoint) => endpoint !== followed)
   const text = `${withPort(packet.destination, packet.destinationPort)} becomes ${followed} by ${describeRule(target.rule)}`
   const choice = others.length === 0 ? '' : `; chance or session affinity may choose ${listEndpoints(others)} instead`
-  course.at(stack.name, 'nat').pass(text + choice)
+  const record = course.at(stack.name, 'nat')
+  record.pass(text + choice)
   if (others.length === 0) return
-  course.endpoints ??= { followed, others }
   course.doubt(text + choice)
+  const remedy = 'ask again with the address of each'
+  if (course.endpoints.length > 0) {
+    record.mayDivert(`NAT chooses a second time, and ${listEndpoints(others)} was not followed`, { remedy })
+    return
+  }
+  course.endpoints = endpoints
+  if (endpoints.length > MAX_ENDPOINTS && course.endpointIndex === MAX_ENDPOINTS - 1) {
+    record.warn(`further endpoints were not followed: ${listEndpoints(endpoints.slice(MAX_ENDPOINTS))}`, { remedy })
+  }
 }
 
 /** Documentation addresses (RFC 5737, RFC 3849), which stand for any other destination. */
@@ -145,14 +158,7 @@ async function masqueradeAddress({ stack, packet, link, nextHop }: Departure): P
 export async function checkSameBridge(course: Course, { stack, packet }: Position, sent: Departure): Promise<void> {
   const { ifname, flags } = sent.link
   const record = course.at(stack.name, 'bridge')
-  const tables = packet.family === 'ipv4' ? 'iptables' : 'ip6tables'
   const isFiltered = await filtersBridge(stack, sent.link, packet)
-  if (!isFiltered && sent.packet.source === packet.source) {
-    course.doubt('the request gets through, but its reply is not translated back')
-    record.stop(`the reply of ${sent.packet.destination} would cross ${ifname} without being translated back`, {
-      remedy: `modprobe br_netfilter; ${shellCommand('sysctl', '-w', `net.bridge.bridge-nf-call-${tables}=1`)}`,
-    })
-  }
   // With br_netfilter the packet is bridged, and a bridge sends no frame back to its port except in hairpin mode.
   if (!isFiltered || sent.packet.destination !== packet.source || flags.includes('PROMISC')) return
   const ports = stack.links.filter(({ master }) => master === ifname)
@@ -199,7 +205,24 @@ export function restoreSource(course: Course, stack: Stack, { packet, nat: { res
   return { ...packet, ...restored }
 }
 
-/** Returns a packet as it leaves a bridge of this stack, where br_netfilter translates replies. */
-export function restoreBridged(course: Course, stack: Stack, packet: ImaginedPacket): ImaginedPacket {
-  return restoreSource(course, stack, restoreDestination(course, stack, packet))
+/** Returns a packet as it leaves a bridge that switches it. Only with br_netfilter is a reply translated back there. */
+export async function restoreBridged(course: Course, stack: Stack, bridge: LinkInfo, packet: ImaginedPacket): Promise<ImaginedPacket> {
+  const request = translationFor(course, stack.name, packet)?.before
+  if (request === undefined) return packet
+  if (await filtersBridge(stack, bridge, packet)) return restoreSource(course, stack, restoreDestination(course, stack, packet))
+
+  const setting = `net.bridge.bridge-nf-call-${packet.family === 'ipv4' ? 'iptables' : 'ip6tables'}`
+  const enable = shellCommand('sysctl', '-w', `${setting}=1`)
+  const isLoaded = existsSync('/proc/sys/net/bridge')
+  const actual = withPort(packet.source, packet.sourcePort)
+  const expected = withPort(request.destination, request.destinationPort)
+  const text = `br_netfilter is ${isLoaded ? 'off' : 'not loaded'}, so the reply crosses ${bridge.ifname} with the source ${actual} instead of ${expected}`
+  const details = { remedy: isLoaded ? enable : `modprobe br_netfilter; ${enable}` }
+  const record = course.at(stack.name, 'bridge', 'unasked')
+  // The bridge passes the frame, so the hops must not show a drop here.
+  course.doubt(text)
+  // The socket of ping is not connected, so it takes a reply from any source.
+  if (packet.protocol === 'icmp') record.warn(text, details)
+  else record.stop(text, details)
+  return packet
 }

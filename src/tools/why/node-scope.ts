@@ -1,5 +1,9 @@
 // One real node: its pods, the underlay and its peers cannot be read, but the node may have evidence against them.
 
+import { checkEndpointExists, checkPodPort } from './pods.ts'
+import { restoreBridged } from './nat.ts'
+import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
+import { recordVerdict } from './firewall.ts'
 import { formatAddress } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
@@ -13,7 +17,7 @@ import type { PeerView } from '../doctor/node-view.ts'
 import { leaseSubnets } from '../doctor/path.ts'
 import { checkCloudRoutes, leavesForCloud } from './cloud.ts'
 import type { Course } from './course.ts'
-import { checkDevice, receiveOn } from './devices.ts'
+import { checkDevice, filtersBridge, receiveOn } from './devices.ts'
 import { checkPodRoute, passKernel, routeBack } from './kernel.ts'
 import { isInOwnSubnet, missingLease, peerHolding } from './leases.ts'
 import { arriveByOverlay } from './overlay.ts'
@@ -33,7 +37,7 @@ export function nodeScope(stack: Stack): Scope {
       throw usageError(`the packet was recorded on another node than ${stack.station.name}`, 'choose a newer packet')
     },
     start: (course, packet) => arrive(course, stack, packet),
-    cross: async (course, departure) => leave(course, departure),
+    cross: leave,
   }
 }
 
@@ -49,12 +53,13 @@ async function arrive(course: Course, stack: Stack, packet: ImaginedPacket, isOu
   const [hop] = back.hops
   if (hop === undefined) {
     const text = `a reply to ${source} ${describeDecision(back)}`
-    return course.at(stack.name, 'route', 'unroutable').stop(text, missingLease(stack, source))
+    return course.at(stack.name, 'route', 'unroutable').stop(text, { ...missingLease(stack, source), affects: 'reply' })
   }
   const link = linkNamed(stack, hop.device)!
   if (isOuter || !isOverlayDevice(stack, link)) {
     const from = nodeNote('from', peerAt(stack, source))
     course.at(stack.name, 'arrive').outOfSight(`assumed: the packet from ${source} arrives on ${hop.device}${from}`)
+    await checkPodPort(course, stack, source)
     checkDevice(course, stack, link)
     return receiveFrom(course, { stack, packet, link, nextHop: hop.gateway ?? source })
   }
@@ -70,7 +75,7 @@ async function arrive(course: Course, stack: Stack, packet: ImaginedPacket, isOu
 }
 
 /** Lets a device receive a frame whose sender cannot be read. `from.nextHop` leads back to that sender. */
-function receiveFrom(course: Course, from: Departure): Promise<Position> {
+async function receiveFrom(course: Course, from: Departure): Promise<Position | null> {
   const { stack, packet, link } = from
   const { trail } = course
   const device = deviceIn(stack, link)
@@ -88,8 +93,18 @@ function receiveFrom(course: Course, from: Departure): Promise<Position> {
   if (isSwitched) {
     switchFrame(trail, stack.station.host, device.name)
     trail.leaveSight()
+    if (!(await filtersBridge(stack, link, packet))) return switchUnfiltered(course, from)
   }
   return receiveOn(course, stack, link, packet)
+}
+
+/** Without br_netfilter, a frame between two pods meets neither the routes of the host nor its rules for IP. */
+async function switchUnfiltered(course: Course, { stack, packet, link }: Departure): Promise<null> {
+  const frame = { ...packet, direction: 'forward' } as const
+  recordVerdict(course, stack, frame, bridgeVerdict(stack.ruleset, frame))
+  await restoreBridged(course, stack, link, packet)
+  await checkPodPort(course, stack, packet.destination)
+  return course.at(stack.name, 'leave').outOfSight(`${link.ifname} switches the frame to ${packet.destination}`)
 }
 
 /**
@@ -115,11 +130,13 @@ function nodeNote(preposition: 'from' | 'to', peer: PeerView | undefined): strin
   return name === undefined ? '' : ` (${preposition} the node ${name})`
 }
 
-function leave(course: Course, departure: Departure): null {
+async function leave(course: Course, departure: Departure): Promise<null> {
   const { stack, packet, link, nextHop } = departure
   const { destination } = packet
   const record = course.at(stack.name, 'leave')
   askNeighbour(course.trail, stack.station, deviceIn(stack, link))
+  await checkPodPort(course, stack, nextHop)
+  await checkEndpointExists(course, departure)
   if (neighbourEntry(stack, link.ifname, nextHop)?.state?.some((state) => ['FAILED', 'INCOMPLETE'].includes(state))) {
     const text = `${nextHop} did not answer the last ${packet.family === 'ipv4' ? 'ARP request' : 'solicitation'}`
     course

@@ -185,10 +185,17 @@ export async function sentByPeer(course: Course, arrival: Departure, behind: str
   const { stack, link, packet } = arrival
   const engine = engineOf(stack, link)
   if (engine === undefined) return withoutEngine(course, stack)
-  const back = await enterTunnel(new Course(), {
+  const reverse = new Course()
+  const back = await enterTunnel(reverse, {
     ...arrival,
     packet: { ...replyTo(packet), destination: behind, sizeBytes: headerBytesOf(packet) },
   })
+  if (back === null && isKernelVtep(link)) {
+    // The kernel accepts frames from any peer. It needs its entries only to send the reply.
+    const { step, text, cause, remedy } = reverse.decisions.at(-1)!
+    course.doubt(text)
+    return course.at(stack.name, step, cause).stop(text, { affects: 'reply', ...(remedy && { remedy }) })
+  }
   if (back === null) {
     const text = `${link.ifname} has no peer for the source ${packet.source}`
     return course

@@ -1,6 +1,8 @@
 // Follows an imagined packet and its reply from stack to stack, until they arrive, are stopped, or leave what can be read.
 
-import { Course, type EndpointChoice } from './course.ts'
+import { combineEndpoints, type Endpoints, MAX_ENDPOINTS } from './endpoints.ts'
+import { checkPodPort } from './pods.ts'
+import { Course } from './course.ts'
 import { checkDevice } from './devices.ts'
 import { judge, type WhyVerdict } from './judge.ts'
 import { passKernel } from './kernel.ts'
@@ -28,7 +30,7 @@ export interface WhyAnswer extends WhyVerdict {
   /** The reply is followed only if the request may arrive. */
   readonly legs: readonly WhyLeg[]
   /** Present if the request may get one of several destinations, as for a Service. */
-  readonly endpoints?: EndpointChoice
+  readonly endpoints?: Endpoints
 }
 
 export interface WhyLeg extends Followed, Pick<Course, 'decisions' | 'frame'> {
@@ -38,7 +40,19 @@ export interface WhyLeg extends Followed, Pick<Course, 'decisions' | 'frame'> {
 
 /** Sends no packet. @throws FlanneletteError `host-command`, `not-permitted`, `daemon-unreachable` */
 export async function answerWhy(scope: Scope, request: ImaginedPacket): Promise<WhyAnswer> {
-  const outward = new Course({ trail: new Trail(imaginedHeaders(request)) })
+  const towards = (endpointIndex: number) => new Course({ trail: new Trail(imaginedHeaders(request)), endpointIndex })
+  const first = towards(0)
+  const answer = await followRoundTrip(first, scope, request)
+  const { endpoints } = first
+  if (endpoints.length === 0) return answer
+  const answers = [answer]
+  for (let index = 1; index < Math.min(endpoints.length, MAX_ENDPOINTS); index++) {
+    answers.push(await followRoundTrip(towards(index), scope, request))
+  }
+  return combineEndpoints(endpoints, answers)
+}
+
+async function followRoundTrip(outward: Course, scope: Scope, request: ImaginedPacket): Promise<WhyAnswer> {
   const legs = [await followLeg(outward, scope, 'request', request)]
   if (!outward.hasEnded) {
     const { source, destination, destinationPort } = outward.translations.at(-1)?.after ?? request
@@ -48,7 +62,7 @@ export async function answerWhy(scope: Scope, request: ImaginedPacket): Promise<
     back.sourceRemedy = outward.sourceRemedy
     legs.push(await followLeg(back, scope, 'reply', reply, request))
   }
-  return { ...judge(legs), legs, ...(outward.endpoints === null ? {} : { endpoints: outward.endpoints }) }
+  return { ...judge(legs), legs }
 }
 
 /** @param request for a reply, the packet as it was sent */
@@ -97,6 +111,8 @@ export async function follow(
   const visited = new Map(visits).set(key, course.trail.ttl)
   const departure = await passKernel(course, position)
   if (departure === null || !isDeparture(departure)) return departure
+  // A bridge loses its carrier with its last working port, which is then the cause.
+  if (departure.link.flags.includes('NO-CARRIER')) await checkPodPort(course, stack, departure.nextHop)
   checkDevice(course, stack, departure.link)
   if (course.hasEnded) return null
   if (!isOverlayDevice(stack, departure.link))

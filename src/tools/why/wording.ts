@@ -1,7 +1,7 @@
 // The sentences of an answer, shared by the terminal and the web page, which passes the words of its language.
 import { describePacket } from '../../host/packet.ts'
 import type { Decision } from './course.ts'
-import { listEndpoints } from './endpoints.ts'
+import { endpointsWith, listEndpoints, WORST_FIRST } from './endpoints.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { WhyAnswer, WhyLeg } from './walk.ts'
 
@@ -17,8 +17,12 @@ export const WHY_WORDS = {
   askOthers: 'ask the other node too, and test the underlay with flannelette ping NODE',
   replyUnchecked: 'the path of the reply was not checked',
   earlierStep: 'an earlier step may also stop it:',
-  oneEndpoint: (followed: string, others: string) =>
-    `only the endpoint ${followed} was followed; ask also for ${others}`,
+  endpoints: {
+    no: (list: string) => `endpoints that fail: ${list}`,
+    unknown: (list: string) => `endpoints that may fail: ${list}`,
+    'not-here': (list: string) => `endpoints with no obstacle on this node: ${list}`,
+    yes: (list: string) => `endpoints that work: ${list}`,
+  },
 }
 
 type WhyWords = typeof WHY_WORDS
@@ -34,9 +38,14 @@ export function decisionPlace({ where }: Decision, words: WhyWords): string {
 
 /** Returns the lines below the verdict. */
 export function conclusionOf(answer: WhyAnswer, words = WHY_WORDS): string[] {
-  if (answer.endpoints === undefined) return verdictLines(answer, words)
-  const { followed, others } = answer.endpoints
-  return [...verdictLines(answer, words), words.oneEndpoint(followed, listEndpoints(others))]
+  const { endpoints } = answer
+  const lines = verdictLines(answer, words)
+  if (endpoints === undefined) return lines
+  for (const verdict of WORST_FIRST) {
+    const matching = endpointsWith(endpoints, verdict)
+    if (matching.length > 0) lines.push(words.endpoints[verdict](listEndpoints(matching)))
+  }
+  return lines
 }
 
 function verdictLines({ verdict, obstacle, legs }: WhyAnswer, words: WhyWords): string[] {
@@ -45,17 +54,19 @@ function verdictLines({ verdict, obstacle, legs }: WhyAnswer, words: WhyWords): 
   const lines = obstacleLines(obstacle, legs, words)
   if (verdict === 'no' && legs.length === 1 && obstacle.step === 'deliver') lines.push(words.replyUnchecked)
   const doubt = legs.flatMap(({ decisions }) => decisions).find(({ result }) => result === 'unknown')
-  if (doubt === undefined || verdict === 'unknown') return lines
+  if (doubt === undefined || obstacle.result === 'unknown') return lines
   return [...lines, words.earlierStep, ...obstacleLines(doubt, legs, words)]
 }
 
-export function legOf(obstacle: Decision, legs: readonly WhyLeg[]): WhyLeg {
+/** Returns which of the two packets a decision stops. */
+export function affectedLeg(obstacle: Decision, legs: readonly WhyLeg[]): WhyLeg['name'] {
+  if (obstacle.affects !== undefined) return obstacle.affects
   // An obstacle is the first decision with its result. After JSON it is no longer the same object.
-  return legs.find(({ decisions }) => decisions.some(({ result }) => result === obstacle.result))!
+  return legs.find(({ decisions }) => decisions.some(({ result }) => result === obstacle.result))!.name
 }
 
 function obstacleLines(obstacle: Decision, legs: readonly WhyLeg[], words: WhyWords): string[] {
   const { text, notes = [], remedy } = obstacle
-  const line = words.obstacle(words.legs[legOf(obstacle, legs).name], decisionPlace(obstacle, words), text)
+  const line = words.obstacle(words.legs[affectedLeg(obstacle, legs)], decisionPlace(obstacle, words), text)
   return [line, ...notes, ...(remedy === undefined ? [] : [`→ ${remedy}`])]
 }

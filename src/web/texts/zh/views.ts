@@ -80,7 +80,12 @@ export const why: Translation<typeof english.why> = {
     askOthers: '请在对端节点上也查一次，并用 flannelette ping NODE 测试底层网络',
     replyUnchecked: '没有检查应答的路径',
     earlierStep: '更早的一步也可能拦下它：',
-    oneEndpoint: (followed, others) => `只跟踪了端点 ${followed}；请再查 ${others}`,
+    endpoints: {
+      no: (list) => `不通的端点：${list}`,
+      unknown: (list) => `可能不通的端点：${list}`,
+      'not-here': (list) => `本节点不会拦下的端点：${list}`,
+      yes: (list) => `能到达的端点：${list}`,
+    },
   },
   swap: '交换',
   askAgain: '重新诊断',

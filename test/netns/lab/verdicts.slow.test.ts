@@ -1,0 +1,109 @@
+// The first sentence of `why` and `doctor` for faults on real kernels; host2 has the kernel's VTEP, as a node of flanneld has.
+import { existsSync } from 'node:fs'
+import { describe, expect, test } from 'vitest'
+import { runMain } from '../../support/commands/command-line.ts'
+import { askDoctor } from '../../support/lab/ask-in-host.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
+import { labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
+import { changeForTest, rulesForTest } from '../../support/lab/manual-changes.ts'
+
+const lab = labUnderTest({ name: 'verdicts', hosts: 2, pods: 2, kernel: ['host2'] })
+const SERVICE = '10.96.0.10'
+
+async function whyInLab(...words: string[]): Promise<string> {
+  const { out, err } = await runMain('why', ...words, '--name', lab().name)
+  return (out + err).replace(/\s+/g, ' ')
+}
+
+async function whyOnHost2(...words: string[]): Promise<string> {
+  const { stdout, stderr } = await lab().exec('host2', flannelette('why', ...words))
+  return (stdout + stderr).replace(/\s+/g, ' ')
+}
+
+async function isPingAnswered(from: string, to: string, waitSeconds: number, sizeBytes = 84): Promise<boolean> {
+  const { exitCode } = await lab().exec(from, ['ping', '-c1', '-Mdo', `-W${waitSeconds}`, `-s${sizeBytes - 28}`, to])
+  return exitCode === 0
+}
+
+describe('why names', () => {
+  test('a firewall rule, and the packet that it drops', async () => {
+    await rulesForTest(lab(), 'host2', 'filter hook forward', 'ip saddr 10.244.2.2 drop')
+    expect(await whyInLab('pod1.1', 'pod2.1')).toContain('No: a firewall rule on host2 drops the reply.')
+    expect(await whyOnHost2('10.244.2.2', '10.244.1.2')).toContain('No: a firewall rule on this node drops the request.')
+    expect(await isPingAnswered('pod1.1', '10.244.2.2', 0.2)).toBe(false)
+  })
+
+  test("a firewall rule against the tunnel's port", async () => {
+    await rulesForTest(lab(), 'host2', 'filter hook input', 'udp dport 8472 drop')
+    expect(await whyInLab('pod1.1', 'pod2.1')).toContain('No: a firewall rule on host2 drops the request.')
+  })
+
+  test('the MTU, to the byte', async () => {
+    expect(await whyInLab('pod1.1', 'pod2.1', '--size', '1450')).toContain('Yes: ')
+    expect(await isPingAnswered('pod1.1', '10.244.2.2', 10, 1450)).toBe(true)
+    expect(await whyInLab('pod1.1', 'pod2.1', '--size', '1451')).toContain('No: the request is too large for pod1.1.')
+    expect(await isPingAnswered('pod1.1', '10.244.2.2', 0.2, 1451)).toBe(false)
+  })
+
+  test('forwarding that is off', async () => {
+    await changeForTest(lab(), 'host2', 'sysctl net.ipv4.ip_forward=0', 'sysctl net.ipv4.ip_forward=1')
+    expect(await whyInLab('pod1.1', 'pod2.1')).toMatch(/No: host2 does not forward packets.*net.ipv4.ip_forward=1/)
+    expect(await isPingAnswered('pod1.1', '10.244.2.2', 0.2)).toBe(false)
+  })
+})
+
+describe('a Service', () => {
+  function serveBy(first: string, second: string): Promise<void> {
+    const rules = `ip daddr ${SERVICE} numgen inc mod 2 0 dnat ip to ${first}; ip daddr ${SERVICE} dnat ip to ${second}`
+    return rulesForTest(lab(), 'host2', 'nat hook prerouting', rules)
+  }
+
+  test.each([
+    ['10.244.1.2', '10.244.1.3', /Yes: .*endpoints that work: 10.244.1.2, 10.244.1.3/],
+    ['10.244.1.2', '10.244.1.77', /Not always: 1 of the 2 endpoints of 10.96.0.10 fails. For 10.244.1.77, /],
+    ['10.244.1.77', '10.244.1.2', /Not always: .*that fail: 10.244.1.77 endpoints that work: 10.244.1.2/],
+    ['10.244.1.77', '10.244.1.78', /No: /],
+  ])('with the endpoints %s and %s', async (first, second, expected) => {
+    await serveBy(first, second)
+    expect(await whyInLab('pod2.1', SERVICE)).toMatch(expected)
+  })
+
+  test('whose endpoint on this node is gone', async () => {
+    await serveBy('10.244.1.2', '10.244.2.77')
+    expect(await whyOnHost2('10.244.2.2', SERVICE)).toMatch(/Not always: .*no pod on cni0 has the address 10.244.2.77/)
+  })
+
+  test("on the sender's bridge loses the reply without br_netfilter", async () => {
+    const isLoaded = existsSync('/proc/sys/net/bridge')
+    if (isLoaded) await outputOn(lab(), 'host2', 'sysctl', 'net.bridge.bridge-nf-call-iptables=0')
+    await rulesForTest(lab(), 'host2', 'nat hook prerouting', `ip daddr ${SERVICE} dnat ip to 10.244.2.3`)
+    await outputOn(lab(), 'pod2.2', 'iperf3', '--server', '--daemon', '--port', '80')
+    const question = ['10.244.2.2', SERVICE, '--tcp', '80']
+    const expected = /No: the request arrives, but its reply is not translated back.* reply, [\w ]+: br_netfilter/
+    await expect.poll(() => whyInLab(...question)).toMatch(expected)
+    const onNode = await whyOnHost2(...question)
+    expect(onNode).toMatch(expected)
+    expect(onNode.includes('modprobe')).toBe(!isLoaded)
+    expect(await outputOn(lab(), 'pod2.1', 'ping', '-nc1', SERVICE)).toContain('from 10.244.2.3')
+  })
+})
+
+test('veths that have left their bridge are named, and the remedies bring them back', async () => {
+  const cause = 'pod2.1, the veth of the pod 10.244.2.2, is not on the bridge cni0'
+  for (const port of ['pod2.1', 'pod2.2']) {
+    await outputOn(lab(), 'host2', 'ip', 'link', 'set', port, 'nomaster')
+    expect(await whyInLab('pod1.1', 'pod2.1')).toContain(`because ${cause}`)
+    expect(await whyOnHost2('10.244.1.2', '10.244.2.2')).toContain(`because ${cause}`)
+  }
+  const { failed, errors } = await askDoctor(lab(), 'host2')
+  expect(failed).toEqual(['bridge-ports', 'bridge-ports'])
+  expect(errors[0]?.message).toBe(cause)
+  for (const { remedy } of errors) await outputOn(lab(), 'host2', 'sh', '-c', remedy)
+  await expect.poll(() => isPingAnswered('pod1.1', '10.244.2.2', 1)).toBe(true)
+})
+
+test('doctor finds that only some source ports of the tunnel pass', async () => {
+  await rulesForTest(lab(), 'host1', 'filter hook input', 'udp dport 8472 udp sport & 1 == 1 drop')
+  const { errors } = await askDoctor(lab(), 'host2')
+  expect(errors).toMatchObject([{ check: 'packet-loss', message: expect.stringMatching(/^\d+ % of the connections/) }])
+})

@@ -30,7 +30,8 @@ const RECREATE_POD = 'delete the pod or container, and create it again'
 /** Returns the veths among `links` that lead into another namespace and are not routed. Never rejects. */
 export async function readPodPorts(links: readonly LinkInfo[], where: InNamespace = {}): Promise<PodPort[]> {
   const ports = links.filter(
-    (link) => link.linkinfo?.info_kind === 'veth' && link.link_netnsid !== undefined && globalAddresses(link).length === 0,
+    (link) =>
+      link.linkinfo?.info_kind === 'veth' && link.link_netnsid !== undefined && globalAddresses(link).length === 0,
   )
   if (ports.length === 0) return []
   const namespaces = await orNone(showJson<{ name: string; id?: number }>('ip', ['netns', 'list'], where))
@@ -38,7 +39,8 @@ export async function readPodPorts(links: readonly LinkInfo[], where: InNamespac
   const ofDocker = ports.every((port) => names.has(port.link_netnsid)) ? [] : await readDockerLinks()
   return mapConcurrently(ports, PARALLEL_READS, async (port) => {
     const namespace = names.get(port.link_netnsid)
-    const candidates = namespace === undefined ? ofDocker : await orNone(showJson<LinkInfo>('ip', ['address', 'show'], { namespace }))
+    const candidates =
+      namespace === undefined ? ofDocker : await orNone(showJson<LinkInfo>('ip', ['address', 'show'], { namespace }))
     const podLink = candidates.find((link) => link.ifindex === port.link_index && link.link_index === port.ifindex)
     return { port, podLink }
   })
@@ -70,7 +72,11 @@ export function podAddressIn(prefix: string, { podLink }: PodPort): AddressInfo 
 }
 
 /** Returns what cuts the pod off; `null` if nothing does. `address`: that of the pod, if it is known. */
-export function portFault(port: LinkInfo, address: AddressInfo | undefined, links: readonly LinkInfo[]): PortFault | null {
+export function portFault(
+  port: LinkInfo,
+  address: AddressInfo | undefined,
+  links: readonly LinkInfo[],
+): PortFault | null {
   const { ifname, master, flags, linkinfo } = port
   const subject = `${ifname}, the veth of ${address === undefined ? 'a pod' : `the pod ${address.local}`},`
   const bridges = links.filter((link) => address !== undefined && isBridgeFor(address, link))
@@ -103,6 +109,8 @@ function isBridgeFor(pod: AddressInfo, link: LinkInfo): boolean {
 /** A port loses its hairpin mode with its bridge, so it gets that of the other ports. */
 function attachCommand({ ifname }: LinkInfo, bridge: LinkInfo, links: readonly LinkInfo[]): string {
   const attach = linkSetCommand(ifname, 'master', bridge.ifname, 'up')
-  const needsHairpin = links.some(({ master, linkinfo }) => master === bridge.ifname && linkinfo?.info_slave_data?.hairpin)
+  const needsHairpin = links.some(
+    ({ master, linkinfo }) => master === bridge.ifname && linkinfo?.info_slave_data?.hairpin,
+  )
   return needsHairpin ? `${attach}; ${shellCommand('bridge', 'link', 'set', 'dev', ifname, 'hairpin', 'on')}` : attach
 }

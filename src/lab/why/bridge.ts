@@ -1,5 +1,5 @@
 // What a bridge of a lab does with a frame: its ports, the MACs that it has learned, and its rules.
-import { checkPodPort } from '../../tools/why/pods.ts'
+
 import { shellCommand } from '../../base/shell-command.ts'
 import { isNftLiteral } from '../../host/firewall/remedy/accept-rules.ts'
 import { type ChainName, describeRule } from '../../host/firewall/verdict/ruleset.ts'
@@ -9,6 +9,7 @@ import type { Course } from '../../tools/why/course.ts'
 import { checkDevice, filtersBridge } from '../../tools/why/devices.ts'
 import { passFirewall } from '../../tools/why/firewall.ts'
 import { type ImaginedPacket, IP_HEADER_BYTES } from '../../tools/why/packet.ts'
+import { checkPodPort } from '../../tools/why/pods.ts'
 import { linkNamed, type Stack } from '../../tools/why/stack.ts'
 import { switchFrame } from '../../tools/why/way/hops.ts'
 import type { Crossing } from './segment.ts'

@@ -1,8 +1,9 @@
 // Doctor reads the status before it sends its probes. The daemon may call a peer silent after a one-way flow, if it
 // sends no keepalives. A peer that has answered a probe since is not silent.
-import type { LargePacketProbe } from './ping/large-packets.ts'
+
 import type { Facts } from './facts.ts'
 import type { PeerView } from './node-view.ts'
+import type { LargePacketProbe } from './ping/large-packets.ts'
 
 /** Returns the facts, in which the answers to doctor's probes count as the latest packets of their peers. */
 export function withProbeAnswers(facts: Facts): Facts {

@@ -1,7 +1,6 @@
 // The facts about a host that doctor judges. Gathering (gather.ts) and judging (checks/) are separate, so that every
 // check is a function of plain data.
 
-import type { PodPort } from '../../host/pod-ports.ts'
 import type { Prefix } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
 import type { BackendRow } from '../../config/backend-rows.ts'
@@ -10,6 +9,7 @@ import type { CpuLimit } from '../../host/cpu-limits.ts'
 import type { HostFlows } from '../../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import type { KernelTrial } from '../../host/kernel-trial.ts'
+import type { PodPort } from '../../host/pod-ports.ts'
 import type { ProgramFault } from '../../host/program-faults.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
 import type { StoreHealth } from '../../model/status/store-health.ts'

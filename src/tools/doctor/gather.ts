@@ -1,7 +1,6 @@
 // Collects the facts that doctor judges. Only reads and probes: nothing on the host is changed. A value that cannot be
 // read (no root, a program that is not installed) is a fact with its reason and does not affect other facts.
 
-import { readPodPorts } from '../../host/pod-ports.ts'
 import { accessSync, closeSync, constants, existsSync, openSync, readdirSync, readFileSync, statfsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { release } from 'node:os'
@@ -18,6 +17,7 @@ import { cpuLimitReader } from '../../host/cpu-limits.ts'
 import { readFeatures } from '../../host/interface.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
 import { type KernelTrial, tryKernel } from '../../host/kernel-trial.ts'
+import { readPodPorts } from '../../host/pod-ports.ts'
 import { mayConfigureNetwork, mayOpenRawSockets, sharesNetwork } from '../../host/process.ts'
 import { readProgramFaults } from '../../host/program-faults.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arguments.ts'

@@ -74,7 +74,13 @@ export class Course {
   /** True if the packet may have left the path that is followed. An obstacle on that path is then not certain. */
   #mayBeElsewhere = false
 
-  constructor({ trail = new Trail([]), translations = [], endpointIndex = 0, isReal = false, goal }: CourseOptions = {}) {
+  constructor({
+    trail = new Trail([]),
+    translations = [],
+    endpointIndex = 0,
+    isReal = false,
+    goal,
+  }: CourseOptions = {}) {
     this.trail = trail
     this.translations = translations
     this.endpointIndex = endpointIndex

@@ -1,9 +1,10 @@
 // The answer of `why` in one plain sentence. The obstacle's own words, with its rule or route, are a detail below it.
-import type { Death } from './way/stop.ts'
-import { endpointsWith } from './endpoints.ts'
+
 import type { Diagnosis } from '../../base/diagnosis.ts'
 import type { Decision } from './course.ts'
+import { endpointsWith } from './endpoints.ts'
 import type { WhyAnswer } from './walk.ts'
+import type { Death } from './way/stop.ts'
 import { affectedLeg, WHY_WORDS } from './wording.ts'
 
 /** `packet` is `the request` or `the reply`. */
@@ -60,7 +61,11 @@ export function diagnoseWhy({ verdict, obstacle, legs, endpoints }: WhyAnswer, f
   if (endpoints !== undefined && obstacle.result === 'stopped') {
     const failures = endpointsWith(endpoints, 'no').length
     const share = `${failures} of the ${endpoints.others.length + 1} endpoints of ${to} ${failures === 1 ? 'fails' : 'fail'}`
-    return { sign: 'bad', sentence: `Not always: ${share}. For ${endpoints.followed}, ${stopPhrase(obstacle)(where, packet)}.`, next }
+    return {
+      sign: 'bad',
+      sentence: `Not always: ${share}. For ${endpoints.followed}, ${stopPhrase(obstacle)(where, packet)}.`,
+      next,
+    }
   }
   const doubt = DOUBTS[obstacle.step]?.(where, packet) ?? `${packet} may be lost at ${where}`
   return { sign: '?', sentence: `Not sure: ${doubt}.`, next }

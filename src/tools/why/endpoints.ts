@@ -1,7 +1,6 @@
 // Combines the results for the endpoints of a Service, among which NAT chooses for each connection.
 import { namedFew } from '../../base/text.ts'
 import type { WhyVerdict } from './judge.ts'
-import type { WhyAnswer } from './walk.ts'
 
 /** Each endpoint is written as `ADDRESS:PORT`. */
 export interface Endpoints {
@@ -28,7 +27,10 @@ export function endpointsWith({ verdicts }: Endpoints, wanted: WhyVerdict['verdi
 }
 
 /** `answers` are in the order of `endpoints`. If only some endpoints fail, the fate of a connection is unknown. */
-export function combineEndpoints(endpoints: readonly string[], answers: readonly WhyAnswer[]): WhyAnswer {
+export function combineEndpoints<Answer extends WhyVerdict>(
+  endpoints: readonly string[],
+  answers: readonly Answer[],
+): Answer & { endpoints: Endpoints } {
   const worst = answers.toSorted((a, b) => WORST_FIRST.indexOf(a.verdict) - WORST_FIRST.indexOf(b.verdict))[0]!
   const followed = endpoints[answers.indexOf(worst)]!
   const others = endpoints.filter((endpoint) => endpoint !== followed)

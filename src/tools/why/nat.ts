@@ -206,10 +206,16 @@ export function restoreSource(course: Course, stack: Stack, { packet, nat: { res
 }
 
 /** Returns a packet as it leaves a bridge that switches it. Only with br_netfilter is a reply translated back there. */
-export async function restoreBridged(course: Course, stack: Stack, bridge: LinkInfo, packet: ImaginedPacket): Promise<ImaginedPacket> {
+export async function restoreBridged(
+  course: Course,
+  stack: Stack,
+  bridge: LinkInfo,
+  packet: ImaginedPacket,
+): Promise<ImaginedPacket> {
   const request = translationFor(course, stack.name, packet)?.before
   if (request === undefined) return packet
-  if (await filtersBridge(stack, bridge, packet)) return restoreSource(course, stack, restoreDestination(course, stack, packet))
+  if (await filtersBridge(stack, bridge, packet))
+    return restoreSource(course, stack, restoreDestination(course, stack, packet))
 
   const setting = `net.bridge.bridge-nf-call-${packet.family === 'ipv4' ? 'iptables' : 'ip6tables'}`
   const enable = shellCommand('sysctl', '-w', `${setting}=1`)

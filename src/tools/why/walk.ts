@@ -1,13 +1,13 @@
 // Follows an imagined packet and its reply from stack to stack, until they arrive, are stopped, or leave what can be read.
 
-import { combineEndpoints, type Endpoints, MAX_ENDPOINTS } from './endpoints.ts'
-import { checkPodPort } from './pods.ts'
 import { Course } from './course.ts'
 import { checkDevice } from './devices.ts'
+import { combineEndpoints, type Endpoints, MAX_ENDPOINTS } from './endpoints.ts'
 import { judge, type WhyVerdict } from './judge.ts'
 import { passKernel } from './kernel.ts'
 import { enterOverlay } from './overlay.ts'
 import { headerBytesOf, type ImaginedPacket, replyTo } from './packet.ts'
+import { checkPodPort } from './pods.ts'
 import { type Departure, type InTunnel, isDeparture, type Position } from './position.ts'
 import { checkReceiver } from './receiver.ts'
 import type { Stack } from './stack.ts'

@@ -49,7 +49,13 @@ describe('on two hosts', () => {
 
   test('one-way traffic does not make its receiver a silent peer', async () => {
     await rulesForTest(lab(), 'pod2.1', 'filter hook input', 'udp dport 514 drop')
-    await outputOn(lab(), 'pod1.1', 'bash', '-c', 'for i in {1..75}; do echo log >/dev/udp/10.244.2.2/514; sleep 0.2; done')
+    await outputOn(
+      lab(),
+      'pod1.1',
+      'bash',
+      '-c',
+      'for i in {1..75}; do echo log >/dev/udp/10.244.2.2/514; sleep 0.2; done',
+    )
     const { json } = await askInHost(lab(), 'host1', 'status')
     expect(json).toMatchObject({ warnings: [], status: { peers: [{ state: 'active' }] } })
   })

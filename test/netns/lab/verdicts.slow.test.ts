@@ -29,7 +29,9 @@ describe('why names', () => {
   test('a firewall rule, and the packet that it drops', async () => {
     await rulesForTest(lab(), 'host2', 'filter hook forward', 'ip saddr 10.244.2.2 drop')
     expect(await whyInLab('pod1.1', 'pod2.1')).toContain('No: a firewall rule on host2 drops the reply.')
-    expect(await whyOnHost2('10.244.2.2', '10.244.1.2')).toContain('No: a firewall rule on this node drops the request.')
+    expect(await whyOnHost2('10.244.2.2', '10.244.1.2')).toContain(
+      'No: a firewall rule on this node drops the request.',
+    )
     expect(await isPingAnswered('pod1.1', '10.244.2.2', 0.2)).toBe(false)
   })
 

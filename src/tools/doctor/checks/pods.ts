@@ -1,5 +1,5 @@
 // Checks of what is built from subnet.env: bridge, CNI configs, options of a container engine.
-import { bridgePorts } from './bridge-ports.ts'
+
 import {
   formatPrefix,
   lastAddress,
@@ -16,6 +16,7 @@ import type { LinkInfo } from '../../../host/ip.ts'
 import { type Check, type CniConfig, type Facts, overlayNames } from '../facts.ts'
 import { carriedNetworks } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { bridgePorts } from './bridge-ports.ts'
 import { podsDns, podsMasqueraded, podsOutside } from './flows.ts'
 import { ownSubnets } from './pod-bridges.ts'
 import { podReservations } from './reservations.ts'

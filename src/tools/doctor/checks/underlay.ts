@@ -1,6 +1,5 @@
 // Checks of the interface below the tunnel: sizes, offloads, the UDP port, and filters on the host.
 
-import { packetLoss } from './packet-loss.ts'
 import { formatAddress } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
@@ -22,6 +21,7 @@ import { hasTunnel, hasUdpEngine, knownBackend } from '../known-backend.ts'
 import { isBlackHole, type LargePacketProbe } from '../ping/large-packets.ts'
 import { DIRECTION_ADVICE, icmpAdvice, mtuSetting } from '../ping/sizes.ts'
 import { firewallPort } from './flows.ts'
+import { packetLoss } from './packet-loss.ts'
 import { podBridges } from './pod-bridges.ts'
 import { sourceFilter } from './source-filter.ts'
 
@@ -161,7 +161,9 @@ function largePackets(facts: Facts): Finding[] {
 
 /** The check of silence warns of the peers that the daemon knows to be silent. */
 function silentPeers(probes: readonly LargePacketProbe[], { view }: Facts): Finding[] {
-  const peers = probes.filter(({ smallPasses, loss }) => !smallPasses && loss === undefined).map(({ publicIp }) => publicIp)
+  const peers = probes
+    .filter(({ smallPasses, loss }) => !smallPasses && loss === undefined)
+    .map(({ publicIp }) => publicIp)
   if (peers.length === 0) return []
   const known = view.peers.filter(isSilent).flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6])
   const finding = peers.every((peer) => known.includes(peer)) ? note : warning

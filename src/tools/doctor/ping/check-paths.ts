@@ -1,7 +1,6 @@
 // `flannelette ping NODE`: checks the lease of a node, then every path to it, step by step. Each step has a verdict;
 // the first one that fails shows where the fault is.
 
-import { measureLoss } from './loss.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
@@ -12,6 +11,7 @@ import { addressAndName } from '../../../model/status/node-names.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
 import type { NodeView } from '../node-view.ts'
 import { type Path, type PathOrigin, pathsTo, type StepKind } from '../path.ts'
+import { measureLoss } from './loss.ts'
 import { type Outcome, outcome, type StepName, type StepResult } from './outcome.ts'
 import type { PingRun } from './ping-run.ts'
 import type { Ask, Probes } from './probes.ts'

@@ -1,12 +1,17 @@
 // The result of `ping` in one plain sentence, from the first step that did not pass.
-import { describeLoss } from './loss.ts'
+
 import type { Diagnosis } from '../../../base/diagnosis.ts'
+import { describeLoss } from './loss.ts'
 import type { StepName, StepResult } from './outcome.ts'
 import type { Target } from './target.ts'
 
 /** Returns the step that decides the verdict: the first that failed, else one that has measured loss, else the first with a warning. */
 function decidingStep(steps: readonly StepResult[]): StepResult | undefined {
-  return steps.find(({ verdict }) => verdict === 'bad') ?? steps.find(({ loss }) => loss !== undefined) ?? steps.find(({ verdict }) => verdict === 'warning')
+  return (
+    steps.find(({ verdict }) => verdict === 'bad') ??
+    steps.find(({ loss }) => loss !== undefined) ??
+    steps.find(({ verdict }) => verdict === 'warning')
+  )
 }
 
 /** @param host the name of the target, or the word by which the operator gave it */

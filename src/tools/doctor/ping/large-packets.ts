@@ -1,8 +1,10 @@
 // The quick probe of plain `doctor` for loss and MTU black holes: a few peers, small packets and then full-size packets
 // (sizes.ts says why not at the same time). `doctor --peers` and `ping NODE` measure the size that passes.
-import { despiteLoss, measureLoss, type PacketLoss } from './loss.ts'
+
+import type { PacketLoss } from './outcome.ts'
 import type { NodeView, PeerView } from '../node-view.ts'
 import { type Path, type PathOrigin, probedPaths } from '../path.ts'
+import { despiteLoss, measureLoss } from './loss.ts'
 import { type Ask, askSize, type Probes, sizeAnswer } from './probes.ts'
 
 /** Result of a small and a large packet to a peer through one tunnel. */
@@ -28,11 +30,7 @@ export const PEERS_ASKED = 4
 const SERIES = { count: 3, intervalMs: 100, waitMs: 700, anyAnswer: true } as const
 
 /** Takes a few seconds at most. @throws FlanneletteError `host-command`, `not-permitted` when ping itself fails */
-export function probeLargePackets(
-  view: NodeView,
-  local: PathOrigin,
-  probes: Probes,
-): Promise<LargePacketProbe[]> {
+export function probeLargePackets(view: NodeView, local: PathOrigin, probes: Probes): Promise<LargePacketProbe[]> {
   const tunnels = peersToAsk(view.peers).flatMap((peer) => probedPaths(peer, local))
   return Promise.all(tunnels.filter(({ steps }) => steps.includes('sizes')).map((path) => probe(path, probes)))
 }

@@ -1,21 +1,10 @@
 // Measures partial failures of a path. Connection attempts sample many flows, and a series of pings samples one flow many
 // times. Random loss hits both alike, whereas a fault that depends on the flow takes all of the pings or none.
+import type { PacketLoss } from './outcome.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { EchoOptions } from '../../../host/echo.ts'
 import type { Path } from '../path.ts'
 import type { Ask, Probes } from './probes.ts'
-
-export interface PacketLoss {
-  /**
-   * - `random`: a share of the packets is lost.
-   * - `per-flow`: some flows pass, and others do not.
-   * - `pings`: a share of the pings is lost, and the peer's firewall lets no other probe confirm that.
-   * - `icmp-filtered`: all pings are lost, and no connection attempt.
-   */
-  readonly kind: 'random' | 'per-flow' | 'pings' | 'icmp-filtered'
-  readonly sent: number
-  readonly lost: number
-}
 
 /** With 16 source ports of which one fails, 95 % of the rounds meet that port. */
 const FLOWS = { count: 48 } as const
@@ -31,7 +20,11 @@ type LossProbes = Pick<Probes, 'echo' | 'connect'>
  * host may respond late.
  * @param answersPing whether the address has just replied to a ping
  */
-export async function measureLoss(address: string, answersPing: boolean, probes: LossProbes): Promise<PacketLoss | null> {
+export async function measureLoss(
+  address: string,
+  answersPing: boolean,
+  probes: LossProbes,
+): Promise<PacketLoss | null> {
   const first = await probes.connect(address, FLOWS)
   if (first === null || isFiltered(first)) return answersPing ? measurePingLoss(address, probes) : null
   if (answersPing && !first.includes(false)) return null

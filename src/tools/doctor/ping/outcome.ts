@@ -1,5 +1,5 @@
 // The result of one step of a path check.
-import type { PacketLoss } from './loss.ts'
+
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { EchoResult } from '../../../host/echo.ts'
 import type { Path, StepKind } from '../path.ts'
@@ -9,6 +9,18 @@ import type { Path, StepKind } from '../path.ts'
  * an earlier step has failed, or there is nothing to probe.
  */
 export type Verdict = 'good' | 'bad' | 'unproven' | 'warning' | 'skipped'
+
+export interface PacketLoss {
+  /**
+   * - `random`: a share of the packets is lost.
+   * - `per-flow`: some flows pass, and others do not.
+   * - `pings`: a share of the pings is lost, and the peer's firewall lets no other probe confirm that.
+   * - `icmp-filtered`: all pings are lost, and no connection attempt.
+   */
+  readonly kind: 'random' | 'per-flow' | 'pings' | 'icmp-filtered'
+  readonly sent: number
+  readonly lost: number
+}
 
 export interface Outcome {
   readonly verdict: Verdict

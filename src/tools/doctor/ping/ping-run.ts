@@ -1,8 +1,8 @@
 // What the steps of one run of `ping` share.
-import type { PacketLoss } from './loss.ts'
+
 import type { EchoResult } from '../../../host/echo.ts'
 import type { Path } from '../path.ts'
-import type { Outcome } from './outcome.ts'
+import type { Outcome, PacketLoss } from './outcome.ts'
 import type { Ask, Probes } from './probes.ts'
 
 /** State shared by the steps of one run: each host and each VTEP is probed once. */

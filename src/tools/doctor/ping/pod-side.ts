@@ -19,7 +19,8 @@ const CLOUD_ADVICE =
 /** The bridge is asked from the host's address, so along a direct route its answer does not prove that pods get one. */
 export async function askPodSide(path: Path, run: PingRun): Promise<Outcome> {
   const loss = await run.loss(path)
-  if (loss !== null && loss.kind !== 'icmp-filtered') return outcome('skipped', 'a lost ping would prove nothing on this path')
+  if (loss !== null && loss.kind !== 'icmp-filtered')
+    return outcome('skipped', 'a lost ping would prove nothing on this path')
   const fromPod = await probePodSource(path, run.probes, run.signal)
   if (fromPod?.fate === 'dropped') return outcome('bad', droppedSourceText(fromPod), droppedSourceAdvice(path))
   const found = await askBridge(path, run)

@@ -72,7 +72,9 @@ export async function probePodSources(
   probes: SourceProbes,
 ): Promise<PodSourceProbe[]> {
   // On a path with loss, a missing reply does not prove a filter.
-  const answering = new Set(asked.filter(({ smallPasses, loss }) => smallPasses && loss === undefined).map(({ subnet }) => subnet))
+  const answering = new Set(
+    asked.filter(({ smallPasses, loss }) => smallPasses && loss === undefined).map(({ subnet }) => subnet),
+  )
   const paths = view.peers.flatMap((peer) => probedPaths(peer, local)).filter(({ subnet }) => answering.has(subnet))
   const found = await Promise.all(paths.map((path) => probePodSource(path, probes)))
   return found.filter((probe) => probe !== null)

@@ -1,7 +1,6 @@
 // The probes of the network along paths, and their implementation with programs. Tests provide a simulated network
 // instead.
 
-import { probeTcp, type TcpProbeOptions } from '../../../host/tcp-probe.ts'
 import { icmpv4 } from '../../../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
@@ -12,6 +11,7 @@ import { carriesAddress } from '../../../host/interface.ts'
 import { type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
 import { askIpip } from '../../../host/ipip-refusal.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
+import { probeTcp, type TcpProbeOptions } from '../../../host/tcp-probe.ts'
 import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { askUdpPort, type UdpAnswer } from '../../../host/udp-refusal.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'

@@ -1,7 +1,6 @@
 // The steps that check a path to a peer, one function each: underlay, VTEP or route, sizes, pod side. Each probes the
 // network and interprets the answer or its absence. check-paths.ts runs them in order.
 
-import { describeLoss, despiteLoss, lossAdvice } from './loss.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { EchoOptions } from '../../../host/echo.ts'
@@ -12,6 +11,7 @@ import type { Finding } from '../finding.ts'
 import { firewallObstacles, routeObstacles } from '../obstacles.ts'
 import type { Path, StepKind } from '../path.ts'
 import { handshakeInWords, natCause, silenceCauses } from '../wireguard-session.ts'
+import { describeLoss, despiteLoss, lossAdvice } from './loss.ts'
 import { answered, type Outcome, outcome, silent } from './outcome.ts'
 import { askOnce, type PingRun } from './ping-run.ts'
 import { askPodSide } from './pod-side.ts'
@@ -164,7 +164,9 @@ async function silentTunnelAdvice(path: Path, run: PingRun, isUnderlayBad: boole
 async function routeStep(path: Path, run: PingRun): Promise<Outcome> {
   if (path.isPending) return pending(path)
   const { subnet, publicIp, why, local } = path
-  const obstacle = routeObstacles((await run.probes.flowsAlong(path)).flows).find(({ severity }) => severity === 'error')
+  const obstacle = routeObstacles((await run.probes.flowsAlong(path)).flows).find(
+    ({ severity }) => severity === 'error',
+  )
   if (obstacle !== undefined) return { ...outcome('bad', obstacle.message, obstacle.remedy), obstacle: 'judged' }
   const partial = await partialFailure(path, run)
   // A host that ignores pings on the underlay may still reply from its bridge.

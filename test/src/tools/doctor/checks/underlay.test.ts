@@ -52,7 +52,12 @@ testCheck('mtu', [
     'the path to 192.0.2.2 passes packets of pods up to 1350 of 1450 bytes',
   ],
   ['smaller than it could be', eth0({ mtu: 9000 }), 'note', /less than underlay 9000/],
-  ['a larger bridge MTU', links(bridge('cni0', '10.244.1.1/24', 1500), link('veth0', { master: 'cni0' })), 'warning', /cni0 has MTU 1500/],
+  [
+    'a larger bridge MTU',
+    links(bridge('cni0', '10.244.1.1/24', 1500), link('veth0', { master: 'cni0' })),
+    'warning',
+    /cni0 has MTU 1500/,
+  ],
   ['less overhead', { ...withNode({ vni: 0, mtu: 1472 }), ...tun({ mtu: 1472 }) }, 'ok', /1500 − overhead 28/],
 ])
 

@@ -3,16 +3,16 @@ import { namedFew } from '../../base/text.ts'
 import type { WhyVerdict } from './judge.ts'
 
 /** Each endpoint is written as `ADDRESS:PORT`. */
-export interface Endpoints {
+export interface EndpointChoice {
   /** The endpoint whose legs the answer has: the first of those with the worst verdict. */
   readonly followed: string
   readonly others: readonly string[]
-  /** In the order of the rules, at most {@link MAX_ENDPOINTS}. */
+  /** In the order of the rules, at most {@link MAX_FOLLOWED}. */
   readonly verdicts: readonly (WhyVerdict & { readonly endpoint: string })[]
 }
 
 /** Most endpoints that are followed. Each takes some calls of `ip`. */
-export const MAX_ENDPOINTS = 100
+export const MAX_FOLLOWED = 100
 /** Most endpoints that a sentence names; the JSON has all. */
 const MAX_NAMED = 8
 export const WORST_FIRST: readonly WhyVerdict['verdict'][] = ['no', 'unknown', 'not-here', 'yes']
@@ -22,7 +22,7 @@ export function listEndpoints(endpoints: readonly string[]): string {
 }
 
 /** Returns the endpoints that have this verdict. */
-export function endpointsWith({ verdicts }: Endpoints, wanted: WhyVerdict['verdict']): string[] {
+export function endpointsWith({ verdicts }: EndpointChoice, wanted: WhyVerdict['verdict']): string[] {
   return verdicts.filter(({ verdict }) => verdict === wanted).map(({ endpoint }) => endpoint)
 }
 
@@ -30,7 +30,7 @@ export function endpointsWith({ verdicts }: Endpoints, wanted: WhyVerdict['verdi
 export function combineEndpoints<Answer extends WhyVerdict>(
   endpoints: readonly string[],
   answers: readonly Answer[],
-): Answer & { endpoints: Endpoints } {
+): Answer & { endpoints: EndpointChoice } {
   const worst = answers.toSorted((a, b) => WORST_FIRST.indexOf(a.verdict) - WORST_FIRST.indexOf(b.verdict))[0]!
   const followed = endpoints[answers.indexOf(worst)]!
   const others = endpoints.filter((endpoint) => endpoint !== followed)

@@ -12,7 +12,7 @@ import { covers } from '../../host/routes/policy-rules.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import type { Course, RequestTranslation } from './course.ts'
 import { filtersBridge } from './devices.ts'
-import { listEndpoints, MAX_ENDPOINTS } from './endpoints.ts'
+import { listEndpoints, MAX_FOLLOWED } from './endpoints.ts'
 import type { SourceChange } from './firewall.ts'
 import { isInPodNetwork, missingLease } from './leases.ts'
 import type { ImaginedPacket } from './packet.ts'
@@ -93,8 +93,8 @@ function recordTargets(
     return
   }
   course.endpoints = endpoints
-  if (endpoints.length > MAX_ENDPOINTS && course.endpointIndex === MAX_ENDPOINTS - 1) {
-    record.warn(`further endpoints were not followed: ${listEndpoints(endpoints.slice(MAX_ENDPOINTS))}`, { remedy })
+  if (endpoints.length > MAX_FOLLOWED && course.endpointIndex === MAX_FOLLOWED - 1) {
+    record.warn(`further endpoints were not followed: ${listEndpoints(endpoints.slice(MAX_FOLLOWED))}`, { remedy })
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { Course } from './course.ts'
 import { checkDevice } from './devices.ts'
-import { combineEndpoints, type Endpoints, MAX_ENDPOINTS } from './endpoints.ts'
+import { combineEndpoints, type EndpointChoice, MAX_FOLLOWED } from './endpoints.ts'
 import { judge, type WhyVerdict } from './judge.ts'
 import { passKernel } from './kernel.ts'
 import { enterOverlay } from './overlay.ts'
@@ -30,7 +30,7 @@ export interface WhyAnswer extends WhyVerdict {
   /** The reply is followed only if the request may arrive. */
   readonly legs: readonly WhyLeg[]
   /** Present if the request may get one of several destinations, as for a Service. */
-  readonly endpoints?: Endpoints
+  readonly endpoints?: EndpointChoice
 }
 
 export interface WhyLeg extends Followed, Pick<Course, 'decisions' | 'frame'> {
@@ -46,7 +46,7 @@ export async function answerWhy(scope: Scope, request: ImaginedPacket): Promise<
   const { endpoints } = first
   if (endpoints.length === 0) return answer
   const answers = [answer]
-  for (let index = 1; index < Math.min(endpoints.length, MAX_ENDPOINTS); index++) {
+  for (let index = 1; index < Math.min(endpoints.length, MAX_FOLLOWED); index++) {
     answers.push(await followRoundTrip(towards(index), scope, request))
   }
   return combineEndpoints(endpoints, answers)

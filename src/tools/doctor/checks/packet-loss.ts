@@ -1,12 +1,12 @@
 // Reports the peers that only a share of the packets, or only some flows, reach.
 
-import type { PacketLoss } from '../ping/outcome.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { probedTunnels } from '../answering-peers.ts'
 import type { Facts } from '../facts.ts'
 import { error, type Finding, note, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
 import { PEERS_ASKED } from '../ping/large-packets.ts'
 import { describeLoss, lossAdvice } from '../ping/loss.ts'
+import type { PacketLoss } from '../ping/outcome.ts'
 
 /** From this share of lost round trips on, TCP connections stall. */
 const SEVERE_SHARE = 0.1

@@ -1,10 +1,10 @@
 // The quick probe of plain `doctor` for loss and MTU black holes: a few peers, small packets and then full-size packets
 // (sizes.ts says why not at the same time). `doctor --peers` and `ping NODE` measure the size that passes.
 
-import type { PacketLoss } from './outcome.ts'
 import type { NodeView, PeerView } from '../node-view.ts'
 import { type Path, type PathOrigin, probedPaths } from '../path.ts'
 import { despiteLoss, measureLoss } from './loss.ts'
+import type { PacketLoss } from './outcome.ts'
 import { type Ask, askSize, type Probes, sizeAnswer } from './probes.ts'
 
 /** Result of a small and a large packet to a peer through one tunnel. */

@@ -1,9 +1,10 @@
 // Measures partial failures of a path. Connection attempts sample many flows, and a series of pings samples one flow many
 // times. Random loss hits both alike, whereas a fault that depends on the flow takes all of the pings or none.
-import type { PacketLoss } from './outcome.ts'
+
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { EchoOptions } from '../../../host/echo.ts'
 import type { Path } from '../path.ts'
+import type { PacketLoss } from './outcome.ts'
 import type { Ask, Probes } from './probes.ts'
 
 /** With 16 source ports of which one fails, 95 % of the rounds meet that port. */

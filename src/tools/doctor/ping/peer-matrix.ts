@@ -1,11 +1,11 @@
 // `doctor --peers`: the same probes to every peer along each path to it, several peers at a time. checks/peers.ts
 // judges the answers.
 
-import type { PacketLoss } from './outcome.ts'
 import { mapConcurrently } from '../../../base/serial-queue.ts'
 import type { NodeView } from '../node-view.ts'
 import { type Path, type PathOrigin, probedPaths } from '../path.ts'
 import { despiteLoss, measureLoss } from './loss.ts'
+import type { PacketLoss } from './outcome.ts'
 import { type Ask, askUnderlay, largestTo, type Probes } from './probes.ts'
 import type { LargestPacket } from './sizes.ts'
 

@@ -2,8 +2,10 @@
 import {
   describeLayers,
   type FieldNote,
+  finishChecksum,
   isPartialChecksum,
   type Layer,
+  sumWords,
   VXLAN_PORT,
 } from '../../../../dataplane/index.ts'
 import { formatLimit, INPUT_LIMITS } from '../../../base/input-limits.ts'
@@ -32,6 +34,7 @@ const MAX_HEADERS = INPUT_LIMITS.packetHeaders.most
 /** Returns the headers from the outermost to the innermost; each byte lies in exactly one. Accepts any bytes. */
 export function dissectFrame(frame: Frame): Header[] {
   const groups = walkThroughTunnels(frame)
+  acceptLocalChecksumOffload(frame, groups)
   const quoteAt = quoteIndex(groups)
   const unquoted = quoteAt < 0 ? groups : groups.slice(0, quoteAt)
   const tunnelAt = unquoted.findIndex(
@@ -67,6 +70,25 @@ function walkThroughTunnels({ bytes, first, wireLength = 0 }: Frame): Group[] {
     if (inner === null) return withinLimit(groups, bytes.length)
     groups.splice(index, 1, ...inner)
   }
+}
+
+/**
+ * Linux computes the outer UDP checksum as if a partial inner checksum were complete already (local checksum offload).
+ * Marks the outer checksum as partial too if completing the inner one makes it right.
+ */
+function acceptLocalChecksumOffload(frame: Frame, groups: readonly Group[]): void {
+  const checksumOf = (group: Group | undefined) => group?.fields.find(({ name }) => name === 'checksum')
+  const outerIndex = groups.findIndex((group) => group.layer === 'UDP' && checksumOf(group)?.problem !== undefined)
+  const inner = groups.findLast((group, index) => index > outerIndex && checksumOf(group)?.partial)
+  const outer = groups[outerIndex]
+  if (outer === undefined || inner === undefined) return
+  const bytes = new Uint8Array(frame.bytes)
+  const end = groups.find(({ layer }) => layer === 'padding')?.at ?? bytes.length
+  new DataView(bytes.buffer).setUint16(checksumOf(inner)!.at, finishChecksum(sumWords(bytes, inner.at, end)))
+  const completed = checksumOf(walkThroughTunnels({ ...frame, bytes })[outerIndex])
+  if (completed === undefined || completed.problem !== undefined) return
+  const about = 'partial: right once the network card has completed the inner checksum'
+  outer.fields[outer.fields.indexOf(checksumOf(outer)!)] = { ...completed, partial: true, about }
 }
 
 /** Replaces the headers past the limit by one payload that names it. */

@@ -1,12 +1,13 @@
-// `flannelette explain [INPUT]`: dissects a capture file or pasted bytes. It needs neither a daemon nor root.
+// `flannelette explain [INPUT]`: explains a capture file, tcpdump's text or pasted bytes. It needs no daemon and no root.
 import { once } from 'node:events'
 import { createReadStream, existsSync } from 'node:fs'
 import { basename } from 'node:path'
+import { PassThrough } from 'node:stream'
 import { Option } from 'commander'
 import type { Layer } from '../../../dataplane/index.ts'
 import { checkCount } from '../../base/check-count.ts'
 import { EXIT, usageError } from '../../base/errors.ts'
-import { terminalOf } from '../../base/terminal.ts'
+import { markColumn, terminalOf } from '../../base/terminal.ts'
 import { pluralize, sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import {
@@ -20,6 +21,7 @@ import {
 import { subjectOfExplanation } from '../../tools/explain/filter-subject.ts'
 import { FIRST_HEADERS } from '../../tools/explain/first-header.ts'
 import { readPackets } from '../../tools/explain/input.ts'
+import { CaptureAnalysis, captureVerdictText, verdictSentences } from '../../tools/explain/verdict/capture-verdict.ts'
 import { compileFilter, type FilterOptions } from '../../tools/trace/filter/trace-filter.ts'
 import { writePage } from '../../tools/trace/html/html.ts'
 import { JOURNEY_VERDICTS } from '../../tools/trace/journey/journey.ts'
@@ -46,12 +48,14 @@ interface Input {
 
 /** A page, JSON and YAML are built in memory; text is a stream. */
 const MAX_DOCUMENT_PACKETS = 500
+/** How long a capture program may take to write its last packets after Ctrl-C. */
+const LAST_PACKETS_MS = 1000
 
 /** `exit` receives the code. */
 export function explainCommand(output: Writers, exit: (code: number) => void): CliCommand {
   return new CliCommand('explain')
-    .description('explain a capture file or pasted hex: every field, who wrote it, and what is wrong')
-    .example('flannelette explain', 'paste a dump, then press Ctrl-D')
+    .description('explain a capture file, pasted output of tcpdump or hex, and say what is wrong')
+    .example('flannelette explain', 'paste the output of tcpdump, then press Ctrl-D')
     .example('flannelette explain eth0.pcap --packet 7 --html packet.html', 'one packet, also as a page')
     .example("flannelette explain eth0.pcap --inner 'tcp port 80' --simulate", 'what this node does with these packets')
     .exitCodes({ failed: 'no packet matches, or the capture is damaged', usage: 'wrong usage, or unreadable input' })
@@ -84,10 +88,12 @@ async function explain(words: readonly string[], flags: Flags, output: Writers):
   const terminal = terminalOf(process.stdout)
   const input = inputOf(words, notify)
   const document: Explanation[] = []
+  const analysis = new CaptureAnalysis()
+  const textHints = new Set<string>()
   let count = 0
   let complete = false
   try {
-    for await (const explanation of selected(input, flags, notify)) {
+    for await (const explanation of selected(input, flags, analysis, notify)) {
       if (document.length === MAX_DOCUMENT_PACKETS) {
         notify(
           `stopped after ${count} packets, the most that a document holds; select packets with --inner or --packet`,
@@ -97,21 +103,29 @@ async function explain(words: readonly string[], flags: Flags, output: Writers):
       if (flags.html !== undefined || flags.output !== 'text') document.push(explanation)
       const gap = count++ === 0 ? '' : '\n'
       if (flags.output !== 'text') continue
-      const isDetailed = flags.verbose || flags.packet !== undefined || explanation.captured === null
+      const hasBytes = explanation.printed === undefined
+      if (!hasBytes) for (const hint of explanation.hints) textHints.add(hint)
+      const isDetailed = hasBytes && (flags.verbose || flags.packet !== undefined || explanation.captured === null)
       output.out(isDetailed ? gap + explanationText(explanation, terminal) : explanationLine(explanation, terminal))
       if (process.stdout.writableNeedDrain) await once(process.stdout, 'drain')
     }
     complete = true
   } finally {
     // A damaged capture still yields the packets before the damage.
+    const verdict = count > 0 && flags.packet === undefined ? analysis.verdict() : null
+    if (flags.output === 'text') {
+      const closing = [...textHints].map((hint) => paragraph(hint, terminal, `${markColumn('i', terminal)} `))
+      if (verdict !== null) closing.push(captureVerdictText(verdict, terminal))
+      if (closing.length > 0) output.out(`\n${closing.join('')}`)
+    }
     if (flags.output !== 'text' && (complete || count > 0)) {
-      output.out(resultText(flags.output, { complete, packets: document.map(explanationData) }))
+      output.out(resultText(flags.output, { complete, packets: document.map(explanationData), verdict }))
     }
     if (flags.html !== undefined && count > 0) {
       const about = `${complete ? '' : 'The first '}${pluralize(count, 'packet')}. Point at a byte to see its field, or at a field to see its bytes.`
       writePage(flags.html, {
         title: `Packets of ${basename(input.name)}`,
-        about,
+        about: [about, ...(verdict === null ? [] : verdictSentences(verdict))].join(' '),
         sections: document.map(explanationSection),
       })
     }
@@ -122,6 +136,7 @@ async function explain(words: readonly string[], flags: Flags, output: Writers):
 async function* selected(
   { chunks, name }: Input,
   flags: Flags,
+  analysis: CaptureAnalysis,
   notify: (text: string) => void,
 ): AsyncGenerator<Explanation> {
   const filter = await compileFilter(flags)
@@ -131,10 +146,13 @@ async function* selected(
   let hasVerdicts = false
   for await (const packet of readPackets(chunks, name, flags.layer)) {
     if (++read < (flags.packet ?? 0)) continue
+    if (packet.printed !== undefined) refuseFlagsForBytes(flags)
     const explanation = explainPacket(packet, engines)
     const subject = subjectOfExplanation(explanation)
     hasVerdicts ||= subject.verdict !== null
-    if (filter.matches(subject)) {
+    const isSelected = filter.matches(subject)
+    analysis.add(explanation, isSelected)
+    if (isSelected) {
       matched++
       yield explanation
     }
@@ -146,6 +164,14 @@ async function* selected(
   }
 }
 
+function refuseFlagsForBytes({ inner, outer, peer, verdict, reason, simulate, stateDir }: Flags): void {
+  if (![inner, outer, peer, verdict, reason, simulate, stateDir].some(Boolean)) return
+  throw usageError(
+    'filters and --simulate need the bytes of packets, which this output of tcpdump lacks',
+    'leave them out, or capture again with -w FILE or -xx',
+  )
+}
+
 function inputOf(words: readonly string[], notify: (text: string) => void): Input {
   const [path = '-'] = words
   const isFile = path === '-' || existsSync(path) || /^[\w./~-]*\.\w+$|^\/\w+\/[\w./-]*$/.test(path)
@@ -153,8 +179,24 @@ function inputOf(words: readonly string[], notify: (text: string) => void): Inpu
   if (words.length > 1)
     throw usageError('explain reads one file', 'give a filter with --inner, or join files with mergecap')
   if (path !== '-') return { name: path, chunks: chunksOfFile(path) }
-  if (process.stdin.isTTY) notify('Paste the bytes, then press Ctrl-D on an empty line.')
-  return { name: 'standard input', chunks: process.stdin }
+  if (process.stdin.isTTY) notify('Paste the output of tcpdump or a hex dump, then press Ctrl-D on an empty line.')
+  return { name: 'standard input', chunks: process.stdin.isTTY ? process.stdin : pipedInput() }
+}
+
+/**
+ * Ctrl-C reaches all programs of a pipeline. This process first reads what tcpdump still writes and prints the verdict,
+ * and then ends by the signal, as the shell expects.
+ */
+function pipedInput(): AsyncIterable<Uint8Array> {
+  const chunks = new PassThrough()
+  process.once('SIGINT', () => {
+    process.once('exit', () => process.removeAllListeners('SIGINT').kill(process.pid, 'SIGINT'))
+    setTimeout(() => {
+      process.stdin.unpipe(chunks)
+      chunks.end()
+    }, LAST_PACKETS_MS)
+  })
+  return process.stdin.on('error', (error) => chunks.destroy(error)).pipe(chunks)
 }
 
 async function* chunksOfFile(path: string): AsyncGenerator<Uint8Array> {

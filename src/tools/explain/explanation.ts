@@ -12,9 +12,12 @@ import { frameSummary, headerTitle } from '../trace/dissect/header-text.ts'
 import type { Block, Section } from '../trace/html/page.ts'
 import { annotatedHexdump } from '../trace/view/hexdump.ts'
 import { type ExplainedStep, stepLabel, stepLine } from '../trace/view/step-text.ts'
-import { hintsFor } from './hints.ts'
+import { hintsFor, hintsForText } from './hints.ts'
 import type { InputPacket } from './input.ts'
+import type { Observation } from './observation.ts'
+import { observeFrame } from './observe-frame.ts'
 import { type Prediction, predict } from './prediction.ts'
+import type { PrintedPacket } from './tcpdump/read-text.ts'
 
 export interface Explanation extends InputPacket {
   readonly headers: readonly Header[]
@@ -22,9 +25,11 @@ export interface Explanation extends InputPacket {
   readonly problems: readonly string[]
   readonly hints: readonly string[]
   readonly prediction: Prediction | null
+  /** `null` for a frame that holds neither IP nor ARP. */
+  readonly observation: Observation | null
 }
 
-const NO_PROBLEM = 'no problem found'
+const NO_PROBLEM = 'no problem found in this packet'
 const UNDERLAY_STEPS = ['encap', 'send', 'receive']
 const REBUILT =
   'The trace rebuilt the outer headers: their MACs, TTL, IP ID, DF, flow label and checksums are placeholders.'
@@ -32,6 +37,7 @@ const MAX_COMMENT_LENGTH = 400
 
 /** Accepts any bytes. Without `engines` there is no prediction. */
 export function explainPacket(packet: InputPacket, engines: readonly EngineState[]): Explanation {
+  if (packet.printed !== undefined) return explainPrinted(packet, packet.printed)
   if (hasUnknownFormat(packet)) return undecoded(packet, engines)
   const headers = dissectFrame(packet.frame)
   const problems = headers.flatMap((header) =>
@@ -53,7 +59,16 @@ export function explainPacket(packet: InputPacket, engines: readonly EngineState
     problems,
     hints,
     prediction,
+    observation: observeFrame(packet, headers),
   }
+}
+
+function explainPrinted(packet: InputPacket, printed: PrintedPacket): Explanation {
+  const { summary, observation, badChecksums } = printed
+  const problems = badChecksums
+    .filter(({ cause }) => cause === 'wrong')
+    .map(({ header }) => `${header} checksum: wrong`)
+  return { ...packet, headers: [], summary, problems, hints: hintsForText(printed), prediction: null, observation }
 }
 
 /** A guess is not enough to decode a link type that is known to be something else. */
@@ -67,16 +82,27 @@ function undecoded(packet: InputPacket, engines: readonly EngineState[]): Explan
   const problems = [`${summary} is not decoded; read it with Wireshark, or name the first header with --layer`]
   const prediction = engines.length === 0 ? null : predict(frame, [], engines)
   const start = { layer: frame.first, certainty: 'given', evidence: [] } as const
-  return { ...packet, frame, start, headers: dissectFrame(frame), summary, problems, hints: [], prediction }
+  return {
+    ...packet,
+    frame,
+    start,
+    headers: dissectFrame(frame),
+    summary,
+    problems,
+    hints: [],
+    prediction,
+    observation: null,
+  }
 }
 
 /** One line with its line feed; a terminal wraps it. */
 export function explanationLine(explanation: Explanation, terminal: Terminal): string {
-  const { number, frame, summary, problems, prediction, captured } = explanation
+  const { number, frame, summary, problems, prediction, captured, printed, observation } = explanation
+  const capturePoint = [observation?.device ?? captured?.interfaceName, observation?.direction]
   const parts = [
-    timeOfDay(explanation),
-    sanitize(captured?.interfaceName ?? ''),
-    `${summary}, ${pluralize(frame.wireLength ?? frame.bytes.length, 'byte')}`,
+    printed?.time ?? timeOfDay(explanation),
+    sanitize(capturePoint.filter(Boolean).join(' ')),
+    printed === undefined ? `${summary}, ${pluralize(frame.wireLength ?? frame.bytes.length, 'byte')}` : summary,
     problems[0] && `${mark(false, terminal)} ${problems[0]}`,
     captured?.comments[0] && `# ${sanitize(captured.comments[0], MAX_COMMENT_LENGTH)}`,
     prediction && `[${prediction.text}]`,
@@ -106,7 +132,8 @@ export function explanationSection(explanation: Explanation): Section {
   const { number, frame, summary, problems, hints, prediction } = explanation
   const sentence = (text: string): Block => ({ kind: 'text', text })
   const blocks = [...originOf(explanation), ...problems.map((text) => `✗ ${text}`)].map(sentence)
-  blocks.push({ kind: 'bytes', caption: 'Bytes and fields', frame }, ...hints.map(sentence))
+  if (explanation.printed === undefined) blocks.push({ kind: 'bytes', caption: 'Bytes and fields', frame })
+  blocks.push(...hints.map(sentence))
   if (prediction !== null) {
     const lines = [...prediction.steps.map(stepLine), prediction.text]
     blocks.push({ kind: 'lines', caption: 'On the node', text: lines.join('\n') })
@@ -128,7 +155,7 @@ export function explanationData(explanation: Explanation) {
     form,
     start,
     time: timeOf(explanation),
-    interface: captured?.interfaceName ?? null,
+    interface: captured?.interfaceName ?? explanation.printed?.observation.device ?? null,
     comments: captured?.comments ?? [],
     hex: hexOf(frame.bytes),
     wireLength: frame.wireLength ?? frame.bytes.length,
@@ -146,6 +173,7 @@ export function explanationData(explanation: Explanation) {
 /** Sentences about where the packet comes from and how it was read. */
 function originOf(explanation: Explanation): string[] {
   const { form, frame, start, headers, captured } = explanation
+  if (explanation.printed !== undefined) return [`read as ${form}`]
   const facts =
     captured === null
       ? [`read as ${form}`]

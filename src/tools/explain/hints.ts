@@ -13,9 +13,24 @@ import {
 } from '../trace/dissect/frame.ts'
 import { IANA_VXLAN_PORT } from '../trace/dissect/tunnels.ts'
 import { isOfKind } from '../trace/header-kinds.ts'
+import type { PrintedPacket } from './tcpdump/read-text.ts'
 
 const ETHERNET_BYTES = 14
 const ETHERNET_MTU_BYTES = 1500
+
+const PARTIAL_CHECKSUM =
+  'A partial checksum is normal on the sending host and behind a veth, although tcpdump calls it bad. Behind a physical link it is a fault of checksum offload on the sender.'
+
+export function hintsForText({ isPrintedAsOtv, badChecksums }: PrintedPacket): string[] {
+  const causes = badChecksums.map(({ cause }) => cause)
+  const hints = [
+    isPrintedAsOtv && `What tcpdump calls OTV is VXLAN on port ${VXLAN_PORT}, and its "instance" is the VNI.`,
+    causes.includes('offload') && `Checksums were left for the network card to complete. ${PARTIAL_CHECKSUM}`,
+    causes.includes('unknown') &&
+      'tcpdump calls checksums bad, which is normal on a sender with checksum offload. To tell that from a fault, give the whole output of tcpdump -nvv',
+  ]
+  return hints.filter((hint) => hint !== false)
+}
 
 export function hintsFor({ bytes, wireLength = 0 }: Frame, all: readonly Header[]): string[] {
   const headers = all.filter(({ side }) => side !== 'quoted')
@@ -25,8 +40,7 @@ export function hintsFor({ bytes, wireLength = 0 }: Frame, all: readonly Header[
       `The capture kept ${bytes.length} of ${wireLength} bytes, so lengths and transport checksums are not checked.`,
     ...tunnelHints(headers),
     wireguardHint(bytes, headers),
-    headers.some(({ fields }) => fields.some(({ partial }) => partial)) &&
-      'A partial checksum is normal on the sending host and behind a veth, although tcpdump calls it bad. Behind a physical link it is a fault of checksum offload on the sender.',
+    headers.some(({ fields }) => fields.some(({ partial }) => partial)) && PARTIAL_CHECKSUM,
     headers.some((header) => Number(fieldValue(header, 'fragmentOffset')) > 0) &&
       'A later fragment has no UDP or TCP header: if it is an outer fragment, the inner packet is not available. A filter by port misses it.',
     ip !== undefined &&

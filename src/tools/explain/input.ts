@@ -1,7 +1,7 @@
 // Yields the packets of any input of `explain`: a capture as a stream, pasted text, or the raw bytes of one packet.
 
 import type { Layer } from '../../../dataplane/index.ts'
-import { usageError } from '../../base/errors.ts'
+import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { INPUT_LIMITS, refusePastLimit } from '../../base/input-limits.ts'
 import { decodeText } from '../../base/text-input.ts'
 import type { CapturedPacket } from '../trace/capture/captured-packet.ts'
@@ -10,7 +10,9 @@ import { isCapture, readCapture } from '../trace/capture/read-capture.ts'
 import type { Frame } from '../trace/dissect/frame.ts'
 import { ipLayerByVersion } from '../trace/packet-summary.ts'
 import { type FirstHeader, guessFirstHeader } from './first-header.ts'
-import { readPasted } from './pasted.ts'
+import type { Sighting } from './observation.ts'
+import { pastedLines, readPasted } from './pasted.ts'
+import { type PrintedPacket, readTcpdumpText } from './tcpdump/read-text.ts'
 
 export interface InputPacket {
   /** Position in the input, from 1. */
@@ -20,6 +22,10 @@ export interface InputPacket {
   readonly frame: Frame
   readonly start: FirstHeader
   readonly captured: CapturedPacket | null
+  /** Present for tcpdump's text without a hex dump. The frame is then empty. */
+  readonly printed?: PrintedPacket
+  /** What tcpdump printed above the hex dump of the packet. */
+  readonly sighting?: Sighting
 }
 
 const MAGIC_BYTES = 4
@@ -61,14 +67,42 @@ export async function* readPackets(
     const whole = await readAtLeast(chain([head], chunks), INPUT_LIMITS.pastedText.most + 1)
     refusePastLimit(name, 'pastedText', whole.length)
     const text = textOf(whole)
-    const { form, packets } = text === null ? { form: 'raw bytes', packets: [whole] } : readPasted(text)
-    for (const [index, bytes] of packets.entries()) {
-      const start = startOf(bytes, first)
-      yield { number: index + 1, form, frame: { bytes, first: start.layer }, start, captured: null }
-    }
+    yield* text === null ? [fromBytes(whole, 1, 'raw bytes', first)] : fromText(text, first)
   } finally {
     await chunks.return()
   }
+}
+
+/** Prefers the bytes if the text has both the lines of tcpdump and the bytes of packets. */
+function* fromText(text: string, first: Layer | undefined): Generator<InputPacket> {
+  const lines = readTcpdumpText(pastedLines(text))
+  if (lines.length > 0 && !hasPacketBytes(text, first)) {
+    const frame = { bytes: new Uint8Array(0), first: 'data' } as const
+    const common = { form: 'tcpdump text', frame, start: startOf(frame.bytes, frame.first), captured: null }
+    yield* lines.map((printed) => ({ ...common, number: printed.observation.number, printed }))
+    return
+  }
+  const { form, packets } = readPasted(text)
+  for (const [index, bytes] of packets.entries()) {
+    const packet = fromBytes(bytes, index + 1, form, first)
+    yield lines.length === packets.length ? { ...packet, sighting: lines[index]!.observation } : packet
+  }
+}
+
+/** Bytes alone do not suffice: tcpdump also dumps options and payloads that it cannot decode. */
+function hasPacketBytes(text: string, first: Layer | undefined): boolean {
+  try {
+    return readPasted(text).packets.some((bytes) => startOf(bytes, first).certainty !== 'guess')
+  } catch (error) {
+    // A damaged dump of tcpdump is reported. Any other refusal means that the text has no bytes.
+    if (error instanceof FlanneletteError && !text.includes('0x0000:')) return false
+    throw error
+  }
+}
+
+function fromBytes(bytes: Uint8Array, number: number, form: string, first: Layer | undefined): InputPacket {
+  const start = startOf(bytes, first)
+  return { number, form, frame: { bytes, first: start.layer }, start, captured: null }
 }
 
 /** Returns `null` for the bytes of a packet. Its MAC may begin like a byte order mark, but then no ASCII follows. */

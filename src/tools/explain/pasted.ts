@@ -13,23 +13,27 @@ const FORMS: Readonly<Record<string, (lines: readonly string[]) => Uint8Array[]>
   base64: readBase64,
 }
 
-/** Returns at least one packet, and the name of the form. @throws FlanneletteError `usage` */
-export function readPasted(text: string): { readonly form: string; readonly packets: readonly Uint8Array[] } {
-  // Mail and Markdown add quotation marks and fences; web pages and word processors change blanks and quotes.
-  const lines = stripVTControlCharacters(text)
+/** Removes colours, and undoes what web pages and word processors do to blanks and quotes. */
+export function pastedLines(text: string): string[] {
+  return stripVTControlCharacters(text)
     .replace(/[\u00a0\u202f]/g, ' ')
     .replace(/[\u200b\ufeff]/g, '')
     .replace(/[\u201c\u201d]/g, '"')
     .replace(/[\u2018\u2019]/g, "'")
     .split(/\r{0,2}\n|\r/)
-    .map((line) => line.replace(/^[\s>|]*(?:```.*)?/, '').trimEnd())
+}
+
+/** Returns at least one packet, and the name of the form. @throws FlanneletteError `usage` */
+export function readPasted(text: string): { readonly form: string; readonly packets: readonly Uint8Array[] } {
+  // Mail and Markdown add quotation marks and fences.
+  const lines = pastedLines(text).map((line) => line.replace(/^[\s>|]*(?:```.*)?/, '').trimEnd())
   for (const [form, read] of Object.entries(FORMS)) {
     const packets = read(lines).filter(({ length }) => length > 0)
     if (packets.length > 0) return { form, packets }
   }
   throw usageError(
     text.trim() === '' ? 'the input is empty' : `found no packet in "${sanitize(text.trim(), 40)}"`,
-    'give a capture file, hex digits, base64, or a dump as of tcpdump -xx',
+    'give a capture file, the output of tcpdump, a hex dump, hex digits or base64',
   )
 }
 

@@ -1,4 +1,5 @@
 // Feeds random and mutated packets, texts and capture files to all that `explain` runs.
+import { readFileSync } from 'node:fs'
 import { expect } from 'vitest'
 import { hexDump, hexOf } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
@@ -14,7 +15,9 @@ import {
 import { subjectOfExplanation } from '../../../src/tools/explain/filter-subject.ts'
 import { FIRST_HEADERS } from '../../../src/tools/explain/first-header.ts'
 import { readPackets } from '../../../src/tools/explain/input.ts'
+import { CaptureAnalysis } from '../../../src/tools/explain/verdict/capture-verdict.ts'
 import { pageHtml } from '../../../src/tools/trace/html/html.ts'
+import { ROOT } from '../rules/source-tree.ts'
 import { GOLDEN_FRAMES } from '../wire/golden-frames.ts'
 import { seededRandom } from '../wire/seeded-random.ts'
 import { pcapOf } from '../wire/tshark.ts'
@@ -46,6 +49,8 @@ export async function fuzzExplain(inputs: number, seed: number): Promise<void> {
   }
   const seeds = GOLDEN_FRAMES.flatMap(({ bytes }) => [0, 14, 42, 64].map((from) => bytes.subarray(from, 200)))
   const files = seeds.flatMap((bytes) => FORMS.map((form) => Buffer.from(form(bytes))))
+  const tcpdumpText = readFileSync(`${ROOT}/test/golden/captures/healthy-names.txt`)
+  for (let at = 0; at < tcpdumpText.length; at += 100) files.push(tcpdumpText.subarray(at, at + 900))
   const makers = [
     () => Buffer.alloc(below(64)).map(() => below(256)),
     () => mutated(pick(seeds), 130, () => below(256)),
@@ -56,18 +61,21 @@ export async function fuzzExplain(inputs: number, seed: number): Promise<void> {
     const input = pick(makers)()
     const first = below(3) === 0 ? undefined : pick(FIRST_HEADERS)
     try {
+      const analysis = new CaptureAnalysis()
       for await (const packet of readPackets([input], 'input', first)) {
         const explanation = explainPacket(packet, engines)
         check(explanation, index % RENDERED_EVERY === 0)
-        outcomes.add(packet.form).add(explanation.prediction!.verdict)
+        outcomes.add(packet.form).add(explanation.prediction?.verdict ?? 'not-simulated')
+        analysis.add(explanation, true)
       }
+      if (/NaN|undefined/.test(analysis.verdict()?.text ?? '')) throw new Error('a missing value in the verdict')
     } catch (cause) {
       if (cause instanceof FlanneletteError && cause.remedy !== '') outcomes.add(cause.code)
       else throw new Error(`input ${hexOf(input)}, first header ${first}`, { cause })
     }
   }
   expect([...outcomes].sort().join(', ')).toBe(
-    'base64, byte array, capture, capture-invalid, delivered, dropped, escaped string, hex digits, hex dump, not-simulated, raw bytes, sent, usage',
+    'base64, byte array, capture, capture-invalid, delivered, dropped, escaped string, hex digits, hex dump, not-simulated, raw bytes, sent, tcpdump text, usage',
   )
 }
 

@@ -5,6 +5,7 @@ import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { selectDaemon } from '../model/instances/registry.ts'
 import type { StatusLocation } from '../model/instances/status-source.ts'
 import { daemonAt, type FoundDaemon } from '../tools/trace/daemon-at.ts'
+import { withAddresses } from '../tools/trace/journey/selection.ts'
 import type { AddressNames } from '../tools/trace/packet-trace.ts'
 import { currentLabHost, currentNamespace, hostFiles, type LabState, labNames, requireLabState } from './lab-state.ts'
 import { impliedLab } from './lifecycle.ts'
@@ -27,37 +28,42 @@ export interface FoundDaemons {
 }
 
 /** Without flags: this node; on a machine that is not a node, its lab. @throws FlanneletteError */
-export async function daemonsToTrace({ lab, stateDir, apiSocket }: DaemonFlags): Promise<FoundDaemons> {
-  if (lab !== undefined) return labDaemons(lab)
+export async function daemonsToTrace({ lab, stateDir, apiSocket }: DaemonFlags, filter = ''): Promise<FoundDaemons> {
+  if (lab !== undefined) return labDaemons(lab, null, filter)
   if (apiSocket !== undefined) {
-    return daemonsAt(apiSocket.map((path) => ({ stateDirectory: DEFAULT_STATE_DIRECTORY, apiSocket: path })))
+    return daemonsAt(
+      apiSocket.map((path) => ({ stateDirectory: DEFAULT_STATE_DIRECTORY, apiSocket: path })),
+      filter,
+    )
   }
-  if (stateDir !== undefined) return daemonsAt([{ stateDirectory: stateDir }])
-  if (currentLabHost() !== null) return labDaemons(impliedLab(), currentNamespace())
+  if (stateDir !== undefined) return daemonsAt([{ stateDirectory: stateDir }], filter)
+  if (currentLabHost() !== null) return labDaemons(impliedLab(), currentNamespace(), filter)
   try {
     const { stateDirectory, notice } = await selectDaemon()
-    return { ...(await daemonsAt([{ stateDirectory }])), skipped: notice === '' ? [] : [notice] }
+    return { ...(await daemonsAt([{ stateDirectory }], filter)), skipped: notice === '' ? [] : [notice] }
   } catch (error) {
     const labs = labNames()
     if ((error as FlanneletteError).code !== 'daemon-unreachable' || labs.length === 0) throw error
     if (labs.length > 1) throw usageError(`there are several labs: ${labs.join(', ')}`, 'choose one with --lab')
-    return labDaemons(labs[0]!)
+    return labDaemons(labs[0]!, null, filter)
   }
 }
 
 /** Returns all hosts of a lab that can be traced, or the one with that namespace. @throws FlanneletteError without any */
-export async function labDaemons(lab: string, namespace: string | null = null): Promise<FoundDaemons> {
+export async function labDaemons(lab: string, namespace: string | null = null, filter = ''): Promise<FoundDaemons> {
   const state = requireLabState(lab)
   const hosts = state.hosts.filter((host) => namespace === null || host.namespace === namespace)
-  const results = await Promise.allSettled(hosts.map(({ name }) => daemonAt(hostFiles(lab, name), name)))
+  const names = memberNames(state)
+  const inner = withAddresses(filter, names)
+  const results = await Promise.allSettled(hosts.map(({ name }) => daemonAt(hostFiles(lab, name), name, inner)))
   const daemons = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
   const failures = results.flatMap((result) => (result.status === 'rejected' ? (result.reason as Error) : []))
   if (daemons.length === 0) throw failures[0]
-  return { daemons, names: memberNames(state), skipped: failures.map(({ message }) => `not traced: ${message}`) }
+  return { daemons, names, skipped: failures.map(({ message }) => `not traced: ${message}`) }
 }
 
-async function daemonsAt(locations: readonly StatusLocation[]): Promise<FoundDaemons> {
-  const daemons = await Promise.all(locations.map((location) => daemonAt(location)))
+async function daemonsAt(locations: readonly StatusLocation[], filter: string): Promise<FoundDaemons> {
+  const daemons = await Promise.all(locations.map((location) => daemonAt(location, undefined, filter)))
   if (new Set(daemons.map(({ node }) => node.name)).size < daemons.length) {
     throw usageError('two sockets lead to the same node', 'give one socket for each node')
   }

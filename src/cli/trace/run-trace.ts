@@ -71,7 +71,7 @@ async function openInput(expression: string, flags: TraceFlags, signal: AbortSig
     const selection = await selectJourneys(expression, flags, source.names)
     return { source, selection: { ...selection, text: null }, nat: null }
   }
-  const { daemons, names, skipped } = await daemonsToTrace(flags)
+  const { daemons, names, skipped } = await daemonsToTrace(flags, expression)
   const selection = await selectJourneys(expression, flags, names)
   const nat = flags.nat ? new NatLookup(daemons) : null
   for (const line of skipped) inform(line)

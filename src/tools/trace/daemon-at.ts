@@ -2,18 +2,21 @@
 
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { localSocketError } from '../../base/local-socket.ts'
-import { shellCommand } from '../../base/shell-command.ts'
 import { apiSocketOf } from '../../model/instances/daemon-arguments.ts'
 import { findStatus, type StatusLocation } from '../../model/instances/status-source.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
+import { capturePipelineRemedy } from './capture-pipeline.ts'
 import type { TracedDaemon } from './journey/live.ts'
 
 export interface FoundDaemon extends TracedDaemon {
   readonly pid: number
 }
 
-/** @throws FlanneletteError if the daemon cannot be traced */
-export async function daemonAt(location: StatusLocation, hostName?: string): Promise<FoundDaemon> {
+/**
+ * @param filter of the trace, for the command that replaces it where the kernel forwards
+ * @throws FlanneletteError if the daemon cannot be traced
+ */
+export async function daemonAt(location: StatusLocation, hostName?: string, filter = ''): Promise<FoundDaemon> {
   const { isLive, status } = await findStatus(location)
   const { pid, node, lease, dataplane } = status
   const socketPath = location.apiSocket ?? apiSocketOf(pid, location.stateDirectory)
@@ -25,13 +28,9 @@ export async function daemonAt(location: StatusLocation, hostName?: string): Pro
   }
   const name = hostName ?? lease.publicIp
   const { device, mac, vni, port, underlayAddress, underlayInterface, ipv6Device } = node
-  const { engine: encapsulation, nextHop } = backendOf(status)
+  const { engine: encapsulation } = backendOf(status)
   if (dataplane !== 'userspace' || encapsulation === null) {
-    const orPeer = dataplane === 'kernel' ? ', or trace a peer with the userspace dataplane' : ''
-    const remedy =
-      nextHop === 'key'
-        ? `capture them before encryption with ${shellCommand('tcpdump', '-ni', device)}`
-        : `capture them with ${shellCommand('tcpdump', '-ni', underlayInterface)}${orPeer}`
+    const remedy = capturePipelineRemedy(status, filter)
     throw usageError(`the packets of ${name} do not pass through its daemon (dataplane ${dataplane})`, remedy)
   }
   const ipv6Tunnel = ipv6Device

@@ -2,6 +2,7 @@
 // test/support/scenarios/peer-events.ts.
 import { expect, test } from 'vitest'
 import { untilAnswered } from '../../support/lab/answered.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { kernelEntries } from '../../support/lab/kernel-entries.ts'
 import {
   countersOf,
@@ -12,6 +13,7 @@ import {
   labUnderTest,
   statusOf,
 } from '../../support/lab/lab-under-test.ts'
+import { expectPipelineShowsPing } from '../../support/trace/capture-pipeline.ts'
 
 const BACK_WITHIN_MS = 5000
 const LIMIT_MS = 3 * BACK_WITHIN_MS
@@ -32,6 +34,13 @@ test('its counters are those of the device, and it reports nothing that the kern
   const status = statusOf(lab(), 'host2')
   expect(status).toMatchObject({ dataplane: 'kernel', driver: 'kernel', features: {}, offenders: [], state: 'ready' })
   expect(status.peers).toMatchObject([{ state: null, traffic: null }])
+})
+
+test('trace prints a command with tcpdump and explain, which shows the packets of its filter', async () => {
+  const { exitCode, stderr } = await lab().exec('host2', flannelette('trace', 'host', 'pod1.1'))
+  expect(exitCode).toBe(2)
+  expect(stderr).toContain("udp port 8472 or icmp' | flannelette explain --inner 'host 10.244.1.2'")
+  await expectPipelineShowsPing(stderr, lab().namespace('host2'), () => lab().ping('pod2.1', 'pod1.1'))
 })
 
 test('a device without its address is restored within 5 s, with entries, routes and MTU', async () => {

@@ -29,9 +29,8 @@ export async function selectJourneys(
   compile?: Parameters<typeof compileExpression>[1],
 ): Promise<JourneySelection> {
   const { drops, lastDrops, sample, reason, verdict } = flags
-  const anyOf = (addresses: string[]) => (addresses.length === 1 ? addresses[0]! : `(${addresses.join(' or ')})`)
-  const inner = withAddresses(expression, names, anyOf)
-  const outer = flags.outer && withAddresses(flags.outer, names, anyOf)
+  const inner = withAddresses(expression, names)
+  const outer = flags.outer && withAddresses(flags.outer, names)
   const peer = flags.peer && withAddresses(flags.peer, names, (addresses) => addresses.join())
   // Workers test the whole packet. A second test here would fail for bytes behind the snap length.
   const isLive = flags.read === undefined && !lastDrops
@@ -49,8 +48,12 @@ export async function selectJourneys(
   }
 }
 
-/** Replaces the names of pods and hosts. */
-function withAddresses(text: string, names: AddressNames, join: (addresses: string[]) => string): string {
+function anyOf(addresses: string[]): string {
+  return addresses.length === 1 ? addresses[0]! : `(${addresses.join(' or ')})`
+}
+
+/** Replaces the names of pods and hosts; by default in the syntax of a filter. */
+export function withAddresses(text: string, names: AddressNames, join = anyOf): string {
   return text.replace(/[\w.:-]+/g, (word) => {
     const addresses = [...names.keys()].filter((address) => names.get(address) === word)
     return addresses.length === 0 ? word : join(addresses)

@@ -16,7 +16,7 @@ test.each(['docs/benchmarks.md', 'README.md'])('%s has the figures of the result
 })
 
 test('the chart is that of the result', async () => {
-  await expect(resultChart(RESULT)).toMatchFileSnapshot('../docs/pictures/bench.svg')
+  await expect(resultChart(APPLICATIONS)).toMatchFileSnapshot('../docs/pictures/bench.svg')
 })
 
 test('the page explains every measure', () => {

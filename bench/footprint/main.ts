@@ -18,7 +18,7 @@ const SETTLE_MS = 30_000
 const SETUPS: Readonly<Record<string, Partial<LabOptions>>> = {
   userspace: {},
   '`--workers 2`': { daemonArguments: ['--workers=2'] },
-  '`--source-ports 1`': { daemonArguments: ['--source-ports=1'] },
+  '`--source-ports 16`': { daemonArguments: ['--source-ports=16'] },
   '`--dataplane kernel`': { kernel: ['host1', 'host2'] },
 }
 

@@ -1,15 +1,7 @@
 // The parts of docs/benchmarks.md and README.md that are made from results of `flannelette bench`.
 import { markdownCode } from '../../../src/base/escape.ts'
 import { APPLICATION_LOADS, MEASURES, type MeasureName } from '../../../src/lab/bench/measures.ts'
-import {
-  busyWarning,
-  figureText,
-  isTooNoisy,
-  type ReportSection,
-  resultSections,
-  runFacts,
-  sectionsMarkdown,
-} from '../../../src/lab/bench/report.ts'
+import { busyWarning, figureText, isTooNoisy, runFacts, sectionsMarkdown } from '../../../src/lab/bench/report.ts'
 import { type BenchEntry, type BenchResult, entryRatio, FIGURES, findEntry } from '../../../src/lab/bench/result.ts'
 
 /** What the README shows below the applications. */
@@ -69,22 +61,28 @@ function applicationsBlock(result: BenchResult): string {
   }
   const heading = ['load', ...entries.map(({ contestant }) => contestant)]
   const rows = APPLICATION_LOADS.map((name) => [loadTitle(name), ...entries.map((entry) => cell(entry, name))])
-  const facts = [markdownCode(result.command), ...runFacts(result)].map((line) => `- ${line}\n`)
-  return `${markdownTable([heading, ...rows])}\n${facts.join('')}`
+  return `${markdownTable([heading, ...rows])}\n${factsOf(result)}`
 }
 
-function profileSections({ profiles }: BenchResult): ReportSection[] {
-  if (profiles === undefined) return []
-  const cases = Object.values(profiles)
-  const rows = Object.keys(cases[0]!).map((part) => [part, ...cases.map((shares) => String(shares[part]))])
-  return [{ title: 'Profile', rows: [['% of all cores', ...Object.keys(profiles)], ...rows] }]
+/** Returns the rate of one TCP stream for every contestant but other builds. */
+function streamBlock(result: BenchResult): string {
+  const entries = result.entries.filter(({ contestant, measures }) => 'tcp' in measures && contestant !== 'release')
+  const rows = entries.map((entry) => {
+    const kernel = findEntry(result, entry.setting, 'kernel')!
+    const ratio = entry === kernel ? '1' : shortRatio(entry, kernel, 'tcp')
+    return [`${entry.setting}: ${entry.contestant}`, medianText(entry, 'tcp'), ratio]
+  })
+  return `${markdownTable([['contestant', loadTitle('tcp'), 'ratio'], ...rows])}\n${factsOf(result)}`
+}
+
+function factsOf(result: BenchResult): string {
+  return [markdownCode(result.command), ...runFacts(result)].map((line) => `- ${line}\n`).join('')
 }
 
 /** Returns the generated parts by the names of their markers. */
 export function benchmarkBlocks(standardSet: BenchResult, applications: BenchResult): Record<string, string> {
   return {
-    profile: sectionsMarkdown(profileSections(standardSet)),
-    figures: sectionsMarkdown(resultSections(standardSet)),
+    stream: streamBlock(standardSet),
     applications: applicationsBlock(applications),
     readme: readmeBlock(applications),
   }

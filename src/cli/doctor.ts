@@ -1,5 +1,6 @@
 // `flannelette doctor`: checks this host, reports problems with their remedies, and changes nothing.
 
+import { once } from 'node:events'
 import { EXIT, usageError } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
 import { terminalOf } from '../base/terminal.ts'
@@ -10,6 +11,7 @@ import {
   flagNames,
 } from '../config/flag-table.ts'
 import type { GivenFlags } from '../config/flag-values.ts'
+import { parseListenAddress } from '../config/options.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
 import { selectDaemon } from '../model/instances/registry.ts'
@@ -22,15 +24,19 @@ import { writeBundle } from '../tools/doctor/bundle.ts'
 import { examine } from '../tools/doctor/checks/all.ts'
 import { isStoreAway, silentHosts } from '../tools/doctor/diagnosis.ts'
 import type { Facts } from '../tools/doctor/facts.ts'
+import { notSetUp } from '../tools/doctor/flanneld-report.ts'
 import { gatherFacts } from '../tools/doctor/gather.ts'
+import { askNodeView } from '../tools/doctor/node-view.ts'
 import { readDaemonFlags } from './daemon-flags.ts'
 import { bundleText, type DoctorReport, doctorData, doctorText, summaryOf } from './doctor-output.ts'
+import { askFlanneld, chooseView, type DiagnosisFlags, flanneldOption } from './flanneld.ts'
+import { interruption } from './interruption.ts'
 import { addRunFlags, givenFlags } from './run.ts'
 import { startRequestOf } from './start-flags.ts'
 import { CliCommand } from './usage/command.ts'
-import { type OutputForm, resultText } from './usage/result.ts'
+import { resultText } from './usage/result.ts'
 
-interface Flags {
+interface Flags extends DiagnosisFlags {
   readonly verbose: boolean
   readonly strict: boolean
   readonly preflight: boolean
@@ -38,17 +44,17 @@ interface Flags {
   readonly peers: boolean
   readonly bundle?: string
   readonly logFile?: string
-  readonly stateDir?: string
   readonly subnetFile?: string
   readonly cniDir: string
   readonly environmentFile?: string
-  readonly output: OutputForm
 }
 
 /** The flags of `run` that `--preflight` takes: those of store, underlay and listeners. */
 const START_FLAGS = flagNames(
   /^(store$|etcd-|kube|net-config-path|iface|public-ip|healthz-|metrics-address|web-listen)/,
 )
+
+const FLANNELD_FLAGS = flagNames(/^(etcd-|kube|net-config-path$|iface$|public-ip$|web-listen$)/)
 
 /** Names of `--bundle` for standard output. */
 const STANDARD_OUTPUT = ['-', '/dev/stdout']
@@ -78,6 +84,10 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
       false,
     )
     .option('--host-only', 'for --preflight: leave out the store, as on a host whose etcd does not exist yet', false)
+    .addOption(flanneldOption().conflicts('preflight'))
+    .note(
+      'With --flanneld, the flags of the store replace those of flanneld, and --web-listen serves the page of the node.',
+    )
     .option('--peers', 'probe every peer through the underlay and the tunnel', false)
     .option(
       '--bundle <file>',
@@ -96,7 +106,9 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
   return addRunFlags(command, START_FLAGS).action(async (flags: Flags) => {
     const given = givenFlags(command, START_FLAGS)
     refuseContradictions(flags, given)
-    exit(await doctor(flags, given))
+    const listen = flags.flanneld ? given.get('web-listen')?.at(-1) : undefined
+    if (listen === undefined) exit(await doctor(flags, given))
+    else await serveUntilInterrupted(listen, flagsOfFlanneld(flags, given))
   })
 }
 
@@ -104,7 +116,10 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
 function refuseContradictions(flags: Flags, given: GivenFlags): void {
   const { preflight, hostOnly, peers, environmentFile, bundle = '' } = flags
   if (preflight && peers) throw usageError('--preflight probes no peers', 'leave out --preflight or --peers')
-  const startFlag = environmentFile === undefined ? [...given.keys()][0] : 'environment-file'
+  const unused = [...given.keys()].filter((name) => !(flags.flanneld && FLANNELD_FLAGS.includes(name)))
+  if (flags.flanneld && unused.length > 0)
+    throw usageError(`--${unused[0]} has no effect with --flanneld`, 'leave it out')
+  const startFlag = environmentFile === undefined ? unused[0] : 'environment-file'
   const preflightFlag = hostOnly ? 'host-only' : startFlag
   if (!preflight && preflightFlag !== undefined) {
     throw usageError(`--${preflightFlag} has no effect without --preflight`, 'add --preflight')
@@ -149,26 +164,33 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
   if (selected !== null && selected.notice !== '') process.stderr.write(`${selected.notice}\n`)
   const stateDirectory =
     flags.stateDir ?? labHost?.stateDirectory ?? selected?.stateDirectory ?? DEFAULT_STATE_DIRECTORY
+  const ours = await askNodeView(stateDirectory)
+  const view = preflight ? ours : await chooseView(ours, flags, flagsOfFlanneld(flags, given))
+  const { flanneld } = view
+  const cniDirectory = flanneld && flags.cniDir === DEFAULT_CNI_DIRECTORY ? flanneld.cniDirectory : flags.cniDir
   const memberPort = readSetupRole(stateDirectory) === null ? null : readMemberPort()
   const hostFacts = await gatherFacts({
+    view,
     stateDirectory,
     storePorts: memberPort === null ? undefined : storePorts(memberPort),
-    optionsFile: given.size > 0 ? undefined : (flags.environmentFile ?? DEFAULT_ENVIRONMENT_FILE),
-    subnetFile: flags.subnetFile ?? labHost?.subnetFile ?? selected?.subnetFile ?? DEFAULT_SUBNET_FILE,
-    cniDirectory: flags.cniDir,
+    optionsFile: flanneld || given.size > 0 ? undefined : (flags.environmentFile ?? DEFAULT_ENVIRONMENT_FILE),
+    subnetFile:
+      flags.subnetFile ?? flanneld?.subnetFile ?? labHost?.subnetFile ?? selected?.subnetFile ?? DEFAULT_SUBNET_FILE,
+    cniDirectory,
     askEveryPeer: flags.peers,
     preflight,
     readNextStart: (daemon) => readNextStart(flags, given, daemon),
     // Another user may not read the keys that the flags name.
     readUnitStart: process.geteuid?.() === 0 ? readUnitStart : undefined,
   })
-  const asksMembers = !preflight && !hostFacts.inOtherNamespace
+  const asksMembers = !preflight && !flanneld && !hostFacts.inOtherNamespace
   const facts: Facts = { ...hostFacts, storeHealth: asksMembers ? await readHealthAsNode(stateDirectory) : null }
   const report: DoctorReport = {
     at: new Date(facts.now).toISOString(),
     findings: examine(facts, { preflight }).filter(({ check }) => !(flags.hostOnly && check === 'start')),
     peers: flags.peers ? (facts.peerMatrix?.rows ?? []) : null,
-    silentHosts: silentHosts(facts),
+    // On a node of flanneld, each silent peer has a finding, which follows that of its cause.
+    silentHosts: flanneld ? [] : silentHosts(facts),
     isStoreAway: isStoreAway(facts),
     peersNotProbed: flags.peers ? whyNotProbed(facts) : null,
     strict: flags.strict,
@@ -186,11 +208,29 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
         json: resultText('json', doctorData(report)),
       },
       logFile: flags.logFile ?? labHost?.log,
-      cniDirectory: flags.cniDir,
+      cniDirectory,
     })
     process.stderr.write(bundleText(isPiped ? null : flags.bundle, files))
   }
+  if (flanneld && !flags.flanneld) return EXIT.failed
   return summaryOf(report).healthy ? EXIT.ok : EXIT.failed
+}
+
+function flagsOfFlanneld({ subnetFile }: Flags, given: GivenFlags): GivenFlags {
+  return subnetFile === undefined ? given : new Map(given).set('subnet-file', [subnetFile])
+}
+
+async function serveUntilInterrupted(listen: string, given: GivenFlags): Promise<void> {
+  const address = parseListenAddress({ text: listen, asWritten: `--web-listen ${listen}` })
+  const view = await askFlanneld(given)
+  if (!view.alive) throw notSetUp(view.flanneld)
+  const { serveFlanneldPage } = await import('../web/server/flanneld-page.ts')
+  const server = await serveFlanneldPage(address, () => askFlanneld(given))
+  const interrupted = once(interruption(), 'abort')
+  process.stdout.write(`${server.url}\n`)
+  process.stderr.write('open this URL in a browser; Ctrl-C ends the server\n')
+  await interrupted
+  await server.close()
 }
 
 function whyNotProbed({ inOtherNamespace, failures }: Facts): string | null {

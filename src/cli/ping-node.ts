@@ -3,7 +3,7 @@
 import { setMaxListeners } from 'node:events'
 import { InvalidArgumentError, Option } from 'commander'
 import { checkCount } from '../base/check-count.ts'
-import { diagnosisText } from '../base/diagnosis.ts'
+import { type Diagnosis, diagnosisText } from '../base/diagnosis.ts'
 import { EXIT, type FlanneletteError, usageError } from '../base/errors.ts'
 import { nameOperand, shellCommand } from '../base/shell-command.ts'
 import { markColumn, type Terminal, terminalOf } from '../base/terminal.ts'
@@ -13,21 +13,21 @@ import { sharesNetwork } from '../host/process.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
 import { nameOfNode } from '../model/status/node-names.ts'
 import { storeTermsOf } from '../model/status/store-terms.ts'
-import { askNodeView } from '../tools/doctor/node-view.ts'
+import { askNodeView, type NodeView } from '../tools/doctor/node-view.ts'
 import { checkPaths } from '../tools/doctor/ping/check-paths.ts'
 import { diagnosePing } from '../tools/doctor/ping/diagnosis.ts'
+import { diagnoseByFlanneld } from '../tools/doctor/ping/flanneld.ts'
 import type { StepName, StepResult } from '../tools/doctor/ping/outcome.ts'
 import { networkProbes, readPathOrigin } from '../tools/doctor/ping/probes.ts'
 import { findTarget, type Target } from '../tools/doctor/ping/target.ts'
+import { chooseView, type DiagnosisFlags, flanneldOption } from './flanneld.ts'
 import { chooseStateDirectory, parseDuration, wholeNumber } from './option-values.ts'
 import { CliCommand } from './usage/command.ts'
-import { type OutputForm, resultText } from './usage/result.ts'
+import { resultText } from './usage/result.ts'
 
-interface Flags {
+interface Flags extends DiagnosisFlags {
   readonly count: number
   readonly timeout: number
-  readonly stateDir?: string
-  readonly output: OutputForm
 }
 
 /** `exit` receives the code. */
@@ -47,6 +47,7 @@ export function pingNodeCommand(exit: (code: number) => void): CliCommand {
         .default(30_000, '30s'),
     )
     .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
+    .addOption(flanneldOption())
     .outputForms()
     .action(async (node: string, flags: Flags) => exit(await pingNode(node, flags)))
 }
@@ -61,8 +62,16 @@ function parseLimit(text: string): number {
 
 async function pingNode(word: string, flags: Flags): Promise<number> {
   checkCount('--count', flags.count, 1, 1000)
+  const ours = await askNodeView(await chooseStateDirectory(flags.stateDir))
+  const view = await chooseView(ours, flags)
+  const exitCode = await pingFrom(view, word, flags)
+  if (view === ours || flags.flanneld) return exitCode
+  // These are the codes of a host without our daemon, which knows no names.
+  return findTarget(word, ours) === null ? EXIT.usage : EXIT.failed
+}
+
+async function pingFrom(view: NodeView, word: string, flags: Flags): Promise<number> {
   const labHost = currentLabHost()
-  const view = await askNodeView(await chooseStateDirectory(flags.stateDir))
   const pid = view.alive ? view.status?.pid : undefined
   if (pid !== undefined && !sharesNetwork(pid)) throw otherNamespace(word, pid, view.stateDirectory)
   const target = findTarget(word, view, labHost?.names)
@@ -89,7 +98,8 @@ async function pingNode(word: string, flags: Flags): Promise<number> {
   const failed = results.find(({ verdict }) => verdict === 'bad')
   const result = timedOut ? 'timeout' : failed === undefined ? 'reached' : 'failed'
   const isUndecided = timedOut && failed === undefined
-  const report = isUndecided ? stepsText(results, null, terminal) : nodePingText(word, target, results, terminal)
+  const known = failed === undefined ? null : diagnoseByFlanneld(word, target, view)
+  const report = isUndecided ? stepsText(results, null, terminal) : nodePingText(word, target, results, terminal, known)
   process.stdout.write(resultText(flags.output, { node: word, result, rungs: results }, report))
   if (text && timedOut) process.stderr.write(`no result within ${flags.timeout / 1000} s\n`)
   return timedOut ? EXIT.timeout : failed === undefined ? EXIT.ok : EXIT.failed
@@ -130,9 +140,15 @@ const NAMES: Readonly<Record<StepName, string>> = {
 }
 
 /** @param word the node as the operator gave it */
-export function nodePingText(word: string, target: Target, steps: readonly StepResult[], terminal: Terminal): string {
+export function nodePingText(
+  word: string,
+  target: Target,
+  steps: readonly StepResult[],
+  terminal: Terminal,
+  known: Diagnosis | null = null,
+): string {
   const name = 'lease' in target ? nameOfNode(target.lease) : undefined
-  const diagnosis = diagnosePing(name ?? word, target.kind, steps)
+  const diagnosis = known ?? diagnosePing(name ?? word, target.kind, steps)
   return `${diagnosisText(diagnosis, terminal)}\n${stepsText(steps, diagnosis.next, terminal)}`
 }
 

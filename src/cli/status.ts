@@ -14,6 +14,7 @@ import { readSetupRole } from '../model/state/setup-record.ts'
 import { isForwarding } from '../model/status/status-line.ts'
 import { exitCodeOf, reportOf, type StatusReport, withStoreHealth } from '../model/status/status-report.ts'
 import { peerNames, statusText } from '../model/status/status-text.ts'
+import { withFlanneldRemedy } from './flanneld.ts'
 import { drain, interruption } from './interruption.ts'
 import { chooseStateDirectory, parseDuration } from './option-values.ts'
 import { CliCommand } from './usage/command.ts'
@@ -132,7 +133,10 @@ async function wait(location: StatusLocation, flags: Flags, form: Output, { out,
 async function readReport(location: StatusLocation): Promise<StatusReport> {
   const { stateDirectory } = location
   const isDefault = resolve(stateDirectory) === (currentLabHost()?.stateDirectory ?? DEFAULT_STATE_DIRECTORY)
-  return reportOf(await findStatus(location), isDefault ? [] : ['--state-dir', stateDirectory])
+  const found = await findStatus(location).catch((error: unknown) => {
+    throw isDefault ? withFlanneldRemedy(error, 'doctor') : error
+  })
+  return reportOf(found, isDefault ? [] : ['--state-dir', stateDirectory])
 }
 
 /** Returns whether the goal of `--for` is reached; a pending peer does not count. */

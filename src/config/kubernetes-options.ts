@@ -7,6 +7,8 @@ export interface KubernetesOptions {
   readonly apiUrl: string | null
   /** `null`: the pod's service account. */
   readonly kubeconfigFile: string | null
+  /** The service account of another pod. Default: that of this one. */
+  readonly serviceAccount?: { readonly tokenFile: string; readonly caFile: string }
   /** What precedes the name of each annotation; ends with `/` or `-`. */
   readonly annotationPrefix: string
   readonly netConfigPath: string

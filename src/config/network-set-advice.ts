@@ -5,3 +5,8 @@ import { shellCommand } from '../base/shell-command.ts'
 export function withNetworkSet(advice: string, ...assignments: string[]): string {
   return `${advice}; with etcd: ${shellCommand('flannelette', 'network', 'set', ...assignments)}`
 }
+
+/** As {@link withNetworkSet}, but without the command on a node of flanneld, whose store it would not find. */
+export function configAdvice(node: { readonly runsFlanneld?: boolean }, advice: string, assignment: string): string {
+  return node.runsFlanneld ? advice : withNetworkSet(advice, assignment)
+}

@@ -16,7 +16,7 @@ import { addRunFlags, givenFlags } from '../run.ts'
 import { startRequestOf } from '../start-flags.ts'
 import { CliCommand } from '../usage/command.ts'
 
-const STORE_FLAGS = flagNames(/^(store$|etcd-|kube-(subnet-mgr|api-url|annotation-prefix)$|kubeconfig-file$)/)
+export const STORE_FLAGS = flagNames(/^(store$|etcd-|kube-(subnet-mgr|api-url|annotation-prefix)$|kubeconfig-file$)/)
 
 export function addNetworkFlags(command: CliCommand): CliCommand {
   command

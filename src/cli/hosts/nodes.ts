@@ -2,14 +2,18 @@
 import { withRemedy } from '../../base/errors.ts'
 import { type Column, table } from '../../base/table.ts'
 import { terminalOf } from '../../base/terminal.ts'
+import { runningFlannel } from '../../model/instances/flanneld-process.ts'
 import { membersInWords, type StoreHealth } from '../../model/status/store-health.ts'
 import type { NodeRow } from '../../setup/hosts/node-table.ts'
 import type { Report } from '../../setup/report.ts'
+import { notSetUp } from '../../tools/doctor/flanneld-report.ts'
+import { askFlanneld, type DiagnosisFlags, flanneldOption, withFlanneldRemedy } from '../flanneld.ts'
 import { explainNoNetwork } from '../no-network.ts'
+import { givenFlags } from '../run.ts'
 import { printedProgress } from '../setup/progress.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
-import { addNetworkFlags, networkOfCommand } from './network-flags.ts'
+import { addNetworkFlags, networkOfCommand, STORE_FLAGS } from './network-flags.ts'
 
 const HEADING: readonly Column[] = ['NAME', 'ADDRESS', 'SUBNET', 'ANSWERS', 'ADMITTED BY', 'MEMBER']
 
@@ -23,21 +27,43 @@ export function nodesCommand({ out, err }: Writers, networkOf = networkOfCommand
       failed: 'the store does not answer',
       notPermitted: 'not run as root',
     })
+    .addOption(flanneldOption().conflicts('store'))
     .outputForms()
-  return addNetworkFlags(command).action(async ({ output }: { readonly output: OutputForm }) => {
+  return addNetworkFlags(command).action(async ({ output, flanneld }: DiagnosisFlags) => {
+    if (flanneld) return out(await listFlanneldNodes(command, output, printedProgress(err)))
     const { readNodeTable } = await import('../../setup/hosts/node-table.ts')
     const { explainLostQuorum, readHealth } = await import('../../setup/health/read-health.ts')
     const report = printedProgress(err)
     const network = await networkOf(command)
     const { options, isMadeByInit, directory } = network
     const nodes = await readNodeTable(network, report).catch(async (error) => {
-      throw await (isMadeByInit ? explainLostQuorum(error, options.stateDirectory) : explainNoNetwork(error, options))
+      if (isMadeByInit) throw await explainLostQuorum(error, options.stateDirectory)
+      const explained = await explainNoNetwork(error, options)
+      throw explained !== error && runningFlannel() !== undefined ? withFlanneldRemedy(error, 'nodes') : explained
     })
     const storeHealth = isMadeByInit ? await readHealth(options.etcd, directory ?? undefined) : null
     if (storeHealth !== null) reportHealth(storeHealth, report)
     const text = table(HEADING, nodes.map(cellsOf), terminalOf(process.stdout))
     out(resultText(output, { nodes, storeHealth, warnings: report.warnings }, text))
   })
+}
+
+async function listFlanneldNodes(
+  command: CliCommand,
+  output: OutputForm,
+  report: ReturnType<typeof printedProgress>,
+): Promise<string> {
+  // Keeps a password on the command line out of the process list.
+  process.title = 'flannelette nodes'
+  const { readFlanneldNodes } = await import('../../setup/hosts/flanneld-nodes.ts')
+  const view = await askFlanneld(givenFlags(command, STORE_FLAGS))
+  if (!view.alive) throw notSetUp(view.flanneld)
+  const nodes = await readFlanneldNodes(view.status, report)
+  // flanneld has neither invitations nor members.
+  const columns = HEADING.indexOf('ADMITTED BY')
+  const rows = nodes.map((node) => cellsOf(node).slice(0, columns))
+  const text = table(HEADING.slice(0, columns), rows, terminalOf(process.stdout))
+  return resultText(output, { nodes, storeHealth: null, warnings: report.warnings }, text)
 }
 
 /** Standard output has only the table, for programs that read its lines. */

@@ -1,26 +1,27 @@
 // `flannelette why FROM TO`: would a packet and its reply arrive, and if not, what stops them?
 import { Option } from 'commander'
-import { EXIT } from '../../base/errors.ts'
+import { EXIT, FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { terminalOf } from '../../base/terminal.ts'
+import { escapeControls } from '../../base/text.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { currentLabHost, labNames, refuseWhyIfOff } from '../../lab/lab-state.ts'
+import { askNodeView } from '../../tools/doctor/node-view.ts'
 import { writePage } from '../../tools/trace/html/html.ts'
 import { addressIn, askNode, type PacketOptions } from '../../tools/why/question.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
+import { chooseView, type DiagnosisFlags, flanneldOption } from '../flanneld.ts'
 import { chooseStateDirectory, wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
-import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
+import { resultText, type Writers } from '../usage/result.ts'
 import { whyData, whyPage, whyText } from './why-output.ts'
 
-interface Flags extends PacketOptions {
+interface Flags extends PacketOptions, DiagnosisFlags {
   readonly html?: string
   readonly name?: string
-  readonly stateDir?: string
-  readonly output: OutputForm
 }
 
 /** `exit` receives the code. */
-export function whyCommand({ out }: Writers, exit: (code: number) => void): CliCommand {
+export function whyCommand({ out, err }: Writers, exit: (code: number) => void): CliCommand {
   return new CliCommand('why')
     .description('follow an imagined packet and its reply, and name the first obstacle; sends nothing')
     .example('flannelette why 10.244.1.2 10.244.2.7 --tcp 80', 'check what this node does with a connection')
@@ -41,19 +42,31 @@ export function whyCommand({ out }: Writers, exit: (code: number) => void): CliC
     .addOption(new Option('--name <lab>', 'name of the lab; needed only if several are up').conflicts('stateDir'))
     .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
     .option('--html <file>', 'also write the answer as a self-contained web page')
+    .addOption(flanneldOption().conflicts('name'))
     .outputForms()
     .action(async (from: string, to: string, flags: Flags) => {
       const hasName = [from, to].some((word) => addressIn(word) === null)
       const labHost = currentLabHost()
       if (labHost !== null) refuseWhyIfOff(labHost.lab)
-      const isLab = flags.name !== undefined || (hasName && flags.stateDir === undefined && labNames().length > 0)
-      const answer = isLab
-        ? await askNamedLab(from, to, flags)
-        : await askNode(await chooseStateDirectory(flags.stateDir), from, to, flags)
+      const isLab =
+        flags.name !== undefined ||
+        (hasName && !flags.flanneld && flags.stateDir === undefined && labNames().length > 0)
+      const view = isLab ? null : await chooseView(await askNodeView(await chooseStateDirectory(flags.stateDir)), flags)
+      const lacksDaemon = view?.flanneld !== undefined && !flags.flanneld
+      const asking = view === null ? askNamedLab(from, to, flags) : askNode(view, from, to, flags)
+      const answer = await (lacksDaemon ? asking.catch(failAsUnreachable) : asking)
       out(resultText(flags.output, whyData(answer), whyText(answer, from, to, terminalOf(process.stdout))))
+      const unread = view?.flanneld?.findings.find(({ severity }) => severity === 'unseen')
+      if (unread !== undefined) err(`not checked: ${escapeControls(unread.message)}\n`)
       if (flags.html !== undefined) writePage(flags.html, whyPage(answer, `${from} to ${to}`))
-      exit(answer.obstacle === null ? EXIT.ok : EXIT.failed)
+      if (lacksDaemon) exit(EXIT.unreachable)
+      else exit(answer.obstacle === null ? EXIT.ok : EXIT.failed)
     })
+}
+
+/** Keeps the exit code by which a script learns that our daemon is absent. */
+function failAsUnreachable(cause: unknown): never {
+  throw new FlanneletteError('daemon-unreachable', inOneLine(cause), { cause })
 }
 
 /** A question about a node does not load the lab. */

@@ -4,7 +4,10 @@ import { nameOperand, pathOperand, shellCommand } from '../../base/shell-command
 /** A lab sets this variable to `LAB/HOST` for each of its daemons. */
 export const LAB_HOST_VARIABLE = 'FLANNEL_LAB_HOST'
 
-export type Launch =
+/** `program` is absent for our own daemon. */
+export type Launch = Supervisor & { readonly program?: 'flanneld' | 'k3s' }
+
+type Supervisor =
   | { readonly by: 'systemd'; readonly unit: string }
   | { readonly by: 'lab'; readonly lab: string; readonly host: string }
   | { readonly by: 'kubernetes'; readonly namespace: string; readonly pod: string }
@@ -41,6 +44,15 @@ interface LaunchCommands {
   readonly log: string
 }
 
+const WITHOUT_SUPERVISOR: Readonly<Record<NonNullable<Launch['program']>, LaunchCommands>> = {
+  flanneld: {
+    start: 'start flanneld',
+    restart: 'restart flanneld on this node',
+    log: 'journalctl -u flanneld, or kubectl logs for its pod',
+  },
+  k3s: { start: 'start k3s', restart: 'restart k3s on this node', log: 'journalctl -u k3s -u k3s-agent' },
+}
+
 /** The default is for the status of version 0.1.0, which has no `launch`. */
 export function commandsOf(launch: Launch = { by: 'systemd', unit: 'flannelette' }): LaunchCommands {
   if (launch.by === 'systemd') {
@@ -60,6 +72,7 @@ export function commandsOf(launch: Launch = { by: 'systemd', unit: 'flannelette'
       shellCommand('kubectl', '-n', launch.namespace, ...words, ...nameOperand(launch.pod))
     return { start: command('delete', 'pod'), restart: command('delete', 'pod'), log: command('logs') }
   }
+  if (launch.program !== undefined) return WITHOUT_SUPERVISOR[launch.program]
   const start = 'repeat the command that started it (flannelette run)'
   const log = launch.logFile === null ? 'read its standard error' : shellCommand('tail', pathOperand(launch.logFile))
   return { start, restart: start, log }

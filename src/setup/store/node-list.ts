@@ -15,7 +15,7 @@ import { inAddressOrder } from '../../model/lease/diff.ts'
 import { makeLease } from '../../model/lease/flannel-json.ts'
 import { hostNameOf, parseHolder } from '../../model/lease/holder.ts'
 import { hasKey, identityInWords, type Lease, leaseKey, nameOf, sameSubnet } from '../../model/lease/lease.ts'
-import type { LeaseStore } from '../../model/lease/lease-store.ts'
+import type { LeaseStore, UnreadableEntry } from '../../model/lease/lease-store.ts'
 import { isVacant, VACANT_ATTRIBUTES } from '../../model/lease/vacant-lease.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { type Invitation, readInvitations } from './invitations.ts'
@@ -93,20 +93,23 @@ function admissionOfInvited(lease: Lease, nameKey: KeyValue | undefined): Admiss
 }
 
 async function readNamedLeases(store: LeaseStore): Promise<Pick<ListedNode, 'lease' | 'name'>[]> {
-  const leases = await readLeases(store)
+  const { leases } = await readSnapshot(store)
   const names = (await store.readHostNames?.()) ?? store.hostNames
   return leases.map((lease) => ({ lease, name: lease.nodeName ?? hostNameOf(lease, names) ?? null }))
 }
 
-async function readLeases(store: LeaseStore): Promise<readonly Lease[]> {
+/** @throws FlanneletteError of the store */
+export async function readSnapshot(
+  store: LeaseStore,
+): Promise<{ leases: readonly Lease[]; unreadable: readonly UnreadableEntry[] }> {
   const done = new AbortController()
   try {
     for await (const news of store.watch(done.signal)) {
       done.abort()
       if (news.type === 'disconnected') throw news.error
-      return news.leases
+      return news
     }
-    return []
+    return { leases: [], unreadable: [] }
   } finally {
     done.abort()
   }

@@ -60,6 +60,8 @@ export type ModuleSupport = 'present' | 'loadable' | 'absent' | 'unknown'
 export interface Facts {
   /** Wall clock, milliseconds since the epoch. */
   readonly now: number
+  /** True if the host is checked for the next start of the daemon. */
+  readonly isPreflight?: boolean
   /** True if doctor itself runs as root. */
   readonly root: boolean
   /** As `uname -r` prints it. */

@@ -30,7 +30,7 @@ import { readHostFlows } from './node-flows.ts'
 import { askNodeView, type NodeView, socketAnswers } from './node-view.ts'
 import { pathOriginOf, pathsTo } from './path.ts'
 import { probeLargePackets } from './ping/large-packets.ts'
-import { askPeers } from './ping/peer-matrix.ts'
+import { askPeers, askSilentPeers } from './ping/peer-matrix.ts'
 import { askPeerSteps, withFlows } from './ping/peer-steps.ts'
 import { probePodSources } from './ping/pod-source.ts'
 import { networkProbes, readPathOrigin } from './ping/probes.ts'
@@ -39,6 +39,8 @@ import { readOptionsFile } from './read-options-file.ts'
 import { readReservations } from './read-reservations.ts'
 
 interface GatherOptions {
+  /** Default: that of the daemon of the state directory. */
+  readonly view?: NodeView
   readonly stateDirectory: string
   readonly subnetFile: string
   readonly cniDirectory: string
@@ -68,10 +70,10 @@ type ReadHere = <T>(read: () => Promise<T>) => Promise<Reading<T>>
 
 /** Never fails because of the host. */
 export async function gatherFacts(options: GatherOptions): Promise<Facts> {
-  const known = await askNodeView(options.stateDirectory)
+  const known = options.view ?? (await askNodeView(options.stateDirectory))
   const view = options.preflight && !known.alive ? { ...known, status: null, peers: [] } : known
   const probesSomePeers = view.alive && !options.askEveryPeer && !options.preflight
-  const pid = view.alive ? (view.status?.pid ?? null) : null
+  const pid = view.alive && !view.flanneld ? (view.status?.pid ?? null) : null
   const apiSocket = apiSocketOf(pid, options.stateDirectory)
   const inOtherNamespace = pid !== null && !sharesNetwork(pid)
   // In another network namespace doctor would read the network of another host.
@@ -95,6 +97,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     ...system,
     ...network,
     now: Date.now(),
+    isPreflight: options.preflight ?? false,
     view,
     inOtherNamespace,
     daemonArguments,
@@ -105,10 +108,14 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     settings: inOtherNamespace ? new Map() : readSettings(network.links),
     largePackets,
     ...(await readFor('source-filter', 'probes from addresses of pods', () => askFromPodAddress(view, largePackets))),
-    peerMatrix: null,
+    peerMatrix: await readFor('peer-matrix', 'probes of peers', () =>
+      askSilentPeers(view, largePackets?.readable ? largePackets.value : []),
+    ),
     ...(probesAll ? await readFor('peer-matrix', 'probes of peers', () => askEveryPeer(view, network.hostFlows)) : {}),
     start,
-    kernel: await readFor('kernel-features', 'trial of the kernel', () => tryKernelFor(view, start)),
+    kernel: view.flanneld
+      ? null
+      : await readFor('kernel-features', 'trial of the kernel', () => tryKernelFor(view, start)),
     foreignNetworks: (await readFor('bridge-address', 'other daemons', () => readForeignNetworks(pid))) ?? [],
     subnetFilePath: options.subnetFile,
     subnetFile: await attemptRead(async () => readIfPresent(options.subnetFile)),

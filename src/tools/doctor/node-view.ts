@@ -12,6 +12,7 @@ import { askStatus, locateSocket, readStatusFile, StatusProblem } from '../../mo
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import type { DaemonStatus, PeerStatus } from '../../model/status/daemon-status.ts'
 import { type LeaseStatus, leaseStatus } from '../../model/status/lease-status.ts'
+import type { FlanneldReport } from './flanneld-report.ts'
 
 /** A peer in the status; a persisted lease has fewer fields. */
 export type PeerView = LeaseStatus & Partial<Pick<PeerStatus, 'ways' | 'state' | 'traffic' | 'vni' | 'sessions'>>
@@ -28,6 +29,8 @@ export interface NodeView {
   readonly answers?: boolean
   /** Peers of the status, else all persisted leases: the node's own lease among them is not known then. */
   readonly peers: readonly PeerView[]
+  /** Present if the node runs flanneld. The status is then inferred, and there is no local socket. */
+  readonly flanneld?: FlanneldReport
 }
 
 /** A slower daemon is judged by its file, milliseconds. On a busy machine a healthy daemon may take two seconds. */

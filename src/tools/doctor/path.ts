@@ -35,6 +35,7 @@ export interface PathOrigin {
   /** DF of tunnel packets: if set, routers must report a smaller path MTU by ICMP. */
   readonly outerDf: 'clear' | 'set'
   readonly carriesIpv6: boolean
+  readonly runsFlanneld?: boolean
   readonly backend: BackendRow
   /** By the family of the inner packets; both have the same device if IPv6 uses the tunnel of IPv4. */
   readonly tunnels: Readonly<Record<IpFamily, TunnelDevice>>
@@ -199,6 +200,7 @@ export function pathOriginOf(status: DaemonStatus | null, underlayMtuBytes: numb
     port: node.port,
     outerDf: status.outerDf ?? 'clear',
     carriesIpv6: node.overlayIpv6 !== null,
+    ...(status.launch?.program && { runsFlanneld: true }),
     backend,
     tunnels: { ipv4: tunnel, ipv6: ipv6Device ? { ...tunnelOf(ipv6Device), ...ipv6Port } : tunnel },
   }

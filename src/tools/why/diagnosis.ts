@@ -3,6 +3,7 @@
 import type { Diagnosis } from '../../base/diagnosis.ts'
 import type { Decision } from './course.ts'
 import { endpointsWith } from './endpoints.ts'
+import { FLANNELD_STEP } from './flanneld.ts'
 import type { WhyAnswer } from './walk.ts'
 import type { Death } from './way/stop.ts'
 import { affectedLeg, WHY_WORDS } from './wording.ts'
@@ -72,6 +73,7 @@ export function diagnoseWhy({ verdict, obstacle, legs, endpoints }: WhyAnswer, f
 }
 
 function stopPhrase({ step, reason, cause, text }: Decision): Phrase {
+  if (step === FLANNELD_STEP) return () => text
   const isAboutPort = step === 'bridge' && (cause === 'link-down' || cause === 'no-neighbour')
   if (isAboutPort) return (where, packet) => `${packet} is lost at ${where}, because ${text}`
   return DROPS[cause ?? (reason as Death)] ?? STOPS[step] ?? ((where, packet) => `${packet} is dropped at ${where}`)

@@ -4,6 +4,7 @@ import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import { type FdbInfo, showJson } from '../../host/ip.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import type { Course } from './course.ts'
+import { checkFlanneld } from './flanneld.ts'
 import { addressValue } from './packet.ts'
 import type { Departure } from './position.ts'
 import { neighbourRow, tunnelEndIn } from './rows.ts'
@@ -33,6 +34,7 @@ export async function kernelEntries(
   const row = neighbourRow(departure)
   const neighbour = course.at(stack.name, 'neighbour', 'no-neighbour')
   trail.reach({ place: 'arp', host: end.host })
+  checkFlanneld(course, stack, nextHop, ['neighbour'])
   if (row === undefined) return neighbour.stop(`${link.ifname} has no neighbour entry for ${nextHop}`, details)
   const { mac } = row
   neighbour.pass(`${nextHop} has the VTEP MAC ${mac}`)
@@ -41,6 +43,7 @@ export async function kernelEntries(
   const entryFor = (wanted: string) => entries.find((entry) => entry.mac === wanted)
   const entry = entryFor(mac) ?? entryFor(DEFAULT_FDB_MAC)
   const fdb = course.at(stack.name, 'fdb', 'no-fdb-entry')
+  checkFlanneld(course, stack, nextHop, ['fdb'])
   if (entry?.dst === undefined) return fdb.stop(`${link.ifname} has no FDB entry for ${mac}`, details)
   const { dst, port = own.port, vni = own.settings.vni } = entry
   fdb.pass(`${mac} is behind ${dst}, port ${port}, VNI ${vni}`)

@@ -16,6 +16,7 @@ import {
 } from '../../host/routes/route-lookup.ts'
 import type { Course } from './course.ts'
 import { passFirewall, recordVerdict, sourceChangeIn, withSourceKept } from './firewall.ts'
+import { checkFlanneld } from './flanneld.ts'
 import { bridgeFaultFor, isInOwnSubnet, isInPodNetwork, missingLease, peerHolding } from './leases.ts'
 import { changeSource, checkSameBridge, restoreSource, translateDestination } from './nat.ts'
 import { forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './packet.ts'
@@ -47,6 +48,7 @@ export async function passKernel(course: Course, arrival: Position): Promise<Dep
   }
   if (direction === 'forward') await checkForwarding(course, arrival)
   if (!isLocal) checkPodRoute(course, stack, packet.destination, routing)
+  checkFlanneld(course, stack, packet.destination, ['device', 'route'])
   const hop = checkRoute(course, stack, routing)
   if (hop === null) return null
   const link = linkNamed(stack, hop.device)!

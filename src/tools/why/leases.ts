@@ -51,7 +51,8 @@ export function missingLease(stack: Stack, address: string): Pick<Decision, 'not
     ...leftOut.map(({ subnet, publicIp, detail }) => `${subnet} at ${publicIp} is left out: ${detail}`),
     ...(status.store.reachable ? [] : [`the table may be out of date: ${status.store.why}`]),
   ]
-  return { notes, remedy: `a node must hold a usable lease for ${address}; check that node with flannelette status` }
+  const command = stack.view?.flanneld ? 'flannelette doctor' : 'flannelette status'
+  return { notes, remedy: `a node must hold a usable lease for ${address}; check that node with ${command}` }
 }
 
 /** Returns a note on the last change of the address's subnet, unless that only added it. */

@@ -16,6 +16,7 @@ import { checkCloudRoutes, leavesForCloud } from './cloud.ts'
 import type { Course } from './course.ts'
 import { checkDevice, filtersBridge, receiveOn } from './devices.ts'
 import { recordVerdict } from './firewall.ts'
+import { checkFlanneld } from './flanneld.ts'
 import { checkPodRoute, passKernel, routeBack } from './kernel.ts'
 import { isInOwnSubnet, missingLease, peerHolding } from './leases.ts'
 import { restoreBridged } from './nat.ts'
@@ -48,6 +49,7 @@ async function arrive(course: Course, stack: Stack, packet: ImaginedPacket, isOu
   const { trail } = course
   enterKernel(trail, stack.station)
   const behind = (isOuter ? undefined : vtepOfSender(stack, packet)) ?? source
+  checkFlanneld(course, stack, behind)
   const back = await routeBack(stack, { ...packet, source: behind })
   checkPodRoute(course, stack, source, back)
   const [hop] = back.hops

@@ -9,6 +9,7 @@ import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { nodeNamed } from '../../model/status/node-names.ts'
+import { notSetUp } from '../doctor/flanneld-report.ts'
 import { askNodeView, type NodeView } from '../doctor/node-view.ts'
 import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
 import { nodeScope } from './node-scope.ts'
@@ -69,8 +70,10 @@ function addressOf(word: string, { status, peers }: NodeView, isIpv6: boolean): 
 /** Reads this node, whose stops get the name. @throws FlanneletteError */
 async function readNode(view: NodeView, name = THIS_NODE): Promise<Stack> {
   const { status, stateDirectory } = view
+  if (view.flanneld && !view.alive) throw notSetUp(view.flanneld)
   if (status?.node == null) {
-    const remedy = 'check it with flannelette status; for a lab, give names or --name'
+    const remedy =
+      'check it with flannelette status; on a node of flanneld, add --flanneld; for a lab, give names or --name'
     throw new FlanneletteError('daemon-unreachable', `${stateDirectory} has no status of a started node`, { remedy })
   }
   if (view.alive && !sharesNetwork(status.pid)) {
@@ -82,13 +85,12 @@ async function readNode(view: NodeView, name = THIS_NODE): Promise<Stack> {
 
 /** `from` and `to` are addresses, or names of nodes. `name` is that of this node in the stops. @throws FlanneletteError */
 export async function askNode(
-  stateDirectory: string,
+  view: NodeView,
   from: string,
   to: string,
   flags: PacketOptions,
   name?: string,
 ): Promise<WhyAnswer> {
-  const view = await askNodeView(stateDirectory)
   const isIpv6 = flags[6] === true || [from, to].some((word) => word.includes(':'))
   const packet = packetOf(addressOf(from, view, isIpv6), addressOf(to, view, isIpv6), flags)
   const stack = await readNode(view, name)

@@ -40,7 +40,7 @@ export interface Stack {
 export async function readStack(member: Pick<Stack, 'name' | 'station' | 'namespace' | 'view'>): Promise<Stack> {
   const { namespace, view } = member
   const where = { namespace }
-  const socket = view?.alive && view.answers !== false ? socketOfView(view) : null
+  const socket = view?.alive && view.answers !== false && !view.flanneld ? socketOfView(view) : null
   const [links, neighbours, qdiscs, rules, ruleset, ipsecPolicies, engines, history] = await Promise.all([
     showJson<LinkInfo>('ip', ['address', 'show'], where),
     showJson<Stack['neighbours'][number]>('ip', ['neighbour', 'show', 'nud', 'all'], where),

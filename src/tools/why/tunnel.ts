@@ -271,6 +271,7 @@ function withoutEngine(course: Course, { name, view }: Stack): null {
   const record = course.at(name, 'daemon', 'no-daemon')
   const { start, restart } = commandsOf(view?.status?.launch)
   const notes = ["the kernel's VTEP would forward without a daemon"]
+  if (view?.flanneld) return record.cannotFollow('flanneld forwards the packet itself, by a table that cannot be read')
   if (!view?.alive) return record.stop('the daemon does not run', { notes, remedy: start })
   if (view.answers === false) return record.cannotFollow('the daemon does not answer', { remedy: restart })
   return record.stop('the engine does not run', { remedy: 'read the reason in flannelette status' })

@@ -116,6 +116,8 @@ function datagram(
 /** Returns `null`, and ends the course, unless a daemon reports that the device works. */
 function workingDevice(course: Course, { name, view }: Stack, device: string): WireguardStatus | null {
   const { wireguard: own = null, conditions = [], launch } = view?.status ?? {}
+  if (view?.flanneld)
+    return course.at(name, 'device').cannotFollow(`the peers of ${device} are not read`, { remedy: 'wg show' })
   if (!view?.alive || own === null) {
     const notes = ['a WireGuard device forwards without the daemon; wg show lists its peers']
     const text = 'the daemon does not run, so the peers of the device are not known'

@@ -11,12 +11,12 @@ export type HeldRows = Pick<NetworkHost, 'routes' | 'neighbours' | 'fdb'>
 export const NO_ROWS: HeldRows = { routes: [], neighbours: [], fdb: [] }
 
 /** Returns no rows where `ip` and `bridge` list them all. @throws FlanneletteError `daemon-unreachable`, `not-permitted` */
-export async function readDaemonRows(status: DaemonStatus, apiSocket: string): Promise<HeldRows> {
+export async function readDaemonRows(status: DaemonStatus, apiSocket: string | null): Promise<HeldRows> {
   const { node, dataplane, wireguard, peers } = status
   if (node === null) return NO_ROWS
   const ipv6Device = node.ipv6Device?.device ?? node.device
   if (wireguard !== undefined) return { ...NO_ROWS, routes: allowedIps(peers, node.device, ipv6Device) }
-  if (dataplane !== 'userspace') return NO_ROWS
+  if (dataplane !== 'userspace' || apiSocket === null) return NO_ROWS
   // The second engine, if there is one, serves the device for IPv6.
   const tables = (await askEngines(apiSocket)).map(({ entries, settings: { encapsulation } }, index) => {
     const device = index === 0 ? node.device : ipv6Device

@@ -40,7 +40,8 @@ export async function readKernelTables(
 interface HostSources {
   /** The last one, also of a daemon that has ended. */
   readonly status: DaemonStatus | null
-  readonly apiSocket: string
+  /** `null` for flanneld. */
+  readonly apiSocket: string | null
   readonly where: InNamespace
   readonly underlayInterface: string
   /** The ports of its bridge that are to be listed. */

@@ -100,11 +100,11 @@ export function leaseRow(host: string, { subnet, publicIp, vtepMac, expiresAt }:
 
 /** @throws FlanneletteError `daemon-unreachable`, `host-command` */
 export async function readTables(
-  socketPath: string,
+  socketPath: string | null,
   status: DaemonStatus | null,
   where: InNamespace = {},
 ): Promise<HostTables> {
-  const history = await askHistory(socketPath)
+  const history = socketPath === null ? { generations: [], forgotten: 0 } : await askHistory(socketPath)
   if (status?.node == null) return { origin: 'engine', routes: [], neighbours: [], fdb: [], history }
   const { node, dataplane } = status
   const { carrier, nextHop } = backendOf(status)

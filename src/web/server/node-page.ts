@@ -11,6 +11,7 @@ import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import type { LeaseStatus } from '../../model/status/lease-status.ts'
 import { uniqueNames } from '../../model/status/node-names.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
+import { askNodeView } from '../../tools/doctor/node-view.ts'
 import { daemonAt } from '../../tools/trace/daemon-at.ts'
 import { BASIC_SYNTAX, compileBasicExpression } from '../../tools/trace/filter/basic-expression.ts'
 import { type Journey, journeyOf } from '../../tools/trace/journey/journey.ts'
@@ -18,7 +19,7 @@ import type { TracedNode } from '../../tools/trace/packet-trace.ts'
 import { StepJoiner } from '../../tools/trace/step-joiner.ts'
 import { openTrace, type TraceStream } from '../../tools/trace/trace-stream.ts'
 import { askNode, followOnNode } from '../../tools/why/question.ts'
-import type { ClusterSnapshot } from '../cluster.ts'
+import type { ClusterSnapshot, HostTables } from '../cluster.ts'
 import { isInSubnet } from '../way/lookup.ts'
 import type { Network } from '../way/network.ts'
 import type { ClusterReader } from './cluster-reader.ts'
@@ -54,38 +55,39 @@ function nodeReader({ run, status }: PageSources): ClusterReader {
   const apiSocket = apiSocketPath(run)
   const { stateDirectory } = run
   return {
-    snapshot: async () => snapshotOf(status()),
+    snapshot: async () => nodeSnapshot(status()),
     async trace(expression, signal) {
       // libpcap resolves names in a blocking call, which would stall the daemon.
       const filter = expression === '' ? undefined : compileBasicExpression(expression)
       if (filter === null) throw usageError('a daemon cannot use this filter', `use only ${BASIC_SYNTAX}`)
-      const { node } = await daemonAt({ stateDirectory, apiSocket }, nameOf(status()))
+      const { node } = await daemonAt({ stateDirectory, apiSocket }, nameOnPage(status()))
       return journeysOf(node, await openTrace(apiSocket, { isLazy: true, ...(filter && { filter }) }), signal)
     },
-    async tables(host) {
-      const now = status()
-      if (host !== nameOf(now) && host !== now.lease?.publicIp)
-        throw usageError('a node cannot read the tables of a peer', `choose ${nameOf(now)}`)
-      return readTables(apiSocket, now)
-    },
+    tables: (host) => readOwnTables(host, status(), apiSocket),
     network: (about) => readNodeNetwork(status(), apiSocket, about),
-    why: (from, to, packet) => askNode(stateDirectory, from, to, packet, nameOf(status())),
-    way: (recording) => followOnNode(stateDirectory, recording, nameOf(status())),
+    why: async (from, to, packet) => askNode(await askNodeView(stateDirectory), from, to, packet, nameOnPage(status())),
+    way: (recording) => followOnNode(stateDirectory, recording, nameOnPage(status())),
   }
+}
+
+export async function readOwnTables(host: string, status: DaemonStatus, apiSocket: string | null): Promise<HostTables> {
+  if (host !== nameOnPage(status) && host !== status.lease?.publicIp)
+    throw usageError('a node cannot read the tables of a peer', `choose ${nameOnPage(status)}`)
+  return readTables(apiSocket, status)
 }
 
 function namesIn({ lease, peers }: DaemonStatus) {
   return uniqueNames(lease === null ? peers : [lease, ...peers])
 }
 
-function nameOf(status: DaemonStatus): string {
+export function nameOnPage(status: DaemonStatus): string {
   return status.lease === null ? 'this node' : namesIn(status)(status.lease)
 }
 
-function snapshotOf(status: DaemonStatus): ClusterSnapshot {
+export function nodeSnapshot(status: DaemonStatus): ClusterSnapshot {
   const peers = status.peers.slice(0, MOST_PEERS)
   const name = namesIn(status)
-  const own = hostOfStatus(nameOf(status), status)
+  const own = hostOfStatus(nameOnPage(status), status)
   const notes = status.peers.length > MOST_PEERS ? [`the page lists ${MOST_PEERS} of ${status.peers.length} peers`] : []
   return {
     kind: 'node',
@@ -100,7 +102,11 @@ function snapshotOf(status: DaemonStatus): ClusterSnapshot {
   }
 }
 
-async function readNodeNetwork(status: DaemonStatus, apiSocket: string, about: readonly string[]): Promise<Network> {
+export async function readNodeNetwork(
+  status: DaemonStatus,
+  apiSocket: string | null,
+  about: readonly string[],
+): Promise<Network> {
   const identityOf = (name: string, lease: LeaseStatus | null) => {
     const { addresses, subnets } = hostOfLease(name, lease)
     return { name, addresses, subnets, link: '' }
@@ -112,7 +118,7 @@ async function readNodeNetwork(status: DaemonStatus, apiSocket: string, about: r
       ({ subnets }, index) => index < MOST_PEERS || subnets.some((own) => about.some((one) => isInSubnet(own, one))),
     )
   const sources = { status, apiSocket, where: {}, underlayInterface: status.node?.underlayInterface ?? '', ports: [] }
-  const own = await readHost(identityOf(nameOf(status), status.lease), sources)
+  const own = await readHost(identityOf(nameOnPage(status), status.lease), sources)
   return {
     backend: backendOf(status).type,
     isWhole: false,

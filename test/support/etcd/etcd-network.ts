@@ -41,6 +41,11 @@ export class Underlay {
     return { namespace, address: `192.0.2.${last}` }
   }
 
+  /** The namespace of the switch, whose bridge is `br0`. */
+  get namespace(): string {
+    return this.#switch
+  }
+
   host(last: number): Host {
     const path = (name: string) => `${this.#directory}/${name}${last}`
     return { ...this.place(last), store: 'etcd', stateDirectory: path('state'), subnetFile: path('subnet.env') }

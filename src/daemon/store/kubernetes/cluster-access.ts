@@ -8,9 +8,9 @@ import { emptyContext, type KubeContext, readKubeconfig } from './kubeconfig.ts'
 const SERVICE_ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
 
 /** The server of the result is a URL without a final slash. @throws FlanneletteError `usage` */
-export function loadAccess({ kubeconfigFile, apiUrl }: KubernetesOptions): KubeContext {
+export function loadAccess({ kubeconfigFile, apiUrl, serviceAccount }: KubernetesOptions): KubeContext {
   const found = kubeconfigFile === null ? null : readKubeconfig(kubeconfigFile)
-  const { cluster, user } = found === null || typeof found === 'string' ? podContext() : found
+  const { cluster, user } = found === null || typeof found === 'string' ? podContext(serviceAccount) : found
   const server = withScheme(apiUrl ?? cluster.server).replace(/\/+$/, '')
   if (/^https?:\/\//.test(server) && URL.canParse(server)) return { cluster: { ...cluster, server }, user }
   if (found === null) {
@@ -26,11 +26,11 @@ export function loadAccess({ kubeconfigFile, apiUrl }: KubernetesOptions): KubeC
 }
 
 /** Outside a pod nothing is set. As with client-go, the CAs of the system stand in for a missing ca.crt. */
-function podContext(): KubeContext {
+function podContext(account: KubernetesOptions['serviceAccount']): KubeContext {
   const { cluster, user } = emptyContext()
   const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = process.env
-  const tokenFile = `${SERVICE_ACCOUNT}/token`
-  const path = `${SERVICE_ACCOUNT}/ca.crt`
+  const tokenFile = account?.tokenFile ?? `${SERVICE_ACCOUNT}/token`
+  const path = account?.caFile ?? `${SERVICE_ACCOUNT}/ca.crt`
   if (!existsSync(tokenFile)) return { cluster, user }
   // These ports are those of `kubectl proxy` and of a server without TLS.
   const scheme = ['80', '8080', '8001'].includes(port ?? '') ? 'http' : 'https'

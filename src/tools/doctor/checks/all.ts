@@ -7,6 +7,7 @@ import type { Check, Facts } from '../facts.ts'
 import { type Finding, GROUPS, type Group, type ReportedFinding, unreadable } from '../finding.ts'
 import { knownBackend } from '../known-backend.ts'
 import { DAEMON_CHECKS } from './daemon.ts'
+import { checkForFlanneld } from './flanneld.ts'
 import { HOST_CHECKS } from './host.ts'
 import { IPIP_CHECKS } from './ipip.ts'
 import { LEASE_CHECKS } from './lease.ts'
@@ -32,10 +33,12 @@ export const CHECKS: Readonly<Record<Group, readonly Check[]>> = {
 export function examine(gathered: Facts, { preflight = false } = {}): ReportedFinding[] {
   const facts = withProbeAnswers(gathered)
   const backend = knownBackend(facts)
+  const { flanneld } = facts.view
   const findings = GROUPS.flatMap((group) =>
     CHECKS[group]
       .filter((check) => (preflight ? check.preflight !== undefined : check.preflight !== 'only'))
       .filter(({ appliesTo }) => appliesTo?.(backend) ?? true)
+      .flatMap((check) => (flanneld === undefined ? check : (checkForFlanneld(check, flanneld) ?? [])))
       .flatMap((check) =>
         findingsOf(check, facts).map((finding) => ({
           check: check.id,

@@ -49,7 +49,7 @@ function daemon({ view }: Facts): Finding[] {
       return [unreadable(`${stateDirectory}/status.json cannot be used: ${view.statusProblem}`, remedy)]
     }
     const remedy =
-      'start it: flannelette run …; or give its --state-dir; before a start: flannelette doctor --preflight'
+      'start it: flannelette run …; or give its --state-dir; before a start: flannelette doctor --preflight; on a node of flanneld: flannelette doctor --flanneld'
     return [unreadable(`there is no status of a daemon in ${stateDirectory}`, remedy)]
   }
   const { start, log } = commandsOf(status.launch)
@@ -346,7 +346,10 @@ function duplicateIdentity(facts: Facts): Finding[] {
     return error(message, `two nodes were cloned: ${remedy}`)
   })
   // WireGuard knows its peers by their keys, so several may be behind one address.
-  const addresses = status.wireguard ? [] : all.map(({ publicIp, subnet }) => [publicIp, subnet] as const)
+  const addresses =
+    status.wireguard || backendOf(status).nextHop === 'key'
+      ? []
+      : all.map(({ publicIp, subnet }) => [publicIp, subnet] as const)
   const ifMoved = 'if a host that is switched off had this address, start it, and its lease gets its new address'
   const sameAddress = duplicates(addresses).map(([address, subnets]) => {
     const remedy =

@@ -174,7 +174,8 @@ function judgeSubnetFile({ view, subnetFilePath: path }: Facts, text: string): F
     found.push(error(message, `${RESTORED}; then restart the pods created meanwhile`))
   }
   const mtu = Number(lineOf('FLANNEL_MTU'))
-  if (status.node !== null && mtu !== status.node.mtu) {
+  // The MTU of flanneld is known only from this file.
+  if (status.node !== null && !view.flanneld && mtu !== status.node.mtu) {
     const message = `${path} says FLANNEL_MTU ${lineOf('FLANNEL_MTU')}, the daemon ${status.node.mtu}`
     found.push(warning(message, RESTORED))
   }

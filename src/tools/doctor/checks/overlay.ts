@@ -41,7 +41,7 @@ export const OVERLAY_CHECKS: readonly Check[] = [
   { id: 'peer-address', judge: peerAddresses },
   {
     id: 'route-lookup',
-    causes: ['underlay-interface', 'overlay-device', 'ip-forward', 'bridge-address', 'peer-address'],
+    causes: ['underlay-interface', 'overlay-device', 'ip-forward', 'bridge-address', 'subnet-twice', 'peer-address'],
     judge: routeLookup,
   },
   { id: 'rp-filter', appliesTo: hasTunnel, judge: rpFilter },
@@ -72,6 +72,10 @@ function judgeDevice(name: string, links: readonly LinkInfo[], { alive, status }
   return ok(`${name} is up`)
 }
 
+/** The device may carry the packets of running pods. */
+const KEEP_FLANNELD =
+  'to diagnose a node of flanneld: flannelette doctor --flanneld; to replace flanneld: flannelette doctor --preflight'
+
 function kernelVtep(facts: Facts): Finding[] {
   const { view, links } = facts
   if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
@@ -85,6 +89,7 @@ function kernelVtep(facts: Facts): Finding[] {
   return found.map(({ ifname, linkinfo }) => {
     const { id, port: itsPort } = linkinfo?.info_data ?? {}
     const message = `${ifname} is a kernel VTEP (VNI ${id}, port ${itsPort}) that uses our port or our name`
+    if (!view.alive && !facts.isPreflight) return warning(message, KEEP_FLANNELD)
     const remedy = `stop flanneld if it is still running; ${shellCommand('ip', 'link', 'delete', ...linkOperand(ifname))}`
     return isKernel || !view.alive ? warning(message, remedy) : error(message, remedy)
   })
@@ -148,7 +153,7 @@ function partialRoutes(
   return routes.flatMap((route) => {
     const { dst, dev, gateway, type } = route
     // Our routes to neighbours bypass the tunnel on purpose.
-    if (isOurPeerRoute(route)) return []
+    if (isOurPeerRoute(route) || facts.view.flanneld?.directSubnets.has(dst)) return []
     const prefix = parseDestination(dst)
     if (prefix === null || dev === device || samePrefix(prefix, network)) return []
     if (!containsPrefix(network, prefix) || own.some((subnet) => overlaps(subnet, prefix))) return []

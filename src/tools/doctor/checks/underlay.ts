@@ -4,7 +4,7 @@ import { formatAddress } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
-import { withNetworkSet } from '../../../config/network-set-advice.ts'
+import { configAdvice, withNetworkSet } from '../../../config/network-set-advice.ts'
 import { engineNetworkRemedy } from '../../../host/engine-bridges.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
@@ -105,7 +105,11 @@ function mtu(facts: Facts): Finding[] {
     found.push(
       error(
         message,
-        withNetworkSet(`set Backend.MTU to ${underlay} or leave it out, then restart the daemons`, 'Backend.MTU='),
+        configAdvice(
+          { runsFlanneld: view.flanneld !== undefined },
+          `set Backend.MTU to ${underlay} or leave it out, then restart the daemons`,
+          'Backend.MTU=',
+        ),
       ),
     )
   } else if (underlay !== undefined && node.mtu + overhead < underlay) {

@@ -11,6 +11,7 @@ import { addressAndName } from '../../../model/status/node-names.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
 import type { NodeView } from '../node-view.ts'
 import { type Path, type PathOrigin, pathsTo, type StepKind } from '../path.ts'
+import { flanneldStoreStep } from './flanneld.ts'
 import { measureLoss } from './loss.ts'
 import { type Outcome, outcome, type StepName, type StepResult } from './outcome.ts'
 import type { PingRun } from './ping-run.ts'
@@ -117,7 +118,11 @@ function askWithRetry({ probes, count, signal }: CheckOptions): Ask {
 
 /** Checks that the node has a lease that this node uses, according to the daemon's status. */
 function storeStep(target: Target, view: NodeView, now: number): Outcome {
-  const see = shellCommand('flannelette', 'doctor', '--state-dir', view.stateDirectory)
+  const ofFlanneld = flanneldStoreStep(target, view)
+  if (ofFlanneld !== null) return ofFlanneld
+  const see = view.flanneld
+    ? 'flannelette doctor --flanneld'
+    : shellCommand('flannelette', 'doctor', '--state-dir', view.stateDirectory)
   if (target.kind === 'left-out') {
     return outcome('bad', `lease ${target.subnet} of ${target.publicIp} is not used: ${target.why}`, see)
   }

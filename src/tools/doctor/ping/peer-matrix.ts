@@ -4,9 +4,10 @@
 import { mapConcurrently } from '../../../base/serial-queue.ts'
 import type { NodeView } from '../node-view.ts'
 import { type Path, type PathOrigin, probedPaths } from '../path.ts'
+import type { LargePacketProbe } from './large-packets.ts'
 import { despiteLoss, measureLoss } from './loss.ts'
 import type { PacketLoss } from './outcome.ts'
-import { type Ask, askUnderlay, largestTo, type Probes } from './probes.ts'
+import { type Ask, askUnderlay, largestTo, networkProbes, type Probes, readPathOrigin } from './probes.ts'
 import type { LargestPacket } from './sizes.ts'
 
 /** Probe results of one tunnel or direct route to a peer. */
@@ -47,6 +48,17 @@ const SERIES = { count: 2, waitMs: 1000, intervalMs: 100, anyAnswer: true } as c
 export async function askPeers(view: NodeView, local: PathOrigin, probes: Probes): Promise<MatrixRow[]> {
   const peers = view.peers.map((peer) => probedPaths(peer, local)).filter((tunnels) => tunnels.length > 0)
   return mapConcurrently(peers, PARALLEL, ([first, second]) => askPeer(first!, second, probes))
+}
+
+/** flanneld knows nothing of a silent peer, so plain `doctor` finds out whether the host or only its tunnel is silent. */
+export async function askSilentPeers(
+  view: NodeView,
+  asked: readonly LargePacketProbe[],
+): Promise<{ rows: MatrixRow[]; local: PathOrigin } | null> {
+  const silent = asked.filter(({ smallPasses }) => !smallPasses).map(({ subnet }) => subnet)
+  const peers = view.peers.filter(({ subnet }) => silent.includes(subnet))
+  const local = view.flanneld && peers.length > 0 ? await readPathOrigin(view.status) : null
+  return local && { rows: await askPeers({ ...view, peers }, local, networkProbes(view)), local }
 }
 
 async function askPeer(first: Path, second: Path | undefined, probes: Probes): Promise<MatrixRow> {

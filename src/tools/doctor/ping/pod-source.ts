@@ -3,7 +3,7 @@
 // would masquerade a packet from a pod's address to the peer's own.
 
 import { parseIpPrefix } from '../../../../dataplane/index.ts'
-import { withNetworkSet } from '../../../config/network-set-advice.ts'
+import { configAdvice } from '../../../config/network-set-advice.ts'
 import { podAddress } from '../../../config/subnet-addresses.ts'
 import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import type { NodeView } from '../node-view.ts'
@@ -86,13 +86,13 @@ export function droppedSourceText({ path, source }: PodSourceProbe): string {
 }
 
 /** Names the filter, and its two cures. */
-export function sourceFilterAdvice({ tunnel }: Path): string {
+export function sourceFilterAdvice({ tunnel, local }: Path): string {
   const useTunnel = tunnel.device === '' ? 'set Backend.Type to "vxlan"' : 'turn Backend.DirectRouting off'
   const assignment = tunnel.device === '' ? 'Backend.Type=vxlan' : 'Backend.DirectRouting=false'
   return (
     "the underlay may pass only a host's own source address, as clouds and hypervisors do: " +
     'turn that filter off for all nodes (AWS: the source/destination check; GCE: set canIpForward; OpenStack: port security), ' +
-    withNetworkSet(`or ${useTunnel} and restart all daemons`, assignment)
+    configAdvice(local, `or ${useTunnel} and restart all daemons`, assignment)
   )
 }
 

@@ -3,7 +3,7 @@
 // virtual links (veth, bridges) pass such a batch whatever the size of its segments.
 
 import { shellCommand } from '../../../base/shell-command.ts'
-import { withNetworkSet } from '../../../config/network-set-advice.ts'
+import { configAdvice } from '../../../config/network-set-advice.ts'
 import { leastUnderlayBytes, type Path, type PathOrigin, type TunnelDevice } from '../path.ts'
 import { type Outcome, outcome } from './outcome.ts'
 
@@ -96,7 +96,7 @@ export function judgeTunnelSizes(
       return outcome(
         'bad',
         text,
-        withNetworkSet(`set Backend.MTU to ${whole} or leave it out, then restart the daemons`, 'Backend.MTU='),
+        configAdvice(local, `set Backend.MTU to ${whole} or leave it out, then restart the daemons`, 'Backend.MTU='),
       )
     }
     if (local.outerDf === 'set' && largest > 0 && largest === inTunnel.namedBytes) {
@@ -114,7 +114,7 @@ export function judgeTunnelSizes(
   const text = `${expected} passes, ${limit}; underlay ${underlay === null ? 'not proven' : `passes ${path ?? 'nothing large'}`}`
   if (tooLarge) {
     const next = `each packet of ${expected} is fragmented into two: set Backend.MTU to ${whole} or leave it out`
-    return outcome('warning', text, withNetworkSet(next, 'Backend.MTU='))
+    return outcome('warning', text, configAdvice(local, next, 'Backend.MTU='))
   }
   if (isPathSmaller) {
     const where = tunnel.underlayFamily === 'ipv6' ? 'before they leave' : 'on the path'
@@ -181,8 +181,8 @@ function smallPathAdvice({ overheadBytes }: TunnelDevice, local: PathOrigin, lim
   return withMtuCommand(`${takes}: ${set}, or raise the MTU of the path`, local, limit)
 }
 
-function withMtuCommand(advice: string, { backend }: PathOrigin, underlayBytes: number): string {
-  return backend.hasMtuKey ? withNetworkSet(advice, `Backend.MTU=${underlayBytes}`) : advice
+function withMtuCommand(advice: string, local: PathOrigin, underlayBytes: number): string {
+  return local.backend.hasMtuKey ? configAdvice(local, advice, `Backend.MTU=${underlayBytes}`) : advice
 }
 
 /**

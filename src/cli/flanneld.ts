@@ -1,0 +1,59 @@
+// How `doctor`, `why`, `ping` and `nodes` choose between our daemon and flanneld. Scripts learn from exit codes and from JSON
+// that our daemon is absent, so only `--flanneld` changes those. Text is about flanneld also without the flag.
+import { Option } from 'commander'
+import { FlanneletteError, usageError } from '../base/errors.ts'
+import { shellCommand } from '../base/shell-command.ts'
+import type { GivenFlags } from '../config/flag-values.ts'
+import { runningFlannel } from '../model/instances/flanneld-process.ts'
+import { listInstances } from '../model/instances/registry.ts'
+import type { NodeView } from '../tools/doctor/node-view.ts'
+import type { FlanneldView } from '../tools/flanneld/view.ts'
+import type { OutputForm } from './usage/result.ts'
+
+export interface DiagnosisFlags {
+  readonly flanneld?: boolean
+  readonly stateDir?: string
+  readonly output: OutputForm
+}
+
+export function flanneldOption(): Option {
+  return new Option('--flanneld', 'this node runs flanneld, or the flannel of k3s; needs root').conflicts('stateDir')
+}
+
+/** `given` replaces flags of flanneld. @throws FlanneletteError `usage`, `not-permitted`, `host-command` */
+export async function askFlanneld(given: GivenFlags = new Map()): Promise<FlanneldView> {
+  if (process.geteuid?.() !== 0) {
+    const remedy = 'run the command as root'
+    throw new FlanneletteError('not-permitted', 'cannot read the flags of flanneld and the firewall', { remedy })
+  }
+  if (runningFlannel() !== 'flanneld' && (await listInstances()).length > 0) {
+    throw usageError('this node runs flannelette, not flanneld', 'leave out --flanneld')
+  }
+  const { readFlanneldView } = await import('../tools/flanneld/view.ts')
+  const { readFlanneldStore } = await import('./flanneld-store.ts')
+  return readFlanneldView({ given, readStore: readFlanneldStore })
+}
+
+/** Returns the view of flanneld if the command is about it, else `ours`. @throws FlanneletteError as {@link askFlanneld} */
+export async function chooseView(ours: NodeView, flags: DiagnosisFlags, given?: GivenFlags): Promise<NodeView> {
+  if (flags.flanneld) return askFlanneld(given)
+  const program = ours.alive || flags.stateDir !== undefined ? undefined : runningFlannel()
+  if (program === undefined || (await listInstances()).length > 0) return ours
+  const hasRunOurs = ours.status !== null || ours.statusProblem !== null || ours.peers.length > 0
+  if (hasRunOurs || flags.output !== 'text') {
+    process.stderr.write(`${program} runs on this node; to diagnose its network, add --flanneld\n`)
+    return ours
+  }
+  process.stderr.write(
+    `diagnosing ${program}; without --flanneld, the exit code says only that flannelette does not run\n`,
+  )
+  return askFlanneld(given)
+}
+
+/** Returns the error of a command that has found no daemon, with the command that works if this node runs flanneld. */
+export function withFlanneldRemedy(error: unknown, command: 'doctor' | 'nodes'): unknown {
+  const program = runningFlannel()
+  if (program === undefined || !(error instanceof FlanneletteError)) return error
+  const remedy = `this node runs ${program}: ${shellCommand('flannelette', command, '--flanneld')}`
+  return new FlanneletteError(error.code, error.message, { remedy, retryable: error.retryable, cause: error })
+}

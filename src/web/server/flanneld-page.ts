@@ -1,0 +1,56 @@
+// The page of a node of flanneld. It has the tables and the path of an imagined packet, but no recorded packets.
+import { usageError } from '../../base/errors.ts'
+import type { ListenAddress } from '../../config/options.ts'
+import type { FlanneldView } from '../../tools/flanneld/view.ts'
+import { askNode } from '../../tools/why/question.ts'
+import type { ClusterSnapshot } from '../cluster.ts'
+import type { ClusterReader } from './cluster-reader.ts'
+import { nameOnPage, nodeSnapshot, readNodeNetwork, readOwnTables } from './node-page.ts'
+import { WebServer } from './web-server.ts'
+
+/** An open page asks each second, and each reading lists all leases of the store. */
+const VIEW_LIFETIME_MS = 5000
+
+/** @throws FlanneletteError `port-busy` */
+export function serveFlanneldPage(address: ListenAddress, readView: () => Promise<FlanneldView>): Promise<WebServer> {
+  return new WebServer(flanneldReader(cached(readView))).listen(address, '--web-listen')
+}
+
+function cached(readView: () => Promise<FlanneldView>): () => Promise<FlanneldView> {
+  let view: Promise<FlanneldView> | null = null
+  const forget = (): void => {
+    view = null
+  }
+  return () => {
+    view ??= readView().finally(() => setTimeout(forget, VIEW_LIFETIME_MS).unref())
+    return view
+  }
+}
+
+function flanneldReader(readView: () => Promise<FlanneldView>): ClusterReader {
+  const refuseRecording = async (): Promise<never> => {
+    throw usageError('flanneld records no packets', 'flannelette trace prints the command that captures them')
+  }
+  return {
+    snapshot: async () => snapshotOf(await readView()),
+    trace: refuseRecording,
+    way: refuseRecording,
+    tables: async (host) => readOwnTables(host, (await readView()).status, null),
+    network: async (about) => readNodeNetwork((await readView()).status, null, about),
+    async why(from, to, packet) {
+      const view = await readView()
+      return askNode(view, from, to, packet, nameOnPage(view.status))
+    },
+  }
+}
+
+function snapshotOf({ status, flanneld }: FlanneldView): ClusterSnapshot {
+  const snapshot = nodeSnapshot(status)
+  const [own, ...peers] = snapshot.hosts
+  const problems = flanneld.findings.filter(({ remedy }) => remedy !== null)
+  const messages = problems.map(({ severity, message }) =>
+    severity === 'unseen' ? `not checked: ${message}` : message,
+  )
+  const state = problems.some(({ severity }) => severity === 'error') ? 'not-ready' : 'ready'
+  return { ...snapshot, hosts: [{ ...own!, state, conditions: [...messages, ...own!.conditions] }, ...peers] }
+}

@@ -119,6 +119,8 @@ export interface WhyQuestion {
   readonly from: string
   readonly to: string
   readonly protocol: 'icmp' | 'tcp' | 'udp'
+  /** The destination port of TCP or UDP, as it was typed. Empty or absent for the default. */
+  readonly port?: string
   /** Length of the IP packet. */
   readonly sizeBytes: number
 }

@@ -13,8 +13,8 @@ export interface ClusterSource {
   readonly samples?: readonly Sample[]
   /** The first exchange of the traffic that the user sent last, if the source sends traffic. Changes with the snapshot. */
   readonly lastTrip?: Trip | null
-  /** True if the user has changed the cluster since `lastTrip`. */
-  readonly isTripOutdated?: boolean
+  /** What would become of that traffic now, if the user has changed the cluster since. */
+  readonly previewTrip?: Trip | null
   /** True while the cluster has the hidden fault of an exercise. Changes with the snapshot. */
   readonly isExercise?: boolean
   /** Tells the present state soon, and then each later one. Time runs backwards where a simulation is rewound. */

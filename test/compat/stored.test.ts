@@ -35,7 +35,7 @@ import {
 import { wireguardFlags } from '../support/lab/wireguard-hosts.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
 import { browserUnderTest, PLAYGROUND_URL } from '../support/web/browser.ts'
-import { chooseExercise, openPanel, perform, press } from '../support/web/playground-controls.ts'
+import { chooseExercise, openPanel, perform, performInSidebar, press } from '../support/web/playground-controls.ts'
 
 /** Runs daemons of a build until each knows the other, stops them, and returns the last status of the first. */
 async function runAndStop(root: string, hosts: readonly Host[]) {
@@ -147,7 +147,7 @@ describe.each(releasesSince(THIRD_RELEASE))('what version $version has just writ
       { kind: 'pod-source', pod: 'pod2.2', address: '10.9.9.9' },
       { kind: 'link', from: 'host3', to: '*', lossPercent: 1, isBlocked: true },
     ]
-    for (const action of actions) await perform(earlier, action)
+    for (const action of actions) await performInSidebar(earlier, action)
     await press(earlier, 'Copy link')
     const hash = await earlier.evaluate<string>('location.hash')
     if (opensOnTour) await chooseExercise(earlier, EXERCISES.vni.title)

@@ -23,13 +23,8 @@ const BLOCKS: Record<string, readonly (readonly [words: string, exitCode: number
     [ping('-q -s 1222 '), 0, ' 1 received'],
     [ping('-q -W 2 -s 1223 '), 1, ' 0 received'],
   ],
-  away: [
-    ['lab heal', 0, ''],
-    ['lab fault store-away', 0, 'store away'],
-    [ping('-q '), 0, ' 1 received'],
-    ['lab heal', 0, ''],
-  ],
   lease: [
+    ['lab heal', 0, ''],
     ['lab fault lease-expired host2', 0, 'host2'],
     [ping(), 1, 'Net Unreachable'],
     ['trace --last-drops -o line icmp', 0, 'no-route'],

@@ -16,7 +16,7 @@ test('a ping from pod to pod, as a PNG that moves', async () => {
   await page.locator('.guide-next').click()
   const slider = page.getByRole('slider')
   const atRouter = Number(await slider.inputValue())
-  const box = (await page.locator('.tour-network').boundingBox())!
+  const box = (await page.locator('.picture').boundingBox())!
   const clip = {
     x: Math.round(box.x - MARGIN),
     y: Math.round(box.y - MARGIN),
@@ -25,7 +25,7 @@ test('a ping from pod to pod, as a PNG that moves', async () => {
   }
 
   // The check mark waits for the packet.
-  await hide(page, '[data-end=arrived]:not([data-here=true]) > b::after')
+  await hide(page, '[data-end=delivered]:not([data-here=true]) > b::after')
   await page.evaluate(`document.querySelector('.tour-slider').style.opacity = 0`)
 
   const frames: Buffer[] = []
@@ -33,7 +33,7 @@ test('a ping from pod to pod, as a PNG that moves', async () => {
   while (!hasArrived) {
     await slider.fill(`${frames.length}`)
     frames.push(await page.screenshot({ clip }))
-    hasArrived = await page.locator('[data-here=true][data-end=arrived]').isVisible()
+    hasArrived = await page.locator('[data-here=true][data-end=delivered]').isVisible()
   }
 
   const strip = await page

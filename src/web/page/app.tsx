@@ -26,7 +26,7 @@ interface ViewEntry {
   readonly hasOwnHeading?: boolean
 }
 
-const MAP: ViewEntry = { id: 'map', View: MapView }
+const MAP: ViewEntry = { id: 'map', View: MapView, hasOwnHeading: true }
 const INSPECTING_VIEWS: readonly ViewEntry[] = [
   { id: 'journey', View: JourneyView },
   { id: 'why', View: WhyView },
@@ -39,6 +39,9 @@ interface AppProps {
   readonly source: ClusterSource
   /** Stands in an `aside` beside the view; on a phone, below it. Its headings start at h2, those of a view at h3. */
   readonly sidebar?: ComponentChildren
+  /** Stands above the sidebar; on a phone, above the view. */
+  readonly task?: ComponentChildren
+  /** One with the id of a built-in view takes its place. */
   readonly extraViews?: readonly ViewEntry[]
   /** By default each view has a tab. Here the others are opened by links, and belong to the tab of the map. */
   readonly tabs?: readonly Tab[]
@@ -49,14 +52,15 @@ interface Tab {
   readonly title: string
 }
 
-export function App({ source, sidebar, extraViews = [], tabs: givenTabs }: AppProps) {
+export function App({ source, sidebar, task, extraViews = [], tabs: givenTabs }: AppProps) {
   const { cluster, samples, problem } = useCluster(source)
   const { frame } = useTexts()
   const hash = useHash()
-  const views = [MAP, ...extraViews, ...INSPECTING_VIEWS]
+  const views = [...extraViews, MAP, ...INSPECTING_VIEWS]
   // Only Journey has a filter, and the links of release 0.2 leave out the name of that view.
   const wanted = hash.get('view') ?? (hash.has('filter') ? 'journey' : 'map')
-  const { id, View, isWide, hasOwnHeading } = views.find((view) => view.id === wanted) ?? MAP
+  const viewNamed = (name: string) => views.find((view) => view.id === name)
+  const { id, View, isWide, hasOwnHeading } = viewNamed(wanted) ?? viewNamed(MAP.id)!
   const tabs = givenTabs ?? views.map((view) => ({ id: view.id, title: frame.views[view.id].title }))
   const hasTab = tabs.some((tab) => tab.id === id)
   const tabId = hasTab ? id : MAP.id
@@ -75,6 +79,9 @@ export function App({ source, sidebar, extraViews = [], tabs: givenTabs }: AppPr
         <DisplaySettings />
       </header>
       <div class="app-body">
+        <div class="app-task" hidden={isWide}>
+          {task}
+        </div>
         <main class="app-main">
           <Problem text={problem} />
           <div id="view" role="tabpanel" aria-labelledby={`tab-${tabId}`} data-shows={id} tabIndex={-1}>

@@ -1,6 +1,6 @@
 // State that the views share with the browser: the URL hash, single keys, and answers that arrive later.
 import { createContext } from 'preact'
-import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
+import { useContext, useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { ClusterSnapshot } from '../cluster.ts'
 
 /** A link may hold anything. Further keys are ignored, and so is a longer value in the views. */
@@ -65,16 +65,26 @@ export function useIsWhyOff(): boolean {
 /** True during an exercise, in which the map tells the cause of a loss only on request. */
 export const IsExercise = createContext(false)
 
+/** An odd VNI beside those of the other hosts would solve an exercise at a glance. */
+export function useHidesVni(): boolean {
+  const isWhyOff = useIsWhyOff()
+  return useContext(IsExercise) || isWhyOff
+}
+
 /**
- * Binds actions to values of `KeyboardEvent.key`; a letter works in either case. Keys typed into a form field, or with
- * Ctrl, Alt or Meta, are left alone.
+ * Binds actions to values of `KeyboardEvent.key`; a letter works in either case. Keys typed into a form field or a
+ * dialog, or with Ctrl, Alt or Meta, are left alone.
  */
 export function useKeys(actions: Readonly<Record<string, () => void>>): void {
   useLayoutEffect(() => {
     const onKey = (event: KeyboardEvent) => {
       const action = actions[event.key] ?? actions[event.key.toLowerCase()]
       if (action === undefined || event.defaultPrevented || event.ctrlKey || event.altKey || event.metaKey) return
-      if ((event.target as Element).closest('input:not([type=range], [type=checkbox], [type=radio]), select, textarea'))
+      if (
+        (event.target as Element).closest(
+          'input:not([type=range], [type=checkbox], [type=radio]), select, textarea, dialog',
+        )
+      )
         return
       event.preventDefault()
       action()

@@ -1,6 +1,8 @@
 // The imagined packet of Why and of the map: read from the URL hash, and chosen with a row of controls.
+
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import { type ClusterSnapshot, type HostSnapshot, tunnelHolderOf, type WhyQuestion } from '../cluster.ts'
+import { DEFAULT_QUESTION_PORTS, DEFAULT_SIMULATED_PORTS } from '../question-port.ts'
 import { Choice, TextField } from './elements.tsx'
 import { setHash } from './hooks.ts'
 import { useTexts } from './language.tsx'
@@ -11,7 +13,8 @@ const PING_BYTES = 84
 /** Stands inside an element of the class `controls`. */
 export function QuestionFields({ question, cluster }: { question: WhyQuestion; cluster: ClusterSnapshot }) {
   const { why, terms } = useTexts()
-  const { from, to, protocol, sizeBytes } = question
+  const { from, to, protocol, port, sizeBytes } = question
+  const defaultPorts = cluster.kind === 'simulation' ? DEFAULT_SIMULATED_PORTS : DEFAULT_QUESTION_PORTS
   return (
     <>
       <Endpoint label={terms.from} value={from} cluster={cluster} onChange={(from) => setHash({ from })} />
@@ -25,6 +28,14 @@ export function QuestionFields({ question, cluster }: { question: WhyQuestion; c
         options={PROTOCOL_OPTIONS}
         onChange={(protocol) => setHash({ protocol })}
       />
+      {protocol !== 'icmp' && (
+        <TextField
+          label={terms.port}
+          size={5}
+          value={port || `${defaultPorts[protocol]}`}
+          onChange={(port) => setHash({ port })}
+        />
+      )}
       <TextField label={terms.size} size={5} value={`${sizeBytes}`} onChange={(size) => setHash({ size })} />
     </>
   )
@@ -37,6 +48,7 @@ export function questionOf(hash: URLSearchParams, cluster: ClusterSnapshot): Why
     from: hash.get('from') ?? first,
     to: hash.get('to') ?? second,
     protocol: PROTOCOL_OPTIONS.find(([name]) => name === hash.get('protocol'))?.[0] ?? 'icmp',
+    port: hash.get('port') ?? '',
     sizeBytes: Number.parseInt(hash.get('size') ?? '', 10) || PING_BYTES,
   }
 }

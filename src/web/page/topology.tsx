@@ -1,17 +1,21 @@
 // The Topology view: pods on their hosts, hosts on the underlay, and each fault where it acts.
-import { useContext } from 'preact/hooks'
+
 import { type ActiveFault, type ClusterSnapshot, type HostSnapshot, tunnelHolderOf } from '../cluster.ts'
 import { wordFor } from '../texts/translation.ts'
-import { IsExercise, setHash, useIsWhyOff } from './hooks.ts'
+import { setHash, useHidesVni } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
+import { type Box, boxId } from './picture/box.ts'
+import { HostPicture } from './picture/host-picture.tsx'
+import { PartBox } from './picture/part-box.tsx'
 
 /** A daemon may have thousands of peers. */
 const MAX_HOSTS = 64
 
 const TONES = { ready: 'good', 'not-ready': 'bad', stopped: 'bad', unknown: 'dim' }
+const TUNNEL_KINDS = { engine: 'program', kernel: 'tunnel', wireguard: 'tunnel' } as const
 
 export function TopologyView({ cluster: { hosts, faults } }: { cluster: ClusterSnapshot }) {
-  const { topology } = useTexts()
+  const { topology, picture } = useTexts()
   const hasTunnel = hosts.some((host) => tunnelHolderOf(host) !== undefined)
   const hasVni = hosts.some(({ settings }) => 'VNI' in settings)
   return (
@@ -28,51 +32,37 @@ export function TopologyView({ cluster: { hosts, faults } }: { cluster: ClusterS
         <Faults faults={faults.filter((fault) => fault.hosts.length === 0)} />
       </section>
       {hasVni && <p class="dim">{topology.aboutSettings}</p>}
-      {hosts.length > MAX_HOSTS && <p>{topology.notDrawn(hosts.length - MAX_HOSTS)}</p>}
+      {hosts.length > MAX_HOSTS && <p>{picture.notDrawn(hosts.length - MAX_HOSTS)}</p>}
     </>
   )
 }
 
 function Host({ host, faults }: { host: HostSnapshot; faults: readonly ActiveFault[] }) {
-  const { topology } = useTexts()
-  const tone = TONES[host.state]
+  const { topology, picture } = useTexts()
+  const { name, state, subnets, addresses, conditions } = host
+  const tone = TONES[state]
+  const pods = host.pods.map((pod): Box[] => [
+    { id: boxId(pod.name, 'pod'), kind: 'pod', title: pod.name, values: pod.addresses },
+  ])
+  const subnet: Box = {
+    id: boxId(name, 'subnet'),
+    kind: 'device',
+    title: topology.podSubnet,
+    values: subnets,
+    note: subnets.length === 0 ? picture.noLease : '',
+    details: state === 'unknown' ? picture.onlyLease : '',
+  }
   return (
-    <section class="topology-host" aria-label={host.name} data-faulty={faults.length > 0 || tone === 'bad'}>
-      <div class="card">
-        <div class="topology-title">
-          <h3>{host.name}</h3>
-          <b class={tone}>{topology.states[host.state]}</b>
-        </div>
-        <ul class="topology-pods">
-          {host.pods.map(({ name, addresses }) => (
-            <li key={name}>
-              <b>{name}</b>
-              {addresses.map((address) => (
-                <div key={address}>{address}</div>
-              ))}
-            </li>
-          ))}
-        </ul>
-        <div class="topology-subnet">
-          {host.subnets.map((subnet) => (
-            <div key={subnet}>
-              <span class="dim">{topology.podSubnet}</span> {subnet}
-            </div>
-          ))}
-          {host.subnets.length === 0 && topology.noLease}
-        </div>
-        <Vtep host={host} />
-        {host.conditions.map((condition) => (
-          <p key={condition} class="bad">
+    <section class="topology-host" aria-label={name} data-faulty={faults.length > 0 || tone === 'bad'}>
+      <HostPicture plan={{ name, pods, parts: [subnet] }} badge={<b class={tone}>{topology.states[state]}</b>}>
+        {host.dataplane !== '' && <Dataplane host={host} />}
+        <PartBox box={{ id: boxId(name, 'nic'), kind: 'nic', title: topology.publicAddress, values: addresses }} />
+      </HostPicture>
+      <div class="topology-link">
+        {conditions.map((condition) => (
+          <p key={condition} class="topology-condition bad">
             <Reported text={condition} />
           </p>
-        ))}
-      </div>
-      <div class="topology-link">
-        {host.addresses.map((address) => (
-          <div key={address} class="topology-address">
-            <span class="dim">{topology.publicAddress}</span> <b>{address}</b>
-          </div>
         ))}
         <Faults faults={faults} />
       </div>
@@ -80,36 +70,26 @@ function Host({ host, faults }: { host: HostSnapshot; faults: readonly ActiveFau
   )
 }
 
-function Vtep({ host }: { host: HostSnapshot }) {
-  const { topology, frame } = useTexts()
-  const isWhyOff = useIsWhyOff()
-  // An odd VNI beside those of the other hosts would solve an exercise at a glance.
-  const hidesVni = useContext(IsExercise) || isWhyOff
+function Dataplane({ host }: { host: HostSnapshot }) {
+  const { topology } = useTexts()
+  const hidesVni = useHidesVni()
   const settings = Object.entries(host.settings).filter(([label]) => !(hidesVni && label === 'VNI'))
+  const holder = tunnelHolderOf(host)
+  const kind = holder === undefined ? 'table' : TUNNEL_KINDS[holder]
   return (
-    <div class="topology-vtep">
-      <div class="topology-title">
-        <b>{wordFor(topology.dataplanes, host.dataplane)}</b>
-        {host.dataplane !== '' && (
-          <button
-            type="button"
-            aria-label={topology.tablesOf(host.name)}
-            onClick={() => setHash({ view: 'tables', host: host.name })}
-          >
-            {frame.views.tables.title}
-          </button>
-        )}
-      </div>
-      {host.state === 'unknown' && <span class="dim">{topology.onlyLease}</span>}
+    <PartBox box={{ id: boxId(host.name, 'tunnel'), kind, title: wordFor(topology.dataplanes, host.dataplane) }}>
       <dl>
         {settings.map(([label, value]) => (
           <div key={label}>
             <dt class="dim">{wordFor(topology.settings, label)}</dt>
-            <dd>{value}</dd>
+            <dd class="mono">{value}</dd>
           </div>
         ))}
       </dl>
-    </div>
+      <button type="button" onClick={() => setHash({ view: 'tables', host: host.name })}>
+        {topology.tablesOf(host.name)}
+      </button>
+    </PartBox>
   )
 }
 

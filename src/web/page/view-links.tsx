@@ -13,6 +13,12 @@ export function openView(view: ViewName, values: Readonly<Record<string, string>
   if (panel.getBoundingClientRect().top < 0) panel.scrollIntoView()
 }
 
+/** Scrolls to the view if the controls stand above or below it, as on a phone. */
+export function revealView(): void {
+  const view = document.querySelector('main')!
+  if (view.offsetWidth === document.body.offsetWidth) view.scrollIntoView()
+}
+
 /** `host` is the host that Tables opens with. */
 export function ViewLinks({ views, host }: { views: readonly ViewName[]; host?: string }) {
   const { frame } = useTexts()

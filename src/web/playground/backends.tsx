@@ -4,12 +4,9 @@ import '../page/map/map.css'
 import { useMemo, useState } from 'preact/hooks'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { Prose, useTexts } from '../page/language.tsx'
-import { Drawing } from '../page/map/drawing.tsx'
-import { compareHeaders } from '../page/map/header-changes.ts'
-import { useHeaderName } from '../page/map/headers.tsx'
-import { END_SIGNS } from '../page/map/packet.tsx'
+import { MapPicture, useMapPlan } from '../page/map/map-picture.tsx'
 import { PlayerControls, usePlayer } from '../page/map/player.tsx'
-import { Sentence, useStopTitle } from '../page/map/stop-card.tsx'
+import { END_SIGNS, Sentence, useStopTitle } from '../page/map/stop-card.tsx'
 import { tripIn } from '../simulation/sample-trip.ts'
 import type { Setup, SimulatedBackend } from '../simulation/scenario.ts'
 import type { Texts } from '../texts/languages.ts'
@@ -84,7 +81,7 @@ function BackendCard(props: { backend: SimulatedBackend; trip: Trip; position: n
   const { backend, trip, position, switches } = props
   const { backends, ends } = useTexts().map
   const titleOf = useStopTitle()
-  const nameOf = useHeaderName()
+  const plan = useMapPlan(trip.network, trip.ways)
   const way = trip.ways[0]!
   const { stops, end } = way
   const onWire = end === 'delivered' ? stops.findIndex(({ place }) => place === 'underlay') : stops.length - 1
@@ -103,19 +100,6 @@ function BackendCard(props: { backend: SimulatedBackend; trip: Trip; position: n
         <Figure label={backends.mtu} value={figures?.mtuBytes} />
         <Figure label={backends.crossings} value={figures?.crossings} />
       </dl>
-      <Drawing network={trip.network} way={way} index={index} />
-      <div>
-        <p class="dim">
-          {index + 1}/{stops.length} {titleOf(stops[index]!)}
-        </p>
-        <p class="map-changes">
-          {compareHeaders(stops[index]!.headers).present.map((shown) => (
-            <span key={shown.key} data-tone={shown.tone}>
-              {nameOf(shown)} {shown.header.bytes}
-            </span>
-          ))}
-        </p>
-      </div>
       <div>
         <p>
           <Prose text={backends.notes[NOTES[backend](way, switches)]} />
@@ -126,6 +110,10 @@ function BackendCard(props: { backend: SimulatedBackend; trip: Trip; position: n
           </p>
         )}
       </div>
+      <p class="dim">
+        {index + 1}/{stops.length} {titleOf(stops[index]!)}
+      </p>
+      <MapPicture network={trip.network} plan={plan} way={way} index={index} />
     </section>
   )
 }

@@ -1,12 +1,14 @@
-// The panels that change the cluster: a host, a lease, a pod, or the underlay.
+// The forms that change the cluster: a host, a lease, a pod, or the underlay.
+
 import { useState } from 'preact/hooks'
 import { BACKENDS, type BackendRow } from '../../config/backend-rows.ts'
 import { Choice } from '../page/elements.tsx'
 import { useTexts } from '../page/language.tsx'
+import type { EditTarget } from '../page/picture/box.ts'
 import { HEALTHY_LINK, type HostSettings, type LeaseFields, type LinkSettings, RANGES } from '../simulation/scenario.ts'
 import type { Texts } from '../texts/languages.ts'
-import { type Fields, Form, optionsOf, Panel } from './form.tsx'
-import { FIRST_PING, type Session } from './session.ts'
+import { type Fields, Form, optionsOf } from './form.tsx'
+import type { Session } from './session.ts'
 
 function hostFields({ terms, playground: { host } }: Texts, { protocol, nextHop }: BackendRow): Fields<HostSettings> {
   return {
@@ -32,11 +34,6 @@ function leaseFields({ terms }: Texts, { nextHop }: BackendRow): Fields<LeaseFie
 
 function linkFields({ playground: { underlay } }: Texts, { protocol }: BackendRow): Fields<LinkSettings> {
   return {
-    lossPercent: { label: underlay.lose, range: RANGES.percent },
-    duplicatePercent: { label: underlay.duplicate, range: RANGES.percent },
-    reorderPercent: { label: underlay.reorder, range: RANGES.percent },
-    corruptPercent: { label: underlay.corrupt, range: RANGES.percent },
-    mtuBytes: { label: underlay.mtu, range: RANGES.mtuBytes },
     ...(protocol === 'udp' && {
       isBlocked: {
         label: underlay.firewall,
@@ -46,6 +43,11 @@ function linkFields({ playground: { underlay } }: Texts, { protocol }: BackendRo
         ],
       },
     }),
+    mtuBytes: { label: underlay.mtu, range: RANGES.mtuBytes },
+    lossPercent: { label: underlay.lose, range: RANGES.percent },
+    duplicatePercent: { label: underlay.duplicate, range: RANGES.percent },
+    reorderPercent: { label: underlay.reorder, range: RANGES.percent },
+    corruptPercent: { label: underlay.corrupt, range: RANGES.percent },
   }
 }
 
@@ -53,49 +55,67 @@ const hostNames = ({ cluster }: Session) => cluster.hosts.map(({ name }) => name
 
 const backendIn = ({ simulation }: Session) => BACKENDS[simulation.scenario.setup.encapsulation]
 
-/** During an exercise the forms are blank, because their present values would reveal the fault. */
+/** During an exercise a form is blank if it has values that the map does not show, which would reveal the fault. */
 function disclosed<T>(session: Session, values: Partial<T>): Partial<T> {
   return session.isExercise ? {} : values
 }
 
-export function HostPanel({ session }: { session: Session }) {
+export function ChangeForm({ session, target }: { session: Session; target: EditTarget }) {
+  switch (target.kind) {
+    case 'host':
+      return <HostForm session={session} host={target.host} />
+    case 'lease':
+      return <LeaseForm session={session} host={target.host} />
+    case 'pod':
+      return <PodForm session={session} pod={target.pod} />
+    case 'link':
+      return <LinkForm session={session} pressed={target} />
+  }
+}
+
+function Heading({ title, about }: { title: string; about: string }) {
+  return (
+    <>
+      <h2 id="editor-title">{title}</h2>
+      <p class="dim">{about}</p>
+    </>
+  )
+}
+
+function HostForm({ session, host }: { session: Session; host: string }) {
   const texts = useTexts()
   const { terms, playground } = texts
   const { simulation } = session
-  const [host, setHost] = useState(hostNames(session)[1]!)
   return (
-    <Panel title={playground.host.title} about={playground.host.about} views={['tables', 'topology']}>
-      <Choice label={terms.host} value={host} options={optionsOf(hostNames(session))} onChange={setHost} />
+    <>
+      <Heading title={playground.host.title(host)} about={playground.host.about} />
       <Form<HostSettings>
-        key={host}
         fields={hostFields(texts, backendIn(session))}
         values={disclosed(session, simulation.settingsOf(host))}
         submit={terms.apply}
         needsEdit
         onSubmit={(edits) => session.apply({ kind: 'configure', host, ...edits })}
       />
-    </Panel>
+    </>
   )
 }
 
-export function LeasePanel({ session }: { session: Session }) {
+function LeaseForm({ session, host }: { session: Session; host: string }) {
   const texts = useTexts()
   const { terms, playground } = texts
-  const [host, setHost] = useState(hostNames(session)[1]!)
   const lease = session.cluster.leases.find((row) => row.host === host)
   const renew = () => session.apply({ kind: 'renew-lease', host })
   return (
-    <Panel title={playground.lease.title} about={playground.lease.about} views={['leases']}>
-      <Choice label={terms.host} value={host} options={optionsOf(hostNames(session))} onChange={setHost} />
-      {lease === undefined && !session.isExercise ? (
-        <Form key={host} fields={{}} values={{}} submit={playground.lease.renew} onSubmit={renew}>
+    <>
+      <Heading title={playground.lease.title(host)} about={playground.lease.about} />
+      {lease === undefined ? (
+        <Form fields={{}} values={{}} submit={playground.lease.renew} onSubmit={renew}>
           <p class="play-full-row">{playground.lease.none(host)}</p>
         </Form>
       ) : (
         <Form<LeaseFields>
-          key={host}
           fields={leaseFields(texts, backendIn(session))}
-          values={disclosed(session, lease ?? {})}
+          values={lease}
           submit={terms.apply}
           needsEdit
           buttons={{
@@ -105,38 +125,36 @@ export function LeasePanel({ session }: { session: Session }) {
           onSubmit={(edits) => session.apply({ kind: 'edit-lease', host, ...edits })}
         />
       )}
-    </Panel>
+    </>
   )
 }
 
-export function PodPanel({ session }: { session: Session }) {
+function PodForm({ session, pod }: { session: Session; pod: string }) {
   const { terms, playground } = useTexts()
-  const [pod, setPod] = useState(FIRST_PING.from)
-  const names = session.cluster.hosts.flatMap(({ pods }) => pods.map(({ name }) => name))
   return (
-    <Panel title={playground.pod.title} about={playground.pod.about}>
-      <Choice label={playground.pod.pod} value={pod} options={optionsOf(names)} onChange={setPod} />
+    <>
+      <Heading title={playground.pod.title(pod)} about={playground.pod.about} />
       <Form<{ address: string }>
-        key={pod}
         fields={{ address: { label: playground.pod.source, fillsRow: true } }}
         values={disclosed(session, { address: session.simulation.sourceOf(pod) })}
         submit={terms.apply}
         needsEdit
         onSubmit={(edits) => session.apply({ kind: 'pod-source', pod, address: edits.address! })}
       />
-    </Panel>
+    </>
   )
 }
 
-export function UnderlayPanel({ session }: { session: Session }) {
+function LinkForm({ session, pressed }: { session: Session; pressed: { from: string; to: string } }) {
   const texts = useTexts()
   const { terms, playground } = texts
-  const [from, setFrom] = useState(hostNames(session)[0]!)
-  const [to, setTo] = useState(hostNames(session)[1]!)
+  const [from, setFrom] = useState(pressed.from)
+  const [to, setTo] = useState(pressed.to)
   const options = [...optionsOf(hostNames(session)), ['*', playground.underlay.everyHost] as const]
   const change = (settings: Partial<LinkSettings>) => session.apply({ kind: 'link', from, to, ...settings })
   return (
-    <Panel title={playground.underlay.title} about={playground.underlay.about} views={['traffic']}>
+    <>
+      <Heading title={playground.underlay.title} about={playground.underlay.about} />
       <div class="play-grid">
         <Choice label={playground.underlay.leaving} value={from} options={options} onChange={setFrom} />
         <Choice label={playground.underlay.entering} value={to} options={options} onChange={setTo} />
@@ -154,7 +172,7 @@ export function UnderlayPanel({ session }: { session: Session }) {
           onSubmit={change}
         />
       )}
-    </Panel>
+    </>
   )
 }
 

@@ -4,7 +4,7 @@ import { EXERCISES } from '../../lab/exercise-catalog.ts'
 import { Problem } from '../page/elements.tsx'
 import { setHash, useHash } from '../page/hooks.ts'
 import { useTexts } from '../page/language.tsx'
-import { ViewLinks } from '../page/view-links.tsx'
+import { revealView, ViewLinks } from '../page/view-links.tsx'
 import { actionText } from '../simulation/action-text.ts'
 import {
   exerciseScenario,
@@ -24,6 +24,7 @@ export function startExercise(session: Session, number: number): void {
   const seed = crypto.getRandomValues(new Uint16Array(1))[0]!
   session.load(exerciseScenario(SIMULATED_EXERCISES[number - 1]!, seed))
   setHash({ view: 'map' })
+  scrollTo(0, 0)
 }
 
 /** Lists titles and stories only, because the name of an exercise reveals its fault. */
@@ -61,7 +62,7 @@ export function ExerciseCard({ session }: { session: Session }) {
     heading.current?.focus()
   }
   return (
-    <section class="play-card" aria-label={playground.exercise.label}>
+    <section class="play play-card" aria-label={playground.exercise.label}>
       <h2 ref={heading} tabIndex={-1}>
         {terms.labelled(playground.exercise.label, text.title)}
       </h2>
@@ -97,11 +98,9 @@ function Progress({ session, name, predicted }: { session: Session; name: Simula
     session.apply(probe)
     if (view !== 'journey') setHash({ view: 'map' })
   }
-  // On a phone the view stands above the card.
   const reveal = (probe: Send) => {
     show(probe)
-    const panel = document.getElementById('view')!
-    if (panel.getBoundingClientRect().top < 0) panel.scrollIntoView()
+    revealView()
   }
   const check = (repairs: readonly Action[]) => {
     const result = simulation.check()

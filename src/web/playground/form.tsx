@@ -1,9 +1,8 @@
-// The parts of which the controls are made: a panel that folds, and a form that is described by a table of fields.
+// A form that is described by a table of fields.
 import type { ComponentChildren } from 'preact'
 import { useId, useState } from 'preact/hooks'
 import { Problem } from '../page/elements.tsx'
 import { useTexts } from '../page/language.tsx'
-import { ViewLinks, type ViewName } from '../page/view-links.tsx'
 
 type Value = string | number | boolean
 
@@ -19,29 +18,6 @@ export type Fields<T> = { readonly [Name in keyof T]?: Field }
 
 export function optionsOf(names: readonly string[]): [string, string][] {
   return names.map((name) => [name, name])
-}
-
-interface PanelProps {
-  readonly title: string
-  readonly about: string
-  /** The views that explain what the panel changes. */
-  readonly views?: readonly ViewName[]
-  readonly children: ComponentChildren
-}
-
-/** Opening a panel closes the other ones. */
-export function Panel({ title, about, views, children }: PanelProps) {
-  const reveal = ({ currentTarget: panel }: { currentTarget: HTMLDetailsElement }) => {
-    if (panel.open) panel.scrollIntoView({ block: 'nearest' })
-  }
-  return (
-    <details class="play-panel" name="controls" aria-label={title} onToggle={reveal}>
-      <summary>{title}</summary>
-      <p class="dim">{about}</p>
-      {children}
-      {views && <ViewLinks views={views} />}
-    </details>
-  )
 }
 
 /** `attempt` runs a change; `problem` is the message of the last one if that was refused. */

@@ -1,15 +1,19 @@
 // Starts the playground: the views of the web page over a simulated cluster, with controls beside them.
+
 import { render } from 'preact'
 import { useLayoutEffect, useMemo } from 'preact/hooks'
 import { App } from '../page/app.tsx'
 import { Problem } from '../page/elements.tsx'
 import { setHash } from '../page/hooks.ts'
 import { useTexts, WithLanguage } from '../page/language.tsx'
+import { MapView } from '../page/map/map-view.tsx'
+import type { ViewProps } from '../source.ts'
 import { Backends } from './backends.tsx'
+import { WithEditor } from './editor.tsx'
 import { ExercisesView, startExercise } from './exercise.tsx'
 import { followAddressBar } from './link.ts'
 import { Session } from './session.ts'
-import { Sidebar } from './sidebar.tsx'
+import { Sidebar, Task } from './sidebar.tsx'
 import { LeasesView } from './tour/leases-view.tsx'
 import { TourView } from './tour/tour-view.tsx'
 import './playground.css'
@@ -25,7 +29,15 @@ function Playground({ session }: { session: Session }) {
     { id: 'map', title: frame.explore },
     { id: 'exercises', title: frame.views.exercises.title },
   ] as const
-  return <App source={session} extraViews={views} tabs={tabs} sidebar={<Sidebar session={session} />} />
+  return (
+    <App
+      source={session}
+      extraViews={views}
+      tabs={tabs}
+      task={<Task session={session} />}
+      sidebar={<Sidebar session={session} />}
+    />
+  )
 }
 
 function ownViews(session: Session) {
@@ -34,7 +46,13 @@ function ownViews(session: Session) {
     setHash({ stop: 'pods' })
     startExercise(session, 1)
   }
+  const EditableMap = (props: ViewProps) => (
+    <WithEditor session={session}>
+      <MapView {...props} />
+    </WithEditor>
+  )
   return [
+    { id: 'map', View: EditableMap, hasOwnHeading: true },
     { id: 'tour', View: () => <TourView onExercise={onExercise} />, isWide: true, hasOwnHeading: true },
     { id: 'exercises', View: () => <ExercisesView session={session} />, isWide: true },
     { id: 'backends', View: () => <Backends />, isWide: true },

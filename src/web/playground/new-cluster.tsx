@@ -3,7 +3,7 @@ import { BACKENDS } from '../../config/backend-rows.ts'
 import { useTexts } from '../page/language.tsx'
 import { RANGES, type Setup, SIMULATED_DEVICES } from '../simulation/scenario.ts'
 import type { Texts } from '../texts/languages.ts'
-import { type Fields, Form, optionsOf, Panel } from './form.tsx'
+import { type Fields, Form, optionsOf } from './form.tsx'
 import { FIRST_PING, type Session } from './session.ts'
 
 /** The choices of the form, each of which fits any number of hosts. */
@@ -48,13 +48,15 @@ export function ClusterPanel({ session }: { session: Session }) {
   const { setup, seed } = session.simulation.scenario
   const values = choicesOf(setup)
   return (
-    <Panel title={cluster.title} about={cluster.about} views={['backends']}>
+    <details class="play-panel" aria-label={cluster.title}>
+      <summary>{cluster.title}</summary>
+      <p class="dim">{cluster.about}</p>
       <Form<Choices>
         fields={fieldsOf(texts)}
         values={values}
         submit={cluster.create}
         onSubmit={(edits) => session.load({ setup: setupOf({ ...values, ...edits }), seed, actions: [FIRST_PING] })}
       />
-    </Panel>
+    </details>
   )
 }

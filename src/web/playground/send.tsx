@@ -1,7 +1,9 @@
 // The form that sends packets.
+
 import { useState } from 'preact/hooks'
 import { Choice } from '../page/elements.tsx'
 import { useTexts } from '../page/language.tsx'
+import { revealView } from '../page/view-links.tsx'
 import { PROTOCOL_OPTIONS } from '../page/wording.ts'
 import { RANGES, type Send } from '../simulation/scenario.ts'
 import type { Texts } from '../texts/languages.ts'
@@ -39,9 +41,7 @@ export function SendForm({ session }: { session: Session }) {
     const packet = { ...last, ...edits, from }
     session.apply(isTyped ? packet : { ...packet, to })
     setLast(packet)
-    // On a phone the form stands below the view, which shows the result.
-    const view = document.querySelector('main')!
-    if (view.offsetWidth === document.body.offsetWidth) view.scrollIntoView()
+    revealView()
   }
   return (
     <section aria-label={playground.send.title}>

@@ -37,9 +37,8 @@ export class Session implements ClusterSource {
     return this.simulation.lastTrip
   }
 
-  get isTripOutdated() {
-    const { lastTrip, scenario, position } = this.simulation
-    return lastTrip !== null && scenario.actions[position - 1]!.kind !== 'send'
+  get previewTrip() {
+    return this.simulation.previewTrip
   }
 
   get isExercise() {

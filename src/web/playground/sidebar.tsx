@@ -1,40 +1,45 @@
-// The controls beside the views: the timeline of actions, the forms that add one, and the link to the result.
-import { Fragment } from 'preact'
+// The controls beside the views: the form that sends packets, the timeline of actions, and the link to the result.
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { ClusterSnapshot } from '../cluster.ts'
 import { KeyHint } from '../page/elements.tsx'
 import { useKeys } from '../page/hooks.ts'
 import { useTexts } from '../page/language.tsx'
+import { Pencil } from '../page/picture/part-box.tsx'
 import { ViewLinks } from '../page/view-links.tsx'
 import { actionText } from '../simulation/action-text.ts'
 import { isLargeAction } from '../simulation/work.ts'
-import { HostPanel, LeasePanel, PodPanel, UnderlayPanel } from './changes.tsx'
 import { ExerciseCard } from './exercise.tsx'
 import { withoutWhy, writeLink } from './link.ts'
 import { ClusterPanel } from './new-cluster.tsx'
 import { SendForm } from './send.tsx'
 import type { Session } from './session.ts'
 
-export function Sidebar({ session }: { session: Session }) {
+/** Renders the component again after each change of the session. */
+function useChanges(session: Session): void {
   const [, setCluster] = useState(session.cluster)
   useLayoutEffect(() => session.subscribe(() => setCluster(session.cluster)), [session])
-  // The keys reset the forms for a new cluster, which may lack the hosts that they have selected.
+}
+
+export function Task({ session }: { session: Session }) {
+  useChanges(session)
+  return <ExerciseCard key={session.generation} session={session} />
+}
+
+export function Sidebar({ session }: { session: Session }) {
+  const { playground } = useTexts()
+  useChanges(session)
+  // The key resets the form for a new cluster, which may lack the pods that it has selected.
   return (
-    <div class="play">
-      <Fragment key={session.generation}>
-        <ExerciseCard session={session} />
-        <SendForm session={session} />
-      </Fragment>
+    <div class="play play-sidebar">
+      <SendForm key={session.generation} session={session} />
+      {!session.isExercise && (
+        <p>
+          <Pencil /> {playground.pressToChange}
+        </p>
+      )}
       <Timeline session={session} />
-      <div>
-        <Fragment key={session.generation}>
-          <HostPanel session={session} />
-          <LeasePanel session={session} />
-          <PodPanel session={session} />
-          <UnderlayPanel session={session} />
-        </Fragment>
-        <ClusterPanel session={session} />
-      </div>
+      <ViewLinks views={['journey', 'why', 'tables', 'traffic', 'topology', 'leases', 'backends']} />
+      <ClusterPanel session={session} />
       <Share session={session} />
     </div>
   )
@@ -89,7 +94,6 @@ function Timeline({ session }: { session: Session }) {
         {!isReplaying && next !== undefined && isLargeAction(next) && <p>{timeline.nextIsLarge}</p>}
         {!isReplaying && !isSend && <p class="dim">{timeline.sendOne}</p>}
       </div>
-      <ViewLinks views={['journey', 'why']} />
     </section>
   )
 }

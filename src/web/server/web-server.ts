@@ -4,7 +4,7 @@
 //   GET /TOKEN/, app.js, app.css                        the page
 //   GET /TOKEN/cluster                                  events: a snapshot each second
 //   GET /TOKEN/journeys?filter                          events: new journeys, and the number of skipped ones
-//   GET /TOKEN/tables?host, why?from&to&protocol&sizeBytes   one event
+//   GET /TOKEN/tables?host, why?from&to&protocol&port&sizeBytes   one event
 //   GET /TOKEN/network?about                            one event; `about` lists addresses, with commas
 //   GET /TOKEN/way?recording                            one event: the stops of a recorded packet
 //   GET /TOKEN/refusals                                 JSON: refused requests by reason
@@ -29,8 +29,9 @@ import {
   refuseRequest,
 } from '../../daemon/observe/http-server.ts'
 import { packetData } from '../../tools/why/packet.ts'
-import { addressIn } from '../../tools/why/question.ts'
+import { addressIn, type PacketOptions } from '../../tools/why/question.ts'
 import { encodeEvent } from '../events.ts'
+import { DEFAULT_QUESTION_PORTS, parseQuestionPort } from '../question-port.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { Feed, journeys, type Producer, snapshots } from './feeds.ts'
 import { parseRecording } from './parse-recording.ts'
@@ -44,12 +45,6 @@ const MAX_ADDRESSES = 4
 const QUESTION_PAUSE_MS = 50
 /** TCP keepalives find a viewer that has vanished while no packet is sent to it, milliseconds. */
 const KEEPALIVE_MS = 30_000
-/** Destination ports of the packets that Why imagines. */
-const WHY_PACKETS = new Map([
-  ['icmp', {}],
-  ['tcp', { tcp: 80 }],
-  ['udp', { udp: 53 }],
-])
 
 const REFUSALS = {
   malformed: [400, 'the request is not valid HTTP/1.1'],
@@ -201,8 +196,7 @@ export class WebServer {
   }
 
   async #why(text: (name: string) => string): Promise<unknown> {
-    const packet = WHY_PACKETS.get(text('protocol'))
-    if (packet === undefined) throw usageError('the protocol is not known', 'use icmp, tcp or udp')
+    const packet = transportOptions(text('protocol'), text('port'))
     const answer = await this.#reader.why(text('from'), text('to'), { ...packet, size: Number(text('sizeBytes')) })
     return { ...answer, legs: answer.legs.map((leg) => ({ ...leg, packet: packetData(leg.packet) })) }
   }
@@ -248,4 +242,11 @@ function readPageFiles(): Map<string, { readonly type: string; readonly body: Bu
   } catch (error) {
     throw usageError(`cannot read the web page: ${(error as Error).message}`, 'build it first: npm run build')
   }
+}
+
+/** Returns the flags of `why` for a protocol and its port. @throws FlanneletteError `usage` */
+function transportOptions(protocol: string, port: string): PacketOptions {
+  if (protocol === 'icmp') return {}
+  if (protocol !== 'tcp' && protocol !== 'udp') throw usageError('the protocol is not known', 'use icmp, tcp or udp')
+  return { [protocol]: parseQuestionPort(port) ?? DEFAULT_QUESTION_PORTS[protocol] }
 }

@@ -1,12 +1,12 @@
 // What pods send and answer: ICMP echo, UDP echo (RFC 862), and a TCP handshake with at most one data segment. Nothing is
 // retransmitted, so that every loss stays visible.
+
 import { icmpv4, tcp } from '../../../dataplane/index.ts'
 import { headerBytesOf } from '../../tools/why/packet.ts'
+import { DEFAULT_SIMULATED_PORTS } from '../question-port.ts'
 import type { PodMessage } from './pod-packets.ts'
 import type { Send } from './scenario.ts'
 
-const ECHO_PORT = 7
-const HTTP_PORT = 80
 const FIRST_CLIENT_PORT = 40_000
 const CLIENT_PORTS = 20_000
 const ECHO_IDENTIFIER = 1
@@ -42,11 +42,12 @@ export class Exchanges {
       return { ...shared, protocol, type: icmpv4.TYPE_ECHO_REQUEST, code: 0, rest: (ECHO_IDENTIFIER << 16) | number }
     }
     const sourcePort = FIRST_CLIENT_PORT + number
-    if (protocol === 'udp') return { ...shared, protocol, sourcePort, destinationPort: ECHO_PORT }
+    const { destinationPort = DEFAULT_SIMULATED_PORTS[protocol] } = this.#send
+    if (protocol === 'udp') return { ...shared, protocol, sourcePort, destinationPort }
     const syn = { flags: tcp.FLAG_SYN, sequence: CLIENT_SEQUENCE, acknowledgment: 0, payloadBytes: 0 }
     const data = { flags: tcp.FLAG_ACK | tcp.FLAG_PSH, sequence: CLIENT_SEQUENCE, acknowledgment: SERVER_SEQUENCE }
     const segment = this.#isSingle && this.#payloadBytes > 0 ? data : syn
-    return { ...shared, ...segment, protocol, sourcePort, destinationPort: HTTP_PORT }
+    return { ...shared, ...segment, protocol, sourcePort, destinationPort }
   }
 
   /** Returns the answers of the server to a message of the client. */

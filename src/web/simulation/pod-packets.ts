@@ -1,5 +1,7 @@
 // The IPv4 stack of simulated pods: messages to packets and back, with checksums, fragmentation and reassembly (RFC 791).
+
 import { finishChecksum, icmpv4, ipv4, sumPseudoHeader, sumWords, tcp, udp } from '../../../dataplane/index.ts'
+import type { IpFlags } from '../way/trip.ts'
 
 /** An unfragmented packet. Addresses are unsigned 32-bit numbers. */
 export type PodMessage = Transport & {
@@ -75,6 +77,13 @@ function checksumOf({ source, destination, protocol }: PseudoHeader, body: Uint8
 /** Returns false if the checksum of the IP header is wrong, for which every kernel drops a packet. */
 export function hasSoundHeader(packet: Uint8Array): boolean {
   return finishChecksum(sumWords(packet, 0, ipv4.HEADER_LEN)) === 0
+}
+
+/** Returns `undefined` if the header is damaged. */
+export function ipFlagsOf(packet: Uint8Array): IpFlags | undefined {
+  const header = ipv4.parse(packet, 0, packet.length)
+  if (typeof header === 'string') return undefined
+  return { dontFragment: (header.flags & DF) !== 0, moreFragments: (header.flags & MF) !== 0 }
 }
 
 /** Keeps fragments without a timeout: an instance serves one action. */

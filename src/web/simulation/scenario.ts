@@ -57,6 +57,8 @@ export interface Send {
   readonly count?: number
   /** Clears DF: the sending host fragments what exceeds its MTU. Default: false. */
   readonly mayFragment?: boolean
+  /** Only a question of Why sets it, so no link holds it. The servers listen on every port. */
+  readonly destinationPort?: number | undefined
 }
 
 export interface HostSettings {

@@ -1,10 +1,12 @@
 // A scenario and a position in it. Stepping forward runs an action; stepping back replays the scenario from its start.
+
 import { ENGINE_MEMORY_BYTES, formatIpv4, PacketMemory } from '../../../dataplane/index.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
 import { byStart } from '../../tools/trace/journey/journey.ts'
 import type { AddressNames } from '../../tools/trace/packet-trace.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables, WhyQuestion } from '../cluster.ts'
+import { parseQuestionPort } from '../question-port.ts'
 import { NO_JOURNEYS, type RecentJourneys, withJourneys } from '../source.ts'
 import { LANGUAGES, type Texts } from '../texts/languages.ts'
 import { type Sample, withSample } from '../traffic-rates.ts'
@@ -32,6 +34,7 @@ interface Run {
   outcome: ((texts: Texts) => ActionOutcome) | null
   /** Makes the trip of the last traffic: a replay needs only the last one. */
   lastTrip: (() => Trip) | null
+  previewTrip: (() => Trip) | null
   samples: readonly Sample[]
   recent: RecentJourneys
 }
@@ -74,6 +77,11 @@ export class Simulation {
   /** Of the last traffic up to the position; see `shownTransits` for the choice among its packets. */
   get lastTrip(): Trip | null {
     return this.#run.lastTrip && madeOnce(this.#run.lastTrip)
+  }
+
+  /** What would become of the last traffic in the cluster as it is now; `null` unless the cluster has changed since. */
+  get previewTrip(): Trip | null {
+    return this.#run.previewTrip && madeOnce(this.#run.previewTrip)
   }
 
   /** The counters at the start and after each action; of a long scenario, the latest. */
@@ -146,11 +154,12 @@ export class Simulation {
   }
 
   /** Changes nothing. */
-  why({ from, to, protocol, sizeBytes }: WhyQuestion): WhyAnswer {
+  why({ from, to, protocol, port = '', sizeBytes }: WhyQuestion): WhyAnswer {
     const { cluster } = this.#run
     const send = { kind: 'send', from: findMember(cluster.state, from).member.name, to, protocol, sizeBytes } as const
     parseAction(send, cluster.state, 'the question')
-    return askCluster(cluster, this.#memoriesFor('copy'), send, this.texts)
+    const destinationPort = protocol === 'icmp' ? undefined : parseQuestionPort(port)
+    return askCluster(cluster, this.#memoriesFor('copy'), { ...send, destinationPort }, this.texts)
   }
 
   /** Sends traffic between all hosts of a copy of the cluster. */
@@ -158,6 +167,13 @@ export class Simulation {
     const copy = this.#run.cluster.copy(this.#memoriesFor('copy'), drawsOf(0))
     const probes = exerciseProbes(copy.state).map((send) => ({ send, passed: copy.send(send).completed > 0 }))
     return { passed: probes.every(({ passed }) => passed), probes }
+  }
+
+  #resendInCopy(): Trip {
+    const { actions, seed } = this.#scenario
+    const send = actions.slice(0, this.position).findLast((action) => action.kind === 'send')!
+    const copy = this.#run.cluster.copy(this.#memoriesFor('copy'), drawsOf(seed))
+    return tripOfSend(copy.network, copy.send({ ...send, count: 1 }))
   }
 
   #memoriesFor(user: 'cluster' | 'copy'): PacketMemory[] {
@@ -171,7 +187,16 @@ export class Simulation {
     const cluster = new SimulatedCluster(initialState(scenario), this.#memoriesFor('cluster'), drawsOf(scenario.seed))
     for (const change of exerciseFault(scenario)) cluster.change(change)
     const samples = withCounters([], cluster)
-    return { cluster, position: 0, work: 0, outcome: null, lastTrip: null, samples, recent: NO_JOURNEYS }
+    return {
+      cluster,
+      position: 0,
+      work: 0,
+      outcome: null,
+      lastTrip: null,
+      previewTrip: null,
+      samples,
+      recent: NO_JOURNEYS,
+    }
   }
 
   #perform(action: Action): void {
@@ -182,11 +207,13 @@ export class Simulation {
       const { network } = run.cluster
       const report = run.cluster.send(action)
       run.lastTrip = () => tripOfSend(network, report)
+      run.previewTrip = null
       const journeys = report.transits.flatMap(listedJourneys).sort(byStart)
       run.recent = withJourneys(run.recent, { journeys, omitted: 0 })
       run.outcome = (texts) => outcomeOfSend(action, report, this.names, texts)
     } else {
       run.cluster.change(action)
+      if (run.lastTrip !== null) run.previewTrip = () => this.#resendInCopy()
       run.outcome = (texts) => ({ text: actionText(action, texts), succeeded: true })
     }
     run.samples = withCounters(run.samples, run.cluster)

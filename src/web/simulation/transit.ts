@@ -9,7 +9,7 @@ import { LANGUAGES, type Texts } from '../texts/languages.ts'
 import type { Network } from '../way/network.ts'
 import { type Trip, wayOf } from '../way/trip.ts'
 import type { HostState } from './cluster-state.ts'
-import type { PodMessage } from './pod-packets.ts'
+import { ipFlagsOf, type PodMessage } from './pod-packets.ts'
 import type { TunnelDatagram } from './simulated-host.ts'
 
 /** Says why a packet is dropped outside an engine. */
@@ -100,8 +100,9 @@ export function shownTransits({ transits, isComplete }: SendReport): Transit[] {
 
 /** `network` has the tables that the packets have met. */
 export function tripOfSend(network: Network, report: SendReport): Trip {
-  const ways = shownTransits(report).map((transit) =>
-    wayOf(network, transit.leg, transit.trail.followed, tracedJourney(transit)),
-  )
+  const ways = shownTransits(report).map((transit) => ({
+    ...wayOf(network, transit.leg, transit.trail.followed, tracedJourney(transit)),
+    flags: ipFlagsOf(transit.bytes),
+  }))
   return { network, ways }
 }

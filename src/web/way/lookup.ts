@@ -23,6 +23,10 @@ export function kernelRoute(stack: NetworkStack, address: string): RouteRow | un
   return most < 0 ? undefined : routes[bits.indexOf(most)]
 }
 
+export function isHeldByDaemon({ holder }: Pick<RouteRow, 'holder'>): boolean {
+  return holder !== 'kernel' && holder !== 'cloud'
+}
+
 export function findNeighbour({ neighbours }: NetworkStack, device: string, address: string): NeighbourRow | undefined {
   return neighbours.find((row) => row.device === device && row.address === address)
 }

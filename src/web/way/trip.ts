@@ -23,6 +23,14 @@ export interface Way extends Followed {
   readonly to: string
   /** What engines recorded of the packet; `null` if none did. */
   readonly journey: Journey | null
+  /** Absent if they are not known. */
+  readonly flags?: IpFlags | undefined
+}
+
+/** The flags in the IPv4 header of the pod's packet. */
+export interface IpFlags {
+  readonly dontFragment: boolean
+  readonly moreFragments?: boolean
 }
 
 export function wayOf(network: Network, leg: Way['leg'], { stops, end }: Followed, journey: Journey | null): Way {
@@ -50,7 +58,11 @@ export function stepsAt(journey: Journey | null, stop: Stop): RecordedStep[] {
 /** Returns the ways of the packets that `why` has imagined. A reply is shown only behind a request that arrives. */
 export function tripOfAnswer(network: Network, { legs }: WhyAnswer): Trip {
   const shown = legs[0]!.end === 'delivered' ? legs : legs.slice(0, 1)
-  return { network, ways: shown.map((leg) => wayOf(network, leg.name, leg, null)) }
+  const ways = shown.map((leg) => ({
+    ...wayOf(network, leg.name, leg, null),
+    flags: { dontFragment: !leg.packet.mayFragment },
+  }))
+  return { network, ways }
 }
 
 /** `followed` is what `why` has made of the journey's recording. */

@@ -1,5 +1,7 @@
 // The map and the comparison of backends in Chromium: in the playground, over a real lab, and on a phone.
 // biome-ignore-all lint/performance/useDomNodeTextContent: the tests read what is rendered
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import type { Page } from 'playwright-core'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Stop, WayEnd } from '../../../src/tools/why/way/stop.ts'
@@ -10,7 +12,7 @@ import { LANGUAGES } from '../../../src/web/texts/languages.ts'
 import { labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
 import { faultOf } from '../../support/scenarios/lab-faults.ts'
 import { browserUnderTest, EXPLORE_URL, expectAccessible, PLAYGROUND_URL, showView } from '../../support/web/browser.ts'
-import { atEachStop, stopCard, stopSlider } from '../../support/web/map.ts'
+import { atEachStop, mapBox, stopCard, stopSlider } from '../../support/web/map.ts'
 import { nodeWithPage } from '../../support/web/node-page.ts'
 import { perform, press } from '../../support/web/playground-controls.ts'
 import { untilAllTraced } from '../../support/web/traced-lab.ts'
@@ -21,8 +23,8 @@ const STILL = { reducedMotion: 'reduce' } as const
 
 const poll = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 30_000 })
 const expectStop = (page: Page) => poll(() => stopCard(page).innerText())
-const blocksOf = async (page: Page) =>
-  (await page.locator('.map-block:not([data-change=gone])').allTextContents()).join(' ')
+const expectTerminal = (page: Page) => poll(() => page.locator('.map-terminal').innerText())
+const envelopesOf = async (page: Page) => (await page.locator('.envelope-title b').allTextContents()).join(', ')
 
 /** Returns what the page shows at its present stop. */
 async function shown(page: Page) {
@@ -30,10 +32,11 @@ async function shown(page: Page) {
   return {
     title: (await card.getByRole('heading').innerText()).replace(/^\S+ /, ''),
     text: await card.innerText(),
-    row: (await card.locator('[aria-current=true]').allInnerTexts()).join(),
-    command: (await card.locator('.map-terminal code').allInnerTexts()).join(),
-    marks: await page.locator('.map-headers mark').allInnerTexts(),
-    blocks: await blocksOf(page),
+    row: (await page.locator('.map-terminal [aria-current=true]').allInnerTexts()).join(),
+    drawnRow: (await page.locator('.picture [aria-current=true] code').allInnerTexts()).join(' '),
+    command: (await page.locator('.map-terminal code').allInnerTexts()).join(),
+    marks: await page.locator('.envelope mark').allInnerTexts(),
+    envelopes: await envelopesOf(page),
   }
 }
 
@@ -42,11 +45,13 @@ test('Explore shows a ping stop by stop, with its headers, rows and commands', a
   const stops = await atEachStop(page, () => shown(page))
   const at = (title: string) => stops.find((stop) => stop.title === title)!
   expect([stops[0]!.title, stops.at(-1)!.title]).toEqual(['host1 · pod1.1', 'host2 · pod2.1'])
-  expect(['host1 · cni0', 'host1 · flannel.1', 'underlay', 'host2 · pod2.1'].map((title) => at(title).blocks)).toEqual([
-    'Eth IP ICMP',
-    'IP ICMP',
-    'Eth IP UDP VXLAN Eth IP ICMP',
-    'Eth IP ICMP',
+  expect(
+    ['host1 · cni0', 'host1 · flannel.1', 'underlay', 'host2 · pod2.1'].map((title) => at(title).envelopes),
+  ).toEqual([
+    'Ethernet, IP, ICMP, data',
+    'IP, ICMP, data',
+    'Ethernet, outer IP, UDP, VXLAN, inner Ethernet, IP, ICMP, data',
+    'Ethernet, IP, ICMP, data',
   ])
   const ttls = stops.flatMap(({ title, marks }) =>
     marks.filter((mark) => mark.includes('→')).map((mark) => [title, mark]),
@@ -58,6 +63,7 @@ test('Explore shows a ping stop by stop, with its headers, rows and commands', a
   const [, mac] = /^10\.244\.2\.0 lladdr (\S+)$/.exec(at('host1 · ARP table').row)!
   expect(at('host1 · ARP table').marks).toContain(mac)
   expect(at('host1 · FDB').row).toBe(`${mac} dst 192.168.56.2`)
+  expect(at('host1 · FDB').drawnRow).toBe(`${mac} 192.168.56.2`)
   expect(at('host1 · routing table').command).toMatch(/^ip route/)
   expect(at('host1 · cni0').text).toContain('Derived')
   expect(at('host1 · FDB').text).toContain('Observed')
@@ -68,8 +74,9 @@ test('keys and clicks choose a stop, which opens the step of the engine', async 
   await expectStop(page).toMatch(/^1\//)
   for (const key of ['ArrowLeft', 'ArrowRight', 'ArrowRight', 'ArrowLeft']) await page.keyboard.press(key)
   await expectStop(page).toMatch(/^2\/.*veth/)
-  for (const title of ['engine', 'ARP table', 'FDB']) {
-    await page.locator('.map-box[data-kind=engine]').first().click()
+  await mapBox(page, 'host1 route').click()
+  for (const title of ['flannel.1', 'engine', 'ARP table', 'FDB']) {
+    await page.keyboard.press('ArrowRight')
     await expectStop(page).toContain(`host1 · ${title}`)
   }
   await page.getByText('Steps and bytes').click()
@@ -87,16 +94,25 @@ test('a dropped packet is shown where it dies', async () => {
   await perform(page, { kind: 'configure', host: 'host2', vni: 2 })
   await perform(page, PING)
   await expectStop(page).toMatch(/host2 · engine.*Dropped here as vni-unknown/s)
-  expect(await page.locator('.map-box[data-state=dropped]').getAttribute('data-kind')).toBe('engine')
+  expect(await page.locator('.picture-box[data-end=dropped]').getAttribute('data-box')).toBe('host2 engine')
   await expectAccessible(page)
 })
 
-test('the map says when the cluster has changed since its packet', async () => {
+test('the keyboard changes a part of the map, which shows the effect before another packet is sent', async () => {
   const page = await open(EXPLORE_URL, STILL)
-  const expectNotes = () => poll(() => page.getByText('before your last change').count())
+  const expectNotes = () => poll(() => page.getByText('After your change').count())
   await expectStop(page).toMatch(/^1\//)
   await expectNotes().toBe(0)
-  await perform(page, { kind: 'configure', host: 'host2', vni: 2 })
+  const part = mapBox(page, 'host2 tunnel')
+  await part.getByRole('button', { name: 'Change flannel.1' }).press('Enter')
+  await page.getByRole('dialog', { name: 'Settings of host2' }).waitFor()
+  await page.keyboard.press('Escape')
+  await page.locator('dialog').waitFor({ state: 'detached' })
+  await page.keyboard.press('Enter')
+  await page.getByRole('dialog').waitFor()
+  for (const key of ['Tab', 'Tab', 'Tab', '2', 'Enter']) await page.keyboard.press(key)
+  await expectStop(page).toContain('vni-unknown')
+  expect(await part.locator(':focus').innerText()).toBe('flannel.2')
   await expectNotes().toBe(1)
   await perform(page, PING)
   await expectNotes().toBe(0)
@@ -106,8 +122,8 @@ test("the links of the picture have the names that the router's rows use", async
   const setup = { hosts: 2, encapsulation: 'host-gw', routed: ['host2'] } as const
   const link = encodeLink({ scenario: { setup, seed: 1, actions: [PING] }, position: 1 })
   const page = await open(`${PLAYGROUND_URL}#scenario=${link}`, STILL)
-  await expectStop(page).toMatch(/192\.168\.56\.0\/24 dev switch\s+192\.168\.57\.0\/24 dev switch2/)
-  expect(await page.locator('.map-link').allTextContents()).toEqual(['switch', 'switch2'])
+  await expectTerminal(page).toMatch(/192\.168\.56\.0\/24 dev switch\s+192\.168\.57\.0\/24 dev switch2/)
+  expect(await page.locator('[data-kind=wire]').allTextContents()).toEqual(['switch', 'switch2'])
 })
 
 test('the packet moves while it is played, and a paused page has no timer and no animation', async () => {
@@ -120,7 +136,6 @@ test('the packet moves while it is played, and a paused page has no timer and no
   await page.reload()
   const animations = () => page.evaluate<number>('document.getAnimations().length')
   await press(page, 'Play')
-  await page.waitForFunction(`document.querySelector('.map-packet').getAnimations().length > 0`)
   await poll(async () => Number(await stopSlider(page).inputValue())).toBeGreaterThan(1)
   await page.keyboard.press('p')
   await page.getByRole('button', { name: 'Play', exact: true }).waitFor()
@@ -153,7 +168,7 @@ test('a router stops host-gw, and makes DirectRouting choose the tunnel', async 
       }),
     )
   await poll(summary).toEqual(['28 B, 1472, 4', '50 B, 1450, 0', '0 B, 1500, 0'])
-  const headerRows = await page.locator('.backends-card .map-changes').all()
+  const headerRows = await page.locator('.backends-card .picture').all()
   const tops = await Promise.all(headerRows.map(async (row) => (await row.boundingBox())!.y))
   expect(tops).toEqual([tops[0], tops[0], tops[0]])
   await page.getByLabel('DirectRouting', { exact: true }).check()
@@ -164,27 +179,28 @@ test('a router stops host-gw, and makes DirectRouting choose the tunnel', async 
   await expectAccessible(page)
 })
 
-test.each(['light', 'dark'] as const)('on a phone the picture comes first and is legible: %s', async (colorScheme) => {
-  const page = await open(EXPLORE_URL, { ...STILL, colorScheme, viewport: { width: 390, height: 844 } })
-  const picture = page.locator('.map-drawing svg')
-  const expectOnScreen = async () => {
-    for (const part of [picture, stopSlider(page)]) {
-      const { y, height } = (await part.boundingBox())!
-      expect([y >= 0, y + height <= 844]).toEqual([true, true])
+test.each(['light', 'dark'] as const)(
+  'on a phone the hosts and the slider share the screen: %s',
+  async (colorScheme) => {
+    const page = await open(EXPLORE_URL, { ...STILL, colorScheme, viewport: { width: 390, height: 844 } })
+    const picture = page.locator('.picture-host').first()
+    const expectOnScreen = async () => {
+      for (const part of [picture, stopSlider(page)]) {
+        const { y, height } = (await part.boundingBox())!
+        expect(y).toBeGreaterThanOrEqual(0)
+        expect(y + height).toBeLessThanOrEqual(844)
+      }
     }
-  }
-  await expectOnScreen()
-  const [, , unitsWide] = (await picture.getAttribute('viewBox'))!.split(' ').map(Number)
-  expect((await picture.boundingBox())!.width / unitsWide!).toBeGreaterThan(0.99)
-  await perform(page, { ...PING, to: 'pod3.2' })
-  await poll(() => picture.getAttribute('aria-label')).toContain('host1, host3')
-  await expectOnScreen()
-  await stopSlider(page).fill('8')
-  for (const view of ['Map', 'Backends', 'Journey', 'Why', 'Tables', 'Traffic', 'Topology']) {
-    await showView(page, view)
-    await expectAccessible(page)
-  }
-})
+    await perform(page, { ...PING, to: 'pod3.2' })
+    await poll(() => page.locator('.picture-hosts .picture-host-name').allInnerTexts()).toEqual(['host1', 'host3'])
+    await expectOnScreen()
+    await stopSlider(page).fill('8')
+    for (const view of ['Map', 'Backends', 'Journey', 'Why', 'Tables', 'Traffic', 'Topology']) {
+      await showView(page, view)
+      await expectAccessible(page)
+    }
+  },
+)
 
 describe('over a lab', () => {
   const lab = labUnderTest({ name: 'map', hosts: 3, pods: 1, kernel: ['host3'] })
@@ -199,13 +215,33 @@ describe('over a lab', () => {
     const stops = await atEachStop(page, () => shown(page))
     expect(stops.filter(({ text }) => !text.includes('Derived'))).toEqual([])
     for (const table of ['routing table', 'ARP table', 'FDB']) {
-      const { row, command } = stops.find(({ title }) => title === `host3 · ${table}`)!
+      const { row, drawnRow, command } = stops.find(({ title }) => title === `host3 · ${table}`)!
       const printed = await outputOn(lab(), 'host3', 'sh', '-c', command)
       const values = row.split(' ').filter((word) => /^[\da-f]+[.:]/.test(word))
       expect(values).toHaveLength(2)
+      expect(drawnRow).toBe(values.join(' '))
       for (const value of values) expect(printed).toContain(value)
     }
     await expectAccessible(page)
+  })
+
+  test('the port field asks about a server on 8080, and Why keeps that port', async () => {
+    const listen = `require('net').createServer().listen(8080, () => console.log('listening'))`
+    const server = spawn('ip', ['netns', 'exec', lab().namespace('pod2.1'), process.execPath, '-e', listen])
+    onTestFinished(async () => {
+      server.kill()
+      await once(server, 'exit')
+    })
+    await once(server.stdout, 'data')
+    const page = await openLab('protocol=tcp')
+    const expectRequest = () => poll(() => page.locator('.map-legs b').first().innerText())
+    await expectRequest().toContain('dropped')
+    await page.getByLabel('Port', { exact: true }).fill('8080')
+    await page.keyboard.press('Enter')
+    await expectRequest().toContain('arrives')
+    expect(await page.locator('[data-layer=tcp] [data-field=port] code').innerText()).toBe('8080')
+    await showView(page, 'Why')
+    await poll(() => page.getByRole('status').innerText()).toMatch(/^YES/)
   })
 
   test('a recorded packet can be chosen, and has observed stops', async () => {
@@ -233,7 +269,7 @@ describe('over a lab', () => {
     const expectEnd = async (end: WayEnd, stop: string, evidence: Stop['evidence']) => {
       await poll(() => page.locator('.map-outcome[aria-live]').textContent()).toContain(map.endsAt[end](stop))
       if (end === 'delivered') await page.getByRole('slider').press('End')
-      await poll(() => page.locator('.map-end').getAttribute('data-end')).toBe(end)
+      await poll(() => page.locator('.picture-box[data-here=true]').getAttribute('data-end')).toBe(end)
       expect(await page.locator('.map-legs [aria-pressed=true]').innerText()).toContain(map.ends[end])
       expect(await page.locator('.map-stop [aria-live]').innerText()).toContain(map.evidence[evidence])
       await expectAccessible(page)
@@ -250,7 +286,7 @@ describe('over a lab', () => {
 
 test('the map of a daemon draws its peer as not known', async () => {
   const page = await open((await nodeWithPage()).url, STILL)
-  await poll(() => page.locator('.map-drawing').textContent()).toContain('only its lease is known')
+  await poll(() => page.locator('.picture').textContent()).toContain('Only the lease of this host is known')
   expect((await atEachStop(page, () => shown(page))).at(-1)!.text).toContain('cannot be seen from here')
   await expectAccessible(page)
 })
@@ -271,27 +307,16 @@ describe('over a lab with WireGuard and one pod on each host', () => {
     expect(await card.textContent()).not.toContain('Ping a pod')
   })
 
-  test('the trail ends at the packet', async () => {
+  test('the underlay carries only an encrypted packet', async () => {
     const page = await openLab()
-    await page.locator('.map-trail').waitFor()
-    await page.evaluate(`document.querySelector('.map-trail').style.stroke = '#f0f'`)
-    await stopSlider(page).fill('7')
+    await page.locator('[data-kind=wire]').click()
     await expectStop(page).toMatch(/^8\/15 underlay/)
-    const rightmost = await page.evaluate<number>(`(async () => {
-      const image = await createImageBitmap(new Blob([Uint8Array.from([${(await page.screenshot()).join()}])]))
-      const canvas = new OffscreenCanvas(image.width, image.height).getContext('2d')
-      canvas.drawImage(image, 0, 0)
-      const pixels = new Uint32Array(canvas.getImageData(0, 0, image.width, image.height).data.buffer)
-      return pixels.reduce((most, pixel, at) => (pixel === 0xffff00ff ? Math.max(most, at % image.width) : most), 0)
-    })()`)
-    const { x, width } = (await page.locator('.map-packet').boundingBox())!
-    expect(rightmost).toBeGreaterThan(x - 10)
-    expect(rightmost).toBeLessThan(x + width)
+    expect(await envelopesOf(page)).toBe('Ethernet, outer IP, UDP, WireGuard, encrypted packet')
   })
 
   test('the allowed IPs are marked as written in the form of routes', async () => {
     const page = await openLab()
     await stopSlider(page).fill('5')
-    await expectStop(page).toMatch(/status -o table\s+# its peers, written as routes:\s+10\.244\.2\.0\/24 via/)
+    await expectTerminal(page).toMatch(/status -o table\s+# its peers, written as routes:\s+10\.244\.2\.0\/24 via/)
   })
 })

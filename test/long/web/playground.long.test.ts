@@ -1,4 +1,5 @@
 // The controls of the playground in Chromium: actions, the timeline, links, the capture, exercises, and memory.
+
 import type { Page } from 'playwright-core'
 import { expect, test } from 'vitest'
 import { EXERCISES } from '../../../src/lab/exercise-catalog.ts'
@@ -6,7 +7,8 @@ import { exerciseSolution, SIMULATED_EXERCISES } from '../../../src/web/simulati
 import { decodeLink, type LinkContent } from '../../../src/web/simulation/link-format.ts'
 import { type Action, DEFAULT_SCENARIO, type Scenario, type Send } from '../../../src/web/simulation/scenario.ts'
 import { tsharkFields } from '../../support/trace/capture-tools.ts'
-import { browserUnderTest, expectAccessible, PLAYGROUND_URL, showView } from '../../support/web/browser.ts'
+import { browserUnderTest, EXPLORE_URL, expectAccessible, PLAYGROUND_URL, showView } from '../../support/web/browser.ts'
+import { mapBox } from '../../support/web/map.ts'
 import { chooseExercise, openPanel, perform, press } from '../../support/web/playground-controls.ts'
 
 const open = browserUnderTest()
@@ -27,7 +29,7 @@ const expectIn = (page: Page, label: string) =>
   expect.poll(() => page.locator(`[aria-label="${label}"]`).first().textContent())
 
 test('each control adds the action that it names', async () => {
-  const page = await open(JOURNEY_URL)
+  const page = await open(EXPLORE_URL)
   const actions: Action[] = [
     { kind: 'send', protocol: 'udp', from: 'pod3.2', to: 'host1', sizeBytes: 3000, count: 2, mayFragment: true },
     {
@@ -58,6 +60,8 @@ test('each control adds the action that it names', async () => {
   for (const action of actions) await perform(page, action)
   await perform(page, { kind: 'configure', host: 'host1', mac: 'nonsense' })
   expect(await page.getByRole('alert').textContent()).toMatch(/MAC/i)
+  await expectAccessible(page)
+  await press(page, 'Close')
   expect((await sharedScenario(page)).actions).toEqual([PING, ...actions])
   await expectAccessible(page)
 
@@ -67,6 +71,7 @@ test('each control adds the action that it names', async () => {
   await press(cluster, 'Create')
   expect(await sharedScenario(page)).toMatchObject({ setup: { hosts: 2, encapsulation: 'udp' }, actions: [PING] })
   await perform(page, { ...PING, to: 'address' })
+  await showView(page, 'Journey')
   await expectIn(page, 'Packets').toContain('no-route')
 })
 
@@ -218,7 +223,7 @@ test('the content security policy forbids connections and inline scripts', async
   await page.close()
 })
 
-test.each(SIMULATED_EXERCISES)('exercise %s is solved through the controls', async (name) => {
+test.each(SIMULATED_EXERCISES)('exercise %s is solved by pressing parts of the map', async (name) => {
   const { title, prediction } = EXERCISES[name]
   const page = await open(PLAYGROUND_URL)
   await chooseExercise(page, title)
@@ -229,11 +234,35 @@ test.each(SIMULATED_EXERCISES)('exercise %s is solved through the controls', asy
   await expectIn(page, 'Timeline').toContain('a packet is lost, and the map shows where')
   await press(page, 'Show the cause')
   await expectIn(page, 'This stop').toMatch(/Dropped here( as \S+)?: /)
-  const fields = `document.querySelectorAll('.play-panel:not([aria-label="New cluster"]) form :is(input, select)')`
-  expect(await page.evaluate(`[...new Set([...${fields}].map(({ value }) => value))]`)).toEqual([''])
   for (const repair of exerciseSolution(await sharedScenario(page))) await perform(page, repair)
   await press(page, 'Check')
   await expectIn(page, 'Exercise').toMatch(/Solved.*Your prediction was right/)
+})
+
+test('the forms of an exercise do not reveal its fault', async () => {
+  const page = await open(PLAYGROUND_URL)
+  await chooseExercise(page, EXERCISES.vni.title)
+  const values = `[...document.querySelectorAll('dialog form :is(input, select)')].map(({ value }) => value)`
+  for (const id of ['pod1.1 pod', 'host3 tunnel', 'host2 nic', 'switch underlay']) {
+    await mapBox(page, id).click()
+    await page.getByRole('dialog').waitFor()
+    expect(new Set(await page.evaluate<string[]>(values)), id).toEqual(new Set(['']))
+    // A press beside the dialog closes it.
+    await page.mouse.click(2, 2)
+  }
+})
+
+test('on a phone an exercise starts with its task on the screen, also from a link', async () => {
+  const phone = { viewport: { width: 390, height: 664 } }
+  const expectTaskOnScreen = async (page: Page) => {
+    const { y, height } = (await page.getByRole('region', { name: 'Exercise', exact: true }).boundingBox())!
+    expect(y).toBeGreaterThanOrEqual(0)
+    expect(y + height).toBeLessThan(phone.viewport.height)
+  }
+  const page = await open(PLAYGROUND_URL, phone)
+  await chooseExercise(page, EXERCISES.mtu.title)
+  await expectTaskOnScreen(page)
+  await expectTaskOnScreen(await open(linkTo(await sharedScenario(page)), phone))
 })
 
 test('hints come one by one, and Solve also undoes a wrong repair', async () => {

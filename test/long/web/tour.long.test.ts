@@ -32,9 +32,11 @@ const { stops, values } = planTour()
 
 const VISIBLE_CONTROLS = `[...document.querySelectorAll('a, button, input, select, summary')]
   .filter((control) => control.checkVisibility())`
-const OVERFLOWING_VALUES = `[...document.querySelectorAll('.tour-value')].filter((value) => {
-  const frame = value.closest('.tour-box, .envelope, .tour-store, li')
-  return value.getBoundingClientRect().right > frame.getBoundingClientRect().right
+const OVERFLOWING_VALUES = `[...document.querySelectorAll('.picture-value')].filter((value) => {
+  const frame = value.closest('.picture-box, .envelope, .picture-store, li')
+  const { right, height } = value.getBoundingClientRect()
+  const isBroken = height > 2 * parseFloat(getComputedStyle(value).fontSize)
+  return isBroken || right > frame.getBoundingClientRect().right
 }).map((value) => value.textContent)`
 
 /** Addresses count as one number, and the digits of a name such as pod1.1 as none. */
@@ -101,7 +103,19 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
       await click('.guide-next')
     }
     await expectText('.play-choices legend').not.toBe('')
+    const task = await boxOf('.app-task')
+    expect(task.y).toBeGreaterThanOrEqual(0)
+    expect(task.y + task.height).toBeLessThan(size.height)
     await inspect(name('exercise'))
+    await click('.play-choices button')
+    await expectText('.app-task .primary').not.toBe('')
+    await click('.app-task .primary')
+    await expectText('.map-stop').not.toBe('')
+    await tab.evaluate(`${element('.picture-box[data-end=dropped]')}.scrollIntoView({ block: 'center' })`)
+    await click('.picture-box[data-end=dropped]')
+    await expectText('dialog h2').toBe(LANGUAGES[language].texts.playground.underlay.title)
+    expect(await tab.evaluate(OVERFLOWING_VALUES)).toEqual([])
+    await inspect(name('repair'))
   })
 
   test.for(RUNS[browser]!)('the lease story: $language, $width px', async ({ language, ...size }) => {
@@ -148,13 +162,13 @@ describe('with motion', () => {
       await expectFocusOn('#guide-title')
     }
     for (const key of ['Tab', 'Tab', 'Enter']) await page.keyboard.press(key)
-    await expectFocusOn('aside h2')
+    await expectFocusOn('.app-task h2')
   })
 
   test('the packet travels, and each thing that can be touched changes the ping', async () => {
     const page = await open(`${PLAYGROUND_URL}#view=tour&stop=fdb`)
     await press(page, 'Add the FDB rows')
-    await page.locator('[data-kind=pod][data-end=arrived]').waitFor()
+    await page.locator('[data-kind=pod][data-end=delivered]').waitFor()
     await page.getByText('The ping at the router').waitFor()
 
     await press(page, 'Next')
@@ -172,15 +186,21 @@ describe('with motion', () => {
     await page.getByText('50 + 1450 = 1500 bytes fit').waitFor()
     const widthOf = async (selector: string) => (await page.locator(selector).boundingBox())!.width
     expect((await widthOf('.length-ping')) / (await widthOf('.length-headers'))).toBeCloseTo(1450 / 50, 0)
+    const expectFlag = () => expect.poll(() => page.locator('[data-field=dontFragment]').textContent())
+    await expectFlag().toBe('DF 1')
     await page.keyboard.press('ArrowRight')
+    await expectOutcome(page).toContain('answered. It travels in fragments of 1444 and 27 bytes')
+    await expectFlag().toBe('DF 0')
+    await page.getByLabel('Always set DF').check()
+    await expectFlag().toBe('DF 1')
     await expectOutcome(page).toContain('longer than the MTU')
 
     // The number is that of the stop about etcd in the links of release 0.3.
     await page.goto(`${PLAYGROUND_URL}#view=tour&stop=7`)
-    await page.locator('.tour-store').click()
+    await page.locator('.picture-store').click()
     await press(page, 'Give it a new MAC')
     await expectOutcome(page).toContain('host2 no longer has that MAC')
-    await page.locator('.tour-store').click()
+    await page.locator('.picture-store').click()
     await expectOutcome(page).toContain('answered')
   })
 

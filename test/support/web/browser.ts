@@ -50,10 +50,7 @@ export async function showView(page: Page, name: string): Promise<void> {
   if ((await tab.count()) > 0) await tab.click()
   else {
     if (await page.locator('aside').isHidden()) await page.locator('#tab-map').click()
-    const link = `[data-view=${id}]`
-    const foldedPanel = page.locator(`aside details:not([open]):has(${link}) > summary`)
-    if ((await foldedPanel.count()) > 0) await foldedPanel.click()
-    await page.locator(`aside ${link}`).last().click()
+    await page.locator(`aside [data-view=${id}]`).click()
   }
   await page.locator(`#view[data-shows=${id}]`).waitFor()
 }

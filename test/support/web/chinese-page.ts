@@ -19,7 +19,7 @@ export async function unmarkedEnglish(page: Page): Promise<string[]> {
 export async function expectChineseViews(page: Page): Promise<void> {
   for (const view of VIEWS) {
     await showView(page, frame.views[view].title)
-    await page.locator('#view :is(svg, h3)').first().waitFor()
+    await page.locator('#view :is(svg, h3, .picture-host)').first().waitFor()
     expect.soft(await unmarkedEnglish(page), view).toEqual([])
   }
   await expectAccessible(page)

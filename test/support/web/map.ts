@@ -3,6 +3,7 @@ import type { Locator, Page } from 'playwright-core'
 
 export const stopCard = (page: Page): Locator => page.getByRole('region', { name: 'This stop', exact: true })
 export const stopSlider = (page: Page): Locator => page.getByRole('slider', { name: 'Stop', exact: true })
+export const mapBox = (page: Page, id: string): Locator => page.locator(`[data-box="${id}"]`)
 
 /** Shows each stop in turn, and returns what `read` finds there. */
 export async function atEachStop<T>(page: Page, read: () => Promise<T>): Promise<T[]> {

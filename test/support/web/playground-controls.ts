@@ -1,6 +1,8 @@
 // Performs the actions of a scenario through the controls of the playground, as a learner does.
+
 import type { Locator, Page } from 'playwright-core'
 import type { Action } from '../../../src/web/simulation/scenario.ts'
+import { mapBox } from './map.ts'
 
 /** Labels by field of an action, in the order in which they are filled. */
 type Labels = Readonly<Record<string, string>>
@@ -73,11 +75,34 @@ export async function chooseExercise(page: Page, title: string): Promise<void> {
   await press(page, title)
 }
 
+/** Sends packets with the form of the sidebar, and makes a change by pressing its part of the map. Keeps the view. */
 export async function perform(page: Page, action: Action): Promise<void> {
-  const [title, button, labels] = FORMS[action.kind]
-  const panel = await openPanel(page, title)
+  if (action.kind === 'send') return performInSidebar(page, action)
+  const view = await page.locator('#view').getAttribute('data-shows')
+  await page.locator('#tab-map').click()
+  await mapBox(page, boxFor(action)).getByRole('button').first().click()
+  await submit(page.getByRole('dialog'), action, ['host', 'pod'])
+  if (view !== 'map') await page.locator(`aside [data-view=${view}]`).click()
+}
+
+function boxFor(change: Exclude<Action, { kind: 'send' }>): string {
+  if (change.kind === 'link') return change.to === '*' ? 'switch underlay' : `${change.to} nic`
+  if (change.kind === 'pod-source') return `${change.pod} pod`
+  return `${change.host} ${change.kind === 'configure' ? 'tunnel' : 'lease'}`
+}
+
+/** The playgrounds of earlier releases have a panel in the sidebar for each kind of change. */
+export async function performInSidebar(page: Page, action: Action): Promise<void> {
+  await submit(await openPanel(page, FORMS[action.kind][0]), action, [])
+}
+
+/** `implied` are the fields of the action that the form does not ask for. */
+async function submit(panel: Locator, action: Action, implied: readonly string[]): Promise<void> {
+  const [, button, labels] = FORMS[action.kind]
   const values = new Map(Object.entries(action))
-  for (const [name, label] of Object.entries(labels).filter(([field]) => values.has(field))) {
+  for (const [name, label] of Object.entries(labels).filter(
+    ([field]) => values.has(field) && !implied.includes(field),
+  )) {
     const control = panel.getByLabel(label, { exact: true })
     const text = String(values.get(name))
     await ((await control.getAttribute('type')) === null ? control.selectOption(text) : control.fill(text))

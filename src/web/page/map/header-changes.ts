@@ -5,22 +5,9 @@ export interface ShownHeader {
   readonly header: StopHeader
   /** Stays the same from stop to stop. */
   readonly key: string
-  /** `outer`: by which the underlay carries the tunnel's datagram. */
-  readonly tone: StopHeader['part'] | 'outer'
   readonly isAdded: boolean
   /** The same header one stop earlier. */
   readonly before: StopHeader | undefined
-}
-
-export const LAYER_NAMES: Readonly<Record<Exclude<StopHeader['layer'], 'data' | 'encrypted'>, string>> = {
-  ethernet: 'Ethernet',
-  ipv4: 'IP',
-  ipv6: 'IPv6',
-  udp: 'UDP',
-  tcp: 'TCP',
-  icmp: 'ICMP',
-  vxlan: 'VXLAN',
-  wireguard: 'WireGuard',
 }
 
 /** Without `earlier`, nothing counts as added or removed. */
@@ -33,8 +20,7 @@ function against(headers: readonly StopHeader[], others: readonly StopHeader[]):
     const depth = headers.length - index
     const twin = others[others.length - depth]
     const before = twin?.layer === header.layer ? twin : undefined
-    const isOuter = header.part === 'tunnel' && ['ipv4', 'ipv6', 'udp'].includes(header.layer)
-    return { header, key: `${depth} ${header.layer}`, tone: isOuter ? 'outer' : header.part, isAdded: !before, before }
+    return { header, key: `${depth} ${header.layer}`, isAdded: !before, before }
   })
 }
 

@@ -1,6 +1,7 @@
 // The Map view. The playground shows the packet that was sent last; a lab or a node an imagined or a recorded one.
 import { useRef, useState } from 'preact/hooks'
 import type { Journey } from '../../../tools/trace/journey/journey.ts'
+import type { ClusterSnapshot } from '../../cluster.ts'
 import type { ViewProps } from '../../source.ts'
 import type { Trip, Way } from '../../way/trip.ts'
 import { Card, Problem } from '../elements.tsx'
@@ -9,12 +10,11 @@ import { journeyKey, PacketList } from '../journey/packet-list.tsx'
 import { namesOf, useJourneys } from '../journey/recent.ts'
 import { useTexts } from '../language.tsx'
 import { QuestionFields, questionOf } from '../question.tsx'
-import { END_SIGNS } from './packet.tsx'
 import { PacketMap } from './packet-map.tsx'
-import { useStopTitle } from './stop-card.tsx'
+import { END_SIGNS, useStopTitle } from './stop-card.tsx'
 
 export function MapView({ source, cluster }: ViewProps) {
-  const { lastTrip } = source
+  const { lastTrip, previewTrip } = source
   const { map } = useTexts()
   // The packet with which the view opens waits for Play; those that the user then sends start by themselves.
   const [first] = useState(lastTrip)
@@ -22,8 +22,8 @@ export function MapView({ source, cluster }: ViewProps) {
   if (lastTrip === null) return <MapAtRest source={source} cluster={cluster} note={map.nothingSent} />
   return (
     <>
-      {source.isTripOutdated && <p class="map-outdated">{map.changedSince}</p>}
-      <TripMap trip={lastTrip} autoplay={lastTrip !== first} />
+      {previewTrip && <p class="map-note">{map.preview}</p>}
+      <TripMap trip={previewTrip ?? lastTrip} cluster={cluster} autoplay={!previewTrip && lastTrip !== first} />
     </>
   )
 }
@@ -32,9 +32,9 @@ function MapAtRest({ source, cluster, note }: ViewProps & { note: string }) {
   const { value, problem } = useAnswer(() => source.network(), 'network', revisionOf(cluster, 0))
   return (
     <>
-      {value && <PacketMap network={value} way={null} />}
+      <p class="map-note">{note}</p>
+      {value && <PacketMap network={value} cluster={cluster} ways={[]} way={null} />}
       <Problem text={problem} />
-      <p>{note}</p>
     </>
   )
 }
@@ -67,19 +67,18 @@ function LiveMap({ source, cluster }: ViewProps) {
   const listed = journey && recent.journeys.find((one) => journeyKey(one) === journeyKey(journey))
   return (
     <>
-      {kept.current && <TripMap trip={kept.current.trip} autoplay={kept.current.isRecorded} />}
+      <div class="controls map-question">
+        <QuestionFields question={question} cluster={cluster} />
+        <button type="button" onClick={imagine}>
+          {map.show}
+        </button>
+        <p class="dim">{journey === null ? why.nothingSent : map.recorded.isShown}</p>
+      </div>
+      <Problem text={problem} />
+      {kept.current && <TripMap trip={kept.current.trip} cluster={cluster} autoplay={kept.current.isRecorded} />}
       {!kept.current && isLoading && <p class="dim">{why.reading}</p>}
       {!kept.current && !isLoading && <MapAtRest source={source} cluster={cluster} note={map.chooseEnds} />}
-      <Problem text={problem} />
-      <div class="stack map-choice">
-        <Card title={map.imagined.title} about={map.imagined.about}>
-          <div class="controls">
-            <QuestionFields question={question} cluster={cluster} />
-            <button type="button" onClick={imagine}>
-              {map.imagined.show}
-            </button>
-          </div>
-        </Card>
+      <div class="map-recorded">
         <Card
           title={map.recorded.title}
           about={hasEngine ? !traceProblem && map.recorded.about : map.recorded.noEngine}
@@ -100,7 +99,7 @@ function LiveMap({ source, cluster }: ViewProps) {
 }
 
 /** A trip opens where a packet is dropped, or where its fate is in doubt. */
-function TripMap({ trip, autoplay }: { trip: Trip; autoplay: boolean }) {
+function TripMap({ trip, cluster, autoplay }: { trip: Trip; cluster: ClusterSnapshot; autoplay: boolean }) {
   const { map, terms } = useTexts()
   const titleOf = useStopTitle()
   const [chosen, setChosen] = useState<Way | null>(null)
@@ -110,7 +109,14 @@ function TripMap({ trip, autoplay }: { trip: Trip; autoplay: boolean }) {
   const startAt = isInTrouble(way) ? way.stops.length - 1 : 0
   const outcomeOf = ({ leg, end, stops }: Way) => terms.labelled(map.legs[leg], map.endsAt[end](titleOf(stops.at(-1)!)))
   return (
-    <PacketMap network={network} way={way} startAt={startAt} autoplay={autoplay || isChosen}>
+    <PacketMap
+      network={network}
+      cluster={cluster}
+      ways={ways}
+      way={way}
+      startAt={startAt}
+      autoplay={autoplay || isChosen}
+    >
       <div class="map-legs">
         {ways.map((leg, index) => (
           <button key={index} type="button" aria-pressed={leg === way} onClick={() => setChosen(leg)}>

@@ -1,14 +1,16 @@
-// The map with one packet: the picture, its controls, the stop in words, the headers, and the engine's steps and bytes.
+// The map with one packet: the picture, its controls, the stop in words, the leases, and the engine's steps and bytes.
 import './map.css'
 import type { ComponentChildren } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { Journey } from '../../../tools/trace/journey/journey.ts'
+import type { ClusterSnapshot } from '../../cluster.ts'
 import type { Network } from '../../way/network.ts'
 import { stepsAt, type Way } from '../../way/trip.ts'
 import { Steps } from '../journey/steps.tsx'
 import { useTexts } from '../language.tsx'
-import { Drawing } from './drawing.tsx'
-import { Headers } from './headers.tsx'
+import { ValueHues } from '../picture/value.tsx'
+import { LeaseList } from './lease-list.tsx'
+import { MapPicture, useMapPlan } from './map-picture.tsx'
 import { PlayerControls, usePlayer } from './player.tsx'
 import { StopCard, useStopTitle } from './stop-card.tsx'
 
@@ -17,45 +19,41 @@ const STOP_MS = 3200
 
 interface PacketMapProps {
   readonly network: Network
-  /** `null` draws the map at rest. Another object starts again. */
+  readonly cluster: ClusterSnapshot
+  /** A request and its reply, which share one picture. */
+  readonly ways: readonly Way[]
+  /** The one that is shown; `null` draws the map at rest. Another object starts again. */
   readonly way: Way | null
   /** The index of the first stop that is shown. */
   readonly startAt?: number
   /** Ignored if the user asks for reduced motion. */
   readonly autoplay?: boolean
-  /** Stands beside the picture, below the stop. */
+  /** Stands beside the controls. */
   readonly children?: ComponentChildren
 }
 
 /** Binds P and the arrow keys, so a page has one. Its headings are h3 and h4. */
 export function PacketMap(props: PacketMapProps) {
-  const { network, way, startAt = 0, autoplay = false, children } = props
+  const { network, cluster, ways, way, startAt = 0, autoplay = false, children } = props
   const player = usePlayer(way, { count: way?.stops.length ?? 1, startAt, autoplay, stopMs: STOP_MS })
   const { index } = player
   const [isOpen, setOpen] = useState(false)
   const { map } = useTexts()
   const titleOf = useStopTitle()
+  const plan = useMapPlan(network, ways)
   return (
     <div class="map">
       <div class="map-scene">
-        <Drawing network={network} way={way} index={index} onChoose={player.moveTo} />
-        {(way || children) && (
-          <div class="map-side">
-            {way && (
-              <>
-                <PlayerControls
-                  player={player}
-                  position={titleOf(way.stops[index]!)}
-                  hasArrows={!(isOpen && way.journey)}
-                />
-                <StopCard network={network} way={way} index={index} />
-              </>
-            )}
-            {children}
-          </div>
+        {way && (
+          <PlayerControls player={player} position={titleOf(way.stops[index]!)} hasArrows={!(isOpen && way.journey)} />
         )}
+        {children}
+        {way && <StopCard network={network} way={way} index={index} />}
+        <MapPicture network={network} plan={plan} way={way} index={index} onChoose={player.moveTo} />
+        <ValueHues.Provider value={plan.huesFor(way?.stops ?? [])}>
+          <LeaseList plan={plan} cluster={cluster} />
+        </ValueHues.Provider>
       </div>
-      {way && <Headers network={network} headers={way.stops[index]!.headers} earlier={way.stops[index - 1]?.headers} />}
       {way?.journey && (
         <details class="map-inside" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
           <summary>{map.inside.title}</summary>

@@ -5,54 +5,56 @@ import type { Network } from '../../way/network.ts'
 import type { Way } from '../../way/trip.ts'
 import { IsExercise, useIsWhyOff } from '../hooks.ts'
 import { Prose, Reported, useLanguage, useTexts } from '../language.tsx'
+import { envelopeTitle } from '../picture/header-fields.ts'
 import { ViewLinks } from '../view-links.tsx'
 import { compareHeaders, hasNewMacs, ttlChange } from './header-changes.ts'
-import { useHeaderName } from './headers.tsx'
 import { terminalAt } from './terminal.ts'
 
 /** Rows of a table that are shown around the lit one. */
 const MAX_ROWS = 5
 
+export const END_SIGNS: Readonly<Record<Way['end'], string>> = { delivered: '✓', dropped: '✗', 'out-of-sight': '?' }
+
+/** Has two parts, which the map places apart: the words, and the terminal. */
 export function StopCard({ network, way, index }: { network: Network; way: Way; index: number }) {
   const { map } = useTexts()
   const stop = way.stops[index]!
   const titleOf = useStopTitle()
   const isWhyOff = useIsWhyOff()
-  const end = endAt(way, index)
+  const end = index === way.stops.length - 1 ? way.end : undefined
   const [askedAbout, setAskedAbout] = useState<Way>()
   const hidesCause = useContext(IsExercise) && end === 'dropped' && askedAbout !== way
   return (
-    <section class="map-stop" aria-label={map.stopLabel} data-end={end}>
-      <div aria-live="polite" aria-atomic="true">
-        <h3>
-          <span class="dim">
-            {index + 1}/{way.stops.length}
-          </span>{' '}
-          {titleOf(stop)}
-        </h3>
-        <p class="map-sentence">{hidesCause ? <strong>{map.droppedHere}</strong> : <Sentence stop={stop} />}</p>
-        {end === 'out-of-sight' && stop.evidence !== 'unknown' && <p class="map-beyond">{map.outOfSight}</p>}
-        <Changes stop={stop} before={way.stops[index - 1]} />
-        <p class="map-origin" data-evidence={stop.evidence}>
-          {map.evidence[stop.evidence]}
-        </p>
+    <>
+      <section class="map-stop" aria-label={map.stopLabel} data-end={end}>
+        <div aria-live="polite" aria-atomic="true">
+          <h3>
+            <span class="dim">
+              {index + 1}/{way.stops.length}
+            </span>{' '}
+            {titleOf(stop)}
+          </h3>
+          <Changes stop={stop} before={way.stops[index - 1]} />
+          <p class="map-origin" data-evidence={stop.evidence}>
+            {map.evidence[stop.evidence]}
+          </p>
+          <p class="map-sentence">{hidesCause ? <strong>{map.droppedHere}</strong> : <Sentence stop={stop} />}</p>
+          {end === 'out-of-sight' && stop.evidence !== 'unknown' && <p class="map-beyond">{map.outOfSight}</p>}
+        </div>
+        {hidesCause && !isWhyOff && (
+          <button type="button" onClick={() => setAskedAbout(way)}>
+            {map.showCause}
+          </button>
+        )}
+      </section>
+      <div class="map-proof">
+        {!hidesCause && !(isWhyOff && isOnPath(stop.decision)) && <Terminal network={network} stop={stop} />}
+        {stop.match !== null && stop.pod === null && stop.side !== 'between' && (
+          <ViewLinks views={['tables']} host={stop.host} />
+        )}
       </div>
-      {hidesCause && !isWhyOff && (
-        <button type="button" onClick={() => setAskedAbout(way)}>
-          {map.showCause}
-        </button>
-      )}
-      {!hidesCause && !(isWhyOff && isOnPath(stop.decision)) && <Terminal network={network} stop={stop} />}
-      {stop.match !== null && stop.pod === null && stop.side !== 'between' && (
-        <ViewLinks views={['tables']} host={stop.host} />
-      )}
-    </section>
+    </>
   )
-}
-
-/** Returns `undefined` in front of the last stop. */
-export function endAt({ stops, end }: Way, index: number): Way['end'] | undefined {
-  return index === stops.length - 1 ? end : undefined
 }
 
 /** Returns the function that names a stop: `host1 · routing table`. */
@@ -103,25 +105,24 @@ function isOnPath(decision: StopDecision): boolean {
 }
 
 function Changes({ stop, before }: { stop: Stop; before: Stop | undefined }) {
-  const { packet } = useTexts().map
-  const nameOf = useHeaderName()
+  const texts = useTexts()
   const { present, removed } = compareHeaders(stop.headers, before?.headers)
   const added = present.filter(({ isAdded }) => isAdded)
   const marks = present.flatMap((shown) => {
     const ttl = ttlChange(shown)
     if (ttl !== null) return `TTL ${ttl.join(' → ')}`
-    return hasNewMacs(shown) ? packet.newMacs : []
+    return hasNewMacs(shown) ? texts.map.newMacs : []
   })
   return (
     <p class="map-changes">
       {removed.map((shown) => (
-        <del key={shown.key} data-tone={shown.tone}>
-          − {nameOf(shown)}
+        <del key={shown.key} data-part={shown.header.part}>
+          − {envelopeTitle(shown.header, texts)}
         </del>
       ))}
       {added.map((shown) => (
-        <ins key={shown.key} data-tone={shown.tone}>
-          + {nameOf(shown)}
+        <ins key={shown.key} data-part={shown.header.part}>
+          + {envelopeTitle(shown.header, texts)}
         </ins>
       ))}
       {[...new Set(marks)].map((mark) => (

@@ -1,10 +1,12 @@
 // The command beside a stop, and the rows that it prints. Where no table decides, the command prints the packet.
+
 import { familyOf } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { ipOf } from '../../../tools/why/way/headers.ts'
 import type { Death, Match, Stop } from '../../../tools/why/way/stop.ts'
 import { rowText } from '../../row-text.ts'
+import { isHeldByDaemon } from '../../way/lookup.ts'
 import type { Network } from '../../way/network.ts'
 
 export interface StopTerminal {
@@ -57,10 +59,6 @@ export function terminalAt(network: Network, stop: Stop): StopTerminal | null {
     areOfPeers: isOfDaemon && !hasVtep,
     kernelCommand: isOfDaemon && hasVtep ? kernelCommand(sample) : null,
   }
-}
-
-function isHeldByDaemon({ holder }: Match['row']): boolean {
-  return holder !== 'kernel' && holder !== 'cloud'
 }
 
 function kernelCommand({ table, row }: Match): string {

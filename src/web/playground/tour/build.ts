@@ -1,6 +1,8 @@
 // What the reader of the tour has built so far, and what becomes of a ping in it. The simulation decides every outcome.
+
 import { formatMac, parseMac } from '../../../../dataplane/index.ts'
 import type { LeaseRow } from '../../cluster.ts'
+import { boxId } from '../../page/picture/box.ts'
 import { storedLease } from '../../simulation/cluster-view.ts'
 import { sampleCluster } from '../../simulation/sample-trip.ts'
 import type { Setup } from '../../simulation/scenario.ts'
@@ -21,7 +23,7 @@ export interface Build {
   readonly tunnel: 'none' | 'kernel' | 'userspace'
   /** The tables that have their row for the other host. */
   readonly filled: readonly TourTable[]
-  /** Rows that the reader has deleted, each as {@link boxName} gives it. */
+  /** Rows that the reader has deleted, each as {@link boxId} gives it. */
   readonly deleted: readonly string[]
   /** `absent`: there is neither etcd nor flanneld. */
   readonly store: 'absent' | 'running' | 'stopped'
@@ -32,6 +34,8 @@ export interface Build {
   /** Whom pod1.1 pings, and the length of that IP packet. */
   readonly to: string
   readonly sizeBytes: number
+  /** True for `ping -M do`, which sets DF on a packet of any length. */
+  readonly forbidsFragments: boolean
 }
 
 export const NOTHING_BUILT: Build = {
@@ -46,6 +50,7 @@ export const NOTHING_BUILT: Build = {
   masquerades: false,
   to: 'pod2.1',
   sizeBytes: 84,
+  forbidsFragments: false,
 }
 
 export interface Trial {
@@ -54,11 +59,8 @@ export interface Trial {
   /** The hosts with all their rows, also those that are deleted or not yet written. */
   readonly hosts: readonly NetworkHost[]
   readonly leases: readonly LeaseRow[]
-}
-
-/** Names a part of a host in the picture: `host1 arp`. */
-export function boxName(host: string, place: string): string {
-  return `${host} ${place}`
+  /** The length of the ping, or of each of its fragments. */
+  readonly sentBytes: readonly number[]
 }
 
 export function isToPod({ to }: Build): boolean {
@@ -80,8 +82,17 @@ export function tryPing(build: Build): Trial {
     from: 'pod1.1',
     to: build.to,
     sizeBytes: build.sizeBytes,
+    // By default Linux sets DF on a packet that fits the MTU, and fragments a longer one (IP_PMTUDISC_WANT).
+    mayFragment: !build.forbidsFragments && build.sizeBytes > cluster.host('host1').state.settings.mtuBytes,
   })
-  return { build, trip: tripOfSend(cluster.network, report), hosts, leases: cluster.state.flatMap(storedLease) }
+  const sentBytes = report.transits.filter(({ leg }) => leg === 'request').map(({ bytes }) => bytes.length)
+  return {
+    build,
+    trip: tripOfSend(cluster.network, report),
+    hosts,
+    leases: cluster.state.flatMap(storedLease),
+    sentBytes,
+  }
 }
 
 function setupFor({ tunnel, hasRouter }: Build): Setup {
@@ -110,7 +121,7 @@ function clusterWith(build: Build, editByHand: (tables: NetworkHost) => NetworkH
 
 /** Takes from a complete host what the reader has not built, or has deleted. */
 function asBuilt(host: NetworkHost, { hasBridges, filled, deleted }: Build): NetworkHost {
-  const has = (table: TourTable) => filled.includes(table) && !deleted.includes(boxName(host.name, table))
+  const has = (table: TourTable) => filled.includes(table) && !deleted.includes(boxId(host.name, table))
   const tunnelDevice = deviceWithRole(host, 'tunnel')?.name
   const toPeer = peerRoute(host)
   return {

@@ -4,6 +4,9 @@ import type { ComponentChildren } from 'preact'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { useTexts } from '../../page/language.tsx'
+import { boxId } from '../../page/picture/box.ts'
+import { HostPicture } from '../../page/picture/host-picture.tsx'
+import { PartBox } from '../../page/picture/part-box.tsx'
 import { DEFAULT_SCENARIO } from '../../simulation/scenario.ts'
 import {
   CHAPTERS,
@@ -71,8 +74,10 @@ function Store({ scene, before }: { scene: Scene; before: Scene }) {
 function Host({ host, before }: { host: SceneHost; before: SceneHost }) {
   const { picture } = useTexts().leases
   const routes = compared(before.rows.routes, host.rows.routes, ({ subnet }) => subnet)
+  const { name, address, isOff } = host
+  const title = routes.length > 0 ? picture.knows : picture.knowsNothing
   return (
-    <div class="lease-column">
+    <div class="lease-column" data-off={isOff}>
       <div class="lease-wire" data-arrow={host.call && ARROWS[host.call]} data-off={host.isOff}>
         {host.call && (
           <span>
@@ -80,17 +85,18 @@ function Host({ host, before }: { host: SceneHost; before: SceneHost }) {
           </span>
         )}
       </div>
-      <div class="lease-host" data-off={host.isOff}>
-        <strong>{host.name}</strong>
-        <code>{host.address}</code>
-        <span class="dim">{host.isOff ? picture.off : routes.length > 0 ? picture.knows : picture.knowsNothing}</span>
-        {!host.isOff &&
-          routes.map(([{ subnet }, change]) => (
-            <Row key={subnet} change={change}>
-              <code>{subnet}</code>
-            </Row>
-          ))}
-      </div>
+      <HostPicture plan={{ name, pods: [], parts: [] }} shape={isOff ? 'apart' : 'wired'} badge={isOff && picture.off}>
+        {!isOff && (
+          <PartBox box={{ id: boxId(name, 'route'), kind: 'table', title }}>
+            {routes.map(([{ subnet }, change]) => (
+              <Row key={subnet} change={change}>
+                <code>{subnet}</code>
+              </Row>
+            ))}
+          </PartBox>
+        )}
+        <PartBox box={{ id: boxId(name, 'nic'), kind: 'nic', title: 'eth0', values: [address] }} />
+      </HostPicture>
     </div>
   )
 }

@@ -1,19 +1,21 @@
 // The length of the ping as a slider, and as a bar to scale against what the underlay carries.
 import { useTexts } from '../../page/language.tsx'
-import { NOTHING_BUILT } from './build.ts'
-import { envelopeTitle } from './envelopes.tsx'
+import { type Build, NOTHING_BUILT } from './build.ts'
+import { plainFaces } from './built-plan.ts'
 import { planTour } from './tour-stops.ts'
 
 const MAX_LENGTH_BYTES = 1550
 
-export function LengthBar({ sizeBytes, onChange }: { sizeBytes: number; onChange(sizeBytes: number): void }) {
-  const { length, packet } = useTexts().tour
+export function LengthBar({ build, onChange }: { build: Build; onChange(change: Partial<Build>): void }) {
+  const { sizeBytes, forbidsFragments } = build
+  const texts = useTexts()
+  const { length } = texts.tour
   const { values, headers } = planTour()
   const { overheadBytes, podMtuBytes, linkMtuBytes } = values
   const totalBytes = overheadBytes + sizeBytes
   const isTooLong = totalBytes > linkMtuBytes
   const width = (bytes: number) => ({ width: `${(100 * bytes) / (overheadBytes + MAX_LENGTH_BYTES)}%` })
-  const added = headers.filter(({ part }) => part === 'tunnel')
+  const added = plainFaces(headers, texts).filter(({ header }) => header.part === 'tunnel')
   return (
     <div class="length" data-too-long={isTooLong}>
       <label class="tour-slider">
@@ -23,7 +25,7 @@ export function LengthBar({ sizeBytes, onChange }: { sizeBytes: number; onChange
           min={NOTHING_BUILT.sizeBytes}
           max={MAX_LENGTH_BYTES}
           value={sizeBytes}
-          onInput={(event) => onChange(event.currentTarget.valueAsNumber)}
+          onInput={(event) => onChange({ sizeBytes: event.currentTarget.valueAsNumber })}
         />
       </label>
       <div class="length-brackets">
@@ -43,9 +45,17 @@ export function LengthBar({ sizeBytes, onChange }: { sizeBytes: number; onChange
           {overheadBytes} + {sizeBytes} = {totalBytes} {isTooLong ? length.tooLong : length.fits}
         </b>{' '}
         <span class="dim">
-          {overheadBytes} = {added.map((header) => `${header.bytes} ${envelopeTitle(header, packet)}`).join(' + ')}
+          {overheadBytes} = {added.map(({ header, title }) => `${header.bytes} ${title}`).join(' + ')}
         </span>
       </p>
+      <label class="length-flag">
+        <input
+          type="checkbox"
+          checked={forbidsFragments}
+          onChange={(event) => onChange({ forbidsFragments: event.currentTarget.checked })}
+        />
+        {length.forbidFragments} <code>ping -M do</code>
+      </label>
     </div>
   )
 }

@@ -1,12 +1,12 @@
 // A ping as the tour shows it: the boxes of the picture that it passes, and the headers that it has in each.
 import type { Stop, StopHeader } from '../../../tools/why/way/stop.ts'
+import { boxIdAt } from '../../page/picture/box.ts'
 import type { Trip, Way } from '../../way/trip.ts'
-import { boxName } from './build.ts'
 
 export interface Moment {
   readonly leg: Way['leg']
   readonly stop: Stop
-  /** See {@link boxName}. The wire and the router have the names of their places. */
+  /** The id of the box that the packet is in. */
   readonly box: string
   /** Without the Ethernet header that lasts for one link. */
   readonly headers: readonly StopHeader[]
@@ -40,6 +40,5 @@ export function isBetweenHosts({ stop: { place } }: Pick<Moment, 'stop'>): boole
 }
 
 function momentAt(leg: Way['leg'], stop: Stop): Moment {
-  const box = isBetweenHosts({ stop }) ? stop.place : boxName(stop.host, stop.place)
-  return { leg, stop, box, headers: stop.headers.filter(({ part }) => part !== 'link') }
+  return { leg, stop, box: boxIdAt(stop), headers: stop.headers.filter(({ part }) => part !== 'link') }
 }

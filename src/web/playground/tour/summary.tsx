@@ -1,11 +1,14 @@
 // The last picture of the tour, made to be printed: from the lease of host2 through three rows to the headers.
+
 import { useTexts } from '../../page/language.tsx'
-import { Envelopes } from './envelopes.tsx'
+import { Envelopes } from '../../page/picture/envelopes.tsx'
+import { Mapping, Value } from '../../page/picture/value.tsx'
+import { plainFaces } from './built-plan.ts'
 import { planTour } from './tour-stops.ts'
-import { Mapping, Value } from './value.tsx'
 
 export function Summary() {
-  const { summary } = useTexts().tour
+  const texts = useTexts()
+  const { summary } = texts.tour
   const { finished, values, headers } = planTour()
   const { subnet, mac, publicIp } = finished.leases[1]!
   const rows = [
@@ -31,7 +34,7 @@ export function Summary() {
       ))}
       <li>
         <b>{summary.packet}</b>
-        <Envelopes headers={headers} />
+        <Envelopes faces={plainFaces(headers, texts)} />
       </li>
     </ol>
   )

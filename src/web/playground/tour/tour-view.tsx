@@ -3,14 +3,15 @@ import './tour.css'
 import { useMemo, useState } from 'preact/hooks'
 import { setHash, useHash } from '../../page/hooks.ts'
 import { Prose, useTexts } from '../../page/language.tsx'
+import { ValueHues } from '../../page/picture/value.tsx'
 import { type Build, changed, tryPing } from './build.ts'
+import { huesIn } from './built-plan.ts'
 import { Guide } from './guide.tsx'
 import { LengthBar } from './length-bar.tsx'
 import { followPing, type PingCourse } from './moments.ts'
-import { NetworkPicture } from './network-picture.tsx'
 import { Summary } from './summary.tsx'
+import { TourPicture } from './tour-picture.tsx'
 import { planTour, STOP_NAMES, type StopName, stopInLink } from './tour-stops.ts'
-import { huesIn, ValueHues } from './value.tsx'
 
 /** What the reader has done at a stop. */
 interface Progress {
@@ -50,11 +51,11 @@ export function TourView({ onExercise }: { onExercise(): void }) {
   const run = name === 'summary' ? onExercise : addThing
   const picture = (
     <ValueHues.Provider value={huesIn(trial)}>
-      {touch === 'length' && <LengthBar sizeBytes={build.sizeBytes} onChange={(sizeBytes) => apply({ sizeBytes })} />}
+      {touch === 'length' && <LengthBar build={build} onChange={apply} />}
       {name === 'summary' ? (
         <Summary />
       ) : (
-        <NetworkPicture
+        <TourPicture
           key={name}
           trial={trial}
           course={course}
@@ -83,7 +84,7 @@ export function TourView({ onExercise }: { onExercise(): void }) {
             <Prose text={result} />
           </p>
         )}
-        {course !== null && name !== 'summary' && <Outcome course={course} />}
+        {course !== null && name !== 'summary' && <Outcome course={course} sentBytes={trial.sentBytes} />}
       </div>
       {name === 'summary' && (
         <button type="button" class="tour-print" onClick={() => print()}>
@@ -94,9 +95,16 @@ export function TourView({ onExercise }: { onExercise(): void }) {
   )
 }
 
-function Outcome({ course: { isAnswered, moments, end } }: { course: PingCourse }) {
+function Outcome({
+  course: { isAnswered, moments, end },
+  sentBytes,
+}: {
+  course: PingCourse
+  sentBytes: readonly number[]
+}) {
   const { outcome } = useTexts().tour
-  if (isAnswered) return <p class="tour-outcome good">✓ {outcome.answered}</p>
+  if (isAnswered)
+    return <p class="tour-outcome good">✓ {sentBytes.length > 1 ? outcome.fragmented(sentBytes) : outcome.answered}</p>
   const { leg, stop } = moments[end]!
   const isTooLong = stop.decision.kind === 'drop' && stop.decision.reason === 'mtu'
   const causes: Partial<Record<typeof stop.place, string>> = outcome.causes(stop.pod ?? stop.host)

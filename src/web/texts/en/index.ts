@@ -1,9 +1,11 @@
 // The English table of texts, assembled from one file for each area. Backticks mark code: see `Prose`.
+
 import { engine } from './engine.ts'
 import { exercises } from './exercises.ts'
 import { frame } from './frame.ts'
 import { leases } from './leases.ts'
 import { map } from './map.ts'
+import { picture } from './picture.ts'
 import { playground } from './playground.ts'
 import { simulation } from './simulation.ts'
 import { tour } from './tour.ts'
@@ -16,6 +18,7 @@ export const en = {
   journey,
   leases,
   map,
+  picture,
   playground,
   simulation,
   tables,

@@ -1,5 +1,4 @@
-// The texts of the map: its parts, one sentence for each stop, and the comparison of backends.
-import { pluralize } from '../../../base/text.ts'
+// The texts of the map: its controls, one sentence for each stop, and the comparison of backends.
 import type { Decisions, PATH_DEATHS, StopPlace } from '../../../tools/why/way/stop.ts'
 
 type Sentences = {
@@ -106,25 +105,6 @@ const places: Readonly<Record<StopPlace, string>> = {
 }
 
 export const map = {
-  picture: (hosts: string, backend: string) =>
-    `Map of a network with the backend ${backend}: ${hosts}, each from its pods down to the underlay`,
-  /** Labels inside the picture; they have little room. */
-  parts: {
-    bridge: 'bridge',
-    routes: 'routing table',
-    routeCount: (count: number) => pluralize(count, 'route'),
-    engine: 'engine',
-    kernel: 'kernel',
-    userspace: 'userspace',
-    unknown: 'only its lease is known',
-    underlay: 'underlay',
-    router: 'router',
-    cloud: 'cloud router',
-    routerDetail: 'of the underlay',
-    store: 'lease store',
-    storeExample: 'such as etcd',
-    others: (more: number) => (more === 0 ? 'another host' : `and ${more} more`),
-  },
   places,
   controls: {
     play: 'Play',
@@ -154,20 +134,7 @@ export const map = {
     derived: 'Derived from the hosts as they are now, not observed.',
     unknown: 'Not known: neither observed nor derived.',
   },
-  packet: {
-    label: 'The packet at this stop',
-    size: (bytes: number) => pluralize(bytes, 'byte'),
-    outer: (name: string) => `outer ${name}`,
-    inner: (name: string) => `inner ${name}`,
-    data: 'data',
-    encrypted: 'encrypted packet',
-    from: 'from',
-    to: 'to',
-    fromPort: 'from port',
-    toPort: 'to port',
-    unknown: 'not known',
-    newMacs: 'new MACs',
-  },
+  newMacs: 'new MACs',
   inside: {
     title: 'Steps and bytes in the engine',
     nearest: 'This stop has no step of the engine; the nearest one is shown.',
@@ -181,17 +148,14 @@ export const map = {
     'out-of-sight': (stop: string) => `not known beyond ${stop}.`,
   },
   nothingSent: 'Send a packet to a pod to see its way.',
-  changedSince: 'The map shows the cluster before your last change. Send a packet to see its effect.',
+  preview: 'After your change, this is what would happen to the last packet.',
   chooseEnds: 'Choose where a packet starts and ends.',
-  imagined: {
-    title: 'An imagined packet',
-    about: 'Its way is derived from the present state of the hosts. Nothing is sent.',
-    show: 'Show',
-  },
+  show: 'Show',
   recorded: {
     title: 'A real packet',
     about:
       'Ping a pod on another host. Packets that pass a userspace engine appear here, with their bytes. “Lost between” two hosts means that the second engine did not get the packet. Outside the engines, the map shows what the hosts would do with the packet now. They may have changed, so the way of a packet that is more than a few seconds old ends behind its last engine.',
+    isShown: 'The map shows the real packet that is chosen below it.',
     noEngine:
       'No host here forwards with flannelette’s engine, which alone records packets. To see a real one, ping a pod and run the tcpdump command of a stop.',
   },

@@ -77,9 +77,9 @@ export const tour = {
     },
     mtu: {
       title: 'Envelopes take room',
-      text: `The largest IP packet that a link carries is its MTU: here ${values.linkMtuBytes} bytes. The envelopes take ${values.overheadBytes} of them. Drag the slider: how long may the ping be?`,
+      text: `The largest IP packet that a link carries is its MTU: here ${values.linkMtuBytes} bytes. The envelopes take ${values.overheadBytes} of them. Drag the slider: how long a ping fits into one packet?`,
       action: 'Send one byte too many',
-      result: `Only ${values.linkMtuBytes} − ${values.overheadBytes} = ${values.podMtuBytes} bytes are left, so flannel gives the pods that MTU. If a link carries less than flannel assumes, small packets pass and large ones vanish.`,
+      result: `Only ${values.linkMtuBytes} − ${values.overheadBytes} = ${values.podMtuBytes} bytes are left, so flannel gives the pods that MTU. The pod splits a longer ping into fragments, and marks all but the last with MF, “more fragments”. The flag DF, “don’t fragment”, forbids that, and TCP sets it. So if a link carries less than flannel assumes, small packets pass and large ones vanish.`,
     },
     lease: {
       title: 'flanneld writes the rows',
@@ -116,8 +116,10 @@ export const tour = {
   }),
   outcome: {
     answered: 'The ping is answered.',
+    fragmented: (lengths: readonly number[]) =>
+      `The ping is answered. It travels in fragments of ${lengths.join(' and ')} bytes.`,
     lost: { request: 'The ping is lost.', reply: 'The reply is lost.' },
-    tooLong: 'It is longer than the MTU of its pod.',
+    tooLong: 'It is longer than the MTU of its pod, and DF forbids fragments.',
     /** By the place of the loss. `name` is that of the pod or the host there. */
     causes: (name: string) => ({
       pod: `${name} is not connected.`,
@@ -129,14 +131,10 @@ export const tour = {
     }),
   },
   picture: {
-    bridge: 'bridge',
     wire: 'wire',
-    router: 'router',
-    knows: 'knows',
-    tables: { route: 'routes', arp: 'ARP', fdb: 'FDB' },
+    knows: 'knows only',
     anyOther: 'other',
     empty: 'empty',
-    settings: (vni: number, port: number) => `VNI ${vni}, port ${port}`,
     masquerade: 'masquerade',
     podSource: 'pod',
     program: 'a program',
@@ -165,19 +163,8 @@ export const tour = {
       underlay: 'the wire',
       router: 'the router',
     },
-    outerIp: 'outer IP',
     innerEthernet: 'Ethernet',
     linkEthernet: 'Ethernet, new on each wire: first from host1 to the router',
-    labels: {
-      outerSource: 'from',
-      outerDestination: 'to',
-      port: 'to port',
-      vni: 'VNI',
-      sourceMac: 'from',
-      destinationMac: 'to',
-      source: 'from',
-      destination: 'to',
-    },
     origins: {
       outerSource: 'This is the address of `eth0` on the sending host.',
       outerDestination: 'The FDB row wrote this. It is the only destination that the router reads.',
@@ -193,6 +180,7 @@ export const tour = {
     slider: 'Length of the ping',
     podMtu: (bytes: number) => `${bytes}: the MTU of a pod`,
     linkMtu: (bytes: number) => `${bytes}: the MTU of the underlay`,
+    forbidFragments: 'Always set DF, as with',
     fits: 'bytes fit',
     tooLong: 'bytes do not fit',
   },

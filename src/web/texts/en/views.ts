@@ -10,6 +10,7 @@ export const terms = {
   to: 'To',
   anAddress: 'an address…',
   protocol: 'Protocol',
+  port: 'Port',
   size: 'IP length, bytes',
   subnet: 'Subnet',
   publicAddress: 'Public address',
@@ -197,10 +198,8 @@ export const topology = {
     'The VNI names the overlay. The MTU is its largest packet. The source check compares a sender with its lease.',
   underlay: 'Underlay',
   underlayAbout: ': the network between the hosts',
-  notDrawn: (count: number) => `Not drawn: ${pluralize(count, 'host')}.`,
   states: { ready: '✓ ready', 'not-ready': '✗ not ready', stopped: '✗ stopped', unknown: 'state not known' },
   podSubnet: 'pod subnet',
-  noLease: 'no lease',
   publicAddress: 'public address',
   dataplanes: {
     userspace: 'tunnel in userspace',
@@ -212,7 +211,6 @@ export const topology = {
     none: 'no dataplane',
   } satisfies Record<DataplaneName, string>,
   tablesOf: (host: string) => `Tables of ${host}`,
-  onlyLease: 'Only the lease of this host is known here.',
   settings: { port: 'port', 'source check': 'source check', 'IP protocol': 'IP protocol', mode: 'mode' },
   fault: 'Fault',
 }

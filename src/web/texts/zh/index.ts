@@ -1,9 +1,11 @@
 // The table of texts in Simplified Chinese. A language model translated it; docs/zh.md lists its terms.
+
 import { engine } from './engine.ts'
 import { exercises } from './exercises.ts'
 import { frame } from './frame.ts'
 import { leases } from './leases.ts'
 import { map } from './map.ts'
+import { picture } from './picture.ts'
 import { playground } from './playground.ts'
 import { simulation } from './simulation.ts'
 import { tour } from './tour.ts'
@@ -16,6 +18,7 @@ export const zh = {
   journey,
   leases,
   map,
+  picture,
   playground,
   simulation,
   tables,

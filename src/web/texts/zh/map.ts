@@ -1,25 +1,8 @@
-// The texts of the map: its parts, one sentence for each stop, and the comparison of backends.
+// The texts of the map: its controls, one sentence for each stop, and the comparison of backends.
 import type { map as english } from '../en/map.ts'
 import type { Translation } from '../translation.ts'
 
 export const map: Translation<typeof english> = {
-  picture: (hosts, backend) => `使用 ${backend} 后端的网络全景图：${hosts}，每台宿主机从 Pod 画到底层网络`,
-  parts: {
-    bridge: '网桥',
-    routes: '路由表',
-    routeCount: (count) => `${count} 条路由`,
-    engine: '转发引擎',
-    kernel: '内核态',
-    userspace: '用户态',
-    unknown: '只知道它的租约',
-    underlay: '底层网络',
-    router: '路由器',
-    cloud: '云路由器',
-    routerDetail: '属于底层网络',
-    store: '租约存储',
-    storeExample: '例如 etcd',
-    others: (more) => (more === 0 ? '另一台宿主机' : `及另外 ${more} 台`),
-  },
   places: {
     pod: 'Pod',
     veth: 'veth pair',
@@ -129,20 +112,7 @@ export const map: Translation<typeof english> = {
     derived: '根据宿主机当前的状态推导，并非实际观测。',
     unknown: '未知：既没有观测到，也无法推导。',
   },
-  packet: {
-    label: '此处的数据包',
-    size: (bytes) => `${bytes} 字节`,
-    outer: (name) => `外层 ${name}`,
-    inner: (name) => `内层 ${name}`,
-    data: '数据',
-    encrypted: '加密的数据包',
-    from: '源',
-    to: '目的',
-    fromPort: '源端口',
-    toPort: '目的端口',
-    unknown: '未知',
-    newMacs: '新的 MAC 地址',
-  },
+  newMacs: '新的 MAC 地址',
   inside: {
     title: '转发引擎内的处理步骤和字节内容',
     nearest: '这一站没有转发引擎的步骤，下面显示最近的一步。',
@@ -155,17 +125,14 @@ export const map: Translation<typeof english> = {
     'out-of-sight': (stop) => `${stop} 之后的情况未知。`,
   },
   nothingSent: '向某个 Pod 发送数据包，就能看到它的路径。',
-  changedSince: '图中是你上次修改之前的集群。再发送一个数据包，就能看到修改的效果。',
+  preview: '修改之后，上一个数据包如果重发，结果会是这样。',
   chooseEnds: '请选择数据包的起点和终点。',
-  imagined: {
-    title: '假想的数据包',
-    about: '路径根据各宿主机当前的状态推导，不会真的发包。',
-    show: '显示',
-  },
+  show: '显示',
   recorded: {
     title: '真实的数据包',
     about:
       'ping 另一台宿主机上的 Pod。经过用户态转发引擎的数据包会出现在这里，可以查看其字节内容。“在两台宿主机之间丢失”是指第二个转发引擎没有收到数据包。在转发引擎之外，图中显示的是宿主机现在会如何处理该数据包。宿主机的状态可能已经改变，因此几秒钟之前的数据包，其路径只显示到最后一个转发引擎之后。',
+    isShown: '图中是在下方选中的真实数据包。',
     noEngine:
       '只有 flannelette 的转发引擎才记录数据包，而这里没有宿主机用它转发。要看真实的数据包，请 ping 一个 Pod，并运行某一站给出的 tcpdump 命令。',
   },

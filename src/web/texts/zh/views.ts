@@ -8,6 +8,7 @@ export const terms: Translation<typeof english.terms> = {
   to: '目的',
   anAddress: '输入地址…',
   protocol: '协议',
+  port: '端口',
   size: 'IP 包长度（字节）',
   subnet: '子网',
   publicAddress: '对外地址',
@@ -208,10 +209,8 @@ export const topology: Translation<typeof english.topology> = {
   aboutSettings: 'VNI 标识一个 Overlay 网络，MTU 是其中数据包的最大长度。源地址检查核对发送方是否与其租约相符。',
   underlay: '底层网络',
   underlayAbout: '（Underlay）：宿主机之间的网络',
-  notDrawn: (count) => `另有 ${count} 台宿主机未画出。`,
   states: { ready: '✓ 就绪', 'not-ready': '✗ 未就绪', stopped: '✗ 已停止', unknown: '状态未知' },
   podSubnet: 'Pod 子网',
-  noLease: '没有租约',
   publicAddress: '对外地址',
   dataplanes: {
     userspace: '用户态隧道',
@@ -223,7 +222,6 @@ export const topology: Translation<typeof english.topology> = {
     none: '没有数据面',
   },
   tablesOf: (host) => `${host} 的转发表`,
-  onlyLease: '这里只知道这台宿主机的租约。',
   settings: { port: '端口', 'source check': '源地址检查', 'IP protocol': 'IP 协议号', mode: '模式' },
   fault: '故障',
 }

@@ -223,3 +223,18 @@ test('questions get an answer or a remedy, one at a time, and 64 may wait', asyn
   await expect.poll(refusals).toEqual({ questions: 6 })
   expect(reader.why.mock.calls).toEqual([['a', 'b', { tcp: 80, size: 99 }]])
 })
+
+test('a question may name its port', async () => {
+  const { url, reader } = await serve()
+  const ask = (query: string) => answerOf(`${url}why?from=a&to=b&sizeBytes=99&${query}`)
+  for (const query of ['tcp&port=8080', 'udp&port=65535', 'udp&port=', 'icmp&port=x']) await ask(`protocol=${query}`)
+  for (const port of ['0', '65536', '0x50', 'http']) {
+    expect(await ask(`protocol=tcp&port=${port}`)).toBe(`"${port}" is not a port; give a whole number from 1 to 65535`)
+  }
+  expect(reader.why.mock.calls.map(([, , packet]) => packet)).toEqual([
+    { tcp: 8080, size: 99 },
+    { udp: 65535, size: 99 },
+    { udp: 53, size: 99 },
+    { size: 99 },
+  ])
+})

@@ -36,6 +36,23 @@ describe('traffic', () => {
     expect(notes.filter(({ problem }) => problem !== undefined)).toEqual([])
   })
 
+  it('is explained for the port of the question', () => {
+    const simulation = run()
+    const portOf = (port: string) => simulation.why({ ...PING, protocol: 'tcp', port }).legs[0]!.packet.destinationPort
+    expect(portOf('8080')).toBe(8080)
+    expect(portOf('')).toBe(80)
+    expect(() => portOf('http')).toThrow('is not a port')
+  })
+
+  it('has a preview after a change, which leaves no trace in the cluster', () => {
+    const actions: Action[] = [PING, { ...LINK, isBlocked: true }]
+    const simulation = run(...actions)
+    expect(simulation.previewTrip!.ways.map(({ end }) => end)).toEqual(['dropped'])
+    simulation.apply(PING)
+    expect(simulation.previewTrip).toBeNull()
+    expect(everything(simulation)).toBe(everything(run(...actions, PING)))
+  })
+
   it('is explained from pod to pod', () => {
     const places = run()
       .why(PING)

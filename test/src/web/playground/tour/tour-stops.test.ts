@@ -21,14 +21,14 @@ function restingHeaders(build: Build) {
 }
 
 it.each<[StopName, string, string]>([
-  ['pods', 'request lost at host1 pod', 'request lost at host1 pod'],
-  ['bridge', 'request lost at host1 pod', 'request lost at host1 route'],
+  ['pods', 'request lost at pod1.1 pod', 'request lost at pod1.1 pod'],
+  ['bridge', 'request lost at pod1.1 pod', 'request lost at host1 route'],
   ['route', 'request lost at host1 route', 'answered'],
   ['router', 'answered', 'request lost at router'],
   ['tunnel', 'request lost at router', 'request lost at host1 arp'],
   ['arp', 'request lost at host1 arp', 'request lost at host1 fdb'],
   ['fdb', 'request lost at host1 fdb', 'answered'],
-  ['mtu', 'answered', 'request lost at host1 pod'],
+  ['mtu', 'answered', 'answered'],
   ['lease', 'request lost at router', 'answered'],
   ['etcd', 'answered', 'answered'],
   ['outside', 'reply lost at router', 'answered'],
@@ -57,10 +57,20 @@ it.each([
   expect(outcome(changed(stops.rows.start, { deleted: [row] }))).toBe(expected)
 })
 
-it('carries 1450 bytes, and not 1451', () => {
+it('carries 1450 bytes in one packet with DF', () => {
   expect(values).toMatchObject({ overheadBytes: 50, podMtuBytes: 1450, linkMtuBytes: 1500 })
   expect(outcome(changed(stops.mtu.start, { sizeBytes: 1450 }))).toBe('answered')
-  expect(afterButton('mtu').sizeBytes).toBe(1451)
+  const { sentBytes, trip } = tryPing(changed(stops.mtu.start, { sizeBytes: 1450 }))
+  expect(sentBytes).toEqual([1450])
+  expect(trip.ways.map(({ flags }) => flags?.dontFragment)).toEqual([true, false])
+})
+
+it('fragments 1451 bytes as Linux does, and loses them only if DF is forced', () => {
+  const { build, sentBytes, trip } = tryPing(afterButton('mtu'))
+  expect(build.sizeBytes).toBe(1451)
+  expect(sentBytes).toEqual([1444, 27])
+  expect(trip.ways[0]!.flags).toEqual({ dontFragment: false, moreFragments: true })
+  expect(outcome(changed(build, { forbidsFragments: true }))).toBe('request lost at pod1.1 pod')
 })
 
 it('spreads a new MAC only while etcd runs', () => {

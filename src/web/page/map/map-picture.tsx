@@ -1,0 +1,116 @@
+// The picture of the map: the hosts of a plan, and a packet at one of its stops.
+import { useMemo } from 'preact/hooks'
+import type { Network } from '../../way/network.ts'
+import type { Way } from '../../way/trip.ts'
+import { useHidesVni } from '../hooks.ts'
+import { useTexts } from '../language.tsx'
+import { Envelopes } from '../picture/envelopes.tsx'
+import { type EnvelopeFace, type EnvelopeField, envelopeFields, envelopeTitle } from '../picture/header-fields.ts'
+import { HostPicture } from '../picture/host-picture.tsx'
+import { NetworkPicture, PacketLane } from '../picture/network-picture.tsx'
+import { BoxMarks, type PictureMarks } from '../picture/part-box.tsx'
+import { boxRowOf } from '../picture/table-rows.ts'
+import { ValueHues } from '../picture/value.tsx'
+import { compareHeaders, hasNewMacs, type ShownHeader, ttlChange } from './header-changes.ts'
+import { type MapPlan, planMap } from './map-plan.ts'
+
+export function useMapPlan(network: Network, ways: readonly Way[]): MapPlan {
+  const texts = useTexts()
+  const hidesVni = useHidesVni()
+  return useMemo(() => {
+    const stops = ways.flatMap((way) => way.stops)
+    return planMap(network, stops, texts, hidesVni)
+  }, [network, ways, texts, hidesVni])
+}
+
+interface MapPictureProps {
+  readonly network: Network
+  readonly plan: MapPlan
+  /** `null` draws the hosts without a packet. */
+  readonly way: Way | null
+  readonly index: number
+  /** Called with the next stop in a box that is pressed. */
+  readonly onChoose?: ((index: number) => void) | undefined
+}
+
+export function MapPicture(props: MapPictureProps) {
+  const { network, plan, way, index } = props
+  const { picture } = useTexts()
+  const hosts = plan.hosts.map((host) => <HostPicture key={host.name} plan={host} />)
+  return (
+    <div class="map-picture">
+      <ValueHues.Provider value={plan.huesFor(way?.stops ?? [])}>
+        <BoxMarks.Provider value={marksOf(props)}>
+          <NetworkPicture hosts={hosts} underlay={plan.underlay}>
+            {plan.folded.length > 0 && (
+              <div class="picture-foot map-folded">
+                {plan.folded.map((host) => (
+                  <HostPicture key={host.name} plan={host} shape="folded" />
+                ))}
+                {plan.omitted > 0 && <span class="dim">{picture.notDrawn(plan.omitted)}</span>}
+              </div>
+            )}
+            {way && <Packet network={network} way={way} index={index} />}
+          </NetworkPicture>
+        </BoxMarks.Provider>
+      </ValueHues.Provider>
+    </div>
+  )
+}
+
+function marksOf({ plan, way, index, onChoose }: MapPictureProps): PictureMarks {
+  if (way === null) return {}
+  const ids = way.stops.map(plan.boxAt)
+  const { match } = way.stops[index]!
+  return {
+    here: ids[index],
+    matched: match === null ? undefined : boxRowOf(match.row),
+    last: { id: ids.at(-1)!, end: way.end },
+    moveTo(id) {
+      if (onChoose === undefined || !ids.includes(id)) return undefined
+      const later = ids.indexOf(id, index + 1)
+      return () => onChoose(later >= 0 ? later : ids.indexOf(id))
+    },
+  }
+}
+
+function Packet({ network, way: { leg, stops, flags }, index }: { network: Network; way: Way; index: number }) {
+  const texts = useTexts()
+  const { map, terms } = texts
+  const owners = useMemo(() => macOwners(network), [network])
+  const { headers } = stops[index]!
+  const annotate = (field: EnvelopeField, shown: ShownHeader): EnvelopeField => {
+    const ttl = field.name === 'ttl' ? ttlChange(shown) : null
+    if (ttl !== null) return { ...field, value: ttl.join('→'), isChanged: true }
+    // The MACs of a link are the only addresses that the hosts of the picture do not show.
+    const owner = shown.header.part === 'link' ? owners.get(`${field.value}`) : undefined
+    return { ...field, owner, isChanged: hasNewMacs(shown) }
+  }
+  const faces = compareHeaders(headers, stops[index - 1]?.headers).present.map(
+    (shown): EnvelopeFace => ({
+      header: shown.header,
+      title: envelopeTitle(shown.header, texts),
+      note: `${shown.header.bytes} B`,
+      fields: envelopeFields(shown.header, flags).map((field) => annotate(field, shown)),
+    }),
+  )
+  const totalBytes = headers.reduce((sum, { bytes }) => sum + bytes, 0)
+  return (
+    <PacketLane caption={terms.labelled(map.legs[leg], texts.engine.trace.bytes(totalBytes))}>
+      <Envelopes faces={faces} />
+    </PacketLane>
+  )
+}
+
+/** Returns who has each MAC: `pod1.1`, `host1 cni0`. */
+function macOwners({ hosts, router }: Network): Map<string, string> {
+  const owners = new Map<string, string>()
+  for (const host of hosts) {
+    // A bridge may have the MAC of one of its ports.
+    for (const { name, role, mac } of host.devices) if (mac && role !== 'veth') owners.set(mac, `${host.name} ${name}`)
+  }
+  for (const { name, devices } of [...hosts.flatMap(({ pods }) => pods), ...(router ? [router] : [])]) {
+    for (const { mac } of devices) if (mac) owners.set(mac, name)
+  }
+  return owners
+}

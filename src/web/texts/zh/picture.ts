@@ -1,0 +1,45 @@
+// The labels inside the picture of hosts and packets.
+import type { picture as english } from '../en/picture.ts'
+import type { Translation } from '../translation.ts'
+
+export const picture: Translation<typeof english> = {
+  pods: 'Pod',
+  bridge: '网桥',
+  tables: { route: '路由表', arp: 'ARP', fdb: 'FDB' },
+  someRows: (shown, count) => `${shown}/${count} 条`,
+  noRow: '没有匹配的表项',
+  engine: '转发引擎',
+  userspace: '用户态',
+  bypassed: '未经过',
+  port: (port) => `端口 ${port}`,
+  settings: (settings) => settings.join('，'),
+  onlyLease: '这里只知道这台宿主机的租约。',
+  underlay: '底层网络',
+  router: '路由器',
+  cloud: '云路由器',
+  notDrawn: (count) => `另有 ${count} 台宿主机未画出。`,
+  leases: '租约',
+  noLease: '没有租约',
+  change: (title) => `修改 ${title}`,
+  headers: {
+    outer: (name) => `外层 ${name}`,
+    inner: (name) => `内层 ${name}`,
+    data: '数据',
+    encrypted: '加密的数据包',
+  },
+  fields: {
+    outerSource: '源',
+    outerDestination: '目的',
+    sourcePort: '源端口',
+    port: '目的端口',
+    vni: 'VNI',
+    sourceMac: '源',
+    destinationMac: '目的',
+    source: '源',
+    destination: '目的',
+    ttl: 'TTL',
+    dontFragment: 'DF',
+    moreFragments: 'MF',
+  },
+  unknown: '未知',
+}

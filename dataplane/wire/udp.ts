@@ -16,7 +16,7 @@ import { type IpContext, transportChecksumProblem } from './internet-checksum.ts
 import { PROTOCOL_UDP } from './ipv4.ts'
 
 export const FIELDS = [
-  { name: 'sourcePort', bit: 0, bits: 16, about: 'port of the sender; outside, a hash of the inner flow' },
+  { name: 'sourcePort', bit: 0, bits: 16, about: 'port of the sender; outside, often a hash of the inner flow' },
   { name: 'destinationPort', bit: 16, bits: 16, about: 'port of the receiver; 8472 is VXLAN on Linux' },
   { name: 'length', bit: 32, bits: 16, about: 'bytes of header and payload together, at least 8' },
   {

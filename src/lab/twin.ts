@@ -82,7 +82,7 @@ const EXPECTED: Readonly<Record<string, Pick<TwinDifference, 'kind' | 'meaning'>
   'outer IPv4 identification': { kind: 'allowed', meaning: 'the sender numbers its datagrams freely (RFC 6864)' },
   'outer IPv4 checksum': { kind: 'derived', meaning: 'covers the identification; both are correct' },
   'outer IPv6 flowLabel': { kind: 'allowed', meaning: 'the sender may label each flow, or write 0 (RFC 6437)' },
-  'outer UDP sourcePort': { kind: 'allowed', meaning: 'each VTEP has its own hash of the inner flow (RFC 7348)' },
+  'outer UDP sourcePort': { kind: 'allowed', meaning: 'each VTEP chooses its own source port (RFC 7348)' },
   'outer UDP checksum': { kind: 'derived', meaning: 'covers the source port; both are correct' },
 }
 

@@ -74,7 +74,7 @@ export function diagnoseWhy({ verdict, obstacle, legs, endpoints }: WhyAnswer, f
 
 function stopPhrase({ step, reason, cause, text }: Decision): Phrase {
   if (step === FLANNELD_STEP) return () => text
-  const isAboutPort = step === 'bridge' && (cause === 'link-down' || cause === 'no-neighbour')
-  if (isAboutPort) return (where, packet) => `${packet} is lost at ${where}, because ${text}`
+  const isPlainText = cause === 'no-neighbour' || (step === 'bridge' && cause === 'link-down')
+  if (isPlainText) return (where, packet) => `${packet} is lost at ${where}, because ${text}`
   return DROPS[cause ?? (reason as Death)] ?? STOPS[step] ?? ((where, packet) => `${packet} is dropped at ${where}`)
 }

@@ -62,7 +62,7 @@ describe('a Service', () => {
 
   test.each([
     ['10.244.1.2', '10.244.1.3', /Yes: .*endpoints that work: 10.244.1.2, 10.244.1.3/],
-    ['10.244.1.2', '10.244.1.77', /Not always: 1 of the 2 endpoints of 10.96.0.10 fails. For 10.244.1.77, /],
+    ['10.244.1.2', '10.244.1.77', /Not always: 1 of the 2 endpoints of 10.96.0.10 fails. For .* because no neighbour/],
     ['10.244.1.77', '10.244.1.2', /Not always: .*that fail: 10.244.1.77 endpoints that work: 10.244.1.2/],
     ['10.244.1.77', '10.244.1.78', /No: /],
   ])('with the endpoints %s and %s', async (first, second, expected) => {

@@ -2,17 +2,17 @@
 
 import { familyOf } from '../base/ip-family.ts'
 import { askNodeView } from '../tools/doctor/node-view.ts'
-import type { Course } from '../tools/why/course.ts'
+import { enterKernel } from '../tools/why/hops/forwarding.ts'
+import type { Followed } from '../tools/why/hops/hop.ts'
+import type { PathNode } from '../tools/why/hops/hop-list.ts'
+import type { Recording } from '../tools/why/hops/recording.ts'
 import type { ImaginedPacket } from '../tools/why/packet.ts'
+import type { PacketPath } from '../tools/why/path.ts'
 import type { Departure, Position } from '../tools/why/position.ts'
 import { addressIn, type PacketOptions, packetOf } from '../tools/why/question.ts'
 import { followRecording } from '../tools/why/recorded.ts'
 import { linkWithAddress, readStack, routeDetails, type Stack } from '../tools/why/stack.ts'
 import { answerWhy, type Scope, type WhyAnswer } from '../tools/why/walk.ts'
-import { enterKernel } from '../tools/why/way/hops.ts'
-import type { Recording } from '../tools/why/way/recording.ts'
-import type { Followed } from '../tools/why/way/stop.ts'
-import type { Station } from '../tools/why/way/trail.ts'
 import { SOURCE_CHECK_TABLE } from './cloud/router.ts'
 import type { Lab } from './lab.ts'
 import { hostFiles, readLabState, refuseWhyIfOff } from './lab-state.ts'
@@ -59,9 +59,9 @@ class LabScope implements Scope {
     const known = this.#stacks.get(name)
     if (known !== undefined) return known
     const { lab } = this
-    const station = this.#stationOf(name)
-    const view = station.kind === 'host' ? await askNodeView(hostFiles(lab.name, name).stateDirectory) : null
-    const read = await readStack({ name, station, namespace: lab.namespace(name), view })
+    const pathNode = this.#pathNodeOf(name)
+    const view = pathNode.kind === 'host' ? await askNodeView(hostFiles(lab.name, name).stateDirectory) : null
+    const read = await readStack({ name, pathNode, namespace: lab.namespace(name), view })
     const chains = read.ruleset.chains.filter(
       (chain) => !LAB_TABLES.some((start) => chain.name.table.startsWith(start)),
     )
@@ -76,21 +76,21 @@ class LabScope implements Scope {
   }
 
   /** The sender is a member that the request has reached, or the one that was given the address. */
-  async start(course: Course, packet: ImaginedPacket): Promise<Position | null> {
+  async start(path: PacketPath, packet: ImaginedPacket): Promise<Position | null> {
     const planned = memberWith(this.lab, packet.source)
     for (const name of [...this.#stacks.keys(), ...(planned === undefined ? [] : [planned])]) {
       const stack = await this.stack(name)
       if (linkWithAddress(stack, packet.source) !== undefined) return { stack, packet }
     }
-    if (planned !== undefined) enterKernel(course.trail, this.#stationOf(planned))
-    return course.at('lab', 'address').stop(`the sender has lost its address ${packet.source}`)
+    if (planned !== undefined) enterKernel(path.hopList, this.#pathNodeOf(planned))
+    return path.at('lab', 'address').drop(`the sender has lost its address ${packet.source}`)
   }
 
-  cross(course: Course, departure: Departure): Promise<Position | null> {
-    return crossLink(course, this, departure)
+  cross(path: PacketPath, departure: Departure): Promise<Position | null> {
+    return crossLink(path, this, departure)
   }
 
-  #stationOf(name: string): Station {
+  #pathNodeOf(name: string): PathNode {
     if (name === SWITCH) return { kind: 'router', name: 'router', host: 'router' }
     const pod = this.lab.pods.find((candidate) => candidate.name === name)
     return pod === undefined ? { kind: 'host', name, host: name } : { kind: 'pod', name, host: pod.host }

@@ -2,8 +2,8 @@
 
 import { shellCommand } from '../../base/shell-command.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import type { Course } from '../../tools/why/course.ts'
 import type { ImaginedPacket } from '../../tools/why/packet.ts'
+import type { PacketPath } from '../../tools/why/path.ts'
 import {
   GATEWAY_TARGET,
   VPC_RANGE,
@@ -22,29 +22,29 @@ interface CloudCrossing {
   readonly isRouted: boolean
 }
 
-export function crossCloud(course: Course, crossing: CloudCrossing, { source, destination }: ImaginedPacket): null {
+export function crossCloud(path: PacketPath, crossing: CloudCrossing, { source, destination }: ImaginedPacket): null {
   const { lab, vpc, sender } = crossing
   const ask = (host: string) => ({
     remedy: `read the conditions of its daemon: ${shellCommand('flannelette', 'lab', 'exec', host, '--name', lab, '--', 'flannelette', 'status')}`,
   })
   const refuse = ({ host }: VpcInstance, what: string) =>
-    course
+    path
       .at('cloud', 'forwarding', 'cloud-address-check')
-      .stop(`${host} cannot ${what}: ${whyNotForwarding(vpc)}`, ask(host))
+      .drop(`${host} cannot ${what}: ${whyNotForwarding(vpc)}`, ask(host))
   if (!sender.mayForward && source !== sender.address) return refuse(sender, `send from ${source}`)
   if (!crossing.isRouted || covers(VPC_RANGE, destination)) return null
-  const record = course.at('cloud', 'route', 'unroutable')
-  course.trail.reach({ place: 'router', host: 'router' })
+  const record = path.at('cloud', 'route', 'unroutable')
+  path.hopList.reach({ place: 'router', host: 'router' })
   const table = vpc.linkTables[sender.link]!
   const route = vpcRouteTo(vpc, table, destination)
   const compare = {
     remedy: `compare routes and subnets: ${shellCommand('flannelette', 'lab', 'status', '--name', lab)}`,
   }
-  if (route === undefined) return record.stop(`the table ${table} has no route to ${destination}`, compare)
+  if (route === undefined) return record.drop(`the table ${table} has no route to ${destination}`, compare)
   const text = `${route.destination} in the table ${table} leads to`
-  if (route.target === GATEWAY_TARGET) return record.stop(`${text} the gateway, and a lab has no way out`, compare)
+  if (route.target === GATEWAY_TARGET) return record.drop(`${text} the gateway, and a lab has no way out`, compare)
   const receiver = vpcInstanceOf(vpc, route.target)
-  if (receiver === undefined) return record.stop(`${text} an instance that was deleted`, compare)
+  if (receiver === undefined) return record.drop(`${text} an instance that was deleted`, compare)
   record.pass(`${text} ${receiver.host}`)
   return receiver.mayForward ? null : refuse(receiver, `receive for ${destination}`)
 }

@@ -3,7 +3,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { linkOperand, shellCommand } from '../../base/shell-command.ts'
 import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
 import { deviceSysctl } from '../../host/sysctl.ts'
-import type { Course } from '../../tools/why/course.ts'
+import type { PacketPath } from '../../tools/why/path.ts'
 import type { Departure } from '../../tools/why/position.ts'
 import { linkWithAddress, routeDetails, type Stack, sysctlOf } from '../../tools/why/stack.ts'
 import { endsOf, type LinkEnd, type ReadLab, type Segment } from './segment.ts'
@@ -22,7 +22,7 @@ const FRAME_FAMILIES = ['arp', 'bridge', 'netdev']
 
 /** For a next hop without an entry. `receiver` is the member that has its address. */
 export async function checkArp(
-  course: Course,
+  path: PacketPath,
   read: ReadLab,
   segment: Segment,
   departure: Departure,
@@ -33,17 +33,17 @@ export async function checkArp(
     if (!end?.link.flags.includes('NOARP')) continue
     // Such a device answers no request, and gives its frames its own MAC as their destination.
     const remedy = shellCommand('ip', 'link', 'set', ...linkOperand(end.link.ifname), 'arp', 'on')
-    course.at(end.stack.name, 'neighbour').mayStop(`ARP is off on ${end.link.ifname}`, { remedy })
+    path.at(end.stack.name, 'neighbour').mayDrop(`ARP is off on ${end.link.ifname}`, { remedy })
   }
-  if (receiver === undefined) return checkProxies(course, read, segment, target)
+  if (receiver === undefined) return checkProxies(path, read, segment, target)
   // Without a carrier the request is lost for certain, which the caller finds.
   if (!receiver.link.flags.includes('LOWER_UP')) return
   const source = link.addr_info?.find(({ local }) => familyOf(local) === familyOf(target))?.local
   const request = { sender: departure, receiver, source, target }
-  if (familyOf(target) === 'ipv6') return checkDiscovery(course, request)
-  await checkAnswer(course, request)
+  if (familyOf(target) === 'ipv6') return checkDiscovery(path, request)
+  await checkAnswer(path, request)
   const bridgeOwners = segment.bridgeOwner === null ? [] : [await read.stack(segment.bridgeOwner)]
-  for (const stack of new Set([departure.stack, ...bridgeOwners, receiver.stack])) checkFrameRules(course, stack)
+  for (const stack of new Set([departure.stack, ...bridgeOwners, receiver.stack])) checkFrameRules(path, stack)
 }
 
 /** Returns the setting that applies to a device: the larger of its own and that for all (ip-sysctl.rst). */
@@ -51,24 +51,24 @@ function settingOn({ stack, link }: LinkEnd, address: string, setting: string): 
   return sysctlOf(stack, ...['all', link.ifname].map((scope) => `net/${familyOf(address)}/conf/${scope}/${setting}`))
 }
 
-async function checkProxies(course: Course, read: ReadLab, segment: Segment, target: string): Promise<void> {
+async function checkProxies(path: PacketPath, read: ReadLab, segment: Segment, target: string): Promise<void> {
   const setting = familyOf(target) === 'ipv4' ? 'proxy_arp' : 'proxy_ndp'
   for await (const end of endsOf(read, segment)) {
     if ((await settingOn(end, target, setting)) === 0) continue
     const text = `${setting} is on, so ${end.link.ifname} may answer for ${target}`
-    course.at(end.stack.name, 'neighbour').cannotFollow(text)
+    path.at(end.stack.name, 'neighbour').cannotFollow(text)
     return
   }
 }
 
 /** Checks that the kernel of the receiver answers an ARP request (arp_process). */
-async function checkAnswer(course: Course, { receiver, source, target }: Request): Promise<void> {
+async function checkAnswer(path: PacketPath, { receiver, source, target }: Request): Promise<void> {
   const { stack, link } = receiver
-  const record = course.at(stack.name, 'neighbour')
+  const record = path.at(stack.name, 'neighbour')
   const text = `${link.ifname} may not answer the ARP request for ${target}`
   const report = (setting: string, value: number) => {
     const assignments = ['all', link.ifname].map((scope) => `${deviceSysctl('ipv4', scope, setting)}=0`)
-    record.mayStop(`${text}: ${setting} is ${value}`, { remedy: shellCommand('sysctl', '-w', ...assignments) })
+    record.mayDrop(`${text}: ${setting} is ${value}`, { remedy: shellCommand('sysctl', '-w', ...assignments) })
   }
   // 1 only asks that the address is on the device which gets the request.
   const ignoring = await settingOn(receiver, target, 'arp_ignore')
@@ -78,7 +78,7 @@ async function checkAnswer(course: Course, { receiver, source, target }: Request
   const probe = { family: 'ipv4', protocol: 'icmp', state: 'new' } as const
   const arriving = { ...probe, direction: 'input', source, destination: target, inputDevice: link.ifname } as const
   if ((await routeDetails(stack, { packet: arriving })) === undefined) {
-    record.mayStop(`${text}: the routes or rp_filter refuse packets from ${source}`)
+    record.mayDrop(`${text}: the routes or rp_filter refuse packets from ${source}`)
   }
   if ((await settingOn(receiver, target, 'arp_filter')) === 0) return
   const back = await routeDetails(stack, { packet: { ...probe, direction: 'output', destination: source } })
@@ -86,14 +86,14 @@ async function checkAnswer(course: Course, { receiver, source, target }: Request
 }
 
 /** The verdict of a firewall is known for IP packets only. */
-function checkFrameRules(course: Course, { name, ruleset }: Stack): void {
+function checkFrameRules(path: PacketPath, { name, ruleset }: Stack): void {
   const chain = ruleset.chains.find(({ name: { table } }) => FRAME_FAMILIES.includes(table.split(' ')[0]!))?.name
   if (chain === undefined) return
-  course.at(name, 'neighbour').mayStop(`${chain.program} ${chain.table} ${chain.chain} may drop ARP`)
+  path.at(name, 'neighbour').mayDrop(`${chain.program} ${chain.table} ${chain.chain} may drop ARP`)
 }
 
 /** Unlike ARP, the solicitation and its answer pass the firewalls of both ends. */
-function checkDiscovery(course: Course, { sender, receiver, source, target }: Request): void {
+function checkDiscovery(path: PacketPath, { sender, receiver, source, target }: Request): void {
   const solicitation = { neighbour: 'solicit', source, destination: target } as const
   const advertisement = { neighbour: 'advert', source: target, destination: source } as const
   const passages = [
@@ -105,7 +105,7 @@ function checkDiscovery(course: Course, { sender, receiver, source, target }: Re
   for (const [{ stack, link }, message] of passages) {
     const packet = { ...message, family: 'ipv6', protocol: 'icmp', state: 'new', hasReversePath: true } as const
     if (firewallVerdict(stack.ruleset, packet).kind === 'accepted') continue
-    course.at(stack.name, 'neighbour').mayStop(`the firewall may drop neighbour discovery on ${link.ifname}`)
+    path.at(stack.name, 'neighbour').mayDrop(`the firewall may drop neighbour discovery on ${link.ifname}`)
     return
   }
 }

@@ -5,13 +5,13 @@ import { isNftLiteral } from '../../host/firewall/remedy/accept-rules.ts'
 import { type ChainName, describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
 import { type FdbInfo, type LinkInfo, showJson } from '../../host/ip.ts'
-import type { Course } from '../../tools/why/course.ts'
 import { checkDevice, filtersBridge } from '../../tools/why/devices.ts'
 import { passFirewall } from '../../tools/why/firewall.ts'
+import { switchFrame } from '../../tools/why/hops/forwarding.ts'
 import { type ImaginedPacket, IP_HEADER_BYTES } from '../../tools/why/packet.ts'
+import type { PacketPath } from '../../tools/why/path.ts'
 import { checkPodPort } from '../../tools/why/pods.ts'
 import { linkNamed, type Stack } from '../../tools/why/stack.ts'
-import { switchFrame } from '../../tools/why/way/hops.ts'
 import type { Crossing } from './segment.ts'
 
 /** A veth or a bridge passes frames that exceed the MTU by a VLAN tag (is_skb_forwardable). */
@@ -20,7 +20,7 @@ const SAME_MTU = 'give all devices of the link the same MTU'
 
 /** Returns the packet, or its largest fragment: br_netfilter fragments IPv4 for a port, and drops what it may not fragment. */
 export async function fitToPort(
-  course: Course,
+  path: PacketPath,
   owner: Stack,
   receiver: Stack,
   packet: ImaginedPacket,
@@ -29,45 +29,45 @@ export async function fitToPort(
   const bridge = linkNamed(owner, port?.master)
   if (port === undefined || bridge === undefined || packet.sizeBytes <= port.mtu) return packet
   if (!(await filtersBridge(owner, bridge, packet))) return packet
-  const record = course.at(owner.name, 'size', 'mtu')
+  const record = path.at(owner.name, 'size', 'mtu')
   const text = `${port.ifname} has the MTU ${port.mtu}`
   if (packet.mayFragment && packet.family === 'ipv4') {
     // wireguard-go sets DF on a datagram that fits its own link, and the kernel's WireGuard does not.
-    const isDfUnknown = course.trail.headers.some(({ layer }) => layer === 'wireguard')
-    if (isDfUnknown) record.mayStop(`${text}, and drops these ${packet.sizeBytes} bytes if they have DF set`)
+    const isDfUnknown = path.hopList.headers.some(({ layer }) => layer === 'wireguard')
+    if (isDfUnknown) record.mayDrop(`${text}, and drops these ${packet.sizeBytes} bytes if they have DF set`)
     record.pass(`${text}: the bridge fragments the packet; the largest fragment is followed`)
     return { ...packet, sizeBytes: bridge.mtu - ((bridge.mtu - IP_HEADER_BYTES.ipv4) % 8) }
   }
-  record.stop(`${text}, and drops these ${packet.sizeBytes} bytes silently`, { remedy: SAME_MTU })
+  record.drop(`${text}, and drops these ${packet.sizeBytes} bytes silently`, { remedy: SAME_MTU })
   return packet
 }
 
-export function checkPort(course: Course, stack: Stack, link: LinkInfo, { sizeBytes }: ImaginedPacket): void {
-  checkDevice(course, stack, link)
+export function checkPort(path: PacketPath, stack: Stack, link: LinkInfo, { sizeBytes }: ImaginedPacket): void {
+  checkDevice(path, stack, link)
   if (sizeBytes <= link.mtu + VLAN_TAG_BYTES || link.linkinfo?.info_kind === 'bridge') return
   const text = `${link.ifname} has the MTU ${link.mtu}, and drops these ${sizeBytes} bytes silently`
-  course.at(stack.name, 'size', 'mtu').stop(text, { remedy: SAME_MTU })
+  path.at(stack.name, 'size', 'mtu').drop(text, { remedy: SAME_MTU })
 }
 
 /** A port has the name of the member behind it. */
-export async function crossBridge(course: Course, owner: Stack, crossing: Crossing, receiver: Stack): Promise<null> {
+export async function crossBridge(path: PacketPath, owner: Stack, crossing: Crossing, receiver: Stack): Promise<null> {
   const { stack: sender, packet } = crossing.departure
-  const closed = course.at(owner.name, 'bridge', 'link-down')
+  const closed = path.at(owner.name, 'bridge', 'link-down')
   const names = [sender, receiver].filter((end) => end !== owner).map(({ name }) => name)
   const ports = names.map((name) => linkNamed(owner, name))
   const bridge = bridgeOf(owner, crossing)
   for (const [index, port] of ports.entries()) {
     if (bridge === undefined || port?.master !== bridge.ifname) {
-      await checkPodPort(course, owner, names[index] === sender.name ? packet.source : packet.destination)
-      return closed.stop(`${names[index]} is not on the bridge`)
+      await checkPodPort(path, owner, names[index] === sender.name ? packet.source : packet.destination)
+      return closed.drop(`${names[index]} is not on the bridge`)
     }
-    if (port.ifname === receiver.name) checkPort(course, owner, port, packet)
+    if (port.ifname === receiver.name) checkPort(path, owner, port, packet)
     const state = port.linkinfo?.info_slave_data?.state
-    if (state !== 'forwarding') return closed.stop(`the port ${port.ifname} of ${bridge.ifname} is ${state}`)
+    if (state !== 'forwarding') return closed.drop(`the port ${port.ifname} of ${bridge.ifname} is ${state}`)
     if (index === 0 && ports.length === 2 && crossing.segment.underlay === null)
-      switchFrame(course.trail, owner.name, bridge.ifname)
+      switchFrame(path.hopList, owner.name, bridge.ifname)
   }
-  const record = course.at(owner.name, 'bridge', 'firewall')
+  const record = path.at(owner.name, 'bridge', 'firewall')
   const listing = (name: ChainName) => {
     const rules = isNftLiteral(name) ? ['table', ...name.table.split(' ')] : ['ruleset']
     return {
@@ -76,31 +76,31 @@ export async function crossBridge(course: Course, owner: Stack, crossing: Crossi
   }
   const chain = owner.ruleset.chains.find(({ devices }) => devices?.some((device) => names.includes(device)))?.name
   if (chain !== undefined)
-    record.mayStop(`${chain.program} ${chain.table} ${chain.chain} may drop the frame`, listing(chain))
+    record.mayDrop(`${chain.program} ${chain.table} ${chain.chain} may drop the frame`, listing(chain))
   if (ports.length < 2) return null
   const verdict = bridgeVerdict(owner.ruleset, { ...packet, direction: 'forward' })
   if (verdict.kind !== 'accepted' && verdict.kind !== 'unread') {
     const rule = describeRule(verdict.rule)
-    if (verdict.kind === 'dropped') return record.stop(`${rule} drops the frame`, listing(verdict.rule))
-    record.mayStop(`${rule} may drop the frame of this ${packet.sizeBytes}-byte packet`, listing(verdict.rule))
+    if (verdict.kind === 'dropped') return record.drop(`${rule} drops the frame`, listing(verdict.rule))
+    record.mayDrop(`${rule} may drop the frame of this ${packet.sizeBytes}-byte packet`, listing(verdict.rule))
   }
-  if (ports.every((port) => port?.linkinfo?.info_slave_data?.isolated)) return closed.stop('both ports are isolated')
+  if (ports.every((port) => port?.linkinfo?.info_slave_data?.isolated)) return closed.drop('both ports are isolated')
   if (!(await filtersBridge(owner, bridge!, packet))) return null
   const devices = { inputDevice: bridge?.ifname, outputDevice: bridge?.ifname }
-  return passFirewall(course, owner, { ...packet, ...devices, direction: 'forward' })
+  return passFirewall(path, owner, { ...packet, ...devices, direction: 'forward' })
 }
 
 /** Checks that the bridge sends frames for the MAC to the receiver. */
-export async function checkLearned(course: Course, owner: Stack, crossing: Crossing, receiver: Stack): Promise<void> {
+export async function checkLearned(path: PacketPath, owner: Stack, crossing: Crossing, receiver: Stack): Promise<void> {
   const { departure, entry: neighbour, mac } = crossing
   const bridge = bridgeOf(owner, crossing)
   if (bridge === undefined) return
-  const record = course.at(owner.name, 'bridge')
+  const record = path.at(owner.name, 'bridge')
   const [inPort, outPort] = [departure.stack, receiver].map(
     ({ name }) => linkNamed(owner, name)?.linkinfo?.info_slave_data,
   )
-  if (bridge.linkinfo?.info_data?.vlan_filtering) record.mayStop(`${bridge.ifname} filters VLANs, which are not read`)
-  if (inPort?.locked) record.mayStop(`the port ${departure.stack.name} is locked, and passes only known senders`)
+  if (bridge.linkinfo?.info_data?.vlan_filtering) record.mayDrop(`${bridge.ifname} filters VLANs, which are not read`)
+  if (inPort?.locked) record.mayDrop(`the port ${departure.stack.name} is locked, and passes only known senders`)
 
   const entries = await showJson<FdbInfo>('bridge', ['fdb', 'show', 'br', bridge.ifname], owner)
   const entry = entries.find((candidate) => candidate.mac === mac && candidate.master === bridge.ifname)
@@ -109,7 +109,7 @@ export async function checkLearned(course: Course, owner: Stack, crossing: Cross
   if (neighbour === undefined && !isFixed) return
   if (entry === undefined) {
     if (outPort?.flood === false)
-      record.mayStop(`${bridge.ifname} has not learned ${mac}, and does not flood to ${receiver.name}`)
+      record.mayDrop(`${bridge.ifname} has not learned ${mac}, and does not flood to ${receiver.name}`)
     return
   }
   // A permanent entry stands for an address of the bridge itself.

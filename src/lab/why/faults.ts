@@ -3,7 +3,7 @@
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import type { Course } from '../../tools/why/course.ts'
+import type { PacketPath } from '../../tools/why/path.ts'
 import type { Departure } from '../../tools/why/position.ts'
 import type { Stack } from '../../tools/why/stack.ts'
 import { crossCloud } from '../cloud/crossing.ts'
@@ -24,18 +24,18 @@ function faultsOn(lab: Lab, sender: Stack, destination: string, next: Stack) {
   return { ends, faults: acting }
 }
 
-export function checkFaults(course: Course, lab: Lab, { stack, packet }: Departure, next: Stack): void {
+export function checkFaults(path: PacketPath, lab: Lab, { stack, packet }: Departure, next: Stack): void {
   const { ends, faults } = faultsOn(lab, stack, packet.destination, next)
   const link = `the link from ${ends.join(' to ')}`
   for (const fault of faults) {
-    const record = course.at('link', 'fault', fault.kind === 'mtu' ? 'mtu' : 'lost')
+    const record = path.at('link', 'fault', fault.kind === 'mtu' ? 'mtu' : 'lost')
     const details = { remedy: shellCommand('flannelette', 'lab', 'heal', fault.kind, '--name', lab.name) }
-    if (fault.kind === 'cut') record.stop(`${link} is cut`, details)
+    if (fault.kind === 'cut') record.drop(`${link} is cut`, details)
     if (fault.kind === 'loss') {
-      record[fault.percent === 100 ? 'stop' : 'mayStop'](`${link} loses ${fault.percent} % of its packets`, details)
+      record[fault.percent === 100 ? 'drop' : 'mayDrop'](`${link} loses ${fault.percent} % of its packets`, details)
     }
     if (fault.kind === 'mtu' && packet.sizeBytes > fault.bytes) {
-      record.stop(`${link} passes ${fault.bytes} bytes, and drops these ${packet.sizeBytes} silently`, details)
+      record.drop(`${link} passes ${fault.bytes} bytes, and drops these ${packet.sizeBytes} silently`, details)
     }
   }
 }
@@ -48,8 +48,8 @@ export function isCut(lab: Lab, { stack, nextHop }: Departure, next: Stack): boo
   return faultsOn(lab, stack, nextHop, next).faults.some(blocks)
 }
 
-export function checkVpc(course: Course, lab: Lab, { stack, packet }: Departure, next: Stack): void {
+export function checkVpc(path: PacketPath, lab: Lab, { stack, packet }: Departure, next: Stack): void {
   const { cloud: vpc } = lab.report()
   const sender = vpc && vpcInstanceOf(vpc, stack.name)
-  if (vpc && sender) crossCloud(course, { lab: lab.name, vpc, sender, isRouted: next.name === SWITCH }, packet)
+  if (vpc && sender) crossCloud(path, { lab: lab.name, vpc, sender, isRouted: next.name === SWITCH }, packet)
 }

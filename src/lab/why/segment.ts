@@ -43,7 +43,7 @@ export interface Crossing {
 
 export function segmentOf(lab: Lab, { stack, link }: Departure): Segment {
   const { pods, hosts, options } = lab.report()
-  const { kind, host } = stack.station
+  const { kind, host } = stack.pathNode
   const others = (names: string[]) => names.filter((name) => name !== stack.name)
   const isPodLink = kind === 'pod' ? link.ifname === UNDERLAY_INTERFACE : link.ifname === DEFAULT_BRIDGE
   if (isPodLink) {

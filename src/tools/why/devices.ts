@@ -3,28 +3,28 @@ import { linkSetCommand, shellCommand } from '../../base/shell-command.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
 import type { LinkInfo } from '../../host/ip.ts'
-import type { Course } from './course.ts'
+import { arrive } from './hops/forwarding.ts'
 import type { ImaginedPacket } from './packet.ts'
+import type { PacketPath } from './path.ts'
 import type { Position } from './position.ts'
 import { deviceIn } from './rows.ts'
 import { linkWithAddress, type Stack, sysctlOf } from './stack.ts'
-import { arrive } from './way/hops.ts'
 
 /** Checks that a device passes packets. A TUN without its daemon has no carrier, which tunnel.ts explains. */
-export function checkDevice(course: Course, stack: Stack, { ifname, flags, xdp, linkinfo }: LinkInfo): void {
-  const record = course.at(stack.name, 'device', 'link-down')
-  if (!flags.includes('UP')) record.stop(`${ifname} is down`, { remedy: linkSetCommand(ifname, 'up') })
+export function checkDevice(path: PacketPath, stack: Stack, { ifname, flags, xdp, linkinfo }: LinkInfo): void {
+  const record = path.at(stack.name, 'device', 'link-down')
+  if (!flags.includes('UP')) record.drop(`${ifname} is down`, { remedy: linkSetCommand(ifname, 'up') })
   if (!flags.includes('LOWER_UP') && linkinfo?.info_kind !== 'tun') {
-    record.stop(`${ifname} has no carrier`, { remedy: 'bring up the other end of its link' })
+    record.drop(`${ifname} has no carrier`, { remedy: 'bring up the other end of its link' })
   }
-  if (xdp !== undefined) record.mayStop(`an XDP program on ${ifname} may drop the packet`)
+  if (xdp !== undefined) record.mayDrop(`an XDP program on ${ifname} may drop the packet`)
   for (const { kind, options = {} } of stack.qdiscs.filter(({ dev }) => dev === ifname)) {
     const loses = Object.entries(options).some(
       ([key, value]) => /^(loss|corrupt)/.test(key) || (key === 'limit' && !value),
     )
     if (!loses && !['ingress', 'clsact', 'blackhole'].includes(kind)) continue
     const remedy = `read its counters: ${shellCommand('tc', '-s', 'qdisc', 'show', 'dev', ifname)}`
-    record.mayStop(`the ${kind} qdisc of ${ifname} may drop the packet`, { remedy })
+    record.mayDrop(`the ${kind} qdisc of ${ifname} may drop the packet`, { remedy })
   }
 }
 
@@ -41,12 +41,12 @@ export async function filtersBridge(
 
 /** Lets a device that is no tunnel receive the packet. */
 export async function receiveOn(
-  course: Course,
+  path: PacketPath,
   stack: Stack,
   link: LinkInfo,
   packet: ImaginedPacket,
 ): Promise<Position> {
-  const { trail } = course
+  const { hopList } = path
   const { ifname: inputDevice } = link
   const device = deviceIn(stack, link)
   if (device.role === 'bridge') {
@@ -56,10 +56,10 @@ export async function receiveOn(
     const isEarly =
       drop?.hook === 'prerouting' ? await filtersBridge(stack, link, packet) : drop?.hook?.startsWith('bridge-')
     if (drop !== null && isEarly) {
-      trail.reach({ place: 'bridge', host: stack.station.host })
-      trail.drop('firewall', { detail: `${describeRule(drop.rule)} drops the frame` })
+      hopList.reach({ place: 'bridge', host: stack.pathNode.host })
+      hopList.drop('firewall', { detail: `${describeRule(drop.rule)} drops the frame` })
     }
   }
-  arrive(trail, stack.station, device)
+  arrive(hopList, stack.pathNode, device)
   return { stack, packet, inputDevice }
 }

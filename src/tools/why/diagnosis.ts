@@ -1,18 +1,18 @@
-// The answer of `why` in one plain sentence. The obstacle's own words, with its rule or route, are a detail below it.
+// The answer of `why` in one plain sentence. The drop's own words, with its rule or route, are a detail below it.
 
 import type { Diagnosis } from '../../base/diagnosis.ts'
-import type { Decision } from './course.ts'
 import { endpointsWith } from './endpoints.ts'
 import { FLANNELD_STEP } from './flanneld.ts'
+import type { DropCause } from './hops/hop.ts'
+import type { Decision } from './path.ts'
 import type { WhyAnswer } from './walk.ts'
-import type { Death } from './way/stop.ts'
 import { affectedLeg, WHY_WORDS } from './wording.ts'
 
 /** `packet` is `the request` or `the reply`. */
 type Phrase = (where: string, packet: string) => string
 
-/** By step, for a decision that stops the packet. */
-const STOPS: Readonly<Record<string, Phrase>> = {
+/** By step, for a decision that drops the packet. */
+const DROPS_BY_STEP: Readonly<Record<string, Phrase>> = {
   firewall: (where, packet) => `a firewall rule on ${where} drops ${packet}`,
   route: (where, packet) => `the routes of ${where} do not let ${packet} through`,
   neighbour: (where, packet) => `${where} does not have the right MAC address for the next hop of ${packet}`,
@@ -25,7 +25,7 @@ const STOPS: Readonly<Record<string, Phrase>> = {
 }
 
 /** By drop cause, where that says more than the step. */
-const DROPS: Readonly<Partial<Record<Death, Phrase>>> = {
+const DROPS_BY_CAUSE: Readonly<Partial<Record<DropCause, Phrase>>> = {
   'not-forwarding': (where, packet) => `${where} does not forward packets, so ${packet} ends there`,
   'reverse-path': (where, packet) => `the reverse path filter (rp_filter) of ${where} drops ${packet}`,
   ttl: (where, packet) => `the TTL of ${packet} runs out at ${where}`,
@@ -40,7 +40,7 @@ const DROPS: Readonly<Partial<Record<Death, Phrase>>> = {
     `${where} drops ${packet}, because the sending host has a wrong MAC address for ${where}`,
 }
 
-/** By step, for a decision that may stop the packet. */
+/** By step, for a decision that may drop the packet. */
 const DOUBTS: Readonly<Record<string, Phrase>> = {
   firewall: (where, packet) => `a firewall rule on ${where} may drop or change ${packet}`,
   fault: (_where, packet) => `a fault of the lab may drop ${packet} between the hosts`,
@@ -58,13 +58,13 @@ export function diagnoseWhy({ verdict, obstacle, legs, endpoints }: WhyAnswer, f
   const where = obstacle.where === 'link' ? 'a link' : obstacle.where
   const packet = `the ${affectedLeg(obstacle, legs)}`
   const next = obstacle.remedy || null
-  if (verdict === 'no') return { sign: 'bad', sentence: `No: ${stopPhrase(obstacle)(where, packet)}.`, next }
+  if (verdict === 'no') return { sign: 'bad', sentence: `No: ${dropPhrase(obstacle)(where, packet)}.`, next }
   if (endpoints !== undefined && obstacle.result === 'stopped') {
     const failures = endpointsWith(endpoints, 'no').length
     const share = `${failures} of the ${endpoints.others.length + 1} endpoints of ${to} ${failures === 1 ? 'fails' : 'fail'}`
     return {
       sign: 'bad',
-      sentence: `Not always: ${share}. For ${endpoints.followed}, ${stopPhrase(obstacle)(where, packet)}.`,
+      sentence: `Not always: ${share}. For ${endpoints.followed}, ${dropPhrase(obstacle)(where, packet)}.`,
       next,
     }
   }
@@ -72,9 +72,13 @@ export function diagnoseWhy({ verdict, obstacle, legs, endpoints }: WhyAnswer, f
   return { sign: '?', sentence: `Not sure: ${doubt}.`, next }
 }
 
-function stopPhrase({ step, reason, cause, text }: Decision): Phrase {
+function dropPhrase({ step, reason, cause, text }: Decision): Phrase {
   if (step === FLANNELD_STEP) return () => text
   const isPlainText = cause === 'no-neighbour' || (step === 'bridge' && cause === 'link-down')
   if (isPlainText) return (where, packet) => `${packet} is lost at ${where}, because ${text}`
-  return DROPS[cause ?? (reason as Death)] ?? STOPS[step] ?? ((where, packet) => `${packet} is dropped at ${where}`)
+  return (
+    DROPS_BY_CAUSE[cause ?? (reason as DropCause)] ??
+    DROPS_BY_STEP[step] ??
+    ((where, packet) => `${packet} is dropped at ${where}`)
+  )
 }

@@ -1,6 +1,6 @@
 // Combines the results for the endpoints of a Service, among which NAT chooses for each connection.
 import { namedFew } from '../../base/text.ts'
-import type { WhyVerdict } from './judge.ts'
+import type { WhyVerdict } from './verdict.ts'
 
 /** Each endpoint is written as `ADDRESS:PORT`. */
 export interface EndpointChoice {

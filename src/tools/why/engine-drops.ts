@@ -4,10 +4,10 @@ import type { EngineState } from '../../model/api/engine-state.ts'
 import { sourceAdvice } from '../../model/status/source-advice.ts'
 import type { EngineResult } from '../trace/simulate.ts'
 import { stepSentence } from '../trace/view/step-text.ts'
-import type { Course, Decision } from './course.ts'
 import { DECIDED_BY } from './engine-steps.ts'
 import { lastChange, missingLease } from './leases.ts'
 import type { ImaginedPacket } from './packet.ts'
+import type { Decision, PacketPath } from './path.ts'
 import { routeAdvice } from './routes.ts'
 import type { Stack } from './stack.ts'
 
@@ -23,14 +23,14 @@ interface Drop {
   readonly vtep?: RemoteVtep
 }
 
-export function recordDrop(course: Course, drop: Drop): null {
+export function recordDrop(path: PacketPath, drop: Drop): null {
   const reason = drop.simulation.dropped!
   const { about } = DROP_REASONS[reason]
-  const record = course.at(drop.stack.name, DECIDED_BY[reason] ?? (drop.vtep === undefined ? 'encap' : 'decap'), reason)
+  const record = path.at(drop.stack.name, DECIDED_BY[reason] ?? (drop.vtep === undefined ? 'encap' : 'decap'), reason)
   const { notes = [], remedy = `see docs/troubleshooting/dataplane.md#${reason}` } = adviceFor(drop)
-  if (drop.isKernel) return record.stop(`the kernel drops the packet: ${about}`, { notes, remedy })
+  if (drop.isKernel) return record.drop(`the kernel drops the packet: ${about}`, { notes, remedy })
   const steps = drop.simulation.steps.filter(({ kind }) => kind === DECIDED_BY[reason] || kind === 'icmp-answer')
-  return record.stop(`${reason}: ${about}`, { reason, notes: [...steps.map(stepSentence), ...notes], remedy })
+  return record.drop(`${reason}: ${about}`, { reason, notes: [...steps.map(stepSentence), ...notes], remedy })
 }
 
 function adviceFor({ stack, engine, simulation, inner, outer, vtep }: Drop): Pick<Decision, 'notes' | 'remedy'> {

@@ -2,7 +2,7 @@
 import type { DropReason } from '../../../dataplane/index.ts'
 import type { EngineResult } from '../trace/simulate.ts'
 import { stepSentence } from '../trace/view/step-text.ts'
-import type { Course } from './course.ts'
+import type { PacketPath } from './path.ts'
 
 /** The steps that depend on the node; the others are the same for every well-formed packet. */
 const DECIDING = ['lookup', 'fit', 'encap', 'decap', 'source-check']
@@ -18,12 +18,12 @@ export const DECIDED_BY: Partial<Record<DropReason, string>> = {
 
 /** Records the steps that the packet has passed on the named node. */
 export function recordSteps(
-  course: Course,
+  path: PacketPath,
   name: string,
   { steps, dropped }: Pick<EngineResult, 'steps' | 'dropped'>,
 ): void {
   const failed = dropped && DECIDED_BY[dropped]
   for (const step of steps.filter(({ kind }) => DECIDING.includes(kind) && kind !== failed)) {
-    course.at(name, step.kind).pass(stepSentence(step))
+    path.at(name, step.kind).pass(stepSentence(step))
   }
 }

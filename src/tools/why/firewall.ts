@@ -1,21 +1,21 @@
-// The verdict of a stack's firewall as a decision on the course of a packet.
+// The verdict of a stack's firewall as a decision on the path of a packet.
 import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type FirewallVerdict, firewallVerdict, type NewSource } from '../../host/firewall/verdict/verdict.ts'
 import { type DescribedPacket, describePacket } from '../../host/packet.ts'
-import type { Course } from './course.ts'
 import { firewallAdvice } from './firewall-advice.ts'
+import type { PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
 
-export function passFirewall(course: Course, stack: Stack, packet: DescribedPacket): null {
-  return recordVerdict(course, stack, packet, firewallVerdict(stack.ruleset, packet))
+export function passFirewall(path: PacketPath, stack: Stack, packet: DescribedPacket): null {
+  return recordVerdict(path, stack, packet, firewallVerdict(stack.ruleset, packet))
 }
 
-export function recordVerdict(course: Course, stack: Stack, packet: DescribedPacket, verdict: FirewallVerdict): null {
-  const record = course.at(stack.name, 'firewall', 'firewall')
+export function recordVerdict(path: PacketPath, stack: Stack, packet: DescribedPacket, verdict: FirewallVerdict): null {
+  const record = path.at(stack.name, 'firewall', 'firewall')
   const what = describePacket(packet)
   const remedy =
     'send a real packet, and watch the receiving node: flannelette trace if it has the userspace dataplane, else tcpdump'
-  if (verdict.kind === 'unread') return record.mayStop(`cannot read the rules: ${verdict.why}`)
+  if (verdict.kind === 'unread') return record.mayDrop(`cannot read the rules: ${verdict.why}`)
   if (verdict.kind === 'accepted') {
     const { source, rule } = verdict
     if (source.kind === 'kept') return rule && record.pass(`accepted by ${describeRule(rule)}`)
@@ -24,13 +24,13 @@ export function recordVerdict(course: Course, stack: Stack, packet: DescribedPac
     return record.cannotFollow(text, { remedy })
   }
   const rule = describeRule(verdict.rule)
-  if (verdict.kind === 'unknown') return record.mayStop(`cannot decide what ${rule} does to ${what}`, { remedy })
+  if (verdict.kind === 'unknown') return record.mayDrop(`cannot decide what ${rule} does to ${what}`, { remedy })
   if (verdict.kind === 'redirected') {
     return record.cannotFollow(`${what} is redirected by ${rule}`, { remedy: 'ask again with the new destination' })
   }
   // The advice is about all packets between the two ends, of which others are not translated.
   const plain = { ...packet, original: undefined, restored: undefined }
-  return record.stop(`${what} is dropped by ${rule}`, firewallAdvice(stack, plain, verdict.rule))
+  return record.drop(`${what} is dropped by ${rule}`, firewallAdvice(stack, plain, verdict.rule))
 }
 
 /** A change of the source that can be followed: to the address that the rule names, else by masquerading. */

@@ -1,14 +1,14 @@
 // On a node of flanneld, the kernel's entries may disagree with the leases. The packet is then lost although no table drops it.
 import { type BlockedAt, findingsThatBlock } from '../doctor/flanneld-report.ts'
-import type { Course } from './course.ts'
+import type { DropCause } from './hops/hop.ts'
 import { isInOwnSubnet } from './leases.ts'
+import type { PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
-import type { Death } from './way/stop.ts'
 
 /** The step of a decision whose text is the whole cause. */
 export const FLANNELD_STEP = 'flanneld'
 
-const CAUSES: Readonly<Record<BlockedAt, Death>> = {
+const CAUSES: Readonly<Record<BlockedAt, DropCause>> = {
   device: 'link-down',
   route: 'unroutable',
   neighbour: 'no-neighbour',
@@ -18,10 +18,10 @@ const CAUSES: Readonly<Record<BlockedAt, Death>> = {
 }
 
 /** Drops the packet if a fault at one of these places, or at any without a list, cuts this node off from the address. */
-export function checkFlanneld(course: Course, stack: Stack, address: string, places?: readonly BlockedAt[]): void {
+export function checkFlanneld(path: PacketPath, stack: Stack, address: string, places?: readonly BlockedAt[]): void {
   const found = findingsThatBlock(stack.view?.flanneld, address).find(
     ({ blocks }) => places?.includes(blocks!.at) ?? true,
   )
   if (found === undefined || isInOwnSubnet(stack, address)) return
-  course.at(stack.name, FLANNELD_STEP, CAUSES[found.blocks!.at]).stop(found.message, { remedy: found.remedy ?? '' })
+  path.at(stack.name, FLANNELD_STEP, CAUSES[found.blocks!.at]).drop(found.message, { remedy: found.remedy ?? '' })
 }

@@ -3,12 +3,12 @@ import { parseMac, type RemoteVtep } from '../../../dataplane/index.ts'
 import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import { type FdbInfo, showJson } from '../../host/ip.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
-import type { Course } from './course.ts'
 import { checkFlanneld } from './flanneld.ts'
+import { enterVtep, wrapByFdb, wrapInIp } from './hops/tunnels.ts'
 import { addressValue } from './packet.ts'
+import type { PacketPath } from './path.ts'
 import type { Departure } from './position.ts'
 import { neighbourRow, tunnelEndIn } from './rows.ts'
-import { enterVtep, wrapByFdb, wrapInIp } from './way/tunnels.ts'
 
 /** The FDB entry that takes the frames for all VTEPs without one. */
 const DEFAULT_FDB_MAC = '00:00:00:00:00:00'
@@ -16,39 +16,39 @@ const DEFAULT_FDB_MAC = '00:00:00:00:00:00'
 /** A peer as the kernel finds it. The lower device of a VXLAN device binds no datagram: only `via` in an FDB entry does. */
 type KernelPeer = RemoteVtep & { readonly boundDevice?: string | undefined }
 
-/** Returns `null` if the course has ended. `own` is the engine that stands for the device. */
+/** Returns `null` if the path has ended. `own` is the engine that stands for the device. */
 export async function kernelEntries(
-  course: Course,
+  path: PacketPath,
   departure: Departure,
   own: EngineState,
 ): Promise<KernelPeer | null> {
   const { stack, link, nextHop } = departure
-  const { trail } = course
+  const { hopList } = path
   const end = tunnelEndIn(stack, link)
   if (ENCAPSULATIONS[own.settings.encapsulation].nextHop === 'public-address') {
-    course.at(stack.name, 'encap').pass(`${link.ifname} sends the packet to the next hop of its route, ${nextHop}`)
-    wrapInIp(trail, end, nextHop)
+    path.at(stack.name, 'encap').pass(`${link.ifname} sends the packet to the next hop of its route, ${nextHop}`)
+    wrapInIp(hopList, end, nextHop)
     return { underlayAddress: addressValue(nextHop), mac: 0, port: 0, vni: 0 }
   }
   const details = { remedy: 'a running daemon restores the entries of its peers; check it with flannelette status' }
   const row = neighbourRow(departure)
-  const neighbour = course.at(stack.name, 'neighbour', 'no-neighbour')
-  trail.reach({ place: 'arp', host: end.host })
-  checkFlanneld(course, stack, nextHop, ['neighbour'])
-  if (row === undefined) return neighbour.stop(`${link.ifname} has no neighbour entry for ${nextHop}`, details)
+  const neighbour = path.at(stack.name, 'neighbour', 'no-neighbour')
+  hopList.reach({ place: 'arp', host: end.host })
+  checkFlanneld(path, stack, nextHop, ['neighbour'])
+  if (row === undefined) return neighbour.drop(`${link.ifname} has no neighbour entry for ${nextHop}`, details)
   const { mac } = row
   neighbour.pass(`${nextHop} has the VTEP MAC ${mac}`)
-  enterVtep(trail, end, row)
+  enterVtep(hopList, end, row)
   const entries = await showJson<FdbInfo>('bridge', ['fdb', 'show', 'dev', link.ifname], stack)
   const entryFor = (wanted: string) => entries.find((entry) => entry.mac === wanted)
   const entry = entryFor(mac) ?? entryFor(DEFAULT_FDB_MAC)
-  const fdb = course.at(stack.name, 'fdb', 'no-fdb-entry')
-  checkFlanneld(course, stack, nextHop, ['fdb'])
-  if (entry?.dst === undefined) return fdb.stop(`${link.ifname} has no FDB entry for ${mac}`, details)
+  const fdb = path.at(stack.name, 'fdb', 'no-fdb-entry')
+  checkFlanneld(path, stack, nextHop, ['fdb'])
+  if (entry?.dst === undefined) return fdb.drop(`${link.ifname} has no FDB entry for ${mac}`, details)
   const { dst, port = own.port, vni = own.settings.vni } = entry
   fdb.pass(`${mac} is behind ${dst}, port ${port}, VNI ${vni}`)
   const match = { holder: 'kernel', device: link.ifname, mac: entry.mac, destination: dst } as const
-  wrapByFdb(trail, { ...end, tunnel: { ...end.tunnel, port, vni } }, match, course.goal?.peer?.port)
+  wrapByFdb(hopList, { ...end, tunnel: { ...end.tunnel, port, vni } }, match, path.goal?.peer?.port)
   const copies = entries.filter((other) => other.mac === entry.mac)
   if (copies.length > 1) fdb.mayDivert(`several hosts get the frames for ${mac}; only ${dst} is followed`)
   return { underlayAddress: addressValue(dst), mac: parseMac(mac)!, port, vni, boundDevice: entry.viaIf }

@@ -14,82 +14,82 @@ import {
   queryWords,
   type RouteDecision,
 } from '../../host/routes/route-lookup.ts'
-import type { Course } from './course.ts'
 import { passFirewall, recordVerdict, sourceChangeIn, withSourceKept } from './firewall.ts'
 import { checkFlanneld } from './flanneld.ts'
+import { enterKernel, route } from './hops/forwarding.ts'
+import { FIRST_TTL, withFieldsOf, withTtlChanged } from './hops/headers.ts'
+import type { RouteRow } from './hops/tables.ts'
 import { bridgeFaultFor, isInOwnSubnet, isInPodNetwork, missingLease, peerHolding } from './leases.ts'
 import { changeSource, checkSameBridge, restoreSource, translateDestination } from './nat.ts'
 import { forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './packet.ts'
+import type { PacketPath } from './path.ts'
 import type { Departure, Position } from './position.ts'
 import { deviceIn, routeRow } from './rows.ts'
 import { linkNamed, linkWithAddress, routeDetails, type Stack, sysctlOf } from './stack.ts'
-import { FIRST_TTL, withFieldsOf, withTtlChanged } from './way/headers.ts'
-import { enterKernel, route } from './way/hops.ts'
-import type { RouteRow } from './way/tables.ts'
 
-/** Returns a position for a packet that the stack accepts for itself, `null` if the course has ended. */
-export async function passKernel(course: Course, arrival: Position): Promise<Departure | Position | null> {
+/** Returns a position for a packet that the stack accepts for itself, `null` if the path has ended. */
+export async function passKernel(path: PacketPath, arrival: Position): Promise<Departure | Position | null> {
   const { stack, inputDevice } = arrival
-  const { trail } = course
-  enterKernel(trail, stack.station)
-  const routing = await lookUp(course, arrival)
+  const { hopList } = path
+  enterKernel(hopList, stack.pathNode)
+  const routing = await lookUp(path, arrival)
   const { translated, query, hops, isLocal, verdict, routed } = routing
   const { packet, nat } = translated
   const { direction } = routed
   const row = routing.entry && !isLocal ? rowIn(arrival, routeRow(routing.entry, packet.family)) : undefined
-  enterKernel(trail, stack.station, row)
-  trail.headers = withFieldsOf(trail.headers, packet)
+  enterKernel(hopList, stack.pathNode, row)
+  hopList.headers = withFieldsOf(hopList.headers, packet)
   // A redirection precedes routing, so the route of the original address decides nothing, unless the sender has none.
   const isSent = direction !== 'output' || hops.length > 0
-  if (verdict.kind === 'redirected' && isSent) return recordVerdict(course, stack, routed, verdict)
+  if (verdict.kind === 'redirected' && isSent) return recordVerdict(path, stack, routed, verdict)
   if (!isOrdinaryRoute(stack, routing, isLocal)) {
     const text = `${packet.destination} ${describeDecision(routing)}, which is not followed`
-    return course.at(stack.name, 'route').cannotFollow(text)
+    return path.at(stack.name, 'route').cannotFollow(text)
   }
-  if (direction === 'forward') await checkForwarding(course, arrival)
-  if (!isLocal) checkPodRoute(course, stack, packet.destination, routing)
-  checkFlanneld(course, stack, packet.destination, ['device', 'route'])
-  const hop = checkRoute(course, stack, routing)
+  if (direction === 'forward') await checkForwarding(path, arrival)
+  if (!isLocal) checkPodRoute(path, stack, packet.destination, routing)
+  checkFlanneld(path, stack, packet.destination, ['device', 'route'])
+  const hop = checkRoute(path, stack, routing)
   if (hop === null) return null
   const link = linkNamed(stack, hop.device)!
   const metrics = isLocal ? undefined : (await routeDetails(stack, query))?.metrics?.[0]
-  const hopsAtStart = direction === 'output' ? await setFirstTtl(course, { stack, packet }, link, metrics) : 0
-  if (row !== undefined) passRoute(course, { ...arrival, packet }, row, link)
-  if (routing.entry?.via !== undefined) course.divert(`the route "${routing.route}" has a gateway of the other family`)
-  checkIpsec(course, stack, packet, direction)
-  if (!isLocal) checkLease(course, stack, packet.destination, link, routing)
+  const hopsAtStart = direction === 'output' ? await setFirstTtl(path, { stack, packet }, link, metrics) : 0
+  if (row !== undefined) passRoute(path, { ...arrival, packet }, row, link)
+  if (routing.entry?.via !== undefined) path.divert(`the route "${routing.route}" has a gateway of the other family`)
+  checkIpsec(path, stack, packet, direction)
+  if (!isLocal) checkLease(path, stack, packet.destination, link, routing)
   const change = packet.isOuter ? null : sourceChangeIn(verdict)
   const isStateless = Boolean(translated.isStateless || change?.to?.isStateless)
-  recordVerdict(course, stack, routed, change === null ? verdict : withSourceKept(verdict))
+  recordVerdict(path, stack, routed, change === null ? verdict : withSourceKept(verdict))
   if (isLocal) {
-    if (direction === 'output') passFirewall(course, stack, { ...packet, direction: 'input', inputDevice: 'lo' })
-    const restored = restoreSource(course, stack, translated)
+    if (direction === 'output') passFirewall(path, stack, { ...packet, direction: 'input', inputDevice: 'lo' })
+    const restored = restoreSource(path, stack, translated)
     const received = await changeSource(
-      course,
+      path,
       { stack, packet: restored, link, nextHop: packet.destination },
       change?.to ? change : null,
     )
-    return received && conclude(course, arrival, { ...arrival, packet: received }, isStateless)
+    return received && conclude(path, arrival, { ...arrival, packet: received }, isStateless)
   }
-  const fitted = fitMtu(course, { ...arrival, packet }, link, metrics?.mtu ?? link.mtu)
+  const fitted = fitMtu(path, { ...arrival, packet }, link, metrics?.mtu ?? link.mtu)
   const counted = direction === 'forward' ? forwarded(fitted) : { ...fitted, hops: hopsAtStart }
-  const leaving = restoreSource(course, stack, { nat, packet: counted })
+  const leaving = restoreSource(path, stack, { nat, packet: counted })
   const departure = { stack, packet: leaving, link, nextHop: hop.gateway ?? packet.destination }
-  const sent = await changeSource(course, departure, change)
+  const sent = await changeSource(path, departure, change)
   if (sent === null) return null
   const isTurnedBack = packet.state === 'new' && nat.original !== undefined && link.ifname === inputDevice
   if (isTurnedBack && link.linkinfo?.info_kind === 'bridge') {
-    await checkSameBridge(course, arrival, { ...departure, packet: sent })
+    await checkSameBridge(path, arrival, { ...departure, packet: sent })
   }
-  return conclude(course, arrival, { ...departure, packet: sent }, isStateless)
+  return conclude(path, arrival, { ...departure, packet: sent }, isStateless)
 }
 
 /** Returns the route of a packet behind destination NAT, and the verdict of the firewall on that path. */
-async function lookUp(course: Course, arrival: Position) {
+async function lookUp(path: PacketPath, arrival: Position) {
   const { stack, inputDevice, boundDevice } = arrival
   const reverse = inputDevice === undefined ? null : await routeBack(stack, arrival.packet)
   const hasReversePath = reverse?.hops.some(({ device }) => device === inputDevice)
-  const translated = await translateDestination(course, arrival, hasReversePath)
+  const translated = await translateDestination(path, arrival, hasReversePath)
   const { packet, nat } = translated
   const isLocal = linkWithAddress(stack, packet.destination) !== undefined
   const direction = inputDevice === undefined ? 'output' : isLocal ? 'input' : 'forward'
@@ -119,22 +119,22 @@ function isOrdinaryRoute(stack: Stack, { entry, hops: [hop] }: RouteDecision, is
 
 /** Gives a packet of the stack the TTL of its route, or else that of the stack. Returns by how much it is below the usual one. */
 async function setFirstTtl(
-  course: Course,
+  path: PacketPath,
   { stack, packet }: Position,
   link: LinkInfo,
   metrics: NonNullable<RouteInfo['metrics']>[number] | undefined,
 ): Promise<number> {
   // A recording has its TTL, IP in IP copies the inner one, and the raw driver writes the outer header itself.
-  const isGiven = packet.isOuter ? packet.protocol === 'ipip' || stack.view?.status?.driver === 'raw' : course.isReal
+  const isGiven = packet.isOuter ? packet.protocol === 'ipip' || stack.view?.status?.driver === 'raw' : path.isReal
   if (isGiven) return 0
-  const path = packet.family === 'ipv4' ? 'net/ipv4/ip_default_ttl' : `net/ipv6/conf/${link.ifname}/hop_limit`
-  const ttl = metrics?.hoplimit || (await sysctlOf(stack, path)) || FIRST_TTL
-  course.trail.headers = withTtlChanged(course.trail.headers, ttl - FIRST_TTL)
+  const setting = packet.family === 'ipv4' ? 'net/ipv4/ip_default_ttl' : `net/ipv6/conf/${link.ifname}/hop_limit`
+  const ttl = metrics?.hoplimit || (await sysctlOf(stack, setting)) || FIRST_TTL
+  path.hopList.headers = withTtlChanged(path.hopList.headers, ttl - FIRST_TTL)
   return FIRST_TTL - ttl
 }
 
 /** A forwarded packet meets the policies for output too. */
-function checkIpsec(course: Course, stack: Stack, packet: ImaginedPacket, direction: IpsecPolicy['direction']): void {
+function checkIpsec(path: PacketPath, stack: Stack, packet: ImaginedPacket, direction: IpsecPolicy['direction']): void {
   const directions = direction === 'forward' ? ['forward', 'output'] : [direction]
   const policy = stack.ipsecPolicies.find(
     ({ source, destination, direction: ofPolicy }) =>
@@ -142,7 +142,7 @@ function checkIpsec(course: Course, stack: Stack, packet: ImaginedPacket, direct
   )
   if (policy === undefined) return
   const text = `an IPsec policy from ${policy.source} to ${policy.destination} may encrypt or drop the packet`
-  course.at(stack.name, 'route').mayDivert(text, { remedy: 'read the policies: ip xfrm policy list' })
+  path.at(stack.name, 'route').mayDivert(text, { remedy: 'read the policies: ip xfrm policy list' })
 }
 
 /** The lab keeps the tables of a cloud in tables of its router's kernel. */
@@ -152,20 +152,20 @@ function rowIn({ stack: { cloudTables }, inputDevice = '' }: Position, row: Rout
   return { ...rest, holder: 'cloud', ...(cloudTables > 1 && { fromLink: inputDevice }) }
 }
 
-function passRoute(course: Course, { stack, packet, inputDevice }: Position, row: RouteRow, link: LinkInfo): void {
+function passRoute(path: PacketPath, { stack, packet, inputDevice }: Position, row: RouteRow, link: LinkInfo): void {
   const isToPeer = peerHolding(stack, packet.destination) !== undefined && !row.subnet.endsWith('/0')
   const routing = { row, device: deviceIn(stack, link), isForwarded: inputDevice !== undefined, isToPeer }
-  if (routing.isForwarded && course.trail.ttl === 1) {
+  if (routing.isForwarded && path.hopList.ttl === 1) {
     const remedy =
       'give the sender a higher TTL: net.ipv4.ip_default_ttl, hop_limit for IPv6, or the hoplimit of its route'
-    course.at(stack.name, 'route', 'ttl').stop(`the TTL of the packet from ${packet.source} runs out`, { remedy })
+    path.at(stack.name, 'route', 'ttl').drop(`the TTL of the packet from ${packet.source} runs out`, { remedy })
   }
-  route(course.trail, stack.station, routing)
+  route(path.hopList, stack.pathNode, routing)
 }
 
-/** Returns `next` unless the course has ended, and remembers a translation of the request for its reply. */
+/** Returns `next` unless the path has ended, and remembers a translation of the request for its reply. */
 function conclude<Next extends Position>(
-  course: Course,
+  path: PacketPath,
   arrival: Position,
   next: Next,
   isStateless: boolean,
@@ -173,9 +173,9 @@ function conclude<Next extends Position>(
   const { stack, packet: before } = arrival
   const after = next.packet
   const isChanged = (['source', 'destination', 'destinationPort'] as const).some((key) => before[key] !== after[key])
-  if (isChanged && before.state === 'new') course.translations.push({ where: stack.name, before, after, isStateless })
-  course.trail.headers = withFieldsOf(course.trail.headers, after)
-  return course.hasEnded ? null : next
+  if (isChanged && before.state === 'new') path.translations.push({ where: stack.name, before, after, isStateless })
+  path.hopList.headers = withFieldsOf(path.hopList.headers, after)
+  return path.hasEnded ? null : next
 }
 
 /** Such a device gets all packets for the pod network, and finds the peer itself. */
@@ -183,24 +183,24 @@ function takesWholeNetwork(link: LinkInfo | undefined): boolean {
   return ['tun', 'wireguard'].includes(link?.linkinfo?.info_kind ?? '')
 }
 
-function checkLease(course: Course, stack: Stack, address: string, link: LinkInfo, decision: RouteDecision): void {
+function checkLease(path: PacketPath, stack: Stack, address: string, link: LinkInfo, decision: RouteDecision): void {
   const missing = missingLease(stack, address)
   // Another program may route a part of the pod network that has no lease.
   const isRouted = isInPodNetwork(stack, decision.entry?.dst.split('/')[0] ?? '')
   if (missing === undefined || takesWholeNetwork(link) || isRouted) return
-  course.at(stack.name, 'lease').warn(`no lease covers ${address}`, missing)
+  path.at(stack.name, 'lease').warn(`no lease covers ${address}`, missing)
 }
 
-/** Ends the course if the address lies in this node's subnet, and no route leads to the pods there. */
-export function checkPodRoute(course: Course, stack: Stack, address: string, { hops }: RouteDecision): void {
+/** Ends the path if the address lies in this node's subnet, and no route leads to the pods there. */
+export function checkPodRoute(path: PacketPath, stack: Stack, address: string, { hops }: RouteDecision): void {
   const [hop] = hops
   const isOverlay = takesWholeNetwork(linkNamed(stack, hop?.device)) && hop?.gateway === null
   if (!isInOwnSubnet(stack, address) || (hop !== undefined && hop.gateway === null && !isOverlay)) return
   const fault = bridgeFaultFor(stack, address)
-  const record = course.at(stack.name, 'route', 'unroutable')
+  const record = path.at(stack.name, 'route', 'unroutable')
   const text = `${address} lies in the subnet of this node, but no route leads to its pods`
-  if (fault !== undefined) record.stop(`${text}: ${fault.cause}`, { remedy: fault.remedy })
-  else if (isOverlay) record.stop(text, { remedy: 'start a pod: the CNI plugin creates the bridge with the first one' })
+  if (fault !== undefined) record.drop(`${text}: ${fault.cause}`, { remedy: fault.remedy })
+  else if (isOverlay) record.drop(text, { remedy: 'start a pod: the CNI plugin creates the bridge with the first one' })
 }
 
 /** Returns the route from this stack to the source of a packet. */
@@ -228,35 +228,35 @@ async function routeOf(stack: Stack, packet: RouteQuery['packet']): Promise<Rout
 }
 
 /** `ip route get` ignores this setting for IPv6. */
-async function checkForwarding(course: Course, { stack, packet, inputDevice }: Position): Promise<void> {
+async function checkForwarding(path: PacketPath, { stack, packet, inputDevice }: Position): Promise<void> {
   const ofIpv6 = ['net/ipv6/conf/all/forwarding', `net/ipv6/conf/${inputDevice}/force_forwarding`]
   const paths = packet.family === 'ipv4' ? [`net/ipv4/conf/${inputDevice}/forwarding`] : ofIpv6
   if ((await sysctlOf(stack, ...paths)) !== 0) return
   const isOffForAll = packet.family === 'ipv4' && (await sysctlOf(stack, 'net/ipv4/ip_forward')) === 0
   const remedy = shellCommand('sysctl', '-w', `${isOffForAll ? 'net.ipv4.ip_forward' : paths[0]}=1`)
-  course
+  path
     .at(stack.name, 'route', 'not-forwarding')
-    .stop(`${FAMILY_NAMES[packet.family]} forwarding is off for ${inputDevice}`, { remedy })
+    .drop(`${FAMILY_NAMES[packet.family]} forwarding is off for ${inputDevice}`, { remedy })
 }
 
 type Routing = RouteDecision & { readonly query: RouteQuery; readonly reverse: RouteDecision | null }
 
-function checkRoute(course: Course, stack: Stack, routing: Routing): Hop | null {
+function checkRoute(path: PacketPath, stack: Stack, routing: Routing): Hop | null {
   const { query, hops, route, rule } = routing
   const { packet } = query
   const text = `${packet.destination} ${describeDecision(routing)}`
   const isMarkUnknown = query.mark === undefined
   const isFiltered = packet.family === 'ipv4' && packet.hasReversePath === false && route === null && rule === null
-  const record = course.at(stack.name, 'route', isFiltered ? 'reverse-path' : 'unroutable')
+  const record = path.at(stack.name, 'route', isFiltered ? 'reverse-path' : 'unroutable')
   if (isMarkUnknown || (hops.length === 0 && isFiltered)) {
     const expected = { device: 'lo', gateway: null }
     const { cause, remedy } = misroutingOf({ kind: 'pods', packet, expected, routing: { ...routing, isMarkUnknown } })!
-    return isMarkUnknown ? record.cannotFollow(cause, { remedy }) : record.stop(cause, { remedy })
+    return isMarkUnknown ? record.cannotFollow(cause, { remedy }) : record.drop(cause, { remedy })
   }
   if (hops.length === 0) {
     const missing = missingLease(stack, packet.destination)
-    if (missing !== undefined) return record.stop(`${text}: no lease covers it`, missing)
-    return record.stop(text, {
+    if (missing !== undefined) return record.drop(`${text}: no lease covers it`, missing)
+    return record.drop(text, {
       remedy: `correct the route; check it with: ${shellCommand('ip', 'route', 'get', ...queryWords(query))}`,
     })
   }
@@ -266,9 +266,14 @@ function checkRoute(course: Course, stack: Stack, routing: Routing): Hop | null 
 }
 
 /** Returns the packet, or its largest fragment. IPv6 routers never fragment (RFC 8200 §5). */
-function fitMtu(course: Course, { stack, packet, inputDevice }: Position, link: LinkInfo, mtu: number): ImaginedPacket {
+function fitMtu(
+  path: PacketPath,
+  { stack, packet, inputDevice }: Position,
+  link: LinkInfo,
+  mtu: number,
+): ImaginedPacket {
   if (packet.sizeBytes <= mtu) return packet
-  const record = course.at(stack.name, 'size', 'mtu')
+  const record = path.at(stack.name, 'size', 'mtu')
   const text = `${packet.sizeBytes} bytes exceed the MTU ${mtu} of ${mtu === link.mtu ? link.ifname : 'the route'}`
   const isSender = inputDevice === undefined
   if (packet.mayFragment && (packet.family === 'ipv4' || isSender)) {
@@ -277,6 +282,6 @@ function fitMtu(course: Course, { stack, packet, inputDevice }: Position, link: 
   }
   const error = isSender ? 'EMSGSIZE' : 'an ICMP error with this MTU'
   const notes = [`the sender gets ${error}; TCP adapts its segments`]
-  record.stop(text, { notes, remedy: `send ${packet.sizeBytes - mtu} bytes less` })
+  record.drop(text, { notes, remedy: `send ${packet.sizeBytes - mtu} bytes less` })
   return packet
 }

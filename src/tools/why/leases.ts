@@ -8,8 +8,8 @@ import { addressAndName } from '../../model/status/node-names.ts'
 import type { PeerView } from '../doctor/node-view.ts'
 import { leaseSubnets } from '../doctor/path.ts'
 import { nearestSubnets } from '../doctor/ping/target.ts'
-import type { Decision } from './course.ts'
 import { addressValue } from './packet.ts'
+import type { Decision } from './path.ts'
 import type { Stack } from './stack.ts'
 
 function holds({ subnet, ipv6Subnet }: LeaseStatus, address: string): boolean {

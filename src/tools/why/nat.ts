@@ -10,12 +10,12 @@ import type { LinkInfo } from '../../host/ip.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
-import type { Course, RequestTranslation } from './course.ts'
 import { filtersBridge } from './devices.ts'
 import { listEndpoints, MAX_FOLLOWED } from './endpoints.ts'
 import type { SourceChange } from './firewall.ts'
 import { isInPodNetwork, missingLease } from './leases.ts'
 import type { ImaginedPacket } from './packet.ts'
+import type { PacketPath, RequestTranslation } from './path.ts'
 import type { Departure, Position } from './position.ts'
 import { linkWithAddress, routeDetails, type Stack } from './stack.ts'
 
@@ -29,26 +29,26 @@ interface Translated {
 
 /** Returns the packet with the destination by which the kernel routes it. */
 export async function translateDestination(
-  course: Course,
+  path: PacketPath,
   position: Position,
   hasReversePath: boolean | undefined,
 ): Promise<Translated> {
   const { stack, packet } = position
-  if (packet.state === 'established') return restoreDestination(course, stack, packet)
+  if (packet.state === 'established') return restoreDestination(path, stack, packet)
   const unchanged = { packet, nat: {} }
   if (packet.isOuter || stack.ruleset.chains.length === 0) return unchanged
   const described = await describeArrival(position, hasReversePath)
   if (described === null) return unchanged
   const targets = destinationTargets(stack.ruleset, described)
-  const isFirstChoice = targets.length > 1 && course.endpoints.length === 0
-  const target = targets[isFirstChoice ? course.endpointIndex : 0]
+  const isFirstChoice = targets.length > 1 && path.endpoints.length === 0
+  const target = targets[isFirstChoice ? path.endpointIndex : 0]
   if (target === undefined) {
-    checkOtherPorts(course, stack, described)
+    checkOtherPorts(path, stack, described)
     return unchanged
   }
   // The kernel has routed its own packet already.
   if (target.isStateless && position.inputDevice === undefined) return unchanged
-  recordTargets(course, position, target, targets)
+  recordTargets(path, position, target, targets)
   const { destination, destinationPort } = packet
   const isLocal = linkWithAddress(stack, destination) !== undefined
   return {
@@ -73,7 +73,7 @@ async function describeArrival(
 }
 
 function recordTargets(
-  course: Course,
+  path: PacketPath,
   { stack, packet }: Position,
   target: NatTarget,
   targets: readonly NatTarget[],
@@ -83,17 +83,17 @@ function recordTargets(
   const others = endpoints.filter((endpoint) => endpoint !== followed)
   const text = `${withPort(packet.destination, packet.destinationPort)} becomes ${followed} by ${describeRule(target.rule)}`
   const choice = others.length === 0 ? '' : `; chance or session affinity may choose ${listEndpoints(others)} instead`
-  const record = course.at(stack.name, 'nat')
+  const record = path.at(stack.name, 'nat')
   record.pass(text + choice)
   if (others.length === 0) return
-  course.doubt(text + choice)
+  path.doubt(text + choice)
   const remedy = 'ask again with the address of each'
-  if (course.endpoints.length > 0) {
+  if (path.endpoints.length > 0) {
     record.mayDivert(`NAT chooses a second time, and ${listEndpoints(others)} was not followed`, { remedy })
     return
   }
-  course.endpoints = endpoints
-  if (endpoints.length > MAX_FOLLOWED && course.endpointIndex === MAX_FOLLOWED - 1) {
+  path.endpoints = endpoints
+  if (endpoints.length > MAX_FOLLOWED && path.endpointIndex === MAX_FOLLOWED - 1) {
     record.warn(`further endpoints were not followed: ${listEndpoints(endpoints.slice(MAX_FOLLOWED))}`, { remedy })
   }
 }
@@ -101,8 +101,8 @@ function recordTargets(
 /** Documentation addresses (RFC 5737, RFC 3849), which stand for any other destination. */
 const ANY_ADDRESS = { ipv4: '203.0.113.255', ipv6: '2001:db8:ffff::ffff' } as const
 
-/** A Service has an address for its ports only. Any other packet follows the default route, and is lost on the way. */
-function checkOtherPorts(course: Course, stack: Stack, packet: DescribedPacket): void {
+/** A Service has an address for its ports only. Any other packet follows the default route, and is lost on the path. */
+function checkOtherPorts(path: PacketPath, stack: Stack, packet: DescribedPacket): void {
   const address = packet.destination!
   const isOfNode = stack.view?.peers.some((node) => hasPublicAddress(node, address))
   if (isOfNode || isInPodNetwork(stack, address) || linkWithAddress(stack, address) !== undefined) return
@@ -115,26 +115,26 @@ function checkOtherPorts(course: Course, stack: Stack, packet: DescribedPacket):
     .map((protocol) => `--${protocol} PORT`)
   if (flags.length === 0) return
   const another = flags.includes(`--${packet.protocol} PORT`) ? ' and another port' : ''
-  course.at(stack.name, 'nat').warn(`rules translate ${address}, as for a Service, but not for this packet`, {
+  path.at(stack.name, 'nat').warn(`rules translate ${address}, as for a Service, but not for this packet`, {
     remedy: `ask with ${flags.join(' or ')}${another}; kubectl get services --all-namespaces lists the ports`,
   })
 }
 
-/** Returns the packet with the source that it gets; `null` if the course has ended. */
+/** Returns the packet with the source that it gets; `null` if the path has ended. */
 export async function changeSource(
-  course: Course,
+  path: PacketPath,
   departure: Departure,
   change: SourceChange | null,
 ): Promise<ImaginedPacket | null> {
   const { stack, packet } = departure
   if (change === null) return packet
   const { rule, to } = change
-  const record = course.at(stack.name, 'nat')
+  const record = path.at(stack.name, 'nat')
   const source = to?.address ?? (await masqueradeAddress(departure))
   if (source === undefined) return record.cannotFollow(`found no address to which ${describeRule(rule)} masquerades`)
   if (source !== packet.source) record.pass(`the source ${packet.source} becomes ${source} by ${describeRule(rule)}`)
   if (missingLease(stack, source) !== undefined) {
-    course.sourceRemedy = `remove the rule on ${stack.name} that sets the source ${source}: ${describeRule(rule)}`
+    path.sourceRemedy = `remove the rule on ${stack.name} that sets the source ${source}: ${describeRule(rule)}`
   }
   return { ...packet, source }
 }
@@ -155,9 +155,9 @@ async function masqueradeAddress({ stack, packet, link, nextHop }: Departure): P
  * Checks a packet that destination NAT sends back into the bridge on which it has arrived.
  * @param sent the packet as it leaves
  */
-export async function checkSameBridge(course: Course, { stack, packet }: Position, sent: Departure): Promise<void> {
+export async function checkSameBridge(path: PacketPath, { stack, packet }: Position, sent: Departure): Promise<void> {
   const { ifname, flags } = sent.link
-  const record = course.at(stack.name, 'bridge')
+  const record = path.at(stack.name, 'bridge')
   const isFiltered = await filtersBridge(stack, sent.link, packet)
   // With br_netfilter the packet is bridged, and a bridge sends no frame back to its port except in hairpin mode.
   if (!isFiltered || sent.packet.destination !== packet.source || flags.includes('PROMISC')) return
@@ -166,27 +166,27 @@ export async function checkSameBridge(course: Course, { stack, packet }: Positio
   if (closed.length === 0) return
   const text = `the pod is its own endpoint, which needs hairpin mode on its port of ${ifname}`
   const remedy = `set "hairpinMode": true in the delegate of the CNI config, and create the pod again; check it with: ${shellCommand('bridge', '-d', 'link', 'show', 'master', ifname)}`
-  record[closed.length === ports.length ? 'stop' : 'mayStop'](text, { remedy })
+  record[closed.length === ports.length ? 'drop' : 'mayDrop'](text, { remedy })
 }
 
 /** Returns the translation of the request to which this packet is the reply. */
-function translationFor(course: Course, where: string, reply: ImaginedPacket): RequestTranslation | undefined {
+function translationFor(path: PacketPath, where: string, reply: ImaginedPacket): RequestTranslation | undefined {
   if (reply.state !== 'established') return undefined
-  return course.translations.findLast(
+  return path.translations.findLast(
     ({ where: host, after, isStateless }) =>
       host === where && !isStateless && after.destination === reply.source && after.source === reply.destination,
   )
 }
 
 /** The kernel restores the destination of a reply before it routes the reply, and the source afterwards. */
-function restoreDestination(course: Course, stack: Stack, reply: ImaginedPacket): Translated {
-  const request = translationFor(course, stack.name, reply)?.before
+function restoreDestination(path: PacketPath, stack: Stack, reply: ImaginedPacket): Translated {
+  const request = translationFor(path, stack.name, reply)?.before
   if (request === undefined) return { packet: reply, nat: {} }
   const { destination, destinationPort } = reply
   const isMasqueraded = request.source !== destination
   const isRedirected = request.destination !== reply.source || request.destinationPort !== reply.sourcePort
   if (isMasqueraded) {
-    course.at(stack.name, 'nat').pass(`connection tracking restores the destination ${request.source}`)
+    path.at(stack.name, 'nat').pass(`connection tracking restores the destination ${request.source}`)
   }
   return {
     packet: { ...reply, destination: request.source },
@@ -198,24 +198,28 @@ function restoreDestination(course: Course, stack: Stack, reply: ImaginedPacket)
 }
 
 /** Returns a reply as it leaves the stack that has translated its request. */
-export function restoreSource(course: Course, stack: Stack, { packet, nat: { restored } }: Translated): ImaginedPacket {
+export function restoreSource(
+  path: PacketPath,
+  stack: Stack,
+  { packet, nat: { restored } }: Translated,
+): ImaginedPacket {
   if (restored === undefined) return packet
   const source = withPort(restored.source, restored.sourcePort)
-  course.at(stack.name, 'nat').pass(`connection tracking restores the source ${source}`)
+  path.at(stack.name, 'nat').pass(`connection tracking restores the source ${source}`)
   return { ...packet, ...restored }
 }
 
 /** Returns a packet as it leaves a bridge that switches it. Only with br_netfilter is a reply translated back there. */
 export async function restoreBridged(
-  course: Course,
+  path: PacketPath,
   stack: Stack,
   bridge: LinkInfo,
   packet: ImaginedPacket,
 ): Promise<ImaginedPacket> {
-  const request = translationFor(course, stack.name, packet)?.before
+  const request = translationFor(path, stack.name, packet)?.before
   if (request === undefined) return packet
   if (await filtersBridge(stack, bridge, packet))
-    return restoreSource(course, stack, restoreDestination(course, stack, packet))
+    return restoreSource(path, stack, restoreDestination(path, stack, packet))
 
   const setting = `net.bridge.bridge-nf-call-${packet.family === 'ipv4' ? 'iptables' : 'ip6tables'}`
   const enable = shellCommand('sysctl', '-w', `${setting}=1`)
@@ -224,11 +228,11 @@ export async function restoreBridged(
   const expected = withPort(request.destination, request.destinationPort)
   const text = `br_netfilter is ${isLoaded ? 'off' : 'not loaded'}, so the reply crosses ${bridge.ifname} with the source ${actual} instead of ${expected}`
   const details = { remedy: isLoaded ? enable : `modprobe br_netfilter; ${enable}` }
-  const record = course.at(stack.name, 'bridge', 'unasked')
+  const record = path.at(stack.name, 'bridge', 'unasked')
   // The bridge passes the frame, so the hops must not show a drop here.
-  course.doubt(text)
+  path.doubt(text)
   // The socket of ping is not connected, so it takes a reply from any source.
   if (packet.protocol === 'icmp') record.warn(text, details)
-  else record.stop(text, details)
+  else record.drop(text, details)
   return packet
 }

@@ -13,73 +13,78 @@ import { isSilent } from '../../model/status/peer-watch.ts'
 import type { PeerView } from '../doctor/node-view.ts'
 import { leaseSubnets } from '../doctor/path.ts'
 import { checkCloudRoutes, leavesForCloud } from './cloud.ts'
-import type { Course } from './course.ts'
 import { checkDevice, filtersBridge, receiveOn } from './devices.ts'
 import { recordVerdict } from './firewall.ts'
 import { checkFlanneld } from './flanneld.ts'
+import { askNeighbour, crossUnderlay, enterKernel, send, switchFrame } from './hops/forwarding.ts'
+import { ethernetHeader } from './hops/headers.ts'
 import { checkPodRoute, passKernel, routeBack } from './kernel.ts'
 import { isInOwnSubnet, missingLease, peerHolding } from './leases.ts'
 import { restoreBridged } from './nat.ts'
 import { arriveByOverlay } from './overlay.ts'
 import { forwarded, type ImaginedPacket } from './packet.ts'
+import type { PacketPath } from './path.ts'
 import { checkEndpointExists, checkPodPort } from './pods.ts'
 import { type Departure, isDeparture, type Position } from './position.ts'
 import { deviceIn, neighbourRow } from './rows.ts'
 import { linkNamed, linkWithAddress, neighbourEntry, type Stack } from './stack.ts'
 import { isOverlayDevice } from './tunnel.ts'
 import type { Scope } from './walk.ts'
-import { ethernetHeader } from './way/headers.ts'
-import { askNeighbour, crossUnderlay, enterKernel, send, switchFrame } from './way/hops.ts'
 
 export function nodeScope(stack: Stack): Scope {
   return {
     async host(name) {
-      if (name === stack.station.name) return stack
-      throw usageError(`the packet was recorded on another node than ${stack.station.name}`, 'choose a newer packet')
+      if (name === stack.pathNode.name) return stack
+      throw usageError(`the packet was recorded on another node than ${stack.pathNode.name}`, 'choose a newer packet')
     },
-    start: (course, packet) => arrive(course, stack, packet),
+    start: (path, packet) => arrive(path, stack, packet),
     cross: leave,
   }
 }
 
 /** A packet is taken to arrive on the device that leads to its source. */
-async function arrive(course: Course, stack: Stack, packet: ImaginedPacket, isOuter = false): Promise<Position | null> {
+async function arrive(
+  path: PacketPath,
+  stack: Stack,
+  packet: ImaginedPacket,
+  isOuter = false,
+): Promise<Position | null> {
   const { source } = packet
   if (linkWithAddress(stack, source) !== undefined) return { stack, packet }
-  const { trail } = course
-  enterKernel(trail, stack.station)
+  const { hopList } = path
+  enterKernel(hopList, stack.pathNode)
   const behind = (isOuter ? undefined : vtepOfSender(stack, packet)) ?? source
-  checkFlanneld(course, stack, behind)
+  checkFlanneld(path, stack, behind)
   const back = await routeBack(stack, { ...packet, source: behind })
-  checkPodRoute(course, stack, source, back)
+  checkPodRoute(path, stack, source, back)
   const [hop] = back.hops
   if (hop === undefined) {
     const text = `a reply to ${source} ${describeDecision(back)}`
-    return course.at(stack.name, 'route', 'unroutable').stop(text, { ...missingLease(stack, source), affects: 'reply' })
+    return path.at(stack.name, 'route', 'unroutable').drop(text, { ...missingLease(stack, source), affects: 'reply' })
   }
   const link = linkNamed(stack, hop.device)!
   if (isOuter || !isOverlayDevice(stack, link)) {
     const from = nodeNote('from', peerAt(stack, source))
-    course.at(stack.name, 'arrive').outOfSight(`assumed: the packet from ${source} arrives on ${hop.device}${from}`)
-    await checkPodPort(course, stack, source)
-    checkDevice(course, stack, link)
-    return receiveFrom(course, { stack, packet, link, nextHop: hop.gateway ?? source })
+    path.at(stack.name, 'arrive').outOfSight(`assumed: the packet from ${source} arrives on ${hop.device}${from}`)
+    await checkPodPort(path, stack, source)
+    checkDevice(path, stack, link)
+    return receiveFrom(path, { stack, packet, link, nextHop: hop.gateway ?? source })
   }
   // Any source but the peer's own address is taken to be a pod, whose node has forwarded the packet.
   const inner = behind === source ? forwarded(packet) : packet
-  if (behind === source) trail.countHop()
-  const sent = await arriveByOverlay(course, { stack, packet: inner, link, nextHop: hop.gateway ?? behind }, behind)
-  const outer = sent && (await arrive(course, stack, sent.outer, true))
+  if (behind === source) hopList.countHop()
+  const sent = await arriveByOverlay(path, { stack, packet: inner, link, nextHop: hop.gateway ?? behind }, behind)
+  const outer = sent && (await arrive(path, stack, sent.outer, true))
   if (sent === null || outer === null) return null
-  const passed = await passKernel(course, outer)
-  if (passed !== null && !isDeparture(passed)) return sent.leave(course, stack)
-  return course.at(stack.name, 'route').stop(`no interface has the underlay address ${sent.outer.destination}`)
+  const passed = await passKernel(path, outer)
+  if (passed !== null && !isDeparture(passed)) return sent.leave(path, stack)
+  return path.at(stack.name, 'route').drop(`no interface has the underlay address ${sent.outer.destination}`)
 }
 
 /** Lets a device receive a frame whose sender cannot be read. `from.nextHop` leads back to that sender. */
-async function receiveFrom(course: Course, from: Departure): Promise<Position | null> {
+async function receiveFrom(path: PacketPath, from: Departure): Promise<Position | null> {
   const { stack, packet, link } = from
-  const { trail } = course
+  const { hopList } = path
   const device = deviceIn(stack, link)
   const isFromPod = device.role === 'bridge'
   const isToPod =
@@ -90,23 +95,23 @@ async function receiveFrom(course: Course, from: Departure): Promise<Position | 
   const source = isFromPod ? macOf(from.nextHop) : null
   const isSwitched = isFromPod && isToPod
   if (device.mac !== null)
-    trail.link = ethernetHeader('link', source, isSwitched ? macOf(packet.destination) : device.mac)
-  if (peerHolding(stack, packet.source) !== undefined) trail.countHop()
+    hopList.link = ethernetHeader('link', source, isSwitched ? macOf(packet.destination) : device.mac)
+  if (peerHolding(stack, packet.source) !== undefined) hopList.countHop()
   if (isSwitched) {
-    switchFrame(trail, stack.station.host, device.name)
-    trail.leaveSight()
-    if (!(await filtersBridge(stack, link, packet))) return switchUnfiltered(course, from)
+    switchFrame(hopList, stack.pathNode.host, device.name)
+    hopList.leaveSight()
+    if (!(await filtersBridge(stack, link, packet))) return switchUnfiltered(path, from)
   }
-  return receiveOn(course, stack, link, packet)
+  return receiveOn(path, stack, link, packet)
 }
 
 /** Without br_netfilter, a frame between two pods meets neither the routes of the host nor its rules for IP. */
-async function switchUnfiltered(course: Course, { stack, packet, link }: Departure): Promise<null> {
+async function switchUnfiltered(path: PacketPath, { stack, packet, link }: Departure): Promise<null> {
   const frame = { ...packet, direction: 'forward' } as const
-  recordVerdict(course, stack, frame, bridgeVerdict(stack.ruleset, frame))
-  await restoreBridged(course, stack, link, packet)
-  await checkPodPort(course, stack, packet.destination)
-  return course.at(stack.name, 'leave').outOfSight(`${link.ifname} switches the frame to ${packet.destination}`)
+  recordVerdict(path, stack, frame, bridgeVerdict(stack.ruleset, frame))
+  await restoreBridged(path, stack, link, packet)
+  await checkPodPort(path, stack, packet.destination)
+  return path.at(stack.name, 'leave').outOfSight(`${link.ifname} switches the frame to ${packet.destination}`)
 }
 
 /**
@@ -132,39 +137,37 @@ function nodeNote(preposition: 'from' | 'to', peer: PeerView | undefined): strin
   return name === undefined ? '' : ` (${preposition} the node ${name})`
 }
 
-async function leave(course: Course, departure: Departure): Promise<null> {
+async function leave(path: PacketPath, departure: Departure): Promise<null> {
   const { stack, packet, link, nextHop } = departure
   const { destination } = packet
-  const record = course.at(stack.name, 'leave')
-  askNeighbour(course.trail, stack.station, deviceIn(stack, link))
-  await checkPodPort(course, stack, nextHop)
-  await checkEndpointExists(course, departure)
+  const record = path.at(stack.name, 'leave')
+  askNeighbour(path.hopList, stack.pathNode, deviceIn(stack, link))
+  await checkPodPort(path, stack, nextHop)
+  await checkEndpointExists(path, departure)
   if (neighbourEntry(stack, link.ifname, nextHop)?.state?.some((state) => ['FAILED', 'INCOMPLETE'].includes(state))) {
     const text = `${nextHop} did not answer the last ${packet.family === 'ipv4' ? 'ARP request' : 'solicitation'}`
-    course
-      .at(stack.name, 'neighbour')
-      .mayStop(`${text} on ${link.ifname}`, { remedy: 'check that it exists and is up' })
+    path.at(stack.name, 'neighbour').mayDrop(`${text} on ${link.ifname}`, { remedy: 'check that it exists and is up' })
   }
   const row = neighbourRow(departure)
-  send(course.trail, stack.station, deviceIn(stack, link), { nextHop, mac: row?.mac ?? null, row })
-  if (link.ifname === stack.view?.status?.node?.underlayInterface) crossUnderlay(course.trail, '', nextHop)
+  send(path.hopList, stack.pathNode, deviceIn(stack, link), { nextHop, mac: row?.mac ?? null, row })
+  if (link.ifname === stack.view?.status?.node?.underlayInterface) crossUnderlay(path.hopList, '', nextHop)
   const holder = peerHolding(stack, destination)
   if (leavesForCloud(departure)) {
-    checkCloudRoutes(course, departure, holder)
+    checkCloudRoutes(path, departure, holder)
   } else if (holder !== undefined && !hasPublicAddress(holder, nextHop)) {
     const text = `${destination} belongs to ${addressAndName(holder)}, but leaves for ${nextHop} without a tunnel`
-    record.mayStop(text, { remedy: 'look for a conflicting route with flannelette doctor' })
+    record.mayDrop(text, { remedy: 'look for a conflicting route with flannelette doctor' })
   }
   const peer = peerAt(stack, destination)
   if (peer !== undefined && isSilent(peer)) {
-    record.mayStop(`the peer ${addressAndName(peer)} has the state ${peer.state}`, {
+    record.mayDrop(`the peer ${addressAndName(peer)} has the state ${peer.state}`, {
       remedy: shellCommand('flannelette', 'ping', peer.publicIp),
     })
   }
   // Peers accept this node's packets by its lease.
   const conditions = peer === undefined ? [] : (stack.view?.status?.conditions ?? [])
   for (const { message, remedy } of conditions.filter(({ about }) => about === 'lease' || about === 'store')) {
-    course.at(stack.name, 'lease').mayStop(message, remedy === null ? {} : { remedy })
+    path.at(stack.name, 'lease').mayDrop(message, remedy === null ? {} : { remedy })
   }
   return record.outOfSight(`${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}${nodeNote('to', peer)}`)
 }

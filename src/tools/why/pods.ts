@@ -1,26 +1,29 @@
 // What a host can tell about a pod behind one of its bridges.
 import { memoizeByObject } from '../../base/memoize.ts'
 import { podAddressIn, portFault, readPodPorts } from '../../host/pod-ports.ts'
-import type { Course } from './course.ts'
 import { isInOwnSubnet } from './leases.ts'
+import type { PacketPath } from './path.ts'
 import type { Departure } from './position.ts'
 import type { Stack } from './stack.ts'
 
 const podPortsOf = memoizeByObject((stack: Stack) => readPodPorts(stack.links, stack))
 
 /** Checks the veth pair of the pod with this address, if it is a pod of this host. */
-export async function checkPodPort(course: Course, stack: Stack, address: string): Promise<void> {
+export async function checkPodPort(path: PacketPath, stack: Stack, address: string): Promise<void> {
   if (!isInOwnSubnet(stack, address)) return
   for (const pod of await podPortsOf(stack)) {
     const podAddress = podAddressIn(address, pod)
     const fault = podAddress && portFault(pod.port, podAddress, stack.links)
-    if (fault) course.at(stack.name, 'bridge', 'link-down').stop(fault.cause, { remedy: fault.remedy })
+    if (fault) path.at(stack.name, 'bridge', 'link-down').drop(fault.cause, { remedy: fault.remedy })
   }
 }
 
 /** Checks that a pod has the address to which NAT sends a request. That is known only if all ports of the bridge can be read. */
-export async function checkEndpointExists(course: Course, { stack, link, packet, nextHop }: Departure): Promise<void> {
-  const isEndpoint = course.translations.some(({ before }) => before.destination !== packet.destination)
+export async function checkEndpointExists(
+  path: PacketPath,
+  { stack, link, packet, nextHop }: Departure,
+): Promise<void> {
+  const isEndpoint = path.translations.some(({ before }) => before.destination !== packet.destination)
   if (packet.state !== 'new' || !isEndpoint || link.linkinfo?.info_kind !== 'bridge') return
   const pods = await podPortsOf(stack)
   const podLinks = stack.links
@@ -29,7 +32,7 @@ export async function checkEndpointExists(course: Course, { stack, link, packet,
   // A pod with a virtual machine passes its frames on to a bridge inside.
   if (podLinks.some((podLink) => podLink === undefined || podLink.master !== undefined)) return
   if (podLinks.some((podLink) => podLink?.addr_info?.some(({ local }) => local === nextHop))) return
-  course.at(stack.name, 'bridge', 'no-neighbour').stop(`no pod on ${link.ifname} has the address ${nextHop}`, {
+  path.at(stack.name, 'bridge', 'no-neighbour').drop(`no pod on ${link.ifname} has the address ${nextHop}`, {
     remedy: 'start that pod, or remove the endpoint from the rule that translates the destination',
   })
 }

@@ -1,7 +1,7 @@
-// Where a packet is on its course.
+// Where a packet is on its path.
 import type { LinkInfo } from '../../host/ip.ts'
-import type { Course } from './course.ts'
 import type { ImaginedPacket } from './packet.ts'
+import type { PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
 
 /** A packet in a stack, before it is routed. */
@@ -28,8 +28,8 @@ export interface InTunnel {
   readonly boundDevice?: string | undefined
   /** True if the ends must exchange a handshake before the packet is sent. */
   readonly needsHandshake?: boolean
-  /** Hands the outer packet, which a stack has accepted, to its overlay device. Returns `null` if the course has ended. */
-  leave(course: Course, stack: Stack): Position | null
+  /** Hands the outer packet, which a stack has accepted, to its overlay device. Returns `null` if the path has ended. */
+  leave(path: PacketPath, stack: Stack): Position | null
 }
 
 export function isDeparture(next: Departure | Position): next is Departure {

@@ -11,6 +11,8 @@ import { sharesNetwork } from '../../host/process.ts'
 import { nodeNamed } from '../../model/status/node-names.ts'
 import { notSetUp } from '../doctor/flanneld-report.ts'
 import { askNodeView, type NodeView } from '../doctor/node-view.ts'
+import type { Followed } from './hops/hop.ts'
+import type { Recording } from './hops/recording.ts'
 import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
 import { nodeScope } from './node-scope.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
@@ -18,8 +20,6 @@ import { followRecording } from './recorded.ts'
 import { isRoutedUnicast } from './rows.ts'
 import { linkWithAddress, readStack, type Stack } from './stack.ts'
 import { answerWhy, type WhyAnswer } from './walk.ts'
-import type { Recording } from './way/recording.ts'
-import type { Followed } from './way/stop.ts'
 
 /** The flags of `why` that describe the packet. Default: a ping. */
 export interface PacketOptions {
@@ -67,7 +67,7 @@ function addressOf(word: string, { status, peers }: NodeView, isIpv6: boolean): 
   throw usageError(`"${sanitize(word)}" is not an address`, remedy)
 }
 
-/** Reads this node, whose stops get the name. @throws FlanneletteError */
+/** Reads this node, whose hops get the name. @throws FlanneletteError */
 async function readNode(view: NodeView, name = THIS_NODE): Promise<Stack> {
   const { status, stateDirectory } = view
   if (view.flanneld && !view.alive) throw notSetUp(view.flanneld)
@@ -80,10 +80,10 @@ async function readNode(view: NodeView, name = THIS_NODE): Promise<Stack> {
     const remedy = `run the command there: ${shellCommand('nsenter', '-t', status.pid, '-n', 'flannelette', 'why')} …`
     throw usageError(`the daemon (pid ${status.pid}) runs in another network namespace`, remedy)
   }
-  return readStack({ name: THIS_NODE, station: { kind: 'host', name, host: name }, namespace: undefined, view })
+  return readStack({ name: THIS_NODE, pathNode: { kind: 'host', name, host: name }, namespace: undefined, view })
 }
 
-/** `from` and `to` are addresses, or names of nodes. `name` is that of this node in the stops. @throws FlanneletteError */
+/** `from` and `to` are addresses, or names of nodes. `name` is that of this node in the hops. @throws FlanneletteError */
 export async function askNode(
   view: NodeView,
   from: string,

@@ -1,28 +1,28 @@
 // Whether the destination takes a packet that has arrived.
 import { shellCommand } from '../../base/shell-command.ts'
 import { run } from '../../host/command.ts'
-import type { Course } from './course.ts'
+import type { PacketPath } from './path.ts'
 import type { Position } from './position.ts'
 import { linkWithAddress, sysctlOf } from './stack.ts'
 
 /** Checks that the destination takes a packet that has arrived. */
-export async function checkReceiver(course: Course, { stack, packet }: Position): Promise<null> {
+export async function checkReceiver(path: PacketPath, { stack, packet }: Position): Promise<null> {
   const { protocol, family, destination, destinationPort: port } = packet
-  const record = course.at(stack.name, 'deliver', 'refused')
+  const record = path.at(stack.name, 'deliver', 'refused')
   const accept = (text: string) => {
-    course.trail.deliver()
+    path.hopList.deliver()
     return record.pass(text)
   }
   // A real packet may belong to a connected socket.
-  if (packet.state === 'established' || (course.isReal && protocol !== 'icmp')) return accept('the reply arrives')
+  if (packet.state === 'established' || (path.isReal && protocol !== 'icmp')) return accept('the reply arrives')
   if (linkWithAddress(stack, destination)?.ifname === 'kube-ipvs0') {
     const remedy = 'ask for one of the endpoints that ipvsadm -Ln lists'
     return record.cannotFollow(`${destination} is a Service of kube-proxy in IPVS mode, which is not read`, { remedy })
   }
   if (protocol === 'icmp') {
-    const path = family === 'ipv4' ? 'net/ipv4/icmp_echo_ignore_all' : 'net/ipv6/icmp/echo_ignore_all'
-    if ((await sysctlOf(stack, path)) === 0) return accept('the kernel answers the echo request')
-    return record.stop('the kernel ignores echo requests', { remedy: shellCommand('sysctl', '-w', `${path}=0`) })
+    const setting = family === 'ipv4' ? 'net/ipv4/icmp_echo_ignore_all' : 'net/ipv6/icmp/echo_ignore_all'
+    if ((await sysctlOf(stack, setting)) === 0) return accept('the kernel answers the echo request')
+    return record.drop('the kernel ignores echo requests', { remedy: shellCommand('sysctl', '-w', `${setting}=0`) })
   }
   const listing = await run(['ss', '-Hln', `--${protocol}`, `sport = :${port}`], stack)
   const bound = listing.split('\n').flatMap((line) => line.split(/\s+/)[3] ?? [])
@@ -30,7 +30,7 @@ export async function checkReceiver(course: Course, { stack, packet }: Position)
     family === 'ipv4' ? ['*', '0.0.0.0', destination, `[::ffff:${destination}]`] : ['*', '[::]', `[${destination}]`]
   const socket = bound.find((local) => accepting.includes(local.replace(/(%.*)?:\d+$/, '')))
   if (socket !== undefined) return accept(`a socket listens on ${socket}`)
-  return record.stop(`no socket listens on ${protocol.toUpperCase()} port ${port}`, {
+  return record.drop(`no socket listens on ${protocol.toUpperCase()} port ${port}`, {
     notes: bound.map((local) => `a socket listens on ${local} only`),
     remedy: `start the server, and let it listen on ${destination}`,
   })

@@ -1,4 +1,4 @@
-// Follows a real packet. Its stops in engines are those that were recorded. The stretches before, between and behind them are
+// Follows a real packet. Its hops in engines are those that were recorded. The stretches before, between and behind them are
 // derived from the hosts as they are now, and a stretch that does not lead to the next recording is left out. The hosts
 // tell the end of a packet only while it is new.
 import { ipv4 } from '../../../dataplane/index.ts'
@@ -6,21 +6,21 @@ import { bytesOfHex, viewOf } from '../../base/bytes.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import { summarizePacket } from '../trace/packet-summary.ts'
-import { Course } from './course.ts'
+import { arrive } from './hops/forwarding.ts'
+import { ethernetHeader, FIRST_TTL, ipOf, recordedHeaders, withTtlChanged } from './hops/headers.ts'
+import type { Followed, HopHeader, PathHop } from './hops/hop.ts'
+import { HopList } from './hops/hop-list.ts'
+import type { RecordedPass, Recording } from './hops/recording.ts'
+import { passEngine, wrapAsReceived } from './hops/tunnels.ts'
 import { withExit } from './overlay.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
+import { PacketPath } from './path.ts'
 import type { Position } from './position.ts'
 import { checkReceiver } from './receiver.ts'
 import { deviceIn, isRoutedUnicast } from './rows.ts'
 import { linkWithAddress } from './stack.ts'
 import { sentAsRecorded } from './tunnel.ts'
 import { follow, followTunnel, type Scope } from './walk.ts'
-import { ethernetHeader, FIRST_TTL, ipOf, recordedHeaders, withTtlChanged } from './way/headers.ts'
-import { arrive } from './way/hops.ts'
-import type { RecordedPass, Recording } from './way/recording.ts'
-import type { Followed, Stop, StopHeader } from './way/stop.ts'
-import { Trail } from './way/trail.ts'
-import { passEngine, wrapAsReceived } from './way/tunnels.ts'
 
 const NOT_FOLLOWED = 'only echo messages, TCP and UDP between routed addresses are followed through a kernel'
 
@@ -35,10 +35,10 @@ export async function followRecording(scope: Scope, recording: Recording): Promi
   return isNew || isDroppedByEngine ? followed : endedBehindEngines(followed)
 }
 
-/** Ends the way at the place to which the last engine has handed the packet. */
+/** Ends the path at the place to which the last engine has handed the packet. */
 function endedBehindEngines(followed: Followed): Followed {
   const { stops, end } = followed
-  const known = stops.slice(0, stops.length - stopsBehindRecording(followed))
+  const known = stops.slice(0, stops.length - hopsBehindRecording(followed))
   const last = known.at(-1)
   const next = stops[known.length]
   if (last === undefined || next === undefined) return followed
@@ -55,14 +55,14 @@ async function followThroughHosts(scope: Scope, recording: Recording): Promise<F
   if (packet?.protocol !== 'udp') return followed
   // A datagram does not show whether it is a reply, which a firewall may treat otherwise.
   const asReply = await followPasses(scope, recording, { ...packet, state: 'established' })
-  const [asRequestEnds, asReplyEnds] = [followed, asReply].map(stopsBehindRecording) as [number, number]
+  const [asRequestEnds, asReplyEnds] = [followed, asReply].map(hopsBehindRecording) as [number, number]
   if (asRequestEnds === asReplyEnds && followed.end === asReply.end) return followed
   const { stops } = asRequestEnds <= asReplyEnds ? followed : asReply
   const decision = { kind: 'unknown', detail: 'what follows depends on whether the datagram is a reply' } as const
   return { stops: stops.with(-1, { ...stops.at(-1)!, decision, evidence: 'unknown' }), end: 'out-of-sight' }
 }
 
-function stopsBehindRecording({ stops }: Followed): number {
+function hopsBehindRecording({ stops }: Followed): number {
   return stops.length - 1 - stops.findLastIndex(({ evidence }) => evidence === 'observed')
 }
 
@@ -72,103 +72,106 @@ async function followPasses(
   packet: ImaginedPacket | null,
 ): Promise<Followed> {
   const [first, second] = passes as [RecordedPass, RecordedPass?]
-  const lead = (packet && (await leadTo(scope, first, packet))) ?? (await stopsBefore(scope, first))
-  const joined = (before: readonly Stop[], { stops, end }: Followed) => ({ stops: [...lead, ...before, ...stops], end })
+  const lead = (packet && (await leadTo(scope, first, packet))) ?? (await hopsBefore(scope, first))
+  const joined = (before: readonly PathHop[], { stops, end }: Followed) => ({
+    stops: [...lead, ...before, ...stops],
+    end,
+  })
   if (first.direction === 'inbound') return joined([], await fromReceiver(scope, first, packet))
-  const sent = new Trail(headersOf(first))
+  const sent = new HopList(headersOf(first))
   passEngine(sent, first)
-  const course = new Course({ trail: sent.copy(), isReal: true, goal: second })
+  const path = new PacketPath({ hopList: sent.copy(), isReal: true, goal: second })
   if (!sent.hasEnded) {
     const stack = await scope.host(first.host)
     const tunnelled = packet && withExit(sentAsRecorded(stack, first, packet))
-    await conclude(course, await followTunnel(course, scope, stack, tunnelled))
-    if (tunnelled === null) doubtAtNic(course.trail, first, NOT_FOLLOWED)
+    await conclude(path, await followTunnel(path, scope, stack, tunnelled))
+    if (tunnelled === null) doubtAtNic(path.hopList, first, NOT_FOLLOWED)
   }
-  const { stops } = course.trail.followed
+  const { stops } = path.hopList.followed
   if (second !== undefined) {
-    const between = course.hasReachedGoal ? stops : [...sent.followed.stops, ...(await stopsBefore(scope, second))]
+    const between = path.hasReachedGoal ? stops : [...sent.followed.stops, ...(await hopsBefore(scope, second))]
     // The underlay may have damaged the packet.
     const arrived = packetIn(second)
     return joined(between, await fromReceiver(scope, second, packet && arrived && { ...arrived, state: packet.state }))
   }
   if (!isMissed || !stops.some(({ place, side }) => place === 'engine' && side === 'in'))
-    return joined([], course.trail.followed)
+    return joined([], path.hopList.followed)
   doubtAtNic(sent, first, 'the engine of the receiver has not got the packet, and the hosts no longer show why')
   return joined([], sent.followed)
 }
 
-function doubtAtNic(trail: Trail, { host }: RecordedPass, detail: string): void {
-  trail.reach({ place: 'nic', host })
-  trail.doubt({ detail })
+function doubtAtNic(hopList: HopList, { host }: RecordedPass, detail: string): void {
+  hopList.reach({ place: 'nic', host })
+  hopList.doubt({ detail })
 }
 
-/** Returns the stops from the sender to the engine; `null` if the hosts do not lead the packet there. */
-async function leadTo(scope: Scope, pass: RecordedPass, packet: ImaginedPacket): Promise<readonly Stop[] | null> {
+/** Returns the hops from the sender to the engine; `null` if the hosts do not lead the packet there. */
+async function leadTo(scope: Scope, pass: RecordedPass, packet: ImaginedPacket): Promise<readonly PathHop[] | null> {
   const headers = headersOf(pass)
   const recordedTtl = ipOf(headers)?.ttl ?? FIRST_TTL
-  const trail = new Trail(withTtlChanged(headers, FIRST_TTL - recordedTtl))
-  const course = new Course({ trail, isReal: true, goal: pass })
+  const hopList = new HopList(withTtlChanged(headers, FIRST_TTL - recordedTtl))
+  const path = new PacketPath({ hopList, isReal: true, goal: pass })
   await scope.host(pass.host)
-  await follow(course, scope, await scope.start(course, packet))
-  const arrived = ipOf(course.trail.headers.filter(({ part }) => part === 'packet'))
+  await follow(path, scope, await scope.start(path, packet))
+  const arrived = ipOf(path.hopList.headers.filter(({ part }) => part === 'packet'))
   // A rule that changes an address would have changed it before the recording as well.
-  if (!course.hasReachedGoal || arrived?.source !== packet.source || arrived.destination !== packet.destination)
+  if (!path.hasReachedGoal || arrived?.source !== packet.source || arrived.destination !== packet.destination)
     return null
   // The recording tells the TTL with which the packet has started.
   const change = recordedTtl - (arrived.ttl ?? recordedTtl)
   const { copiesDfAndTtl } = ENCAPSULATIONS[pass.encapsulation]
-  const corrected = (header: StopHeader) =>
+  const corrected = (header: HopHeader) =>
     header.part === 'packet' || copiesDfAndTtl ? withTtlChanged([header], change) : header
-  return course.trail.followed.stops.map((stop) => ({ ...stop, headers: stop.headers.flatMap(corrected) }))
+  return path.hopList.followed.stops.map((hop) => ({ ...hop, headers: hop.headers.flatMap(corrected) }))
 }
 
 /** Returns what is certain in front of an engine: a datagram has come in by the device that has its address. */
-async function stopsBefore(scope: Scope, pass: RecordedPass): Promise<readonly Stop[]> {
+async function hopsBefore(scope: Scope, pass: RecordedPass): Promise<readonly PathHop[]> {
   if (pass.direction === 'outbound') return []
   const stack = await scope.host(pass.host)
   const link = linkWithAddress(stack, pass.local.address)
   if (link === undefined) return []
   const device = deviceIn(stack, link)
-  const trail = received(pass)
-  trail.link = device.mac === null ? null : ethernetHeader('link', null, device.mac)
-  arrive(trail, stack.station, device)
-  return trail.followed.stops
+  const hopList = received(pass)
+  hopList.link = device.mac === null ? null : ethernetHeader('link', null, device.mac)
+  arrive(hopList, stack.pathNode, device)
+  return hopList.followed.stops
 }
 
-function received(pass: RecordedPass): Trail {
-  const trail = new Trail(headersOf(pass))
-  wrapAsReceived(trail, pass)
-  return trail
+function received(pass: RecordedPass): HopList {
+  const hopList = new HopList(headersOf(pass))
+  wrapAsReceived(hopList, pass)
+  return hopList
 }
 
 async function fromReceiver(scope: Scope, pass: RecordedPass, packet: ImaginedPacket | null): Promise<Followed> {
-  const course = new Course({ trail: received(pass), isReal: true })
-  passEngine(course.trail, pass)
-  if (course.trail.hasEnded) return course.trail.followed
-  course.trail.reach({ place: 'route', host: pass.host })
-  if (packet === null) course.doubt(NOT_FOLLOWED)
+  const path = new PacketPath({ hopList: received(pass), isReal: true })
+  passEngine(path.hopList, pass)
+  if (path.hopList.hasEnded) return path.hopList.followed
+  path.hopList.reach({ place: 'route', host: pass.host })
+  if (packet === null) path.doubt(NOT_FOLLOWED)
   else
     await conclude(
-      course,
-      await follow(course, scope, { stack: await scope.host(pass.host), packet, inputDevice: pass.device }),
+      path,
+      await follow(path, scope, { stack: await scope.host(pass.host), packet, inputDevice: pass.device }),
     )
-  return course.trail.followed
+  return path.hopList.followed
 }
 
-async function conclude(course: Course, arrival: Position | null): Promise<void> {
+async function conclude(path: PacketPath, arrival: Position | null): Promise<void> {
   if (arrival === null) return
   const { stack, packet } = arrival
-  const translates = stack.station.kind === 'host' && stack.ruleset.chains.some(({ type }) => type === 'nat')
+  const translates = stack.pathNode.kind === 'host' && stack.ruleset.chains.some(({ type }) => type === 'nat')
   if (translates && packet.state === 'established')
-    course.doubt('connection tracking may pass this reply on to another address')
-  await checkReceiver(course, arrival)
+    path.doubt('connection tracking may pass this reply on to another address')
+  await checkReceiver(path, arrival)
 }
 
 function bytesIn({ packet: { hex, length } }: RecordedPass) {
   return { bytes: bytesOfHex(hex), length }
 }
 
-function headersOf(pass: RecordedPass): StopHeader[] {
+function headersOf(pass: RecordedPass): HopHeader[] {
   return recordedHeaders(bytesIn(pass))
 }
 

@@ -7,19 +7,19 @@ import type { EngineState } from '../../model/api/engine-state.ts'
 import { gatewayTo } from '../../model/lease/peer-vtep.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
-import type { Course, Decision } from './course.ts'
 import { peerHolding } from './leases.ts'
 import { addressValue, type ImaginedPacket } from './packet.ts'
+import type { Decision, PacketPath } from './path.ts'
 import type { Departure } from './position.ts'
 import type { Stack } from './stack.ts'
 
 /** Records that the engine sends the packet to `peer`, if the kernel's route has the gateway of another peer. */
-export function checkGateway(course: Course, departure: Departure, engine: EngineState, peer: string): void {
+export function checkGateway(path: PacketPath, departure: Departure, engine: EngineState, peer: string): void {
   const { stack, packet, nextHop } = departure
   const named = engine.entries.find((entry) => gatewayTo(entry, engine.settings) === addressValue(nextHop))?.vtep
     .underlayAddress
   if (nextHop === packet.destination || named === addressValue(peer)) return
-  const record = course.at(stack.name, 'route')
+  const record = path.at(stack.name, 'route')
   const gateway = named === undefined ? nextHop : `${nextHop} of the peer ${formatAddress(named)}`
   const text = `the route has the gateway ${gateway}, but a TUN does not learn it: the engine sends the packet to ${peer}`
   const holder = peerHolding(stack, packet.destination)

@@ -1,14 +1,14 @@
-// Converts what `ip` says about a host into the devices and rows of a way. The map lists its tables with the same functions.
+// Converts what `ip` says about a host into the devices and rows of a path. The map lists its tables with the same functions.
 import type { IpFamily } from '../../base/ip-family.ts'
 import { encapsulationOfLink } from '../../config/encapsulations.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
+import type { Device, DeviceTunnel, NeighbourRow, RouteRow } from './hops/tables.ts'
+import type { TunnelEnd } from './hops/tunnels.ts'
 import type { Departure } from './position.ts'
 import { neighbourEntry, type Stack } from './stack.ts'
-import type { Device, DeviceTunnel, NeighbourRow, RouteRow } from './way/tables.ts'
-import type { TunnelEnd } from './way/tunnels.ts'
 
 const REFUSING_TYPES = ['blackhole', 'unreachable', 'prohibit'] as const
 
@@ -70,18 +70,18 @@ export function tunnelOfLink(
   return { ...tunnel, port: Number(port), vni: Number(id), mac: address ?? null }
 }
 
-/** Returns a link of the stack with the role that it has on a way. */
-export function deviceIn({ station, view }: Stack, link: LinkInfo): Device {
+/** Returns a link of the stack with the role that it has on a path. */
+export function deviceIn({ pathNode, view }: Stack, link: LinkInfo): Device {
   const tunnel = tunnelOfLink(link, view?.status ?? null)
   if (tunnel !== undefined) return { ...deviceOf(link, 'tunnel'), tunnel }
-  const isUnderlay = station.kind !== 'host' || link.ifname === view?.status?.node?.underlayInterface
+  const isUnderlay = pathNode.kind !== 'host' || link.ifname === view?.status?.node?.underlayInterface
   return deviceOf(link, link.linkinfo?.info_kind === 'bridge' && !isUnderlay ? 'bridge' : 'nic')
 }
 
 /** `link` must be an overlay device. */
 export function tunnelEndIn(stack: Stack, link: LinkInfo): TunnelEnd {
   const device = deviceIn(stack, link)
-  return { host: stack.station.host, device, tunnel: device.tunnel! }
+  return { host: stack.pathNode.host, device, tunnel: device.tunnel! }
 }
 
 /** Returns the entry of the next hop, if it has a MAC. */

@@ -11,13 +11,13 @@ import { askEngines, askHistory } from '../../model/api/daemon-tables.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import type { History } from '../../model/api/history.ts'
 import { type NodeView, socketOfView } from '../doctor/node-view.ts'
-import type { Station } from './way/trail.ts'
+import type { PathNode } from './hops/hop-list.ts'
 
 export interface Stack {
   /** In decisions. */
   readonly name: string
-  /** In stops. */
-  readonly station: Station
+  /** In hops. */
+  readonly pathNode: PathNode
   /** Of the router of a cloud: the number of tables whose routes the daemons write. */
   readonly cloudTables?: number
   /** `undefined` for the namespace of this process. */
@@ -37,7 +37,7 @@ export interface Stack {
 }
 
 /** @throws FlanneletteError `host-command`, `not-permitted`, `daemon-unreachable` for a daemon of version 0.1.0 */
-export async function readStack(member: Pick<Stack, 'name' | 'station' | 'namespace' | 'view'>): Promise<Stack> {
+export async function readStack(member: Pick<Stack, 'name' | 'pathNode' | 'namespace' | 'view'>): Promise<Stack> {
   const { namespace, view } = member
   const where = { namespace }
   const socket = view?.alive && view.answers !== false && !view.flanneld ? socketOfView(view) : null

@@ -14,20 +14,20 @@ import type { LinkInfo } from '../../host/ip.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import { commandsOf } from '../../model/status/launch.ts'
 import { type EngineResult, simulate } from '../trace/simulate.ts'
-import { Course } from './course.ts'
 import { checkDevice } from './devices.ts'
 import { recordDrop } from './engine-drops.ts'
 import { recordSteps } from './engine-steps.ts'
+import { recordedVxlan } from './hops/headers.ts'
+import { type EnginePass, entryIn } from './hops/recording.ts'
+import { leaveKernelTunnel, passEngine, reachTunnel, wrapAsReceived } from './hops/tunnels.ts'
 import { kernelEntries } from './kernel-vtep.ts'
 import { missingLease } from './leases.ts'
 import { addressValue, headerBytesOf, type ImaginedPacket, imaginedBytes, replyTo } from './packet.ts'
+import { PacketPath } from './path.ts'
 import type { Departure, Position } from './position.ts'
 import { checkGateway, routeAdvice } from './routes.ts'
 import { tunnelEndIn } from './rows.ts'
 import type { Stack } from './stack.ts'
-import { recordedVxlan } from './way/headers.ts'
-import { type EnginePass, entryIn } from './way/recording.ts'
-import { leaveKernelTunnel, passEngine, reachTunnel, wrapAsReceived } from './way/tunnels.ts'
 
 /** An encapsulated packet. */
 export interface Tunnelled {
@@ -77,7 +77,7 @@ function send(engine: EngineState, packet: ImaginedPacket): EngineResult {
 }
 
 function tunnelled(
-  course: Course,
+  path: PacketPath,
   engine: EngineState,
   inner: ImaginedPacket,
   { sent, steps }: EngineResult,
@@ -96,7 +96,7 @@ function tunnelled(
     mayFragment: true,
     isOuter: true,
   } as const
-  course.frame ??= { bytes: sent.bytes, encapsulation }
+  path.frame ??= { bytes: sent.bytes, encapsulation }
   return { inner, outer, bytes: sent.bytes, vtep: entryIn(steps)!.vtep }
 }
 
@@ -115,7 +115,7 @@ function passOf(
     frame &&
     (isSent ? { address: frame.outer.destination, port: frame.vtep.port } : { address: frame.outer.source, port: null })
   return {
-    host: stack.station.host,
+    host: stack.pathNode.host,
     device: link.ifname,
     direction,
     encapsulation,
@@ -129,32 +129,32 @@ function passOf(
 }
 
 /** Returns whether the engine of this device is the next one that has recorded the packet. */
-function isGoal({ goal }: Course, stack: Stack, link: LinkInfo, direction: Direction): boolean {
-  return goal?.host === stack.station.host && goal.device === link.ifname && goal.direction === direction
+function isGoal({ goal }: PacketPath, stack: Stack, link: LinkInfo, direction: Direction): boolean {
+  return goal?.host === stack.pathNode.host && goal.device === link.ifname && goal.direction === direction
 }
 
-/** Returns `null` if the course has ended. */
-export async function enterTunnel(course: Course, departure: Departure): Promise<Tunnelled | null> {
+/** Returns `null` if the path has ended. */
+export async function enterTunnel(path: PacketPath, departure: Departure): Promise<Tunnelled | null> {
   const { stack, link, packet } = departure
-  if (isGoal(course, stack, link, 'outbound')) return course.reachGoal()
+  if (isGoal(path, stack, link, 'outbound')) return path.reachGoal()
   const isKernel = isKernelVtep(link)
   let engine = engineOf(stack, link)
   if (engine === undefined) {
     // A TUN without a reader has no carrier, so tcpdump sees nothing on it.
-    course.trail.reach({ place: 'tunnel', host: stack.station.host })
-    return withoutEngine(course, stack)
+    path.hopList.reach({ place: 'tunnel', host: stack.pathNode.host })
+    return withoutEngine(path, stack)
   }
-  const vtep = isKernel ? await kernelEntries(course, departure, engine) : undefined
+  const vtep = isKernel ? await kernelEntries(path, departure, engine) : undefined
   if (vtep === null) return null
   if (vtep !== undefined) engine = withOnlyPeer(engine, vtep)
   const simulation = send(engine, packet)
-  const sent = tunnelled(course, engine, packet, simulation)
+  const sent = tunnelled(path, engine, packet, simulation)
   if (!isKernel) {
-    recordSteps(course, stack.name, simulation)
-    passEngine(course.trail, passOf(departure, engine, 'outbound', simulation, sent))
+    recordSteps(path, stack.name, simulation)
+    passEngine(path.hopList, passOf(departure, engine, 'outbound', simulation, sent))
   }
-  if (sent === null) return recordDrop(course, { stack, isKernel, engine, simulation, inner: packet })
-  if (!isKernel) checkGateway(course, departure, engine, sent.outer.destination)
+  if (sent === null) return recordDrop(path, { stack, isKernel, engine, simulation, inner: packet })
+  if (!isKernel) checkGateway(path, departure, engine, sent.outer.destination)
   return { ...withOuterDf(stack, sent), boundDevice: vtep?.boundDevice }
 }
 
@@ -173,7 +173,7 @@ export function sentAsRecorded(stack: Stack, pass: EnginePass, inner: ImaginedPa
   const port = peer!.port ?? 0
   const vtep = { underlayAddress: addressValue(peer!.address), mac: parseMac(destinationMac ?? '') ?? 0, port, vni }
   const engine = withOnlyPeer({ settings, port, entries: [], generation: 0 }, vtep)
-  const sent = tunnelled(new Course(), engine, inner, send(engine, inner))
+  const sent = tunnelled(new PacketPath(), engine, inner, send(engine, inner))
   return sent && withOuterDf(stack, sent)
 }
 
@@ -181,11 +181,11 @@ export function sentAsRecorded(stack: Stack, pass: EnginePass, inner: ImaginedPa
  * Returns what a peer sends for the packet, if it agrees with this node's tables.
  * @param behind an address that is routed through that peer
  */
-export async function sentByPeer(course: Course, arrival: Departure, behind: string): Promise<Tunnelled | null> {
+export async function sentByPeer(path: PacketPath, arrival: Departure, behind: string): Promise<Tunnelled | null> {
   const { stack, link, packet } = arrival
   const engine = engineOf(stack, link)
-  if (engine === undefined) return withoutEngine(course, stack)
-  const reverse = new Course()
+  if (engine === undefined) return withoutEngine(path, stack)
+  const reverse = new PacketPath()
   const back = await enterTunnel(reverse, {
     ...arrival,
     packet: { ...replyTo(packet), destination: behind, sizeBytes: headerBytesOf(packet) },
@@ -193,46 +193,44 @@ export async function sentByPeer(course: Course, arrival: Departure, behind: str
   if (back === null && isKernelVtep(link)) {
     // The kernel accepts frames from any peer. It needs its entries only to send the reply.
     const { step, text, cause, remedy } = reverse.decisions.at(-1)!
-    course.doubt(text)
-    return course.at(stack.name, step, cause).stop(text, { affects: 'reply', ...(remedy && { remedy }) })
+    path.doubt(text)
+    return path.at(stack.name, step, cause).drop(text, { affects: 'reply', ...(remedy && { remedy }) })
   }
   if (back === null) {
     const text = `${link.ifname} has no peer for the source ${packet.source}`
-    return course
+    return path
       .at(stack.name, 'lease', 'unknown-peer')
-      .stop(text, routeAdvice(stack, replyTo(packet)) ?? missingLease(stack, packet.source))
+      .drop(text, routeAdvice(stack, replyTo(packet)) ?? missingLease(stack, packet.source))
   }
   const { underlayAddress, mac, vni, mtuBytes } = engine.settings
   const settings = { ...engine.settings, underlayAddress: back.vtep.underlayAddress, mac: back.vtep.mac }
   const peer = withOnlyPeer({ ...engine, settings }, { underlayAddress, mac, vni, port: engine.port })
   const inner = packet.mayFragment ? { ...packet, sizeBytes: Math.min(packet.sizeBytes, mtuBytes) } : packet
   const tooBig = `a peer with this node's MTU of ${mtuBytes} does not send ${packet.sizeBytes} bytes`
-  const sent = tunnelled(course, peer, inner, send(peer, inner))
-  if (sent === null) return course.at(stack.name, 'size').cannotFollow(tooBig)
+  const sent = tunnelled(path, peer, inner, send(peer, inner))
+  if (sent === null) return path.at(stack.name, 'size').cannotFollow(tooBig)
   const pass = passOf(arrival, engine, 'inbound', { steps: [], dropped: null }, sent)
-  wrapAsReceived(course.trail, { ...pass, peer: course.goal?.peer ?? pass.peer })
+  wrapAsReceived(path.hopList, { ...pass, peer: path.goal?.peer ?? pass.peer })
   return sent
 }
 
-/** Hands a datagram that a stack has accepted to its VTEP. Returns `null` if the course has ended. */
-export function leaveTunnel(course: Course, stack: Stack, sent: Tunnelled): Position | null {
+/** Hands a datagram that a stack has accepted to its VTEP. Returns `null` if the path has ended. */
+export function leaveTunnel(path: PacketPath, stack: Stack, sent: Tunnelled): Position | null {
   const { outer, vtep } = sent
   const links = stack.links.filter((link) => isOverlayDevice(stack, link))
   for (const link of links) {
-    if (isGoal(course, stack, link, 'inbound') && course.goal?.peer?.address === outer.source) return course.reachGoal()
+    if (isGoal(path, stack, link, 'inbound') && path.goal?.peer?.address === outer.source) return path.reachGoal()
     const engine = engineOf(stack, link)
-    if (engine !== undefined && listensFor(link, engine, sent)) return receive(course, { stack, link }, engine, sent)
+    if (engine !== undefined && listensFor(link, engine, sent)) return receive(path, { stack, link }, engine, sent)
   }
   if (stack.view !== null && stack.view.answers !== true) {
     const tun = links.find((link) => !isKernelVtep(link))
-    if (tun !== undefined) reachTunnel(course.trail, tunnelEndIn(stack, tun))
-    return withoutEngine(course, stack)
+    if (tun !== undefined) reachTunnel(path.hopList, tunnelEndIn(stack, tun))
+    return withoutEngine(path, stack)
   }
   const remedy = 'compare address and port in flannelette status on both nodes'
   const what = outer.protocol === 'udp' ? `port ${vtep.port}` : 'for IP in IP'
-  return course
-    .at(stack.name, 'decap', 'port-closed')
-    .stop(`no VTEP listens on ${outer.destination} ${what}`, { remedy })
+  return path.at(stack.name, 'decap', 'port-closed').drop(`no VTEP listens on ${outer.destination} ${what}`, { remedy })
 }
 
 /** The socket of the kernel's VTEP takes datagrams for any address of its family; the other ends are bound to one. */
@@ -243,7 +241,7 @@ function listensFor(link: LinkInfo, { port, settings }: EngineState, { outer, vt
 }
 
 function receive(
-  course: Course,
+  path: PacketPath,
   at: Pick<Departure, 'stack' | 'link'>,
   engine: EngineState,
   sent: Tunnelled,
@@ -256,23 +254,23 @@ function receive(
   const simulation = simulate(engine, { direction: 'inbound', ...datagram })
   const { dropped } = simulation
   const accepted = outer.protocol === 'udp' ? 'the VNI and the VTEP MAC' : `packets to ${outer.destination}`
-  reachTunnel(course.trail, end)
-  if (!isKernel) recordSteps(course, stack.name, simulation)
-  else if (dropped === null) course.at(stack.name, 'decap').pass(`${link.ifname} accepts ${accepted}`)
+  reachTunnel(path.hopList, end)
+  if (!isKernel) recordSteps(path, stack.name, simulation)
+  else if (dropped === null) path.at(stack.name, 'decap').pass(`${link.ifname} accepts ${accepted}`)
   // A VTEP that is down has closed its socket, whereas an engine checks the packet first.
-  if (dropped === null || isKernel) checkDevice(course, stack, link)
-  if (isKernel) leaveKernelTunnel(course.trail, end, dropped)
-  else passEngine(course.trail, passOf(at, engine, 'inbound', simulation, sent))
-  if (dropped !== null) return recordDrop(course, { stack, isKernel, engine, simulation, inner, outer, vtep })
-  return course.hasEnded ? null : { stack, packet: inner, inputDevice: link.ifname }
+  if (dropped === null || isKernel) checkDevice(path, stack, link)
+  if (isKernel) leaveKernelTunnel(path.hopList, end, dropped)
+  else passEngine(path.hopList, passOf(at, engine, 'inbound', simulation, sent))
+  if (dropped !== null) return recordDrop(path, { stack, isKernel, engine, simulation, inner, outer, vtep })
+  return path.hasEnded ? null : { stack, packet: inner, inputDevice: link.ifname }
 }
 
-function withoutEngine(course: Course, { name, view }: Stack): null {
-  const record = course.at(name, 'daemon', 'no-daemon')
+function withoutEngine(path: PacketPath, { name, view }: Stack): null {
+  const record = path.at(name, 'daemon', 'no-daemon')
   const { start, restart } = commandsOf(view?.status?.launch)
   const notes = ["the kernel's VTEP would forward without a daemon"]
   if (view?.flanneld) return record.cannotFollow('flanneld forwards the packet itself, by a table that cannot be read')
-  if (!view?.alive) return record.stop('the daemon does not run', { notes, remedy: start })
+  if (!view?.alive) return record.drop('the daemon does not run', { notes, remedy: start })
   if (view.answers === false) return record.cannotFollow('the daemon does not answer', { remedy: restart })
-  return record.stop('the engine does not run', { remedy: 'read the reason in flannelette status' })
+  return record.drop('the engine does not run', { remedy: 'read the reason in flannelette status' })
 }

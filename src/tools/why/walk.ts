@@ -1,29 +1,29 @@
 // Follows an imagined packet and its reply from stack to stack, until they arrive, are stopped, or leave what can be read.
 
-import { Course } from './course.ts'
 import { checkDevice } from './devices.ts'
 import { combineEndpoints, type EndpointChoice, MAX_FOLLOWED } from './endpoints.ts'
-import { judge, type WhyVerdict } from './judge.ts'
+import { imaginedHeaders, withTtlChanged } from './hops/headers.ts'
+import type { Followed } from './hops/hop.ts'
+import { HopList } from './hops/hop-list.ts'
 import { passKernel } from './kernel.ts'
 import { enterOverlay } from './overlay.ts'
 import { headerBytesOf, type ImaginedPacket, replyTo } from './packet.ts'
+import { PacketPath } from './path.ts'
 import { checkPodPort } from './pods.ts'
 import { type Departure, type InTunnel, isDeparture, type Position } from './position.ts'
 import { checkReceiver } from './receiver.ts'
 import type { Stack } from './stack.ts'
 import { isOverlayDevice } from './tunnel.ts'
-import { imaginedHeaders, withTtlChanged } from './way/headers.ts'
-import type { Followed } from './way/stop.ts'
-import { Trail } from './way/trail.ts'
+import { verdictOf, type WhyVerdict } from './verdict.ts'
 
 /** The part of the network that can be read: one node, or a whole lab. A method that returns `null` records why. */
 export interface Scope {
-  /** Reads the host that stops call by this name. @throws FlanneletteError `usage` if there is none */
+  /** Reads the host that hops call by this name. @throws FlanneletteError `usage` if there is none */
   host(name: string): Promise<Stack>
   /** Returns where the packet is first seen. */
-  start(course: Course, packet: ImaginedPacket): Promise<Position | null>
+  start(path: PacketPath, packet: ImaginedPacket): Promise<Position | null>
   /** Returns the packet at the other end of a link. */
-  cross(course: Course, departure: Departure): Promise<Position | null>
+  cross(path: PacketPath, departure: Departure): Promise<Position | null>
 }
 
 export interface WhyAnswer extends WhyVerdict {
@@ -33,14 +33,15 @@ export interface WhyAnswer extends WhyVerdict {
   readonly endpoints?: EndpointChoice
 }
 
-export interface WhyLeg extends Followed, Pick<Course, 'decisions' | 'frame'> {
+export interface WhyLeg extends Followed, Pick<PacketPath, 'decisions' | 'frame'> {
   readonly name: 'request' | 'reply'
   readonly packet: ImaginedPacket
 }
 
 /** Sends no packet. @throws FlanneletteError `host-command`, `not-permitted`, `daemon-unreachable` */
 export async function answerWhy(scope: Scope, request: ImaginedPacket): Promise<WhyAnswer> {
-  const towards = (endpointIndex: number) => new Course({ trail: new Trail(imaginedHeaders(request)), endpointIndex })
+  const towards = (endpointIndex: number) =>
+    new PacketPath({ hopList: new HopList(imaginedHeaders(request)), endpointIndex })
   const first = towards(0)
   const answer = await followRoundTrip(first, scope, request)
   const { endpoints } = first
@@ -52,43 +53,43 @@ export async function answerWhy(scope: Scope, request: ImaginedPacket): Promise<
   return combineEndpoints(endpoints, answers)
 }
 
-async function followRoundTrip(outward: Course, scope: Scope, request: ImaginedPacket): Promise<WhyAnswer> {
+async function followRoundTrip(outward: PacketPath, scope: Scope, request: ImaginedPacket): Promise<WhyAnswer> {
   const legs = [await followLeg(outward, scope, 'request', request)]
   if (!outward.hasEnded) {
     const { source, destination, destinationPort } = outward.translations.at(-1)?.after ?? request
     const received = { ...request, source, destination, ...(destinationPort === undefined ? {} : { destinationPort }) }
     const reply = replyTo(received)
-    const back = new Course({ trail: new Trail(imaginedHeaders(reply)), translations: outward.translations })
+    const back = new PacketPath({ hopList: new HopList(imaginedHeaders(reply)), translations: outward.translations })
     back.sourceRemedy = outward.sourceRemedy
     legs.push(await followLeg(back, scope, 'reply', reply, request))
   }
-  return { ...judge(legs), legs }
+  return { ...verdictOf(legs), legs }
 }
 
 /** @param request for a reply, the packet as it was sent */
 async function followLeg(
-  course: Course,
+  path: PacketPath,
   scope: Scope,
   name: WhyLeg['name'],
   packet: ImaginedPacket,
   request?: ImaginedPacket,
 ): Promise<WhyLeg> {
-  const arrival = await follow(course, scope, await scope.start(course, packet))
-  if (arrival !== null && request !== undefined) checkReply(course, arrival, request)
-  if (arrival !== null) await checkReceiver(course, arrival)
-  return { name, packet, decisions: course.decisions, frame: course.frame, ...course.trail.followed }
+  const arrival = await follow(path, scope, await scope.start(path, packet))
+  if (arrival !== null && request !== undefined) checkReply(path, arrival, request)
+  if (arrival !== null) await checkReceiver(path, arrival)
+  return { name, packet, decisions: path.decisions, frame: path.frame, ...path.hopList.followed }
 }
 
 /** A reply that has missed the host which translated its request belongs to no connection of the sender. */
-function checkReply(course: Course, { stack, packet }: Position, { source, destination }: ImaginedPacket): void {
-  const record = course.at(stack.name, 'deliver', 'unasked')
+function checkReply(path: PacketPath, { stack, packet }: Position, { source, destination }: ImaginedPacket): void {
+  const record = path.at(stack.name, 'deliver', 'unasked')
   if (packet.destination !== source) {
     const remedy = 'remove the rule that sets the source of the request'
-    record.stop(`the reply goes to ${packet.destination}, not to ${source}`, { remedy })
+    record.drop(`the reply goes to ${packet.destination}, not to ${source}`, { remedy })
   }
   if (packet.source === destination) return
   // The socket of ping is not connected, so it takes a reply from any source.
-  const report = packet.protocol === 'icmp' ? record.warn : record.stop
+  const report = packet.protocol === 'icmp' ? record.warn : record.drop
   report(`the reply comes from ${packet.source}, not from ${destination}`, {
     remedy: 'masquerade the request where its destination is translated, so that the reply returns through that host',
   })
@@ -99,30 +100,29 @@ type Visits = ReadonlyMap<string, number | null>
 
 /** Returns the packet in the stack that has its destination address. */
 export async function follow(
-  course: Course,
+  path: PacketPath,
   scope: Scope,
   position: Position | null,
   visits: Visits = new Map(),
 ): Promise<Position | null> {
-  if (position === null || course.hasEnded) return null
+  if (position === null || path.hasEnded) return null
   const { stack, packet, inputDevice } = position
   const key = `${stack.name} ${inputDevice} ${packet.destination}`
-  if (visits.has(key)) return endLoop(course, scope, position, visits.get(key)!)
-  const visited = new Map(visits).set(key, course.trail.ttl)
-  const departure = await passKernel(course, position)
+  if (visits.has(key)) return endLoop(path, scope, position, visits.get(key)!)
+  const visited = new Map(visits).set(key, path.hopList.ttl)
+  const departure = await passKernel(path, position)
   if (departure === null || !isDeparture(departure)) return departure
   // A bridge loses its carrier with its last working port, which is then the cause.
-  if (departure.link.flags.includes('NO-CARRIER')) await checkPodPort(course, stack, departure.nextHop)
-  checkDevice(course, stack, departure.link)
-  if (course.hasEnded) return null
-  if (!isOverlayDevice(stack, departure.link))
-    return follow(course, scope, await scope.cross(course, departure), visited)
-  return followTunnel(course, scope, stack, await enterOverlay(course, departure), visited)
+  if (departure.link.flags.includes('NO-CARRIER')) await checkPodPort(path, stack, departure.nextHop)
+  checkDevice(path, stack, departure.link)
+  if (path.hasEnded) return null
+  if (!isOverlayDevice(stack, departure.link)) return follow(path, scope, await scope.cross(path, departure), visited)
+  return followTunnel(path, scope, stack, await enterOverlay(path, departure), visited)
 }
 
 /** Follows the outer packet that a stack sends, and then the inner one. */
 export async function followTunnel(
-  course: Course,
+  path: PacketPath,
   scope: Scope,
   stack: Stack,
   sent: InTunnel | null,
@@ -130,35 +130,35 @@ export async function followTunnel(
 ): Promise<Position | null> {
   if (sent === null) return null
   const outer = { stack, packet: sent.outer, boundDevice: sent.boundDevice }
-  if (sent.needsHandshake && (await isExchangeStopped(scope, outer))) {
-    course.doubt('without a session, the packet waits for a handshake, which does not get through')
+  if (sent.needsHandshake && (await isExchangeDropped(scope, outer))) {
+    path.doubt('without a session, the packet waits for a handshake, which does not get through')
   }
-  const arrival = await follow(course, scope, outer, visits)
-  return follow(course, scope, arrival && sent.leave(course, arrival.stack), visits)
+  const arrival = await follow(path, scope, outer, visits)
+  return follow(path, scope, arrival && sent.leave(path, arrival.stack), visits)
 }
 
-/** Returns whether something stops a short packet between the same ends, or its reply. */
-async function isExchangeStopped(scope: Scope, { stack, packet }: Position): Promise<boolean> {
-  const course = new Course()
+/** Returns whether something drops a short packet between the same ends, or its reply. */
+async function isExchangeDropped(scope: Scope, { stack, packet }: Position): Promise<boolean> {
+  const path = new PacketPath()
   const short = { ...packet, sizeBytes: headerBytesOf(packet) }
-  const arrival = await follow(course, scope, { stack, packet: short })
-  await follow(course, scope, arrival && { stack: arrival.stack, packet: replyTo(short) })
-  return course.decisions.some(({ result }) => result === 'stopped')
+  const arrival = await follow(path, scope, { stack, packet: short })
+  await follow(path, scope, arrival && { stack: arrival.stack, packet: replyTo(short) })
+  return path.decisions.some(({ result }) => result === 'stopped')
 }
 
-/** Skips the rounds of a routing loop but the last, in which the stops go on to the kernel where the TTL runs out. */
-async function endLoop(course: Course, scope: Scope, position: Position, earlierTtl: number | null): Promise<null> {
+/** Skips the rounds of a routing loop but the last, in which the hops go on to the kernel where the TTL runs out. */
+async function endLoop(path: PacketPath, scope: Scope, position: Position, earlierTtl: number | null): Promise<null> {
   const { stack, packet } = position
-  const { ttl, hasEnded } = course.trail
+  const { ttl, hasEnded } = path.hopList
   if (!hasEnded && ttl !== null && earlierTtl !== null && earlierTtl > ttl) {
     const hopsPerRound = earlierTtl - ttl
     const skippedHops = hopsPerRound * Math.floor((ttl - 1) / hopsPerRound)
-    course.trail.headers = withTtlChanged(course.trail.headers, -skippedHops)
-    const lastRound = new Course({ trail: course.trail })
+    path.hopList.headers = withTtlChanged(path.hopList.headers, -skippedHops)
+    const lastRound = new PacketPath({ hopList: path.hopList })
     await follow(lastRound, scope, position)
-    course.trail = lastRound.trail
+    path.hopList = lastRound.hopList
   }
   const text = `the packet to ${packet.destination} is in a routing loop`
-  course.doubt(text)
-  return course.at(stack.name, 'route', 'ttl').stop(text, { remedy: 'correct one of the routes on its path' })
+  path.doubt(text)
+  return path.at(stack.name, 'route', 'ttl').drop(text, { remedy: 'correct one of the routes on its path' })
 }

@@ -18,14 +18,14 @@ import {
   sessionOn,
   silenceCauses,
 } from '../doctor/wireguard-session.ts'
-import type { Course } from './course.ts'
 import { checkDevice } from './devices.ts'
+import { encryptFor, enterWireguard, leaveKernelTunnel, reachTunnel, wrapAsReceived } from './hops/tunnels.ts'
 import { missingLease, peerHolding } from './leases.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
+import type { PacketPath } from './path.ts'
 import type { Departure, InTunnel, Position } from './position.ts'
 import { tunnelEndIn } from './rows.ts'
 import { linkNamed, routeDetails, type Stack } from './stack.ts'
-import { encryptFor, enterWireguard, leaveKernelTunnel, reachTunnel, wrapAsReceived } from './way/tunnels.ts'
 
 /** The sender pads a packet to a multiple of this, but not beyond the MTU of its device. */
 const PADDING_BYTES = 16
@@ -44,23 +44,23 @@ interface Message {
   readonly receiverKey: string | null
 }
 
-/** Returns `null` if the course has ended. */
-export async function encrypt(course: Course, departure: Departure): Promise<InTunnel | null> {
+/** Returns `null` if the path has ended. */
+export async function encrypt(path: PacketPath, departure: Departure): Promise<InTunnel | null> {
   const { stack, link, packet } = departure
   const end = tunnelEndIn(stack, link)
-  course.trail.reach({ place: 'tunnel', host: end.host })
-  const own = workingDevice(course, stack, link.ifname)
-  enterWireguard(course.trail, end)
-  const peer = own && (await findPeer(course, departure, packet.destination))
+  path.hopList.reach({ place: 'tunnel', host: end.host })
+  const own = workingDevice(path, stack, link.ifname)
+  enterWireguard(path.hopList, end)
+  const peer = own && (await findPeer(path, departure, packet.destination))
   if (!own || !peer) return null
   const { address, port } = peer.endpoint
   const outer = datagram(departure, [peer.localAddress, ownPort(own, link.ifname)], [address, port])
-  course
+  path
     .at(stack.name, 'encap')
     .pass(`encrypted for the key ${peer.key}: ${outer.sizeBytes} bytes to ${address} port ${port}`)
   const row = { holder: 'wireguard', device: link.ifname, subnet: peer.subnet, via: address, port } as const
-  encryptFor(course.trail, { ...end, tunnel: { ...end.tunnel, local: peer.localAddress } }, row)
-  if (isProgram(link)) await checkPolicyRules(course, stack, outer)
+  encryptFor(path.hopList, { ...end, tunnel: { ...end.tunnel, local: peer.localAddress } }, row)
+  if (isProgram(link)) await checkPolicyRules(path, stack, outer)
   const needsHandshake = !(Date.now() - Date.parse(peer.lastHandshake ?? '') < MAX_SESSION_MS)
   return { ...inTunnel({ inner: packet, outer, senderKey: own.publicKey, receiverKey: peer.key }), needsHandshake }
 }
@@ -69,20 +69,20 @@ export async function encrypt(course: Course, departure: Departure): Promise<InT
  * Returns what a peer sends for the packet, if it agrees with this node's device.
  * @param behind an address in the subnet of that peer
  */
-export async function encryptedByPeer(course: Course, arrival: Departure, behind: string): Promise<InTunnel | null> {
+export async function encryptedByPeer(path: PacketPath, arrival: Departure, behind: string): Promise<InTunnel | null> {
   const { stack, link, packet } = arrival
-  const own = workingDevice(course, stack, link.ifname)
-  const peer = own && (await findPeer(course, arrival, behind))
+  const own = workingDevice(path, stack, link.ifname)
+  const peer = own && (await findPeer(path, arrival, behind))
   if (!own || !peer) return null
   if (packet.sizeBytes > link.mtu && !packet.mayFragment) {
     const text = `a peer with this node's MTU of ${link.mtu} does not send ${packet.sizeBytes} bytes`
-    return course.at(stack.name, 'size').cannotFollow(text)
+    return path.at(stack.name, 'size').cannotFollow(text)
   }
   const inner = { ...packet, sizeBytes: Math.min(packet.sizeBytes, link.mtu) }
   const { address, port } = peer.endpoint
   const outer = datagram({ link, packet: inner }, [address, port], [peer.localAddress, ownPort(own, link.ifname)])
   const local = { address: outer.destination, port: outer.destinationPort! }
-  wrapAsReceived(course.trail, {
+  wrapAsReceived(path.hopList, {
     encapsulation: 'wireguard',
     direction: 'inbound',
     local,
@@ -93,7 +93,7 @@ export async function encryptedByPeer(course: Course, arrival: Departure, behind
 }
 
 function inTunnel(message: Message): InTunnel {
-  return { outer: message.outer, leave: (course, stack) => decrypt(course, stack, message) }
+  return { outer: message.outer, leave: (path, stack) => decrypt(path, stack, message) }
 }
 
 function ownPort({ devices }: WireguardStatus, name: string): number {
@@ -113,18 +113,18 @@ function datagram(
   return { ...udp, source, sourcePort, destination, destinationPort, sizeBytes }
 }
 
-/** Returns `null`, and ends the course, unless a daemon reports that the device works. */
-function workingDevice(course: Course, { name, view }: Stack, device: string): WireguardStatus | null {
+/** Returns `null`, and ends the path, unless a daemon reports that the device works. */
+function workingDevice(path: PacketPath, { name, view }: Stack, device: string): WireguardStatus | null {
   const { wireguard: own = null, conditions = [], launch } = view?.status ?? {}
   if (view?.flanneld)
-    return course.at(name, 'device').cannotFollow(`the peers of ${device} are not read`, { remedy: 'wg show' })
+    return path.at(name, 'device').cannotFollow(`the peers of ${device} are not read`, { remedy: 'wg show' })
   if (!view?.alive || own === null) {
     const notes = ['a WireGuard device forwards without the daemon; wg show lists its peers']
     const text = 'the daemon does not run, so the peers of the device are not known'
-    return course.at(name, 'daemon').cannotFollow(text, { notes, remedy: commandsOf(launch).start })
+    return path.at(name, 'daemon').cannotFollow(text, { notes, remedy: commandsOf(launch).start })
   }
   const failure = conditions.find(({ code, subject }) => code === 'wireguard-failed' && subject === device)
-  return failure ? course.at(name, 'device', 'no-daemon').stop(failure.message, { remedy: failure.remedy ?? '' }) : own
+  return failure ? path.at(name, 'device', 'no-daemon').drop(failure.message, { remedy: failure.remedy ?? '' }) : own
 }
 
 interface FoundPeer {
@@ -137,23 +137,23 @@ interface FoundPeer {
   readonly localAddress: string
 }
 
-async function findPeer(course: Course, { stack, link }: Departure, address: string): Promise<FoundPeer | null> {
-  const record = course.at(stack.name, 'lookup', 'no-peer')
+async function findPeer(path: PacketPath, { stack, link }: Departure, address: string): Promise<FoundPeer | null> {
+  const record = path.at(stack.name, 'lookup', 'no-peer')
   const peer = peerHolding(stack, address)
   if (peer === undefined) {
-    return record.stop(`no peer of ${link.ifname} has ${address} among its allowed IPs`, missingLease(stack, address))
+    return record.drop(`no peer of ${link.ifname} has ${address} among its allowed IPs`, missingLease(stack, address))
   }
   const session = sessionOn(peer, link.ifname)
   const endpoint = endpointOf(peer, session)
   if (session === undefined || endpoint === null) {
     const { why = 'it has no endpoint', remedy } = peer.ways?.find(({ way }) => way === 'none') ?? {}
-    return record.stop(`${link.ifname} cannot send to ${addressAndName(peer)}: ${why}`, remedy ? { remedy } : {})
+    return record.drop(`${link.ifname} cannot send to ${addressAndName(peer)}: ${why}`, remedy ? { remedy } : {})
   }
   record.pass(`${address} is among the allowed IPs of the peer at ${session.endpoint}`)
   if (isSilent(peer)) {
     const notes = silenceCauses(endpoint.port, natEndpointOf(peer, session))
     const details = { notes, remedy: shellCommand('flannelette', 'ping', peer.publicIp) }
-    course.at(stack.name, 'handshake').mayStop(`the peer does not answer: ${handshakeInWords(session)}`, details)
+    path.at(stack.name, 'handshake').mayDrop(`the peer does not answer: ${handshakeInWords(session)}`, details)
   }
   // WireGuard's socket has no address: the route to the endpoint chooses the source.
   const toEndpoint = { family: familyOf(endpoint.address), protocol: 'udp', state: 'new', direction: 'output' } as const
@@ -163,10 +163,10 @@ async function findPeer(course: Course, { stack, link }: Departure, address: str
   if (route?.prefsrc !== undefined) return { key, subnet, lastHandshake, endpoint, localAddress: route.prefsrc }
   const remedy = `correct the route; check it with: ${shellCommand('ip', 'route', 'get', endpoint.address)}`
   const text = `no route leads to the endpoint ${endpoint.address}`
-  const routing = course.at(stack.name, 'route', 'unroutable')
+  const routing = path.at(stack.name, 'route', 'unroutable')
   return isProgram(link)
     ? routing.cannotFollow(`${text}, ${LAST_INTERFACE}`, { remedy })
-    : routing.stop(text, { remedy })
+    : routing.drop(text, { remedy })
 }
 
 function isProgram({ linkinfo }: LinkInfo): boolean {
@@ -174,39 +174,39 @@ function isProgram({ linkinfo }: LinkInfo): boolean {
 }
 
 /** wireguard-go gives up its last interface when a route changes, but does not notice a policy rule. */
-async function checkPolicyRules(course: Course, stack: Stack, outer: ImaginedPacket): Promise<void> {
+async function checkPolicyRules(path: PacketPath, stack: Stack, outer: ImaginedPacket): Promise<void> {
   const [decision] = await lookUpRoutes([{ packet: { ...outer, direction: 'output' } }], stack.rules, stack)
   const { rule, hops } = decision!
   if (rule === null || hops[0]?.device === stack.view?.status?.node?.underlayInterface) return
-  course.at(stack.name, 'route').mayDivert(`${outer.destination} ${describeDecision(decision!)}, ${LAST_INTERFACE}`)
+  path.at(stack.name, 'route').mayDivert(`${outer.destination} ${describeDecision(decision!)}, ${LAST_INTERFACE}`)
 }
 
-/** Hands a message that a stack has accepted to its device. Returns `null` if the course has ended. */
-function decrypt(course: Course, stack: Stack, { inner, outer, senderKey, receiverKey }: Message): Position | null {
+/** Hands a message that a stack has accepted to its device. Returns `null` if the path has ended. */
+function decrypt(path: PacketPath, stack: Stack, { inner, outer, senderKey, receiverKey }: Message): Position | null {
   const devices = stack.view?.status?.wireguard?.devices ?? []
   const link = linkNamed(stack, devices.find(({ port }) => port === outer.destinationPort)?.device)
   if (link === undefined) {
     const remedy = 'compare the ports in flannelette status on both nodes'
-    return course
+    return path
       .at(stack.name, 'decap', 'port-closed')
-      .stop(`no WireGuard device listens on ${outer.destination} port ${outer.destinationPort}`, { remedy })
+      .drop(`no WireGuard device listens on ${outer.destination} port ${outer.destinationPort}`, { remedy })
   }
-  const record = course.at(stack.name, 'decap', 'no-peer')
+  const record = path.at(stack.name, 'decap', 'no-peer')
   const end = tunnelEndIn(stack, link)
-  reachTunnel(course.trail, end)
-  const own = workingDevice(course, stack, link.ifname)
+  reachTunnel(path.hopList, end)
+  const own = workingDevice(path, stack, link.ifname)
   if (own === null) return null
   const stale = { remedy: 'a lease publishes the key of its node; check that both nodes reach the store' }
   if (own.publicKey !== receiverKey)
-    return record.stop(`${stack.name} has the key ${own.publicKey}, not ${receiverKey}`, stale)
+    return record.drop(`${stack.name} has the key ${own.publicKey}, not ${receiverKey}`, stale)
   const holder = peerHolding(stack, inner.source)
   if (holder === undefined || sessionOn(holder, link.ifname)?.publicKey !== senderKey) {
     const text = `${link.ifname} does not have ${inner.source} among the allowed IPs of the key ${senderKey}`
     const foreign = { remedy: "send from an address in the sending node's subnet, or masquerade the packet there" }
-    return record.stop(text, holder === undefined ? (missingLease(stack, inner.source) ?? foreign) : stale)
+    return record.drop(text, holder === undefined ? (missingLease(stack, inner.source) ?? foreign) : stale)
   }
   record.pass(`decrypted; ${inner.source} is among the allowed IPs of the sender`)
-  checkDevice(course, stack, link)
-  leaveKernelTunnel(course.trail, end, null)
-  return course.hasEnded ? null : { stack, packet: inner, inputDevice: link.ifname }
+  checkDevice(path, stack, link)
+  leaveKernelTunnel(path.hopList, end, null)
+  return path.hasEnded ? null : { stack, packet: inner, inputDevice: link.ifname }
 }

@@ -1,8 +1,8 @@
 // The sentences of an answer, shared by the terminal and the web page, which passes the words of its language.
 import { describePacket } from '../../host/packet.ts'
-import type { Decision } from './course.ts'
 import { endpointsWith, listEndpoints, WORST_FIRST } from './endpoints.ts'
 import type { ImaginedPacket } from './packet.ts'
+import type { Decision } from './path.ts'
 import type { WhyAnswer, WhyLeg } from './walk.ts'
 
 export const WHY_WORDS = {
@@ -58,10 +58,10 @@ function verdictLines({ verdict, obstacle, legs }: WhyAnswer, words: WhyWords): 
   return [...lines, words.earlierStep, ...obstacleLines(doubt, legs, words)]
 }
 
-/** Returns which of the two packets a decision stops. */
+/** Returns which of the two packets a decision hops. */
 export function affectedLeg(obstacle: Decision, legs: readonly WhyLeg[]): WhyLeg['name'] {
   if (obstacle.affects !== undefined) return obstacle.affects
-  // An obstacle is the first decision with its result. After JSON it is no longer the same object.
+  // A drop is the first decision with its result. After JSON it is no longer the same object.
   return legs.find(({ decisions }) => decisions.some(({ result }) => result === obstacle.result))!.name
 }
 

@@ -1,8 +1,8 @@
 // Reads a cluster from the server of the page. Paths are relative, because the page's own path holds the token.
 
 import { summarizePacket } from '../../tools/trace/packet-summary.ts'
+import { recordingOf } from '../../tools/why/hops/recording.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
-import { recordingOf } from '../../tools/why/way/recording.ts'
 import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'
 import { decodeEvents } from '../events.ts'
 import { type ClusterSource, NO_JOURNEYS, type RecentJourneys, type Watcher, withJourneys } from '../source.ts'

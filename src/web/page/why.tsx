@@ -1,6 +1,6 @@
 // The Why view: the path of an imagined packet and of its reply, with every decision on it.
 import { useState } from 'preact/hooks'
-import type { Decision } from '../../tools/why/course.ts'
+import type { Decision } from '../../tools/why/path.ts'
 import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
 import { conclusionOf, decisionPlace, headingOf } from '../../tools/why/wording.ts'
 import type { ViewProps } from '../source.ts'

@@ -1,10 +1,10 @@
 // What the server reads of a lab or a node. Each method may throw a FlanneletteError, which the page shows.
 
 import type { Journey } from '../../tools/trace/journey/journey.ts'
+import type { Followed } from '../../tools/why/hops/hop.ts'
+import type { Recording } from '../../tools/why/hops/recording.ts'
 import type { PacketOptions } from '../../tools/why/question.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
-import type { Recording } from '../../tools/why/way/recording.ts'
-import type { Followed } from '../../tools/why/way/stop.ts'
 import type { ClusterSnapshot, HostTables } from '../cluster.ts'
 import type { Network } from '../way/network.ts'
 

@@ -2,7 +2,7 @@
 import { askEngines } from '../../model/api/daemon-tables.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { endpointOf, sessionOn } from '../../tools/doctor/wireguard-session.ts'
-import type { RouteRow } from '../../tools/why/way/tables.ts'
+import type { RouteRow } from '../../tools/why/hops/tables.ts'
 import { engineRows } from '../cluster.ts'
 import type { NetworkHost } from '../way/network.ts'
 

@@ -2,7 +2,7 @@
 import { DROP_REASON_NAMES, parseIpAddress, parseIpPrefix, parseMac, TUNNEL_HEADERS } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
-import { MAX_RECORDED_BYTES, type RecordedPass, type Recording } from '../../tools/why/way/recording.ts'
+import { MAX_RECORDED_BYTES, type RecordedPass, type Recording } from '../../tools/why/hops/recording.ts'
 
 type Check = (value: unknown) => boolean
 

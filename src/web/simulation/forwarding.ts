@@ -1,9 +1,9 @@
 // Carries packets through the tables of pods, hosts and the router, as their kernels would. Each lookup moves the packet and
 // writes its stop, so the way that the page shows is the way that the packet took.
 import { containsAddress, formatIpv4, parseIpv4 } from '../../../dataplane/index.ts'
-import { ipOf } from '../../tools/why/way/headers.ts'
-import * as hops from '../../tools/why/way/hops.ts'
-import type { Device, RouteRow } from '../../tools/why/way/tables.ts'
+import * as hops from '../../tools/why/hops/forwarding.ts'
+import { ipOf } from '../../tools/why/hops/headers.ts'
+import type { Device, RouteRow } from '../../tools/why/hops/tables.ts'
 import { deviceNamed, findNeighbour, hasAddress, kernelRoute } from '../way/lookup.ts'
 import { POD_NETWORK } from './cluster-state.ts'
 import { hasSoundHeader } from './pod-packets.ts'

@@ -34,5 +34,5 @@ function failureText(transit: Transit, names: AddressNames, texts: Texts): strin
     return outcomes.failure(leg, journeyVerdictText(journeyOf([sent!, ...arrived], true), names, texts.engine.trace))
   }
   const { text } = transit.explanation(discards)
-  return transit.trail.spot.place === 'underlay' ? texts.terms.labelled(leg, text) : text
+  return transit.trail.location.place === 'underlay' ? texts.terms.labelled(leg, text) : text
 }

@@ -1,8 +1,8 @@
 // A running cluster: applies changes, and runs the programs that send and answer packets. It only runs forwards.
 import { containsAddress, formatIpv4, type PacketMemory, parseIpv4 } from '../../../dataplane/index.ts'
 import type { Lease } from '../../model/lease/lease.ts'
-import { FIRST_TTL, recordedHeaders, withTtlChanged } from '../../tools/why/way/headers.ts'
-import { Trail } from '../../tools/why/way/trail.ts'
+import { FIRST_TTL, recordedHeaders, withTtlChanged } from '../../tools/why/hops/headers.ts'
+import { HopList } from '../../tools/why/hops/hop-list.ts'
 import type { Network } from '../way/network.ts'
 import {
   type ClusterState,
@@ -163,7 +163,7 @@ export class SimulatedCluster {
     const masqueradedBy = answered?.masqueradedBy ?? null
     const destination = formatIpv4(masqueradedBy?.underlayAddress ?? message.destination)
     for (const bytes of packets) {
-      const trail = new Trail(withTtlChanged(recordedHeaders({ bytes, length: bytes.length }), hops))
+      const trail = new HopList(withTtlChanged(recordedHeaders({ bytes, length: bytes.length }), hops))
       const origin = { leg, message, answered, isOutside, masqueradedBy } as const
       const transit: Transit = { ...origin, bytes, destination, trail, datagram: null, traces: [] }
       if (masqueradedBy !== null) translate(transit, { destination })

@@ -1,12 +1,13 @@
 // The network namespaces of a simulated cluster: pods, hosts and the router. Says which addresses each has, and who answers ARP.
-import type { Device } from '../../tools/why/way/tables.ts'
-import type { Station } from '../../tools/why/way/trail.ts'
+
+import type { PathNode } from '../../tools/why/hops/hop-list.ts'
+import type { Device } from '../../tools/why/hops/tables.ts'
 import { deviceNamed, deviceWithRole, hasAddress, isInSubnet } from '../way/lookup.ts'
 import type { NetworkStack } from '../way/network.ts'
 import type { SimulatedHost } from './simulated-host.ts'
 import { SIMULATED_ROUTER } from './simulated-network.ts'
 
-export interface SimulatedStack extends Station {
+export interface SimulatedStack extends PathNode {
   readonly tables: NetworkStack
   /** The host itself, or that of a pod; `null` for the router. */
   readonly owner: SimulatedHost | null

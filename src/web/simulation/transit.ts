@@ -2,9 +2,9 @@
 import { memoizeByObject } from '../../base/memoize.ts'
 import { type Journey, journeyOf } from '../../tools/trace/journey/journey.ts'
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
-import type { Decision } from '../../tools/why/course.ts'
-import type { Death } from '../../tools/why/way/stop.ts'
-import type { Trail } from '../../tools/why/way/trail.ts'
+import type { DropCause } from '../../tools/why/hops/hop.ts'
+import type { HopList } from '../../tools/why/hops/hop-list.ts'
+import type { Decision } from '../../tools/why/path.ts'
 import { LANGUAGES, type Texts } from '../texts/languages.ts'
 import type { Network } from '../way/network.ts'
 import { type Trip, wayOf } from '../way/trip.ts'
@@ -25,7 +25,7 @@ export interface Transit {
   /** True if the client has sent to an address outside the pod network. */
   readonly isOutside: boolean
   /** The stops so far. */
-  readonly trail: Trail
+  readonly trail: HopList
   /** The trace of the sender, then that of the receiver. Includes the traces of engines that stand for a kernel. */
   readonly traces: PacketTrace[]
   /** The IP packet; as it was made, with the TTL that it has behind the route of its host. */
@@ -54,7 +54,7 @@ export interface SendReport {
 }
 
 /** Drops the packet where it is. */
-export function discard(transit: Transit, reason: Death, explanation: DropExplanation): void {
+export function discard(transit: Transit, reason: DropCause, explanation: DropExplanation): void {
   // A trip outlasts a change of the page's language.
   const translations: Record<string, string> = Object.fromEntries(
     Object.entries(LANGUAGES).map(([code, { texts }]) => [code, explanation(texts.simulation.discards).text]),

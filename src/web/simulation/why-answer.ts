@@ -1,11 +1,11 @@
 // Answers `why` in the simulation: a copy of the cluster carries the packets, and each of their stops becomes a sentence.
 import { formatIpv4, type PacketMemory } from '../../../dataplane/index.ts'
-import type { Decision } from '../../tools/why/course.ts'
 import { DECIDED_BY } from '../../tools/why/engine-steps.ts'
-import { judge } from '../../tools/why/judge.ts'
+import type { DropCause, HopDecision, HopPlace, PathHop } from '../../tools/why/hops/hop.ts'
 import { headerBytesOf, type ImaginedPacket } from '../../tools/why/packet.ts'
+import type { Decision } from '../../tools/why/path.ts'
+import { verdictOf } from '../../tools/why/verdict.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
-import type { Death, Stop, StopDecision, StopPlace } from '../../tools/why/way/stop.ts'
 import type { Texts } from '../texts/languages.ts'
 import { settingTexts } from './action-text.ts'
 import { drawGreatest } from './random.ts'
@@ -14,7 +14,7 @@ import type { SimulatedCluster } from './simulated-cluster.ts'
 import { shownTransits, type Transit } from './transit.ts'
 
 /** The name of the step at each place, on the way down to the underlay and on the way up. */
-const STEPS: Readonly<Record<StopPlace, readonly [down: string, up: string]>> = {
+const STEPS: Readonly<Record<HopPlace, readonly [down: string, up: string]>> = {
   pod: ['send', 'deliver'],
   veth: ['device', 'device'],
   bridge: ['bridge', 'bridge'],
@@ -29,7 +29,7 @@ const STEPS: Readonly<Record<StopPlace, readonly [down: string, up: string]>> = 
 }
 
 /** The steps that have another name than their place. */
-const DROP_STEPS: Partial<Record<Death, string>> = {
+const DROP_STEPS: Partial<Record<DropCause, string>> = {
   ...DECIDED_BY,
   unroutable: 'route',
   'no-neighbour': 'neighbour',
@@ -65,7 +65,7 @@ export function askCluster(
       }))
     return { name: transit.leg, packet: imaginedPacket(transit), decisions, frame, stops, end }
   })
-  return { ...judge(legs), legs }
+  return { ...verdictOf(legs), legs }
 }
 
 function imaginedPacket({ leg, message }: Transit): ImaginedPacket {
@@ -83,7 +83,7 @@ function imaginedPacket({ leg, message }: Transit): ImaginedPacket {
   }
 }
 
-function decisionAt({ place, host, pod, side, decision }: Stop, transit: Transit, texts: Texts): Decision {
+function decisionAt({ place, host, pod, side, decision }: PathHop, transit: Transit, texts: Texts): Decision {
   const where = place === 'underlay' ? 'link' : place === 'pod' ? pod! : host
   const step = decision.kind === 'deliver' ? 'deliver' : STEPS[place][side === 'in' ? 1 : 0]
   if (decision.kind === 'drop') {
@@ -91,7 +91,7 @@ function decisionAt({ place, host, pod, side, decision }: Stop, transit: Transit
     return { where, step: DROP_STEPS[decision.reason] ?? step, result: 'stopped', ...cause }
   }
   // The simulation sees everything, so no stop is `unknown`.
-  const sentences = texts.map.decisions as Record<string, (values: StopDecision) => string>
+  const sentences = texts.map.decisions as Record<string, (values: HopDecision) => string>
   return { where, step, result: 'passed', text: sentences[decision.kind]!(decision).replaceAll('`', '') }
 }
 
@@ -105,7 +105,7 @@ function engineDrop(
   const { why } = texts.simulation
   const trace = traces.at(-1)!
   const reason = trace.reason!
-  const remedies: Partial<Record<Death, string>> = why.remedies
+  const remedies: Partial<Record<DropCause, string>> = why.remedies
   const remedy = remedies[reason] ?? why.see(`docs/troubleshooting/dataplane.md#${reason}`)
   const about = engine.trace.dropReasons[reason]
   if (!isUserspace) return { text: terms.labelled(why.kernelDrops, about), remedy }

@@ -1,10 +1,10 @@
 // What a backend costs, for the comparison of backends: read off the way of a packet, so it agrees with the picture.
-import type { StopHeader } from '../../tools/why/way/stop.ts'
+import type { HopHeader } from '../../tools/why/hops/hop.ts'
 import type { Trip } from './trip.ts'
 
 export interface Figures {
   /** Of the request, as it leaves the sending host. */
-  readonly headers: readonly StopHeader[]
+  readonly headers: readonly HopHeader[]
   /** Bytes that the tunnel adds. */
   readonly overheadBytes: number
   /** Of the sending pod. */

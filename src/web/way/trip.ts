@@ -3,9 +3,9 @@ import type { RecordedStep, StepKind } from '../../../dataplane/index.ts'
 import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
 import { summarizePacket } from '../../tools/trace/packet-summary.ts'
+import { ipOf } from '../../tools/why/hops/headers.ts'
+import type { Followed, HopPlace, PathHop } from '../../tools/why/hops/hop.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
-import { ipOf } from '../../tools/why/way/headers.ts'
-import type { Followed, Stop, StopPlace } from '../../tools/why/way/stop.ts'
 import { memberIn } from './lookup.ts'
 import type { Network } from './network.ts'
 
@@ -42,11 +42,11 @@ export function wayOf(network: Network, leg: Way['leg'], { stops, end }: Followe
 }
 
 /** Returns the recorded steps that belong to a stop; none unless it was observed. */
-export function stepsAt(journey: Journey | null, stop: Stop): RecordedStep[] {
+export function stepsAt(journey: Journey | null, stop: PathHop): RecordedStep[] {
   const direction = stop.side === 'out' ? 'outbound' : 'inbound'
   const trace = journey?.traces.find((trace) => trace.node.name === stop.host && trace.direction === direction)
   if (trace === undefined || stop.evidence !== 'observed') return []
-  const placeOf = (kind: StepKind): StopPlace => {
+  const placeOf = (kind: StepKind): HopPlace => {
     if (kind === 'tun-read' || (kind === 'tun-write' && direction === 'inbound' && trace.reason === null))
       return 'tunnel'
     const hasFdb = ENCAPSULATIONS[trace.node.encapsulation].nextHop === 'vtep-mac' && trace.reason === null

@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type { Page } from 'playwright-core'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import type { Stop, WayEnd } from '../../../src/tools/why/way/stop.ts'
+import type { PathEnd, PathHop } from '../../../src/tools/why/hops/hop.ts'
 import { serveLabPage } from '../../../src/web/server/lab-page.ts'
 import { encodeLink } from '../../../src/web/simulation/link-format.ts'
 import type { Send } from '../../../src/web/simulation/scenario.ts'
@@ -266,7 +266,7 @@ describe('over a lab', () => {
     const page = await openLab(`lang=${language}`)
     await page.setViewportSize({ width, height: 844 })
     onTestFinished(async () => void (await lab().heal()))
-    const expectEnd = async (end: WayEnd, stop: string, evidence: Stop['evidence']) => {
+    const expectEnd = async (end: PathEnd, stop: string, evidence: PathHop['evidence']) => {
       await poll(() => page.locator('.map-outcome[aria-live]').textContent()).toContain(map.endsAt[end](stop))
       if (end === 'delivered') await page.getByRole('slider').press('End')
       await poll(() => page.locator('.picture-box[data-here=true]').getAttribute('data-end')).toBe(end)

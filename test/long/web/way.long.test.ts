@@ -10,9 +10,9 @@ import type { LabOptions } from '../../../src/lab/plan.ts'
 import { askLab, followInLab } from '../../../src/lab/why.ts'
 import type { Journey } from '../../../src/tools/trace/journey/journey.ts'
 import { summarizePacket } from '../../../src/tools/trace/packet-summary.ts'
+import type { Followed, PathHop } from '../../../src/tools/why/hops/hop.ts'
+import { recordingOf } from '../../../src/tools/why/hops/recording.ts'
 import type { WhyAnswer } from '../../../src/tools/why/walk.ts'
-import { recordingOf } from '../../../src/tools/why/way/recording.ts'
-import type { Followed, Stop } from '../../../src/tools/why/way/stop.ts'
 import { tripIn } from '../../../src/web/simulation/sample-trip.ts'
 import type { Setup } from '../../../src/web/simulation/scenario.ts'
 import type { RecentJourneys } from '../../../src/web/source.ts'
@@ -88,7 +88,7 @@ async function capturePing(lab: Lab, network: Network, to: string, family: IpFam
 }
 
 /** Returns the headers that the stops claim for each device. Only a source port may be unknown. */
-function claimsOf(stops: readonly Stop[]) {
+function claimsOf(stops: readonly PathHop[]) {
   const claims = new Map<string, object[][]>()
   for (const { place, host, pod, device, headers } of stops.filter((stop) => stop.device !== null)) {
     const point = `${place === 'pod' ? pod : host} ${device}`

@@ -1,15 +1,15 @@
 // Holds a way of the map against what was observed of a real packet. It reads the places of the stops and the end of the
 // way, and knows nothing of how they come about.
-import type { Stop } from '../../../src/tools/why/way/stop.ts'
+import type { PathHop } from '../../../src/tools/why/hops/hop.ts'
 import type { Way } from '../../../src/web/way/trip.ts'
 import type { Sighting } from './captures.ts'
 import type { Observation } from './probe.ts'
 
-export type JudgedStop = Pick<Stop, 'place' | 'host' | 'pod' | 'device'>
+export type JudgedStop = Pick<PathHop, 'place' | 'host' | 'pod' | 'device'>
 export type JudgedWay = Pick<Way, 'leg' | 'end'> & { readonly stops: readonly JudgedStop[] }
 
 /** The places of the map that stand for a device, on which tcpdump sees a packet. */
-const CAPTURE_PLACES: readonly Stop['place'][] = ['pod', 'veth', 'bridge', 'tunnel', 'nic', 'underlay']
+const CAPTURE_PLACES: readonly PathHop['place'][] = ['pod', 'veth', 'bridge', 'tunnel', 'nic', 'underlay']
 
 function memberOfStop({ place, host, pod }: JudgedStop): string {
   if (place === 'underlay' || place === 'router') return 'switch'

@@ -1,7 +1,7 @@
 // The faults that the lab and the playground both have, and where a ping ends with each of them in the playground.
 import type { Fault } from '../../../src/lab/lab-state.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
-import type { Stop } from '../../../src/tools/why/way/stop.ts'
+import type { PathHop } from '../../../src/tools/why/hops/hop.ts'
 import { type Action, DEFAULT_SCENARIO, type LinkSettings, type Setup } from '../../../src/web/simulation/scenario.ts'
 import { Simulation } from '../../../src/web/simulation/simulation.ts'
 import type { Way } from '../../../src/web/way/trip.ts'
@@ -15,7 +15,7 @@ interface Ping {
 }
 
 /** The last stop of the request, or that of the reply if the request has arrived. */
-export type PlaygroundEnd = Pick<Way, 'leg' | 'end'> & Pick<Stop, 'host' | 'place'>
+export type PlaygroundEnd = Pick<Way, 'leg' | 'end'> & Pick<PathHop, 'host' | 'place'>
 
 /** Returns `null` where the fault of the playground is another one than that of the lab. */
 type Translation<Kind> = (fault: Fault & { kind: Kind }, setup: Setup, ping: Ping) => Action[] | null

@@ -5,7 +5,7 @@ import { expect } from 'vitest'
 import { shellCommand } from '../../../src/base/shell-command.ts'
 import { inNamespace } from '../../../src/host/command.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
-import type { Stop, StopHeader } from '../../../src/tools/why/way/stop.ts'
+import type { HopHeader, PathHop } from '../../../src/tools/why/hops/hop.ts'
 import { terminalAt } from '../../../src/web/page/map/terminal.ts'
 import type { Trip } from '../../../src/web/way/trip.ts'
 import { flannelette } from '../lab/daemon-under-test.ts'
@@ -70,7 +70,7 @@ function startIn(lab: Lab, member: string, command: string) {
   return { output: () => output, end }
 }
 
-function showsPacket(command: string, output: string, { headers }: Stop): boolean {
+function showsPacket(command: string, output: string, { headers }: PathHop): boolean {
   if (command.startsWith('flannelette trace')) {
     const ip = headers.findLast((header) => 'ttl' in header)!
     return output.includes('echo request') && output.includes(ip.destination)
@@ -86,7 +86,7 @@ function showsPacket(command: string, output: string, { headers }: Stop): boolea
 }
 
 /** Returns patterns for the fields of a header, in the order in which tcpdump prints them. */
-function inWords(header: StopHeader): string[] {
+function inWords(header: HopHeader): string[] {
   const ends = 'source' in header ? `${header.source}(\\.\\d+)? > ${header.destination}\\b` : ''
   if ('ttl' in header) return [`(ttl|hlim) ${header.ttl}\\b`, ends]
   if (header.layer === 'ethernet') return [ends]
@@ -95,7 +95,7 @@ function inWords(header: StopHeader): string[] {
   return header.layer === 'icmp' ? ['echo request'] : []
 }
 
-function inHex(header: StopHeader): string[] {
+function inHex(header: HopHeader): string[] {
   if (header.layer !== 'ipv4') return []
   const bytes = [header.source, header.destination].flatMap((address) => address.split('.').map(Number))
   return [Buffer.from(bytes).toString('hex')]

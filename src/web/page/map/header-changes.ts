@@ -1,21 +1,21 @@
 // What a stop did to the headers of a packet. Headers are added and removed in front, so they are compared from the end.
-import type { StopHeader } from '../../../tools/why/way/stop.ts'
+import type { HopHeader } from '../../../tools/why/hops/hop.ts'
 
 export interface ShownHeader {
-  readonly header: StopHeader
+  readonly header: HopHeader
   /** Stays the same from stop to stop. */
   readonly key: string
   readonly isAdded: boolean
   /** The same header one stop earlier. */
-  readonly before: StopHeader | undefined
+  readonly before: HopHeader | undefined
 }
 
 /** Without `earlier`, nothing counts as added or removed. */
-export function compareHeaders(headers: readonly StopHeader[], earlier: readonly StopHeader[] = headers) {
+export function compareHeaders(headers: readonly HopHeader[], earlier: readonly HopHeader[] = headers) {
   return { present: against(headers, earlier), removed: against(earlier, headers).filter(({ isAdded }) => isAdded) }
 }
 
-function against(headers: readonly StopHeader[], others: readonly StopHeader[]): ShownHeader[] {
+function against(headers: readonly HopHeader[], others: readonly HopHeader[]): ShownHeader[] {
   return headers.map((header, index) => {
     const depth = headers.length - index
     const twin = others[others.length - depth]

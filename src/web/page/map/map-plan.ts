@@ -1,7 +1,7 @@
 // Chooses what the map draws of a cluster: the hosts of a packet in full, some others folded, and the underlay.
 import { familyOf } from '../../../base/ip-family.ts'
-import { ipOf } from '../../../tools/why/way/headers.ts'
-import type { Stop } from '../../../tools/why/way/stop.ts'
+import { ipOf } from '../../../tools/why/hops/headers.ts'
+import type { PathHop } from '../../../tools/why/hops/hop.ts'
 import type { Texts } from '../../texts/languages.ts'
 import { isInSubnet } from '../../way/lookup.ts'
 import type { Network, NetworkHost } from '../../way/network.ts'
@@ -22,13 +22,13 @@ export interface MapPlan {
   /** The number of hosts that are not drawn. */
   readonly omitted: number
   /** Returns the id of the box in which the packet is at a stop. */
-  boxAt(stop: Stop): string
+  boxAt(stop: PathHop): string
   /** Returns the colours for a packet with these stops; without stops, for one from the first host to the second. */
-  huesFor(stops: readonly Stop[]): Hues
+  huesFor(stops: readonly PathHop[]): Hues
 }
 
 /** `stops` are those of a request and its reply. The hosts keep the order of the cluster. */
-export function planMap(network: Network, stops: readonly Stop[], texts: Texts, hidesVni: boolean): MapPlan {
+export function planMap(network: Network, stops: readonly PathHop[], texts: Texts, hidesVni: boolean): MapPlan {
   const ends = [...new Set(podHeaders(stops).flatMap(({ source, destination }) => [source, destination]))]
   const passed = network.hosts.filter(({ name }) => stops.some(({ host }) => host === name))
   // The packet may be dropped, or out of sight, before it reaches the host that it is meant for.
@@ -60,7 +60,7 @@ export function planMap(network: Network, stops: readonly Stop[], texts: Texts, 
 }
 
 /** Returns the IP header of the pod's packet at each stop where it is not encrypted. */
-function podHeaders(stops: readonly Stop[]): { source: string; destination: string }[] {
+function podHeaders(stops: readonly PathHop[]): { source: string; destination: string }[] {
   return stops.flatMap(({ headers }) => ipOf(headers.filter(({ part }) => part === 'packet')) ?? [])
 }
 

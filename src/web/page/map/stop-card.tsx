@@ -1,6 +1,6 @@
 // One stop in words: what decides there, what it changes, the row that matched, and the command that shows it.
 import { useContext, useState } from 'preact/hooks'
-import { type Detail, PATH_DEATHS, type Stop, type StopDecision } from '../../../tools/why/way/stop.ts'
+import { type Detail, type HopDecision, PATH_DROP_CAUSES, type PathHop } from '../../../tools/why/hops/hop.ts'
 import type { Network } from '../../way/network.ts'
 import type { Way } from '../../way/trip.ts'
 import { IsExercise, useIsWhyOff } from '../hooks.ts'
@@ -58,7 +58,7 @@ export function StopCard({ network, way, index }: { network: Network; way: Way; 
 }
 
 /** Returns the function that names a stop: `host1 · routing table`. */
-export function useStopTitle(): (stop: Stop) => string {
+export function useStopTitle(): (stop: PathHop) => string {
   const { places } = useTexts().map
   return ({ place, host, pod, device, side }) => {
     if (side === 'between') return places[place]
@@ -67,12 +67,12 @@ export function useStopTitle(): (stop: Stop) => string {
   }
 }
 
-export function Sentence({ stop: { decision, space } }: { stop: Stop }) {
+export function Sentence({ stop: { decision, space } }: { stop: PathHop }) {
   const { map, engine } = useTexts()
   const isWhyOff = useIsWhyOff()
   if (decision.kind === 'unknown') return <Ending text={map.unknown} cause={decision} />
   if (decision.kind !== 'drop') {
-    const sentenceOf = map.decisions[decision.kind] as (values: StopDecision) => string
+    const sentenceOf = map.decisions[decision.kind] as (values: HopDecision) => string
     return <Prose text={sentenceOf(decision)} />
   }
   const reason = isWhyOff && isOnPath(decision) ? 'other' : decision.reason
@@ -100,11 +100,11 @@ function Ending({ text, cause: { detail, translations } }: { text: string; cause
 }
 
 /** True for a drop outside an engine, whose cause only Why tells. */
-function isOnPath(decision: StopDecision): boolean {
-  return decision.kind === 'drop' && PATH_DEATHS.some((death) => death === decision.reason)
+function isOnPath(decision: HopDecision): boolean {
+  return decision.kind === 'drop' && PATH_DROP_CAUSES.some((death) => death === decision.reason)
 }
 
-function Changes({ stop, before }: { stop: Stop; before: Stop | undefined }) {
+function Changes({ stop, before }: { stop: PathHop; before: PathHop | undefined }) {
   const texts = useTexts()
   const { present, removed } = compareHeaders(stop.headers, before?.headers)
   const added = present.filter(({ isAdded }) => isAdded)
@@ -133,7 +133,7 @@ function Changes({ stop, before }: { stop: Stop; before: Stop | undefined }) {
 }
 
 /** The command, and below it the table in the form of `ip` and `bridge`. */
-function Terminal({ network, stop }: { network: Network; stop: Stop }) {
+function Terminal({ network, stop }: { network: Network; stop: PathHop }) {
   const { map } = useTexts()
   const terminal = terminalAt(network, stop)
   if (terminal === null) return null

@@ -3,8 +3,8 @@
 import { familyOf } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
-import { ipOf } from '../../../tools/why/way/headers.ts'
-import type { Death, Match, Stop } from '../../../tools/why/way/stop.ts'
+import { ipOf } from '../../../tools/why/hops/headers.ts'
+import type { DropCause, Match, PathHop } from '../../../tools/why/hops/hop.ts'
 import { rowText } from '../../row-text.ts'
 import { isHeldByDaemon } from '../../way/lookup.ts'
 import type { Network } from '../../way/network.ts'
@@ -30,7 +30,7 @@ export const DAEMON_TABLE_COMMAND = shellCommand('flannelette', 'status', '-o', 
 const ROUTER_MEMBER = 'switch'
 
 /** The table that has no row for a packet, by the cause of its drop. */
-const MISSES: Partial<Record<Death, Match['table']>> = {
+const MISSES: Partial<Record<DropCause, Match['table']>> = {
   'no-route': 'routes',
   'no-peer': 'routes',
   unroutable: 'routes',
@@ -38,7 +38,7 @@ const MISSES: Partial<Record<Death, Match['table']>> = {
 }
 
 /** Returns `null` if no command shows anything of the stop. */
-export function terminalAt(network: Network, stop: Stop): StopTerminal | null {
+export function terminalAt(network: Network, stop: PathHop): StopTerminal | null {
   const member = stop.place === 'router' ? ROUTER_MEMBER : (stop.place === 'pod' && stop.pod) || stop.host
   const tunnel = network.hosts.find(({ name }) => name === stop.host)?.devices.find((device) => device.tunnel)?.tunnel
   const { engine, nextHop } = ENCAPSULATIONS[tunnel?.encapsulation ?? 'none']
@@ -69,7 +69,7 @@ function kernelCommand({ table, row }: Match): string {
   return shellCommand('ip', ...family, 'route', ...otherTable)
 }
 
-function packetCommand({ device, space, headers }: Stop, isTraceable: boolean): string | null {
+function packetCommand({ device, space, headers }: PathHop, isTraceable: boolean): string | null {
   if (device !== null) return shellCommand('tcpdump', '-envi', device, ...captureWords(headers))
   const ip = ipOf(headers.filter(({ part }) => part === 'packet'))
   if (space !== 'userspace' || !isTraceable || ip === undefined) return null
@@ -77,7 +77,7 @@ function packetCommand({ device, space, headers }: Stop, isTraceable: boolean): 
 }
 
 /** Returns the filter of tcpdump, and the option that it needs to show what a tunnel carries. */
-function captureWords(headers: Stop['headers']): (string | number)[] {
+function captureWords(headers: PathHop['headers']): (string | number)[] {
   const ip = ipOf(headers)
   if (ip === undefined) return []
   const [transport, payload] = headers.slice(headers.indexOf(ip) + 1)
@@ -91,7 +91,7 @@ function captureWords(headers: Stop['headers']): (string | number)[] {
 }
 
 /** Returns the rows of the table that decides at a stop; empty if none does. */
-function tableAt({ hosts, router }: Network, stop: Stop): Match[] {
+function tableAt({ hosts, router }: Network, stop: PathHop): Match[] {
   const { match, place, host, pod, decision } = stop
   const table = match?.table ?? (decision.kind === 'drop' ? MISSES[decision.reason] : undefined)
   if (table === undefined) return []
@@ -104,7 +104,7 @@ function tableAt({ hosts, router }: Network, stop: Stop): Match[] {
 }
 
 /** Returns whether the row is in the table in which the packet has found nothing. */
-function wouldHaveMatched(row: Match['row'], { place, headers }: Stop): boolean {
+function wouldHaveMatched(row: Match['row'], { place, headers }: PathHop): boolean {
   if (!('subnet' in row)) return true
   const isInTunnel = place === 'engine' || place === 'tunnel'
   return isInTunnel === isHeldByDaemon(row) && familyOf(row.subnet) === ipOf(headers)?.layer

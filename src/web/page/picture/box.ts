@@ -1,6 +1,6 @@
 // What the picture is made of: boxes with table rows, and hosts with boxes. The views make this data, and one set of
 // components draws it.
-import type { Stop } from '../../../tools/why/way/stop.ts'
+import type { PathHop } from '../../../tools/why/hops/hop.ts'
 
 /** What the user of the playground can change by pressing it. In a link, `*` stands for every host. */
 export type EditTarget =
@@ -51,7 +51,7 @@ export function boxId(owner: string, place: string): string {
   return `${owner} ${place}`
 }
 
-export function boxIdAt({ place, host, pod }: Stop): string {
+export function boxIdAt({ place, host, pod }: PathHop): string {
   return place === 'router' ? place : boxId(pod ?? host, place)
 }
 

@@ -1,5 +1,5 @@
 // The name of a header, and the fields that its envelope shows.
-import type { StopHeader } from '../../../tools/why/way/stop.ts'
+import type { HopHeader } from '../../../tools/why/hops/hop.ts'
 import type { Texts } from '../../texts/languages.ts'
 import type { IpFlags } from '../../way/trip.ts'
 
@@ -13,13 +13,13 @@ export interface EnvelopeField {
 }
 
 export interface EnvelopeFace {
-  readonly header: StopHeader
+  readonly header: HopHeader
   readonly title: string
   readonly note?: string
   readonly fields: readonly EnvelopeField[]
 }
 
-const LAYER_NAMES: Readonly<Record<Exclude<StopHeader['layer'], 'data' | 'encrypted'>, string>> = {
+const LAYER_NAMES: Readonly<Record<Exclude<HopHeader['layer'], 'data' | 'encrypted'>, string>> = {
   ethernet: 'Ethernet',
   ipv4: 'IP',
   ipv6: 'IPv6',
@@ -31,7 +31,7 @@ const LAYER_NAMES: Readonly<Record<Exclude<StopHeader['layer'], 'data' | 'encryp
 }
 
 /** Returns `outer IP`, `inner Ethernet`, `ICMP`, … */
-export function envelopeTitle({ layer, part }: StopHeader, { picture: { headers } }: Texts): string {
+export function envelopeTitle({ layer, part }: HopHeader, { picture: { headers } }: Texts): string {
   if (layer === 'data' || layer === 'encrypted') return headers[layer]
   const name = LAYER_NAMES[layer]
   if (part !== 'tunnel') return name
@@ -40,7 +40,7 @@ export function envelopeTitle({ layer, part }: StopHeader, { picture: { headers 
 }
 
 /** `flags` are those of the pod's packet. */
-export function envelopeFields(header: StopHeader, flags: IpFlags | undefined): EnvelopeField[] {
+export function envelopeFields(header: HopHeader, flags: IpFlags | undefined): EnvelopeField[] {
   switch (header.layer) {
     case 'ipv4':
     case 'ipv6': {

@@ -2,8 +2,8 @@
 // it, as they do the pods of a single node.
 import { familyOf } from '../../../base/ip-family.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
-import type { Match, Stop, StopPlace } from '../../../tools/why/way/stop.ts'
-import type { Device } from '../../../tools/why/way/tables.ts'
+import type { HopPlace, Match, PathHop } from '../../../tools/why/hops/hop.ts'
+import type { Device } from '../../../tools/why/hops/tables.ts'
 import type { Texts } from '../../texts/languages.ts'
 import { addressesOf, isHeldByDaemon } from '../../way/lookup.ts'
 import type { NetworkHost } from '../../way/network.ts'
@@ -16,7 +16,7 @@ const MAX_PODS = 2
 /** What a picture is about. */
 export interface PictureFocus {
   /** Of a request and its reply, so that both find the same picture. */
-  readonly stops: readonly Stop[]
+  readonly stops: readonly PathHop[]
   /** The tables show their rows for these addresses. The first one chooses between IPv4 and IPv6. */
   readonly addresses: readonly string[]
   /** The hosts that are drawn in full. */
@@ -45,7 +45,7 @@ class HostPlanner {
   readonly #focus: PictureFocus
   readonly #texts: Texts
   /** The stops on this host. */
-  readonly #stops: readonly Stop[]
+  readonly #stops: readonly PathHop[]
 
   constructor(host: NetworkHost, focus: PictureFocus, texts: Texts) {
     this.#host = host
@@ -198,11 +198,11 @@ class HostPlanner {
     return familyOf(address) === familyOf(this.#focus.addresses[0] ?? address)
   }
 
-  #matchedAt(place: StopPlace): Match['row'][] {
+  #matchedAt(place: HopPlace): Match['row'][] {
     return this.#stops.flatMap((stop) => (stop.place === place && stop.match !== null ? [stop.match.row] : []))
   }
 
-  #stopsAt(place: StopPlace): boolean {
+  #stopsAt(place: HopPlace): boolean {
     return this.#stops.some((stop) => stop.place === place)
   }
 

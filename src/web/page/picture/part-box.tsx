@@ -1,7 +1,7 @@
 // One box of a picture: a pod, a device, a table or a lease, with its marks and with what a press on it does.
 import { type ComponentChildren, createContext } from 'preact'
 import { useContext, useRef } from 'preact/hooks'
-import type { WayEnd } from '../../../tools/why/way/stop.ts'
+import type { PathEnd } from '../../../tools/why/hops/hop.ts'
 import { useTexts } from '../language.tsx'
 import type { Box, BoxRow, EditTarget } from './box.ts'
 import { isSameRow } from './table-rows.ts'
@@ -13,7 +13,7 @@ export interface PictureMarks {
   readonly here?: string | undefined
   /** The row that the packet matches there. */
   readonly matched?: BoxRow | undefined
-  readonly last?: { readonly id: string; readonly end: WayEnd } | undefined
+  readonly last?: { readonly id: string; readonly end: PathEnd } | undefined
   /** This box has written the header field that the reader has chosen. */
   readonly origin?: string | undefined
   /** Returns the function that moves the packet to a box, if the packet passes it. */

@@ -1,5 +1,5 @@
 // Reduces the picture of a host to what the reader of the tour has built, and to the words that the tour has explained.
-import type { StopHeader } from '../../../tools/why/way/stop.ts'
+import type { HopHeader } from '../../../tools/why/hops/hop.ts'
 import { type Box, type BoxRow, boxId, type HostBoxes } from '../../page/picture/box.ts'
 import { type EnvelopeFace, envelopeFields, envelopeTitle } from '../../page/picture/header-fields.ts'
 import { planHost } from '../../page/picture/host-plan.ts'
@@ -97,9 +97,9 @@ export function builtUnderlay({ trial: { trip, build, hosts }, texts }: TourScen
 }
 
 /** Leaves out the payload, the TTL, the source port and the MACs of a link. */
-export function plainFaces(headers: readonly StopHeader[], texts: Texts, flags?: IpFlags): EnvelopeFace[] {
+export function plainFaces(headers: readonly HopHeader[], texts: Texts, flags?: IpFlags): EnvelopeFace[] {
   const { packet } = texts.tour
-  const titles: Partial<Record<StopHeader['layer'], string>> = { icmp: 'ping', ethernet: packet.innerEthernet }
+  const titles: Partial<Record<HopHeader['layer'], string>> = { icmp: 'ping', ethernet: packet.innerEthernet }
   return headers
     .filter(({ layer }) => layer !== 'data')
     .map((header) => {

@@ -1,15 +1,15 @@
 // A ping as the tour shows it: the boxes of the picture that it passes, and the headers that it has in each.
-import type { Stop, StopHeader } from '../../../tools/why/way/stop.ts'
+import type { HopHeader, PathHop } from '../../../tools/why/hops/hop.ts'
 import { boxIdAt } from '../../page/picture/box.ts'
 import type { Trip, Way } from '../../way/trip.ts'
 
 export interface Moment {
   readonly leg: Way['leg']
-  readonly stop: Stop
+  readonly stop: PathHop
   /** The id of the box that the packet is in. */
   readonly box: string
   /** Without the Ethernet header that lasts for one link. */
-  readonly headers: readonly StopHeader[]
+  readonly headers: readonly HopHeader[]
 }
 
 export interface PingCourse {
@@ -23,7 +23,7 @@ export interface PingCourse {
 }
 
 export function followPing({ ways, network }: Trip): PingCourse {
-  const isDrawn = ({ place, decision }: Stop) => {
+  const isDrawn = ({ place, decision }: PathHop) => {
     if (decision.kind === 'arp-link' || decision.kind === 'vxlan-out') return false
     return place !== 'underlay' || network.router === null
   }
@@ -39,6 +39,6 @@ export function isBetweenHosts({ stop: { place } }: Pick<Moment, 'stop'>): boole
   return place === 'underlay' || place === 'router'
 }
 
-function momentAt(leg: Way['leg'], stop: Stop): Moment {
+function momentAt(leg: Way['leg'], stop: PathHop): Moment {
   return { leg, stop, box: boxIdAt(stop), headers: stop.headers.filter(({ part }) => part !== 'link') }
 }

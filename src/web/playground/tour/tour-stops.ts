@@ -1,7 +1,7 @@
 // The stops of the tour: what each adds to the network, what can be touched there, and the values that its texts quote.
 import { formatIpv4 } from '../../../../dataplane/index.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
-import type { StopHeader } from '../../../tools/why/way/stop.ts'
+import type { HopHeader } from '../../../tools/why/hops/hop.ts'
 import { LINKS, routerOn } from '../../simulation/cluster-state.ts'
 import type { TourValues } from '../../texts/en/tour.ts'
 import { figuresOf } from '../../way/figures.ts'
@@ -50,7 +50,7 @@ interface TourPlan {
   readonly values: TourValues
   /** The ping through the finished tunnel, and its headers on the underlay. */
   readonly finished: Trial
-  readonly headers: readonly StopHeader[]
+  readonly headers: readonly HopHeader[]
 }
 
 /** Sends a ping when it is first called. */

@@ -1,5 +1,5 @@
 // The texts of the map: its controls, one sentence for each stop, and the comparison of backends.
-import type { Decisions, PATH_DEATHS, StopPlace } from '../../../tools/why/way/stop.ts'
+import type { Decisions, HopPlace, PATH_DROP_CAUSES } from '../../../tools/why/hops/hop.ts'
 
 type Sentences = {
   readonly [Kind in Exclude<keyof Decisions, 'drop' | 'unknown'>]: (values: Decisions[Kind]) => string
@@ -68,7 +68,7 @@ const decisions: Sentences = {
   deliver: ({ destination }) => `The packet has arrived at \`${destination}\`, without any header of a tunnel.`,
 }
 
-const deaths: Readonly<Record<(typeof PATH_DEATHS)[number], string>> = {
+const deaths: Readonly<Record<(typeof PATH_DROP_CAUSES)[number], string>> = {
   unroutable: 'no route leads to the destination',
   'no-neighbour': 'ARP finds no MAC for the next hop',
   'wrong-mac': 'the frame is for another MAC',
@@ -90,7 +90,7 @@ const deaths: Readonly<Record<(typeof PATH_DEATHS)[number], string>> = {
   other: 'the packet gets no further',
 }
 
-const places: Readonly<Record<StopPlace, string>> = {
+const places: Readonly<Record<HopPlace, string>> = {
   pod: 'pod',
   veth: 'veth pair',
   bridge: 'bridge',

@@ -1,7 +1,7 @@
 // The first sentence of `why`.
 import { expect, test } from 'vitest'
 import { diagnoseWhy } from '../../../../src/tools/why/diagnosis.ts'
-import { judge } from '../../../../src/tools/why/judge.ts'
+import { verdictOf } from '../../../../src/tools/why/verdict.ts'
 
 const PASSED = { where: 'host1', step: 'route', result: 'passed', text: 'routed' }
 
@@ -10,7 +10,7 @@ function diagnose(request: object[], reply: object[] = []) {
     { name: 'request', decisions: request },
     { name: 'reply', decisions: reply },
   ] as never
-  return diagnoseWhy({ ...judge(legs), legs }, 'pod1.1', 'pod3.1')
+  return diagnoseWhy({ ...verdictOf(legs), legs }, 'pod1.1', 'pod3.1')
 }
 
 test('says yes with the names that the operator gave', () => {

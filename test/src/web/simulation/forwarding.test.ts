@@ -1,7 +1,7 @@
 // The ways of simulated packets. test/long/web/way.long.test.ts compares their stops with a lab and with tcpdump.
 import { describe, expect, it } from 'vitest'
 import type { Fault } from '../../../../src/lab/lab-state.ts'
-import { ipOf } from '../../../../src/tools/why/way/headers.ts'
+import { ipOf } from '../../../../src/tools/why/hops/headers.ts'
 import { terminalAt } from '../../../../src/web/page/map/terminal.ts'
 import { exerciseFault, exerciseScenario } from '../../../../src/web/simulation/exercises.ts'
 import { drawsOf } from '../../../../src/web/simulation/random.ts'

@@ -1,6 +1,6 @@
 // Trips and their tables. test/src/web/simulation/forwarding.test.ts has the stops of simulated packets.
 import { describe, expect, it } from 'vitest'
-import { recordedHeaders } from '../../../../src/tools/why/way/headers.ts'
+import { recordedHeaders } from '../../../../src/tools/why/hops/headers.ts'
 import { withFewerRows } from '../../../../src/web/server/host-network.ts'
 import { tripIn } from '../../../../src/web/simulation/sample-trip.ts'
 import type { Action, Send, Setup } from '../../../../src/web/simulation/scenario.ts'

@@ -5,7 +5,7 @@ import { type Condition, condition } from '../../../../../src/model/status/condi
 import { reasonStatus } from '../../../../../src/model/status/peer-paths.ts'
 import { flowsAlong, judgedPaths } from '../../../../../src/tools/doctor/node-flows.ts'
 import { checkCloudRoutes } from '../../../../../src/tools/why/cloud.ts'
-import { Course } from '../../../../../src/tools/why/course.ts'
+import { PacketPath } from '../../../../../src/tools/why/path.ts'
 import type { Departure } from '../../../../../src/tools/why/position.ts'
 import { findingsOf, peer, status, withStatus } from '../../../../support/commands/doctor-facts.ts'
 
@@ -42,7 +42,7 @@ test.each([
   const reason = condition('cloud-peer-unrouted', '10.244.2.0/24', { table: 'rtb-1', publicIp: '192.0.2.2' })
   const holder = peer(2, { ways: [{ subnet: '10.244.2.0/24', way, ...reasonStatus(way === 'none' ? reason : null) }] })
   const departure = { stack: { name: 'node', view: nodeWith(...conditions).view }, packet: { family: 'ipv4', source } }
-  const course = new Course()
-  checkCloudRoutes(course, departure as unknown as Departure, holder)
-  expect(course.decisions.map(({ text }) => text)).toEqual(doubts.map((doubt) => expect.stringContaining(doubt)))
+  const path = new PacketPath()
+  checkCloudRoutes(path, departure as unknown as Departure, holder)
+  expect(path.decisions.map(({ text }) => text)).toEqual(doubts.map((doubt) => expect.stringContaining(doubt)))
 })

@@ -1,13 +1,13 @@
 // The commands and rows beside stops that no healthy lab has. test/long/web/way.long.test.ts runs the usual ones.
 import { expect, it } from 'vitest'
-import type { Stop } from '../../../../../src/tools/why/way/stop.ts'
-import type { RouteRow } from '../../../../../src/tools/why/way/tables.ts'
+import type { PathHop } from '../../../../../src/tools/why/hops/hop.ts'
+import type { RouteRow } from '../../../../../src/tools/why/hops/tables.ts'
 import { terminalAt } from '../../../../../src/web/page/map/terminal.ts'
 import { tripIn } from '../../../../../src/web/simulation/sample-trip.ts'
 
 const PING = { from: 'pod1.1', to: 'pod2.1', protocol: 'icmp', sizeBytes: 84 } as const
 const { network, ways } = tripIn({ hosts: 2, encapsulation: 'vxlan', routed: ['host2'] }, PING)
-const stopAt = (place: Stop['place']) => ways[0]!.stops.find((stop) => stop.place === place)!
+const stopAt = (place: PathHop['place']) => ways[0]!.stops.find((stop) => stop.place === place)!
 
 const route = (subnet: string, via: string | null): RouteRow => ({ holder: 'kernel', subnet, via, device: 'eth0' })
 const ROUTES = [route('0.0.0.0/0', '192.0.2.1'), route('10.244.2.2/32', 'fd00::2'), route('fd00::/64', null)]
@@ -35,7 +35,7 @@ it.each([
   ['route', 'unroutable', 'ip route', 2],
   ['engine', 'no-route', 'flannelette status -o table', ofEngine.length],
 ] as const)('lists the table in which the %s has found nothing', (place, reason, command, count) => {
-  const stop: Stop = { ...stopAt(place), match: null, decision: { kind: 'drop', reason, detail: '' } }
+  const stop: PathHop = { ...stopAt(place), match: null, decision: { kind: 'drop', reason, detail: '' } }
   const terminal = terminalAt(withRoutes, stop)
   expect(terminal).toMatchObject({ command, lit: null })
   expect(terminal!.rows).toHaveLength(count)

@@ -1,19 +1,19 @@
-// The way of a packet as a list of stops. All of it is data: the sentences are in the tables of texts.
+// The path of a packet as a list of hops. All of it is data: the sentences are in the tables of texts.
 import type { DropReason } from '../../../../dataplane/index.ts'
 import type { FdbRow, NeighbourRow, RouteRow } from './tables.ts'
 
-/** A packet that was followed as far as its way is known. */
+/** A packet that was followed as far as its path is known. */
 export interface Followed {
   /** At least one. */
-  readonly stops: readonly Stop[]
-  readonly end: WayEnd
+  readonly stops: readonly PathHop[]
+  readonly end: PathEnd
 }
 
-/** `dropped`: at the last stop. `out-of-sight`: what lies beyond the last stop is not known. */
-export type WayEnd = 'delivered' | 'dropped' | 'out-of-sight'
+/** `dropped`: at the last hop. `out-of-sight`: what lies beyond the last hop is not known. */
+export type PathEnd = 'delivered' | 'dropped' | 'out-of-sight'
 
 /** The part of the map. `tunnel`: flannel.1, flannel0 and the like. `nic`: eth0 of a host. */
-export type StopPlace =
+export type HopPlace =
   | 'pod'
   | 'veth'
   | 'bridge'
@@ -26,8 +26,8 @@ export type StopPlace =
   | 'underlay'
   | 'router'
 
-export interface Stop {
-  readonly place: StopPlace
+export interface PathHop {
+  readonly place: HopPlace
   /** The name of a host; of the link at `underlay`; of the router at `router`. */
   readonly host: string
   /** Set at `pod` and `veth`. */
@@ -38,13 +38,13 @@ export interface Stop {
   readonly side: 'out' | 'between' | 'in'
   readonly space: 'kernel' | 'userspace' | 'wire'
   /** The outermost first; their bytes add up to the length. At a table or in an engine: after its decision. */
-  readonly headers: readonly StopHeader[]
-  readonly decision: StopDecision
+  readonly headers: readonly HopHeader[]
+  readonly decision: HopDecision
   /** The row that matched. */
   readonly match: Match | null
   /**
    * `observed`: an engine has recorded the packet here. `derived`: the present state of the hosts says so.
-   * `unknown`: that state does not say what happens here, so this is the last stop.
+   * `unknown`: that state does not say what happens here, so this is the last hop.
    */
   readonly evidence: 'observed' | 'derived' | 'unknown'
 }
@@ -55,7 +55,7 @@ export type Match =
   | { readonly table: 'fdb'; readonly row: FdbRow }
 
 /** A field is `null` where neither a table nor an engine tells it. */
-export type StopHeader = {
+export type HopHeader = {
   readonly bytes: number
   /** `link`: lasts for one hop. `tunnel`: added by the encapsulation. `packet`: what the pod sent. */
   readonly part: 'link' | 'tunnel' | 'packet'
@@ -138,7 +138,7 @@ export interface Decisions {
   /** pod, or route for the host's own address. */
   deliver: { destination: string }
   /** Any place. */
-  drop: { reason: Death } & Detail
+  drop: { reason: DropCause } & Detail
   /** Any place: the packet may be lost here, or cannot be followed. */
   unknown: Detail
 }
@@ -150,10 +150,10 @@ export interface Detail {
   readonly translations?: Readonly<Record<string, string>>
 }
 
-export type StopDecision = { [K in keyof Decisions]: { readonly kind: K } & Readonly<Decisions[K]> }[keyof Decisions]
+export type HopDecision = { [K in keyof Decisions]: { readonly kind: K } & Readonly<Decisions[K]> }[keyof Decisions]
 
-/** Causes of death outside an engine. */
-export const PATH_DEATHS = [
+/** Drop causes outside an engine. */
+export const PATH_DROP_CAUSES = [
   /** No route of a pod, a host or a router matches, or the matching one refuses packets. */
   'unroutable',
   /** No ARP entry, and nobody on the link has the address. */
@@ -192,4 +192,4 @@ export const PATH_DEATHS = [
 ] as const
 
 /** A kernel VTEP that drops for the same cause as the engine has the engine's reason. */
-export type Death = DropReason | (typeof PATH_DEATHS)[number]
+export type DropCause = DropReason | (typeof PATH_DROP_CAUSES)[number]

@@ -1,18 +1,18 @@
-// A packet on its way: its present headers, where it is, and the stops that it has passed. hops.ts and tunnels.ts move it.
+// A packet on its path: its present headers, where it is, and the hops that it has passed. forwarding.ts and tunnels.ts move it.
 import { ipOf, withTtlChanged } from './headers.ts'
-import type { Death, Detail, Followed, Match, Stop, StopDecision, StopHeader, StopPlace, WayEnd } from './stop.ts'
+import type { Detail, DropCause, Followed, HopDecision, HopHeader, HopPlace, Match, PathEnd, PathHop } from './hop.ts'
 
-/** A network namespace on the way. */
-export interface Station {
+/** A network namespace on the path. */
+export interface PathNode {
   readonly kind: 'pod' | 'host' | 'router'
   readonly name: string
   /** The host of a pod; else equal to `name`. */
   readonly host: string
 }
 
-/** A place on the way, and what is known there. */
-export interface Spot {
-  readonly place: StopPlace
+/** A place on the path, and what is known there. */
+export interface HopLocation {
+  readonly place: HopPlace
   readonly host: string
   readonly pod?: string
   /** Set if tcpdump sees the packet here. */
@@ -23,33 +23,33 @@ export interface Spot {
   readonly match?: Match | undefined
 }
 
-/** Ignores all that follows the end of the way, so that a caller may go on to explain that end. */
-export class Trail {
-  side: Stop['side'] = 'out'
+/** Ignores all that follows the end of the path, so that a caller may go on to explain that end. */
+export class HopList {
+  side: PathHop['side'] = 'out'
   /** The headers from the outermost IP header on. */
-  headers: readonly StopHeader[]
+  headers: readonly HopHeader[]
   /** The Ethernet header in front; `null` between two devices. */
-  link: StopHeader | null = null
+  link: HopHeader | null = null
   /** The packet before each of its encapsulations. */
-  readonly #carried: (readonly StopHeader[])[] = []
-  readonly #stops: Stop[] = []
-  #spot: Spot = { place: 'underlay', host: '' }
-  #end: WayEnd | null = null
+  readonly #carried: (readonly HopHeader[])[] = []
+  readonly #hops: PathHop[] = []
+  #location: HopLocation = { place: 'underlay', host: '' }
+  #end: PathEnd | null = null
 
-  constructor(headers: readonly StopHeader[]) {
+  constructor(headers: readonly HopHeader[]) {
     this.headers = headers
   }
 
   get followed(): Followed {
-    return { stops: this.#stops, end: this.#end ?? 'out-of-sight' }
+    return { stops: this.#hops, end: this.#end ?? 'out-of-sight' }
   }
 
   get hasEnded(): boolean {
     return this.#end !== null
   }
 
-  get spot(): Spot {
-    return this.#spot
+  get location(): HopLocation {
+    return this.#location
   }
 
   get isTunnelled(): boolean {
@@ -73,7 +73,7 @@ export class Trail {
     return true
   }
 
-  wrap(tunnelled: readonly StopHeader[]): void {
+  wrap(tunnelled: readonly HopHeader[]): void {
     this.#carried.push(this.headers)
     this.headers = tunnelled
     this.link = null
@@ -84,24 +84,24 @@ export class Trail {
     this.link = null
   }
 
-  /** Moves the packet without a stop. */
-  reach(spot: Spot): void {
-    this.#spot = spot
+  /** Moves the packet without a hop. */
+  reach(location: HopLocation): void {
+    this.#location = location
   }
 
-  pass(spot: Spot, decision: StopDecision): void {
-    this.#spot = spot
+  pass(location: HopLocation, decision: HopDecision): void {
+    this.#location = location
     if (this.hasEnded) return
-    const { place, host, pod = null, device = null, match = null, isObserved } = spot
+    const { place, host, pod = null, device = null, match = null, isObserved } = location
     const headers = this.link === null ? this.headers : [this.link, ...this.headers]
     const evidence = isObserved ? 'observed' : 'derived'
-    this.#stops.push({
+    this.#hops.push({
       place,
       host,
       pod,
       device,
       side: this.side,
-      space: spaceOf(spot),
+      space: spaceOf(location),
       headers,
       decision,
       match,
@@ -113,46 +113,46 @@ export class Trail {
     this.#finish('delivered', { kind: 'deliver', destination: this.destination })
   }
 
-  drop(reason: Death, detail: Detail = { detail: '' }): void {
+  drop(reason: DropCause, detail: Detail = { detail: '' }): void {
     this.#finish('dropped', { kind: 'drop', reason, ...detail })
   }
 
-  /** Ends the way because it is not known what happens at the present spot. */
+  /** Ends the path because it is not known what happens at the present location. */
   doubt(detail: Detail): void {
     this.#finish('out-of-sight', { kind: 'unknown', ...detail })
   }
 
-  /** Ends the way behind its last stop, where nothing can be read. */
+  /** Ends the path behind its last hop, where nothing can be read. */
   leaveSight(): void {
     this.#end ??= 'out-of-sight'
   }
 
-  /** Returns a trail that goes on from here by itself. */
-  copy(): Trail {
-    const copy = new Trail(this.headers)
+  /** Returns a hop list that goes on from here by itself. */
+  copy(): HopList {
+    const copy = new HopList(this.headers)
     copy.side = this.side
     copy.link = this.link
     copy.#carried.push(...this.#carried)
-    copy.#stops.push(...this.#stops)
-    copy.#spot = this.#spot
+    copy.#hops.push(...this.#hops)
+    copy.#location = this.#location
     copy.#end = this.#end
     return copy
   }
 
-  /** The last stop takes the decision if the packet is still there, and otherwise a stop is added. */
-  #finish(end: WayEnd, decision: StopDecision): void {
+  /** The last hop takes the decision if the packet is still there, and otherwise a hop is added. */
+  #finish(end: PathEnd, decision: HopDecision): void {
     if (this.hasEnded) return
-    const { place, host, pod = null } = this.#spot
-    const last = this.#stops.at(-1)
+    const { place, host, pod = null } = this.#location
+    const last = this.#hops.at(-1)
     const isThere = last?.place === place && last.host === host && last.pod === pod
-    if (!isThere) this.pass(this.#spot, decision)
-    const stop = this.#stops.pop()!
-    this.#stops.push({ ...stop, decision, ...(decision.kind === 'unknown' && { evidence: 'unknown' }) })
+    if (!isThere) this.pass(this.#location, decision)
+    const hop = this.#hops.pop()!
+    this.#hops.push({ ...hop, decision, ...(decision.kind === 'unknown' && { evidence: 'unknown' }) })
     this.#end = end
   }
 }
 
-function spaceOf({ place, isInEngine }: Spot): Stop['space'] {
+function spaceOf({ place, isInEngine }: HopLocation): PathHop['space'] {
   if (place === 'underlay' || place === 'router') return 'wire'
   return place === 'engine' || isInEngine ? 'userspace' : 'kernel'
 }

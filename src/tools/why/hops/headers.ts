@@ -6,10 +6,10 @@ import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { firstValue, summarizePacket } from '../../trace/packet-summary.ts'
 import type { CapturedBytes } from '../../trace/packet-trace.ts'
 import { headerBytesOf, type ImaginedPacket, IP_HEADER_BYTES } from '../packet.ts'
-import type { StopHeader } from './stop.ts'
+import type { HopHeader } from './hop.ts'
 import type { DeviceTunnel } from './tables.ts'
 
-type IpHeader = Extract<StopHeader, { layer: 'ipv4' | 'ipv6' }>
+type IpHeader = Extract<HopHeader, { layer: 'ipv4' | 'ipv6' }>
 
 /** The default of Linux, which a tunnel also gives to its outer header. */
 export const FIRST_TTL = 64
@@ -19,35 +19,31 @@ const WORD_BYTES = 4
 /** WireGuard's header and its tag are equally long, and it pads a packet to a multiple of as much. */
 const WIREGUARD_BLOCK_BYTES = wireguard.DATA_OVERHEAD_BYTES / 2
 
-export function ethernetHeader(
-  part: StopHeader['part'],
-  source: string | null,
-  destination: string | null,
-): StopHeader {
+export function ethernetHeader(part: HopHeader['part'], source: string | null, destination: string | null): HopHeader {
   return { layer: 'ethernet', part, bytes: ETHERNET_BYTES, source, destination }
 }
 
-function ipHeader(part: StopHeader['part'], source: string, destination: string, ttl: number | null): IpHeader {
+function ipHeader(part: HopHeader['part'], source: string, destination: string, ttl: number | null): IpHeader {
   const layer = familyOf(source)
   return { layer, part, bytes: IP_HEADER_BYTES[layer], source, destination, ttl }
 }
 
 /** Returns the outermost IP header. */
-export function ipOf(headers: readonly StopHeader[]): IpHeader | undefined {
+export function ipOf(headers: readonly HopHeader[]): IpHeader | undefined {
   return headers.find((header): header is IpHeader => header.layer === 'ipv4' || header.layer === 'ipv6')
 }
 
 /** Adds `change` to the TTL of the outermost IP header. */
-export function withTtlChanged(headers: readonly StopHeader[], change: number): StopHeader[] {
+export function withTtlChanged(headers: readonly HopHeader[], change: number): HopHeader[] {
   const ip = ipOf(headers)
   return headers.map((header) => (header === ip && ip.ttl !== null ? { ...ip, ttl: ip.ttl + change } : header))
 }
 
 /** Gives the outermost packet the addresses, ports and length that NAT or fragmentation have left it with. */
-export function withFieldsOf(headers: readonly StopHeader[], packet: DescribedPacket): StopHeader[] {
+export function withFieldsOf(headers: readonly HopHeader[], packet: DescribedPacket): HopHeader[] {
   const { source, destination, sourcePort, destinationPort, sizeBytes } = packet
   const excessBytes = Math.max(0, lengthOf(headers) - sizeBytes)
-  return headers.map((header, index): StopHeader => {
+  return headers.map((header, index): HopHeader => {
     if (header === ipOf(headers)) return { ...header, source, destination } as IpHeader
     if (index === headers.length - 1 && header.bytes > excessBytes && !('sourcePort' in header)) {
       return { ...header, bytes: header.bytes - excessBytes }
@@ -60,11 +56,11 @@ export function withFieldsOf(headers: readonly StopHeader[], packet: DescribedPa
   })
 }
 
-function lengthOf(headers: readonly StopHeader[]): number {
+function lengthOf(headers: readonly HopHeader[]): number {
   return headers.reduce((sum, { bytes }) => sum + bytes, 0)
 }
 
-function withData(headers: readonly StopHeader[], totalBytes: number): StopHeader[] {
+function withData(headers: readonly HopHeader[], totalBytes: number): HopHeader[] {
   const bytes = totalBytes - lengthOf(headers)
   return bytes > 0 ? [...headers, { layer: 'data', part: 'packet', bytes }] : [...headers]
 }
@@ -75,11 +71,11 @@ type DescribedPacket = Pick<
 >
 
 /** Returns the packet as its sender writes it. */
-export function imaginedHeaders(packet: DescribedPacket): StopHeader[] {
+export function imaginedHeaders(packet: DescribedPacket): HopHeader[] {
   const { protocol, sourcePort = null, destinationPort = null } = packet
   const ip = ipHeader('packet', packet.source, packet.destination, FIRST_TTL)
   const shared = { part: 'packet', bytes: headerBytesOf({ family: ip.layer, protocol }) - ip.bytes } as const
-  const transport: StopHeader =
+  const transport: HopHeader =
     protocol === 'tcp' || protocol === 'udp'
       ? { ...shared, layer: protocol, sourcePort, destinationPort }
       : { ...shared, layer: 'icmp' }
@@ -87,7 +83,7 @@ export function imaginedHeaders(packet: DescribedPacket): StopHeader[] {
 }
 
 /** Accepts any bytes: what is no IP packet counts as data. Options and extensions count as part of the IP header. */
-export function recordedHeaders(packet: Pick<CapturedBytes, 'bytes' | 'length'> | null): StopHeader[] {
+export function recordedHeaders(packet: Pick<CapturedBytes, 'bytes' | 'length'> | null): HopHeader[] {
   const summary = summarizePacket(packet)
   if (packet === null || summary === null) return withData([], packet?.length ?? 0)
   const { source, destination, protocol, sourcePort, destinationPort } = summary
@@ -98,7 +94,7 @@ export function recordedHeaders(packet: Pick<CapturedBytes, 'bytes' | 'length'> 
   const transportAt = notes.find(({ layer }) => layer === protocol)!.at
   if (transportAt === 0) return withData([ip], packet.length)
   const ports = { part: 'packet', sourcePort, destinationPort } as const
-  const transport: StopHeader =
+  const transport: HopHeader =
     protocol === 'TCP'
       ? { ...ports, layer: 'tcp', bytes: WORD_BYTES * Number(firstValue(notes, protocol, 'headerWords')) }
       : protocol === 'UDP'
@@ -133,11 +129,11 @@ export function recordedVxlan({
 
 /** Returns the packet as the underlay carries it. `mtuBytes` is that of the tunnel device, and limits WireGuard's padding. */
 export function encapsulated(
-  packet: readonly StopHeader[],
+  packet: readonly HopHeader[],
   encapsulation: DeviceTunnel['encapsulation'],
   envelope: Envelope,
   mtuBytes = Infinity,
-): StopHeader[] {
+): HopHeader[] {
   const { source, destination, ttl, sourcePort, destinationPort, vni } = envelope
   const part = 'tunnel'
   const byLayer = {

@@ -1,10 +1,10 @@
-// What an imagined packet meets in one direction: the stops of its way, and the decisions about it in words.
+// What an imagined packet meets in one direction: the hops of its path, and the decisions about it in words.
 
 import type { TunnelName } from '../../../dataplane/index.ts'
+import type { DropCause } from './hops/hop.ts'
+import { HopList } from './hops/hop-list.ts'
+import type { EnginePass } from './hops/recording.ts'
 import type { ImaginedPacket } from './packet.ts'
-import type { EnginePass } from './way/recording.ts'
-import type { Death } from './way/stop.ts'
-import { Trail } from './way/trail.ts'
 
 /** A request as it has entered a stack, and as NAT has changed it there. */
 export interface RequestTranslation {
@@ -26,8 +26,8 @@ export interface Decision {
   /** The drop reason, where the engine drops the packet. */
   readonly reason?: string
   /** Present if the packet is dropped, in an engine or elsewhere. */
-  readonly cause?: Death
-  /** Set on a decision of the request's leg that stops its reply. */
+  readonly cause?: DropCause
+  /** Set on a decision of the request's leg that drops its reply. */
   readonly affects?: 'reply'
   readonly notes?: readonly string[]
   readonly remedy?: string
@@ -35,13 +35,19 @@ export interface Decision {
 
 type Details = Pick<Decision, 'reason' | 'cause' | 'affects' | 'notes' | 'remedy'>
 
-/** The causes of death to which a source without a lease leads, for the packet itself or for its reply. */
-const DEATHS_BY_SOURCE: readonly Death[] = ['inner-source-spoofed', 'no-peer', 'reverse-path', 'unroutable', 'no-route']
+/** The drop causes to which a source without a lease leads, for the packet itself or for its reply. */
+const CAUSES_BY_SOURCE: readonly DropCause[] = [
+  'inner-source-spoofed',
+  'no-peer',
+  'reverse-path',
+  'unroutable',
+  'no-route',
+]
 
-interface CourseOptions {
-  /** Default: one whose stops are not read. */
-  readonly trail?: Trail
-  /** For the course of a reply, those of its request. */
+interface PathOptions {
+  /** Default: one whose hops are not read. */
+  readonly hopList?: HopList
+  /** For the path of a reply, those of its request. */
   readonly translations?: RequestTranslation[]
   readonly endpointIndex?: number
   readonly isReal?: boolean
@@ -49,15 +55,15 @@ interface CourseOptions {
 }
 
 /** Ignores decisions after its end, so that a caller may make several checks before it tests `hasEnded`. */
-export class Course {
-  /** The stops. They end at the first doubt, whereas the decisions go on to look for a certain obstacle. */
-  trail: Trail
+export class PacketPath {
+  /** The hops. They end at the first doubt, whereas the decisions go on to look for a certain drop. */
+  hopList: HopList
   readonly decisions: Decision[] = []
   /** The payload of the first tunnel, behind the headers that the kernel writes. */
   frame: { readonly bytes: Uint8Array; readonly encapsulation: TunnelName } | null = null
   hasEnded = false
   /** `null` unless a decision has stopped the packet. */
-  death: Death | null = null
+  dropCause: DropCause | null = null
   /** The destinations among which NAT chooses, each as `ADDRESS:PORT`; empty unless there are several. */
   endpoints: readonly string[] = []
   /** Selects the one of them that is followed. */
@@ -66,22 +72,22 @@ export class Course {
   readonly translations: RequestTranslation[]
   /** True for a packet that an engine has recorded. It has met the hosts as they were a moment ago. */
   readonly isReal: boolean
-  /** The next engine that has recorded the packet. The course ends in front of it, and nothing on the way is in doubt. */
+  /** The next engine that has recorded the packet. The path ends in front of it, and nothing on the path is in doubt. */
   readonly goal: EnginePass | undefined
   hasReachedGoal = false
   /** Set once a rule has given the packet, or its request, a source without a lease. It names that rule. */
   sourceRemedy: string | null = null
-  /** True if the packet may have left the path that is followed. An obstacle on that path is then not certain. */
+  /** True if the packet may have left the path that is followed. A drop on that path is then not certain. */
   #mayBeElsewhere = false
 
   constructor({
-    trail = new Trail([]),
+    hopList = new HopList([]),
     translations = [],
     endpointIndex = 0,
     isReal = false,
     goal,
-  }: CourseOptions = {}) {
-    this.trail = trail
+  }: PathOptions = {}) {
+    this.hopList = hopList
     this.translations = translations
     this.endpointIndex = endpointIndex
     this.isReal = isReal
@@ -89,10 +95,10 @@ export class Course {
   }
 
   /**
-   * Returns the recorders for one step at one place. All return `null`; `stop` and `cannotFollow` end the course.
-   * @param death the cause, if `stop` drops the packet at the present spot of the trail
+   * Returns the recorders for one step at one place. All return `null`; `drop` and `cannotFollow` end the path.
+   * @param dropCause the cause, if `drop` drops the packet at the present location of the hop list
    */
-  at(where: string, step: string, death: Death = 'other') {
+  at(where: string, step: string, dropCause: DropCause = 'other') {
     const recorder = (result: Decision['result'], effect?: (text: string) => void) => {
       return (text: string, details?: Details) => {
         if (this.hasEnded) return null
@@ -102,44 +108,44 @@ export class Course {
       }
     }
     const cannotFollow = recorder('unknown', (detail) => {
-      this.trail.doubt({ detail })
+      this.hopList.doubt({ detail })
       this.hasEnded = true
     })
     const drop = recorder('stopped', (detail) => {
-      this.trail.drop(death, { detail })
-      this.death = death
+      this.hopList.drop(dropCause, { detail })
+      this.dropCause = dropCause
       this.hasEnded = true
     })
     return {
       pass: recorder('passed'),
-      /** For a likely cause of a loss further on, which leaves the way of the packet certain. */
+      /** For a likely cause of a loss further on, which leaves the path of the packet certain. */
       warn: recorder('unknown'),
-      mayStop: recorder('unknown', (detail) => this.doubt(detail)),
+      mayDrop: recorder('unknown', (detail) => this.doubt(detail)),
       /** For a step that may send the packet along another path than the one that is followed. */
       mayDivert: recorder('unknown', (detail) => this.divert(detail)),
       outOfSight: recorder('out-of-sight'),
-      stop: (text: string, details?: Details) => {
+      drop: (text: string, details?: Details) => {
         if (this.#mayBeElsewhere) return cannotFollow(text, details)
-        const remedy = DEATHS_BY_SOURCE.includes(death) ? this.sourceRemedy : null
-        return drop(text, { ...details, cause: death, ...(remedy !== null && { remedy }) })
+        const remedy = CAUSES_BY_SOURCE.includes(dropCause) ? this.sourceRemedy : null
+        return drop(text, { ...details, cause: dropCause, ...(remedy !== null && { remedy }) })
       },
       cannotFollow,
     }
   }
 
-  /** Ends the stops, unless the packet is known to get further. */
+  /** Ends the hops, unless the packet is known to get further. */
   doubt(detail: string): void {
-    if (this.goal === undefined) this.trail.doubt({ detail })
+    if (this.goal === undefined) this.hopList.doubt({ detail })
   }
 
-  /** As `doubt`, and no later obstacle is certain. */
+  /** As `doubt`, and no later drop is certain. */
   divert(detail: string): void {
     this.doubt(detail)
     this.#mayBeElsewhere = true
   }
 
   reachGoal(): null {
-    this.hasReachedGoal = !this.hasEnded && !this.trail.hasEnded
+    this.hasReachedGoal = !this.hasEnded && !this.hopList.hasEnded
     this.hasEnded = true
     return null
   }

@@ -1,6 +1,6 @@
 // A node keeps the network config of its start: device, routes and pods depend on it. When the store holds another config
 // later, or none, a condition says what has changed and what it takes to use it. The rollout may then apply it.
-import { FlanneletteError } from '../../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { memoizeLast } from '../../base/memoize.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { type ConfigChange, changeInWords, configChanges, hasKeys } from '../../config/config-changes.ts'
@@ -8,6 +8,7 @@ import { withDeadline } from '../../model/lease/lease-store.ts'
 import { ConditionLog } from '../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
 import type { AgentOptions } from './agent-options.ts'
+import { decodeStartConfig, type StartConfig } from './start-config.ts'
 
 const SUBJECT = 'network config'
 /** Changes that are shown; the rest is counted. */
@@ -21,8 +22,8 @@ export interface ConfigCheckOptions
   readonly rawConfig: string
   /** No call is made to a store that the watch has lost. */
   readonly isReachable: () => boolean
-  /** Why this node could not start with such a config; empty when it could. */
-  readonly whyNotStart: (rawConfig: string) => string
+  /** @throws FlanneletteError for a config that contradicts the node's addresses or subnets */
+  readonly validate: (start: StartConfig) => void
 }
 
 export class ConfigCheck {
@@ -79,16 +80,27 @@ interface Comparison {
 }
 
 function compareConfigs(stored: string, whyFailed: string, options: ConfigCheckOptions): Comparison {
-  const { rawConfig, whyNotStart, rollout } = options
+  const { rawConfig, rollout } = options
   const changed = configChanges(rawConfig, stored)
   if (changed.length === 0) return { conditions: [], isFollowed: false }
   const shown = changed.slice(0, MAX_CHANGES).map(changeInWords)
   if (changed.length > MAX_CHANGES) shown.push(`${changed.length - MAX_CHANGES} more`)
   const changes = hasKeys(stored) ? shown.join(', ') : 'the whole text'
-  const why = whyNotStart(stored) || whyFailed
+  const why = validationError(stored, options) || whyFailed
   const isFollowed = why === '' && rollout?.mayApply(stored) === true
   const remedy = why === '' ? howToApply(changed, isFollowed) : `this node cannot start with it: ${why}`
   return { conditions: [condition('config-changed', SUBJECT, { changes, remedy })], isFollowed }
+}
+
+/** Returns an empty text for a valid config. The rollout asks `checkStart` whether that works on this host. */
+function validationError(stored: string, { validate }: ConfigCheckOptions): string {
+  try {
+    validate(decodeStartConfig(stored))
+    return ''
+  } catch (error) {
+    if (error instanceof FlanneletteError) return inOneLine(error)
+    throw error
+  }
 }
 
 function howToApply(changed: readonly ConfigChange[], isFollowed: boolean): string {

@@ -45,7 +45,7 @@ import { giveUpSubnet } from './lost-subnet.ts'
 import { localNode, subnetsOfNode } from './node-plan.ts'
 import { dataplaneConditions, leaseConditions, NO_PEERS, type NodeReport, networkConditions } from './node-report.ts'
 import { type ObtainedLease, obtainLease } from './obtain-lease.ts'
-import { whyNotStart } from './own-addresses.ts'
+import { validateForNode } from './own-addresses.ts'
 import type { PreparedBackend } from './own-attributes.ts'
 import { planStart, readPreviousRun, removeStaleFiles, type StartPlan } from './start-plan.ts'
 import { StoreContact } from './store-contact.ts'
@@ -292,7 +292,7 @@ export class NodeAgent {
       ...options,
       isReachable: () => this.#store.report().isReachable,
       rawConfig: plan.rawConfig,
-      whyNotStart: (raw) => whyNotStart(raw, { ...plan, underlay: changes.underlay }, manager.lease),
+      validate: (start) => validateForNode(start, { ...plan, underlay: changes.underlay }, manager.lease),
     })
     const joined: Joined = { name: 'joined', plan, forwarder, manager, configCheck, changes }
     return joined

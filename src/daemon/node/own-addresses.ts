@@ -3,16 +3,15 @@
 // config that appears in the store later.
 
 import { containsAddress, formatAddress, formatPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
-import { FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
-import { decodeBackend } from '../../config/decode-backend.ts'
-import { parseNetworkConfig } from '../../config/network-config.ts'
 import { publicAddressFlag, type UnderlayInterface } from '../../host/underlay/choice.ts'
 import { refuseSubnetOutside } from '../../model/lease/assignment.ts'
 import { type Lease, networkOf, type PodNetworks, type PublicAddresses } from '../../model/lease/lease.ts'
 import { podNetworks } from './node-plan.ts'
+import type { StartConfig } from './start-config.ts'
 
 /** The addresses of this host: those of the underlay interface, and those that the operator has set. */
 export interface OwnAddresses {
@@ -39,7 +38,7 @@ export function addsRoutes({ type }: BackendConfig): boolean {
 }
 
 /** @throws FlanneletteError `network-overlap` when the backend adds routes and an address of this host is inside a pod network */
-export function refusePodAddresses(networks: PodNetworks, backend: BackendConfig, own: OwnAddresses) {
+function refusePodAddresses(networks: PodNetworks, backend: BackendConfig, own: OwnAddresses) {
   if (!addsRoutes(backend)) return
   for (const address of own.underlay.addresses) refuseInside(networks, address, null)
   for (const address of own.publicAddresses) {
@@ -85,15 +84,18 @@ export function refuseOtherGateway(
   })
 }
 
-/** Why this node would not start with such a config, in one sentence; empty if it would. */
-export function whyNotStart(rawConfig: string, own: OwnAddresses, { nodeName, tunnels }: Lease): string {
-  try {
-    const config = parseNetworkConfig(rawConfig)
-    if (nodeName !== undefined) for (const { subnet } of tunnels) refuseSubnetOutside(config, subnet, nodeName)
-    refusePodAddresses(podNetworks(config), decodeBackend(config), own)
-    return ''
-  } catch (error) {
-    if (error instanceof FlanneletteError) return inOneLine(error)
-    throw error
+/**
+ * The step of a start, and so of `checkStart`, that needs neither host nor store. A running node repeats it for each new config.
+ * @param lease that of a running node, whose assigned subnets must fit the config
+ * @throws FlanneletteError `config-invalid`, `network-overlap`
+ */
+export function validateForNode(
+  { config, backend }: Pick<StartConfig, 'config' | 'backend'>,
+  own: OwnAddresses,
+  lease?: Lease,
+): void {
+  if (lease?.nodeName !== undefined) {
+    for (const { subnet } of lease.tunnels) refuseSubnetOutside(config, subnet, lease.nodeName)
   }
+  refusePodAddresses(podNetworks(config), backend, own)
 }

@@ -22,7 +22,7 @@ import { type KnownSubnets, type ReadSubnets, readSubnetFile } from '../../model
 import type { NodePlan } from '../backend/node.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { planNode, podNetworks } from './node-plan.ts'
-import { addressesOfLease, refuseOtherGateway, refusePodAddresses } from './own-addresses.ts'
+import { addressesOfLease, refuseOtherGateway, validateForNode } from './own-addresses.ts'
 import { passedOverAddresses } from './passed-over-addresses.ts'
 import { requestOfStart } from './previous-lease.ts'
 import { readConfig, type StartConfig } from './start-config.ts'
@@ -101,7 +101,7 @@ export async function planOnHost(start: StartConfig, previous: PreviousRun, opti
     log.warn('underlay-passed-over', sentence)
   }
   refuseOtherGateway(backend, addressesOfLease({ ...options, underlay }), underlay)
-  refusePodAddresses(networks, backend, own)
+  validateForNode(start, own)
   const node = planNode(config, backend, underlay, log)
   warnOfUnusedFlags(backend, options)
   return { ...start, underlay, addresses, annotated, publicAddresses, node, persisted, published }

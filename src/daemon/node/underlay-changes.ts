@@ -7,8 +7,8 @@ import type { Condition } from '../../model/status/conditions.ts'
 import type { LocalNode } from '../backend/node.ts'
 import type { AgentOptions } from './agent-options.ts'
 import type { Forwarder } from './forwarder.ts'
-import { movedTo, podNetworks, usesUnderlay, withUnderlayMtu } from './node-plan.ts'
-import { addressesOfLease, refusePodAddresses } from './own-addresses.ts'
+import { movedTo, usesUnderlay, withUnderlayMtu } from './node-plan.ts'
+import { addressesOfLease, validateForNode } from './own-addresses.ts'
 import { underlayRequest } from './previous-lease.ts'
 import type { StartPlan } from './start-plan.ts'
 import { UnderlayFollower } from './underlay-follower.ts'
@@ -78,7 +78,7 @@ export class UnderlayChanges {
     const { claimIdentity, claimResources } = this.#options
     const { plan, forwarder, manager } = this.#target
     const own = { ...plan, underlay: to }
-    refusePodAddresses(podNetworks(plan.config), plan.backend, own)
+    validateForNode(plan, own)
     const addresses = addressesOfLease(own)
     const { attributes } = manager.lease
     if (identityOf(addresses) !== identityOf(attributes)) await claimIdentity(identityOf(addresses))

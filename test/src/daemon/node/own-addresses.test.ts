@@ -5,8 +5,7 @@ import { parseIpv4, parseIpv6 } from '../../../../dataplane/wire/address.ts'
 import type { FlanneletteError } from '../../../../src/base/errors.ts'
 import { decodeBackend } from '../../../../src/config/decode-backend.ts'
 import { parseNetworkConfig } from '../../../../src/config/network-config.ts'
-import { podNetworks } from '../../../../src/daemon/node/node-plan.ts'
-import { refusePodAddresses } from '../../../../src/daemon/node/own-addresses.ts'
+import { validateForNode } from '../../../../src/daemon/node/own-addresses.ts'
 import type { UnderlayInterface } from '../../../../src/host/underlay/choice.ts'
 import { CONFIG, ETH0, makeHost, running } from '../../../support/host/agent-host.ts'
 import { following, OLD_TEXT } from '../../../support/host/following-host.ts'
@@ -25,7 +24,7 @@ const HOST_GW = { Backend: { Type: 'host-gw' } }
 function refusal(json: object, addresses: UnderlayInterface['addresses'], ...publicAddresses: (number | bigint)[]) {
   const config = parseNetworkConfig(JSON.stringify(json))
   try {
-    refusePodAddresses(podNetworks(config), decodeBackend(config), { underlay: { addresses }, publicAddresses })
+    validateForNode({ config, backend: decodeBackend(config) }, { underlay: { addresses }, publicAddresses })
     return null
   } catch (error) {
     const { code, exitCode, oneLine } = error as FlanneletteError

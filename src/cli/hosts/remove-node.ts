@@ -38,7 +38,9 @@ export function removeNodeCommand(
     })
     .option('-y, --yes', 'do not ask')
     .outputForms()
-  return addNetworkFlags(command).action(async (word: string, { yes, output }: Flags) => {
+  return addNetworkFlags(command).action(async (given: string, { yes, output }: Flags) => {
+    // An unknown name is no error, so a script with Windows line endings would leave the host admitted.
+    const word = given.trim()
     const { removeOtherNode } = await import('../../setup/hosts/remove-node.ts')
     const report = printedProgress(err)
     const network = await networkOf(command)

@@ -8,6 +8,7 @@ import type { RunOptions } from '../../config/options.ts'
 import { checkStart } from '../../daemon/check-start.ts'
 import { openStore } from '../../daemon/daemon.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
+import { explainLostQuorum } from '../../setup/health/read-health.ts'
 import type { ChangeRequest } from '../../setup/network/change.ts'
 import { refuseReplacedHost } from '../../setup/replaced-host.ts'
 import { withCalls } from '../../setup/store/access.ts'
@@ -41,12 +42,15 @@ export async function withNetwork<Result>(
   }
   if (purpose === 'write' && role === 'first') await refuseReplacedHost()
   const etcd = namesEtcd ? options.etcd : storeAccess(options).etcd
-  const checkOnHost =
+  const checkChange =
     role === null ? null : (rawConfig: string) => checkStart(rawConfig, { options, openStore, isChange: true })
   try {
-    return await withCalls(etcd, (calls) => use({ stored: new StoredConfig(calls, etcd.prefix), checkOnHost }))
+    return await withCalls(etcd, (calls) =>
+      use({ stored: new StoredConfig(calls, etcd.prefix), checkStart: checkChange }),
+    )
   } catch (error) {
-    throw await explainNoNetwork(purpose === 'write' ? withRightsNeeded(error, etcd) : error, options)
+    const cause = role === null ? error : await explainLostQuorum(error, options.stateDirectory)
+    throw await explainNoNetwork(purpose === 'write' ? withRightsNeeded(cause, etcd) : cause, options)
   }
 }
 

@@ -29,7 +29,7 @@ export interface ChangePlan {
 export interface ChangeRequest {
   readonly stored: StoredConfig
   /** Tries a config on this host; `null` if the host is no node of the network. */
-  readonly checkOnHost: ((rawConfig: string) => Promise<HostChoice>) | null
+  readonly checkStart: ((rawConfig: string) => Promise<HostChoice>) | null
   /** Shows the plan, and resolves with whether it is to be written. */
   readonly agrees: (plan: ChangePlan) => Promise<boolean>
 }
@@ -136,9 +136,9 @@ function newNotices(before: string, after: string): string[] {
 }
 
 /** An obstacle on this host does not stop an undo, which the other nodes may need. */
-async function tryOnHost(rawConfig: string, kind: 'set' | 'undo', { checkOnHost }: ChangeRequest) {
+async function tryOnHost(rawConfig: string, kind: 'set' | 'undo', { checkStart }: ChangeRequest) {
   try {
-    return { interfaceBytes: (await checkOnHost?.(rawConfig))?.underlayMtu ?? ETHERNET_MTU_BYTES, warnings: [] }
+    return { interfaceBytes: (await checkStart?.(rawConfig))?.underlayMtu ?? ETHERNET_MTU_BYTES, warnings: [] }
   } catch (cause) {
     if (!(cause instanceof FlanneletteError)) throw cause
     if (kind === 'undo') {

@@ -52,7 +52,10 @@ export async function createCa(directory: string): Promise<void> {
 export async function certifyMember(directory: string, target: string, names: readonly string[]): Promise<void> {
   const wrong = names.find((name) => !isCertifiable(name))
   if (wrong !== undefined) {
-    throw usageError(`"${sanitize(wrong)}" is neither an IP address nor a DNS name`, 'give one without a port')
+    throw usageError(
+      `"${sanitize(wrong)}" is neither an IP address nor a DNS name`,
+      'give one without a port or a prefix length',
+    )
   }
   const { ca } = storePaths(directory)
   const { memberKey, memberChain, memberCa } = storePaths(target)

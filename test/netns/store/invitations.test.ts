@@ -117,7 +117,7 @@ test('nodes change to invitations with their subnets, and then the shared login 
   await expect(host.invite('twin')).rejects.toThrow('"twin" fits 2 nodes')
   await expect(host.invite('a/b')).rejects.toThrow(/cannot be the name of a host/)
   await expect(host.invite('new', '--subnet', '10.9.0.0/24')).rejects.toThrow(/not a free subnet/)
-  expect(await host.removeNode('127.0.0.5', '--yes')).toMatchObject({ outcome: 'removed', exitCode: 0 })
+  expect(await host.removeNode('127.0.0.5\r', '--yes')).toMatchObject({ outcome: 'removed', exitCode: 0 })
   expect(await host.removeNode('web1', '--yes')).toMatchObject({ outcome: 'returned', exitCode: 1 })
 
   const invitation = await host.invite('web1')

@@ -17,7 +17,7 @@ async function network(more: Partial<ChangeRequest> = {}) {
   etcd.put('/net/config', CONFIG)
   const { id } = await etcd.grant(86_400)
   const stored = new StoredConfig(etcd, '/net')
-  const request: ChangeRequest = { stored, checkOnHost: null, agrees: async () => true, ...more }
+  const request: ChangeRequest = { stored, checkStart: null, agrees: async () => true, ...more }
   const lease = (key: string, host: number, leaseId: string | null = id) =>
     etcd.put(`/net/subnets/${key}`, `{"PublicIP":"192.0.2.${host}","BackendType":"vxlan"}`, leaseId)
   lease('10.244.1.0-24', 1)
@@ -108,8 +108,8 @@ test('a config that is not valid can be repaired', async () => {
 test('an obstacle on this host stops a change, but not an undo', async () => {
   let obstacle: FlanneletteError | null = new FlanneletteError('port-busy', 'UDP 4789 is in use')
   const choice = { interface: 'eth0', addresses: [], publicIp: '', how: '', overlayMtu: 0, warnings: [] }
-  const checkOnHost = async () => (obstacle ? Promise.reject(obstacle) : { ...choice, underlayMtu: 9000 })
-  const { set, undo } = await network({ checkOnHost })
+  const checkStart = async () => (obstacle ? Promise.reject(obstacle) : { ...choice, underlayMtu: 9000 })
+  const { set, undo } = await network({ checkStart })
   await expect(set('Backend.Port=4789')).rejects.toThrow('this host cannot use the new config: UDP 4789')
   obstacle = null
   expect((await set('Backend.MTU=1400')).effects.join()).toContain('MTU of 1350 in place of 8950')

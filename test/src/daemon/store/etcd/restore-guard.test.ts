@@ -30,7 +30,7 @@ function network() {
       random: () => 0,
       node: { stateDirectory, isDaemon, appliesConfig: true },
     })
-  const request = { stored: new StoredConfig(etcd, '/net'), checkOnHost: null, agrees: async () => true }
+  const request = { stored: new StoredConfig(etcd, '/net'), checkStart: null, agrees: async () => true }
   return {
     etcd,
     stateDirectory,

@@ -29,7 +29,7 @@ import { DEFAULT_STORE_PORT, hasStore, readStoreRecord, STORE_DIRECTORY, storePo
 import { findEtcd, prepareStore, type StorePlan } from './store/prepare.ts'
 import { provisionStore } from './store/provision.ts'
 import { startStoreServices } from './store-services.ts'
-import { preferOnlyInterface, readInterfaces, readIpv6Addresses } from './underlay.ts'
+import { preferNetworkOf, preferOnlyInterface, readInterfaces, readIpv6Addresses } from './underlay.ts'
 
 /** What is not given is chosen for a new network, and taken as it is from an existing one. */
 interface InitRequest extends SetupRequest {
@@ -55,7 +55,7 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
       const isNew = !hasStore(STORE_DIRECTORY)
       if (!isNew) await refuseReplacedHost(STORE_DIRECTORY)
       const port = isNew ? newStorePort(setup, request) : keptStorePort(request)
-      await prepareFirstHost(setup, port, isNew)
+      await prepareFirstHost(setup, port, isNew ? null : readStoreRecord(STORE_DIRECTORY).address)
       const addresses = await storeAddresses(setup, request)
       const wanted = await newConfig(setup, request, isNew)
       if (isNew) await setup.check(wanted, false)
@@ -78,9 +78,13 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
   })
 }
 
-/** Checks that the ports of the store are free, and chooses the interface. Changes nothing on the host. */
-export async function prepareFirstHost(setup: HostSetup, port: number, isNewStore: boolean): Promise<void> {
-  if (!(await setup.services.isRunning(STORE_SERVICE))) await refuseBusyPorts(storePorts(port), isNewStore)
+/**
+ * Checks that the ports of the store are free, and chooses the interface. Changes nothing on the host.
+ * @param storeAddress the address that the store has had so far; `null` for a new store
+ */
+export async function prepareFirstHost(setup: HostSetup, port: number, storeAddress: string | null): Promise<void> {
+  if (!(await setup.services.isRunning(STORE_SERVICE))) await refuseBusyPorts(storePorts(port), storeAddress === null)
+  if (storeAddress !== null && !setup.isRepeated) await preferNetworkOf(storeAddress, setup.options)
   await preferOnlyInterface(setup.options)
 }
 

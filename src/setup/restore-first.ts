@@ -1,6 +1,7 @@
 // `flannelette init --restore`: makes this host the first host of the network in a backup. The usual `init` follows.
 import { existsSync } from 'node:fs'
 import { readOwnFile } from '../base/own-file.ts'
+import { sanitize } from '../base/text.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
 import type { SetupRole } from '../model/status/setup-role.ts'
 import { CA_FILE, HostSetup, type SetupRequest } from './host-setup.ts'
@@ -17,6 +18,7 @@ import { restoreStore } from './store/restore.ts'
 import type { RestorePlan, UnpackedBackup } from './store/restore-plan.ts'
 import { withBackup } from './store/restore-snapshot.ts'
 import { nodeEtcd, recordMember } from './store-services.ts'
+import { findInterfaceTo } from './underlay.ts'
 
 /** @param file a path, or `-` for standard input */
 export function restoreFirstHost(request: SetupRequest, file: string, agrees: RestorePlan['agrees']): Promise<void> {
@@ -54,13 +56,20 @@ async function restoreHost(
 
 /** Makes the checks of the `init` that follows, because nothing undoes a restore. Changes nothing. */
 async function refuseUnfitHost(request: SetupRequest, role: SetupRole, backup: Backup): Promise<void> {
-  const { port } = parseStoreRecord(backup.record, 'the backup')
+  const { address, port } = parseStoreRecord(backup.record, 'the backup')
   const warnings: string[] = []
   const report = { changed() {}, note() {}, warn: (sentence: string) => void warnings.push(sentence) }
   const setup = new HostSetup(role, { ...request, storePort: port, report })
   try {
     await setup.run(async () => {
-      await prepareFirstHost(setup, port, false)
+      const choosesInterface = !setup.isRepeated && !setup.options.namesUnderlay
+      if (choosesInterface && (await findInterfaceTo(address)) === undefined) {
+        request.report.warn(
+          `the first host had ${sanitize(address)}, and this host is not in that network, so the store and its tunnel move to another; ` +
+            'if that was a VPN, bring it up first, or name its interface with --iface',
+        )
+      }
+      await prepareFirstHost(setup, port, address)
       // A host that is a node already is not checked again, but its flags may be new.
       const hasFlags = Object.keys(request.flags).length > 0
       if (hasFlags) await selectUnderlay(setup.options.run, { families: 'ipv4', podPrefixes: [], previous: [] })

@@ -1,11 +1,14 @@
 // The underlay interface of a new node where the default route does not decide: a joining host takes the interface that
-// leads to the first host, and a host without a default route its only interface.
+// leads to the first host, a restored first host that of the lost one, and a host without a default route its only interface.
 import { lookup } from 'node:dns/promises'
+import { isIPv4 } from 'node:net'
+import { isDockerBridge, isPodmanBridge } from '../host/engine-bridges.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
 import { DEVICE_ALIAS } from '../host/routes/route-entry.ts'
 import { usableAddresses } from '../host/underlay/addresses.ts'
+import { interfaceWith } from '../host/underlay/own-address.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
-import { hasCarrier, isLoopback } from '../host/underlay/topology.ts'
+import { defaultRoutes, hasCarrier, isLoopback } from '../host/underlay/topology.ts'
 import type { NodeOptions } from './node-options.ts'
 
 /** Returns the interfaces with a carrier, each with its IPv4 addresses. */
@@ -30,6 +33,24 @@ export async function preferOnlyInterface(options: NodeOptions): Promise<void> {
   if (options.namesUnderlay || (await showJson('ip', ['-4', 'route', 'show', 'default'])).length > 0) return
   const [only, ...others] = await readInterfaces()
   if (only !== undefined && others.length === 0) options.set({ iface: only.name })
+}
+
+/** Resolves with the interface that has the address, or a route to it other than the default route. */
+export async function findInterfaceTo(address: string): Promise<string | undefined> {
+  if (!isIPv4(address)) return undefined
+  // `ip` fails where there is no route.
+  const [route] = await showJson<RouteInfo>('ip', ['route', 'get', 'fibmatch', address]).catch(() => [])
+  const routed = route?.dst === 'default' ? undefined : route?.dev
+  const name = interfaceWith(address) ?? routed
+  return name === undefined || name === 'lo' || isDockerBridge(name) || isPodmanBridge(name) ? undefined : name
+}
+
+/** Keeps a store and its node in the network of that address, such as a VPN, where the default route leads to another. */
+export async function preferNetworkOf(address: string, options: NodeOptions): Promise<void> {
+  if (options.namesUnderlay) return
+  const iface = await findInterfaceTo(address)
+  const [byDefault] = defaultRoutes(await showJson<RouteInfo>('ip', ['-4', 'route', 'show', 'default']))
+  if (iface !== undefined && iface !== byDefault?.dev) options.set({ iface })
 }
 
 /**

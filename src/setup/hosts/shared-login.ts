@@ -13,6 +13,7 @@ import type { Report } from '../report.ts'
 import type { Login } from '../store/access.ts'
 import { deleteNodePassword, deleteSharedUsers, hasNodePassword, hasSharedLogin } from '../store/accounts.ts'
 import { inviteHost } from '../store/invite.ts'
+import { readStoreRecord, writeStoreRecord } from '../store/layout.ts'
 import {
   isOwnNode,
   type ListedNode,
@@ -55,6 +56,7 @@ export async function disableSharedLogin(request: DisableRequest): Promise<Disab
   if (!(await request.agrees(`This will end the shared token and its login for good${loss}. Go on?`))) return 'declined'
   if (ownNode !== null) await ownNode.useLogin(await inviteOwnNode(directory, ownNode.options))
   await asRoot(root, deleteSharedUsers)
+  writeStoreRecord(directory, { ...readStoreRecord(directory), isTokenDisabled: true })
   report.changed('deleted the users join and node of the store')
   await endOpenWatches(directory, report)
   // This key goes last: as long as it exists, a repetition does all steps again.

@@ -24,6 +24,8 @@ export interface StoreRecord {
   readonly rootPassword: string
   /** The password of the user `join`, and the secret of the token. */
   readonly joinPassword: string
+  /** Set by `token --disable`, so that a restore on this host keeps the shared login out. Earlier releases ignore it. */
+  readonly isTokenDisabled?: true
 }
 
 /** Returns the TCP ports of a member: for clients, and for other members. */
@@ -68,8 +70,16 @@ export function writePrivateFile(path: string, content: string | Uint8Array): vo
 
 export function writeStoreRecord(directory: string, record: StoreRecord): void {
   // A fixed order of the keys: a repeated `init` must write the same bytes.
-  const { address, port, clientSeed, rootPassword, joinPassword } = record
-  const text = jsonText({ version: RECORD_VERSION, address, port, clientSeed, rootPassword, joinPassword })
+  const { address, port, clientSeed, rootPassword, joinPassword, isTokenDisabled } = record
+  const text = jsonText({
+    version: RECORD_VERSION,
+    address,
+    port,
+    clientSeed,
+    rootPassword,
+    joinPassword,
+    isTokenDisabled,
+  })
   writePrivateFile(storePaths(directory).record, text)
 }
 
@@ -81,14 +91,22 @@ export function readStoreRecord(directory: string): StoreRecord {
 
 /** @param path names the text in messages @throws FlanneletteError `store-unreadable` */
 export function parseStoreRecord(text: string, path: string): StoreRecord {
-  const { version, address, port, clientSeed, rootPassword, joinPassword } = parseJsonObject(text) ?? {}
+  const { version, address, port, clientSeed, rootPassword, joinPassword, isTokenDisabled } =
+    parseJsonObject(text) ?? {}
   if (typeof version === 'number' && version > RECORD_VERSION) {
     const message = `${path} has version ${version}, and this flannelette reads version ${RECORD_VERSION}`
     throw new FlanneletteError('store-unreadable', message, { remedy: 'install the newer flannelette again' })
   }
   const hasPasswords = typeof rootPassword === 'string' && typeof joinPassword === 'string'
   if (hasPasswords && typeof clientSeed === 'string' && typeof address === 'string' && typeof port === 'number') {
-    return { address, port, clientSeed, rootPassword, joinPassword }
+    return {
+      address,
+      port,
+      clientSeed,
+      rootPassword,
+      joinPassword,
+      ...(isTokenDisabled === true && { isTokenDisabled }),
+    }
   }
   throw new FlanneletteError('store-unreadable', `${path} is damaged`, { remedy: 'restore it from a backup' })
 }

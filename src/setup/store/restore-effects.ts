@@ -8,6 +8,7 @@ import { encryptionLoss, isEncrypted } from '../../config/encryption.ts'
 import { nameOf } from '../../model/lease/lease.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import type { Backup } from './backup-format.ts'
+import type { StoreRecord } from './layout.ts'
 
 export interface RestoreEffects {
   readonly warnings: readonly string[]
@@ -27,9 +28,13 @@ export function backupAge({ createdAt }: Backup, nowMs: number): string {
 
 /**
  * @param stateDirectory that of this host's node; `null` if the host is not a node
- * @param knowsToken true if the host still has the latest token
+ * @param ofHost the record with the latest token; `null` if the host has lost it
  */
-export function restoreEffects(backup: Backup, stateDirectory: string | null, knowsToken: boolean): RestoreEffects {
+export function restoreEffects(
+  backup: Backup,
+  stateDirectory: string | null,
+  ofHost: StoreRecord | null,
+): RestoreEffects {
   const nodeConfig = stateSince(backup, stateDirectory, 'lease.json')?.readLease()?.config ?? null
   const keepsConfig = nodeConfig !== null && encryptionLoss(nodeConfig, backup.networkConfig ?? '') !== null
   const removed = removedHosts(backup, stateDirectory)
@@ -40,7 +45,7 @@ export function restoreEffects(backup: Backup, stateDirectory: string | null, kn
         (name) =>
           `${name} was removed after the backup, and gets its login back; remove it again: ${shellCommand('flannelette', 'remove-node', name)}`,
       ),
-      ...loginWarnings(backup, knowsToken),
+      ...loginWarnings(backup, ofHost),
     ],
     keptConfig: keepsConfig ? nodeConfig : null,
     readmitsHosts: removed.length > 0,
@@ -79,14 +84,24 @@ function configWarnings(restored: string, nodeConfig: string | null, keepsConfig
   return changes === '' ? [] : [`the network config is reverted (${changes})`]
 }
 
-function loginWarnings({ invitations }: Backup, knowsToken: boolean): string[] {
+function loginWarnings({ invitations }: Backup, ofHost: StoreRecord | null): string[] {
   const names = invitations.map(({ name }) => name)
   const invited = names.length === 0 ? '' : ` (the backup admits ${namedFew(names)})`
   return [
     `any host that was removed since the backup can log in again${invited}; check flannelette nodes`,
-    knowsToken
-      ? 'a shared token that was disabled since is valid again; if so, repeat flannelette token --disable'
-      : 'a shared token that was replaced or disabled since is valid again; if so, repeat flannelette token --replace or --disable',
+    ...tokenWarnings(ofHost),
     'any host that was invited since needs a new invitation: flannelette invite NAME --subnet CIDR',
+  ]
+}
+
+function tokenWarnings(ofHost: StoreRecord | null): string[] {
+  if (ofHost === null) {
+    return [
+      'a shared token that was replaced or disabled since is valid again; if so, repeat flannelette token --replace or --disable',
+    ]
+  }
+  if (ofHost.isTokenDisabled) return []
+  return [
+    'a shared token that a version before 0.5.0 has disabled since is valid again; if so, repeat flannelette token --disable',
   ]
 }

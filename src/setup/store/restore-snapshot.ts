@@ -9,7 +9,7 @@ import { keyUnder } from '../../config/etcd-options.ts'
 import { isInstalled, MissingProgramError, run } from '../../host/command.ts'
 import { setupError } from '../record.ts'
 import { retrying, withEtcd } from './access.ts'
-import { hasSharedLogin, STORE_USERS } from './accounts.ts'
+import { deleteNodePassword, deleteSharedUsers, hasSharedLogin, STORE_USERS } from './accounts.ts'
 import { readBackup } from './backup-file.ts'
 import type { Backup } from './backup-format.ts'
 import { startEtcd } from './etcd-process.ts'
@@ -63,8 +63,9 @@ export async function restoreSnapshot(plan: RestorePlan): Promise<void> {
 
   const ofBackup = parseStoreRecord(backup.record, 'the backup')
   const ofHost = orNull(() => readStoreRecord(directory))
-  const record = { ...ofBackup, ...(ofHost && { address: ofHost.address, joinPassword: ofHost.joinPassword }) }
-  const { warnings, keptConfig, readmitsHosts } = restoreEffects(backup, plan.stateDirectory, ofHost !== null)
+  const { port, clientSeed, rootPassword } = ofBackup
+  const record = { ...ofBackup, ...ofHost, port, clientSeed, rootPassword }
+  const { warnings, keptConfig, readmitsHosts } = restoreEffects(backup, plan.stateDirectory, ofHost)
   for (const warning of warnings) report.warn(warning)
   if (backup.members.length > 1)
     report.warn('a member that has survived has newer data, which a restore on its host keeps')
@@ -75,10 +76,12 @@ export async function restoreSnapshot(plan: RestorePlan): Promise<void> {
   writeSecrets(built, backup, record)
   if (existsSync(directory)) await plan.service.stop()
   const hasNewerToken = record.joinPassword !== ofBackup.joinPassword
-  if (hasNewerToken || keptConfig !== null) await keepProtection(plan, built, record, keptConfig)
+  if (hasNewerToken || record.isTokenDisabled || keptConfig !== null)
+    await keepProtection(plan, built, record, keptConfig)
   install(plan, built, record)
   report.changed(`restored the store in ${directory}, as it was at the backup`)
-  if (hasNewerToken) report.note('kept the token, which is newer than the backup')
+  if (record.isTokenDisabled) report.note('the shared token stays disabled')
+  else if (hasNewerToken) report.note('kept the token, which is newer than the backup')
 }
 
 export function writeSecrets(directory: string, { ca, caKey }: Backup, record: StoreRecord): void {
@@ -123,8 +126,12 @@ async function keepProtection(
         await client.put(keyUnder(root.prefix, 'config')).value(config)
         await client.delete().key(keyUnder(root.prefix, 'config-undo'))
       }
-      if (!(await hasSharedLogin(client))) return
-      await client.auth.userChangePassword({ name: STORE_USERS.join, password: record.joinPassword })
+      if (record.isTokenDisabled) {
+        await deleteSharedUsers(client)
+        await deleteNodePassword(client)
+      } else if (await hasSharedLogin(client)) {
+        await client.auth.userChangePassword({ name: STORE_USERS.join, password: record.joinPassword })
+      }
     })
   try {
     await retrying(ETCD_START_MS, signal, () => server.call(write))

@@ -2,14 +2,17 @@
 // and takes only the secrets. A host without data, or with damaged data, gets a store of one member from the snapshot.
 import { existsSync, rmSync } from 'node:fs'
 import { FlanneletteError } from '../../base/errors.ts'
+import { parseJsonObject } from '../../base/json-object.ts'
+import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { setupError } from '../record.ts'
 import type { Report } from '../report.ts'
 import { retrying, withEtcd } from './access.ts'
 import { hasSharedLogin, STORE_USERS } from './accounts.ts'
+import { DatabaseCopy } from './database-copy.ts'
 import { EtcdEndedError, type EtcdProcess, startEtcd } from './etcd-process.ts'
-import { hasStore, parseStoreRecord, readStoreRecord, storePaths, writePrivateFile } from './layout.ts'
+import { parseStoreRecord, readStoreRecord, storePaths, writePrivateFile, writeStoreRecord } from './layout.ts'
 import { answersPeers, refuseLearner } from './learner.ts'
 import { etcdArguments, memberConfig, readMemberConfig } from './member-config.ts'
 import { publishMembers, readMembers } from './members.ts'
@@ -38,8 +41,9 @@ export async function restoreStore(plan: RestorePlan): Promise<void> {
     throw setupError(`${directory} belongs to another network than the backup`, 'give the backup of this network')
   }
   if (!hasData) return restoreSnapshot(plan)
+  const copy = new DatabaseCopy(directory, report)
   try {
-    await takeFirstPlace(plan)
+    await takeFirstPlace(plan, copy)
   } catch (error) {
     if (!(error instanceof EtcdEndedError)) throw error
     if (!error.isDamage) {
@@ -47,16 +51,22 @@ export async function restoreStore(plan: RestorePlan): Promise<void> {
         remedy: 'its data stay; remove the cause, and repeat this command',
       })
     }
+    copy.putBack()
     report.warn(`the data in ${data} are damaged (${error.message})`)
     await restoreSnapshot(plan)
+  } finally {
+    copy.discard()
   }
 }
 
-async function takeFirstPlace(plan: RestorePlan): Promise<void> {
+async function takeFirstPlace(plan: RestorePlan, copy: DatabaseCopy): Promise<void> {
   const { directory, backup, etcd, service, report, signal } = plan
   const root = rootLoginIn(backup)
   const paths = storePaths(directory)
-  const start = (config: string): EtcdProcess => startEtcd(etcdArguments(etcd, config), paths.member)
+  const start = (config: string): EtcdProcess => {
+    copy.take()
+    return startEtcd(etcdArguments(etcd, config), paths.member)
+  }
   // Without this member the others may lack their quorum.
   let server = (await service.isRunning()) ? null : start(paths.config)
   const read = () => withEtcd(root, readMembers)
@@ -88,17 +98,24 @@ async function takeFirstPlace(plan: RestorePlan): Promise<void> {
       await withEtcd(root, publishMembers)
       report.changed('made this host the only member of the store')
     }
-    if (!hasStore(directory)) {
-      const { address } = readMemberConfig(directory)
-      writeSecrets(directory, backup, { ...parseStoreRecord(backup.record, 'the backup'), address })
-      report.changed(`wrote the key of the CA and the password of root to ${directory}`)
-    }
+    restoreSecrets(plan)
     await replaceStaleToken(directory, report)
     report.note('the store keeps its data, which are newer than those of the backup')
   } finally {
     await server?.stop()
     rmSync(paths.aloneConfig, { force: true })
   }
+}
+
+/** Writes the secrets that the host lacks, or that are damaged. A sound record stays, because its token may be newer. */
+function restoreSecrets({ directory, backup, report }: RestorePlan): void {
+  const paths = storePaths(directory)
+  const read = (path: string): string => orNull(() => readOwnFile(path)) ?? ''
+  const hasRecord = parseJsonObject(read(paths.record)) !== null
+  if (hasRecord && read(paths.caKey) === backup.caKey && read(paths.ca) === backup.ca) return
+  const record = hasRecord ? readStoreRecord(directory) : parseStoreRecord(backup.record, 'the backup')
+  writeSecrets(directory, backup, { ...record, address: readMemberConfig(directory).address })
+  report.changed(`wrote the key of the CA and the password of root to ${directory}`)
 }
 
 function falseIfUnreachable(error: unknown): false {
@@ -120,10 +137,13 @@ async function removeLostFirstMember(plan: RestorePlan, root: EtcdOptions): Prom
   warnOfTwoMembers(staying, plan.report)
 }
 
-/** The token in the backup may have been replaced since, and must not come back. */
+/** The token in the backup may have been replaced or disabled since, and must not come back. */
 async function replaceStaleToken(directory: string, report: Report): Promise<void> {
   const root = rootOptions(directory)
-  if (!(await withEtcd(root, hasSharedLogin))) return
+  if (!(await withEtcd(root, hasSharedLogin))) {
+    writeStoreRecord(directory, { ...readStoreRecord(directory), isTokenDisabled: true })
+    return
+  }
   const join = { ...root, username: STORE_USERS.join, password: readStoreRecord(directory).joinPassword }
   try {
     await withEtcd(join, async () => {})

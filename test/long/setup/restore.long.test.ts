@@ -1,5 +1,5 @@
 // `backup` and `init --restore` as commands: a large store through pipes, and nodes whose config is newer than the backup.
-import { statSync, truncateSync } from 'node:fs'
+import { readFileSync, statSync, truncateSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { writeBackup } from '../../../src/setup/store/backup.ts'
 import { STORE_DIRECTORY, storePaths } from '../../../src/setup/store/layout.ts'
@@ -79,5 +79,18 @@ test('a service that counts as running while its etcd crashes is stopped, and it
   const service = { isRunning: async () => true, stop: async () => {} }
   expect(await restoreFrom(file, directory, { service })).toMatch(/stopped etcd.*are damaged.*aside/s)
   member.start()
+  expect(await provision()).toMatchObject({ token })
+})
+
+test.each(['record', 'caKey'] as const)('an empty file of secrets beside sound data is restored: %s', async (name) => {
+  const { directory, provision, token } = await createOwnStore()
+  const file = `${temporaryDirectory()}/backup`
+  await writeBackup(directory, file)
+  const path = storePaths(directory)[name]
+  const content = readFileSync(path, 'utf8')
+  truncateSync(path)
+  const service = { isRunning: async () => true, stop: async () => {} }
+  expect(await restoreFrom(file, directory, { service })).toContain('keeps its data')
+  expect(readFileSync(path, 'utf8')).toBe(content)
   expect(await provision()).toMatchObject({ token })
 })

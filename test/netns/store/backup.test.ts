@@ -1,6 +1,6 @@
 // The guards of a backup and of its restore, with a real etcd.
 import { once } from 'node:events'
-import { existsSync, readdirSync, statSync, truncateSync } from 'node:fs'
+import { existsSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { expect, test } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
@@ -67,9 +67,13 @@ test('only damaged data are set aside, and the restore keeps the newer token and
   state.writeLease({ lease, config })
   await state.writeLeases([lease])
   const database = `${storePaths(directory).data}/member/snap/db`
-  // With a longer rest, etcd may write to the file before it crashes.
   truncateSync(database, 100)
-  const asScript = { stateDirectory, agrees: async (_: string, consent: string) => consent === 'optional' }
+  // Whether the real etcd writes before it crashes depends on the layout of the pages.
+  const etcd = `${temporaryDirectory()}/etcd`
+  writeFileSync(etcd, `#!/bin/sh\n[ "$1" = --version ] || echo written >>${database}\nexec ${plan.etcd} "$@"`, {
+    mode: 0o755,
+  })
+  const asScript = { etcd, stateDirectory, agrees: async (_: string, consent: string) => consent === 'optional' }
   await expect(restoreFrom(file, directory, asScript)).rejects.toThrow('nothing was changed')
   expect(statSync(database).size).toBe(100)
 
@@ -80,4 +84,17 @@ test('only damaged data are set aside, and the restore keeps the newer token and
   expect(await provision()).toMatchObject({ token, networkConfig: config })
   await verifyJoin({ address, token })
   await expect(verifyJoin({ address, token: oldToken })).rejects.toThrow(/was replaced/)
+})
+
+test('a token that was disabled after the backup stays disabled', async () => {
+  const { directory, member } = await createOwnStore()
+  const file = `${temporaryDirectory()}/backup`
+  await writeBackup(directory, file)
+  await firstHost(directory).token('--disable', '--yes')
+  await member.stop('SIGKILL')
+  rmSync(storePaths(directory).data, { recursive: true })
+  expect(await restoreFrom(file, directory)).toContain('stays disabled')
+  member.start()
+  const readUsers = () => withEtcd(rootOptions(directory), ({ auth }) => auth.userList())
+  await expect.poll(readUsers, { timeout: 30_000 }).toMatchObject({ users: ['root'] })
 })

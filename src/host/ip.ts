@@ -29,6 +29,8 @@ export interface AddressInfo {
   /** IPv6: duplicate address detection is in progress, or has found a duplicate. */
   readonly tentative?: boolean
   readonly dadfailed?: boolean
+  /** The kernel adds no route to the address's network. */
+  readonly noprefixroute?: boolean
 }
 
 /** The used fields of `ip -json -details link|address show`. */

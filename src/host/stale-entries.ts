@@ -19,6 +19,7 @@ import { deleteBlackhole } from './routes/blackhole-route.ts'
 import { lostRoutesClause } from './routes/host-routing.ts'
 import { liesWithin } from './routes/network-overlap.ts'
 import { deleteRoute, isOurPeerRoute, isOurRoute, ROUTE_PROTOCOL } from './routes/route-entry.ts'
+import { guardMetric } from './underlay/guard-routes.ts'
 
 export interface StaleEntries extends Removals {
   /** Commands that remove the entries, in this order: rules, routes, devices. */
@@ -47,7 +48,11 @@ export async function findStaleEntries(where: InNamespace = {}, inUse = NOTHING)
     showFamilies<RouteInfo>(['route', 'show'], where),
   ])
   const devices = links.filter((link) => isOurDevice(link) && !inUse.devices.has(link.ifname))
-  const unused = routes.filter(({ dev, dst }) => !inUse.devices.has(dev ?? '') && !liesWithin(inUse.networks, dst))
+  const usedMetrics = [...inUse.instances].map(guardMetric)
+  const unused = routes.filter(
+    ({ dev = '', dst, metric = 0 }) =>
+      !inUse.devices.has(dev) && !liesWithin(inUse.networks, dst) && !usedMetrics.includes(metric),
+  )
   const removals = [...routeRemovals(unused), ...devices.map(({ ifname }) => `link delete dev ${ifname}`)]
   return {
     unlisted: rules.unlisted,

@@ -7,15 +7,12 @@ import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { RunOptions } from '../../config/options.ts'
-import { readConfiguredBridges } from '../../host/configured-bridges.ts'
 import { ContainerRules } from '../../host/firewall/container-rules.ts'
 import { FirewallRules, usableMode } from '../../host/firewall/firewall-rules.ts'
 import { bridgeNetfilterProblem, droppingRules } from '../../host/firewall/host-problems.ts'
 import type { FamilyNetworks, FirewallMode } from '../../host/firewall/rules.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
-import { podFlows, podsOfBridges } from '../../host/flows.ts'
 import type { ReadSetting } from '../../host/forwarding.ts'
-import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { syncBlackholeRoutes } from '../../host/routes/blackhole-route.ts'
 import { liesWithin } from '../../host/routes/network-overlap.ts'
 import {
@@ -33,8 +30,10 @@ import { type Condition, condition } from '../../model/status/conditions.ts'
 import { type LocalNode, leasedNetworks, localNetworks } from '../backend/node.ts'
 import type { HostWork } from './agent-options.ts'
 import { BridgeWatch } from './pods/bridge-watch.ts'
+import { ForwardPolicyCheck, readPodFlows } from './pods/forward-policy.ts'
 import { ForwardingCheck } from './pods/forwarding-check.ts'
 import { type PolicyRoutingOptions, PolicyRoutingWatch } from './policy-routing.ts'
+import { UnderlayGuard } from './underlay-guard.ts'
 
 type RuleFlag = 'ipMasq' | 'ipMasqExclude' | 'ipMasqFullyRandom' | 'iptablesForwardRules' | 'iptablesResyncSeconds'
 
@@ -58,6 +57,9 @@ interface Running {
   readonly policyRouting: PolicyRoutingWatch
   readonly bridgeWatch: BridgeWatch
   readonly forwarding: ForwardingCheck
+  /** `null` unless the node writes forward rules with nft. */
+  readonly forwardPolicy: ForwardPolicyCheck | null
+  readonly guard: UnderlayGuard
 }
 
 export class HostIntegration implements HostWork {
@@ -105,16 +107,18 @@ export class HostIntegration implements HostWork {
     const devices = node.tunnels.map(({ deviceName }) => deviceName)
     const running: Running = {
       rules,
-      loop: new Reconciler({ clock, queue, intervalMs, isAligned: true, check: () => this.#check(rules) }),
+      loop: new Reconciler({ clock, queue, intervalMs, isAligned: true, check: () => this.#check(running) }),
       sweep: () => queue.run(() => this.#removeStale(rules, devices)),
       policyRouting: new PolicyRoutingWatch(this.#options),
       bridgeWatch: this.#watchBridges(node),
       forwarding: new ForwardingCheck(node, this.#options.readSetting),
+      forwardPolicy: mode === 'nftables' && iptablesForwardRules ? new ForwardPolicyCheck(node, clock) : null,
+      guard: new UnderlayGuard(this.#options, instance.number),
     }
     this.#running = running
     // The sweep follows the first check in the queue, so waiting for it waits for both.
     void running.loop.run()
-    await Promise.all([running.sweep(), running.policyRouting.run(), running.bridgeWatch.run()])
+    await Promise.all([running.sweep(), running.policyRouting.run(), running.bridgeWatch.run(), running.guard.run()])
     if (iptablesForwardRules) void this.#warnOfDrops(node)
   }
 
@@ -125,9 +129,10 @@ export class HostIntegration implements HostWork {
   async stop(mode: 'keep' | 'remove'): Promise<void> {
     this.#isStopped = true
     if (this.#running !== null) {
-      const { rules, loop, policyRouting, bridgeWatch } = this.#running
-      await Promise.all([loop.stop(), policyRouting.stop(), bridgeWatch.stop()])
-      if (mode === 'remove') await Promise.all([rules.remove(), syncBlackholeRoutes([], (dst) => this.#isOwn(dst))])
+      const { rules, loop, policyRouting, bridgeWatch, guard } = this.#running
+      await Promise.all([loop.stop(), policyRouting.stop(), bridgeWatch.stop(), guard.stop()])
+      if (mode === 'remove')
+        await Promise.all([rules.remove(), guard.remove(), syncBlackholeRoutes([], (dst) => this.#isOwn(dst))])
       return
     }
     if (mode === 'keep') return
@@ -141,21 +146,23 @@ export class HostIntegration implements HostWork {
   resync(): void {
     this.#areRoutesClean = false
     if (this.#running === null) return
-    const { sweep, loop, policyRouting, bridgeWatch } = this.#running
+    const { sweep, loop, policyRouting, bridgeWatch, guard } = this.#running
     void sweep()
     loop.kick()
     void policyRouting.run()
     void bridgeWatch.run()
+    void guard.run()
   }
 
   conditions(): readonly Condition[] {
     if (this.#running === null) return []
-    const { forwarding, bridgeWatch, policyRouting } = this.#running
+    const { forwarding, bridgeWatch, policyRouting, guard } = this.#running
     return [
       ...forwarding.conditions(bridgeWatch.bridges),
       ...bridgeWatch.conditions,
       ...this.#conditionLog.conditions,
       ...policyRouting.conditions,
+      ...guard.conditions,
     ]
   }
 
@@ -168,11 +175,12 @@ export class HostIntegration implements HostWork {
     return new BridgeWatch({ clock, log, watch, subnets: localNetworks(node), foreignNetworks })
   }
 
-  async #check(rules: FirewallRules): Promise<CheckResult> {
+  async #check({ rules, forwardPolicy, bridgeWatch }: Running): Promise<CheckResult> {
     this.#conditionLog.replace([
       ...(await this.#checkRules(rules)),
       ...(await this.#checkContainerRules()),
       ...(await this.#checkRoutes()),
+      ...((await forwardPolicy?.check(bridgeWatch.bridges)) ?? []),
     ])
     return 'in-sync'
   }
@@ -235,17 +243,10 @@ export class HostIntegration implements HostWork {
   }
 
   /** The forward rules have no effect on earlier rules, nor on other base chains. The start does not wait for this. */
-  async #warnOfDrops({ tunnels, underlayInterface }: LocalNode): Promise<void> {
+  async #warnOfDrops(node: LocalNode): Promise<void> {
     const ruleset = await readRuleset()
-    const links = await showJson<LinkInfo>('ip', ['address', 'show']).catch(() => [])
+    const flows = await readPodFlows(node)
     if (this.#isStopped) return
-    const configured = readConfiguredBridges()
-    const flows = tunnels.flatMap(({ deviceName, networks }) => {
-      const hop = { device: deviceName || underlayInterface, gateway: null }
-      return networks
-        .flatMap((network) => podsOfBridges(network, links, configured))
-        .flatMap((pods) => podFlows(pods, hop))
-    })
     const { log, stateDirectory } = this.#options
     // A node of `init` or `join` has no pods without a bridge.
     const isSetUp = stateDirectory !== undefined && readSetupRole(stateDirectory) !== null

@@ -70,8 +70,8 @@ function withoutForwardRules(ruleset: HostRuleset): HostRuleset {
   return { ...ruleset, chains }
 }
 
-/** Any other rule that drops a flow does so before the change too. */
-function findDroppingPolicy(flows: readonly Flow[], ruleset: HostRuleset): RuleName | undefined {
+/** Returns the FORWARD policy of iptables if it drops a flow. Any other rule drops it without `EnableNFTables` too. */
+export function findDroppingPolicy(flows: readonly Flow[], ruleset: HostRuleset): RuleName | undefined {
   return flows
     .map(({ packet }) => firewallVerdict(ruleset, packet))
     .flatMap((verdict) => (verdict.kind === 'dropped' ? [verdict.rule] : []))

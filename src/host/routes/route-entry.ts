@@ -16,9 +16,9 @@ export function isOurRoute(protocol: string | undefined): boolean {
   return protocol === String(ROUTE_PROTOCOL)
 }
 
-/** Returns whether a route of ours leads to a peer or network (a blackhole does not). */
+/** Returns whether a route of ours leads to a peer or network (a blackhole or a guard does not). */
 export function isOurPeerRoute({ protocol, type }: { readonly protocol?: string; readonly type?: string }): boolean {
-  return isOurRoute(protocol) && type !== 'blackhole'
+  return isOurRoute(protocol) && type !== 'blackhole' && type !== 'unreachable'
 }
 
 /** The metric of `ip route add` without one: 0 for IPv4, IP6_RT_PRIO_USER (net/ipv6_route.h) for IPv6. */
@@ -44,6 +44,8 @@ export function verbFor(isOursPresent: boolean): 'replace' | 'add' {
 export function deleteRoute(route: RouteInfo): string {
   const device = route.dev === undefined ? '' : ` dev ${route.dev}`
   const via = route.gateway === undefined ? '' : ` via ${route.gateway}`
+  if (route.type === 'unreachable')
+    return `route delete unreachable ${route.dst} proto ${ROUTE_PROTOCOL} metric ${metricOf(route)}`
   return `route delete ${route.dst}${via}${device} proto ${ROUTE_PROTOCOL}`
 }
 

@@ -137,7 +137,7 @@ class Choice {
     if (same !== undefined) return same.underlay
     const passedOver: string[] = []
     for (const rule of rules) {
-      const outcome = this.#bestOf(rule)
+      const outcome = this.#withoutRoute(rule) ?? this.#bestOf(rule)
       if (typeof outcome !== 'string') {
         const { underlay } = rule.followsRoutes ? this.#stayAttached(outcome, rule) : outcome
         passedOver.push(...underlay.passedOver, ...this.#overruledFlags(rule, underlay))
@@ -150,20 +150,41 @@ class Choice {
 
   /** Returns the node's own interface if a route has selected one in another network. @throws DetachedError */
   #stayAttached(routed: Candidate, rule: UnderlayRule): Candidate {
-    const { last, previous } = this.#request
+    const { last } = this.#request
     if (last === undefined || this.#mayMoveTo(routed.link, last)) return routed
-    const name = 'interface that this node has used so far'
-    const proposals = [
-      ...byLocalAddress(last.address, name, this.#facts).proposals,
-      ...(last.attachment === undefined ? [] : byWord(last.attachment.interface, this.#facts, previous).proposals),
-    ].filter(({ link }) => link.flags.includes('UP'))
-    const own = this.#bestOf({ name, proposals, whyNone: '' })
+    const own = this.#lastInterface(last)
     if (typeof own === 'string') throw new DetachedError(last, routed.link.ifname)
     if (own.link === routed.link) return routed
     const passedOver = [
       `${routed.link.ifname} is in another network, and only --iface moves the node there (${rule.name})`,
     ]
     return { ...own, underlay: { ...own.underlay, passedOver } }
+  }
+
+  /**
+   * Returns the node's own interface if `--iface-can-reach` finds no route, as behind a guard route; else `null`.
+   * @throws DetachedError
+   */
+  #withoutRoute(rule: UnderlayRule): Candidate | null {
+    const { last } = this.#request
+    const isUnrouted = this.#options.ifaceCanReach !== undefined && this.#facts.routeToReach === null
+    if (!rule.followsRoutes || !isUnrouted || last === undefined) return null
+    if (last.attachment !== undefined && last.attachment.flags !== this.#flags) return null
+    const own = this.#lastInterface(last)
+    if (typeof own !== 'string') return own
+    const other = this.#bestOf(byDefaultRoute(this.#families, this.#facts))
+    if (typeof other === 'string') return null
+    throw new DetachedError(last, other.link.ifname)
+  }
+
+  /** The interface that the node has used so far, or why it is not usable. */
+  #lastInterface({ address, attachment }: LastUnderlay): Candidate | string {
+    const name = 'interface that this node has used so far'
+    const proposals = [
+      ...byLocalAddress(address, name, this.#facts).proposals,
+      ...(attachment === undefined ? [] : byWord(attachment.interface, this.#facts, this.#request.previous).proposals),
+    ].filter(({ link }) => link.flags.includes('UP'))
+    return this.#bestOf({ name, proposals, whyNone: '' })
   }
 
   #mayMoveTo(link: LinkInfo, last: LastUnderlay): boolean {

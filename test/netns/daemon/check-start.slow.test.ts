@@ -64,3 +64,16 @@ test('nftables behind a FORWARD policy of DROP is refused, also at a restart, un
   await expect.poll(() => statusOfHost(host).state, PATIENTLY).toBe('ready')
   await sh('! iptables -S FORWARD | grep FLANNEL-FWD')
 })
+
+test('a FORWARD policy of DROP that is set after the start degrades a node with nftables, until the printed rules exist', async () => {
+  const [host] = twoHosts()
+  const sh = (line: string) => run(['sh', '-ec', line], { namespace: host.namespace })
+  writeConfig(host.store, { ...CONFIG, EnableNFTables: true })
+  await startDaemon(host, ['--iptables-resync=1']).ready(0)
+  const gateway = statusOfHost(host).lease!.subnet.replace('.0/', '.1/')
+  await sh(`ip link add cni0 up type bridge; ip address add ${gateway} dev cni0; iptables -P FORWARD DROP`)
+  const findDrop = () => statusOfHost(host).conditions?.find(({ code }) => code === 'forward-policy-drop')
+  await expect.poll(findDrop, PATIENTLY).toMatchObject({ severity: 'degraded' })
+  await sh(findDrop()!.remedy!)
+  await expect.poll(() => statusOfHost(host).state, { timeout: 150_000 }).toBe('ready')
+}, 240_000)

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { ip, ownNamespace } from '../../support/host/own-namespace.ts'
 import { PrivateHost } from '../../support/host/private-host.ts'
+import { joinLineIn } from '../../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const WAIT = { timeout: 60_000, interval: 300 }
@@ -75,4 +76,37 @@ test('neither tunnel nor store leaves a link that is late or gone, until the ope
   await host.sh(VPN_DOWN)
   await untilKeeperSays('bring vpn0 up')
   await expectTunnelAt('192.0.2.2')
+}, 300_000)
+
+test('a VPN that keeps its address and loses its route sends nothing by the default route', async () => {
+  const [first, host] = await makeHosts()
+  const init = await first.startNode('init --iface vpn0')
+  const node = await host.startNode(joinLineIn(init.output.stdout))
+  const peer = (await readStatus(first)).node!.overlayAddress
+  await host.sh(`nft 'add table ip leaks; add chain ip leaks out { type filter hook postrouting priority 0; };
+add rule ip leaks out oifname "eth0" ip daddr 10.8.0.1 counter'`)
+  const readCodes = async () => (await readStatus(host)).conditions?.map(({ code }) => code)
+
+  await host.sh(`ip route delete 10.8.0.0/24 dev vpn0; ! ping -c 1 -W 0.3 ${peer}`)
+  await expect.poll(readCodes, WAIT).toContain('underlay-unrouted')
+  await host.sh(`ip link set vpn0 down; ! ping -c 1 -W 0.3 ${peer}`)
+  await host.sh('ip link set vpn0 up')
+  await expect.poll(readCodes, WAIT).not.toContain('underlay-unrouted')
+  await host.sh(`ping -c 1 -w 30 ${peer}`)
+  expect(await host.sh('nft list table ip leaks')).toContain('packets 0 ')
+
+  await node.interrupt()
+  expect(await host.command('leave --yes')).toMatchObject({ exitCode: 0 })
+  expect(await host.sh('ip route')).not.toContain('unreachable')
+}, 300_000)
+
+test('a restore on a new host keeps store and tunnel in the VPN of the lost host', async () => {
+  const [first, host] = await makeHosts()
+  const file = `${temporaryDirectory()}/backup`
+  const init = await first.startNode('init --iface vpn0')
+  await first.command(`backup ${file}`)
+  await init.interrupt()
+  const restored = await host.startNode(`init --restore ${file}`)
+  expect(restored.output.stdout).toContain('join 10.8.0.2 ')
+  expect((await readStatus(host)).lease).toMatchObject({ publicIp: '10.8.0.2' })
 }, 300_000)

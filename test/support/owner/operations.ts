@@ -42,6 +42,9 @@ export async function perform(operation: Operation, network: OwnedNetwork): Prom
     case 'late-link':
       return bootWithLateLink(host, network)
     case 'link-gone':
+      // The link keeps its address, and loses its route.
+      await host.machine.sh('ip link set vpn0 down')
+      await sendToPeers(host, network)
       await host.setLink('down')
       return bringLinkBack(host, network)
     case 'reload':
@@ -134,10 +137,14 @@ async function bootWithLateLink(host: OwnedHost, network: OwnedNetwork): Promise
   await Promise.all([host.boot(), afterChoiceOfUnderlay()])
 }
 
-/** Meanwhile the host sends to its peers, so that a tunnel outside the VPN would show. */
+/** Lets a tunnel outside the VPN show. */
+async function sendToPeers(host: OwnedHost, network: OwnedNetwork): Promise<void> {
+  await Promise.all(network.nodes.map(({ subnet }) => host.reaches(subnet!.split('/')[0]!)))
+}
+
 async function bringLinkBack(host: OwnedHost, network: OwnedNetwork): Promise<void> {
   await pause(LINK_GONE_MS)
-  await Promise.all(network.nodes.map(({ subnet }) => host.reaches(subnet!.split('/')[0]!)))
+  await sendToPeers(host, network)
   await network.checkProtection()
   await host.setLink('up')
 }
@@ -157,7 +164,7 @@ async function restore(
   else if (loss === 'store') await first.machine.sh(`rm -r ${STORE_DIRECTORY}`)
   else await first.machine.sh(`truncate -s 9000 ${storePaths(STORE_DIRECTORY).data}/member/snap/db`)
 
-  const printed = await first.boot(`init --restore ${network.backups[backup]} --iface vpn0 --yes`)
+  const printed = await first.boot(`init --restore ${network.backups[backup]} --yes`)
   for (const host of network.nodes.slice(1)) {
     if (host.invitation !== null && !(await network.admits(host.invitation.token))) await invite(host, first, network)
     else if (!host.isOn) await host.boot(`join ${first.address}`)

@@ -92,6 +92,19 @@ export const DEVICE_CONDITIONS = {
     remedy: awaitAddress,
     log: lostAddress,
   }),
+  'underlay-unrouted': kind({
+    severity: 'degraded',
+    about: 'underlay',
+    isOfHostSetup: true,
+    example: ['wg0', { prefix: '10.8.0.0/24' }],
+    message: ({ prefix }, name) =>
+      `${name} has no route to ${prefix}, and a guard route keeps those packets off the default route`,
+    remedy: () => 'bring that link and its routes back, or add a route to that prefix over an interface that you trust',
+    log: (_data, name, message) => ({
+      begins: ['underlay-unrouted', message],
+      ends: ['underlay-routed', `the peers on ${name} have a route again`],
+    }),
+  }),
   'underlay-fixed': kind({
     severity: 'degraded',
     about: 'underlay',

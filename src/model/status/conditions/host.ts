@@ -73,6 +73,25 @@ export const HOST_CONDITIONS = {
       ends: ['firewall-recovered', `the forward rules of ${program} are in place again`],
     }),
   }),
+  'forward-policy-drop': kind<Failed>({
+    severity: 'degraded',
+    about: 'host',
+    isOfHostSetup: true,
+    foundBy: 'forward-policy',
+    example: [
+      'FORWARD',
+      {
+        cause: 'TCP to 10.244.2.2 is dropped by the policy of FORWARD',
+        remedy: 'iptables -A FORWARD -i cni0 -o flannel.1 -j ACCEPT',
+      },
+    ],
+    message: ({ cause }) => `with EnableNFTables, iptables cuts pods off: ${cause}`,
+    remedy: ({ remedy }) => remedy,
+    log: ({ remedy }, _chain, message) => ({
+      begins: ['forward-policy-drop', withRemedy(message, remedy)],
+      ends: ['forward-policy-passed', 'the FORWARD policy no longer drops packets of pods'],
+    }),
+  }),
   'kernel-feature-missing': kind<{ readonly feature: KernelFeatureName; readonly programs: readonly string[] }>({
     severity: 'notice',
     about: 'host',

@@ -1,0 +1,155 @@
+// Keeps the guard routes of a node (guard-routes.ts), and reports when one of them stops packets to peers. A host whose default
+// routes all leave by the underlay interface needs none.
+import {
+  containsAddress,
+  formatAddress,
+  formatPrefix,
+  type Prefix,
+  type UnderlayAddress,
+} from '../../../dataplane/index.ts'
+import { inOneLine } from '../../base/errors.ts'
+import { type CheckResult, Reconciler, SAFETY_CHECK_MS, type Watch } from '../../base/reconciler.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { BACKENDS } from '../../config/backend-rows.ts'
+import { attempt, hostFailureOf } from '../../host/command.ts'
+import { batch, type RouteInfo, readLink, showJson, showSelectedRoutes } from '../../host/ip.ts'
+import { ROUTE_PROTOCOL } from '../../host/routes/route-entry.ts'
+import { type Guard, guardCommand, guardMetric, planGuards, prefixesOf } from '../../host/underlay/guard-routes.ts'
+import { ConditionLog } from '../../model/status/condition-log.ts'
+import { type Condition, condition } from '../../model/status/conditions.ts'
+import type { PolicyRoutingOptions } from './policy-routing.ts'
+
+/** Milliseconds. The interval bounds the back-off. */
+const CHECKS = { intervalMs: 60_000, idleMs: SAFETY_CHECK_MS, restMs: 2000, retryMs: 2000 }
+
+export class UnderlayGuard {
+  readonly #options: PolicyRoutingOptions
+  readonly #instance: number
+  readonly #conditionLog: ConditionLog
+  readonly #loop: Reconciler
+  readonly #nodeWatch: Watch | undefined
+  /** Interface, addresses and peers of the last check; `null` while the host needs no guard. */
+  #checkedNode: string | null = null
+
+  /** @param instance the number of this daemon among those of the host */
+  constructor(options: PolicyRoutingOptions, instance: number) {
+    const { clock, log, watch, changes } = options
+    this.#options = options
+    this.#instance = instance
+    this.#conditionLog = new ConditionLog(log)
+    this.#loop = new Reconciler({ ...CHECKS, clock, watch, check: () => this.#check() })
+    this.#nodeWatch = changes?.watch(() => {
+      if (this.#checkedNode !== null && this.#checkedNode !== this.#describeNode()) this.#loop.kick()
+    })
+  }
+
+  get conditions(): readonly Condition[] {
+    return this.#conditionLog.conditions
+  }
+
+  /** Checks now. Never rejects. */
+  run(): Promise<void> {
+    return this.#loop.run()
+  }
+
+  /** The guards stay, because a tunnel of the kernel forwards without the daemon. */
+  stop(): Promise<void> {
+    this.#nodeWatch?.stop()
+    return this.#loop.stop()
+  }
+
+  /** @throws FlanneletteError `host-command` */
+  async remove(): Promise<void> {
+    await this.#write(await this.#readGuards(), [])
+  }
+
+  async #check(): Promise<CheckResult> {
+    try {
+      this.#conditionLog.replace(await this.#sync())
+      return 'in-sync'
+    } catch (error) {
+      // The backend raises the condition of a host on which `ip` cannot be started.
+      const level = hostFailureOf(error).failure === 'other' ? 'info' : 'debug'
+      this.#options.log[level]('guard-route-failed', `cannot check the guard routes: ${inOneLine(error)}`)
+      return 'retry'
+    }
+  }
+
+  async #sync(): Promise<Condition[]> {
+    const present = await this.#readGuards()
+    const { node } = this.#options.report()
+    if (node === null) return []
+    this.#checkedNode = null
+    // Packets from an address of a loopback device may leave by any uplink.
+    const needsGuards = BACKENDS[node.backend].carrier === 'tunnel' && node.underlayLoopback === undefined
+    const addresses = new Set(needsGuards ? node.tunnels.map(({ underlayAddress }) => underlayAddress) : [])
+    const wanted: Guard[] = []
+    for (const address of addresses) wanted.push(...(await this.#plan(node.underlayInterface, address, present)))
+    await this.#write(
+      present,
+      wanted.map(({ prefix }) => prefix),
+    )
+    for (const { prefix, isRouted } of wanted) {
+      if (isRouted || !(await this.#stopsPeer(prefix))) continue
+      return [condition('underlay-unrouted', node.underlayInterface, { prefix: formatPrefix(prefix) })]
+    }
+    return []
+  }
+
+  async #plan(name: string, address: UnderlayAddress, present: readonly Prefix[]): Promise<Guard[]> {
+    const family = typeof address === 'number' ? '-4' : '-6'
+    const showRoutes = (...selector: string[]) => showJson<RouteInfo>('ip', [family, 'route', 'show', ...selector])
+    const guards = present.filter((prefix) => typeof prefix.address === typeof address)
+    const hops = (await showRoutes('default')).flatMap((route) => route.nexthops ?? [route])
+    if (guards.length === 0 && hops.every(({ dev = name }) => dev === name)) return []
+    this.#checkedNode = this.#describeNode()
+    const link = await readLink(name)
+    const routes = link === null ? [] : await showRoutes('table', 'all', 'dev', name)
+    // The selection by device leaves out a route with several next hops.
+    if (hops.some(({ dev }) => dev === name)) routes.push({ dst: 'default' })
+    return planGuards({ address, link, routes, guards, peers: this.#peerAddresses() })
+  }
+
+  /** Asks the kernel, because the operator may have routed the prefix over another interface. */
+  async #stopsPeer(prefix: Prefix): Promise<boolean> {
+    const peer = this.#peerAddresses()?.find((address) => containsAddress(prefix, address))
+    if (peer === undefined) return false
+    const { exitCode } = await attempt(['ip', 'route', 'get', formatAddress(peer)])
+    return exitCode !== 0
+  }
+
+  async #readGuards(): Promise<Prefix[]> {
+    const routes = await showSelectedRoutes(['type', 'unreachable', 'proto', `${ROUTE_PROTOCOL}`])
+    return prefixesOf(routes.filter(({ metric }) => metric === guardMetric(this.#instance)))
+  }
+
+  async #write(present: readonly Prefix[], wanted: readonly Prefix[]): Promise<void> {
+    const commands = [
+      ...difference(wanted, present).map((prefix) => guardCommand('add', prefix, this.#instance)),
+      ...difference(present, wanted).map((prefix) => guardCommand('delete', prefix, this.#instance)),
+    ]
+    await batch('ip', commands)
+    for (const command of commands) {
+      this.#options.log.info('guard-route', `changed a guard route: ${shellCommand('ip', ...command.split(' '))}`)
+    }
+  }
+
+  #peerAddresses(): UnderlayAddress[] | null {
+    const { generation, peers } = this.#options.report().peers
+    if (generation === 0) return null
+    return peers
+      .flatMap(({ attributes }) => [attributes.publicIp, attributes.publicIpv6])
+      .filter((address) => address !== null)
+  }
+
+  #describeNode(): string {
+    const { node, peers } = this.#options.report()
+    const addresses = node?.tunnels.map(({ underlayAddress }) => underlayAddress)
+    return `${node?.underlayInterface} ${addresses} ${peers.generation}`
+  }
+}
+
+function difference(prefixes: readonly Prefix[], others: readonly Prefix[]): Prefix[] {
+  const excluded = new Set(others.map(formatPrefix))
+  return prefixes.filter((prefix) => !excluded.has(formatPrefix(prefix)))
+}

@@ -1,9 +1,11 @@
 // Finds the daemons that `trace` reads: that of this node, those of a lab, or those behind given sockets.
 
-import { type FlanneletteError, usageError } from '../base/errors.ts'
+import { FlanneletteError, usageError } from '../base/errors.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
+import { runningFlannel } from '../model/instances/flanneld-process.ts'
 import { selectDaemon } from '../model/instances/registry.ts'
 import type { StatusLocation } from '../model/instances/status-source.ts'
+import { capturePipelineRemedy } from '../tools/trace/capture-pipeline.ts'
 import { daemonAt, type FoundDaemon } from '../tools/trace/daemon-at.ts'
 import { withAddresses } from '../tools/trace/journey/selection.ts'
 import type { AddressNames } from '../tools/trace/packet-trace.ts'
@@ -42,11 +44,23 @@ export async function daemonsToTrace({ lab, stateDir, apiSocket }: DaemonFlags, 
     const { stateDirectory, notice } = await selectDaemon()
     return { ...(await daemonsAt([{ stateDirectory }], filter)), skipped: notice === '' ? [] : [notice] }
   } catch (error) {
+    if ((error as FlanneletteError).code !== 'daemon-unreachable') throw error
     const labs = labNames()
-    if ((error as FlanneletteError).code !== 'daemon-unreachable' || labs.length === 0) throw error
+    if (labs.length === 0) throw (await refusalBesideFlanneld(filter)) ?? error
     if (labs.length > 1) throw usageError(`there are several labs: ${labs.join(', ')}`, 'choose one with --lab')
     return labDaemons(labs[0]!, null, filter)
   }
+}
+
+/** Keeps the error code by which scripts learn that our daemon is absent. Returns `null` unless this node runs flanneld. */
+async function refusalBesideFlanneld(filter: string): Promise<FlanneletteError | null> {
+  const program = runningFlannel()
+  if (program === undefined) return null
+  const { readFlanneldView } = await import('../tools/flanneld/view.ts')
+  // If the node cannot be read, the command captures all UDP and ICMP.
+  const view = await readFlanneldView({}).catch(() => null)
+  const remedy = capturePipelineRemedy(view?.status ?? { dataplane: 'kernel', node: null }, filter)
+  return new FlanneletteError('daemon-unreachable', `this node runs ${program}, which cannot trace packets`, { remedy })
 }
 
 /** Returns all hosts of a lab that can be traced, or the one with that namespace. @throws FlanneletteError without any */

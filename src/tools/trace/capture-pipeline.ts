@@ -13,7 +13,7 @@ import { backendOf } from '../../model/status/status-backend.ts'
 export function capturePipelineRemedy(status: Pick<DaemonStatus, 'dataplane' | 'node'>, inner: string): string {
   const tcpdump = shellCommand('tcpdump', '-Uni', 'any', '-w', '-', captureTerms(status).join(' or '))
   const explain = shellCommand('flannelette', 'explain', ...(inner === '' ? [] : ['--inner', inner]))
-  return `capture them on that node, and press Ctrl-C for the verdict: ${tcpdump} | ${explain}`
+  return `capture them on the node, and press Ctrl-C for the verdict: ${tcpdump} | ${explain}`
 }
 
 function captureTerms(status: Pick<DaemonStatus, 'dataplane' | 'node'>): string[] {

@@ -197,10 +197,19 @@ describe('a value of our chart', () => {
     },
   )
 
-  test('livenessProbe.httpGet replaces the command of the probe', () => {
-    const httpGet = { host: '127.0.0.1', path: '/healthz', port: 8081 }
-    const { livenessProbe } = render({ livenessProbe: { httpGet } }).daemon
-    expect(livenessProbe.httpGet).toEqual(httpGet)
+  test.for([
+    { httpGet: { host: '127.0.0.1', path: '/healthz', port: 8081 } },
+    { tcpSocket: { port: 8081 } },
+    { grpc: { port: 9000 } },
+    { exec: { command: ['flannelette', 'status'] } },
+  ])('livenessProbe: %j is the only handler of the probe', (handler) => {
+    const { livenessProbe } = render({ livenessProbe: handler }).daemon
+    expect(livenessProbe).toEqual({ ...handler, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 6 })
+  })
+
+  test.for(['0.3.0', 'v0.4.0-arm64'])('the image %s, which writes no heartbeat, is probed on its port', (tag) => {
+    const { livenessProbe } = render({ 'image.tag': tag, healthzPort: 9099 }).daemon
+    expect(livenessProbe.httpGet).toEqual({ path: '/healthz', port: 9099 })
     expect(livenessProbe).not.toHaveProperty('exec')
   })
 

@@ -120,6 +120,7 @@ spec:
             failureThreshold: 2
           # The supervisor replaces a daemon that hangs within seconds. This probe acts if the supervisor hangs, too.
           # It uses no port, because a pod with that hostPort would get the request. An older image has no heartbeat, and passes.
+          # A patch that gives this probe another handler must also set `exec: null`.
           livenessProbe:
             exec:
               command:

@@ -142,7 +142,15 @@ spec:
             {{- toYaml $values.readinessProbe | nindent 12 }}
           {{- if $values.healthzPort }}
           livenessProbe:
-            {{- if not $values.livenessProbe.httpGet }}
+            {{- $probe := $values.livenessProbe }}
+            {{- if or $probe.httpGet $probe.tcpSocket $probe.grpc $probe.exec }}
+            {{- /* A probe has one handler, and the values name it. */}}
+            {{- else if regexMatch `^v?0\.[34]\.\d+(-|$)` (toString $values.image.tag) }}
+            {{- /* The images of these releases write no heartbeat. */}}
+            httpGet:
+              path: /healthz
+              port: {{ $values.healthzPort }}
+            {{- else }}
             exec:
               command:
                 - sh
@@ -151,7 +159,7 @@ spec:
                   stale=$(find /run/flannelette/ready.heartbeat -mmin +0.25 2>/dev/null)
                   test -z "$stale" || { echo "the supervisor has shown no heartbeat for 15 s"; exit 1; }
             {{- end }}
-            {{- toYaml $values.livenessProbe | nindent 12 }}
+            {{- toYaml $probe | nindent 12 }}
           {{- end }}
           resources: {{ toJson $values.resources }}
           securityContext:

@@ -25,7 +25,7 @@ export function readSubnetEnv(path: string): SubnetEnv {
       CNI_CODE.tryAgainLater,
       `${path} ${why}`,
       // A node of Kubernetes has no flannelette outside the daemon's pod.
-      'the daemon of this node writes it when it is ready; its log says why it is not (Kubernetes: kubectl -n kube-flannel logs -l app=flannel --prefix; systemd: journalctl -u flannelette)',
+      'the daemon of this node writes it when it is ready; its log says why it is not (Kubernetes: kubectl logs of the flannel pod on this node, which kubectl get pods -A -o wide lists; systemd: journalctl -u flannelette)',
     )
   let values: ReadonlyMap<string, string>
   try {

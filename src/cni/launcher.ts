@@ -10,7 +10,7 @@ const RUNTIME_MISSING = JSON.stringify({
   code: CNI_CODE.internal,
   msg: '%s, the copy of Node.js that runs this plugin, is missing or not executable',
   details:
-    'copy that hidden file along with the plugin, or install the plugin again (Kubernetes: kubectl -n kube-flannel rollout restart daemonset; with the package: flannelette install-cni PATH)',
+    'copy that hidden file along with the plugin, or install the plugin again (Kubernetes: restart the DaemonSet of flannelette; with the package: flannelette install-cni PATH)',
 })
 /** A shell runs the second line, and Node.js reads it as a string and a comment. */
 const FIRST_WORDS = "#!/bin/sh\n':' //; "

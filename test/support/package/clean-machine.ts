@@ -20,6 +20,9 @@ const ENVIRONMENT = ['env', '-i', 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin
 const BOOT = `
 mount -t tmpfs tmpfs "$2" && cd "$2" && mkdir upper work root cgroup containers
 mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" root
+# The root has a copy of this machine's file, whose name server no test may ask.
+rm -f root/etc/resolv.conf
+echo nameserver 127.0.0.1 >root/etc/resolv.conf
 mount -t cgroup2 cgroup2 cgroup
 [ ! -e root/usr/bin/podman ] || storage=--bind=$2/containers:/var/lib/containers
 while read -r namespace; do

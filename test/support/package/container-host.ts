@@ -117,6 +117,8 @@ export class Switch {
   /** Boots a host to its default target. Commands run in `shared`. */
   async boot(number: number, root: string, shared: string, address?: string): Promise<CleanMachine> {
     const machine = await CleanMachine.boot(this.connect(number, address), shared, { root, target: 'default.target' })
+    // The engines would replace a name server on loopback with a public one.
+    await machine.run(`echo nameserver ${GATEWAY} >/etc/resolv.conf`)
     await machine.run(`echo host${number} >/etc/hostname; hostname host${number}\n${PREPARE}`)
     return machine
   }

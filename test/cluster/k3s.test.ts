@@ -12,6 +12,7 @@ import { until } from '../support/cluster/until.ts'
 import { deleteWorkloads, startWorkload, startWorkloads } from '../support/cluster/workloads.ts'
 import { TaskPage } from '../support/docs/task-page.ts'
 
+const INSTALL = 'The whole cluster'
 const NO_FLANNELD = 'there is no flanneld in PATH'
 
 const page = new TaskPage('docs/k3s.md')
@@ -54,10 +55,10 @@ async function taints(): Promise<string> {
 }
 
 test('the undo of an install with the wrong podCidr leaves no node tainted', async () => {
-  await step('A new cluster', 1)
+  await step(INSTALL, 2)
   for (const node of NODES) await k3s.restart(node)
-  await step('A new cluster', 3, NODES)
-  const install = page.commands('A new cluster', 4).replace(/\n.*rollout status.*/, ' --set podCidr=10.99.0.0/16')
+  await step(INSTALL, 1, NODES)
+  const install = page.commands(INSTALL, 5).replace(/\n.*rollout status.*/, ' --set podCidr=10.99.0.0/16')
   await k3s.run(SERVER, install)
   await until('the failure of both daemons', async () => (await unavailableNodes()) === NODES.length)
   await until('the taint', async () => (await taints()).includes('network-unavailable'))
@@ -80,10 +81,11 @@ test('without a registry the manifest alone starts the daemons, whose doctor nam
 })
 
 test('a new cluster: the board forwards in userspace, the other node in the kernel, and every path works', async () => {
-  await step('A new cluster', 3, NODES)
-  await step('A new cluster', 4)
+  await step(INSTALL, 1, NODES)
+  await step(INSTALL, 5)
 
-  const statuses = (await step('A new cluster', 5)).replace(/\s+/g, ' ')
+  const printed = await Promise.all(NODES.map((node) => inDaemonPod(cluster(), node, ['flannelette', 'status'])))
+  const statuses = printed.join('').replace(/\s+/g, ' ')
   expect(statuses).toContain('kernel dataplane (auto: this kernel has vxlan devices)')
   expect(statuses).toMatch(/userspace dataplane, \w+ \(auto: this kernel has no vxlan devices\)/)
   await expectMixedCluster()
@@ -124,11 +126,11 @@ test('an existing cluster: the board joins, and the other node keeps its device 
   await until('the Node of the board', () => cluster().read(`/api/v1/nodes/${BOARD}`))
   await cluster().on(BOARD, ['rm', '-r', '/opt/cni/bin'])
 
-  await step('An existing cluster', 1, NODES)
-  await step('An existing cluster', 2)
-  await step('An existing cluster', 3)
-  await step('An existing cluster', 4, [BOARD])
-  await step('An existing cluster', 5)
+  await step(INSTALL, 1, NODES)
+  await step(INSTALL, 2)
+  await step(INSTALL, 3)
+  await step(INSTALL, 4, [BOARD])
+  await step(INSTALL, 5)
 
   // The links must lead to the plugins after an upgrade of k3s, too.
   await k3s.unpack('next-release')
@@ -146,7 +148,7 @@ test('after the undo, a board that is the only server runs pods that reach the o
   const title = 'A board that is the only server'
   const agent = SERVER
   k3s.server = BOARD
-  await step('An existing cluster', 2, [BOARD])
+  await step(INSTALL, 2, [BOARD])
 
   for (const number of [1, 2, 3]) await step('Undo', number, [BOARD])
   await step('Undo', 4, NODES)

@@ -30,6 +30,7 @@ const ROWS: readonly (readonly [debianPackage: string, neededBy: string, names: 
   ['docker.io', 'docker-network', 'docker'],
   ['kmod', 'the unit, to load modules that the daemon may not load itself', 'modprobe'],
   ['systemd', 'services, on a host with systemd', 'systemctl journalctl networkctl'],
+  ['firewalld', 'doctor, on a host with firewalld', 'firewall-cmd'],
   ['network-manager', 'doctor, on a host with NetworkManager', 'nmcli'],
   ['util-linux', "attach, the lab, and the check of Docker's veths", 'nsenter unshare flock'],
   ['util-linux', 'nothing: without it a monitor ends a little later than a killed daemon', 'setpriv'],

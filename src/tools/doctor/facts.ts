@@ -155,6 +155,8 @@ export interface Facts {
   readonly cniConfigs: readonly CniConfig[] | null
   /** The plugins of the first CNI config; `null` if it is not flannel's, or their directory is unknown. */
   readonly cniPlugins: CniPlugins | null
+  /** The bridges of Docker in firewalld's zone for pods. */
+  readonly misplacedBridges?: readonly string[] | null
   /** The folders in which host-local reserves the addresses of pods. */
   readonly reservations: Reading<readonly ReservationFolder[]>
 }

@@ -14,6 +14,7 @@ import { readRegularFile } from '../../base/own-file.ts'
 import { isCniConfigName, pluginsIn } from '../../host/cni-config.ts'
 import { attempt, firstLine, isInstalled, MissingProgramError, run, TimeLimitError } from '../../host/command.ts'
 import { cpuLimitReader } from '../../host/cpu-limits.ts'
+import { readMisplacedBridges } from '../../host/firewall/remedy/docker-zone.ts'
 import { readFeatures } from '../../host/interface.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
 import { type KernelTrial, tryKernel } from '../../host/kernel-trial.ts'
@@ -127,6 +128,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
       readCniPlugins(firstCniConfig(options.cniDirectory)),
     ),
     podPorts: network.links.readable && !options.preflight ? await readPodPorts(network.links.value) : [],
+    misplacedBridges: await readFor('docker-zone', 'zones of firewalld', readMisplacedBridges),
     reservations: await attemptRead(async () => readReservations(options.cniDirectory)),
     ...(options.storePorts && { storePorts: options.storePorts }),
     optionsFile: await readUnitOptions(options, view, pid),

@@ -111,7 +111,7 @@ class ManagedHost {
   }
 }
 
-async function expectTraffic(host: ManagedHost, peer: ManagedHost, engine: Engine, when: string): Promise<void> {
+export async function expectTraffic(host: ManagedHost, peer: ManagedHost, engine: Engine, when: string): Promise<void> {
   const response = (what: string, fetch: () => Promise<string>) =>
     expect.poll(fetch, { ...HOST_POLL, message: `${what} of host${host.port} ${when}` })
   await response('peer', () => host.fetchInContainer(peer.webAddress)).toBe(`host${peer.port}`)
@@ -131,18 +131,27 @@ async function expectClosedService(host: ManagedHost, peer: ManagedHost): Promis
   expect(responses).not.toContain(`host${host.port}`)
 }
 
+interface ManagedNetwork {
+  readonly lan: Switch
+  readonly first: ManagedHost
+  readonly onBoth: (step: (host: ManagedHost, peer: ManagedHost) => Promise<unknown>) => Promise<unknown>
+}
+
 interface Variant {
   /** Of Debian, on the first host and on the one that joins. */
   readonly versions?: readonly (keyof typeof MANAGER_ROOTS)[]
   readonly backend?: string
+  /** Commands that change the defaults of the manager. */
+  readonly settings?: string
 }
 
-export async function tryManager(
+/** Boots two hosts, and starts a container on each. Types the commands that are printed on the way. */
+export async function startManagedHosts(
   context: TestContext,
   name: Manager,
   engine: Engine,
-  { versions = [12, 13], backend = 'vxlan' }: Variant = {},
-): Promise<void> {
+  { versions = [12, 13], backend = 'vxlan', settings = '' }: Variant = {},
+): Promise<ManagedNetwork> {
   const roots = versions.map((version) => MANAGER_ROOTS[version])
   const obstacle = packageObstacle(...roots)
   if (obstacle !== null) context.skip(obstacle)
@@ -153,7 +162,7 @@ export async function tryManager(
   lan.serveOutside()
   const boot = async (port: number): Promise<ManagedHost> => {
     const host = new ManagedHost(await lan.boot(port, roots[port - 1]!, release), port, engine)
-    await host.machine.run(`echo nameserver ${GATEWAY} >/etc/resolv.conf\n${manager.start(host.address)}`)
+    await host.machine.run(`${manager.start(host.address)}\n${settings}`)
     if (engine === 'docker') await startDocker(host.machine)
     await host.machine.run('dpkg --install flannelette_*.deb')
     return host
@@ -164,6 +173,17 @@ export async function tryManager(
 
   await second.follow(JOIN_LINE.exec(await first.follow(`flannelette init --backend ${backend}`))![0])
   await onBoth((host) => host.startWeb())
+  return { lan, first, onBoth }
+}
+
+export async function tryManager(
+  context: TestContext,
+  name: Manager,
+  engine: Engine,
+  variant?: Variant,
+): Promise<void> {
+  const manager = MANAGERS[name]
+  const { lan, first, onBoth } = await startManagedHosts(context, name, engine, variant)
   await onBoth(async (host) => {
     const printed = await host.follow('flannelette doctor || true')
     // Only doctor reports a network manager. For a firewall, a command of doctor would be a second round.

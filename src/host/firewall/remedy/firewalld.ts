@@ -1,12 +1,13 @@
 // Remedies in the commands of firewalld. Policies need its version 0.9.
 import { ipv4 } from '../../../../dataplane/index.ts'
+import { familyOf } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { isDockerBridge, isPodmanBridge } from '../../engine-bridges.ts'
 import type { RuleName } from '../verdict/ruleset.ts'
 import type { Passage } from './passage.ts'
 
 /** Holds the overlay devices and the bridges of pods. The zone `trusted` would open all services of this host to pods. */
-const ZONE = 'flannel'
+export const POD_ZONE = 'flannel'
 /** The devices of all backends, so that the zone outlasts a change of the backend. */
 const OVERLAY_DEVICES = 'flannel+'
 
@@ -15,7 +16,9 @@ export function firewalldCommands(passages: readonly Passage[], rule: RuleName):
   if (passages.some(({ direction }) => direction === 'output')) return null
   if (passages.every(({ kind }) => kind === 'tunnel' || kind === 'store')) return portCommands(passages, rule)
   const requests = passages.filter(({ isReply }) => !isReply)
-  return requests.every(({ sources }) => sources.length > 0) ? podCommands(requests) : null
+  if (requests.some(({ sources }) => sources.length === 0)) return null
+  const bridges = [...new Set(requests.flatMap(bridgesOf))].sort()
+  return podZoneCommands(bridges, sourcesOf(requests), sourcesOf(requests.filter(isRouted)))
 }
 
 function portCommands(passages: readonly Passage[], rule: RuleName): string[] {
@@ -46,28 +49,29 @@ function zoneOption({ chain, text }: RuleName): string[] {
 /**
  * Allows all that pods need, whichever passage is closed. A bridge loses what its previous zone allowed, and the reload
  * ends the exception that Podman has made for its running containers.
+ * @param routedNetworks those of the pod networks that have direct routes
  */
-function podCommands(passages: readonly Passage[]): string[] {
-  const bridges = [...new Set(passages.flatMap(bridgesOf))].sort()
+export function podZoneCommands(
+  bridges: readonly string[],
+  networks: readonly string[],
+  routedNetworks: readonly string[] = [],
+): string[] {
   const hasPodman = bridges.some(isPodmanBridge)
   // Docker puts its bridges into its own zone, and does not start if another zone has one (ZONE_CONFLICT).
   const members = [OVERLAY_DEVICES, ...bridges.filter((bridge) => !isDockerBridge(bridge))]
   // That zone stops no packet, so a stopped bridge is in another one.
   const misplaced = bridges.filter(isDockerBridge)
-  const fromPods = richRules(passages, (network) => `source address=${network}`)
-  const toNameServer = richRules(passages, (network) => `destination address=${network} service name=dns`)
+  const fromPods = richRules(networks, (network) => `source address=${network}`)
+  const toNameServer = richRules(networks, (network) => `destination address=${network} service name=dns`)
   // Direct routes arrive on the underlay interface, which must stay in its zone.
-  const routed = richRules(
-    passages.filter(isRouted),
-    (network) => `source address=${network} destination address=${network}`,
-  )
+  const routed = richRules(routedNetworks, (network) => `source address=${network} destination address=${network}`)
   return [
-    create(`--new-zone=${ZONE}`),
-    ...misplaced.map((bridge) => permanent(`--zone=${ZONE}`, `--remove-interface=${bridge}`)),
-    permanent(`--zone=${ZONE}`, ...members.map((device) => `--add-interface=${device}`)),
-    ...(hasPodman ? [permanent(`--zone=${ZONE}`, ...toNameServer)] : []),
-    ...policyCommands('flannel-pods', ZONE, fromPods),
-    ...(routed.length > 0 ? policyCommands('flannel-routes', 'ANY', routed) : []),
+    create(`--new-zone=${POD_ZONE}`),
+    ...misplaced.map((bridge) => permanent(`--zone=${POD_ZONE}`, `--remove-interface=${bridge}`)),
+    permanent(`--zone=${POD_ZONE}`, ...members.map((device) => `--add-interface=${device}`)),
+    ...(hasPodman ? [permanent(`--zone=${POD_ZONE}`, ...toNameServer)] : []),
+    ...policyCommands('flannel-pods', POD_ZONE, fromPods),
+    ...policyCommands('flannel-routes', 'ANY', routed),
     'firewall-cmd --reload',
     // The reload of firewalld 1 also removes the rules of published ports, and only Docker restores its own.
     ...(hasPodman ? ['podman network reload --all'] : []),
@@ -75,16 +79,18 @@ function podCommands(passages: readonly Passage[]): string[] {
 }
 
 function policyCommands(name: string, ingressZone: string, rules: readonly string[]): string[] {
+  if (rules.length === 0) return []
   const settings = [[`--add-ingress-zone=${ingressZone}`], ['--add-egress-zone=ANY'], rules]
   return [create(`--new-policy=${name}`), ...settings.map((words) => permanent(`--policy=${name}`, ...words))]
 }
 
 /** Returns the options that accept `match` for the pod network of each family. */
-function richRules(passages: readonly Passage[], match: (network: string) => string): string[] {
-  const rules = passages.flatMap(({ family, sources }) =>
-    sources.map((network) => `--add-rich-rule=rule family=${family} ${match(network)} accept`),
-  )
-  return [...new Set(rules)]
+function richRules(networks: readonly string[], match: (network: string) => string): string[] {
+  return networks.map((network) => `--add-rich-rule=rule family=${familyOf(network)} ${match(network)} accept`)
+}
+
+function sourcesOf(passages: readonly Passage[]): string[] {
+  return [...new Set(passages.flatMap(({ sources }) => sources))]
 }
 
 /** Returns the bridge whose own packets are stopped, and that of Podman in any case. */

@@ -1,9 +1,11 @@
 // Checks of this host's forwarding of pod packets: forwarding settings, filters, programs that manage its devices.
 
+import { formatPrefix } from '../../../../dataplane/index.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { namedFew } from '../../../base/text.ts'
 import { DOCKER_BRIDGE } from '../../../host/engine-bridges.ts'
+import { zoneConflict } from '../../../host/firewall/remedy/docker-zone.ts'
 import { closedSettings } from '../../../host/forwarding.ts'
 import { featureRemedy, KERNEL_FEATURES } from '../../../host/kernel-features.ts'
 import { type Check, type Facts, type ManagedDevice, overlayNames } from '../facts.ts'
@@ -18,6 +20,7 @@ export const HOST_CHECKS: readonly Check[] = [
   { id: 'ip-forward', preflight: true, judge: ipForward },
   { id: 'router-advertisements', judge: routerAdvertisements },
   { id: 'forward-policy', preflight: true, judge: forwardPolicy },
+  { id: 'docker-zone', judge: dockerZone },
   { id: 'br-netfilter', preflight: true, judge: bridgeNetfilter },
   { id: 'managed-device', preflight: true, appliesTo: hasTunnel, judge: managedDevice },
 ]
@@ -51,6 +54,14 @@ function devicesFromPeers(family: IpFamily, facts: Facts): string[] {
   const devices = carriedNetworks(facts).flatMap((one) => (one.family === family && one.device ? [one.device] : []))
   const isRouted = status.dataplane === 'routes' || peers.some(({ ways }) => ways?.some(({ way }) => way === 'direct'))
   return isRouted ? [...devices, status.node.underlayInterface] : devices
+}
+
+function dockerZone(facts: Facts): Finding[] {
+  const bridges = facts.misplacedBridges ?? []
+  if (bridges.length === 0) return []
+  const networks = carriedNetworks(facts).map(({ network }) => formatPrefix(network))
+  const { message, remedy } = zoneConflict(bridges, networks)
+  return [error(message, remedy)]
 }
 
 /** The devices that carry packets of pods. */

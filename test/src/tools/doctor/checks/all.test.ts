@@ -33,6 +33,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
     'source-filter',
     'cloud-routes',
     ...ofTunnels,
+    'docker-zone',
     'pods-outside',
     'pods-dns',
     'peer-matrix',

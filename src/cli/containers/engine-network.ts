@@ -8,6 +8,7 @@ import {
   type ContainerEngine,
   DOCKER,
   ENGINE_NETWORK,
+  type NetworkOptions,
   type NetworkRemoval,
   type NetworkSetup,
   PODMAN,
@@ -22,7 +23,7 @@ import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 import { firewallWarnings } from './firewall-warnings.ts'
 import { requireRootFor } from './require-root.ts'
 
-interface Flags {
+interface Flags extends NetworkOptions {
   readonly output: OutputForm
   readonly remove?: true
 }
@@ -30,7 +31,7 @@ interface Flags {
 /** What differs between the two commands. */
 interface EngineCommand {
   readonly engine: ContainerEngine
-  readonly setUp: (host: ContainerHost) => Promise<NetworkSetup>
+  readonly setUp: (host: ContainerHost, options: NetworkOptions) => Promise<NetworkSetup>
   readonly remove: (stateDirectory: string) => Promise<NetworkRemoval>
   /** For the help: what `--remove` removes, and the programs that the command needs. */
   readonly parts: string
@@ -39,6 +40,7 @@ interface EngineCommand {
   readonly warnings: (setup: NetworkSetup) => string[]
 }
 
+const CHANGING_ADDRESSES = 'a container may get another address at each start; for fixed addresses, add --fixed-range'
 const NO_SERVICE = 'flannelette.service does not run the daemon, so repeat this command'
 
 export function podmanNetworkCommand(writers: Writers): CliCommand {
@@ -72,11 +74,13 @@ function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand 
   const report = (changes: readonly string[]) => err(`${changes.join('\n') || 'nothing had to change'}\n`)
   return new CliCommand(`${program}-network`)
     .description(`set up a ${name} network whose containers are in the pod network`)
+    .option('--fixed-range', 'keep half of the addresses for containers with --ip, until --remove')
     .option('--remove', `remove ${kind.parts}`)
     .option('--subnet-file <path>', "this node's subnet.env", DEFAULT_SUBNET_FILE)
     .option('--state-dir <path>', 'state directory of the node', DEFAULT_STATE_DIRECTORY)
     .outputForms()
     .example(`flannelette ${program}-network`, `then start containers with ${run}`)
+    .example(`flannelette ${program}-network --fixed-range`, 'for servers whose address must outlast a reboot')
     .example(`flannelette ${program}-network --remove`, 'remove it after its last container')
     .note(
       "The network has the upper half of the node's subnet and the MTU of the pods. " +
@@ -86,7 +90,7 @@ function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand 
       failed: `the node has no subnet, ${kind.programs} is missing or fails, or containers still use the network`,
       notPermitted: 'not permitted',
     })
-    .action(async ({ output, remove }: Flags, command: CliCommand) => {
+    .action(async ({ output, remove, ...options }: Flags, command: CliCommand) => {
       requireRootFor(command)
       const subnetFile = resolve(nodeFile(command, 'subnetFile', (host) => host.subnetFile))
       const stateDirectory = resolve(nodeFile(command, 'stateDir', (host) => host.stateDirectory))
@@ -96,9 +100,10 @@ function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand 
         if (failure !== null) throw failure
         return out(resultText(output, { network: ENGINE_NETWORK, changes }))
       }
-      const setup = await kind.setUp({ subnetFile, stateDirectory })
+      const setup = await kind.setUp({ subnetFile, stateDirectory }, options)
       const { share, changes } = setup
       report(changes)
+      if (changes.length > 0 && !setup.hasFixedRange) err(`${CHANGING_ADDRESSES}\n`)
       for (const warning of kind.warnings(setup)) err(`${warning}\n`)
       err(await firewallWarnings(stateDirectory, share.ipMasq))
       const { subnets, mtuBytes } = share

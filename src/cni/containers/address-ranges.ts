@@ -1,5 +1,7 @@
 // Divides the subnet of an engine's network between addresses that the engine chooses and those that the operator fixes
 // with `--ip`. Neither engine reserves the fixed address of a stopped container, so another one could take it after a boot.
+import { existsSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
 import {
   formatAddress,
   formatPrefix,
@@ -8,6 +10,8 @@ import {
   parseIpPrefix,
   prefixBehind,
 } from '../../../dataplane/index.ts'
+import { writeFileAtomically } from '../../base/atomic-file.ts'
+import { FlanneletteError } from '../../base/errors.ts'
 import { offsetAddress } from '../../config/subnet-addresses.ts'
 
 /** A smaller subnet has at most five addresses for containers, and is not divided. */
@@ -18,7 +22,32 @@ export interface AddressRange {
   readonly last: string
 }
 
-export function hasRoomForFixedRange(subnets: readonly string[]): boolean {
+/**
+ * Returns whether the network needs the range: the operator asks for it now, or did so earlier and the subnets still have room.
+ * @throws FlanneletteError `config-invalid`
+ */
+export function needsFixedRange(subnets: readonly string[], stateDirectory: string, isRequested: boolean): boolean {
+  if (hasRoomForFixedRange(subnets)) return isRequested || existsSync(recordFile(stateDirectory))
+  if (!isRequested) return false
+  throw new FlanneletteError('config-invalid', `${subnets.join(', ')} is too small for a range of fixed addresses`, {
+    remedy: 'leave --fixed-range out and give every container a fixed address, or give each node at least a /27',
+  })
+}
+
+/** The record outlasts the network, which a `prune` of the engine removes and the next start of the daemon creates again. */
+export function recordFixedRange(stateDirectory: string): void {
+  writeFileAtomically(recordFile(stateDirectory), '', { mode: 0o644, durable: true })
+}
+
+export function forgetFixedRange(stateDirectory: string): void {
+  rmSync(recordFile(stateDirectory), { force: true })
+}
+
+function recordFile(stateDirectory: string): string {
+  return join(stateDirectory, 'fixed-range')
+}
+
+function hasRoomForFixedRange(subnets: readonly string[]): boolean {
   return subnets
     .map((subnet) => parseIpPrefix(subnet)!)
     .every(({ address, length }) => (typeof address === 'number' ? 32 : 128) - length >= MIN_HOST_BITS)

@@ -6,13 +6,15 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import { DOCKER_BRIDGE } from '../../host/engine-bridges.ts'
-import { hasRoomForFixedRange } from './address-ranges.ts'
+import { readMisplacedBridges, zoneConflict } from '../../host/firewall/remedy/docker-zone.ts'
+import { forgetFixedRange, needsFixedRange, recordFixedRange } from './address-ranges.ts'
 import { creationOptions, describePresent, describeWanted, type InspectedNetwork } from './docker-settings.ts'
 import {
   DOCKER,
   ENGINE_NETWORK,
   foreignNetworkError,
   hasNetwork,
+  type NetworkOptions,
   type NetworkRemoval,
   type NetworkSetup,
   OWN_LABEL,
@@ -21,6 +23,7 @@ import {
   refuseNetworkOf,
   removeUnusedNetwork,
   runEngine,
+  whyOutdated,
 } from './engine-network.ts'
 import { installEngineUnit, isDaemonService, removeEngineUnit } from './engine-unit.ts'
 import { type ContainerHost, readShare, refuseSharedAddresses } from './subnet-share.ts'
@@ -32,29 +35,32 @@ interface DockerServer {
 }
 
 /** Brings network and unit to the state that subnet.env and Docker's version call for. @throws FlanneletteError */
-export async function setUpDockerNetwork(host: ContainerHost): Promise<NetworkSetup> {
+export async function setUpDockerNetwork(
+  host: ContainerHost,
+  { fixedRange = false }: NetworkOptions = {},
+): Promise<NetworkSetup> {
   const share = readShare(host.subnetFile, 'upper')
   refuseNetworkOf(PODMAN, host.stateDirectory)
-  const version = await readMajorVersion()
+  const version = await readMajorVersion(share.networks)
   const present = await inspectNetwork()
-  const wantsFixedRange = present === null || (present.IPAM.Config ?? []).some(({ IPRange }) => Boolean(IPRange))
-  const hasFixedRange = wantsFixedRange && hasRoomForFixedRange(share.subnets)
+  const hasFixedRange = needsFixedRange(share.subnets, host.stateDirectory, fixedRange)
   const options = creationOptions(share, version, hasFixedRange)
   if (present !== null && !isOwn(present)) throw foreignNetworkError(DOCKER)
   await refuseSharedAddresses(share, present === null ? null : DOCKER_BRIDGE)
 
   const changes: string[] = []
-  const before = present && describePresent(present)
   const wanted = describeWanted(share, version)
+  const outdated = present && whyOutdated(describePresent(present), wanted, hasFixedRange && !hasRange(present))
   // The record comes first, so that `leave` finds a network whose creation was interrupted.
   if (!hasNetwork(DOCKER, host.stateDirectory)) {
     writeFileAtomically(DOCKER.recordFile(host.stateDirectory), '', { mode: 0o644, durable: true })
   }
-  if (before !== wanted) {
-    if (before !== null) changes.push(await removeUnusedNetwork(DOCKER, `has ${before}, and this node needs ${wanted}`))
+  if (present === null || outdated !== null) {
+    if (outdated !== null) changes.push(await removeUnusedNetwork(DOCKER, outdated))
     await runEngine(DOCKER, 'network', 'create', ...options, '--label', `${OWN_LABEL}=true`, ENGINE_NETWORK)
     changes.push(`created the Docker network ${ENGINE_NETWORK} with ${wanted}`)
   }
+  if (fixedRange) recordFixedRange(host.stateDirectory)
   const isPersistent = await isDaemonService()
   if (isPersistent) changes.push(...(await installEngineUnit(DOCKER, host)))
   return { share, hasFixedRange, changes, isPersistent }
@@ -75,6 +81,7 @@ export async function removeDockerNetwork(stateDirectory: string): Promise<Netwo
 }
 
 export function forgetDockerNetwork(stateDirectory: string): void {
+  forgetFixedRange(stateDirectory)
   rmSync(DOCKER.recordFile(stateDirectory), { force: true })
 }
 
@@ -99,9 +106,14 @@ async function findOwnNetwork(): Promise<{ isPresent: boolean; failure: Flannele
 }
 
 /** The version of the daemon counts, not that of the client. @throws FlanneletteError `host-command` */
-async function readMajorVersion(): Promise<number> {
+async function readMajorVersion(podNetworks: readonly string[]): Promise<number> {
   if (!isInstalled('docker')) throw new MissingProgramError('docker')
-  const printed = await runEngine(DOCKER, 'version', '--format', '{{json .Server}}').catch((cause: Error) => {
+  const printed = await runEngine(DOCKER, 'version', '--format', '{{json .Server}}').catch(async (cause: Error) => {
+    const bridges = await readMisplacedBridges()
+    if (bridges.length > 0) {
+      const { message, remedy } = zoneConflict(bridges, podNetworks)
+      throw new FlanneletteError('host-command', message, { remedy, cause })
+    }
     const remedy =
       'start Docker, as with systemctl start docker; if docker is only a name of Podman, use podman-network'
     throw new FlanneletteError('host-command', cause.message, { remedy, cause })
@@ -120,6 +132,10 @@ async function inspectNetwork(): Promise<InspectedNetwork | null> {
   const names = await runEngine(DOCKER, 'network', 'ls', '--format', '{{.Name}}')
   if (!names.split('\n').includes(ENGINE_NETWORK)) return null
   return JSON.parse(await runEngine(DOCKER, 'network', 'inspect', ENGINE_NETWORK))[0]
+}
+
+function hasRange({ IPAM }: InspectedNetwork): boolean {
+  return (IPAM.Config ?? []).some(({ IPRange }) => Boolean(IPRange))
 }
 
 function isOwn({ Labels }: InspectedNetwork): boolean {

@@ -39,6 +39,10 @@ export const DOCKER: ContainerEngine = {
   recordFile: (stateDirectory) => join(stateDirectory, 'docker-network'),
 }
 
+export interface NetworkOptions {
+  readonly fixedRange?: boolean
+}
+
 export interface NetworkSetup {
   readonly share: SubnetEnv
   /** True if the engine leaves a range to `--ip`. A network that is created again keeps this property. */
@@ -107,6 +111,12 @@ export async function removeUnusedNetwork(engine: ContainerEngine, predicate: st
   await refuseContainers(engine, predicate)
   await runEngine(engine, 'network', 'rm', ENGINE_NETWORK)
   return `removed the ${engine.name} network ${ENGINE_NETWORK}`
+}
+
+/** Returns why an existing network must be created again, as a predicate; `null` if it can stay. */
+export function whyOutdated(present: string, wanted: string, lacksFixedRange: boolean): string | null {
+  if (present !== wanted) return `has ${present}, and this node needs ${wanted}`
+  return lacksFixedRange ? 'must be created again to get a range for fixed addresses' : null
 }
 
 export function describeShare(subnets: readonly string[], mtuBytes: number): string {

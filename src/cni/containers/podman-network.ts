@@ -7,7 +7,7 @@ import { attempt, commandFailure, isInstalled, MissingProgramError, run } from '
 import { containerRulesFile, findLostTables } from '../../host/firewall/container-rules.ts'
 import { KernelRefusal, programFailure } from '../../host/firewall/program-failure.ts'
 import { KERNEL_FEATURES } from '../../host/kernel-features.ts'
-import { hasRoomForFixedRange, subnetOptions } from './address-ranges.ts'
+import { forgetFixedRange, needsFixedRange, recordFixedRange, subnetOptions } from './address-ranges.ts'
 import {
   DOCKER,
   describeShare,
@@ -15,6 +15,7 @@ import {
   ENGINE_NETWORK,
   foreignNetworkError,
   hasNetwork,
+  type NetworkOptions,
   type NetworkRemoval,
   type NetworkSetup,
   OWN_LABEL,
@@ -23,6 +24,7 @@ import {
   refuseNetworkOf,
   removeUnusedNetwork,
   runEngine,
+  whyOutdated,
 } from './engine-network.ts'
 import { installEngineUnit, isDaemonService, removeEngineUnit } from './engine-unit.ts'
 import { NO_PODMAN_RULES, podmanRules } from './podman-rules.ts'
@@ -37,7 +39,10 @@ interface InspectedNetwork {
 }
 
 /** Brings network, rules and unit to the state that subnet.env calls for. @throws FlanneletteError */
-export async function setUpPodmanNetwork(host: ContainerHost): Promise<NetworkSetup> {
+export async function setUpPodmanNetwork(
+  host: ContainerHost,
+  { fixedRange = false }: NetworkOptions = {},
+): Promise<NetworkSetup> {
   const share = readShare(host.subnetFile, 'upper')
   refuseNetworkOf(DOCKER, host.stateDirectory)
   for (const program of ['podman', 'nft']) if (!isInstalled(program)) throw new MissingProgramError(program)
@@ -46,23 +51,21 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<NetworkSe
   const present = await inspectNetwork()
   if (present !== null && !isOwn(present)) throw foreignNetworkError(PODMAN)
   await refuseSharedAddresses(share, present?.network_interface ?? null)
-  const wantsFixedRange = present === null || (present.subnets ?? []).some((subnet) => subnet.lease_range !== undefined)
-  const hasFixedRange = wantsFixedRange && hasRoomForFixedRange(share.subnets)
+  const hasFixedRange = needsFixedRange(share.subnets, host.stateDirectory, fixedRange)
   const changes: string[] = []
-  const before = present && describeNetwork(present)
   const wanted = describeShare(share.subnets, share.mtuBytes)
+  const outdated = present && whyOutdated(describeNetwork(present), wanted, hasFixedRange && !hasRange(present))
   // The file of the rules is also the record that this host has the network, so it is written before the network.
   const file = containerRulesFile(host.stateDirectory)
   const hasRulesFile = holdsAlready(file, rules)
   // This comes first: containers that keep the network from getting a new MTU still need its rules after a boot.
   if (hasRulesFile) changes.push(...(await restoreRules(rules)))
-  if (before !== null && before !== wanted)
-    changes.push(await removeUnusedNetwork(PODMAN, `has ${before}, and this node needs ${wanted}`))
+  if (outdated !== null) changes.push(await removeUnusedNetwork(PODMAN, outdated))
   if (!hasRulesFile) {
     writeFileAtomically(file, rules, { mode: 0o644, durable: true })
     changes.push(`wrote ${file}: packets to other pods keep their source address`)
   }
-  if (before !== wanted) {
+  if (present === null || outdated !== null) {
     await runEngine(
       PODMAN,
       'network',
@@ -77,6 +80,7 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<NetworkSe
     changes.push(`created the Podman network ${ENGINE_NETWORK} with ${wanted}`)
   }
   await run(['nft', '-f', '-'], { input: rules })
+  if (fixedRange) recordFixedRange(host.stateDirectory)
   const isPersistent = await isDaemonService()
   if (isPersistent) changes.push(...(await installEngineUnit(PODMAN, host)))
   return { share, hasFixedRange, changes, isPersistent }
@@ -108,6 +112,7 @@ export async function removePodmanNetwork(stateDirectory: string): Promise<Netwo
   const changes = (await hasOwnNetwork()) ? [await removeUnusedNetwork(PODMAN, 'cannot be removed')] : []
   changes.push(...(await removeEngineUnit(PODMAN)))
   await removeRules()
+  forgetFixedRange(stateDirectory)
   rmSync(containerRulesFile(stateDirectory))
   // The daemon restores the rules for as long as the file exists.
   await removeRules()
@@ -127,6 +132,10 @@ export async function refusePodmanContainers(): Promise<void> {
 async function hasOwnNetwork(): Promise<boolean> {
   const network = isInstalled('podman') ? await inspectNetwork() : null
   return network !== null && isOwn(network)
+}
+
+function hasRange({ subnets = [] }: InspectedNetwork): boolean {
+  return subnets.some((subnet) => subnet.lease_range !== undefined)
 }
 
 function isOwn({ labels }: InspectedNetwork): boolean {

@@ -6,6 +6,7 @@ import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
 import { MANAGER_ROOTS, Switch, startDocker } from '../../support/package/container-host.ts'
+import { expectRefusal } from '../../support/package/docker-life.ts'
 import { packageObstacle, packInto } from '../../support/package/release.ts'
 import { BUSYBOX_IMAGE, containersStep, HOST_POLL, JOIN_LINE } from '../../support/package/web-container.ts'
 import { textOf } from '../../support/rules/source-tree.ts'
@@ -49,7 +50,7 @@ test.for([
     const [first, second] = hosts
     await first.run(importRedis(engine))
     await second.run(JOIN_LINE.exec(await first.run('flannelette init'))![0])
-    const [printed] = await Promise.all(hosts.map((host) => host.run(`flannelette ${engine}-network`)))
+    const [printed] = await Promise.all(hosts.map((host) => host.run(`flannelette ${engine}-network --fixed-range`)))
     const fixedAddress = /^(\S+) to \S+ are kept/m.exec(printed!)![1]!
     const file = codeBlocks(textOf('docs/containers.md'), 'yaml')[0]!
     writeFileSync(join(shared, 'compose.yaml'), file.replaceAll(EXAMPLE_ADDRESS, fixedAddress))
@@ -84,9 +85,10 @@ test.for([
     }
 
     await first.run(`${engine} rm --force $(${engine} ps --quiet)`)
+    await first.run(`${engine} network prune --force`)
     await expectRangeToHold(first, engine)
     await expectFixedIpv6(first, engine)
-    await expectEarlierNetworkToStay(first, engine)
+    await expectNoRangeByDefault(first, engine)
   },
 )
 
@@ -113,16 +115,16 @@ async function expectFixedIpv6(host: CleanMachine, engine: string): Promise<void
   expect(await addressesWith(`--ip6 ${first}`)).toContain(` ${first}/65`)
 }
 
-/** A network without a fixed range may have containers at all of its addresses. */
-async function expectEarlierNetworkToStay(host: CleanMachine, engine: string): Promise<void> {
-  const { subnets, mtuBytes } = JSON.parse(await host.run(setUpWith(engine, '')))
-  const options =
-    engine === 'docker'
-      ? `--opt com.docker.network.bridge.name=docker-flannel --opt com.docker.network.driver.mtu=${mtuBytes}`
-      : `--opt mtu=${mtuBytes}`
-  await host.run(`${engine} network rm flannelette`)
-  await host.run(`${engine} network create --subnet ${subnets[0]} ${options} --label flannelette=true flannelette`)
-  expect(JSON.parse(await host.run(setUpWith(engine, '')))).toMatchObject({ changes: [], fixedRanges: [] })
-  const recreated = JSON.parse(await host.run(setUpWith(engine, 's/MTU=.*/MTU=1300/')))
-  expect(recreated).toMatchObject({ mtuBytes: 1300, fixedRanges: [] })
+/** Without the flag the engine chooses from all addresses. The flag replaces such a network only when it has no containers. */
+async function expectNoRangeByDefault(host: CleanMachine, engine: string): Promise<void> {
+  const setUp = setUpWith(engine, '/SUBNET=/s|/24|/27|')
+  await host.run(`flannelette ${engine}-network --remove; ${setUp}`)
+  await host.run(
+    `for count in $(seq 7); do ${engine} run -d --network flannelette --stop-signal KILL ${BUSYBOX_IMAGE} httpd -f; done`,
+  )
+  await expectRefusal(host, `${setUp} --fixed-range`, 'containers use it')
+  expect(JSON.parse(await host.run(setUp))).toMatchObject({ changes: [], fixedRanges: [] })
+  await host.run(`${engine} rm --force $(${engine} ps --all --quiet)`)
+  expect(await host.run(`${setUp} --fixed-range`)).toContain('created the')
+  expect(JSON.parse(await host.run(setUp))).toMatchObject({ changes: [], fixedRanges: [expect.anything()] })
 }

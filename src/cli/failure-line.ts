@@ -21,7 +21,7 @@ const SYSTEM_REMEDIES: Readonly<Record<string, string>> = {
   ENOSPC: 'make room on that file system',
   EDQUOT: 'make room on that file system, or raise the quota',
   EROFS: 'mount it writable, or choose another path',
-  EMFILE: 'raise the limit of open files: ulimit -n',
+  EMFILE: 'raise the limit of open files (RLIMIT_NOFILE)',
   ENFILE: 'raise fs.file-max',
   EIO: 'check the disk: dmesg',
 }

@@ -1,8 +1,9 @@
 // `--dataplane auto` on a kernel without vxlan, and on the same kernel after the module was loaded.
 import { expect, test } from 'vitest'
+import { flannelette } from '../support/lab/daemon-under-test.ts'
 import { guestHost, OUTSIDE_OVERLAY, STATE, startDaemonIn, statusIn } from '../support/uml/guest-without-vxlan.ts'
 import { bootedHost, doctorIn, filesInGuest } from '../support/uml/guest-without-vxlan-tests.ts'
-import { loadModule, mustRunIn, type Place, type UmlGuest } from '../support/uml/uml-guest.ts'
+import { mustRunIn, type Place, runIn, type UmlGuest } from '../support/uml/uml-guest.ts'
 
 const AUTO = ['--dataplane', 'auto']
 const host = guestHost('file', AUTO)
@@ -20,6 +21,15 @@ const kindOf = async (guest: UmlGuest) => {
 const dataplaneFinding = async (guest: UmlGuest) => {
   const { report } = await doctorIn(guest, filesInGuest(STATE))
   return report.findings.find(({ check }) => check === 'dataplane')
+}
+
+/** Runs the remedy of a second daemon, which demands the kernel dataplane. The guest has its modules in an unusual folder. */
+async function loadModuleAsAdvised(guest: UmlGuest): Promise<void> {
+  const config = JSON.stringify({ Network: '10.99.0.0/16', Backend: { Type: 'vxlan', VNI: 2, Port: 9472 } })
+  await mustRunIn(guest, ['sh', '-c', `mkdir /run/other && echo '${config}' >/run/other/config`])
+  const files = ['--store=file:/run/other', '--state-dir=/run/other-state', '--subnet-file=/run/other.env']
+  const { stderr } = await runIn(guest, flannelette('run', '--iface=vec0', '--dataplane=kernel', ...files))
+  await mustRunIn(guest, ['env', 'MODPROBE_OPTIONS=-d /run/modules', 'sh', '-c', /`(modprobe .*?)`/.exec(stderr)![1]!])
 }
 
 test('without the module the userspace dataplane is chosen, and log, status and doctor give the reason', async (context) => {
@@ -40,7 +50,7 @@ test('without the module the userspace dataplane is chosen, and log, status and 
 test('with the module the kernel is chosen at the next start, and the node remains the same', async (context) => {
   const { guest, daemon, overlay } = bootedHost(host, context)
   const before = await statusIn(guest)
-  await loadModule(guest, 'vxlan')
+  await loadModuleAsAdvised(guest)
   expect(await dataplaneFinding(guest)).toMatchObject({ message: expect.stringContaining('meanwhile the kernel can') })
   daemon.kill()
   await daemon.ended

@@ -93,6 +93,10 @@ test('without the module a daemon uses raw sockets, and its next start with the 
   const { findings } = (await doctorIn(guest, filesInGuest(STATE))).report
   expect(findings.find(({ check }) => check === 'ipip-devices')).toMatchObject({ severity: 'error' })
   expect(findings.map(({ message }) => message).join('\n')).toContain('the module tunnel4 is loaded')
+  await shell(/ip link set .*/.exec(findings.find(({ check }) => check === 'ipip-devices')!.remedy!)![0])
+  const cured = (await doctorIn(guest, filesInGuest(STATE))).report
+  expect(cured.findings.find(({ check }) => check === 'ipip-devices')).toMatchObject({ severity: 'ok' })
+  await shell('ip link set tunl0 up')
   await stop(daemon)
   daemon = await startDaemonIn(guest, 'vec0', ['--on-exit', 'remove'])
   expect([(await statusIn(guest))?.dataplane, await kindOfDevice()]).toEqual(['kernel', 'ipip'])

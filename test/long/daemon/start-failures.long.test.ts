@@ -220,6 +220,17 @@ test.each(Object.entries(FAILURES))('%s: one line with the remedy, and the host 
   await readyDaemon(host, 0, [...flags])
 })
 
+test('the printed command creates /dev/net/tun where its directory is missing too', async () => {
+  const [host] = twoHosts()
+  const startAfter = (command: string) => {
+    const script = `mount -t tmpfs tmpfs /dev && mknod /dev/null c 1 3 && ${command} && exec "$@"`
+    return new RunningDaemon(host, [...inMountNamespace(script), ...daemonArguments(host, [])])
+  }
+  const failed = startAfter('true')
+  expect(await failed.exited()).toBe(1)
+  await startAfter(/"([^"]*mknod [^"]+)"/.exec(failed.messages[0]!)![1]!).ready(0)
+})
+
 test('a start against a missing store makes no state directory', async () => {
   const [host] = twoHosts()
   rmSync(host.store, { recursive: true })

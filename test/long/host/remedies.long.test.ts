@@ -14,7 +14,7 @@ const shell = (line: string, member = 'host1') => outputOn(lab(), member, 'sh', 
 
 /** Returns the command at the end of a remedy, without an explanation in brackets. */
 function commandIn(remedy: string): string {
-  const command = /\b(ip (link|route)|sysctl -w|ethtool -K) [^("\n]*/.exec(remedy)?.[0]
+  const command = /\b(ip (link|route)|sysctl -w|ethtool -K|iptables -t) [^("\n]*/.exec(remedy)?.[0]
   expect(command, remedy).toBeDefined()
   return command!
 }
@@ -44,6 +44,7 @@ test.for([
     'router-advertisements',
     'sysctl -w net.ipv6.conf.eth0.disable_ipv6=0 net.ipv6.conf.eth0.forwarding=1 net.ipv6.conf.eth0.accept_ra=1; ip route add 2001:db8::/64 dev eth0 proto ra',
   ],
+  ['pods-masqueraded', 'iptables -t nat -I POSTROUTING -s 10.244.1.0/24 -j MASQUERADE'],
   ['underlay-interface', 'ip link set eth0 down'],
 ] as const)('the remedy of %s cures "%s"', async ([check, fault]) => {
   await expectCure(check, fault)

@@ -1,13 +1,28 @@
 // Remedies that change the services of a host and the networks of its engine. Each runs as printed, and must cure its fault.
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import type { CleanMachine } from '../../support/package/clean-machine.ts'
 import { MANAGER_ROOTS, Switch, startDocker } from '../../support/package/container-host.ts'
 import { packageObstacle, packInto } from '../../support/package/release.ts'
-import { BUSYBOX_IMAGE } from '../../support/package/web-container.ts'
+import { BUSYBOX_IMAGE, HOST_POLL } from '../../support/package/web-container.ts'
+
+/** The host reaches no mirror, so its installed etcd moves into a repository on its own disk. */
+const UNINSTALL_ETCD = `
+mkdir -p /srv/etcd/DEBIAN; cd /srv
+cp --parents /usr/bin/etcd etcd
+dpkg --status etcd-server | grep -E '^(Package|Version|Architecture|Maintainer|Description):' >etcd/DEBIAN/control
+dpkg-deb -Znone --build etcd
+cp etcd/DEBIAN/control Packages
+printf 'Filename: ./etcd.deb\\nSize: %s\\nSHA256: %.64s\\n' $(stat -c %s etcd.deb) "$(sha256sum etcd.deb)" >>Packages
+rm -f /etc/apt/sources.list.d/*
+echo 'deb [trusted=yes] file:/srv ./' >/etc/apt/sources.list
+dpkg --remove etcd-server; apt-get update`
 
 /** A fault, the command that it fails, and the remedy in the output. Each row starts from the state after the last one. */
 const FAULTS: readonly (readonly [string, string, RegExp])[] = [
-  ['systemctl enable flannelette', 'flannelette init', /systemctl disable [^,]+/],
+  [UNINSTALL_ETCD, 'flannelette init', /apt-get install .*/],
+  ['flannelette leave --yes; systemctl enable flannelette', 'flannelette init', /systemctl disable [^,]+/],
+  ['true', 'flannelette cleanup --dry-run', /kill \d+/],
   ['systemctl stop flannelette', 'flannelette doctor', /systemctl (re)?start [\w.]+/],
   ['systemctl stop docker.socket docker', 'flannelette docker-network', /systemctl start \w+/],
   [
@@ -37,6 +52,33 @@ test('each command succeeds after the remedy that it has printed', async (contex
     const refusal = await host.attempt(`${command} 2>&1`)
     expect(refusal, fault).toMatchObject({ exitCode: 1, stdout: expect.stringMatching(remedy) })
     await host.run(remedy.exec(refusal.stdout)![0])
-    await host.run(command)
+    // A signal takes effect after `kill` has returned.
+    await expect.poll(() => host.attempt(command), HOST_POLL).toMatchObject({ exitCode: 0 })
   }
+  await restartUpgradedEtcd(host)
+  await reloadCorrectedFlags(host)
+  await host.run(await printedBy(host, 'flannelette leave --yes', /rm -r .*/))
+  expect(
+    await host.run("find /etc /var/lib -path '*flannelette*' -type f ! -path '*/dpkg/*' ! -path '/etc/default/*'"),
+  ).toBe('')
 })
+
+async function printedBy(host: CleanMachine, command: string, remedy: RegExp): Promise<string> {
+  const { stdout } = await host.attempt(`${command} 2>&1`)
+  expect(stdout).toMatch(remedy)
+  return remedy.exec(stdout)![0]
+}
+
+async function restartUpgradedEtcd(host: CleanMachine): Promise<void> {
+  await host.run('dpkg --install /srv/etcd.deb')
+  const restart = await printedBy(host, 'flannelette doctor', /systemctl restart [\w.-]+/)
+  await host.run(restart)
+  await expect.poll(() => host.run('flannelette doctor'), HOST_POLL).not.toContain(restart)
+}
+
+async function reloadCorrectedFlags(host: CleanMachine): Promise<void> {
+  await host.run('echo FLANNELETTE_HEALTHZ_PORT=eighty >>/etc/default/flannelette')
+  const reload = await printedBy(host, 'flannelette doctor', /systemctl reload \w+/)
+  await host.run(`sed -i s/=eighty/=80/ /etc/default/flannelette; ${reload}`)
+  await host.run('busybox wget -qO- http://127.0.0.1/healthz')
+}

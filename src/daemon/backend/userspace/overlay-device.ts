@@ -105,7 +105,7 @@ function tunError(name: string, failure: TunFailure): FlanneletteError {
   if (failure.step === 'open') {
     return new FlanneletteError('tun-unavailable', `/dev/net/tun cannot be opened (errno ${failure.errno})`, {
       remedy:
-        'load the module with "modprobe tun", or make the node with "mknod /dev/net/tun c 10 200"; a kernel without CONFIG_TUN can use the backend host-gw',
+        'load the module with "modprobe tun", or make the node with "mkdir -p /dev/net && mknod /dev/net/tun c 10 200"; a kernel without CONFIG_TUN can use the backend host-gw',
     })
   }
   if (failure.errno === errno.EBUSY) return deviceBusy(name)

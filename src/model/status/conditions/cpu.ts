@@ -1,6 +1,5 @@
 // The conditions of a daemon that does not get the CPU time it needs, and the wording that doctor shares with them.
 import { basename } from 'node:path'
-import { nameOperand, shellCommand } from '../../../base/shell-command.ts'
 import type { Launch } from '../launch.ts'
 import { kind } from './kind.ts'
 
@@ -26,7 +25,7 @@ export function cpuLimitRemedy(cgroup: string, startedBy: Launch['by'] | undefin
   }
   const name = basename(cgroup)
   if (startedBy === 'systemd' && name.endsWith('.service')) {
-    return `remove the limit: ${shellCommand('systemctl', 'set-property', ...nameOperand(name), 'CPUQuota=')}`
+    return `remove CPUQuota= from ${name} and its drop-ins`
   }
   // A slice limits other services too, so its limit may have to stay.
   if (name.endsWith('.slice')) return `raise CPUQuota= of ${name}, or run the daemon in another slice (Slice=)`
@@ -58,7 +57,7 @@ function realtimeRemedy({ obstacle, startedBy }: RealtimeRefused): string {
     return 'set RestrictRealtime=no and LimitRTPRIO=1 in a drop-in of the unit, and restart it'
   if (obstacle === 'filter') return 'allow sched_setscheduler in the seccomp profile'
   if (startedBy === 'kubernetes') return 'add SYS_NICE to securityContext.capabilities.add of the DaemonSet'
-  return 'grant CAP_SYS_NICE, or start the daemon after "ulimit -r 1"'
+  return 'grant CAP_SYS_NICE, or start the daemon with an RLIMIT_RTPRIO of 1'
 }
 
 export const CPU_CONDITIONS = {

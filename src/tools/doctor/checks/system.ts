@@ -125,7 +125,7 @@ function fileLimit({ openFileLimit }: Facts): Finding[] {
   if (!openFileLimit.readable) return [unreadable(`limit of open files: ${openFileLimit.why}`)]
   const { value } = openFileLimit
   if (!(value < LEAST_OPEN_FILES)) return [ok(`${value} open files allowed`)]
-  return [warning(`only ${value} open files are allowed`, 'LimitNOFILE=65536 in the unit, or ulimit -n 65536')]
+  return [warning(`only ${value} open files are allowed`, 'raise the limit, as with LimitNOFILE=65536 in the unit')]
 }
 
 /** Kernel versions: segmented sends are damaged from the first on and correct again from the second. */

@@ -51,8 +51,8 @@ function offloads(facts: Facts): Finding[] {
     "the running program has no offloads, like Debian 12's wireguard-go; TCP is about 3.5 times as fast with that of Debian 13"
   const install = 'install wireguard-go 0.0.20231211 or newer, or name one with --wireguard-program'
   const pids = slow.flatMap(({ pid }) => (pid === null ? [] : String(pid)))
-  const command = pids.length === 0 ? '' : `: ${shellCommand('kill', ...pids)}`
-  const remedy = `${install}; then end the running program, which interrupts the tunnel until the daemon has replaced it${command}`
+  const which = pids.length === 0 ? '' : ` (pid ${pids.join(', ')})`
+  const remedy = `${install}; then end the running program${which}, which interrupts the tunnel until the daemon has replaced it`
   return [note(message, remedy)]
 }
 

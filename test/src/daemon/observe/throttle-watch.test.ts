@@ -65,7 +65,7 @@ test("the kernel's dataplane does not wait for the daemon", async () => {
 })
 
 test.each([
-  ['systemd', '/system.slice/flannelette.service', 'systemctl set-property flannelette.service CPUQuota='],
+  ['systemd', '/system.slice/flannelette.service', 'remove CPUQuota= from flannelette.service'],
   ['systemd', '/system.slice', 'raise CPUQuota= of system.slice'],
   ['kubernetes', '/', 'remove resources.limits.cpu'],
   ['other', '/system.slice/ssh.service', '--cpus'],

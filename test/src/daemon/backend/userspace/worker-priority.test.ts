@@ -32,7 +32,7 @@ test.each([
   ['systemd', 'budget', 'cpu.rt_runtime_us'],
   ['kubernetes', 'permission', 'add SYS_NICE'],
   ['kubernetes', 'filter', 'seccomp profile'],
-  ['other', 'permission', 'ulimit -r 1'],
+  ['other', 'permission', 'RLIMIT_RTPRIO of 1'],
 ] as const)('the remedy suits a daemon of %s and the obstacle %s', (startedBy, obstacle, remedy) => {
   expect(remedyOf(condition('realtime-refused', 'workers', { obstacle, startedBy, error: 'EPERM' }))).toContain(remedy)
 })

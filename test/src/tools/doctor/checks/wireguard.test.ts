@@ -64,7 +64,7 @@ test('a program that has its TUN open without virtio-net headers is noted as slo
     {
       severity: 'note',
       message: expect.stringMatching(/^the running program has no offloads.* Debian 13$/),
-      remedy: expect.stringMatching(/0\.0\.20231211 or newer.*: kill 900$/),
+      remedy: expect.stringMatching(/0\.0\.20231211 or newer.*\(pid 900\)/),
     },
   ])
   expect(findingsOf('wireguard-offloads', withTun(true))).toEqual([])

@@ -3,12 +3,13 @@ import { shownLine, type Terminal, widthOf } from './terminal.ts'
 
 /** How the commands in remedies begin. */
 const COMMAND_STARTS = [
-  '(?:ip6?tables[\\w-]*|sysctl|tcpdump|ethtool|journalctl|nsenter|firewall-cmd|ip|nft|tar) -',
+  '(?:ip6?tables[\\w-]*|sysctl|tcpdump|ethtool|journalctl|nsenter|ip|nft|tar) -',
   '(?:bridge|cat|df|findmnt|kubectl|rm|ss|tc|tracepath|tshark) -',
   'ip (?:link|address|neigh|route|rule|netns) ',
   "kubectl (?:describe|edit) |aws ec2 |chmod \\d|tail [./'$]",
   "nft '?(?:add|insert|delete|list|monitor) ",
   '(?:etcdctl|systemctl|modprobe|apt-get|printf|podman network) ',
+  "firewall-cmd '?-",
   'ufw (?:route|prepend|allow) ',
   'flannelette (?:run|status|ping|trace|doctor|why|history|explain|cleanup|config|network|lab)\\b',
 ]

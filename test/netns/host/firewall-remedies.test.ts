@@ -48,6 +48,14 @@ test('the table of firewalld gets a rich rule for the peer, and a zone with a po
   ])
 })
 
+test('a reload of firewalld for another bridge restores the rules of Podman', async () => {
+  const [, forPods] = await commandsUnder([
+    { program: 'nft', text: readFileSync('test/golden/firewall/firewalld.nft', 'utf8') },
+    { program: 'iptables-nft', text: '*filter\n:NETAVARK_FORWARD -\n-A FORWARD -j NETAVARK_FORWARD\nCOMMIT\n' },
+  ])
+  expect(forPods!.slice(-2)).toEqual(['firewall-cmd --reload', 'podman network reload --all'])
+})
+
 test('the table of fw4 gets no rule, because fw4 would replace it', async () => {
   const pick = <T>(...values: T[]) => values[0]!
   const site = { family: 'ipv4', addresses: ADDRESSES.ipv4, network: '10.244.0.0/16', pick } as const

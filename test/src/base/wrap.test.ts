@@ -26,8 +26,10 @@ test('a command in a sentence stays on one line', () => {
   ])
 })
 
-test('a shell reads a command of several lines as the same command', () => {
-  const command = "iptables -I INPUT -p udp --dport 8472 -m comment --comment 'pods, by VXLAN' -j ACCEPT"
+test.for([
+  "iptables -I INPUT -p udp --dport 8472 -m comment --comment 'pods, by VXLAN' -j ACCEPT",
+  "firewall-cmd '--first=a b c d' '--second=e f g'",
+])('a shell reads the lines of "%s" as the same command', (command) => {
   const argumentsOf = (text: string) => execFileSync('sh', ['-c', `printf '<%s>' ${text}`], { encoding: 'utf8' })
   for (const width of [20, 45, 70]) {
     const lines = wrapLines(command, width)

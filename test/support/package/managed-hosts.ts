@@ -40,7 +40,7 @@ type Engine = (typeof ENGINES)[number]
 
 /** From the first command of a line to its end. Without a terminal, flannelette does not wrap lines. */
 const PRINTED_COMMANDS =
-  /(?:firewall-cmd --|ufw (?:allow|route|prepend) |ip6?tables -|nft '?(?:add|insert) |printf ).*/g
+  /(?:firewall-cmd '?--|ufw (?:allow|route|prepend) |ip6?tables -|nft '?(?:add|insert) |printf ).*/g
 
 /** Serves /etc/hostname, as the containers do. */
 const SERVE = 'busybox httpd -f -h /'

@@ -12,13 +12,20 @@ export const POD_ZONE = 'flannel'
 const OVERLAY_DEVICES = 'flannel+'
 
 /** Returns `null` if firewalld cannot tell the passages from other packets. The commands can be repeated. */
-export function firewalldCommands(passages: readonly Passage[], rule: RuleName): string[] | null {
+export function firewalldCommands(
+  passages: readonly Passage[],
+  rule: RuleName,
+  hasPodmanRules = false,
+): string[] | null {
   if (passages.some(({ direction }) => direction === 'output')) return null
   if (passages.every(({ kind }) => kind === 'tunnel' || kind === 'store')) return portCommands(passages, rule)
   const requests = passages.filter(({ isReply }) => !isReply)
   if (requests.some(({ sources }) => sources.length === 0)) return null
   const bridges = [...new Set(requests.flatMap(bridgesOf))].sort()
-  return podZoneCommands(bridges, sourcesOf(requests), sourcesOf(requests.filter(isRouted)))
+  const commands = podZoneCommands(bridges, sourcesOf(requests), sourcesOf(requests.filter(isRouted)))
+  // The reload of firewalld 1 also removes the rules of published ports, and only Docker restores its own.
+  if (hasPodmanRules || bridges.some(isPodmanBridge)) commands.push('podman network reload --all')
+  return commands
 }
 
 function portCommands(passages: readonly Passage[], rule: RuleName): string[] {
@@ -73,8 +80,6 @@ export function podZoneCommands(
     ...policyCommands('flannel-pods', POD_ZONE, fromPods),
     ...policyCommands('flannel-routes', 'ANY', routed),
     'firewall-cmd --reload',
-    // The reload of firewalld 1 also removes the rules of published ports, and only Docker restores its own.
-    ...(hasPodman ? ['podman network reload --all'] : []),
   ]
 }
 

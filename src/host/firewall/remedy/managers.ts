@@ -18,6 +18,8 @@ export interface Blockage {
   readonly position: RulePosition
   /** One of the stopped packets. */
   readonly packet: DescribedPacket
+  /** True if Podman has rules in iptables, for any of its networks. */
+  readonly hasPodmanRules: boolean
 }
 
 /** Returns the commands that open the passages in the manner of the rule's owner; `null` if there are none. */
@@ -39,7 +41,7 @@ export function isManager(owner: Owner | undefined): boolean {
 
 const MANAGERS: Readonly<Record<string, (blockage: Blockage) => string[] | null>> = {
   fw4: () => null,
-  firewalld: ({ passages, rule }) => firewalldCommands(passages, rule),
+  firewalld: ({ passages, rule, hasPodmanRules }) => firewalldCommands(passages, rule, hasPodmanRules),
   ufw: ufwCommands,
 }
 

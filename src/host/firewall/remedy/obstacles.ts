@@ -118,7 +118,7 @@ class Search {
   }
 
   obstacles(): Obstacle[] {
-    return [...this.#openings.map(obstacleOf), ...this.#explained.values()]
+    return [...this.#openings.map((opening) => obstacleOf(opening, this.#ruleset)), ...this.#explained.values()]
   }
 
   #withOpenings(key: string): HostRuleset {
@@ -267,7 +267,7 @@ function adviceOf(owner: Owner | undefined, flow: NeededPacket): string {
     : `change that rule so that it spares ${packets}`
 }
 
-function obstacleOf({ chain, owner, verdict, rule, index, flows: stopped }: Opening): Obstacle {
+function obstacleOf({ chain, owner, verdict, rule, index, flows: stopped }: Opening, ruleset: HostRuleset): Obstacle {
   const flows = [...stopped]
   const known = flows.filter(({ isBridgeAssumed }) => !isBridgeAssumed)
   const first = flows[0]!
@@ -278,7 +278,14 @@ function obstacleOf({ chain, owner, verdict, rule, index, flows: stopped }: Open
     flows,
   }
   if (known.length === 0) return { ...obstacle, command: null }
-  const blockage = { passages: passagesOf(known), rule, position: { ...chain, index }, packet: first.packet }
+  const hasPodmanRules = ruleset.chains.some(({ rules }) => rules.some(({ name }) => name.text.includes('NETAVARK')))
+  const blockage = {
+    passages: passagesOf(known),
+    rule,
+    position: { ...chain, index },
+    packet: first.packet,
+    hasPodmanRules,
+  }
   const setting = settingOf(owner, blockage)
   return {
     ...obstacle,

@@ -6,7 +6,6 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import { DOCKER_BRIDGE } from '../../host/engine-bridges.ts'
-import { readMisplacedBridges, zoneConflict } from '../../host/firewall/remedy/docker-zone.ts'
 import { forgetFixedRange, needsFixedRange, recordFixedRange } from './address-ranges.ts'
 import { creationOptions, describePresent, describeWanted, type InspectedNetwork } from './docker-settings.ts'
 import {
@@ -41,7 +40,7 @@ export async function setUpDockerNetwork(
 ): Promise<NetworkSetup> {
   const share = readShare(host.subnetFile, 'upper')
   refuseNetworkOf(PODMAN, host.stateDirectory)
-  const version = await readMajorVersion(share.networks)
+  const version = await readMajorVersion()
   const present = await inspectNetwork()
   const hasFixedRange = needsFixedRange(share.subnets, host.stateDirectory, fixedRange)
   const options = creationOptions(share, version, hasFixedRange)
@@ -106,14 +105,9 @@ async function findOwnNetwork(): Promise<{ isPresent: boolean; failure: Flannele
 }
 
 /** The version of the daemon counts, not that of the client. @throws FlanneletteError `host-command` */
-async function readMajorVersion(podNetworks: readonly string[]): Promise<number> {
+async function readMajorVersion(): Promise<number> {
   if (!isInstalled('docker')) throw new MissingProgramError('docker')
-  const printed = await runEngine(DOCKER, 'version', '--format', '{{json .Server}}').catch(async (cause: Error) => {
-    const bridges = await readMisplacedBridges()
-    if (bridges.length > 0) {
-      const { message, remedy } = zoneConflict(bridges, podNetworks)
-      throw new FlanneletteError('host-command', message, { remedy, cause })
-    }
+  const printed = await runEngine(DOCKER, 'version', '--format', '{{json .Server}}').catch((cause: Error) => {
     const remedy =
       'start Docker, as with systemctl start docker; if docker is only a name of Podman, use podman-network'
     throw new FlanneletteError('host-command', cause.message, { remedy, cause })

@@ -1,9 +1,11 @@
 // The part of doctor that `attach`, `podman-network` and `docker-network` run: only then is the bridge of their containers known.
 import { readConfiguredBridges } from '../../host/configured-bridges.ts'
+import { readMisplacedBridges, zoneConflict } from '../../host/firewall/remedy/docker-zone.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import { dnsFlows, outsideFlow } from '../../host/flows.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
-import type { Finding } from './finding.ts'
+import { carriedNetworks } from './family.ts'
+import { error, type Finding } from './finding.ts'
 import { defaultDeviceIn, flowsAlong, flowsOfAnyPeer, judgedPaths, localPods } from './node-flows.ts'
 import { askNodeView } from './node-view.ts'
 import { firewallObstacles } from './obstacles.ts'
@@ -36,5 +38,7 @@ export async function findContainerObstacles(stateDirectory: string, ipMasq: boo
   // The remedies cover the whole pod network, so the findings count no peers.
   const forAnyPeer = flows.map((flow) => ({ ...flow, peer: undefined }))
   const errors = firewallObstacles(forAnyPeer, ruleset).filter(({ severity }) => severity === 'error')
+  const conflict = zoneConflict(await readMisplacedBridges(), carriedNetworks({ view }), links)
+  if (conflict !== null) errors.unshift(error(conflict.message, conflict.remedy))
   return errors.filter(({ remedy }, index) => errors.findIndex((other) => other.remedy === remedy) === index)
 }

@@ -79,6 +79,6 @@ async function restartUpgradedEtcd(host: CleanMachine): Promise<void> {
 async function reloadCorrectedFlags(host: CleanMachine): Promise<void> {
   await host.run('echo FLANNELETTE_HEALTHZ_PORT=eighty >>/etc/default/flannelette')
   const reload = await printedBy(host, 'flannelette doctor', /systemctl reload \w+/)
-  await host.run(`sed -i s/=eighty/=80/ /etc/default/flannelette; ${reload}`)
-  await host.run('busybox wget -qO- http://127.0.0.1/healthz')
+  await host.run(`sed -i s/=eighty/=8081/ /etc/default/flannelette; ${reload}`)
+  await host.run('busybox wget -qO- http://127.0.0.1:8081/healthz')
 }

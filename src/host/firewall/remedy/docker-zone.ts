@@ -1,12 +1,14 @@
-// Finds bridges of Docker in firewalld's zone for pods, where the remedies of releases before 0.5.0 put them. Docker then fails
-// at its next start, so the host may have neither the bridge nor a packet that a rule stops.
+// Finds bridges of Docker in firewalld's zone for pods, where the remedies of releases before 0.5.0 put them. At its next start
+// Docker fails to load their networks, and does not try again while it runs.
 import { existsSync } from 'node:fs'
+import { formatPrefix, type Prefix } from '../../../../dataplane/index.ts'
 import { attempt, isInstalled } from '../../command.ts'
 import { isDockerBridge } from '../../engine-bridges.ts'
+import type { LinkInfo } from '../../ip.ts'
 import { POD_ZONE, podZoneCommands } from './firewalld.ts'
 
-/** After three failures systemd refuses to start Docker. Neither command disturbs a Docker that runs. */
-const START_DOCKER = ["systemctl reset-failed 'docker.*'", 'systemctl start docker']
+/** Without its default bridge Docker exits, and after three such failures systemd refuses to start it. */
+const RESTART_DOCKER = ["systemctl reset-failed 'docker.*'", 'systemctl restart docker']
 
 /** Resolves with none while firewalld is stopped, because Docker then uses no zone. */
 export async function readMisplacedBridges(): Promise<string[]> {
@@ -18,10 +20,18 @@ export async function readMisplacedBridges(): Promise<string[]> {
 /** The remedy also adds the policy without which peers would not reach a bridge outside the zone. */
 export function zoneConflict(
   bridges: readonly string[],
-  podNetworks: readonly string[],
-): { message: string; remedy: string } {
+  carried: readonly { readonly network: Prefix }[],
+  links: readonly LinkInfo[],
+): { message: string; remedy: string } | null {
+  if (bridges.length === 0) return null
+  const message = `firewalld's zone ${POD_ZONE} has ${bridges.join(' and ')}, so Docker cannot load that network when it starts (ZONE_CONFLICT)`
+  const networks = carried.map(({ network }) => formatPrefix(network))
+  const commands = podZoneCommands(bridges, networks)
+  // A running container proves that Docker has loaded the network.
+  const isLoaded = bridges.every((bridge) => links.some(({ master }) => master === bridge))
+  if (isLoaded) return { message, remedy: commands.join('; ') }
   return {
-    message: `Docker cannot start while firewalld's zone ${POD_ZONE} has ${bridges.join(' and ')} (ZONE_CONFLICT)`,
-    remedy: [...podZoneCommands(bridges, podNetworks), ...START_DOCKER].join('; '),
+    message: `${message}; the repair restarts Docker, which stops its other containers`,
+    remedy: [...commands, ...RESTART_DOCKER].join('; '),
   }
 }

@@ -1,6 +1,5 @@
 // Checks of this host's forwarding of pod packets: forwarding settings, filters, programs that manage its devices.
 
-import { formatPrefix } from '../../../../dataplane/index.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { namedFew } from '../../../base/text.ts'
@@ -8,7 +7,7 @@ import { DOCKER_BRIDGE } from '../../../host/engine-bridges.ts'
 import { zoneConflict } from '../../../host/firewall/remedy/docker-zone.ts'
 import { closedSettings } from '../../../host/forwarding.ts'
 import { featureRemedy, KERNEL_FEATURES } from '../../../host/kernel-features.ts'
-import { type Check, type Facts, type ManagedDevice, overlayNames } from '../facts.ts'
+import { type Check, type Facts, type ManagedDevice, overlayNames, readableLinks } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { hasTunnel } from '../known-backend.ts'
@@ -57,11 +56,8 @@ function devicesFromPeers(family: IpFamily, facts: Facts): string[] {
 }
 
 function dockerZone(facts: Facts): Finding[] {
-  const bridges = facts.misplacedBridges ?? []
-  if (bridges.length === 0) return []
-  const networks = carriedNetworks(facts).map(({ network }) => formatPrefix(network))
-  const { message, remedy } = zoneConflict(bridges, networks)
-  return [error(message, remedy)]
+  const conflict = zoneConflict(facts.misplacedBridges ?? [], carriedNetworks(facts), readableLinks(facts))
+  return conflict === null ? [] : [error(conflict.message, conflict.remedy)]
 }
 
 /** The devices that carry packets of pods. */

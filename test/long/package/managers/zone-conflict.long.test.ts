@@ -10,11 +10,13 @@ firewall-cmd --permanent --zone=flannel --add-forward
 firewall-cmd --permanent --zone=flannel --add-interface=docker-flannel --add-interface=flannel.1
 firewall-cmd --reload`
 
-test("one round of remedies returns Docker's bridge to its zone, before and after Docker has failed", async (context) => {
+test("one round of remedies returns Docker's bridge to its zone, before and after a reboot", async (context) => {
   const { lan, onBoth } = await startManagedHosts(context, 'firewalld', 'docker')
   await onBoth(async (host) => {
     await host.machine.run(EARLIER_REMEDY)
-    expect(await host.follow('flannelette doctor || true')).toContain('ZONE_CONFLICT')
+    const printed = await host.follow('flannelette doctor || true')
+    expect(printed).toContain('ZONE_CONFLICT')
+    expect(printed).not.toContain('restart docker')
   })
   await onBoth((host, peer) => expectTraffic(host, peer, 'docker', 'after the repair beside a running Docker'))
 
@@ -25,10 +27,9 @@ test("one round of remedies returns Docker's bridge to its zone, before and afte
   await onBoth(async (host) => {
     await host.machine.run('flannelette status --wait')
     expect(await host.machine.run('flannelette doctor || true')).toContain('ZONE_CONFLICT')
-    expect(await host.follow('flannelette docker-network || true')).toContain('ZONE_CONFLICT')
-    expect(await host.machine.run('journalctl --boot --unit docker')).toContain('ZONE_CONFLICT')
+    expect(await host.follow('flannelette docker-network')).toContain('ZONE_CONFLICT')
     await host.resumeWeb()
   })
-  await onBoth((host, peer) => expectTraffic(host, peer, 'docker', 'after the repair of a failed Docker'))
+  await onBoth((host, peer) => expectTraffic(host, peer, 'docker', 'after the repair of the failed network'))
   await onBoth(({ machine }) => machine.run('flannelette doctor'))
 })

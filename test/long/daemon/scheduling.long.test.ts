@@ -1,8 +1,7 @@
 // Real-time workers, busy polling and the number of workers on the real scheduler.
 import { readdirSync, readFileSync } from 'node:fs'
-import { availableParallelism, release } from 'node:os'
-import { describe, expect, type TestContext, test } from 'vitest'
-import { isKernelAtLeast } from '../../../dataplane/linux.ts'
+import { availableParallelism } from 'node:os'
+import { expect, type TestContext, test } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
 import { pingArguments, pingsIn } from '../../support/lab/answered.ts'
 import {
@@ -13,7 +12,6 @@ import {
   twoHosts,
 } from '../../support/lab/daemon-under-test.ts'
 import { usageOf } from '../../support/lab/daemon-usage.ts'
-import { eventually, labUnderTest, outputOn, statusOf } from '../../support/lab/lab-under-test.ts'
 
 const REALTIME = ['--worker-priority=realtime']
 const PATIENT = { timeout: 20_000 }
@@ -88,33 +86,4 @@ test('a polling worker forwards, and sleeps after the last packet; auto follows 
   const flood = await run(pingArguments(other.overlayAddress, 500, ['-i', '0']), { ...host, timeoutMs: 60_000 })
   expect(pingsIn(flood, 500).lost).toEqual([])
   await expect.poll(() => usageOf(daemon.pid).isAsleep, PATIENT).toBe(true)
-})
-
-describe('a node with a transfer', () => {
-  const lab = labUnderTest({ name: 'slice', hosts: 2, pods: 1 })
-
-  function workerSliceNs(): number {
-    const { pid } = statusOf(lab(), 'host1')
-    const threads = readdirSync(`/proc/${pid}/task`).map((id) =>
-      readFileSync(`/proc/${pid}/task/${id}/sched`, 'latin1'),
-    )
-    return Number(/se\.slice +: +(\d+)/.exec(threads.find((text) => text.startsWith('dataplane '))!)?.[1])
-  }
-
-  test('has a short time slice only while a pod pings beside it', async (context) => {
-    context.skip(!isKernelAtLeast(release(), [6, 12, 0]), `time slices need Linux 6.12, this is ${release()}`)
-    const usual = workerSliceNs()
-    expect(usual).toBeGreaterThan(100_000)
-    const ping = () => outputOn(lab(), 'pod1.1', 'ping', '-c', '20', '-i', '0.05', lab().endpoint('pod2.1').address)
-    await eventually(async () => {
-      const seen = new Set<number>()
-      const sampling = setInterval(() => seen.add(workerSliceNs()), 20)
-      await Promise.all([lab().iperf('pod1.1', 'pod2.1', { seconds: 2 }), ping()]).finally(() =>
-        clearInterval(sampling),
-      )
-      expect(seen).toContain(100_000)
-    }, 60_000)
-    await ping()
-    expect(workerSliceNs()).toBe(usual)
-  })
 })

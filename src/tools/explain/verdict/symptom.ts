@@ -75,7 +75,10 @@ export function pathHints({ device, direction, tunnel }: Observation): string[] 
   if (direction === 'in') {
     hints.push('They reach the capturing host. To check its firewall and routes, run flannelette doctor')
   } else if (tunnel === null) {
-    hints.push('To see how far they get, capture on both nodes with tcpdump -ni any')
+    hints.push(
+      'To check the routes and the ARP and FDB entries of the sending node, run flannelette doctor (on that node).',
+      'To see how far the packets get, capture on both nodes with tcpdump -ni any',
+    )
   } else {
     const { source, destination } = tunnel
     hints.push(

@@ -62,7 +62,7 @@ const STANDARD_OUTPUT = ['-', '/dev/stdout']
 /** `exit` receives the code. */
 export function doctorCommand(exit: (code: number) => void): CliCommand {
   const command = new CliCommand('doctor')
-    .description('check this host: kernel, daemon, lease, underlay, routes, firewall, pods; nothing is changed')
+    .description('check this host: kernel, daemon, lease, underlay, routes, firewall, pods; leaves all as it was')
     .example('flannelette doctor', 'find what is wrong on this host, and what to do')
     .example(
       'flannelette doctor --preflight --etcd-endpoints http://192.0.2.10:2379',

@@ -16,7 +16,7 @@ export const SECOND_RELEASE: Release = { version: '0.2.0', commit: 'fb2bf816' }
 export const THIRD_RELEASE: Release = { version: '0.3.0', commit: '5076d425' }
 export const FOURTH_RELEASE: Release = { version: '0.4.0', commit: 'fea39b09' }
 /** Its build prints the version 0.5.0-dev. */
-const FIFTH_RELEASE: Release = { version: '0.4.1', commit: 'e0ff9d5e' }
+export const FIFTH_RELEASE: Release = { version: '0.4.1', commit: 'e0ff9d5e' }
 /** Oldest first. */
 export const RELEASES: readonly Release[] = [
   FIRST_RELEASE,

@@ -20,10 +20,20 @@ import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { SUBNET_ENV, stubDelegate } from '../kubernetes/cni-runtime.ts'
 import { ROOT } from '../rules/source-tree.ts'
 import type { Files, FormatCheck } from './format-check.ts'
-import { FIRST_RELEASE, outputOfBuild, type Release, recordOnce, SECOND_RELEASE, THIRD_RELEASE } from './releases.ts'
+import {
+  FIFTH_RELEASE,
+  FIRST_RELEASE,
+  FOURTH_RELEASE,
+  outputOfBuild,
+  type Release,
+  recordOnce,
+  SECOND_RELEASE,
+  THIRD_RELEASE,
+} from './releases.ts'
 import { NETWORK_CHECKS } from './stored-by-network.ts'
 import { NODE_CHECKS } from './stored-by-node.ts'
 import { SETUP_CHECKS } from './stored-by-setup.ts'
+import { DECISION_CHECKS } from './stored-decisions.ts'
 
 /** In the order of the releases with which the formats began. */
 const CHECKS = {
@@ -84,6 +94,7 @@ const CHECKS = {
   ...NODE_CHECKS,
   ...SETUP_CHECKS,
   ...NETWORK_CHECKS,
+  ...DECISION_CHECKS,
 } satisfies Record<string, FormatCheck>
 
 function expectLinkOpens(hash: string, scenario: Scenario): void {
@@ -125,6 +136,7 @@ export function formatsOf(release: Release): StoredFormat[] {
   if (release === FIRST_RELEASE) return before('CNI data')
   if (release === SECOND_RELEASE) return before('WireGuard key')
   if (release === THIRD_RELEASE) return before('change on trial')
+  if (release === FOURTH_RELEASE || release === FIFTH_RELEASE) return before('last config seen')
   return STORED_FORMATS
 }
 

@@ -1,0 +1,24 @@
+// The checks that this build opens the formats that began with version 0.5.0. Each keeps a decision of the operator.
+import { expect } from 'vitest'
+import { needsFixedRange } from '../../../src/cni/containers/address-ranges.ts'
+import { RestoreGuard } from '../../../src/daemon/store/etcd/restore-guard.ts'
+import { RecordingLog } from '../host/recording-log.ts'
+import type { FormatCheck } from './format-check.ts'
+
+const UNENCRYPTED = JSON.stringify({ Network: '10.244.0.0/16', Backend: { Type: 'vxlan' } })
+
+export const DECISION_CHECKS = {
+  'last config seen': (files, directory) => {
+    const { Config, Cluster, Revision, Writes } = JSON.parse(files['seen-config.json']!)
+    // Without `appliesConfig`, only the record tells a restore from a change.
+    const node = { stateDirectory: directory, isDaemon: false, appliesConfig: false }
+    const guard = new RestoreGuard(node, [], new RecordingLog())
+    const change = { text: UNENCRYPTED, clusterId: Cluster, revision: Revision + 1, writes: Writes + 1 }
+    expect(guard.choose(change)).toBe(UNENCRYPTED)
+    expect(guard.choose({ ...change, revision: Revision - 1 })).toBe(Config)
+    expect(guard.choose({ ...change, clusterId: 'another' })).toBe(Config)
+  },
+  'range for fixed addresses': (_, directory) => {
+    expect(needsFixedRange(['10.244.1.128/25'], directory, false)).toBe(true)
+  },
+} satisfies Record<string, FormatCheck>

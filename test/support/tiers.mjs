@@ -22,7 +22,7 @@ export const TIERS = {
   // `npm run test:all`. The limit only catches a hang, and leaves room for a slow machine.
   all: {
     projects: [...UNIT, 'measured', 'lossless', 'netns', 'slow', 'uml', 'boards', 'k8s', 'cluster', 'compat', 'long'],
-    minutes: 100,
+    minutes: 150,
   },
   // `npm run test:boards`.
   boards: { projects: ['boards', 'slow-boards'], minutes: 45 },

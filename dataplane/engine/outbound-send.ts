@@ -29,14 +29,19 @@ export class BatchSender {
   #lastTracedMessage = 0
   readonly #sendBatch = (): void => this.send()
   readonly #unsentPacket = new InnerPacket()
-  /** Returns whether a message of the batch is a single probe. */
+  /** Returns whether a message of the batch has only probes. The frame of a probe never spans two iovecs. */
   readonly #isProbeMessage = (message: number): boolean => {
     const { batch } = this
-    const { view } = this.#memory
-    if (batch.packets[message] !== 1 || batch.iovecCount[message] !== 1) return false
-    const at = this.#memory.iovecAt(batch.iovecAt(message), 0) + this.#encapBytes
-    const flaw = this.#unsentPacket.read(view, at, batch.bytes[message]! - this.#encapBytes)
-    return flaw === null && isProbe(view, this.#unsentPacket)
+    const iovecs = batch.iovecAt(message)
+    const frameBytes = batch.frameBytes[message]!
+    for (let index = 0; index < batch.iovecCount[message]!; index++) {
+      const start = this.#memory.iovecAt(iovecs, index)
+      const end = start + this.#memory.iovecLength(iovecs, index)
+      for (let at = start; at < end; at += frameBytes) {
+        if (!this.#isProbeFrame(at, Math.min(frameBytes, end - at))) return false
+      }
+    }
+    return true
   }
 
   /** `onSent` gets each batch with the results of its messages, before the batch is cleared. */
@@ -78,6 +83,12 @@ export class BatchSender {
   /** Sends all messages but the last, which stays open. Returns false when there is only one. */
   sendAllButLast(): boolean {
     return this.batch.sendAllButLast(this.#sendBatch)
+  }
+
+  #isProbeFrame(at: number, length: number): boolean {
+    const { view } = this.#memory
+    const flaw = this.#unsentPacket.read(view, at + this.#encapBytes, length - this.#encapBytes)
+    return flaw === null && isProbe(view, this.#unsentPacket)
   }
 
   /** Counts and traces a message whose send was pending. */

@@ -196,6 +196,19 @@ describe('a send', () => {
     expect(a.counters.dropped('outbound', 'tx-unreachable')).toEqual({ packets: 2, bytes: 256 })
   })
 
+  it('that is refused is no drop if it has only probes', () => {
+    const payload = new Uint8Array(56)
+    viewOf(payload).setInt32(16, icmpv4.PROBE_PATTERN)
+    const probe = fromTun(icmpEcho({ payload }))
+    const { a, tap } = tappedPair()
+    tap.refuse = () => errno.ENETUNREACH
+    a.sendFromTun(probe, probe)
+    expect(a.counters.get('outbound.probes')).toBe(2)
+    expect(a.counters.dropped('outbound', 'tx-unreachable').packets).toBe(0)
+    a.sendFromTun(probe, fromTun(icmpEcho()))
+    expect(a.counters.dropped('outbound', 'tx-unreachable').packets).toBe(2)
+  })
+
   it.each<[string, number, DropReason]>([
     ['EAGAIN', errno.EAGAIN, 'tx-queue-full'],
     ['ENOBUFS', errno.ENOBUFS, 'tx-nobufs'],

@@ -30,7 +30,7 @@ export interface Way extends Followed {
 /** The flags in the IPv4 header of the pod's packet. */
 export interface IpFlags {
   readonly dontFragment: boolean
-  readonly moreFragments?: boolean
+  readonly moreFragments: boolean
 }
 
 export function wayOf(network: Network, leg: Way['leg'], { stops, end }: Followed, journey: Journey | null): Way {
@@ -60,7 +60,7 @@ export function tripOfAnswer(network: Network, { legs }: WhyAnswer): Trip {
   const shown = legs[0]!.end === 'delivered' ? legs : legs.slice(0, 1)
   const ways = shown.map((leg) => ({
     ...wayOf(network, leg.name, leg, null),
-    flags: { dontFragment: !leg.packet.mayFragment },
+    flags: { dontFragment: !leg.packet.mayFragment, moreFragments: false },
   }))
   return { network, ways }
 }

@@ -194,8 +194,8 @@ function checksums({ view: { alive, status }, laterCounters }: Facts): Finding[]
   const now = laterCounters?.[counter] ?? before
   if (!alive || now === 0) return []
   const message = `${pluralize(now, 'packet')} arrived with a wrong TCP or UDP checksum, which pods discard`
-  const device = status?.node?.device ?? 'the overlay device'
-  const remedy = `flannelette trace shows the sender; there, turn off the offload tx-checksum-ip-generic of ${device} with ethtool`
+  const device = status?.node?.device ?? 'DEVICE'
+  const remedy = `flannelette trace shows the sender; turn off its checksum offload: ${shellCommand('ethtool', '-K', device, 'tx-checksum-ip-generic', 'off')}`
   return [now > before ? warning(message, remedy) : note(`${message}; none just now`, remedy)]
 }
 

@@ -32,6 +32,7 @@ import {
   twoHosts,
   writeConfig,
 } from '../support/lab/daemon-under-test.ts'
+import { oneBenchmarkAtATime } from '../support/lab/one-benchmark.ts'
 import { wireguardFlags } from '../support/lab/wireguard-hosts.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
 import { browserUnderTest, PLAYGROUND_URL } from '../support/web/browser.ts'
@@ -107,6 +108,8 @@ describe.each(releasesSince(THIRD_RELEASE))('what version $version has just writ
     }
     const claims = () => readdirSync(stateDirectory).filter((name) => name.startsWith('supervisor-'))
     const old = await start('old-pod', words.with(1, programOf(root)))
+    // The supervisor proves its claim shortly after its daemon is ready.
+    await expect.poll(() => filesIn(stateDirectory, claims())).toEqual({ 'supervisor-1-old-pod': '' })
     const key = filesIn(stateDirectory, ['wgkey', 'lease.json'])
     await recordAndOpen(release, 'WireGuard key', key)
     await recordAndOpen(release, 'supervisor claims', filesIn(stateDirectory, [...claims(), 'ready']))
@@ -197,6 +200,10 @@ describe(`what the last release, ${LAST_RELEASE.version}, has just written`, () 
     await outputOfBuild(root, 'lab', 'fault', 'loss', '1', '--name', 'traced')
     await recordAndOpen(LAST_RELEASE, 'lab state', filesIn(labFiles('traced').directory, ['state.json']))
   })
+})
+
+describe(`what a benchmark of the last release, ${LAST_RELEASE.version}, has just written`, () => {
+  oneBenchmarkAtATime()
 
   test('bench result', async (context) => {
     const root = requireBuild(LAST_RELEASE, context)

@@ -185,9 +185,11 @@ export async function tryManager(
   const manager = MANAGERS[name]
   const { lan, first, onBoth } = await startManagedHosts(context, name, engine, variant)
   await onBoth(async (host) => {
+    // A remedy may reload the firewall, and the daemon restores flushed rules only at its next check.
+    await expect.poll(() => host.machine.run('iptables -S FORWARD'), HOST_POLL).toContain('FLANNEL-FWD')
     const printed = await host.follow('flannelette doctor || true')
     // Only doctor reports a network manager. For a firewall, a command of doctor would be a second round.
-    expect.soft(printed.match(PRINTED_COMMANDS) ?? []).toHaveLength(manager.isFirewall ? 0 : 1)
+    expect.soft(printed.match(PRINTED_COMMANDS) ?? [], printed).toHaveLength(manager.isFirewall ? 0 : 1)
   })
   await onBoth((host, peer) => expectTraffic(host, peer, engine, 'after the remedies'))
 

@@ -263,7 +263,11 @@ export class Inbound {
     const packet = this.#packet
     if (packet.read(this.#view, at, length) !== null || packet.headerBytes === 0) return 1
     if (!this.#unsegmented.isSuperPacket(packet, segmentSize)) return 1
-    return verifyTransport(this.#memory, packet) === CHECKSUM_PARTIAL ? this.#unsegmented.count(packet, segmentSize) : 1
+    return this.#checksumState(segmentSize) === CHECKSUM_PARTIAL ? this.#unsegmented.count(packet, segmentSize) : 1
+  }
+
+  #checksumState(segmentSize: number): number {
+    return verifyTransport(this.#memory, this.#packet, this.#unsegmented.exceedsSegment(this.#packet, segmentSize))
   }
 
   /** Step 2: tunnel header, inner IP header, and whether the whole inner packet is there. */
@@ -307,7 +311,7 @@ export class Inbound {
       this.#writer.writePlain(id, packet.at, packet.length, frameBytes)
       return 1
     }
-    const state = verifyTransport(this.#memory, packet)
+    const state = this.#checksumState(segmentSize)
     if (id !== 0) {
       this.#sink?.step({ kind: 'checksum', id, verdict: state === CHECKSUM_BAD ? 'bad' : VERDICTS[state as 0 | 1 | 2] })
     }

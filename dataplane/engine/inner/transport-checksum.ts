@@ -42,14 +42,20 @@ export const CHECKSUM_PARTIAL = 1
 export const CHECKSUM_UNUSED = 2
 export const CHECKSUM_BAD = 3
 
-/** One of the four `CHECKSUM_` states, for a whole TCP or UDP packet. UDP over IPv6 has no "unused" (RFC 8200 §8.1). */
-export function verifyTransport(memory: PacketMemory, packet: InnerPacket): number {
+/**
+ * One of the four `CHECKSUM_` states, for a whole TCP or UDP packet. UDP over IPv6 has no "unused" (RFC 8200 §8.1).
+ *
+ * One partial checksum in 65535 is also the correct one. It counts as partial if the packet is too long for one segment,
+ * because a super-packet must not pass as a single packet.
+ */
+export function verifyTransport(memory: PacketMemory, packet: InnerPacket, exceedsSegment = false): number {
   const { protocol } = packet
   const transport = packet.at + packet.ipBytes
   const length = packet.length - packet.ipBytes
   const stored = memory.view.getUint16(transport + checksumOffsetOf(protocol))
   if (stored === 0 && protocol === ipv4.PROTOCOL_UDP) return packet.version === 4 ? CHECKSUM_UNUSED : CHECKSUM_BAD
   const pseudo = pseudoHeaderSum(memory, packet, length)
+  if (exceedsSegment && stored === pseudo) return CHECKSUM_PARTIAL
   if (fold(pseudo + memory.sum(transport, length)) === 0xffff) return CHECKSUM_GOOD
   return stored === pseudo ? CHECKSUM_PARTIAL : CHECKSUM_BAD
 }

@@ -11,7 +11,7 @@ const MAX_SPLIT_TCP_HEADER_BYTES = tcp.HEADER_LEN + 12
 /** Linux sets PSH on every super-packet, and none of the others. */
 const TELLING_FLAGS = tcp.FLAG_PSH | tcp.FLAG_SYN | tcp.FLAG_RST | tcp.FLAG_URG
 
-/** Each method takes a TCP or UDP packet with a partial checksum, and the segment size that the socket reported, or 0. */
+/** Each method takes a TCP or UDP packet, and the segment size that the socket reported, or 0. */
 export class UnsegmentedPackets {
   mtuBytes: number
   readonly #view: DataView
@@ -21,11 +21,16 @@ export class UnsegmentedPackets {
     this.mtuBytes = mtuBytes
   }
 
-  /** Returns whether the packet exceeds the MTU, or may hold several segments that fit the MTU together. */
-  isSuperPacket(packet: InnerPacket, segmentSize: number): boolean {
+  /** Returns whether the packet exceeds the MTU or, for UDP, the segment size. */
+  exceedsSegment(packet: InnerPacket, segmentSize: number): boolean {
     if (packet.length > this.mtuBytes) return true
-    if (packet.protocol === ipv4.PROTOCOL_UDP) return segmentSize > 0 && payloadBytes(packet) > segmentSize
-    return segmentSize === 0 && this.#mayHoldTcpSegments(packet)
+    return packet.protocol === ipv4.PROTOCOL_UDP && segmentSize > 0 && payloadBytes(packet) > segmentSize
+  }
+
+  /** Returns whether a packet with a partial checksum exceeds a segment, or may hold several that fit the MTU together. */
+  isSuperPacket(packet: InnerPacket, segmentSize: number): boolean {
+    if (this.exceedsSegment(packet, segmentSize)) return true
+    return packet.protocol === ipv4.PROTOCOL_TCP && segmentSize === 0 && this.#mayHoldTcpSegments(packet)
   }
 
   /** Returns the payload bytes of each segment; 0 without segments, as for UDP that the kernel fragments. */

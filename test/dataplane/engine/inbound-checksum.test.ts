@@ -7,7 +7,7 @@ import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
 import { receiveDatagrams, receivePackets } from '../../support/engine/arrival.ts'
 import { MTU, packetsIn, plainWrite } from '../../support/engine/engine-pair.ts'
 import { FAMILIES, V4, V6 } from '../../support/engine/families.ts'
-import { countingBytes, transportOf } from '../../support/engine/packets.ts'
+import { countingBytes, transportOf, viewOf } from '../../support/engine/packets.ts'
 import { resplit, withChecksums } from '../../support/engine/resplit.ts'
 import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
@@ -173,6 +173,35 @@ describe.each(FAMILIES)('a UDP super-packet in one datagram, $name', ({ udpPacke
     const { written } = receivePackets([packet])
     expect(packetsIn(written)).toEqual([packet])
     expect(written[0]!.vnet).toMatchObject({ flags: virtioNet.FLAG_NEEDS_CSUM, gsoType: 0, gsoSize: 0 })
+  })
+})
+
+describe.each(FAMILIES)('a partial checksum that is also correct by chance, $name', (family) => {
+  /** Returns a packet whose last word, 0 at first, makes up the difference between its correct and its partial checksum. */
+  function ambiguous(protocol: 'tcp' | 'udp', payloadBytes: number): Uint8Array {
+    const packet = family[`${protocol}Packet`]({ payload: new Uint8Array(payloadBytes), checksum: 'partial' })
+    const field = family.ipBytes + (protocol === 'tcp' ? tcp.CHECKSUM_OFFSET : 6)
+    const difference = viewOf(withChecksums(packet)).getUint16(field) - viewOf(packet).getUint16(field)
+    viewOf(packet).setUint16(packet.length - 2, (difference + 0xffff) % 0xffff)
+    expect(withChecksums(packet)).toEqual(packet)
+    return packet
+  }
+
+  it('does not hide a TCP super-packet', () => {
+    const { written } = receivePackets([ambiguous('tcp', 20_000)])
+    expect(written[0]!.vnet.gsoType).toBe(family.gsoTcp)
+  })
+
+  it.each([100, 1200])('does not make one datagram of five with %i bytes', (segmentSize) => {
+    const { written } = receiveDatagrams([vxlanFrame(ambiguous('udp', 5 * segmentSize))], { segmentSize })
+    expect(written.flatMap(resplit)).toHaveLength(5)
+  })
+
+  it('is taken as complete in a single packet', () => {
+    const packet = ambiguous('tcp', 1000)
+    const { written, b } = receivePackets([packet])
+    expect(packetsIn(written)).toEqual([packet])
+    expect(b.counters.get('inbound.checksum.partial')).toBe(0)
   })
 })
 

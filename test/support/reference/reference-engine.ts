@@ -171,11 +171,12 @@ const headersOf = (encapsulation: EncapsulationName): number =>
 function frameOutcome({ bytes, from, tos, segmentSize }: Arriving, encapsulation: EncapsulationName): Outcome {
   const behind = bytes.subarray(headersOf(encapsulation))
   const packet = inspect(behind)
+  const mtu = mtuOf(encapsulation)
   const refuse = (reason: DropReason): Outcome => {
     if (typeof packet === 'string' || packet.headerBytes === 0) return dropped(reason, bytes.length)
     const inner = behind.slice(0, packet.length)
-    if (checksumOf(inner, packet) !== 'partial') return dropped(reason, bytes.length)
-    return dropped(reason, bytes.length, countOf(inner, packet, segmentSize, mtuOf(encapsulation)))
+    if (checksumOf(inner, packet, segmentSize, mtu) !== 'partial') return dropped(reason, bytes.length)
+    return dropped(reason, bytes.length, countOf(inner, packet, segmentSize, mtu))
   }
   const fault = encapsulation === 'udp' ? null : faultOfVxlan(bytes)
   if (fault !== null) return refuse(fault)
@@ -190,9 +191,8 @@ function frameOutcome({ bytes, from, tos, segmentSize }: Arriving, encapsulation
     if (packet.ttl <= 1) return refuse('ttl-expired')
     whole = withOneHopLess(whole, packet)
   }
-  const checksum = packet.headerBytes === 0 ? 'unused' : checksumOf(whole, packet)
+  const checksum = packet.headerBytes === 0 ? 'unused' : checksumOf(whole, packet, segmentSize, mtu)
   if (checksum !== 'partial') return { reason: null, packets: 1, bytes: bytes.length, out: [whole], checksum }
-  const mtu = mtuOf(encapsulation)
   const out = finished(whole, packet, segmentSize, mtu)
   return { reason: null, packets: countOf(whole, packet, segmentSize, mtu), bytes: bytes.length, out, checksum }
 }
@@ -253,13 +253,18 @@ function marked(packet: Uint8Array, { version, tos, optionsEnd }: Inspected, out
 /** What the pod's stack sees of a partial checksum or super-packet: the checksum complete, the packet segmented. */
 function finished(packet: Uint8Array, facts: Inspected, segmentSize: number, mtu: number): readonly Uint8Array[] {
   const isTcp = facts.protocol === ipv4.PROTOCOL_TCP
-  const isBatch = !isTcp && segmentSize > 0 && packet.length - facts.headerBytes > segmentSize
-  const isSuper = packet.length > mtu || isBatch || (isTcp && segmentSize === 0 && isPushedData(packet, facts))
+  const isSuper =
+    isOverlong(packet, facts, segmentSize, mtu) || (isTcp && segmentSize === 0 && isPushedData(packet, facts))
   if (!isSuper || (!isTcp && segmentSize === 0)) return [withChecksums(packet)]
   const gsoSize = segmentSize > 0 ? segmentSize : LEAST_MTU[facts.version]! - facts.headerBytes
   return packet.length - facts.headerBytes > gsoSize
     ? packetsOf(superFromTun(packet, gsoSize))
     : [withChecksums(packet)]
+}
+
+function isOverlong(packet: Uint8Array, facts: Inspected, segmentSize: number, mtu: number): boolean {
+  const hasSegmentSize = facts.protocol === ipv4.PROTOCOL_UDP && segmentSize > 0
+  return packet.length > mtu || (hasSegmentSize && packet.length - facts.headerBytes > segmentSize)
 }
 
 const LEAST_MTU: Readonly<Record<number, number>> = { 4: 576, 6: 1280 }
@@ -277,14 +282,15 @@ function countOf(packet: Uint8Array, facts: Inspected, segmentSize: number, mtu:
   return Math.max(1, Math.ceil((packet.length - facts.headerBytes) / (mtu - facts.headerBytes)))
 }
 
-/** A checksum is partial if it equals the pseudo-header sum. A correct one is correct, even if it equals that sum. */
-function checksumOf(packet: Uint8Array, facts: Inspected): ChecksumState {
+/** A checksum is partial if it equals the pseudo-header sum. If it is also correct, the packet's length decides. */
+function checksumOf(packet: Uint8Array, facts: Inspected, segmentSize: number, mtu: number): ChecksumState {
   const { version, protocol, ipBytes } = facts
   const pseudo = pseudoHeaderSum(packet, protocol, ipBytes)
   const view = viewOf(packet)
   const isUdp = protocol === ipv4.PROTOCOL_UDP
   const stored = isUdp ? udp.getChecksum(view, ipBytes) : tcp.getChecksum(view, ipBytes)
   if (isUdp && stored === 0) return version === 4 ? 'unused' : 'bad'
+  if (stored === fold(pseudo) && isOverlong(packet, facts, segmentSize, mtu)) return 'partial'
   if (fold(sumWords(packet, ipBytes, packet.length, pseudo)) === 0xffff) return 'good'
   return stored === fold(pseudo) ? 'partial' : 'bad'
 }

@@ -112,8 +112,10 @@ export async function follow(
   const visited = new Map(visits).set(key, path.hopList.ttl)
   const departure = await passKernel(path, position)
   if (departure === null || !isDeparture(departure)) return departure
-  // A bridge loses its carrier with its last working port, which is then the cause.
-  if (departure.link.flags.includes('NO-CARRIER')) await checkPodPort(path, stack, departure.nextHop)
+  // A bridge loses its carrier with its last working port, which is then the cause. The flag NO-CARRIER would not do:
+  // it appears up to a second after LOWER_UP has gone.
+  const { flags } = departure.link
+  if (flags.includes('UP') && !flags.includes('LOWER_UP')) await checkPodPort(path, stack, departure.nextHop)
   checkDevice(path, stack, departure.link)
   if (path.hasEnded) return null
   if (!isOverlayDevice(stack, departure.link)) return follow(path, scope, await scope.cross(path, departure), visited)

@@ -80,9 +80,9 @@ function factsOf(result: BenchResult): string {
 }
 
 /** Returns the generated parts by the names of their markers. */
-export function benchmarkBlocks(standardSet: BenchResult, applications: BenchResult): Record<string, string> {
+export function benchmarkBlocks(streams: BenchResult, applications: BenchResult): Record<string, string> {
   return {
-    stream: streamBlock(standardSet),
+    stream: streamBlock(streams),
     applications: applicationsBlock(applications),
     readme: readmeBlock(applications),
   }

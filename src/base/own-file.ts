@@ -76,6 +76,16 @@ export function readOwnFile(path: string, kind: InputKind = 'stateFile'): string
   return decodeText(readOwnBytes(path, kind))
 }
 
+/** As {@link readOwnFile} for a file that another process may remove at any time; `null` without it. */
+export function readOwnFileIfPresent(path: string): string | null {
+  try {
+    return kindAt(path) === null ? null : readOwnFile(path)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
+    throw error
+  }
+}
+
 /** As {@link readOwnFile}, without decoding. */
 export function readOwnBytes(path: string, kind: InputKind = 'stateFile'): Buffer {
   return closing(openOwnFile(path, 'read'), (fd) => readDescriptor(fd, path, kind))

@@ -6,7 +6,7 @@ import { removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { holdFileLock } from '../base/file-lock.ts'
 import { isJsonObject, parseJsonObject } from '../base/json-object.ts'
-import { kindAt, readOwnFile, removeOwnFile } from '../base/own-file.ts'
+import { readOwnFileIfPresent, removeOwnFile } from '../base/own-file.ts'
 import { jsonText, sanitize } from '../base/text.ts'
 import { SETUP_RECORD_FILE } from '../model/state/setup-record.ts'
 import { SETUP_ROLES, type SetupRole } from '../model/status/setup-role.ts'
@@ -76,8 +76,9 @@ export class SetupRecord {
 
   /** Returns `null` on a host without a setup. @throws FlanneletteError `setup-failed` for a damaged or newer record */
   static read(path = SETUP_RECORD_FILE): SetupRecord | null {
-    if (kindAt(path) === null) return null
-    const { version, role, manager, changes } = parseJsonObject(readOwnFile(path)) ?? {}
+    const content = readOwnFileIfPresent(path)
+    if (content === null) return null
+    const { version, role, manager, changes } = parseJsonObject(content) ?? {}
     if (typeof version === 'number' && version > RECORD_VERSION) {
       const message = `${path} has version ${sanitize(`${version}`)}, and this program reads version ${RECORD_VERSION}`
       throw setupError(message, 'use the version of flannelette that wrote it')

@@ -1,7 +1,7 @@
 // `change.json` in the state directory: it exists while a daemon tries a change, and holds what worked before. A start that
 // finds the file knows that the change has failed, also if the daemon that tried it could not say so.
 import { writeFileAtomically } from '../../base/atomic-file.ts'
-import { kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
+import { readOwnFileIfPresent, removeOwnFile } from '../../base/own-file.ts'
 import type { WrittenLease } from './state-directory.ts'
 
 export const CHANGE_FILE = 'change.json'
@@ -21,8 +21,9 @@ export interface ChangeRecord {
 /** Returns `null` without a record. @throws Error for a file that cannot be read, or is not a record of this version */
 export function readChange(stateDirectory: string): ChangeRecord | null {
   const path = `${stateDirectory}/${CHANGE_FILE}`
-  if (kindAt(path) === null) return null
-  const { Version, WorkingConfig, WorkingLease, TriedConfig, Why } = JSON.parse(readOwnFile(path))
+  const content = readOwnFileIfPresent(path)
+  if (content === null) return null
+  const { Version, WorkingConfig, WorkingLease, TriedConfig, Why } = JSON.parse(content)
   if (Version !== VERSION) throw new Error(`its version is not ${VERSION}`)
   const texts = [WorkingConfig, TriedConfig, WorkingLease?.Key, WorkingLease?.Content]
   if (texts.some((text) => typeof text !== 'string')) throw new Error('a field is missing')

@@ -5,7 +5,7 @@ import { addAbortListener } from 'node:events'
 import { createInterface } from 'node:readline'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
-import { kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
+import { readOwnFileIfPresent, removeOwnFile } from '../../base/own-file.ts'
 import { withoutFlagVariables } from '../../config/flag-values.ts'
 import { endingWithParent } from '../../host/command.ts'
 import { endProcesses, identify, isAlive, type ProcessIdentity } from '../../host/process.ts'
@@ -158,8 +158,8 @@ function follow(service: Service, spawned: ChildProcess): Child {
 
 /** Returns `null` unless the process runs. */
 function processOf(name: string): ProcessIdentity | null {
-  const path = processFile(name)
-  const { pid, startTicks } = (kindAt(path) === null ? null : parseJsonObject(readOwnFile(path))) ?? {}
+  const text = readOwnFileIfPresent(processFile(name))
+  const { pid, startTicks } = (text === null ? null : parseJsonObject(text)) ?? {}
   if (typeof pid !== 'number' || typeof startTicks !== 'number') return null
   return isAlive({ pid, startTicks }) ? { pid, startTicks } : null
 }

@@ -146,7 +146,9 @@ async function compareAfterChanges(lab: Lab, referee: Referee, setting: Setting)
 const afterChanges: Comparison[] = []
 
 describe.each(SETTINGS)('$title', (setting) => {
-  const lab = labUnderTest({ name: 'referee', hosts: 2, pods: 1, ...setting.options })
+  // The referee counts the pings that each kernel receives, so a daemon must not ping a silent peer.
+  const daemonArguments = ['--peer-keepalive=0']
+  const lab = labUnderTest({ name: 'referee', hosts: 2, pods: 1, daemonArguments, ...setting.options })
 
   test('under each fault and after random changes, a way ends where the packet was last seen, or as not known', async () => {
     const referee = await Referee.start(lab())

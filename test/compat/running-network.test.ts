@@ -7,7 +7,7 @@ import { askEtcd, filesBelow, keysBelow, withStandIn } from '../support/compat/h
 import { jsonFacts } from '../support/compat/lab-script.ts'
 import { FOURTH_RELEASE, programOf, releasesSince, requireBuild } from '../support/compat/releases.ts'
 import { filesIn, recordAndOpen, type StoredFormat } from '../support/compat/stored.ts'
-import { DOCKER_VERSION, MOVED_ADDRESS } from '../support/compat/stored-by-network.ts'
+import { EMPTY_DOCKER, MOVED_ADDRESS } from '../support/compat/stored-by-network.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import type { PrivateHost } from '../support/host/private-host.ts'
 import { expectPing, twoPrivateHosts } from '../support/host/setup-steps.ts'
@@ -16,12 +16,6 @@ import { CONFIG, daemonArguments, RunningDaemon, twoHosts, writeConfig } from '.
 
 const NETWORK = '/coreos.com/network'
 const REQUESTS = '/flannelette/certificate-requests/'
-
-/** A Docker without networks. Its first two arguments name its socket. */
-const DOCKER = `case "$3 $4" in
-  version*) echo '{"Version":"${DOCKER_VERSION}.0.0"}' ;;
-  'network create') printf '%s\\n' "$@" >/run/bin/arguments ;;
-esac`
 
 /** Resolves with the JSON text of a command that must succeed. */
 async function resultOf(host: PrivateHost, line: string, variables?: readonly string[]): Promise<string> {
@@ -124,7 +118,7 @@ test.for(releasesSince(FOURTH_RELEASE))(
     const exchange = await requestAndAnswer(first, root, `${files}/member`)
     await record('request of a member', { ...exchange, ...member, 'ca.pem': ca, 'ca.key': caKey })
 
-    await withStandIn(second, 'docker', DOCKER, async (variables) => {
+    await withStandIn(second, 'docker', EMPTY_DOCKER, async (variables) => {
       await resultOf(second, 'docker-network', variables)
       await record('Docker network', {
         'docker-network': await second.sh('cat /var/lib/flannelette/docker-network'),

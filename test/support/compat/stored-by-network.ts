@@ -35,7 +35,14 @@ import { VirtualClock } from '../host/virtual-clock.ts'
 import type { Files, FormatCheck } from './format-check.ts'
 
 /** The major version that the stand-in for Docker names. */
-export const DOCKER_VERSION = 28
+const DOCKER_VERSION = 28
+
+/** A Docker without networks. Its first two arguments name its socket. */
+export const EMPTY_DOCKER = `case "$3 $4" in
+  version*) echo '{"Version":"${DOCKER_VERSION}.0.0"}' ;;
+  'network create') printf '%s\\n' "$@" >/run/bin/arguments ;;
+esac`
+
 /** The address for which the further member asks a certificate. */
 export const MOVED_ADDRESS = '192.0.2.13'
 

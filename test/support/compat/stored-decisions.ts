@@ -12,7 +12,7 @@ export const DECISION_CHECKS = {
     const { Config, Cluster, Revision, Writes } = JSON.parse(files['seen-config.json']!)
     // Without `appliesConfig`, only the record tells a restore from a change.
     const node = { stateDirectory: directory, isDaemon: false, appliesConfig: false }
-    const guard = new RestoreGuard(node, [], new RecordingLog())
+    const guard = new RestoreGuard(node, JSON.parse(files['lease.json']!).Store, new RecordingLog())
     const change = { text: UNENCRYPTED, clusterId: Cluster, revision: Revision + 1, writes: Writes + 1 }
     expect(guard.choose(change)).toBe(UNENCRYPTED)
     expect(guard.choose({ ...change, revision: Revision - 1 })).toBe(Config)

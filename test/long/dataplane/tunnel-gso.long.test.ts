@@ -28,6 +28,7 @@ import {
   expectCleanCounters,
   ipOn,
   labUnderTest,
+  NO_KEEPALIVES,
   outputOn,
   statusOf,
 } from '../../support/lab/lab-under-test.ts'
@@ -39,7 +40,13 @@ import { dissect, whyNoTshark } from '../../support/wire/tshark.ts'
 
 const SENT = 'outbound.super-packets.tunnel-gso'
 const REFUSED = 'outbound.super-packets.refused'
-const LAB = { hosts: 2, pods: 1, ipv6: true, underlay: 'wire', daemonArguments: ['--tunnel-gso'] } as const
+const LAB = {
+  hosts: 2,
+  pods: 1,
+  ipv6: true,
+  underlay: 'wire',
+  daemonArguments: ['--tunnel-gso', NO_KEEPALIVES],
+} as const
 
 /** Writes reads of a TUN, given as lines of base64, into a new TUN: the host forwards them as those of a pod. */
 const INJECT = `

@@ -10,6 +10,7 @@ import {
   expectState,
   ipOn,
   labUnderTest,
+  NO_KEEPALIVES,
   outputOn,
   statusOf,
 } from '../../support/lab/lab-under-test.ts'
@@ -38,7 +39,7 @@ const pinger = (lab: Lab, to: string) => (flags: string[]) =>
   outputOn(lab, 'pod1.1', 'ping', ...flags, lab.endpoint(to).address)
 
 describe('a lab with both dataplanes', () => {
-  const lab = healedLab({ name: 'faults', kernel: ['host2'] })
+  const lab = healedLab({ name: 'faults', kernel: ['host2'], daemonArguments: [NO_KEEPALIVES] })
 
   test.each(TIMING_FAULTS)('%s applies to userspace and kernel hosts, and leaves nothing', async (line, check) => {
     await lab().fault(faultOf(line))

@@ -4,9 +4,9 @@ import { expect, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
-import { labUnderTest } from '../../support/lab/lab-under-test.ts'
+import { labUnderTest, NO_KEEPALIVES } from '../../support/lab/lab-under-test.ts'
 
-const lab = labUnderTest({ name: 'members', hosts: 2, pods: 1 })
+const lab = labUnderTest({ name: 'members', hosts: 2, pods: 1, daemonArguments: [NO_KEEPALIVES] })
 const timeoutMs = 60_000
 const shellIn = (member: string) => flannelette('lab', 'shell', member, '--name', 'members')
 const typed = (input: string) => attempt(shellIn('host2'), { input, timeoutMs })

@@ -15,7 +15,7 @@ import { type SimulatedPacket, simulate } from '../../../src/tools/trace/simulat
 import { ip, ip6 } from '../../support/engine/packets.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { alteredLease, ipv6Lease, peerLease, prefixes, withSubnets } from '../../support/host/peer-lease.ts'
-import { eventually, ipOn, labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
+import { eventually, ipOn, labUnderTest, NO_KEEPALIVES, outputOn } from '../../support/lab/lab-under-test.ts'
 import { seededRandom } from '../../support/wire/seeded-random.ts'
 import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
@@ -117,7 +117,13 @@ const CASES = FAMILIES.flatMap((family) =>
 )
 
 describe.each(CASES)('$family.name $flag', ({ family, flag }) => {
-  const lab = labUnderTest({ name: LAB, hosts: 2, pods: 0, family: family.name, daemonArguments: [flag] })
+  const lab = labUnderTest({
+    name: LAB,
+    hosts: 2,
+    pods: 0,
+    family: family.name,
+    daemonArguments: [flag, NO_KEEPALIVES],
+  })
 
   test('2,500 packets meet their predicted fate', async () => {
     const mute = 'table inet t { chain c { type filter hook prerouting priority -500; iifname "flannel*" drop; }; }'

@@ -11,11 +11,18 @@ import { API_SOCKET } from '../../../src/model/state/file-names.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
-import { eventually, labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
+import { eventually, labUnderTest, NO_KEEPALIVES, outputOn } from '../../support/lab/lab-under-test.ts'
 import { largePings, packetLines, startTrace, traceResult } from '../../support/trace/running-trace.ts'
 
 describe('in a dual-stack lab with a kernel host', () => {
-  const lab = labUnderTest({ name: 'journeys', hosts: 3, pods: 1, kernel: ['host3'], family: 'dual' })
+  const lab = labUnderTest({
+    name: 'journeys',
+    hosts: 3,
+    pods: 1,
+    kernel: ['host3'],
+    family: 'dual',
+    daemonArguments: [NO_KEEPALIVES],
+  })
   const ping = () => lab().ping('pod1.1', 'pod2.1', { waitMs: 500 })
   const inPod = (command: string) => () => lab().exec('pod1.1', ['bash', '-c', command])
   const inLab = (words: string, send?: () => Promise<unknown>) => traceResult(`--lab journeys ${words}`, send)

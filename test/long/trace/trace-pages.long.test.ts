@@ -8,12 +8,19 @@ import { table } from '../../../src/base/table.ts'
 import { annotatedHexdump } from '../../../src/tools/trace/view/hexdump.ts'
 import { withOutputs } from '../../support/docs/output-blocks.ts'
 import { Capture } from '../../support/lab/capture.ts'
-import { labUnderTest, linesOn, statusOf } from '../../support/lab/lab-under-test.ts'
+import { labUnderTest, linesOn, NO_KEEPALIVES, statusOf } from '../../support/lab/lab-under-test.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 import { traceResult } from '../../support/trace/running-trace.ts'
 import { PIPE } from '../../support/trace/traced-pair.ts'
 
-const lab = labUnderTest({ name: 'pages', hosts: 3, pods: 1, kernel: ['host3'], underlay: 'wire' })
+const lab = labUnderTest({
+  name: 'pages',
+  hosts: 3,
+  pods: 1,
+  kernel: ['host3'],
+  underlay: 'wire',
+  daemonArguments: [NO_KEEPALIVES],
+})
 const ping = (from = 'pod1.1') => lab().ping(from, 'pod2.1')
 const lostPing = () => lab().ping('pod1.1', 'pod2.1', { waitMs: 1000 })
 

@@ -5,7 +5,7 @@ import type { FaultKind } from '../../../src/lab/faults/fault.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import type { Fault } from '../../../src/lab/lab-state.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
-import { labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
+import { labUnderTest, NO_KEEPALIVES, statusOf } from '../../support/lab/lab-under-test.ts'
 import { sessionsOf } from '../../support/lab/wireguard-hosts.ts'
 import { PROBE_BYTES } from '../../support/referee/captures.ts'
 import { isDefinite } from '../../support/referee/judge.ts'
@@ -147,7 +147,7 @@ const afterChanges: Comparison[] = []
 
 describe.each(SETTINGS)('$title', (setting) => {
   // The referee counts the pings that each kernel receives, so a daemon must not ping a silent peer.
-  const daemonArguments = ['--peer-keepalive=0']
+  const daemonArguments = [NO_KEEPALIVES]
   const lab = labUnderTest({ name: 'referee', hosts: 2, pods: 1, daemonArguments, ...setting.options })
 
   test('under each fault and after random changes, a way ends where the packet was last seen, or as not known', async () => {

@@ -11,11 +11,18 @@ import { IPV6_PACKETS, type Packets } from '../../support/engine/ipv6-kinds.ts'
 import { countingBytes, icmpEcho, tcpPacket, udpPacket, viewOf } from '../../support/engine/packets.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { Capture } from '../../support/lab/capture.ts'
-import { ipOn, labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
+import { ipOn, labUnderTest, NO_KEEPALIVES, outputOn } from '../../support/lab/lab-under-test.ts'
 import { notesOf, withoutFreeFields } from '../../support/wire/free-fields.ts'
 import { describeWireChecksums } from '../../support/wire/wire-checksums.ts'
 
-const LAB = { name: 'bytes', hosts: 2, pods: 1, ipv6: true, underlay: 'wire' } as const
+const LAB = {
+  name: 'bytes',
+  hosts: 2,
+  pods: 1,
+  ipv6: true,
+  underlay: 'wire',
+  daemonArguments: [NO_KEEPALIVES],
+} as const
 const payload = (length: number) => countingBytes(length)
 /** Flags and offset of a fragment whose other fragments are never sent. */
 const FIRST_FRAGMENT = 0x2000

@@ -20,6 +20,12 @@ const PING_WAIT_MS = 10_000
 /** Time limit of a command in a host or pod. */
 const COMMAND_LIMIT_MS = 60_000
 
+/**
+ * A daemon pings a peer that has left packets unanswered for 5 s, also those of an earlier test. This flag is for a lab in which
+ * packets stay unanswered, and a test expects exact counts, captures or traces.
+ */
+export const NO_KEEPALIVES = '--peer-keepalive=0'
+
 /** Sender and receiver among the pods of two hosts. */
 export const BOTH_DIRECTIONS = [
   ['pod1.1', 'pod2.1'],

@@ -32,10 +32,16 @@ interface CapturedPacket extends Omit<Sighting, 'leg'> {
   text: string
 }
 
+interface Barrier {
+  readonly timeNs: bigint
+  /** What the same tcpdump printed earlier. A later packet may still lack its second line. */
+  readonly packets: readonly CapturedPacket[]
+}
+
 /** Runs until the end of the test. */
 export class Captures {
   readonly #loopbacks = new Map<string, NamespaceSocket>()
-  /** Emits the name of a member when its tcpdump has printed a barrier. */
+  /** Emits the name of a member when its tcpdump has printed a barrier, with a `Barrier`. */
   readonly #barriers = new EventEmitter()
   #packets: CapturedPacket[] = []
 
@@ -54,18 +60,22 @@ export class Captures {
 
   /** Returns all packets that the kernel has captured up to this call, in the order of time. */
   async sightings(): Promise<Sighting[]> {
-    await this.#catchUp()
-    return withLegs(this.#packets.toSorted((a, b) => Number(a.timeNs - b.timeNs)))
+    const barriers = await this.#catchUp()
+    // All captures end at the same moment: otherwise one could show the arrival of a packet that no other has seen leave.
+    const isBeforeAll = (packet: CapturedPacket) => barriers.every(({ timeNs }) => packet.timeNs < timeNs)
+    const packets = barriers.flatMap((barrier) => barrier.packets).filter(isBeforeAll)
+    return withLegs(packets.toSorted((a, b) => Number(a.timeNs - b.timeNs)))
   }
 
   /** A tcpdump that prints a new frame on its loopback has printed all earlier frames. */
-  async #catchUp(): Promise<void> {
+  #catchUp(): Promise<Barrier[]> {
     const waits = [...this.#loopbacks].map(async ([member, loopback]) => {
       const printed = once(this.#barriers, member)
       await loopback.write(barrierFrame())
-      await printed
+      const [barrier] = await printed
+      return barrier as Barrier
     })
-    await Promise.all(waits)
+    return Promise.all(waits)
   }
 
   async #capture(member: string, namespace: string): Promise<void> {
@@ -93,10 +103,13 @@ export class Captures {
       // The packet inside a tunnel has a second line.
       const outer = this.#packets.findLast((packet) => packet.member === member)
       if (outer !== undefined) outer.text += ` ${line}`
-    } else if (device === 'lo' && text.includes(`ip-proto-${BARRIER_PROTOCOL}`)) {
-      this.#barriers.emit(member)
+      return
+    }
+    const timeNs = BigInt(time.replace('.', ''))
+    if (device === 'lo' && text.includes(`ip-proto-${BARRIER_PROTOCOL}`)) {
+      this.#barriers.emit(member, { timeNs, packets: this.#packets.filter((packet) => packet.member === member) })
     } else {
-      this.#packets.push({ member, device, text, timeNs: BigInt(time.replace('.', '')) })
+      this.#packets.push({ member, device, text, timeNs })
     }
   }
 }

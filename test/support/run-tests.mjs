@@ -22,6 +22,7 @@ import { TIERS, UNIT } from './tiers.mjs'
 const SELF = fileURLToPath(import.meta.url)
 const CONFIG = fileURLToPath(new URL('../vitest.config.ts', import.meta.url))
 const SWEEP = fileURLToPath(new URL('cluster/sweep.sh', import.meta.url))
+const OPEN_PARENTS = fileURLToPath(new URL('open-parents.sh', import.meta.url))
 const INSIDE = 'FLANNELETTE_TEST_RUN'
 const MAX_SEED = 999_999_999
 /** Programs of the run itself, as seen at its end; every other process that still runs was started by a test. */
@@ -86,18 +87,21 @@ async function outside() {
   // All of /run: a mount on a directory in it would vanish when a process outside removes that directory.
   // bash is process 1 of the namespace because it reaps orphans, which node would not.
   // The new /sys covers the cgroups, which the nodes of a test cluster need.
+  // The arguments of the script: open-parents.sh, and the command line of the run, which begins with Node and this file.
   const script = `ip link set lo up
     mount -t tmpfs tmpfs /run && mkdir /run/netns /run/flannelette /run/cgroup
     mount --rbind /sys/fs/cgroup /run/cgroup
     mount -t sysfs sysfs /sys
     for path in ${HIDDEN_DIRECTORIES}; do [ ! -d $path ] || mount -t tmpfs -o mode=755 tmpfs $path; done
     for path in ${HIDDEN_FILES}; do [ ! -f $path ] || { touch /run/empty; mount --bind /run/empty $path; }; done
+    bash "$1" "$2" "$3"
+    shift
     "$@" & wait $!`
   // With extra certificates every Node process parses all certificates at its start, for a network that the run lacks.
   const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined, [INSIDE]: String(process.pid) }
   const child = spawn(
     'unshare',
-    [...isolate, 'bash', '-c', script, 'run-tests', process.execPath, SELF, ...process.argv.slice(2)],
+    [...isolate, 'bash', '-c', script, 'run-tests', OPEN_PARENTS, process.execPath, SELF, ...process.argv.slice(2)],
     { stdio: ['ignore', 'inherit', 'inherit'], env },
   )
   let killed = ''

@@ -1,16 +1,16 @@
 // The test runner with small test suites that it must accept or refuse. Needs root: it makes namespaces.
 import { spawnSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { cpSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
-/** Runs a suite of that one file. */
-function runSuite(text: string, ...words: string[]): { status: number | null; lines: string[] } {
+/** Runs a suite of that one file with the runner of a clone. */
+function runSuiteIn(clone: string, text: string, ...words: string[]): { status: number | null; lines: string[] } {
   const folder = temporaryDirectory()
   writeFileSync(join(folder, 'planted.test.mjs'), text)
-  const runner = join(ROOT, 'test/support/run-tests.mjs')
+  const runner = join(clone, 'test/support/run-tests.mjs')
   const environment = { ...process.env, FLANNELETTE_TEST_RUN: undefined, VITEST: undefined, NO_COLOR: '1' }
   const { status, stdout } = spawnSync(process.execPath, [runner, '--root', folder, ...words], {
     encoding: 'utf8',
@@ -19,12 +19,27 @@ function runSuite(text: string, ...words: string[]): { status: number | null; li
   return { status, lines: stdout.trimEnd().split('\n') }
 }
 
+const runSuite = (text: string, ...words: string[]) => runSuiteIn(ROOT, text, ...words)
+
 const run = `import { execSync, spawn } from 'node:child_process'\n`
 
 test('a clean suite passes, and the reason of a skip is printed', () => {
   const { status, lines } = runSuite(`test('a', () => {}); test('b', (context) => context.skip('no such device'))`)
   expect(lines.slice(-2)).toEqual(['skipped  b: no such device', '1 passed, 0 failed, 1 skipped'])
   expect(status).toBe(0)
+})
+
+test('an ordinary user reaches a clone in a home that only root may enter, and the home stays closed', () => {
+  const home = temporaryDirectory()
+  const clone = join(home, 'my clone')
+  cpSync(join(ROOT, 'test/support'), join(clone, 'test/support'), { recursive: true })
+  symlinkSync(join(ROOT, 'node_modules'), join(home, 'node_modules'))
+  writeFileSync(join(home, '.npmrc'), 'fund=false')
+  const planted = `${run}
+    test('clone', () => void execSync('setpriv --reuid=65534 cat "${clone}/test/support/tiers.mjs"'))
+    test('other files', () => expect(String(execSync('cat ${home}/.npmrc'))).toBe('fund=false'))`
+  expect(runSuiteIn(clone, planted).lines.at(-1)).toBe('2 passed, 0 failed, 0 skipped')
+  expect(statSync(home).mode & 0o777).toBe(0o700)
 })
 
 test('a skip without a reason fails', () => {

@@ -16,11 +16,13 @@ const CLOSED_CNI = '[ ! -d /etc/cni ] || mount -t tmpfs -o mode=700 tmpfs /etc/c
 
 /**
  * Arguments: another Debian, an empty directory, and the three paths that it gets from this machine. The kernel allows no
- * user namespace in a chroot, so the script replaces the root of its mount namespace.
+ * user namespace in a chroot, so the script replaces the root of its mount namespace. It opens /root in the overlay, because
+ * the clone or Node may lie there.
  */
 const OTHER_DEBIAN = `
 mount -t tmpfs tmpfs "$1" && cd "$1" && mkdir -m 755 upper work root
 mount -t overlay overlay -o "lowerdir=$0,upperdir=upper,workdir=work" root
+chmod o+x root/root
 for directory in /proc /sys /dev "$2" "$3"; do mkdir -p "root$directory" && mount --rbind "$directory" "root$directory"; done
 mkdir -p "root$(dirname "$4")" && touch "root$4" && mount --bind "$4" "root$4"
 shift 4

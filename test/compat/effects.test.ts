@@ -1,8 +1,8 @@
-// A command of this build leaves the files, devices, members and users that the same command of the last release leaves.
+// A command of this build leaves the files, devices, members and users that the same command of a release leaves.
 import { expect, test } from 'vitest'
 import { STORE_DIRECTORY, storePaths } from '../../src/setup/store/layout.ts'
 import { askEtcd } from '../support/compat/host-samples.ts'
-import { LAST_RELEASE, programOf, requireBuild } from '../support/compat/releases.ts'
+import { FIFTH_RELEASE, programOf, releasesSince, requireBuild } from '../support/compat/releases.ts'
 import { linesOf } from '../support/host/own-namespace.ts'
 import type { PrivateHost } from '../support/host/private-host.ts'
 import { joinLineIn, twoPrivateHosts } from '../support/host/setup-steps.ts'
@@ -75,20 +75,23 @@ async function effectsOfScript(root: string): Promise<Effects> {
   return effects
 }
 
-test(`the commands of a network have the effects of version ${LAST_RELEASE.version}`, async (context) => {
-  const root = requireBuild(LAST_RELEASE, context)
-  const [promised, actual] = await Promise.all([effectsOfScript(root), effectsOfScript(ROOT)])
-  const known = new Set([...promised.values()].flat())
-  expect([...known]).toEqual(
-    expect.arrayContaining([
-      `file ${storePaths(STORE_DIRECTORY).caKey} f 600 root on first`,
-      'device flannel.1 on second',
-      'member https://192.0.2.2:2480',
-      'user join',
-    ]),
-  )
-  // This build may keep further files, if it removes them in the end.
-  const isCompared = (thing: string): boolean => known.has(thing) || !thing.startsWith('file ')
-  for (const [step, things] of promised) expect(actual.get(step)!.filter(isCompared), step).toEqual(things)
-  expect([...actual.values()].at(-1)).toEqual([...promised.values()].at(-1))
-})
+test.for(releasesSince(FIFTH_RELEASE))(
+  'the commands have the effects of version $version',
+  async (release, context) => {
+    const root = requireBuild(release, context)
+    const [promised, actual] = await Promise.all([effectsOfScript(root), effectsOfScript(ROOT)])
+    const known = new Set([...promised.values()].flat())
+    expect([...known]).toEqual(
+      expect.arrayContaining([
+        `file ${storePaths(STORE_DIRECTORY).caKey} f 600 root on first`,
+        'device flannel.1 on second',
+        'member https://192.0.2.2:2480',
+        'user join',
+      ]),
+    )
+    // This build may keep further files, if it removes them in the end.
+    const isCompared = (thing: string): boolean => known.has(thing) || !thing.startsWith('file ')
+    for (const [step, things] of promised) expect(actual.get(step)!.filter(isCompared), step).toEqual(things)
+    expect([...actual.values()].at(-1)).toEqual([...promised.values()].at(-1))
+  },
+)

@@ -4,6 +4,7 @@ import { defineConfig, type TestUserConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
 const LONG = ['test/long/**/*.test.ts', 'test/**/*.long.test.ts']
+const SLOW_UNIT = 'test/{src,dataplane}/**/*.slow.test.ts'
 const NETNS = 'test/netns/**/*.test.ts'
 const SLOW = 'test/netns/**/*.slow.test.ts'
 const UML = 'test/uml/**/*.test.ts'
@@ -25,6 +26,9 @@ const ISOLATED = readdirSync('test', { recursive: true, encoding: 'utf8' })
 
 const SETUP = 'test/support/equal-bytes.ts'
 const UNIT_SETUP = [SETUP, 'test/support/seed-properties.ts']
+
+/** Files of unit tests share their process, whose start would take longer than most of them do. */
+const SHARED_PROCESS = { maxWorkers: 2, isolate: false, setupFiles: UNIT_SETUP, group: 'unit' }
 
 /**
  * The slow projects share one pool of workers, so that no core waits for the last file of a project. Three files share two
@@ -51,14 +55,10 @@ const PROJECTS: Record<string, Project> = {
   measured: { include: [MEASURED], exclude: LOSSLESS, maxWorkers: 2, testTimeout: 1_200_000 },
   // Each needs both cores, because it counts the packets that are lost under load.
   lossless: { include: LOSSLESS, maxWorkers: 1, testTimeout: 1_200_000 },
-  // Needs no privilege. Files share their process, whose start would take longer than most of them do.
-  unit: {
-    include: ['test/**/*.test.ts'],
-    exclude: [...NOT_UNIT, ...ISOLATED],
-    maxWorkers: 2,
-    isolate: false,
-    setupFiles: UNIT_SETUP,
-  },
+  // Needs no privilege.
+  unit: { ...SHARED_PROCESS, include: ['test/**/*.test.ts'], exclude: [...NOT_UNIT, ...ISOLATED, SLOW_UNIT] },
+  // More of those, for which the ten minutes of `npm test` have no room.
+  'slow-unit': { ...SHARED_PROCESS, include: [SLOW_UNIT], exclude: ISOLATED },
   // Unit tests with a process for each file.
   isolated: { include: ISOLATED, exclude: NOT_UNIT, maxWorkers: 2, setupFiles: UNIT_SETUP },
   // Real devices and kernel peers in network namespaces.
@@ -93,7 +93,7 @@ const DEFAULTS = {
   setupFiles: [SETUP],
 }
 
-/** Files that take several minutes, the longest first. One that started late would run on alone at the end. */
+/** The longest files of their projects, the longest first. One that started late would run on alone at the end. */
 const LONGEST = [
   'arm64.slow',
   'map-referee.long',
@@ -109,6 +109,8 @@ const LONGEST = [
   'rollout-migration',
   'wireguard-kernel',
   'garbage',
+  'init-join-leave',
+  'invitations',
 ]
 
 /** The longest files come first, then the guests. The short scenarios fill the time at the end. */

@@ -2,14 +2,14 @@
 // has filters. A run is stopped after its minutes.
 
 /** The projects that need no privilege. */
-export const UNIT = ['unit', 'isolated']
+export const UNIT = ['unit', 'slow-unit', 'isolated']
 
 export const TIERS = {
   // `npm test`. It has a test of every guard whose failure would harm a user.
-  test: { projects: [...UNIT, 'netns'], minutes: 10 },
+  test: { projects: ['unit', 'isolated', 'netns'], minutes: 10 },
   // `npm run test:ci`: what .ci/run adds to `npm test`.
   ci: {
-    projects: ['slow', 'compat', 'long'],
+    projects: ['slow-unit', 'slow', 'compat', 'long'],
     filters: [
       '.slow.test.ts',
       'test/compat/',

@@ -1,4 +1,4 @@
-// Trips and their tables. test/src/web/simulation/forwarding.test.ts has the stops of simulated packets.
+// Trips and their tables. test/src/web/simulation/forwarding.slow.test.ts has the stops of simulated packets.
 import { describe, expect, it } from 'vitest'
 import { recordedHeaders } from '../../../../src/tools/why/hops/headers.ts'
 import { withFewerRows } from '../../../../src/web/server/host-network.ts'

@@ -1,5 +1,6 @@
 // What each npm script runs: projects of test/vitest.config.ts, and of these only the files that match a filter, if the tier
-// has filters. A run is stopped after its minutes.
+// has filters. A run is stopped after its minutes. Those of `npm test` are a promise of the README. The others only catch
+// a hang, and leave room for a machine of half the usual speed.
 
 /** The projects that need no privilege. */
 export const UNIT = ['unit', 'slow-unit', 'isolated']
@@ -17,12 +18,12 @@ export const TIERS = {
       'test/long/package/install.long.test.ts',
       'test/long/package/managers/docker-zone.long.test.ts',
     ],
-    minutes: 20,
+    minutes: 40,
   },
-  // `npm run test:all`. The limit only catches a hang, and leaves room for a slow machine.
+  // `npm run test:all`.
   all: {
     projects: [...UNIT, 'measured', 'lossless', 'netns', 'slow', 'uml', 'boards', 'k8s', 'cluster', 'compat', 'long'],
-    minutes: 150,
+    minutes: 240,
   },
   // `npm run test:boards`.
   boards: { projects: ['boards', 'slow-boards'], minutes: 45 },

@@ -19,7 +19,7 @@ import {
 } from './addresses.ts'
 import { type ClusterSettings, configure } from './configuration.ts'
 import { Host } from './host.ts'
-import { IMAGES, imageArchives, PROGRAMS, SCRIPTS } from './images.ts'
+import { IMAGES, imageArchives, PROGRAMS, SCRIPTS, SHARED_FOLDERS } from './images.ts'
 import { PATIENCE_MS, until } from './until.ts'
 import { sweep, Workspace } from './workspace.ts'
 
@@ -181,6 +181,7 @@ export class Cluster {
     const { pid } = await this.#boot(node, [
       'env',
       `NODE_CGROUPS=${this.#workspace.makeCgroups(boot).join(' ')}`,
+      `SHARED_FOLDERS=${SHARED_FOLDERS.join('\n')}`,
       `CURRENT_IMAGE=${IMAGES.current}`,
       `NEXT_IMAGE=${IMAGES.next}`,
       ...['bash', `${SCRIPTS}/node-init.sh`, this.folder, node],

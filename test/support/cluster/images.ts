@@ -1,7 +1,7 @@
 // The programs and images of the test cluster. setup.sh installs the programs, and images.sh builds the images.
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import { isInstalled } from '../../../src/host/command.ts'
 
 const CACHE = '/var/cache/flannelette-test'
@@ -11,6 +11,8 @@ export const PROGRAMS = `${CACHE}/kubernetes/bin`
 
 /** Tests and benchmarks run at the top of the clone. The benchmark's copy of this file is in dist/, without the scripts. */
 export const SCRIPTS = resolve('test/support/cluster')
+/** The clone and Node. A node sees them also if they are below a folder that it replaces, such as /opt. */
+export const SHARED_FOLDERS = [resolve('.'), dirname(process.execPath)]
 
 export const IMAGES = {
   /** The name in the manifests. */

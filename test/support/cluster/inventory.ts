@@ -1,10 +1,12 @@
 // What the nodes and the API server of the test cluster hold, as lines that can be compared: the tests look for leftovers in
 // them. What belongs to containerd, the kubelet or kube-proxy is left out.
+import { shellWord } from '../../../src/base/text.ts'
 import { NODES, type NodeName } from './addresses.ts'
 import type { Cluster } from './cluster.ts'
+import { SHARED_FOLDERS } from './images.ts'
 
 const FOREIGN_FOLDERS = ['/run/containerd', '/run/netns', '/run/mount', '/var/lib/containerd', '/var/lib/kubelet']
-const PRUNE = FOREIGN_FOLDERS.map((path) => `-path ${path} -prune -o`).join(' ')
+const PRUNE = [...FOREIGN_FOLDERS, ...SHARED_FOLDERS].map((path) => `-path ${shellWord(path)} -prune -o`).join(' ')
 
 const QUESTIONS: Readonly<Record<string, string>> = {
   device: 'ls /sys/class/net',

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Process 1 of a node of the test cluster (cluster.ts): sets up the node's view of the machine, and runs containerd, the
 # kubelet and kube-proxy. Arguments: folder of the cluster, name of the node, its addresses, variant of iptables, archives.
-# NODE_CGROUPS lists the node's cgroups.
+# NODE_CGROUPS lists the node's cgroups, and SHARED_FOLDERS the folders of the machine that it must see, one per line.
 set -euo pipefail
 
 if [ -n "${NODE_CGROUPS:-}" ]; then
@@ -30,6 +30,15 @@ mount_sys() { # with the node's devices, and the node's cgroups as the roots of 
   fi
 }
 
+keep_shared_folders() { # a folder that the node's disk is about to cover
+  local shared
+  while read -r shared; do
+    [[ $shared = "$1"/* ]] || continue
+    mkdir -p "$disk$shared"
+    mount --bind -o ro "$shared" "$disk$shared"
+  done <<<"$SHARED_FOLDERS"
+}
+
 mount_disk() { # /run is lost at a reboot; the rest stays
   local path plugin program
   umount --lazy /run 2>/dev/null || true
@@ -39,7 +48,8 @@ mount_disk() { # /run is lost at a reboot; the rest stays
   # A CNI config of the machine, such as podman's, would make the node ready without a pod network.
   for path in /etc/cni /opt /var/lib /var/log; do
     mkdir -p "$disk$path" "$path"
-    mount --bind "$disk$path" "$path"
+    keep_shared_folders "$path"
+    mount --rbind "$disk$path" "$path"
   done
   mkdir -p /opt/cni/bin
   for plugin in bridge host-local loopback portmap; do ln -sf "/usr/lib/cni/$plugin" /opt/cni/bin; done

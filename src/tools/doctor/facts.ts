@@ -41,6 +41,8 @@ export interface PortSocket {
 export interface ManagedDevice {
   readonly device: string
   readonly by: 'NetworkManager' | 'systemd-networkd'
+  /** NetworkManager configures the device itself, and does not only watch what another program has set up. */
+  readonly isOwned?: boolean
 }
 
 export interface CniPlugins {

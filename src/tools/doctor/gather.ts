@@ -355,8 +355,9 @@ export function parsePorts(text: string): PortSocket[] {
 /** `nmcli -t -f DEVICE,STATE device` and `networkctl list --no-legend`: the devices that they manage. */
 export function parseManaged(nmcli: string, networkctl: string): ManagedDevice[] {
   const byManager = nmcli.split('\n').flatMap((line) => {
-    const [, device, state] = /^(.+):([^:]+)$/.exec(line) ?? []
-    return device === undefined || state === 'unmanaged' ? [] : [{ device, by: 'NetworkManager' } as const]
+    const [, device, state = ''] = /^(.+):([^:]+)$/.exec(line) ?? []
+    if (device === undefined || state === 'unmanaged') return []
+    return [{ device, by: 'NetworkManager', isOwned: !state.endsWith('(externally)') } as const]
   })
   const byNetworkd = networkctl.split('\n').flatMap((line) => {
     const [, device, , , setup] = line.trim().split(/\s+/)

@@ -100,6 +100,19 @@ class ManagedHost {
     return printed
   }
 
+  /** NetworkManager starts DHCP on a veth if it sees the carrier before the veth joins its bridge. This forces that order. */
+  async letNetworkManagerClaimVeth(): Promise<void> {
+    const [{ dev: bridge }] = JSON.parse(await this.machine.run(`ip -json route get ${this.webAddress}`))
+    const veth = await this.machine.run('basename /sys/class/net/veth*')
+    await this.machine.run(`
+      ip link set ${veth} nomaster
+      nmcli connection add save no type ethernet con-name pod ifname ${veth} autoconnect no ipv4.dhcp-timeout infinity
+      nmcli --wait 0 connection up pod`)
+    const states = () => this.machine.run('nmcli -t -f CONNECTION,STATE device')
+    await expect.poll(states, HOST_POLL).toContain('pod:connecting (getting IP configuration)')
+    await this.machine.run(`ip link set ${veth} master ${bridge}`)
+  }
+
   fetchInContainer(server: string): Promise<string> {
     const enter = this.#engine === 'attach' ? 'nsenter --net=/run/netns/web' : `${this.#engine} exec web`
     return this.fetch(server, enter)
@@ -187,6 +200,7 @@ export async function tryManager(
   await onBoth(async (host) => {
     // A remedy may reload the firewall, and the daemon restores flushed rules only at its next check.
     await expect.poll(() => host.machine.run('iptables -S FORWARD'), HOST_POLL).toContain('FLANNEL-FWD')
+    if (name === 'NetworkManager') await host.letNetworkManagerClaimVeth()
     const printed = await host.follow('flannelette doctor || true')
     // Only doctor reports a network manager. For a firewall, a command of doctor would be a second round.
     expect.soft(printed.match(PRINTED_COMMANDS) ?? [], printed).toHaveLength(manager.isFirewall ? 0 : 1)

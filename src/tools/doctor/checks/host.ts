@@ -2,16 +2,15 @@
 
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
-import { namedFew } from '../../../base/text.ts'
-import { DOCKER_BRIDGE } from '../../../host/engine-bridges.ts'
 import { zoneConflict } from '../../../host/firewall/remedy/docker-zone.ts'
 import { closedSettings } from '../../../host/forwarding.ts'
 import { featureRemedy, KERNEL_FEATURES } from '../../../host/kernel-features.ts'
-import { type Check, type Facts, type ManagedDevice, overlayNames, readableLinks } from '../facts.ts'
+import { type Check, type Facts, overlayNames, readableLinks } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { hasTunnel } from '../known-backend.ts'
 import { forwardPolicy } from './flows.ts'
+import { managedDevice } from './managed-devices.ts'
 import { podBridges } from './pod-bridges.ts'
 import { routerAdvertisements, settingsBeforeForwarding } from './router-advertisements.ts'
 
@@ -60,11 +59,6 @@ function dockerZone(facts: Facts): Finding[] {
   return conflict === null ? [] : [error(conflict.message, conflict.remedy)]
 }
 
-/** The devices that carry packets of pods. */
-function podDevices(facts: Facts): string[] {
-  return [...overlayNames(facts), ...podBridges(facts).map(({ ifname }) => ifname)]
-}
-
 function bridgeNetfilter({ settings, cniConfigs, inOtherNamespace }: Facts): Finding[] {
   const value = settings.get('net/bridge/bridge-nf-call-iptables')
   if (inOtherNamespace) return [unreadable('bridge-nf-call-iptables: the daemon runs in another network namespace')]
@@ -74,48 +68,4 @@ function bridgeNetfilter({ settings, cniConfigs, inOtherNamespace }: Facts): Fin
   const enable = 'sysctl -w net.bridge.bridge-nf-call-iptables=1'
   const remedy = value === undefined ? `${featureRemedy('bridge-netfilter')}; then ${enable}` : enable
   return [(cniConfigs ?? []).length > 0 ? warning(message, remedy) : note(message, remedy)]
-}
-
-/**
- * The commands by which each network manager ignores devices. They also cover the bridges that the host may get later.
- * `+=` keeps the devices that other files of NetworkManager list.
- */
-const UNMANAGED: Readonly<Record<ManagedDevice['by'], (patterns: readonly string[]) => string>> = {
-  NetworkManager: (patterns) => {
-    const devices = patterns.map((pattern) => `interface-name:${pattern}`).join()
-    const lines = printLines('[keyfile]', `unmanaged-devices+=${devices}`)
-    return `${lines} >/etc/NetworkManager/conf.d/zz-flannelette.conf; systemctl reload NetworkManager`
-  },
-  'systemd-networkd': (patterns) => {
-    const lines = printLines('[Match]', `Name=${patterns.join(' ')}`, '[Link]', 'Unmanaged=yes')
-    return `${lines} >/etc/systemd/network/00-flannelette.network; systemctl restart systemd-networkd`
-  },
-}
-
-function printLines(...lines: readonly string[]): string {
-  return shellCommand('printf', '%s\\n', ...lines)
-}
-
-const USUAL_PREFIXES = ['flannel', 'cni', 'veth']
-const ENGINE_PREFIXES = ['podman', DOCKER_BRIDGE]
-/** Most devices that a finding names; a host has a veth for each pod. */
-const MAX_NAMED = 4
-
-function hasPrefix(device: string, prefixes: readonly string[]): boolean {
-  return prefixes.some((prefix) => device.startsWith(prefix))
-}
-
-function managedDevice(facts: Facts): Finding[] {
-  const { managed } = facts
-  if (!managed.readable) return [unreadable(`network managers: ${managed.why}`)]
-  const names = podDevices(facts)
-  const taken = managed.value.filter(({ device }) => names.includes(device) || hasPrefix(device, USUAL_PREFIXES))
-  if (taken.length === 0) return [ok('no network manager manages our devices')]
-  const prefixes = [...USUAL_PREFIXES, ...ENGINE_PREFIXES]
-  const patterns = [...prefixes.map((prefix) => `${prefix}*`), ...names.filter((name) => !hasPrefix(name, prefixes))]
-  return [...new Set(taken.map(({ by }) => by))].map((manager) => {
-    const devices = taken.filter(({ by }) => by === manager).map(({ device }) => device)
-    const message = `${manager} manages ${namedFew(devices, MAX_NAMED)}: it may remove addresses and routes`
-    return warning(message, UNMANAGED[manager](patterns))
-  })
 }

@@ -27,8 +27,8 @@ test('nmcli and networkctl: who manages what', () => {
   const nmcli = 'eth0:connected\nflannel.1:unmanaged\ncni0:connected (externally)\n'
   const networkctl = '  1 lo        loopback carrier  unmanaged\n  2 flannel.1 none     routable configured\n'
   expect(parseManaged(nmcli, networkctl)).toEqual([
-    { device: 'eth0', by: 'NetworkManager' },
-    { device: 'cni0', by: 'NetworkManager' },
+    { device: 'eth0', by: 'NetworkManager', isOwned: true },
+    { device: 'cni0', by: 'NetworkManager', isOwned: false },
     { device: 'flannel.1', by: 'systemd-networkd' },
   ])
 })

@@ -1,8 +1,5 @@
-// What doctor finds about forwarding, filters and network managers, each on a host where one thing is wrong.
-import type { ManagedDevice } from '../../../../../src/tools/doctor/facts.ts'
-import { readable, sysctl, testCheck } from '../../../../support/commands/doctor-facts.ts'
-
-const managed = (device: string, by: ManagedDevice['by']) => ({ managed: readable([{ device, by }]) })
+// What doctor finds about forwarding and filters, each on a host where one thing is wrong.
+import { sysctl, testCheck } from '../../../../support/commands/doctor-facts.ts'
 
 testCheck('ip-forward', [
   ['off', sysctl('net/ipv4/ip_forward', '0'), 'error', /ip_forward is 0/],
@@ -13,9 +10,4 @@ testCheck('ip-forward', [
 testCheck('br-netfilter', [
   ['off, with CNI', sysctl('net/bridge/bridge-nf-call-iptables', '0'), 'warning', /is 0/],
   ['no module, no CNI', { settings: new Map(), cniConfigs: null }, 'note', /not loaded/],
-])
-
-testCheck('managed-device', [
-  ['NetworkManager', managed('flannel.1', 'NetworkManager'), 'warning', 'NetworkManager manages flannel.1'],
-  ['the underlay interface', managed('eth0', 'systemd-networkd'), 'ok', /no network manager/],
 ])

@@ -1,0 +1,45 @@
+// What doctor finds about network managers, and that its remedy cuts no pod off.
+import { expect, test } from 'vitest'
+import { managedDevice } from '../../../../../src/tools/doctor/checks/managed-devices.ts'
+import { type ManagedDevice, readableLinks } from '../../../../../src/tools/doctor/facts.ts'
+import { parseManaged } from '../../../../../src/tools/doctor/gather.ts'
+import { address, healthy, link, readable, testCheck } from '../../../../support/commands/doctor-facts.ts'
+
+const managed = (device: string, by: ManagedDevice['by']) => ({ managed: readable([{ device, by }]) })
+
+testCheck('managed-device', [
+  ['NetworkManager', managed('flannel.1', 'NetworkManager'), 'warning', 'NetworkManager manages flannel.1'],
+  ['the underlay interface', managed('eth0', 'systemd-networkd'), 'ok', /no network manager/],
+])
+
+/** Returns the remedy for a host on which nmcli prints these further lines. */
+function remedyWith(...lines: string[]) {
+  const links = [
+    ...readableLinks(healthy()),
+    link('veth1', { addr_info: [{ ...address('fe80::1/64'), scope: 'link' }] }),
+    link('veth2'),
+    link('veth-down', { flags: [] }),
+    link('podman0', { addr_info: [address('10.88.0.1/16')] }),
+  ]
+  const nmcli = ['eth0:connected', 'flannel.1:connected (externally)', ...lines].join('\n')
+  return managedDevice(healthy({ links: readable(links), managed: readable(parseManaged(nmcli, '')) }))[0]!.remedy
+}
+
+test('the remedy sets up again each veth that NetworkManager sets down', () => {
+  expect(remedyWith('veth1:connecting (getting IP configuration)', 'veth2:disconnected')).toMatch(
+    /; systemctl reload NetworkManager; ip link set veth1 up; ip link set veth2 up$/,
+  )
+})
+
+test.each(['veth1:connected (externally)', 'cni0:connected (externally)', 'veth-down:unavailable'])(
+  'the remedy ends with the reload for %s',
+  (line) => {
+    expect(remedyWith(line)).toMatch(/; systemctl reload NetworkManager$/)
+  },
+)
+
+test.each(['cni0', 'podman0'])('no command is printed that would remove the address of %s', (device) => {
+  const remedy = remedyWith(`${device}:connected`)
+  expect(remedy).toContain(`would remove the addresses of ${device} `)
+  expect(remedy).not.toMatch(/printf|systemctl/)
+})

@@ -2,7 +2,6 @@
 import { linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
 import { namedFew } from '../../../base/text.ts'
 import { DOCKER_BRIDGE } from '../../../host/engine-bridges.ts'
-import type { LinkInfo } from '../../../host/ip.ts'
 import { type Facts, overlayNames, readableLinks } from '../facts.ts'
 import { type Finding, ok, unreadable, warning } from '../finding.ts'
 import { podBridges } from './pod-bridges.ts'
@@ -12,6 +11,8 @@ const USUAL_PREFIXES = ['flannel', 'cni', 'veth']
 const REMEDY_PREFIXES = [...USUAL_PREFIXES, 'podman', DOCKER_BRIDGE]
 /** Most devices that a finding names; a host has a veth for each pod. */
 const MAX_NAMED = 4
+const MANUAL_STEPS =
+  'add only the other devices to unmanaged-devices in NetworkManager.conf, and reboot when pods may stop'
 
 export function managedDevice(facts: Facts): Finding[] {
   const { managed } = facts
@@ -25,11 +26,11 @@ export function managedDevice(facts: Facts): Finding[] {
   const otherNames = names.filter((name) => !hasPrefix(name, REMEDY_PREFIXES))
   const patterns = [...REMEDY_PREFIXES.map((prefix) => `${prefix}*`), ...otherNames]
   const owned = matching(REMEDY_PREFIXES).flatMap(({ device, isOwned }) => (isOwned === true ? device : []))
-  const ownedLinks = readableLinks(facts).filter(({ ifname }) => owned.includes(ifname))
   return [...new Set(taken.map(({ by }) => by))].map((manager) => {
     const devices = taken.filter(({ by }) => by === manager).map(({ device }) => device)
     const message = `${manager} manages ${namedFew(devices, MAX_NAMED)}: it may remove addresses and routes`
-    const remedy = manager === 'NetworkManager' ? networkManagerRemedy(patterns, ownedLinks) : networkdRemedy(patterns)
+    const remedy =
+      manager === 'NetworkManager' ? networkManagerRemedy(facts, patterns, owned) : networkdRemedy(patterns)
     return warning(message, remedy)
   })
 }
@@ -38,14 +39,15 @@ export function managedDevice(facts: Facts): Finding[] {
  * When NetworkManager releases a device that it owns, it removes the addresses and sets the device down. On a host without
  * udev it owns each veth that had a carrier before it joined its bridge.
  */
-function networkManagerRemedy(patterns: readonly string[], owned: readonly LinkInfo[]): string {
-  const addressed = owned.filter(({ addr_info = [] }) => addr_info.some(({ scope }) => scope === 'global'))
+function networkManagerRemedy(facts: Facts, patterns: readonly string[], owned: readonly string[]): string {
+  if (owned.length > 0 && !facts.links.readable) {
+    return `NetworkManager would set ${namedFew(owned, MAX_NAMED)} down if it stopped managing them; ${MANUAL_STEPS}`
+  }
+  const ownedLinks = readableLinks(facts).filter(({ ifname }) => owned.includes(ifname))
+  const addressed = ownedLinks.filter(({ addr_info = [] }) => addr_info.some(({ scope }) => scope === 'global'))
   if (addressed.length > 0) {
     const names = addressed.map(({ ifname }) => ifname)
-    return (
-      `NetworkManager would remove the addresses of ${namedFew(names, MAX_NAMED)} if it stopped managing them; ` +
-      'add only the other devices to unmanaged-devices in NetworkManager.conf, and reboot when pods may stop'
-    )
+    return `NetworkManager would remove the addresses of ${namedFew(names, MAX_NAMED)} if it stopped managing them; ${MANUAL_STEPS}`
   }
   const devices = patterns.map((pattern) => `interface-name:${pattern}`).join()
   // `+=` keeps the devices that other files of NetworkManager list.
@@ -54,7 +56,7 @@ function networkManagerRemedy(patterns: readonly string[], owned: readonly LinkI
     `${lines} >/etc/NetworkManager/conf.d/zz-flannelette.conf`,
     // The reload returns after NetworkManager has released the devices.
     'systemctl reload NetworkManager',
-    ...owned.filter(({ flags }) => flags.includes('UP')).map(({ ifname }) => linkSetCommand(ifname, 'up')),
+    ...ownedLinks.filter(({ flags }) => flags.includes('UP')).map(({ ifname }) => linkSetCommand(ifname, 'up')),
   ].join('; ')
 }
 

@@ -43,3 +43,13 @@ test.each(['cni0', 'podman0'])('no command is printed that would remove the addr
   expect(remedy).toContain(`would remove the addresses of ${device} `)
   expect(remedy).not.toMatch(/printf|systemctl/)
 })
+
+test('no command is printed for an owned device while the links cannot be read', () => {
+  const facts = healthy({
+    links: { readable: false, why: 'ip failed' },
+    managed: readable(parseManaged('veth1:connected', '')),
+  })
+  const { remedy } = managedDevice(facts)[0]!
+  expect(remedy).toContain('would set veth1 down ')
+  expect(remedy).not.toMatch(/printf|systemctl/)
+})

@@ -75,11 +75,15 @@ async function effectsOfScript(root: string): Promise<Effects> {
   return effects
 }
 
+/** This build runs the script once for all releases. */
+let effectsOfThisBuild: Promise<Effects> | undefined
+
 test.for(releasesSince(FIFTH_RELEASE))(
   'the commands have the effects of version $version',
   async (release, context) => {
     const root = requireBuild(release, context)
-    const [promised, actual] = await Promise.all([effectsOfScript(root), effectsOfScript(ROOT)])
+    effectsOfThisBuild ??= effectsOfScript(ROOT)
+    const [promised, actual] = await Promise.all([effectsOfScript(root), effectsOfThisBuild])
     const known = new Set([...promised.values()].flat())
     expect([...known]).toEqual(
       expect.arrayContaining([

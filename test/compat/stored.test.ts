@@ -18,6 +18,7 @@ import {
   RELEASES,
   releasesSince,
   requireBuild,
+  SIXTH_RELEASE,
   THIRD_RELEASE,
 } from '../support/compat/releases.ts'
 import { callPluginOf, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
@@ -150,7 +151,8 @@ describe.each(releasesSince(THIRD_RELEASE))('what version $version has just writ
       { kind: 'pod-source', pod: 'pod2.2', address: '10.9.9.9' },
       { kind: 'link', from: 'host3', to: '*', lossPercent: 1, isBlocked: true },
     ]
-    for (const action of actions) await performInSidebar(earlier, action)
+    const performInRelease = isSince(release, SIXTH_RELEASE) ? perform : performInSidebar
+    for (const action of actions) await performInRelease(earlier, action)
     await press(earlier, 'Copy link')
     const hash = await earlier.evaluate<string>('location.hash')
     if (opensOnTour) await chooseExercise(earlier, EXERCISES.vni.title)

@@ -17,6 +17,7 @@ export const THIRD_RELEASE: Release = { version: '0.3.0', commit: '5076d425' }
 export const FOURTH_RELEASE: Release = { version: '0.4.0', commit: 'fea39b09' }
 /** Its build prints the version 0.5.0-dev. */
 export const FIFTH_RELEASE: Release = { version: '0.4.1', commit: 'e0ff9d5e' }
+export const SIXTH_RELEASE: Release = { version: '0.5.0', commit: '0b792ab4' }
 /** Oldest first. */
 export const RELEASES: readonly Release[] = [
   FIRST_RELEASE,
@@ -24,6 +25,7 @@ export const RELEASES: readonly Release[] = [
   THIRD_RELEASE,
   FOURTH_RELEASE,
   FIFTH_RELEASE,
+  SIXTH_RELEASE,
 ]
 /** For a test that means whichever release is the newest. */
 export const LAST_RELEASE: Release = RELEASES.at(-1)!

@@ -22,4 +22,4 @@ else
   exit 0
 fi
 printf 'dist: warning: the packages carry %s, which %s; %s\n' "$1" "$problem" \
-  'for a release, unpack the latest LTS for Linux from nodejs.org, and add: -- --node PATH/bin/node' >&2
+  'for a release, unpack Node 24 for Linux from nodejs.org, and add: -- --node PATH/bin/node' >&2

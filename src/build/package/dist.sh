@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# `npm run dist`: packs the build and its npm packages. With a Node runtime, which decides the platform, that makes a
-# tarball and for glibc a .deb. Without one it makes a tarball that runs on the host's Node. Needs no privilege. The same
-# commit and runtime give the same bytes.
+# `npm run dist`: packs the build and its npm packages, for each platform as a tarball and for glibc also as a .deb. They
+# carry a Node runtime, or run on the host's Node. Needs no privilege. The same commit and runtime give the same bytes.
 set -euo pipefail
 shopt -s inherit_errexit
 umask 022
@@ -11,9 +10,8 @@ USAGE='usage: npm run dist -- [--out DIRECTORY] [--node PATH/bin/node]... [--wit
 PLATFORMS=(amd64 arm64 amd64-musl arm64-musl)
 HERE=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
 PROJECT=$(realpath "$HERE/../../..")
-# What the builds of nodejs.org and those for musl link, and debian/control depends on.
-SYSTEM_LIBRARIES='^(ld-linux.*|lib(c|c\.musl-.*|m|dl|rt|pthread|gcc_s|stdc\+\+))\.so'
-OTHER_RUNTIME='unpack the latest LTS of Node for Linux from nodejs.org, and add: -- --node PATH/bin/node'
+# Later builds of nodejs.org link libatomic.
+OTHER_RUNTIME='unpack Node 24 for Linux from nodejs.org, and add: -- --node PATH/bin/node'
 
 fail() { # message, remedy
   printf 'dist: %s; %s\n' "$1" "$2" >&2
@@ -22,35 +20,27 @@ fail() { # message, remedy
 
 flannelette() { node "$PROJECT/dist/src/launcher.cjs" "$@"; }
 
-platform_of() { # runtime → Debian's name of the architecture, and -musl for that libc
-  local headers libc=''
-  headers=$(readelf --file-header --program-headers "$1" 2>/dev/null) || true
-  [[ $headers != *ld-musl-* ]] || libc=-musl
-  case $headers in
-    *ELF32*) fail "$1 is a 32-bit program, and flannelette needs 64-bit pointers for its system calls" "$OTHER_RUNTIME" ;;
-    *X86-64*) echo "amd64$libc" ;;
-    *AArch64*) echo "arm64$libc" ;;
-    *) fail "$1 is not a program for amd64 or arm64" "$OTHER_RUNTIME" ;;
-  esac
+inspect_node() { node "$HERE/inspect-node.mjs" "$1"; }
+
+own_platform() {
+  node -p 'process.arch.replace("x64", "amd64") + (process.report.getReport().header.glibcVersionRuntime ? "" : "-musl")'
 }
 
-add_runtime() { # runtime, directory
-  local libraries license
-  libraries=$(readelf --dynamic "$1" | sed -n 's/.*NEEDED.*\[\(.*\)\]/\1/p' | sed -E "/$SYSTEM_LIBRARIES/d" | xargs)
-  [ -z "$libraries" ] || fail "$1 needs libraries that a host may lack: $libraries" "$OTHER_RUNTIME"
-  install -m 755 "$1" "$2/node"
-  for license in "${1%/bin/*}"/{LICENSE,share/doc/nodejs/copyright}; do
-    [ -f "$license" ] || continue
-    install -m 644 "$license" "$2/NODE-LICENSE"
-    return
-  done
-  fail "the license of $1 is not in ${1%/bin/*}" "$OTHER_RUNTIME"
+# The npm of Debian 13 has no --cpu. So this lock file says that only the wanted build of koffi suits this machine.
+lock_file_for() { # architecture
+  node --input-type=commonjs -p '
+    const lock = require("./package-lock.json")
+    for (const entry of Object.values(lock.packages)) {
+      if (entry.cpu) entry.cpu = [entry.cpu.includes(process.argv[1]) ? process.arch : "none"]
+    }
+    JSON.stringify(lock)' "${1/amd64/x64}"
 }
 
 install_modules() { # architecture, directory
   mkdir "$2"
-  cp "$PROJECT"/package{,-lock}.json "$2"
-  npm ci --prefix "$2" --cpu "${1/amd64/x64}" --omit=dev --include=optional --ignore-scripts --no-bin-links \
+  cp package.json "$2"
+  lock_file_for "$1" >"$2/package-lock.json"
+  npm ci --prefix "$2" --omit=dev --include=optional --ignore-scripts --no-bin-links \
     --prefer-offline --no-audit --no-fund --loglevel=error >/dev/null
   # npm skips an optional package that it cannot download.
   [ -d "$2/node_modules/@koromix/koffi-linux-${1/amd64/x64}" ] ||
@@ -94,10 +84,9 @@ add_completion() { # shell, file
   flannelette completion "$1" >"$2"
 }
 
-make_tree() { # directory, platform, runtime or nothing
+make_tree() { # directory, platform
   [ ! -e "$1" ] || fail "two packages are for $2" 'name each platform once'
   cp -al "$work/shared" "$1"
-  [ -z "${3:-}" ] || add_runtime "$3" "$1/lib/flannelette"
   add_modules "$2" "$1/lib/flannelette"
   chmod -R u+w,go=rX "$1"
 }
@@ -115,8 +104,19 @@ pack_tarball() { # tree, platform, folder in the output with its slash, or nothi
   echo "$folder$name.tar.gz"
 }
 
-pack_deb() { # tree, architecture
-  local name=flannelette_${version}_$2 root=$work/deb-$2 size_kib
+# With Depends alone, `dpkg -i` would replace a package that works before it finds that the host has no suitable Node.
+depend_on_nodejs() { # root of the package
+  local nodejs
+  nodejs="nodejs (>= $(node -p 'require("./package.json").engines.node.replace(">=", "")'))"
+  sed -i -e "s/^Depends: .*/Pre-Depends: $nodejs\n&, $nodejs/" \
+    -e 's/Contains the Node runtime.*/Runs on the Node of the package nodejs./' "$1/DEBIAN/control"
+  # The command must not take another Node from the caller's PATH.
+  ln -s ../../bin/node "$1/usr/lib/flannelette/node"
+  echo 'interest-noawait /usr/bin/node' >"$1/DEBIAN/triggers"
+}
+
+pack_deb() { # tree, architecture, folder in the output with its slash, or nothing
+  local name=${3:-}flannelette_${version}_$2 root=$1-deb size_kib
   install -D -m 600 docs/deploy/flannelette.default "$root/etc/default/flannelette"
   cp -al "$1" "$root/usr"
   install -D -m 644 "$work/completion.zsh" "$root/usr/share/zsh/vendor-completions/_flannelette"
@@ -124,15 +124,43 @@ pack_deb() { # tree, architecture
   install -D -t "$root/DEBIAN" "$HERE"/debian/{postinst,prerm,postrm}
   # Debian sorts 1.0.0~rc.1 before 1.0.0.
   sed "s/@VERSION@/${version/-/\~}/; s/@ARCHITECTURE@/$2/; s/@SIZE@/$size_kib/" "$HERE/debian/control" >"$root/DEBIAN/control"
+  [ -e "$1/lib/flannelette/node" ] || depend_on_nodejs "$root"
   echo /etc/default/flannelette >"$root/DEBIAN/conffiles"
   (cd "$root" && find usr -type f -print0 | sort -z | xargs -0 md5sum >DEBIAN/md5sums)
-  find "$root" -exec touch --date="@$SOURCE_DATE_EPOCH" {} +
+  find "$root" -exec touch --no-dereference --date="@$SOURCE_DATE_EPOCH" {} +
   # The dpkg of Debian 11 cannot unpack zstd, and xz is slow on a small board.
   dpkg-deb --root-owner-group -Zgzip -z6 --build "$root" "$out/$name.deb" >/dev/null
   echo "$name.deb"
 }
 
+pack() { # as for pack_tarball; adds to `files`
+  files+=("$(pack_tarball "$@")")
+  [[ $2 == *-musl ]] || files+=("$(pack_deb "$@")")
+}
+
+pack_with_node() { # runtime
+  local found platform license
+  found=$(inspect_node "$1") || fail "$found" "$OTHER_RUNTIME"
+  { read -r platform && read -r license; } <<<"$found"
+  make_tree "$work/$platform" "$platform"
+  install -m 755 "$1" "$work/$platform/lib/flannelette/node"
+  install -m 644 "$license" "$work/$platform/lib/flannelette/NODE-LICENSE"
+  pack "$work/$platform" "$platform"
+}
+
+# The top of the output has the packages for this machine and no others, so that flannelette_*.deb names one file.
+copy_own_packages_to_top() {
+  local file platform
+  platform=$(own_platform)
+  for file in "flannelette-$version-linux-$platform.tar.gz" "flannelette_${version}_$platform.deb"; do
+    [ -e "$out/without-node/$file" ] || continue
+    cp "$out/without-node/$file" "$out"
+    files+=("$file")
+  done
+}
+
 out=$PROJECT/dist/release
+why_no_node=''
 runtimes=()
 without_node=()
 while [ $# -gt 0 ]; do
@@ -148,10 +176,11 @@ while [ $# -gt 0 ]; do
   shift 2
 done
 if [ ${#runtimes[@]} = 0 ] && [ ${#without_node[@]} = 0 ]; then
-  runtimes=("$(node -p process.execPath)")
+  runtime=$(node -p process.execPath)
+  if found=$(inspect_node "$runtime"); then runtimes=("$runtime"); else why_no_node=$found; fi
   without_node=("${PLATFORMS[@]}")
 fi
-hash readelf dpkg-deb 2>/dev/null || fail 'readelf or dpkg-deb is missing' 'install the packages binutils and dpkg'
+hash dpkg-deb 2>/dev/null || fail 'dpkg-deb is missing' 'install the package dpkg'
 
 cd "$PROJECT"
 version=$(flannelette --version)
@@ -167,17 +196,19 @@ add_completion fish "$work/shared/share/fish/vendor_completions.d/flannelette.fi
 add_completion zsh "$work/completion.zsh"
 files=()
 for runtime in "${runtimes[@]}"; do
-  platform=$(platform_of "$runtime")
-  make_tree "$work/$platform" "$platform" "$runtime"
-  files+=("$(pack_tarball "$work/$platform" "$platform")")
-  [[ $platform == *-musl ]] || files+=("$(pack_deb "$work/$platform" "$platform")")
+  pack_with_node "$runtime"
 done
 for platform in "${without_node[@]}"; do
   make_tree "$work/without-node-$platform" "$platform"
-  files+=("$(pack_tarball "$work/without-node-$platform" "$platform" without-node/)")
+  pack "$work/without-node-$platform" "$platform" without-node/
 done
+[ -z "$why_no_node" ] || copy_own_packages_to_top
 (cd "$out" && sha256sum "${files[@]}" >SHA256SUMS)
 du -h "${files[@]/#/$out/}" "$out/SHA256SUMS"
+if [ -n "$why_no_node" ]; then
+  printf 'dist: %s\n' "$why_no_node" "so these packages run on the host's Node; on Debian 13, apt-get installs it with the .deb" \
+    "for hosts with an older Node, such as Debian 12, $OTHER_RUNTIME" >&2
+fi
 for runtime in "${runtimes[@]}"; do
   bash "$HERE/check-node.sh" "$runtime" "$(date -u +%F)"
 done

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Keeps the service in step with the installed files. The scripts of the .deb and of the tarball call it:
 #   service installed [PREVIOUS_VERSION]    after the files were written
+#   service node-changed                    after dpkg has replaced the Node of the host
 #   service removing                        before the files are removed
 set -eu
 prefix=${0%/lib/*}
@@ -95,6 +96,10 @@ case $1 in
     replace_daemon "${2:-}"
     replace_keeper
     [ -n "${2:-}" ] || echo "flannelette: start a network with flannelette init, or see $prefix/share/doc/flannelette/docs/install.md"
+    ;;
+  node-changed)
+    replace_daemon ''
+    replace_keeper
     ;;
   removing)
     ! has_podman_network || disconnect_containers podman

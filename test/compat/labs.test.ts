@@ -7,10 +7,11 @@ import { labOfBuild } from '../support/compat/lab-script.ts'
 import {
   FIRST_RELEASE,
   outputOfBuild,
-  RELEASES,
   requireBuild,
   runBuild,
   SECOND_RELEASE,
+  THIRD_RELEASE,
+  withLastRelease,
 } from '../support/compat/releases.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
 
@@ -24,7 +25,8 @@ const daemonPids = () =>
     .report()
     .hosts.map(({ daemonPid }) => daemonPid)
 
-test.for(RELEASES)(
+// Each of the first three releases has its own layout of the lab state.
+test.for(withLastRelease(FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE))(
   'a lab of version $version is diagnosed, healed fault by fault, and restarted',
   async (release, context) => {
     const root = requireBuild(release, context)

@@ -16,6 +16,7 @@ import {
   recordOnce,
   requireBuild,
   runBuild,
+  withLastRelease,
 } from '../support/compat/releases.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import { oneBenchmarkAtATime } from '../support/lab/one-benchmark.ts'
@@ -54,7 +55,9 @@ describe.each(RELEASES)('version $version', (release) => {
     recordOnce(release, 'offered.txt', facts)
     expect(recorded(release, 'offered.txt')).toBe(facts)
   })
+})
 
+describe.each(withLastRelease(FIRST_RELEASE))('version $version', (release) => {
   test('has a script whose exit codes, JSON fields, routes and metrics are the same with this build', async (context) => {
     const root = requireBuild(release, context)
     const offered = await factsOfThisBuild(release)

@@ -10,16 +10,16 @@ import { hostFiles, labFiles } from '../../src/lab/lab-state.ts'
 import type { Action } from '../../src/web/simulation/scenario.ts'
 import { labOfBuild, whilePinging } from '../support/compat/lab-script.ts'
 import {
+  FIRST_RELEASE,
   FOURTH_RELEASE,
   isSince,
   LAST_RELEASE,
   outputOfBuild,
   programOf,
-  RELEASES,
-  releasesSince,
   requireBuild,
   SIXTH_RELEASE,
   THIRD_RELEASE,
+  withLastRelease,
 } from '../support/compat/releases.ts'
 import { callPluginOf, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
@@ -48,7 +48,7 @@ async function runAndStop(root: string, hosts: readonly Host[]) {
   return status!
 }
 
-describe.each(RELEASES)('version $version', (release) => {
+describe.each(withLastRelease(FIRST_RELEASE))('version $version', (release) => {
   test('state directory and file store: the node keeps subnet, MAC and peers, also without its store', async (context) => {
     const hosts = twoHosts()
     const [host] = hosts
@@ -92,7 +92,7 @@ describe.each(RELEASES)('version $version', (release) => {
   })
 })
 
-describe.each(releasesSince(THIRD_RELEASE))('what version $version has just written', (release) => {
+describe.each(withLastRelease(THIRD_RELEASE))('what version $version has just written', (release) => {
   const open = browserUnderTest()
 
   test('WireGuard key and supervisor claims: the node keeps its key, and the new supervisor ranks higher', async (context) => {

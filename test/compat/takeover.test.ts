@@ -4,10 +4,10 @@ import {
   FIRST_RELEASE,
   programOf,
   type Release,
-  releasesSince,
   requireBuild,
   SECOND_RELEASE,
   THIRD_RELEASE,
+  withLastRelease,
 } from '../support/compat/releases.ts'
 import { untilAnswered } from '../support/lab/answered.ts'
 import {
@@ -69,7 +69,7 @@ test.for([FIRST_RELEASE, SECOND_RELEASE])(
   },
 )
 
-test.for(releasesSince(THIRD_RELEASE))(
+test.for(withLastRelease(THIRD_RELEASE))(
   'version $version takes over from this build and hands the node back, and every flow continues',
   async (release, context) => {
     const start = released(context, release)
@@ -85,7 +85,7 @@ test.for(releasesSince(THIRD_RELEASE))(
   },
 )
 
-test.for(releasesSince(THIRD_RELEASE))(
+test.for(withLastRelease(THIRD_RELEASE))(
   'this build reads all queues and sockets that version $version has opened, and hands them back',
   async (release, context) => {
     const start = released(context, release)

@@ -35,6 +35,14 @@ export function releasesSince(first: Release): Release[] {
   return RELEASES.slice(RELEASES.indexOf(first))
 }
 
+/**
+ * Returns the releases that a live test runs: those that began a version of its protocol or format, and the last one. Each
+ * release between them has passed the same test, and test/releases.test.ts opens its recordings.
+ */
+export function withLastRelease(...oldest: Release[]): Release[] {
+  return [...new Set([...oldest, LAST_RELEASE])]
+}
+
 /** Returns whether `release` is `first` or a later one. */
 export function isSince(release: Release, first: Release): boolean {
   return releasesSince(first).includes(release)

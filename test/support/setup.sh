@@ -2,7 +2,8 @@
 # Makes a fresh Debian ready: Debian packages, npm packages, build. Each npm script that runs the product starts with it.
 #
 #   demo       what a lab needs. Without root it names the missing Debian packages
-#   test       what `npm test` needs. All further modes include this
+#   unit       only the npm packages and the build
+#   test       what `npm test` needs, as far as this user can install it. All further modes insist on all of it, and on root
 #   bench      the programs that generate the loads of `flannelette bench`
 #   uml        insists on user-mode Linux
 #   boards     roots of Debian 11 and 12, one of Debian 13 for arm64, and an emulator
@@ -25,7 +26,7 @@ DEMO_COMMANDS="$LAB_COMMANDS iperf3:iperf3 ethtool:ethtool"
 TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
 TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl groff:groff-base conntrack:conntrack"
 TEST_COMMANDS="$TEST_COMMANDS /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox ps:procps"
-TEST_COMMANDS="$TEST_COMMANDS wireguard-go:wireguard-go wg:wireguard-tools xxd:xxd hexdump:bsdextrautils mmdebstrap:mmdebstrap"
+TEST_COMMANDS="$TEST_COMMANDS wireguard-go:wireguard-go wg:wireguard-tools xxd:xxd hexdump:bsdextrautils"
 K8S_COMMANDS='bwrap:bubblewrap faketime:faketime'
 CLUSTER_COMMANDS='git:git containerd:containerd runc:runc buildah:buildah mmdebstrap:mmdebstrap'
 # Without a Chinese font, browsers draw boxes of another width.
@@ -68,82 +69,55 @@ is_root() { [ "$(id -u)" = 0 ]; }
 
 check_machine() {
   [ "$(uname -s)" = Linux ] || fail "this is $(uname -s), and flannelette runs on Linux only" 'use a Debian 12 or 13 machine'
-  is_root || [ "$MODE" = demo ] || fail 'not root' "run it as root: sudo npm run ${npm_lifecycle_event:-$MODE}"
   command -v node >/dev/null || fail 'no node in PATH' "install Node $NEED_NODE or newer"
   local found
   found=$(node -p process.versions.node)
   if [ "$(printf '%s\n%s\n' "$NEED_NODE" "$found" | sort -V | head -n 1)" != "$NEED_NODE" ]; then
     fail "Node $found is too old" "install Node $NEED_NODE or newer"
   fi
+}
+
+check_privileges() {
+  is_root || fail 'not root' "run it as root: sudo npm run ${npm_lifecycle_event:-$MODE}"
   [ -c /dev/net/tun ] || fail 'no /dev/net/tun' \
-    'modprobe tun; or mkdir -p /dev/net && mknod /dev/net/tun c 10 200; or start the container with --device /dev/net/tun'
-  # For another user the lab itself names the setting that forbids namespaces.
-  ! is_root || unshare --net true 2>/dev/null || fail 'no network namespace can be made' \
-    'start the container with --cap-add NET_ADMIN --cap-add SYS_ADMIN, or --privileged'
+    'modprobe tun; or mkdir -p /dev/net && mknod /dev/net/tun c 10 200; or start the container with --privileged'
+  unshare --net true 2>/dev/null || fail 'no network namespace can be made' 'start the container with --privileged'
 }
 
 missing_packages() { # pairs… → the packages of those commands that are not there, once each
   local pair
   for pair in "$@"; do
     command -v "${pair%%:*}" >/dev/null || [[ $pair = /* && -e ${pair%%:*} ]] || printf '%s\n' "${pair##*:}"
-  done | sort -u | tr '\n' ' '
-}
-
-name_packages() { # for a user who cannot install them
-  local packages needed
-  # shellcheck disable=SC2086 — the list is split on purpose
-  packages=$(missing_packages $DEMO_COMMANDS)
-  [ -n "$packages" ] || return 0
-  # shellcheck disable=SC2086 — the list is split on purpose
-  needed=$(missing_packages $LAB_COMMANDS)
-  [ -z "$needed" ] || fail "missing: $packages(Debian package names)" "ask the administrator: apt-get install ${packages% }"
-  report "the demo runs without ${packages% }; for all of the lab, ask the administrator: apt-get install ${packages% }"
+  done | sort -u | paste -s -d ' '
 }
 
 install_packages() { # pairs…
-  local packages guard='' answer
+  local packages remedy
   packages=$(missing_packages "$@")
   [ -n "$packages" ] || return 0
-  command -v apt-get >/dev/null || fail "missing: $packages(Debian package names), and there is no apt-get" \
-    'install them with your own package tool'
-  report "installing Debian packages: $packages"
-  # Some packages start a service when they are installed; a test machine asked for no service.
-  if [ ! -e /usr/sbin/policy-rc.d ]; then
-    guard=/usr/sbin/policy-rc.d
-    printf '#!/bin/sh\nexit 101\n' >"$guard"
-    chmod 755 "$guard"
-    trap 'rm -f /usr/sbin/policy-rc.d' EXIT
+  if ! command -v apt-get >/dev/null; then
+    remedy='there is no apt-get, so install them with your own package tool'
+  elif ! is_root; then
+    remedy="ask the administrator: apt-get install $packages"
+  else
+    report "installing Debian packages: $packages"
+    # shellcheck disable=SC2086 — the list is split on purpose
+    bash test/support/debian-packages.sh $packages || report 'apt-get has failed'
+    packages=$(missing_packages "$@")
+    [ -n "$packages" ] || return 0
+    remedy='see the words of apt-get above; is there a network?'
   fi
-  answer=0
-  apt_install "$packages" || answer=$?
-  [ -z "$guard" ] || rm -f "$guard"
-  trap - EXIT
-  [ "$answer" = 0 ] || fail "apt-get could not install $packages" 'see its words above; is there a network?'
-  disable_servers "$packages"
-  packages=$(missing_packages "$@")
-  [ -z "$packages" ] || fail "commands of $packages are still missing" "look at: dpkg -L $packages"
+  can_run_without_packages || fail "missing: $packages (Debian package names)" "$remedy"
+  report "going on without $packages; $remedy"
 }
 
-disable_servers() { # packages that were just installed, in one word; Debian would start their servers at the next boot
-  local package
-  for package in $1; do
-    case $package in
-      nginx | redis-server) update-rc.d "$package" disable || report "$package will start at the next boot" ;;
-    esac
-  done
-}
-
-apt_install() { # packages, in one word
-  local log
-  log=$(mktemp)
+can_run_without_packages() {
   # shellcheck disable=SC2086 — the list is split on purpose
-  if ! { apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends install $1; } \
-    </dev/null >"$log" 2>&1; then
-    tail -n 20 "$log" >&2
-    rm -f "$log"
-    return 1
-  fi
-  rm -f "$log"
+  case $MODE in
+    test) true ;;
+    demo) [ -z "$(missing_packages $LAB_COMMANDS)" ] ;;
+    *) false ;;
+  esac
 }
 
 modules_complete() { # what is installed is what the lock file names, and koffi loads its machine code
@@ -202,6 +176,11 @@ make_root() { # folder in the cache, suite, options of mmdebstrap…; the packag
     fail 'mmdebstrap failed' 'see its words above; is there a network?'
   }
   mv -T "$root.$$" "$root"
+}
+
+unpack_debian_etcd() {
+  bash test/support/etcd/debian-etcd.sh </dev/null ||
+    fail "Debian's versions of etcd could not be fetched" 'see the words above; is there a network?'
 }
 
 make_container_roots() {
@@ -277,6 +256,7 @@ build_images() {
 
 case $MODE in
   demo) commands=$DEMO_COMMANDS ;;
+  unit) commands='' ;;
   test | uml) commands=$TEST_COMMANDS ;;
   bench) commands="$TEST_COMMANDS $BENCH_COMMANDS" ;;
   k8s) commands="$TEST_COMMANDS $K8S_COMMANDS" ;;
@@ -287,7 +267,7 @@ case $MODE in
   ci) commands="$TEST_COMMANDS $PACKAGE_COMMANDS git:git $BROWSER_COMMANDS" ;;
   pictures) commands="$TEST_COMMANDS $BROWSER_COMMANDS pngquant:pngquant" ;;
   all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $K8S_COMMANDS $CLUSTER_COMMANDS $LONG_COMMANDS" ;;
-  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | bench | uml | boards | k8s | cluster | compat | package | ci | pictures | all' ;;
+  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | unit | test | bench | uml | boards | k8s | cluster | compat | package | ci | pictures | all' ;;
 esac
 if [ "$(uname -m)" = "$UML_MACHINE" ]; then
   [ "$MODE" = demo ] || commands="$commands $UML_COMMANDS"
@@ -296,15 +276,16 @@ elif [ "$MODE" = uml ] || [ "$MODE" = boards ]; then
   fail "Debian has no user-mode Linux for $(uname -m)" "use an $UML_MACHINE machine"
 fi
 check_machine
+# The lab names what it lacks itself, and the runner skips the tests that the machine does not allow.
+case $MODE in demo | unit | test) ;; *) check_privileges ;; esac
 # One at a time in one tree: two runs started together must not install into each other's folders.
 exec 9<package.json
 flock 9
 # shellcheck disable=SC2086 — the list is split on purpose
-if is_root; then install_packages $commands; else name_packages; fi
+install_packages $commands
 install_modules
 [ "$MODE" = demo ] || try_raw_socket
-[ "$MODE" = demo ] || bash test/support/etcd/debian-etcd.sh </dev/null ||
-  fail "Debian's versions of etcd could not be fetched" 'see the words above; is there a network?'
+case $MODE in package | ci | all) unpack_debian_etcd ;; esac
 case $MODE in package | ci | all) make_root bookworm bookworm ;; esac
 case $MODE in package | boards | cluster | all) make_container_roots ;; esac
 case $MODE in package | ci | all) make_manager_root bookworm ;; esac

@@ -108,6 +108,17 @@ test('the unit grants only the two capabilities of the network, and a read-only 
   }
   expect(settings.get('Service.NoNewPrivileges')).toEqual(['yes'])
   expect(settings.get('Service.ProtectSystem')).toEqual(['strict'])
+  expect(settings.get('Service.ReadWritePaths')).toEqual(['-/run/xtables.lock'])
+  expect(settings.get('Service.RuntimeDirectory')).toEqual(['flannel flannelette wireguard'])
+  expect(settings.get('Service.StateDirectory')).toEqual(['flannelette'])
+  expect(settings.get('Service.ProtectHome')).toEqual(['yes'])
+  expect(settings.get('Service.PrivateTmp')).toEqual(['yes'])
+  expect(settings.get('Service.DevicePolicy')).toEqual(['closed'])
+  expect(settings.get('Service.DeviceAllow')).toEqual(['/dev/net/tun rw'])
+  // With the prefix `+` a command would run outside the sandbox.
+  for (const name of ['ExecStart', 'ExecReload']) {
+    expect(settings.get(`Service.${name}`)).toEqual([expect.stringMatching(/^\//)])
+  }
 })
 
 test('the drop-in removes the old command before it sets the new one', () => {

@@ -48,6 +48,21 @@ test('the daemon accepts the shipped flags and network config without a notice',
   expect(checkNetworkConfig(shippedObject('ConfigMap').data['net-conf.json']).findings).toEqual([])
 })
 
+test('the pod has only the rights that it needs, on its host and in the API', () => {
+  const { initContainers, containers } = shippedObject('DaemonSet').spec.template.spec
+  const confinedTo = (...add: string[]) => ({
+    allowPrivilegeEscalation: false,
+    readOnlyRootFilesystem: true,
+    capabilities: { drop: ['ALL'], add },
+  })
+  for (const { securityContext } of initContainers) expect(securityContext).toEqual(confinedTo('DAC_OVERRIDE'))
+  for (const { securityContext } of containers) expect(securityContext).toEqual(confinedTo('NET_ADMIN', 'NET_RAW'))
+  expect(shippedObject('ClusterRole').rules).toEqual([
+    { apiGroups: [''], resources: ['nodes'], verbs: ['get', 'list', 'watch'] },
+    { apiGroups: [''], resources: ['nodes/status'], verbs: ['patch'] },
+  ])
+})
+
 test('a new pod can start beside the old one, and only its own daemon makes it ready', () => {
   const { updateStrategy, template } = shippedObject('DaemonSet').spec
   const [{ name, args, ports, startupProbe, readinessProbe }] = template.spec.containers

@@ -1,7 +1,8 @@
 // The backend `wireguard` with wireguard-go: two nodes, the life of the program, and starts that must fail.
-import { cpSync, existsSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, renameSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { expect, test } from 'vitest'
+import { readProgram } from '../../../src/daemon/backend/wireguard/program-socket.ts'
 import { attempt, run } from '../../../src/host/command.ts'
 import { identify, isAlive } from '../../../src/host/process.ts'
 import { ip } from '../../support/host/own-namespace.ts'
@@ -60,6 +61,11 @@ test('a session outlives the daemon; a program that dies is replaced, and ends w
   const text = await run(flannelette('status', '-o', 'wide', '--state-dir', stateDirectory), { namespace })
   expect(text).toMatch(/HANDSHAKE +SENT +RECEIVED[\s\S]* active +\d+s ago +\d+ B +\d+ B .*192\.0\.2\.2:51820/)
   expect(first.warnings).toEqual([])
+
+  const socket = `${stateDirectory}.sockets/flannel-wg.sock`
+  expect(statSync(socket).mode & 0o077).toBe(0)
+  const { peers } = await readProgram(socket)
+  expect([...peers.values()]).toMatchObject([{ presharedKey: PRESHARED_KEY, subnets: [other.status!.lease!.subnet] }])
 
   const { overlayAddress } = first
   const pid = programOf(first)!

@@ -10,12 +10,14 @@ import {
 import type { ChangeRecord } from '../../../../src/model/state/change-record.ts'
 import { toWritten } from '../../../../src/model/state/state-directory.ts'
 import { hostLease } from '../../../support/host/peer-lease.ts'
+import { keyOf } from '../../../support/host/wireguard-leases.ts'
 
 const withBackend = (Backend: object) => JSON.stringify({ Network: '10.244.0.0/16', Backend })
 const OLD = withBackend({ Type: 'vxlan' })
 const NEW = withBackend({ Type: 'vxlan', Port: 4789 })
 const OTHER = withBackend({ Type: 'udp' })
 const ENCRYPTED = withBackend({ Type: 'wireguard' })
+const withKey = (key: number) => withBackend({ Type: 'wireguard', PSK: keyOf(key) })
 const NOW_MS = 1000
 
 const lease = hostLease(1, '10.244.1.0/24')
@@ -192,5 +194,20 @@ describe('a change that turns encryption on', () => {
     const [rejected] = nextRollout(checking, { type: 'check-failed', reason, running: OLD }, NOW_MS)
     expect(reasonOf(rolledBack)).toContain('not encrypted')
     expect(reasonOf(rejected)).toContain('not encrypted')
+  })
+})
+
+describe.each([
+  ['sets a PSK', ENCRYPTED, withKey(1)],
+  ['replaces the PSK', withKey(1), withKey(2)],
+])('a change that %s', (_name, WorkingConfig, TriedConfig) => {
+  const disk = { config: TriedConfig, record: { ...record, WorkingConfig, TriedConfig } }
+
+  test.each([false, true])('is never rolled back after the node has used it (replacement: %s)', (isReplacement) => {
+    const started = { lease, config: TriedConfig }
+    const event = { type: 'start-failed', reason, isUsageError: false, persisted: started } as const
+    const [next, effects] = nextRollout({ ...STATES.trying, record: disk.record, isReplacement }, event, NOW_MS)
+    expect(next.state).toBe(isReplacement ? 'ended' : 'stable')
+    expect(configsAfterCrashes(disk, effects)).toEqual([TriedConfig])
   })
 })

@@ -13,6 +13,7 @@ import { StateDirectory } from '../../../../src/model/state/state-directory.ts'
 import { SupervisorClaims } from '../../../../src/model/state/supervisor-claims.ts'
 import { condition, messageOf } from '../../../../src/model/status/conditions.ts'
 import { CONFIG, type Host, RESYNC_MS, remote, stopped } from '../../../support/host/agent-host.ts'
+import { keyOf } from '../../../support/host/wireguard-leases.ts'
 
 const withBackend = (Backend: object) => JSON.stringify({ Network: '10.244.0.0/16', Backend })
 const NEW_PORT = withBackend({ Type: 'vxlan', Port: 4789 })
@@ -93,6 +94,22 @@ test.each([
   expect(host.shared.leases()).toMatchObject([{ tunnels: before!.tunnels, attributes: before!.attributes }])
   expect(host.env()).toBe(subnetFile)
   expect(stateOf(host).readLease()?.config).toBe(CONFIG)
+})
+
+test.each([
+  ['no encryption', CONFIG],
+  ['the earlier PSK', withBackend({ Type: 'wireguard', PSK: keyOf(1) })],
+])('a daemon that dies after it has used a new PSK does not go back to %s', async (_, earlier) => {
+  const { host } = await stopped()
+  const state = stateOf(host)
+  const config = withBackend({ Type: 'wireguard', PSK: keyOf(2) })
+  boot(host).rollout.choose(config, { ...state.readLease()!, config: earlier })
+  state.writeLease({ ...state.readLease()!, config })
+
+  const { rollout } = boot(host)
+  expect(state.readLease()?.config).toBe(config)
+  expect(rollout.choose(config, state.readLease())).toBe(config)
+  expect(host.log.of('rollback-refused')).toHaveLength(1)
 })
 
 test('the restart after the rollback tries the change again', async () => {

@@ -18,6 +18,7 @@ import { CliCommand } from './cli/usage/command.ts'
 import { helpText } from './cli/usage/help.ts'
 import type { Writers } from './cli/usage/result.ts'
 import { fromGoFlags } from './config/flag-values.ts'
+import { addSbinToPath } from './host/search-path.ts'
 
 /** Milliseconds for which a daemon, or an interrupted command, waits for a reader that has stalled. */
 const DRAIN_LIMIT_MS = 1000
@@ -127,6 +128,7 @@ function withSubcommands(command: CliCommand): CliCommand[] {
 
 /** Runs the command line of this process to its end; an interrupted command cleans up. */
 export async function start(): Promise<void> {
+  addSbinToPath()
   escapeWrites([process.stdout, process.stderr])
   /** The exit code when a signal or a closed output ended the command, whatever the command returns. */
   let ended: number | null = null

@@ -2,6 +2,7 @@
 // or is replaced. The cluster has real kubelets, and the manifests of docs/deploy/kubernetes.
 import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../src/base/errors.ts'
+import { addSbinToPath } from '../../src/host/search-path.ts'
 import { NODES } from '../../test/support/cluster/addresses.ts'
 import { Cluster } from '../../test/support/cluster/cluster.ts'
 import { flannelObjects, installFlanneld, manifestOf } from '../../test/support/cluster/flannel-imitation.ts'
@@ -88,4 +89,5 @@ async function main(): Promise<void> {
   }
 }
 
+addSbinToPath()
 await main()

@@ -2,6 +2,7 @@
 // the starts of the daemon, the CNI plugin and `status` cost.
 
 import { EXIT } from '../../src/base/errors.ts'
+import { addSbinToPath } from '../../src/host/search-path.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import { CLOUD_LABS, measureCloudMemory } from './cloud-memory.ts'
 import { measureCniStart } from './cni-start.ts'
@@ -18,6 +19,7 @@ const MEASURES: Readonly<Record<string, () => Promise<string>>> = {
   'status-start': measureStatusStart,
 }
 
+addSbinToPath()
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, async () => {
     await Promise.allSettled([LAB_NAME, ...CLOUD_LABS].map((name) => Lab.down(name)))

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../src/base/errors.ts'
 import { run } from '../../src/host/command.ts'
+import { addSbinToPath } from '../../src/host/search-path.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import { labFiles } from '../../src/lab/lab-state.ts'
 import type { LabOptions } from '../../src/lab/plan.ts'
@@ -67,6 +68,7 @@ async function measure(options: Partial<LabOptions>): Promise<(string | number)[
   }
 }
 
+addSbinToPath()
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => void Lab.down(NAME).finally(() => process.exit(EXIT.interrupted)))
 }

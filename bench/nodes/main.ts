@@ -10,6 +10,7 @@ import { silentLog } from '../../src/base/log.ts'
 import { mainProgram } from '../../src/base/own-program.ts'
 import { parseNetworkConfig } from '../../src/config/network-config.ts'
 import { openEtcdStore } from '../../src/daemon/store/etcd/etcd-store.ts'
+import { addSbinToPath } from '../../src/host/search-path.ts'
 import { vxlanData } from '../../src/model/lease/flannel-json.ts'
 import type { NodeRow } from '../../src/setup/hosts/node-table.ts'
 import { clientOptions, type NodeAccess } from '../../src/setup/store/access.ts'
@@ -95,6 +96,7 @@ async function measure(): Promise<void> {
   }
 }
 
+addSbinToPath()
 if (process.argv.includes(IN_NAMESPACE)) {
   await measure()
 } else {

@@ -6,6 +6,7 @@ import { EXIT, inOneLine, usageError } from '../../src/base/errors.ts'
 import { jsonText } from '../../src/base/text.ts'
 import { interruption } from '../../src/cli/interruption.ts'
 import { run } from '../../src/host/command.ts'
+import { addSbinToPath } from '../../src/host/search-path.ts'
 import { CONTESTANTS, openInLab } from '../../src/lab/bench/contestants.ts'
 import { MEASURES } from '../../src/lab/bench/measures.ts'
 import { labFiles } from '../../src/lab/lab-state.ts'
@@ -45,6 +46,7 @@ async function profileAll(congestion: string | undefined, signal: AbortSignal) {
   return profiles
 }
 
+addSbinToPath()
 try {
   const [file] = process.argv.slice(2)
   if (file === undefined) throw usageError('no result is named', 'name a JSON file of flannelette bench')

@@ -4,6 +4,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import type { RequestsResult } from '../../dataplane/io/linux/load/requests.ts'
 import { run } from '../../src/host/command.ts'
+import { addSbinToPath } from '../../src/host/search-path.ts'
 import { CONTESTANTS, type OpenContestant, openInLab } from '../../src/lab/bench/contestants.ts'
 import { LOAD_PORTS, loadProgram } from '../../src/lab/bench/responders.ts'
 import { median } from '../median.ts'
@@ -51,6 +52,7 @@ function medianAndRange(values: readonly number[]): string {
 }
 
 const interruption = new AbortController()
+addSbinToPath()
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => interruption.abort())
 const rows: { readonly name: string; readonly path: OpenContestant; readonly rounds: number[][] }[] = []
 try {

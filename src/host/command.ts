@@ -7,7 +7,7 @@ import { FlanneletteError } from '../base/errors.ts'
 import { memoizeLast } from '../base/memoize.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { PROGRAMS } from './programs.ts'
-import { namespacePath, withOwnNamespaces } from './user-namespace.ts'
+import { withOwnNamespaces } from './user-namespace.ts'
 
 export interface CommandOptions {
   /** Name of the network namespace (`ip netns`) to run in; default: that of this process. */
@@ -37,17 +37,8 @@ const BUSYBOX_BANNER = /^BusyBox v\d.* multi-call binary/m
 
 /** Returns whether a program is in PATH, or exists if it is given as a path. */
 export function isInstalled(program: string): boolean {
-  return isIn(process.env.PATH ?? '', program)
-}
-
-/** Returns whether a program can be run in a named namespace. */
-export function isInstalledForNamespaces(program: string): boolean {
-  return isIn(namespacePath(), program)
-}
-
-function isIn(path: string, program: string): boolean {
   if (program.includes('/')) return existsSync(program)
-  return path.split(':').some((directory) => existsSync(`${directory}/${program}`))
+  return (process.env.PATH ?? '').split(':').some((directory) => existsSync(`${directory}/${program}`))
 }
 
 /**

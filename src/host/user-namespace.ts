@@ -81,12 +81,3 @@ export function withOwnNamespaces(argv: readonly string[], role: 'user' | 'creat
   const workingDirectory = orNull(() => process.cwd()) ?? '/'
   return [...enter, 'sh', HOLDER_FILES.start, workingDirectory, ...argv]
 }
-
-/** Debian leaves these out of the PATH of an ordinary user. */
-export const SBIN_PATH = '/usr/local/sbin:/usr/sbin:/sbin'
-
-/** Returns the PATH in which {@link withOwnNamespaces} finds programs. */
-export function namespacePath(): string {
-  const { PATH = '/usr/bin:/bin' } = process.env
-  return isRoot() ? PATH : `${PATH}:${SBIN_PATH}`
-}

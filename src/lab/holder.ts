@@ -18,16 +18,14 @@ import { holdFileLock } from '../base/file-lock.ts'
 import { kindAt } from '../base/own-file.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { jsonText, shellWord } from '../base/text.ts'
-import { isInstalledForNamespaces, MissingProgramError } from '../host/command.ts'
+import { isInstalled, MissingProgramError } from '../host/command.ts'
 import { endProcesses, identify } from '../host/process.ts'
 import {
   HOLDER_FILES,
   holderRecord,
   isRoot,
-  namespacePath,
   PROGRAMS_FD,
   runningHolder,
-  SBIN_PATH,
   userDirectory,
   userDirectoryPath,
 } from '../host/user-namespace.ts'
@@ -63,7 +61,7 @@ exec sleep infinity </dev/null >/dev/null 2>&1`
  */
 export async function claimWithHolder(claim: () => Promise<void>): Promise<void> {
   if (isRoot()) return claim()
-  const missing = NEEDED_PROGRAMS.find((program) => !isInstalledForNamespaces(program))
+  const missing = NEEDED_PROGRAMS.find((program) => !isInstalled(program))
   if (missing !== undefined) throw new MissingProgramError(missing)
   const { directory, unlock } = await lockOwnDirectory()
   try {
@@ -133,7 +131,11 @@ async function startHolder(directory: string): Promise<void> {
     ...['unshare', '--map-user=1', '--map-group=1', ...keepingNamespaceAs(TCPDUMP_FD)],
     ...['unshare', '--map-root-user', '--mount', '--propagation=slave', '--net', 'sh', '-c', HOLD, directory],
   ]
-  const child = spawn('unshare', words, { detached: true, cwd: directory, env: { PATH: namespacePath(), LC_ALL: 'C' } })
+  const child = spawn('unshare', words, {
+    detached: true,
+    cwd: directory,
+    env: { PATH: process.env.PATH, LC_ALL: 'C' },
+  })
   await once(child, 'spawn')
   child.stdin.on('error', () => {})
   const errors = text(child.stderr)
@@ -155,16 +157,10 @@ function writePrivateFiles(pid: number, directory: string): void {
   const root = `/proc/${pid}/root`
   const script = (path: string, ...lines: string[]) =>
     writeFileAtomically(root + path, ['#!/bin/sh', ...lines, ''].join('\n'), { mode: 0o755, durable: false })
-  script(
-    HOLDER_FILES.start,
-    'cd "$1" 2>/dev/null',
-    'shift',
-    `export PATH="${WRAPPERS}:$PATH:${SBIN_PATH}"`,
-    'exec "$@"',
-  )
+  script(HOLDER_FILES.start, 'cd "$1" 2>/dev/null', 'shift', `export PATH="${WRAPPERS}:$PATH"`, 'exec "$@"')
   script(
     `${WRAPPERS}/tcpdump`,
-    `export PATH=${shellWord(namespacePath())}`,
+    `export PATH=${shellWord(process.env.PATH ?? '')}`,
     `exec ${shellCommand('nsenter', `--user=/proc/${pid}/fd/${TCPDUMP_FD}`, '--preserve-credentials', 'tcpdump')} "$@"`,
   )
   symlinkSync(directory, root + HOLDER_FILES.userLink)

@@ -1,7 +1,7 @@
 // `trace --nat`: asks conntrack(8) how the kernel of a node translated a packet before or behind the TUN.
 
 import { withPort } from '../../base/text.ts'
-import { isInstalledForNamespaces, MissingProgramError, run } from '../../host/command.ts'
+import { isInstalled, MissingProgramError, run } from '../../host/command.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { withOwnNamespaces } from '../../host/user-namespace.ts'
 import type { FoundDaemons } from '../../lab/traced-daemons.ts'
@@ -18,7 +18,7 @@ export class NatLookup {
 
   /** The daemons run on this machine. @throws MissingProgramError */
   constructor(daemons: FoundDaemons['daemons']) {
-    if (!isInstalledForNamespaces('conntrack')) throw new MissingProgramError('conntrack')
+    if (!isInstalled('conntrack')) throw new MissingProgramError('conntrack')
     this.#daemons = daemons
   }
 

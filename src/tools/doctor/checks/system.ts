@@ -41,7 +41,7 @@ function koffi({ koffiProblem }: Facts): Finding[] {
 }
 
 function programs({ installed, programFaults, root }: Facts): Finding[] {
-  if (!root) return [unreadable('programs of the daemon: the PATH of this user may lack them; run doctor as root')]
+  if (!root) return [unreadable('programs of the daemon: this user cannot try them; run doctor as root')]
   if (!installed.ip) return [error('the program ip is missing: a daemon cannot start', 'apt-get install iproute2')]
   const ipFault = programFaults.find(({ program }) => program === 'ip')
   if (ipFault !== undefined) return [error(ipFault.message, ipFault.remedy)]

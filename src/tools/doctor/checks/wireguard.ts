@@ -76,7 +76,7 @@ function nextImplementation({ start, wireguardModule = 'unknown', tunProblem, ro
   if (dataplane !== 'kernel' && programLacks === null) {
     return [ok(`a start would use ${name}${mayUseKernel ? ', unless the kernel has WireGuard' : ''}`)]
   }
-  if (!root) return [unreadable('programs of WireGuard: the PATH of this user may lack them; run doctor as root')]
+  if (!root) return [unreadable('programs of WireGuard: this user cannot try them; run doctor as root')]
   const usesProgram = dataplane !== 'kernel'
   const unknown = 'it is not known whether the kernel has WireGuard'
   if (mayUseKernel) return [usesProgram ? warning(`${unknown}, and ${programLacks}`, forProgram) : note(unknown)]

@@ -124,6 +124,7 @@ export function hasEnded(pid: number): boolean {
 /** capabilities(7), linux/capability.h. */
 const CAP_NET_ADMIN = 12n
 const CAP_NET_RAW = 13n
+const CAP_SYS_ADMIN = 21n
 
 /**
  * Returns whether programs started by a process may change the network, by the text of its /proc/PID/status
@@ -138,6 +139,12 @@ export function mayConfigureNetwork(status: string): boolean {
 /** Returns whether a process itself may open raw sockets, as {@link mayConfigureNetwork} reads it. */
 export function mayOpenRawSockets(status: string): boolean {
   return hasCapability(status, 'CapEff', CAP_NET_RAW)
+}
+
+/** Returns the capabilities that a process lacks to create and configure network namespaces, from its /proc/PID/status. */
+export function missingNamespaceCapabilities(status: string): string[] {
+  const needed = Object.entries({ CAP_NET_ADMIN, CAP_SYS_ADMIN })
+  return needed.filter(([, bit]) => !hasCapability(status, 'CapEff', bit)).map(([name]) => name)
 }
 
 function hasCapability(status: string, setName: string, capability: bigint): boolean {

@@ -8,7 +8,7 @@ import type { IpFamily } from '../base/ip-family.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { attempt, type CommandOptions, type CommandResult } from '../host/command.ts'
 import { endProcesses, identify, signal, waitGone } from '../host/process.ts'
-import { hasLostHolder, isRoot, userDirectory } from '../host/user-namespace.ts'
+import { hasLostHolder, userDirectory } from '../host/user-namespace.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { LAB_BACKEND_ROWS } from './backends.ts'
 import { type LabCloudReport, labCloudReport, startStandIn } from './cloud/lab-cloud.ts'
@@ -45,10 +45,11 @@ import {
   writeLabState,
 } from './lab-state.ts'
 import { buildLab, claimName, DAEMON_GRACE_MS, type Removed, tearDown, type UpContext } from './lifecycle.ts'
+import { machineRefusal, readLabMachine } from './machine-obstacles.ts'
 import { hasFirstLayout, migrateLab, usesSharedStore } from './migration.ts'
 import { type Endpoint, type PingOptions, type PingResult, ping, pingAll } from './ping.ts'
 import { checkLabName, LAB_DEFAULTS, type LabOptions, networkConfigJson, planLab } from './plan.ts'
-import { requireShortPaths, requireTun } from './user-obstacles.ts'
+import { requireShortPaths } from './user-obstacles.ts'
 
 /** Longest wait for another command that changes faults, milliseconds: it may wait for daemons to start. */
 const LOCK_LIMIT_MS = 120_000
@@ -89,7 +90,9 @@ export class Lab {
     const whole: LabOptions = { ...LAB_DEFAULTS, ...options }
     const plan = planLab(whole)
     const hasTunnels = LAB_BACKEND_ROWS[whole.backend].tunnelMatch !== null
-    if (!isRoot() && hasTunnels && plan.hosts.some(({ dataplane }) => dataplane === 'userspace')) requireTun()
+    const needsTun = hasTunnels && plan.hosts.some(({ dataplane }) => dataplane === 'userspace')
+    const refusal = machineRefusal(readLabMachine(needsTun))
+    if (refusal !== null) throw refusal
     const state: LabState = {
       version: LAB_STATE_VERSION,
       name: whole.name,

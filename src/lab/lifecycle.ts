@@ -33,6 +33,7 @@ import {
   removeLabFiles,
   writeLabState,
 } from './lab-state.ts'
+import { explainRefusedProgram } from './machine-obstacles.ts'
 import { buildPodNetwork, buildUnderlay } from './network.ts'
 import { belongsToLab, LAB_DEFAULTS, type LabPlan, UNDERLAY_INTERFACE } from './plan.ts'
 import { namespaceRefusal } from './user-obstacles.ts'
@@ -58,7 +59,7 @@ export async function buildLab(plan: LabPlan, initial: LabState, context: UpCont
   const members = [...plan.hosts, ...plan.pods].map(({ namespace }) => namespace)
   const namespaces = plan.switchNamespace === null ? members : [plan.switchNamespace, ...members]
   await addNamespaces(namespaces)
-  await buildUnderlay(plan, options.underlay)
+  await buildUnderlay(plan, options.underlay).catch(explainRefusedProgram)
   if (options.directMtuBytes !== undefined) {
     const command = `link set dev ${UNDERLAY_INTERFACE} mtu ${options.directMtuBytes}`
     for (const { namespace } of plan.hosts) await batch('ip', [command], { namespace })
@@ -91,7 +92,8 @@ async function addNamespaces(names: readonly string[]): Promise<void> {
   const input = names.map((name) => `netns add ${name}\n`).join('')
   const result = await attempt(withOwnNamespaces(['ip', '-batch', '-'], 'creator'), { input })
   if (result.exitCode === 0) return
-  throw isRoot() ? commandFailure(['ip', 'netns', 'add'], result) : namespaceRefusal(result.stderr)
+  if (!isRoot()) throw namespaceRefusal(result.stderr)
+  explainRefusedProgram(commandFailure(['ip', 'netns', 'add'], result))
 }
 
 async function awaitHost(plan: LabPlan, host: LabHost, signal?: AbortSignal): Promise<LabHost> {

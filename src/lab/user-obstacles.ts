@@ -1,6 +1,6 @@
 // Names the setting of the system that forbids a lab without root, and how an administrator changes it.
 
-import { closeSync, openSync, readFileSync, statSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { MAX_SOCKET_PATH_BYTES } from '../base/local-socket.ts'
 import { orNull } from '../base/or-null.ts'
@@ -12,7 +12,6 @@ import { LAB_BACKEND_ROWS } from './backends.ts'
 import { hostFiles } from './lab-state.ts'
 import type { LabOptions, LabPlan } from './plan.ts'
 
-const TUN = '/dev/net/tun'
 /** A lab needs a few namespaces of each of these kinds for each host; namespaces(7), "The /proc/sys/user directory". */
 const LIMITS = ['user.max_user_namespaces', 'user.max_net_namespaces', 'user.max_mnt_namespaces']
 const AMPLE_LIMIT = 10_000
@@ -28,13 +27,13 @@ function readProc(path: string): string {
 export function namespaceRefusal(stderr: string, read: ReadProc = readProc): FlanneletteError {
   const setting = (name: string) => read(`/proc/sys/${name.replaceAll('.', '/')}`).trim()
   const forbiddenBy = (name: string, wanted: number) =>
-    refusal(`${name} is ${setting(name)}`, shellCommand('sysctl', '-w', `${name}=${wanted}`))
+    userRefusal(`${name} is ${setting(name)}`, shellCommand('sysctl', '-w', `${name}=${wanted}`))
   const said = firstLine(stderr) || 'unshare ended without a message'
   if (said.includes('No space left on device')) {
     const zero = LIMITS.find((name) => setting(name) === '0')
     if (zero !== undefined) return forbiddenBy(zero, AMPLE_LIMIT)
     const limits = LIMITS.map((name) => `${name} is ${setting(name)}`).join(', ')
-    return refusal(`a limit of namespaces is reached, here or outside of this container (${limits})`, 'raise it')
+    return userRefusal(`a limit of namespaces is reached, here or outside of this container (${limits})`, 'raise it')
   }
   if (/not permitted|permission denied/i.test(said)) {
     // Patches of Debian and of Ubuntu; other kernels lack these settings.
@@ -44,33 +43,14 @@ export function namespaceRefusal(stderr: string, read: ReadProc = readProc): Fla
     const isAppArmor = setting('kernel.apparmor_restrict_unprivileged_userns') === '1'
     if (isFiltered && (!isAppArmor || said.includes('unshare failed'))) {
       const cause = `a seccomp filter is active, as in a container or a service with RestrictNamespaces= (${said})`
-      return refusal(cause, 'start the container with --privileged')
+      return userRefusal(cause, 'start the container with --privileged')
     }
     if (isAppArmor) return forbiddenBy('kernel.apparmor_restrict_unprivileged_userns', 0)
   }
   if (read('/proc/self/uid_map') === '') {
-    return refusal('this kernel has no user namespaces', 'boot a kernel with CONFIG_USER_NS')
+    return userRefusal('this kernel has no user namespaces', 'boot a kernel with CONFIG_USER_NS')
   }
-  return refusal(said, 'allow user namespaces; a chroot or a security module may forbid them')
-}
-
-/** @throws FlanneletteError `not-permitted` or `tun-unavailable` unless this user can open the device */
-export function requireTun(path = TUN): void {
-  try {
-    closeSync(openSync(path, 'r+'))
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException
-    const mode = code === 'EACCES' ? statSync(path, { throwIfNoEntry: false })?.mode : undefined
-    if (mode !== undefined && (mode & 0o006) !== 0o006) {
-      // Creating a device still needs CAP_NET_ADMIN in its network namespace (tuntap.rst).
-      throw refusal(
-        `${path} has mode ${(mode & 0o777).toString(8).padStart(4, '0')}`,
-        shellCommand('chmod', '0666', path),
-      )
-    }
-    const remedy = `ask the administrator: modprobe tun, or start the container with --device ${TUN}`
-    throw new FlanneletteError('tun-unavailable', `${path} cannot be opened (${code})`, { remedy })
-  }
+  return userRefusal(said, 'allow user namespaces; a chroot or a security module may forbid them')
 }
 
 /** @throws FlanneletteError `usage` if TMPDIR makes the path of a socket of the lab's daemons too long */
@@ -95,7 +75,7 @@ export function explainRefusedRule(error: FlanneletteError): never {
   )
 }
 
-function refusal(cause: string, change: string): FlanneletteError {
+export function userRefusal(cause: string, change: string): FlanneletteError {
   return new FlanneletteError('not-permitted', `this system forbids a lab without root: ${cause}`, {
     remedy: `run the command as root, or ask the administrator: ${change}`,
   })

@@ -1,7 +1,6 @@
 // The message for each way in which a system forbids a lab without root.
 import { expect, test } from 'vitest'
-import { namespaceRefusal, requireTun } from '../../../src/lab/user-obstacles.ts'
-import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { namespaceRefusal } from '../../../src/lab/user-obstacles.ts'
 
 const PERMISSIVE = {
   'sys/user/max_user_namespaces': '500\n',
@@ -33,8 +32,4 @@ test.each<[RegExp, string, Record<string, string>]>([
   const error = namespaceRefusal(stderr, (path) => files[path.replace('/proc/', '')] ?? '')
   expect(error.oneLine).toMatch(message)
   expect(error.code).toBe('not-permitted')
-})
-
-test('a missing TUN device is named', () => {
-  expect(() => requireTun(`${temporaryDirectory()}/tun`)).toThrow(/tun cannot be opened \(ENOENT\)/)
 })

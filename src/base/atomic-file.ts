@@ -150,6 +150,6 @@ export function temporaryFilesIn(directory: string): string[] {
 }
 
 /** Flushes a directory: a rename is on disk only after that. */
-function syncDirectory(directory: string): void {
+export function syncDirectory(directory: string): void {
   closing(openSync(directory, 'r'), fsyncSync)
 }

@@ -1,6 +1,7 @@
 // The sockets of the userspace dataplane: one that receives for each worker, all on the service port, and a few that
 // send from other ports. The backend `ipip` has raw sockets in their place (ipip-sockets.ts).
 
+import { join } from 'node:path'
 import {
   formatAddress,
   type OperatorSettings,
@@ -23,6 +24,7 @@ import {
 } from '../../../../dataplane/linux.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
+import { mainProgram } from '../../../base/own-program.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { withPort } from '../../../base/text.ts'
@@ -31,6 +33,7 @@ import { localPortRange } from '../../../host/sysctl.ts'
 import type { VtepPlan } from '../node.ts'
 import { openRawSockets } from './ipip-sockets.ts'
 import { maxReceiveBytes, type QueueMemory } from './queue-memory.ts'
+import { rawSocketRemedy } from './raw-socket-remedy.ts'
 
 type SocketSettings = OperatorSettings & QueueMemory
 
@@ -204,8 +207,7 @@ async function refuseWithoutRawSocket(): Promise<void> {
   if (failure.kind === 'missing') {
     const message = `--driver raw needs the npm package raw-socket, which cannot be loaded (${failure.why})`
     throw new FlanneletteError('driver-unavailable', message, {
-      remedy:
-        'install it beside flannelette with "npm install raw-socket", or build it with "npm rebuild raw-socket" (needs python3, make and g++)',
+      remedy: rawSocketRemedy(join(mainProgram(), '../../..')),
     })
   }
   throw new FlanneletteError('not-permitted', `a raw socket cannot be opened: ${failure.why}`, {

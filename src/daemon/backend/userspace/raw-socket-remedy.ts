@@ -1,0 +1,20 @@
+// Says how each kind of installation gets the optional npm package raw-socket.
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { shellCommand } from '../../../base/shell-command.ts'
+
+/**
+ * raw-socket asks for a version of nan that does not compile with Node 24. Our package.json overrides it, which npm
+ * obeys only when it runs in that directory.
+ * @param root the directory of that package.json
+ */
+export function rawSocketRemedy(root: string): string {
+  const isDebOrTarball = existsSync(join(root, 'service'))
+  if (isDebOrTarball)
+    return 'use another --driver, or install flannelette with npm: the .deb and the tarball lack this one'
+  const isClone = existsSync(join(root, 'src'))
+  const selection = isClone ? ['--include=dev'] : ['--omit=dev', '--legacy-peer-deps']
+  const install = shellCommand('npm', 'install', '--prefix', root, '--no-save', '--ignore-scripts', ...selection)
+  const build = shellCommand('npm', 'rebuild', '--prefix', root, 'raw-socket')
+  return `install python3, make and g++, and build it: ${install} && ${build}`
+}

@@ -1,0 +1,23 @@
+// The remedy for a missing raw-socket in each kind of installation. test/long/package/raw-socket.long.test.ts runs it.
+import { writeFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { rawSocketRemedy } from '../../../../../src/daemon/backend/userspace/raw-socket-remedy.ts'
+import { temporaryDirectory } from '../../../../support/host/temporary-directory.ts'
+import { ROOT, textOf } from '../../../../support/rules/source-tree.ts'
+
+test('a clone keeps its tools, and an installation gets none', () => {
+  expect(rawSocketRemedy(ROOT)).toContain('--include=dev')
+  expect(rawSocketRemedy(temporaryDirectory())).toContain('--omit=dev')
+})
+
+test('npm is not sent into the files of a .deb or a tarball', () => {
+  const root = temporaryDirectory()
+  writeFileSync(`${root}/service`, '')
+  expect(rawSocketRemedy(root)).toMatch(/^use another --driver/)
+})
+
+test('the lock file has the overridden nan, and names no registry', () => {
+  const lock = textOf('package-lock.json')
+  expect(JSON.parse(lock).packages['node_modules/nan'].version).toBe(JSON.parse(textOf('package.json')).overrides.nan)
+  expect(lock).not.toContain('"resolved"')
+})

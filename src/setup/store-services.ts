@@ -1,7 +1,7 @@
 // Starts the two services of a host with a member of the store: etcd, and its keeper.
 import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { readOwnFile } from '../base/own-file.ts'
+import { kindAt, readOwnFile } from '../base/own-file.ts'
 import { mainProgram } from '../base/own-program.ts'
 import type { RunOptions } from '../config/options.ts'
 import { attempt, run } from '../host/command.ts'
@@ -15,7 +15,7 @@ import { exclusively, SetupRecord } from './record.ts'
 import { Foreground } from './services/foreground.ts'
 import { KEEPER_SERVICE, type Service, STORE_SERVICE } from './services/service.ts'
 import { hasSystemd, Systemd } from './services/systemd.ts'
-import { isOwnUnit, keeperUnit, storeUnit, unitPath } from './services/units.ts'
+import { isOwnUnit, keeperUnit, storeUnit, unitPath, withCommandOf } from './services/units.ts'
 import { isFurtherMember } from './store/further-member.ts'
 import { type KeeperHost, keepMember } from './store/keeper.ts'
 import { hasStore, STORE_DIRECTORY, storePaths } from './store/layout.ts'
@@ -89,6 +89,17 @@ export function recordMember(record: SetupRecord): void {
   record.commit()
 }
 
+/** The unit names Node by its path, which differs between the packages with and without Node. Other lines stay. */
+async function renewKeeperUnit(record: SetupRecord, systemd: Systemd): Promise<void> {
+  const path = unitPath(KEEPER_SERVICE)
+  if (kindAt(path) !== 'regular file') return
+  const unit = readOwnFile(path)
+  if (!isOwnUnit(unit)) return
+  const hasChanged = putFile(record, path, withCommandOf(keeperService(), unit))
+  record.commit()
+  if (hasChanged) await systemd.reload()
+}
+
 /** For the package: runs the installed version's keeper on a host with a member, also if an earlier version has set it up. */
 export function upgradeKeeper(): Promise<void> {
   return exclusively(async () => {
@@ -104,6 +115,8 @@ export function upgradeKeeper(): Promise<void> {
       record.commit()
       await systemd.reload()
       await systemd.enable(KEEPER_SERVICE)
+    } else {
+      await renewKeeperUnit(record, systemd)
     }
     if (!(await systemd.isEnabled(KEEPER_SERVICE))) return
     await systemd.stop(KEEPER_SERVICE)

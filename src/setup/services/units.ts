@@ -90,6 +90,11 @@ WantedBy=multi-user.target
 `
 }
 
+/** Returns the text of a unit with the command line of this service. */
+export function withCommandOf({ argv }: Service, unit: string): string {
+  return unit.replace(/^ExecStart=.*$/m, () => `ExecStart=${argv.map(unitWord).join(' ')}`)
+}
+
 /** Returns whether the sandbox of the daemon's unit hides a path. */
 export function isHiddenFromUnit(path: string): boolean {
   return /^\/(home|root|run\/user|tmp|var\/tmp)\//.test(path)

@@ -216,6 +216,12 @@ cache_dependencies() {
   node -p 'const { dependencies, optionalDependencies } = require("./package.json")
     JSON.stringify({ dependencies, optionalDependencies })' >"$project/package.json"
   npm install --prefix "$project" --ignore-scripts --no-audit --no-fund --loglevel=error </dev/null >/dev/null || answer=$?
+  # The remedy of `--driver raw` resolves the whole manifest, and the packages for arm64 need their build of koffi.
+  cp package.json "$project"
+  npm install --prefix "$project" --omit=dev --legacy-peer-deps --ignore-scripts --no-audit --no-fund --loglevel=error \
+    </dev/null >/dev/null || answer=$?
+  npm cache add --loglevel=error @koromix/koffi-linux-{x64,arm64}@"$(node -p 'require("./package.json").dependencies.koffi')" \
+    </dev/null || answer=$?
   rm -rf "$project"
   [ "$answer" = 0 ] || fail 'npm could not fetch the dependencies' 'see its words above; is there a network?'
 }
@@ -233,6 +239,9 @@ install_from_conda() { # folder in the cache, a program that it must hold, packa
   micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge "$@" </dev/null >&2 ||
     fail "micromamba could not install $*" 'see its words above; is there a network?'
 }
+
+# If not, the packages of the tests get the Node of conda-forge: test/support/package/release.ts.
+can_bundle_node() { node src/build/package/inspect-node.mjs "$(node -p process.execPath)" >/dev/null; }
 
 install_cloud_referees() {
   local folder=$CACHE/cloud-referees
@@ -293,6 +302,9 @@ case $MODE in package | all) make_manager_root trixie docker-cli ;; esac
 case $MODE in boards | all) [ "$(uname -m)" != "$UML_MACHINE" ] || make_debian_11_board ;; esac
 [ "$MODE" != boards ] || make_arm64_board
 case $MODE in package | all) cache_dependencies ;; esac
+case $MODE in package | all) make_root trixie-node trixie --include='nodejs npm' ;; esac
+case $MODE in package) for version in 24 26; do install_from_conda "node-$version" node "nodejs=$version"; done ;; esac
+case $MODE in boards | cluster | ci) can_bundle_node || install_from_conda node-24 node nodejs=24 ;; esac
 case $MODE in compat | ci | cluster | all) bash test/support/compat/build-releases.sh ;; esac
 # shellcheck disable=SC2086 — the list is split on purpose
 case $MODE in k8s | compat | ci | cluster | all) install_from_conda kubernetes kubelet $KUBERNETES ;; esac

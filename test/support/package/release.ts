@@ -1,4 +1,5 @@
 // The packages of `npm run dist`, built once for all files of a run.
+import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { run } from '../../../src/host/command.ts'
@@ -7,18 +8,24 @@ import { ROOT } from '../rules/source-tree.ts'
 /** Each run of the tests has its own /run. */
 const PACKAGES_OF_RUN = '/run/flannelette-test-packages'
 
-/** Arguments: root of a build, directory, flags. dist.sh writes the checksums last. */
-const PACK_ONCE = 'root=$1; shift; [ -s "$1/SHA256SUMS" ] || bash "$root/src/build/package/dist.sh" --out "$@"'
+/** It runs on Debian 11 and later, wherever it is copied with its libraries. */
+const CONDA_NODE = '/var/cache/flannelette-test/node-24'
+
+/** Arguments: directory, command line. The checksums are written last. */
+const PACK_ONCE = '[ -s "$0/SHA256SUMS" ] || "$@"'
 /** One tarball without Node stands for all: those of this architecture need no further download. */
-const PACKAGES_OF_TESTS = ['--node', process.execPath, '--without-node', `${process.arch.replace('x64', 'amd64')}-musl`]
+const PACKAGES_OF_TESTS = ['--without-node', `${process.arch.replace('x64', 'amd64')}-musl`]
+
+function canBundleThisNode(): boolean {
+  return spawnSync(process.execPath, [join(ROOT, 'src/build/package/inspect-node.mjs'), process.execPath]).status === 0
+}
 
 /** Returns why the packages cannot be tried in these roots; `null` if they can. */
 export function packageObstacle(...roots: string[]): string | null {
   const missing = roots.find((root) => !existsSync(root))
   if (missing !== undefined) return `${missing} is missing; npm run test:package installs it`
-  return process.config.variables.node_shared_openssl
-    ? 'this Node needs shared libraries, so it cannot be packed'
-    : null
+  if (existsSync(CONDA_NODE) || canBundleThisNode()) return null
+  return `this Node cannot be bundled, and ${CONDA_NODE} is missing; npm run test:package installs it with micromamba`
 }
 
 /** Copies all packages of this build into the directory. */
@@ -45,7 +52,11 @@ export async function packTarball(): Promise<string> {
 async function packagesOf(root: string): Promise<string> {
   const directory = root === ROOT ? PACKAGES_OF_RUN : join(root, 'dist/release')
   const flags = root === ROOT ? PACKAGES_OF_TESTS : []
-  await run(['flock', `${directory}.lock`, 'sh', '-c', PACK_ONCE, 'pack', root, directory, ...flags], {
+  const dist = join(root, 'src/build/package/dist.sh')
+  const pack = canBundleThisNode()
+    ? [dist, '--out', directory, '--node', process.execPath]
+    : [join(import.meta.dirname, 'pack-with-conda-node.sh'), CONDA_NODE, dist, directory]
+  await run(['flock', `${directory}.lock`, 'sh', '-c', PACK_ONCE, directory, 'bash', ...pack, ...flags], {
     timeoutMs: 600_000,
   })
   return directory

@@ -180,6 +180,12 @@ describe.each([
     },
   )
 
+  it('refuses from another sender the packet that has just passed', () => {
+    const { b, written } = receivePackets([icmpEcho()])
+    expect(written).toHaveLength(1)
+    expect(receiveMore(b, [icmpEcho()], { from: UNKNOWN_SOURCE })).toEqual([])
+  })
+
   it('is repeated after a lease has moved', () => {
     const { b, written } = receivePackets([icmpEcho()])
     expect(written).toHaveLength(1)

@@ -10,16 +10,24 @@ import { withEtcd } from '../../../src/setup/store/access.ts'
 import { writeBackup } from '../../../src/setup/store/backup.ts'
 import { readBackup } from '../../../src/setup/store/backup-file.ts'
 import { verifyJoin } from '../../../src/setup/store/join.ts'
-import { storePaths } from '../../../src/setup/store/layout.ts'
+import { readStoreRecord, storePaths } from '../../../src/setup/store/layout.ts'
+import { repairLoginsAt } from '../../../src/setup/store/login-repair.ts'
 import { readMembers } from '../../../src/setup/store/members.ts'
 import { prepareStore } from '../../../src/setup/store/prepare.ts'
-import { provisionStore, rootOptions } from '../../../src/setup/store/provision.ts'
+import { provisionStore, replaceToken, rootOptions } from '../../../src/setup/store/provision.ts'
+import { upgradeStore } from '../../../src/setup/store/upgrade.ts'
 import { CONFIG } from '../../support/etcd/etcd-network.ts'
 import { firstHost, jsonOfCommand } from '../../support/etcd/first-host.ts'
 import { createOwnStore, etcdctlAsRoot, MemberProcess } from '../../support/etcd/own-store.ts'
 import { restoreFrom } from '../../support/etcd/restore-from.ts'
 import { hostLease } from '../../support/host/peer-lease.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+
+/** Restores as on a surviving member, which has newer data than the backup, and no secrets. */
+function restoreSecrets(backup: string, directory: string): Promise<string> {
+  rmSync(storePaths(directory).record)
+  return restoreFrom(backup, directory, { service: { isRunning: async () => true, stop: async () => {} } })
+}
 
 test('a backup is private, and restores its store on another host, but not beside the original', async () => {
   const files = temporaryDirectory()
@@ -86,15 +94,28 @@ test('only damaged data are set aside, and the restore keeps the newer token and
   await expect(verifyJoin({ address, token: oldToken })).rejects.toThrow(/was replaced/)
 })
 
-test('a token that was disabled after the backup stays disabled', async () => {
-  const { directory, member } = await createOwnStore()
+test('a token that was replaced or disabled after the backup stays invalid', async () => {
+  const { directory, member, address, token } = await createOwnStore()
   const file = `${temporaryDirectory()}/backup`
   await writeBackup(directory, file)
-  await firstHost(directory).token('--disable', '--yes')
+  await replaceToken(directory)
+  expect(await restoreSecrets(file, directory)).toContain('replaced the token')
+  await expect(verifyJoin({ address, token })).rejects.toThrow(/was replaced/)
+
+  const { warnings } = await firstHost(directory).token('--disable', '--yes')
+  expect(warnings).toEqual([expect.stringMatching(/watch .* until etcd is restarted/)])
+  expect(readStoreRecord(directory).isTokenDisabled).toBe(true)
+  await restoreSecrets(file, directory)
   await member.stop('SIGKILL')
   rmSync(storePaths(directory).data, { recursive: true })
   expect(await restoreFrom(file, directory)).toContain('stays disabled')
   member.start()
   const readUsers = () => withEtcd(rootOptions(directory), ({ auth }) => auth.userList())
   await expect.poll(readUsers, { timeout: 30_000 }).toMatchObject({ users: ['root'] })
+
+  // The keeper does both at each of its starts.
+  const root = rootOptions(directory)
+  await withEtcd(root, upgradeStore)
+  await repairLoginsAt(root.endpoints[0]!, directory, expect.unreachable)
+  expect(await readUsers()).toMatchObject({ users: ['root'] })
 })

@@ -1,5 +1,7 @@
 // Invitations, with a real etcd and etcdctl: what an invited host may do, and what ends with `remove-node` and `token --disable`.
 
+import { X509Certificate } from 'node:crypto'
+import { readdirSync, readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
 import { inOneLine } from '../../../src/base/errors.ts'
@@ -12,6 +14,7 @@ import { firstNodeInvitation } from '../../../src/setup/hosts/shared-login.ts'
 import { clientOptions, withEtcd } from '../../../src/setup/store/access.ts'
 import { addMember } from '../../../src/setup/store/add-member.ts'
 import { verifyJoin } from '../../../src/setup/store/join.ts'
+import { storePaths } from '../../../src/setup/store/layout.ts'
 import { updatePeerUrl } from '../../../src/setup/store/membership.ts'
 import { findEtcd, prepareStore } from '../../../src/setup/store/prepare.ts'
 import { provisionStore, rootOptions } from '../../../src/setup/store/provision.ts'
@@ -166,11 +169,17 @@ test('a node is not listed as a member while its etcd has not started, and a new
   ])
 })
 
-test('remove-node keeps a member whose address two leases share', async () => {
+test('remove-node keeps a member whose address two leases share, and ends the login of one that it removes', async () => {
   const { directory, access } = await createOwnStore()
   const host = firstHost(directory)
   const target = `${temporaryDirectory()}/member`
   await addMember({ directory, home: target, address: '127.0.0.2', target })
+  // A member gets neither the key of the CA nor the password of root, and its certificates do not expire.
+  expect(readdirSync(target)).toEqual(['member'])
+  for (const path of [storePaths(target).memberChain, storePaths(target).memberCa]) {
+    expect(new X509Certificate(readFileSync(path)).validTo).toContain('9999')
+  }
+  const users = () => etcdctlAsRoot(directory, 'user list').text
   const members = () => etcdctlAsRoot(directory, 'member list').text
   // The address of a host that is gone has passed to the host of the member.
   const lease = `'{"PublicIP":"127.0.0.2","BackendType":"host-gw"}'`
@@ -179,8 +188,10 @@ test('remove-node keeps a member whose address two leases share', async () => {
 
   expect((await host.removeNode('10.244.3.0/24', '--yes')).changes).toEqual(['freed 10.244.3.0/24'])
   expect(members()).toContain('127.0.0.2')
+  expect(users()).toContain('member-')
   await host.removeNode('10.244.2.0/24', '--yes')
   expect(members()).not.toContain('127.0.0.2')
+  expect(users()).not.toContain('member-')
 })
 
 test('a store without a shared login admits its own node by an invitation, and takes no certificate as a login', async () => {

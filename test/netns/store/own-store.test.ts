@@ -1,7 +1,7 @@
 // The store of `init` with a real etcd: who may do what, the token, and each refusal of `join`.
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
-import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { get, type RequestOptions } from 'node:https'
 import { createServer as createTcpServer, type Server } from 'node:net'
 import { createServer } from 'node:tls'
@@ -10,12 +10,15 @@ import { systemClock } from '../../../src/base/clock.ts'
 import { type FlanneletteError, inOneLine } from '../../../src/base/errors.ts'
 import { tokenCommand } from '../../../src/cli/token.ts'
 import { openEtcdStore } from '../../../src/daemon/store/etcd/etcd-store.ts'
-import { clientOptions, putConfigIfAbsent } from '../../../src/setup/store/access.ts'
+import { clientOptions, putConfigIfAbsent, withEtcd } from '../../../src/setup/store/access.ts'
+import { addUser } from '../../../src/setup/store/accounts.ts'
 import { certifyMember, createCa } from '../../../src/setup/store/certificates.ts'
 import { clientIdentity } from '../../../src/setup/store/client-identity.ts'
 import { type JoinRequest, verifyJoin } from '../../../src/setup/store/join.ts'
-import { readStoreRecord, storePaths } from '../../../src/setup/store/layout.ts'
+import { keepMember } from '../../../src/setup/store/keeper.ts'
+import { readStoreRecord, storePaths, writeStoreRecord } from '../../../src/setup/store/layout.ts'
 import { findEtcd, prepareStore } from '../../../src/setup/store/prepare.ts'
+import { readJoinLine, rootOptions } from '../../../src/setup/store/provision.ts'
 import { formatToken, parseToken, pinOf } from '../../../src/setup/store/token.ts'
 import { CONFIG, PREFIX } from '../../support/etcd/etcd-network.ts'
 import { freePort } from '../../support/etcd/etcd-server.ts'
@@ -25,6 +28,28 @@ import { RecordingLog } from '../../support/host/recording-log.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const DAY_MS = 86_400_000
+const KEEPER_LIMIT_MS = 30_000
+
+/** Runs the keeper until it has logged so many lines, and resolves with them. */
+async function runKeeper(directory: string, lines: number): Promise<string[]> {
+  const logged: string[] = []
+  const stop = new AbortController()
+  const limit = setTimeout(() => stop.abort(), KEEPER_LIMIT_MS)
+  await keepMember({
+    directory,
+    wantedAddress: async (present) => present,
+    nodeEtcd: () => rootOptions(directory),
+    exclusively: (work) => work(),
+    restartEtcd: async () => {},
+    log: (sentence) => {
+      logged.push(sentence)
+      if (logged.length === lines) stop.abort()
+    },
+    signal: stop.signal,
+  })
+  clearTimeout(limit)
+  return logged
+}
 
 function refusalOf(join: JoinRequest): Promise<string> {
   return verifyJoin(join).then(
@@ -42,7 +67,8 @@ async function listening(server: Server, port: number): Promise<string> {
 test('a node reads the config and writes leases, the token only admits, and a stranger gets no answer', async () => {
   const { directory, ca, access, address, token, member, plan, provision } = await createOwnStore()
   expect(await verifyJoin({ address, token })).toEqual({ ...access, networkConfig: CONFIG })
-  const { secret } = parseToken(token)
+  const { secret, seed } = parseToken(token)
+  expect(new Set([secret, seed, access.password, readStoreRecord(directory).rootPassword]).size).toBe(4)
   const lease = `${PREFIX}/subnets/10.244.9.0-24`
   const calls = [
     `get ${PREFIX}/config`,
@@ -94,7 +120,7 @@ test('a node reads the config and writes leases, the token only admits, and a st
   }
 })
 
-test('join names what is wrong, and a replaced token leaves the nodes alone', async () => {
+test('join names what is wrong, a replaced token leaves the nodes alone, and no repair revives it', async () => {
   const { directory, access, address, token, plan } = await createOwnStore()
   const revision = () => /"revision":(\d+)/.exec(etcdctlAsRoot(directory, 'get x -w json').text)![1]
   const before = revision()
@@ -134,6 +160,26 @@ test('join names what is wrong, and a replaced token leaves the nodes alone', as
   expect(await refusalOf({ address, token })).toMatch(/^store-refused: .* but the token was replaced; /)
   expect(await verifyJoin({ address, token: printed[1]!.trim() })).toMatchObject(access)
   expect((await store.renew(lease)).revision).toBeGreaterThan(lease.revision)
+
+  // After a restore, store.json may have the replaced token.
+  writeStoreRecord(directory, { ...readStoreRecord(directory), joinPassword: parseToken(token).secret })
+  // A member with etcd 3.4 stores the empty password when one with 3.5 writes a user.
+  await withEtcd(rootOptions(directory), async (etcd) => {
+    for (const name of ['join', 'node']) {
+      await etcd.auth.userDelete({ name })
+      await addUser(etcd, name, '')
+    }
+  })
+  // Version 0.3.0 took the client certificate as a login.
+  const { config } = storePaths(directory)
+  const settings = readFileSync(config, 'utf8')
+  writeFileSync(config, settings.replace('"client-cert-auth":false', '"client-cert-auth":true'))
+
+  const logged = await runKeeper(directory, 2)
+  await expect(verifyJoin({ address, token })).rejects.toThrow('the token was replaced')
+  expect(await verifyJoin(readJoinLine(directory))).toMatchObject(access)
+  expect(logged.join()).toMatch(/user join .* replaced the token.*user node .* wrote its password again/)
+  expect(readFileSync(config, 'utf8')).toBe(settings)
 })
 
 test('a server of another CA gets no byte, also if it sends the pinned CA along', async () => {

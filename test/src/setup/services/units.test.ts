@@ -1,7 +1,9 @@
-// The unit of the daemon for an installation by npm.
+// The unit of the daemon for an installation by npm, and that of etcd.
 import { cpSync } from 'node:fs'
+import { relative } from 'node:path'
 import { expect, test } from 'vitest'
-import { nodeUnit } from '../../../../src/setup/services/units.ts'
+import type { Service } from '../../../../src/setup/services/service.ts'
+import { nodeUnit, storeUnit } from '../../../../src/setup/services/units.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 import { ROOT } from '../../../support/rules/source-tree.ts'
 
@@ -14,4 +16,16 @@ test('the unit names this Node and this program, and its sandbox shows them', ()
   expect(unit).toMatch(
     /^CapabilityBoundingSet=CAP_DAC_READ_SEARCH CAP_NET_ADMIN.*^ProtectHome=read-only\nPrivateTmp=no$/ms,
   )
+})
+
+test('a program outside the hidden directories gets no further right', () => {
+  // The clone itself may be in a home directory.
+  const unit = nodeUnit('/usr/bin/node', relative('.', `${ROOT}/dist/src/main.js`))
+  expect(unit).toMatch(/^CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_RAW$.*^ProtectHome=yes\nPrivateTmp=yes$/ms)
+})
+
+test('etcd runs as its user, without capabilities, and writes only its directory', () => {
+  const service = { argv: ['etcd'], user: { name: 'etcd' } } as unknown as Service
+  const expected = ['User=etcd', 'CapabilityBoundingSet=', 'ProtectSystem=strict', 'ReadWritePaths=/store/member']
+  expect(storeUnit(service, '/store/member').split('\n')).toEqual(expect.arrayContaining(expected))
 })

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { parsePrefix } from '../../../../dataplane/index.ts'
 import { inOneLine } from '../../../../src/base/errors.ts'
 import { maskSecrets } from '../../../../src/base/secrets.ts'
-import { formatToken, parseToken, readToken } from '../../../../src/setup/store/token.ts'
+import { formatToken, newPassword, parseToken, readToken } from '../../../../src/setup/store/token.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
 const PARTS = { pin: '12'.repeat(32), seed: 'cd'.repeat(16), secret: 'ab'.repeat(16) }
@@ -82,4 +82,9 @@ test.each([
 
 test.each([TOKEN, INVITATION])('a token is masked wherever it stands: %#', (token) => {
   expect(maskSecrets(`unknown command '${token}'`)).toBe("unknown command '‹masked›'")
+})
+
+test('each new password is another one, of 128 bits', () => {
+  expect(newPassword()).toMatch(/^[\da-f]{32}$/)
+  expect(newPassword()).not.toBe(newPassword())
 })

@@ -1,4 +1,6 @@
 // A node's own route in the cloud: when it is written, when it is not, and what the node reports.
+
+import { readdirSync, readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { isReady } from '../../../../../src/model/status/node-state.ts'
 import {
@@ -238,4 +240,12 @@ test('a node among hundreds repeats a throttled first write within a second', as
   vpc.refusals.clear()
   await vpc.clock.advance(1000)
   expect(vpc.writes).toEqual([CREATED])
+})
+
+test('the credentials are in no file, log line or report of the node', async () => {
+  const variables = { AWS_SECRET_ACCESS_KEY: 'hidden-key', AWS_SESSION_TOKEN: 'hidden-token' }
+  const { backend, log, stateDirectory } = await new MemoryVpc().start(1, [], { variables })
+  expect(readdirSync(stateDirectory)).toEqual(['cloud-route'])
+  const record = readFileSync(`${stateDirectory}/cloud-route`, 'utf8')
+  expect(JSON.stringify([record, log.lines, backend.report()])).not.toContain('hidden')
 })

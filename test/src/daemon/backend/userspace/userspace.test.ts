@@ -1,6 +1,6 @@
 // The userspace backend with a fake device, fake sockets and fake workers. Tests on a real host are in test/netns.
 import { beforeEach, expect, test, vi } from 'vitest'
-import type { OperatorSettings, WorkerGroupOptions } from '../../../../../dataplane/index.ts'
+import type { OperatorSettings, TableAdditions, WorkerGroupOptions } from '../../../../../dataplane/index.ts'
 import { parseIpv4 } from '../../../../../dataplane/wire/address.ts'
 import { hostUnreadable } from '../../../../../src/daemon/backend/host-conditions.ts'
 import { UserspaceBackend } from '../../../../../src/daemon/backend/userspace/userspace.ts'
@@ -15,12 +15,15 @@ const host = vi.hoisted(() => ({
   startsWorkers: true,
   takesTable: true,
   underlay: 0,
+  settings: {},
+  additions: null as TableAdditions | null,
   killWorker: (_error: Error, _delayMs: number) => {},
   unreadable: null as Condition | null,
 }))
 
 vi.mock('../../../../../dataplane/index.ts', async (original) => {
   const start = async ({ settings, onWorkerDeath }: WorkerGroupOptions) => {
+    host.settings = settings
     host.killWorker = onWorkerDeath
     host.underlay = Number(settings.underlayAddress)
     await new Promise((resolve) => setImmediate(resolve))
@@ -32,7 +35,8 @@ vi.mock('../../../../../dataplane/index.ts', async (original) => {
       workers: [],
       restarts: () => [],
       stop: async () => void host.steps.push('no workers'),
-      replaceTable: async () => {
+      replaceTable: async (_entries: unknown, additions: TableAdditions) => {
+        host.additions = additions
         if (!host.takesTable) throw new Error('the worker died')
         return 7
       },
@@ -85,9 +89,10 @@ beforeEach(() => {
   Object.assign(host, { steps: [], startsWorkers: true, takesTable: true, unreadable: null })
 })
 
-async function forwarding() {
+async function forwarding(flags = {}) {
   const tools = fakeKernel()
-  const dataplane = new UserspaceBackend({ tools, settings: { driver: 'offload', workers: 1 } as OperatorSettings })
+  const settings = { driver: 'offload', workers: 1, ...flags } as OperatorSettings
+  const dataplane = new UserspaceBackend({ tools, settings })
   await dataplane.prepare(LOCAL)
   await dataplane.start(LOCAL)
   await dataplane.setPeers([HOST2])
@@ -95,6 +100,13 @@ async function forwarding() {
   const pending = () => pendingIn(dataplane.report().paths)
   return { ...tools, dataplane, pending }
 }
+
+test.each([true, false])('the workers get the flags of the source check (transit: %s)', async (peerTransit) => {
+  const flags = { sourceCheck: 'strict', sourceAllow: [IPV4_NETWORK.subnet] }
+  await forwarding({ ...flags, peerTransit })
+  expect(host.settings).toMatchObject(flags)
+  expect(host.additions?.destinations.some(({ isAdmitted }) => isAdmitted)).toBe(peerTransit)
+})
 
 test('a move stops the old workers before their sockets are closed, and starts new ones', async () => {
   const { dataplane, pending } = await forwarding()

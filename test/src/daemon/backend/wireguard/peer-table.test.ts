@@ -100,7 +100,8 @@ test('a configured keepalive is switched off and on to contact a peer at once', 
 })
 
 test('subnets and a PSK that another process has changed are restored, and its peers removed', () => {
-  for (const damage of [{ subnets: ['0.0.0.0/0'] }, { presharedKey: keyOf(9) }]) {
+  const further = { subnets: ['10.244.2.0/24', '10.244.3.0/24'] }
+  for (const damage of [{ subnets: ['0.0.0.0/0'] }, further, { presharedKey: keyOf(9) }]) {
     const { check, edit, device } = behindNat()
     edit(damage)
     device.set(keyOf(8), devicePeer(8))

@@ -6,9 +6,11 @@ import { changeProgram, readProgram } from '../../../../../src/daemon/backend/wi
 import { temporaryDirectory } from '../../../../support/host/temporary-directory.ts'
 import { keyOf } from '../../../../support/host/wireguard-leases.ts'
 
-async function serve(answer: (socket: Socket) => void): Promise<string> {
+async function serve(answer: (socket: Socket, request: string) => void): Promise<string> {
   const path = `${temporaryDirectory()}/wg.sock`
-  const server = createServer((socket) => socket.on('error', () => {}).once('data', () => answer(socket)))
+  const server = createServer((socket) =>
+    socket.on('error', () => {}).once('data', (bytes) => answer(socket, `${bytes}`)),
+  )
   onTestFinished(() => void server.close())
   await once(server.listen(path), 'listening')
   return path
@@ -22,6 +24,27 @@ test('an answer may arrive in pieces', async () => {
   const { privateKey, port, peers } = await readProgram(path)
   expect([privateKey, port]).toEqual([null, 7])
   expect(peers.get(keyOf(2))).toMatchObject({ subnets: ['fd00:0:0:2::/64'], receivedBytes: 9, endpoint: null })
+})
+
+test('a peer gets the PSK and only its subnets, and a removed one goes', async () => {
+  let received = ''
+  const path = await serve((socket, request) => {
+    received = request
+    socket.write('errno=0\n\n')
+  })
+  const access = { presharedKey: keyOf(9), subnets: ['10.244.2.0/24'] }
+  const peer = { publicKey: keyOf(2), access, endpoint: null, keepaliveSeconds: 0 }
+  await changeProgram(path, { removed: [keyOf(3)], changed: [peer] })
+  expect(received.trimEnd().split('\n')).toEqual([
+    'set=1',
+    `public_key=${'03'.repeat(32)}`,
+    'remove=true',
+    `public_key=${'02'.repeat(32)}`,
+    `preshared_key=${'09'.repeat(32)}`,
+    'replace_allowed_ips=true',
+    'allowed_ip=10.244.2.0/24',
+    'persistent_keepalive_interval=0',
+  ])
 })
 
 test('a refusal is named, without the request', async () => {

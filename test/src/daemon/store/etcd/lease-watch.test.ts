@@ -12,7 +12,7 @@ import type { LeaseNews } from '../../../../../src/model/lease/lease-store.ts'
 import { subnetsOf } from '../../../../support/etcd/store-harness.ts'
 import { stubStore } from '../../../../support/etcd/stub-etcd.ts'
 import { collectGarbage } from '../../../../support/host/collect-garbage.ts'
-import { peerLease } from '../../../../support/host/peer-lease.ts'
+import { peerLease, prefixes } from '../../../../support/host/peer-lease.ts'
 import { VirtualClock } from '../../../../support/host/virtual-clock.ts'
 import { seededRandom } from '../../../../support/wire/seeded-random.ts'
 
@@ -274,6 +274,13 @@ describe('keys that are not leases', () => {
     await clock.advance(0)
     expect(subnets()).toEqual(['10.244.1.0/24', '10.244.2.0/24'])
     expect(news.at(-1)).toMatchObject({ unreadable: [{ name: key }] })
+  })
+
+  test('a lease that was never readable is listed with its subnet', async () => {
+    const { clock, news, put } = await following()
+    put('10.244.7.0/24', '{bad')
+    await clock.advance(0)
+    expect(news.at(-1)).toMatchObject({ unreadable: [{ key: prefixes('10.244.7.0/24') }] })
   })
 
   test('a lease whose value breaks stays as it was, until its key is gone', async () => {

@@ -5,29 +5,38 @@ import { isInstalled, run } from '../../src/host/command.ts'
 import { echo } from '../../src/host/echo.ts'
 import type { DaemonStatus } from '../../src/model/status/daemon-status.ts'
 import { PREFIX, startOnEtcd, Underlay } from '../support/etcd/etcd-network.ts'
-import { GUEST_LIMIT_MS } from '../support/host/guest-console.ts'
+import { Guest, guestObstacle, loadModules } from '../support/guests/guest.ts'
+import { GUEST_LIMIT_MS } from '../support/guests/machine-process.ts'
+import { mustRunIn } from '../support/guests/place.ts'
+import { bridgeToTap } from '../support/guests/qemu.ts'
 import { untilAnswered } from '../support/lab/answered.ts'
 import { findingsIn } from '../support/lab/ask-in-host.ts'
 import { flannelette } from '../support/lab/daemon-under-test.ts'
 import { SteadyPing } from '../support/lab/steady-ping.ts'
 import { PRESHARED_KEY, sessionsOf, wireguardFlags } from '../support/lab/wireguard-hosts.ts'
-import { bootQemuGuest, whyNoGuest } from '../support/qemu/qemu-guest.ts'
 
+/** The guest can write only below /run. */
+const STATE = '/run/state'
 const IN_GUEST = { timeout: GUEST_LIMIT_MS, interval: 3000 }
 
-beforeEach((context) => context.skip(whyNoGuest() !== null, whyNoGuest() ?? ''))
+beforeEach((context) => context.skip(guestObstacle() !== null, guestObstacle() ?? ''))
 
-/** A node with the program, and a guest on its link with these further programs and modules. */
-async function nodeAndGuest(programs: readonly string[], modules: readonly string[] = []) {
+/** A node with the program, and a guest on its link with these further modules. */
+async function nodeAndGuest(modules: readonly string[] = []) {
   const underlay = new Underlay()
   const etcd = await underlay.etcd()
   const config = { Network: '10.244.0.0/16', Backend: { Type: 'wireguard', PSK: PRESHARED_KEY } }
   etcd.ctl('put', `${PREFIX}/config`, JSON.stringify(config))
   const host = underlay.host(1)
   const daemon = startOnEtcd(host, [etcd], ['--dataplane', 'userspace', ...wireguardFlags(host)])
-  const guest = await bootQemuGuest({ place: underlay.place(2), modules: ['wireguard', ...modules], programs })
+  const place = underlay.place(2)
+  const links = [{ tap: bridgeToTap(place.namespace, 'eth0'), address: `${place.address}/24` }]
+  const guest = await Guest.boot({ namespace: place.namespace, links })
+  onTestFinished(() => guest.stop())
+  await loadModules(guest, 'wireguard', ...modules)
+  const inGuest = async (line: string) => (await mustRunIn(guest, ['sh', '-c', line])).trim()
   onTestFinished(async ({ task }) => {
-    if (task.result?.state === 'fail') console.log(await guest.run('tail -n 30 /tmp/log'))
+    if (task.result?.state === 'fail') console.log(await inGuest('tail -n 30 /run/log'))
   })
   await daemon.ready(0)
 
@@ -36,27 +45,27 @@ async function nodeAndGuest(programs: readonly string[], modules: readonly strin
     await expect.poll(() => daemon.status!.peers.length, IN_GUEST).toBe(1)
     const address = daemon.status!.peers[0]!.subnet.split('/')[0]!
     await untilAnswered(host.namespace, address, GUEST_LIMIT_MS)
-    expect(await guest.run('cat /sys/class/net/flannel-wg/uevent')).toContain('DEVTYPE=wireguard')
+    expect(await inGuest('cat /sys/class/net/flannel-wg/uevent')).toContain('DEVTYPE=wireguard')
     const full = { count: 3, waitMs: 10_000, packetBytes: 1420, dontFragment: true }
     expect(await echo(address, full, host)).toMatchObject({ received: 3 })
-    await guest.run(`ping -c 1 -W 10 -s 1392 ${daemon.overlayAddress}`)
+    await inGuest(`ping -c 1 -W 10 -s 1392 ${daemon.overlayAddress}`)
     return address
   }
   const flags = `--etcd-endpoints=${etcd.url} --iface=eth0 --iptables-forward-rules=false`
-  return { etcd, host, daemon, guest, flags, expectTraffic }
+  return { etcd, host, daemon, inGuest, flags, expectTraffic }
 }
 
 test("our daemon uses the kernel's device, which forwards through a restart and goes with cleanup", async () => {
-  const { host, daemon, guest, flags, expectTraffic } = await nodeAndGuest(['wg'])
+  const { host, daemon, inGuest, flags, expectTraffic } = await nodeAndGuest()
   const ours = flannelette().join(' ')
   /** Resolves with the process id when the log has the line of that start. */
   const start = async (number: number) => {
-    const pid = await guest.run(`touch /tmp/log; ${ours} run ${flags} >>/tmp/log 2>&1 & echo $!`)
-    await guest.run(`{ tail -n +1 -f /tmp/log & } | grep -m ${number} 'ready, forwarding packets'`)
+    const pid = await inGuest(`touch /run/log; ${ours} run ${flags} --state-dir ${STATE} >>/run/log 2>&1 & echo $!`)
+    await inGuest(`{ tail -n +1 -f /run/log 2>&1 & } | grep -m ${number} 'ready, forwarding packets'`)
     return pid
   }
-  const stop = (pid: string) => guest.run(`kill ${pid}; while [ -e /proc/${pid}/exe ]; do sleep 0.2; done`)
-  const status = async () => JSON.parse(await guest.run('cat /var/lib/flannelette/status.json')) as DaemonStatus
+  const stop = (pid: string) => inGuest(`kill ${pid}; while [ -e /proc/${pid}/exe ]; do sleep 0.2; done`)
+  const status = async () => JSON.parse(await inGuest(`cat ${STATE}/status.json`)) as DaemonStatus
   const expectSession = (pid: string) =>
     expect.poll(status, IN_GUEST).toMatchObject({
       pid: Number(pid),
@@ -69,7 +78,9 @@ test("our daemon uses the kernel's device, which forwards through a restart and 
   const first = await start(1)
   const address = await expectTraffic()
   await expectSession(first)
-  const digest = await guest.run('cd /tmp; head -c 2097152 /dev/urandom >data; httpd -p 7000; sha256sum <data')
+  const digest = await inGuest(
+    'cd /run; head -c 2097152 /dev/urandom >data; busybox httpd -p 7000 >/dev/null 2>&1; sha256sum <data',
+  )
   const fetch = ['sh', '-c', `busybox wget -qO- http://${address}:7000/data | sha256sum`]
   expect((await run(fetch, { ...host, timeoutMs: GUEST_LIMIT_MS })).trim()).toBe(digest)
 
@@ -79,23 +90,23 @@ test("our daemon uses the kernel's device, which forwards through a restart and 
   const second = await start(2)
   await expectSession(second)
   expect((await steady.end()).lost).toEqual([])
-  expect(await guest.run('cat /tmp/log')).not.toContain(PRESHARED_KEY)
+  expect(await inGuest('cat /run/log')).not.toContain(PRESHARED_KEY)
 
-  // The guest lacks programs that other checks need.
-  const { findings } = findingsIn(JSON.parse(await guest.run(`${ours} doctor --json || true`)))
+  // The guest lacks modules that other checks need.
+  const { findings } = findingsIn(JSON.parse(await inGuest(`${ours} doctor --state-dir ${STATE} --json || true`)))
   expect(findings.filter(({ check }) => check === 'wireguard-program')).toMatchObject([
     { severity: 'ok', message: "the kernel's WireGuard carries flannel-wg" },
   ])
 
   await stop(second)
-  await guest.run(`${ours} cleanup --yes`)
-  expect(await guest.run('ls /sys/class/net')).not.toContain('flannel-wg')
+  await inGuest(`${ours} cleanup --state-dir ${STATE} --yes`)
+  expect(await inGuest('ls /sys/class/net')).not.toContain('flannel-wg')
 })
 
 test('flanneld is a peer, and its lease has the same form', async (context) => {
   context.skip(!isInstalled('flanneld'), 'there is no flanneld in PATH')
-  const { etcd, daemon, guest, flags, expectTraffic } = await nodeAndGuest(['flanneld'], ['br_netfilter'])
-  await guest.run(`flanneld ${flags} >/tmp/log 2>&1 &`)
+  const { etcd, daemon, inGuest, flags, expectTraffic } = await nodeAndGuest(['br_netfilter'])
+  await inGuest(`flanneld ${flags} >/run/log 2>&1 &`)
   await expectTraffic()
   const { lease, peers, wireguard } = daemon.status!
   const leaseValue = (subnet: string) => etcd.value(`${PREFIX}/subnets/${subnet.replace('/', '-')}`)

@@ -1,4 +1,4 @@
-// The backend ipip on the userspace dataplane. test/long/backends/ipip.long.test.ts has more, test/uml the kernel's device.
+// The backend ipip on the userspace dataplane. test/long/backends/ipip.long.test.ts has more, test/guests the kernel's device.
 import { expect, test } from 'vitest'
 import { countingBytes, tcpPacket } from '../../support/engine/packets.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'

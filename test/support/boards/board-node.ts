@@ -10,12 +10,13 @@ import type { StatusReport } from '../../../src/model/status/status-report.ts'
 import type { ReportedFinding } from '../../../src/tools/doctor/finding.ts'
 import { PREFIX } from '../etcd/etcd-network.ts'
 import { CLIENT_PORT, EtcdServer } from '../etcd/etcd-server.ts'
-import { GUEST_LIMIT_MS, type GuestConsole } from '../host/guest-console.ts'
+import { GUEST_LIMIT_MS } from '../guests/machine-process.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { CONFIG, type Host, type RunningDaemon, readyDaemon, twoHosts } from '../lab/daemon-under-test.ts'
 import { packageObstacle } from '../package/release.ts'
 import type { Board } from './boards.ts'
 import { makeDisk, selectIptables } from './disk.ts'
+import type { GuestConsole } from './guest-console.ts'
 
 const ECHO_PORT = 7000
 const SOURCE_PORT = 7001

@@ -1,9 +1,8 @@
 // The hosts of `npm run test:boards`: what each is made of, and what it lacks.
 import type { KernelFeatureName } from '../../../src/host/kernel-features.ts'
-import { CONTAINER_ROOTS } from '../package/container-host.ts'
 import type { IptablesVariant } from './disk.ts'
-import { arm64InQemu, imitatedLinux4, type Machine, userModeLinux } from './machines.ts'
-import { arm64TarballPackage, type BoardPackage, debPackage, tarballPackage } from './packages.ts'
+import { imitatedLinux4, inQemu, type Machine } from './machines.ts'
+import { arm64DebPackage, type BoardPackage, debPackage, tarballPackage } from './packages.ts'
 
 /** As `status` names them. */
 export const UDP_OFFLOADS = ['udp-gso', 'udp-gro', 'tun-uso'] as const
@@ -27,25 +26,25 @@ export interface Board {
   readonly describesTun: boolean
 }
 
-const DEBIAN_11 = '/var/cache/flannelette-test/bullseye-board'
-const DEBIAN_12 = CONTAINER_ROOTS[12]
-const DEBIAN_13_ARM64 = '/var/cache/flannelette-test/trixie-arm64'
+const DEBIAN_11 = '/var/cache/flannelette-test/board-11-amd64'
+const DEBIAN_12 = '/var/cache/flannelette-test/board-12-amd64'
+const DEBIAN_13_ARM64 = '/var/cache/flannelette-test/board-13-arm64'
 
-const DEVICES = ['tun', 'veth', 'bridge', 'ipv6']
+const DEVICES = ['tun', 'veth', 'bridge']
 /** The network modules of arm64's defconfig in Linux 4.16, by their names of today. */
 const MAINLINE_MODULES = [
   ...DEVICES,
   ...['iptable_filter', 'iptable_nat', 'iptable_mangle', 'ip6table_filter', 'ip6table_nat'],
   ...['xt_MASQUERADE', 'xt_nat', 'xt_conntrack', 'xt_addrtype', 'xt_tcpudp', 'ipt_REJECT'],
 ]
-/** Those of NXP's imx_v8_defconfig that Debian's user-mode Linux has. Its nf_tables has no tables for IP, and so no NAT. */
-const NXP_MODULES_OF_UML = [
+/** Those of NXP's imx_v8_defconfig, but nf_tables has no NAT, so only legacy iptables can masquerade. */
+const NXP_MODULES_WITHOUT_NFT_NAT = [
   ...MAINLINE_MODULES,
   ...['xt_mark', 'br_netfilter', 'nf_conntrack_netlink', 'nf_tables', 'nft_compat', 'nft_masq', 'nft_ct'],
 ]
-const NXP_MODULES = [...NXP_MODULES_OF_UML, 'nft_chain_nat', 'nft_nat']
+const NXP_MODULES = [...NXP_MODULES_WITHOUT_NFT_NAT, 'nft_chain_nat', 'nft_nat']
 
-const DEBIAN_12_IN_UML = {
+const DEBIAN_12_BOARD = {
   root: DEBIAN_12,
   package: tarballPackage,
   kernel: /^6\..* x86_64$/,
@@ -55,24 +54,24 @@ const DEBIAN_12_IN_UML = {
 
 /** Debian's default variant of iptables does not work here. */
 export const MAINLINE_DEFCONFIG: Board = {
-  ...DEBIAN_12_IN_UML,
-  machine: userModeLinux({ modules: MAINLINE_MODULES, hasIpv6: true }),
+  ...DEBIAN_12_BOARD,
+  machine: inQemu('amd64', { modules: MAINLINE_MODULES, hasIpv6: true }),
   iptables: 'nft',
   workingIptables: 'legacy',
   lacks: ['nftables', 'comment', 'mark', 'multiport'],
 }
 
 export const NXP_DEFCONFIG: Board = {
-  ...DEBIAN_12_IN_UML,
-  machine: userModeLinux({ modules: NXP_MODULES_OF_UML, hasIpv6: true }),
+  ...DEBIAN_12_BOARD,
+  machine: inQemu('amd64', { modules: NXP_MODULES_WITHOUT_NFT_NAT, hasIpv6: true }),
   iptables: 'legacy',
   workingIptables: 'legacy',
   lacks: ['comment', 'multiport'],
 }
 
 export const NO_NETFILTER: Board = {
-  ...DEBIAN_12_IN_UML,
-  machine: userModeLinux({ modules: DEVICES, hasIpv6: false }),
+  ...DEBIAN_12_BOARD,
+  machine: inQemu('amd64', { modules: DEVICES, hasIpv6: false }),
   iptables: 'nft',
   workingIptables: null,
   lacks: ['ipv6', 'nat', 'filter'],
@@ -80,7 +79,7 @@ export const NO_NETFILTER: Board = {
 
 export const DEBIAN_11_BOARD: Board = {
   root: DEBIAN_11,
-  machine: userModeLinux({ modules: [...NXP_MODULES_OF_UML, 'xt_comment', 'xt_multiport'], hasIpv6: true }, 'root'),
+  machine: inQemu('amd64', { modules: [...NXP_MODULES_WITHOUT_NFT_NAT, 'xt_comment', 'xt_multiport'], hasIpv6: true }),
   package: debPackage,
   kernel: /^5\.10\..* x86_64$/,
   iptables: 'legacy',
@@ -92,8 +91,8 @@ export const DEBIAN_11_BOARD: Board = {
 
 export const ARM64_BOARD: Board = {
   root: DEBIAN_13_ARM64,
-  machine: arm64InQemu({ modules: NXP_MODULES, hasIpv6: true }, '256M'),
-  package: arm64TarballPackage,
+  machine: inQemu('arm64', { modules: NXP_MODULES, hasIpv6: true }, 256),
+  package: arm64DebPackage,
   kernel: /^6\.12\..* aarch64$/,
   iptables: 'nft',
   workingIptables: 'nft',

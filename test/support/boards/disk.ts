@@ -1,11 +1,11 @@
 // The disk of a board: an overlay in memory on a root of test/support/setup.sh, with the kernel modules of the board and no others.
 import { execFileSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { onTestFinished } from 'vitest'
-import { SERVE_CONSOLE } from '../host/guest-console.ts'
+import { kernelReleaseIn, modulePaths } from '../guests/initramfs.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
-import { modulePaths } from '../qemu/qemu-guest.ts'
+import { SERVE_CONSOLE } from './guest-console.ts'
 
 export type IptablesVariant = 'nft' | 'legacy'
 
@@ -42,20 +42,12 @@ export function selectIptables(disk: string, variant: IptablesVariant): void {
   }
 }
 
-/** Replaces the modules of the disk by `names` and those that they need. `from` holds a folder with the release as its name. */
-export function installModules(disk: string, from: string, names: readonly string[]): void {
-  const [release] = readdirSync(from) as [string]
-  // Debian's user-mode Linux keeps its modules where modprobe does not search.
-  const source = temporaryDirectory()
-  mkdirSync(join(source, 'lib'))
-  symlinkSync(from, join(source, 'lib/modules'))
-  const lists = readdirSync(join(from, release)).filter((name) => /^modules\.(order|builtin(\.modinfo)?)$/.test(name))
-  const files = [...modulePaths(source, release, names), ...lists.map((name) => join(from, release, name))]
-
-  const target = join(disk, 'lib/modules', release)
-  rmSync(target, { recursive: true, force: true })
-  mkdirSync(target, { recursive: true })
-  for (const file of files) copyFileSync(file, join(target, basename(file)))
+/** Removes all modules from the disk but `names` and those that they need. */
+export function keepModules(disk: string, names: readonly string[]): void {
+  const release = kernelReleaseIn(disk)
+  const folder = join(disk, 'lib/modules', release)
+  for (const file of modulePaths(disk, names)) copyFileSync(file, join(folder, basename(file)))
+  rmSync(join(folder, 'kernel'), { recursive: true })
   execFileSync('depmod', ['--basedir', disk, release])
 }
 

@@ -10,21 +10,33 @@ import { ROOT } from '../rules/source-tree.ts'
 export type BoardPackage = (disk: string) => Promise<string>
 
 export async function debPackage(disk: string): Promise<string> {
-  copyFileSync(await packDeb(ROOT), join(disk, 'flannelette.deb'))
-  return 'dpkg -i /flannelette.deb'
+  return copyDeb(await packDeb(ROOT), disk)
 }
 
 export async function tarballPackage(disk: string): Promise<string> {
   return unpack(await packTarball(), disk)
 }
 
-/** The tarball for arm64 that runs on the host's Node, which here is that of Debian. */
+export async function arm64DebPackage(disk: string): Promise<string> {
+  return copyDeb(await packForArm64('.deb'), disk)
+}
+
 export async function arm64TarballPackage(disk: string): Promise<string> {
+  return unpack(await packForArm64('.tar.gz'), disk)
+}
+
+/** Resolves with the path of a package that runs on the host's Node, which here is that of Debian. */
+async function packForArm64(extension: '.deb' | '.tar.gz'): Promise<string> {
   const directory = temporaryDirectory()
   const dist = join(ROOT, 'src/build/package/dist.sh')
   await run(['bash', dist, '--out', directory, '--without-node', 'arm64'], { timeoutMs: 600_000 })
   const folder = join(directory, 'without-node')
-  return unpack(join(folder, readdirSync(folder)[0]!), disk)
+  return join(folder, readdirSync(folder).find((name) => name.endsWith(extension))!)
+}
+
+function copyDeb(deb: string, disk: string): string {
+  copyFileSync(deb, join(disk, 'flannelette.deb'))
+  return 'dpkg -i /flannelette.deb'
 }
 
 function unpack(tarball: string, disk: string): string {

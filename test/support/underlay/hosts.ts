@@ -1,4 +1,4 @@
-// Hosts on which the underlay is chosen, as the commands of `ip` that build them. test/uml/underlay-choice.test.ts builds
+// Hosts on which the underlay is chosen, as the commands of `ip` that build them. test/guests/underlay-choice.test.ts builds
 // them on a real kernel and records the answers of `ip` for the unit tests.
 import { ROOT } from '../rules/source-tree.ts'
 

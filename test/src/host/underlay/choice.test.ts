@@ -1,4 +1,4 @@
-// The table of underlay choices, on answers of `ip` that test/uml/underlay-choice.test.ts has recorded.
+// The table of underlay choices, on answers of `ip` that test/guests/underlay-choice.test.ts has recorded.
 
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'

@@ -1,4 +1,4 @@
-// The kernel's ipip device and its routes, as commands. test/uml/ipip.test.ts runs them on a kernel.
+// The kernel's ipip device and its routes, as commands. test/guests/ipip.test.ts runs them on a kernel.
 import { expect, test } from 'vitest'
 import { deviceDifferences, planDevice } from '../../../../../src/daemon/backend/kernel/vtep-device.ts'
 import { desiredRows, planProgram, programmable } from '../../../../../src/daemon/backend/kernel/vtep-plan.ts'

@@ -2,12 +2,12 @@
 // argument vector as JSON; each part of its output is sent back as a line `{"stdout":…}` or `{"stderr":…}`, and its end as
 // `{"exitCode":…}`. When the connection ends, the program is killed. Plain JavaScript, because the guest runs it without a build.
 //
-//   guest-agent ADDRESS
+//   guest-agent ADDRESS PORT
 import { spawn } from 'node:child_process'
 import { createServer } from 'node:net'
 import { createInterface } from 'node:readline'
 
-export const PORT = 7100
+const [address, port] = process.argv.slice(2)
 
 createServer((socket) => {
   socket.on('error', () => {})
@@ -24,4 +24,4 @@ createServer((socket) => {
     child.on('error', (error) => socket.end(`${JSON.stringify({ stderr: error.message, exitCode: 127 })}\n`))
     child.on('close', (code) => socket.end(`${JSON.stringify({ exitCode: code ?? 128 })}\n`))
   })
-}).listen(PORT, process.argv[2])
+}).listen(Number(port), address, () => console.log('the agent is listening'))

@@ -5,22 +5,20 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import * as ipv4 from '../../dataplane/wire/ipv4.ts'
+import { guestObstacle, loadModules } from '../support/guests/guest.ts'
+import { expectIntact, STATE, startDaemonIn, statusIn } from '../support/guests/guest-without-vxlan.ts'
+import { doctorIn, filesInGuest } from '../support/guests/guest-without-vxlan-tests.ts'
+import {
+  bootLinkedGuest,
+  GUEST,
+  type LinkEnd,
+  type LinkedGuest,
+  OUTSIDE,
+  UNDERLAY_DEVICE,
+} from '../support/guests/linked-guest.ts'
+import { mustRunIn, type RunningProgram, runIn } from '../support/guests/place.ts'
 import { Capture } from '../support/lab/capture.ts'
 import { flannelette } from '../support/lab/daemon-under-test.ts'
-import { expectIntact, STATE, startDaemonIn, statusIn } from '../support/uml/guest-without-vxlan.ts'
-import { doctorIn, filesInGuest } from '../support/uml/guest-without-vxlan-tests.ts'
-import {
-  GUEST,
-  guestObstacle,
-  loadModule,
-  mustRunIn,
-  OUTSIDE,
-  type Place,
-  type RunningProgram,
-  runIn,
-  UmlGuest,
-  UNDERLAY_DEVICE,
-} from '../support/uml/uml-guest.ts'
 
 /** A node takes the first subnet that is free. */
 const CONFIG = { Network: '10.244.0.0/16', SubnetMin: '10.244.1.0', SubnetMax: '10.244.2.0', Backend: { Type: 'ipip' } }
@@ -30,7 +28,7 @@ const ETHERNET_BYTES = 14
 const leaseOf = (address: string) => `{"PublicIP":"${address}","PublicIPv6":null,"BackendType":"ipip"}`
 
 const obstacle = guestObstacle()
-let guest: UmlGuest
+let guest: LinkedGuest
 let directory: string
 let outside: RunningProgram
 let daemon: RunningProgram
@@ -58,7 +56,7 @@ async function kindOfDevice(): Promise<string> {
 
 beforeAll(async () => {
   if (obstacle !== null) return
-  guest = await UmlGuest.boot()
+  guest = await bootLinkedGuest()
   directory = mkdtempSync(join(tmpdir(), 'flannelette-ipip-'))
   mkdirSync(`${directory}/store/subnets`, { recursive: true })
   writeFileSync(`${directory}/store/config`, JSON.stringify(CONFIG))
@@ -83,11 +81,11 @@ beforeEach((context) => {
 })
 
 test('without the module a daemon uses raw sockets, and its next start with the module replaces the TUN', async () => {
-  daemon = await startDaemonIn(guest, 'vec0')
+  daemon = await startDaemonIn(guest, 'eth0')
   const why = 'auto: this kernel has no ipip devices'
   expect(await statusIn(guest)).toMatchObject({ dataplane: 'userspace', dataplaneWhy: why })
   await expectFullSizePings()
-  await loadModule(guest, 'ipip')
+  await loadModules(guest, 'ipip')
   await expectFullSizePings()
   await shell('ip link set tunl0 up')
   const { findings } = (await doctorIn(guest, filesInGuest(STATE))).report
@@ -98,7 +96,7 @@ test('without the module a daemon uses raw sockets, and its next start with the 
   expect(cured.findings.find(({ check }) => check === 'ipip-devices')).toMatchObject({ severity: 'ok' })
   await shell('ip link set tunl0 up')
   await stop(daemon)
-  daemon = await startDaemonIn(guest, 'vec0', ['--on-exit', 'remove'])
+  daemon = await startDaemonIn(guest, 'eth0', ['--on-exit', 'remove'])
   expect([(await statusIn(guest))?.dataplane, await kindOfDevice()]).toEqual(['kernel', 'ipip'])
   await expectFullSizePings()
   await stop(daemon)
@@ -107,7 +105,7 @@ test('without the module a daemon uses raw sockets, and its next start with the 
 })
 
 test("our engine and flannel's device exchange 20 MiB in each direction", async () => {
-  await loadModule(guest, 'ipip')
+  await loadModules(guest, 'ipip')
   await shell(`ip link add flannel.ipip mtu 1480 type ipip local ${GUEST} nopmtudisc ttl inherit
     ip address add ${GUEST_OVERLAY}/32 dev flannel.ipip; ip link set flannel.ipip up
     ip route add ${OUTSIDE_OVERLAY}/24 via ${OUTSIDE} dev flannel.ipip onlink`)
@@ -132,7 +130,7 @@ const PINGS = [
 const PACKETS = PINGS.length + 1
 
 /** The outer headers of the echo requests from a place, without addresses, identification and checksum. */
-async function outerHeaders(from: Place, to: string) {
+async function outerHeaders(from: LinkEnd, to: string) {
   const isRequest = 'ip[40] = 8 or ip[26:2] & 0x1fff != 0'
   const filter = `ip proto 4 and src host ${from.address} and (${isRequest})`
   const capture = await Capture.start({
@@ -160,7 +158,7 @@ test("the outer headers of our engine equal the kernel's", async () => {
 
 test("a daemon adopts flannel's device and route, and the tools follow it", async () => {
   const index = await shell('cat /sys/class/net/flannel.ipip/ifindex')
-  daemon = await startDaemonIn(guest, 'vec0')
+  daemon = await startDaemonIn(guest, 'eth0')
   expect(await statusIn(guest)).toMatchObject({
     dataplane: 'kernel',
     dataplaneWhy: 'auto: this kernel has ipip devices',
@@ -181,11 +179,11 @@ test('the daemon restores a deleted device, and follows a new address with it', 
   await expectFullSizePings()
   const lease = () => shell(`cat /run/store/subnets/${GUEST_OVERLAY}-24`)
   const move = async (from: string, to: string) => {
-    await shell(`ip address add ${to}/24 dev vec0; ip address delete ${from}/24 dev vec0`)
+    await shell(`ip address add ${to}/24 dev eth0; ip address delete ${from}/24 dev eth0`)
     await expect.poll(lease, { timeout: 60_000 }).toContain(`"PublicIP":"${to}"`)
   }
   const local = () => shell('ip -details link show flannel.ipip; ip route show dev flannel.ipip')
-  await shell('echo 1 >/proc/sys/net/ipv4/conf/vec0/promote_secondaries')
+  await shell('echo 1 >/proc/sys/net/ipv4/conf/eth0/promote_secondaries')
   await move(GUEST, '192.0.2.9')
   await expect
     .poll(local, { timeout: 60_000 })
@@ -201,15 +199,15 @@ test('the device forwards without a daemon; DirectRouting replaces its route', a
     'printf %s "$1" >/run/store/config',
     JSON.stringify({ ...CONFIG, Backend: { Type: 'ipip', DirectRouting: true } }),
   )
-  daemon = await startDaemonIn(guest, 'vec0')
+  daemon = await startDaemonIn(guest, 'eth0')
   const route = () => shell(`ip route show ${OUTSIDE_OVERLAY}/24`)
-  await expect.poll(route, { timeout: 30_000 }).toContain(`via ${OUTSIDE} dev vec0 proto 142`)
+  await expect.poll(route, { timeout: 30_000 }).toContain(`via ${OUTSIDE} dev eth0 proto 142`)
   await stop(daemon)
   await shell('printf %s "$1" >/run/store/config', JSON.stringify(CONFIG))
 })
 
 test('--dataplane userspace replaces the device by a TUN, and cleanup removes that', async () => {
-  daemon = await startDaemonIn(guest, 'vec0', ['--dataplane', 'userspace'])
+  daemon = await startDaemonIn(guest, 'eth0', ['--dataplane', 'userspace'])
   expect(await kindOfDevice()).toBe('tun')
   await expectFullSizePings()
   await stop(daemon)

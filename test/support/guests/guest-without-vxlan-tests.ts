@@ -1,8 +1,9 @@
-// What a host without the vxlan module must be able to do, for test/netns and test/uml.
+// What a host without the vxlan module must be able to do, for test/netns and test/guests.
 import { describe, expect, type TestContext, test } from 'vitest'
 import { isKernelAtLeast } from '../../../dataplane/io/kernel-release.ts'
 import { pingArguments, pingsIn } from '../lab/answered.ts'
 import { flannelette } from '../lab/daemon-under-test.ts'
+import { guestObstacle } from './guest.ts'
 import {
   expectIntact,
   foundFeatures,
@@ -11,7 +12,8 @@ import {
   releaseOf,
   SUBNET_FILE,
 } from './guest-without-vxlan.ts'
-import { guestObstacle, mustRunIn, type Place, runIn, type UmlGuest } from './uml-guest.ts'
+import type { LinkedGuest } from './linked-guest.ts'
+import { mustRunIn, type Place, runIn } from './place.ts'
 
 /** TUN_F_ bits: checksum and TSO for both families; USO for both. */
 const TSO = 0x07
@@ -24,7 +26,7 @@ export function describeGuestWithoutVxlan(host: () => GuestHost | null, mebibyte
   describe('a host whose kernel has no vxlan', () => {
     test('cannot make a vxlan device', async (context) => {
       const { guest } = bootedHost(host, context)
-      const device = ['link', 'add', 'vxlan0', 'type', 'vxlan', 'id', '1', 'dev', 'vec0', 'dstport', '4789']
+      const device = ['link', 'add', 'vxlan0', 'type', 'vxlan', 'id', '1', 'dev', 'eth0', 'dstport', '4789']
       const { exitCode, stderr } = await runIn(guest, ['ip', ...device])
       expect(exitCode).not.toBe(0)
       expect(stderr).toContain('Unknown device type')
@@ -66,7 +68,7 @@ export const filesInGuest = (state: string) => ['--state-dir', state, '--subnet-
 
 /** Runs doctor in the guest; `wrap` may add a command that runs it. */
 export async function doctorIn(
-  guest: UmlGuest,
+  guest: LinkedGuest,
   args: readonly string[],
   wrap: (argv: readonly string[]) => Promise<readonly string[]> = async (argv) => argv,
 ): Promise<{ exitCode: number; report: Report }> {

@@ -1,5 +1,5 @@
 // A host whose kernel has no vxlan: a daemon in a guest, a kernel VTEP outside, traffic between the two. For test/netns and
-// test/uml. The VTEP outside is made with `ip` and `bridge`, and the test writes its lease: no code of ours runs there.
+// test/guests. The VTEP outside is made with `ip` and `bridge`, and the test writes its lease: no code of ours runs there.
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, vi } from 'vitest'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { flannelValue, PREFIX, plainPeerOf } from '../etcd/etcd-network.ts'
@@ -7,16 +7,9 @@ import { EtcdServer } from '../etcd/etcd-server.ts'
 import { CONFIG, daemonArguments } from '../lab/daemon-under-test.ts'
 import { makePlainVtep, setPlainPeer } from '../lab/plain-vtep.ts'
 import { expectDigests, TRANSFER_PROGRAM } from '../lab/transfer.ts'
-import {
-  guestObstacle,
-  mustRunIn,
-  OUTSIDE,
-  type Place,
-  type RunningProgram,
-  runIn,
-  UmlGuest,
-  UNDERLAY_DEVICE,
-} from './uml-guest.ts'
+import { guestObstacle } from './guest.ts'
+import { bootLinkedGuest, type LinkedGuest, OUTSIDE, UNDERLAY_DEVICE } from './linked-guest.ts'
+import { mustRunIn, type Place, type RunningProgram, runIn } from './place.ts'
 
 export const OUTSIDE_OVERLAY = '10.244.1.0'
 const OUTSIDE_MAC = '02:00:00:00:00:01'
@@ -33,7 +26,7 @@ const HOOK_LIMIT_MS = 300_000
 const PORT = 7000
 
 export interface GuestHost {
-  readonly guest: UmlGuest
+  readonly guest: LinkedGuest
   readonly daemon: RunningProgram
   /** The daemon's etcd; `null` with the file store. */
   readonly etcd: EtcdServer | null
@@ -47,11 +40,11 @@ export interface GuestHost {
  */
 export function guestHost(store: 'file' | 'etcd' = 'file', more: readonly string[] = []): () => GuestHost | null {
   let host: GuestHost | null = null
-  let guest: UmlGuest | null = null
+  let guest: LinkedGuest | null = null
   let etcd: EtcdServer | null = null
   beforeAll(async () => {
     if (guestObstacle() !== null) return
-    guest = await UmlGuest.boot()
+    guest = await bootLinkedGuest()
     if (store === 'etcd') etcd = await etcdOutside(guest)
     host = await startHost(guest, etcd, more)
   }, HOOK_LIMIT_MS)
@@ -66,9 +59,9 @@ export function guestHost(store: 'file' | 'etcd' = 'file', more: readonly string
   return () => host
 }
 
-async function startHost(guest: UmlGuest, etcd: EtcdServer | null, more: readonly string[]): Promise<GuestHost> {
+async function startHost(guest: LinkedGuest, etcd: EtcdServer | null, more: readonly string[]): Promise<GuestHost> {
   if (etcd === null) await prepareStore(guest)
-  const daemon = await startDaemonIn(guest, 'vec0', [...(etcd === null ? [] : ['--etcd-endpoints', etcd.url]), ...more])
+  const daemon = await startDaemonIn(guest, 'eth0', [...(etcd === null ? [] : ['--etcd-endpoints', etcd.url]), ...more])
   const peer = plainPeerOf((await statusIn(guest))!)
   const vtep = {
     namespace: guest.namespace,
@@ -84,7 +77,7 @@ async function startHost(guest: UmlGuest, etcd: EtcdServer | null, more: readonl
 
 /** Starts a daemon with that underlay interface on the state of the previous one, and waits until it forwards. */
 export async function startDaemonIn(
-  guest: UmlGuest,
+  guest: LinkedGuest,
   underlay: string,
   more: readonly string[] = [],
 ): Promise<RunningProgram> {
@@ -92,7 +85,7 @@ export async function startDaemonIn(
   const files = { store: STORE, stateDirectory: STATE, subnetFile: SUBNET_FILE }
   const daemon = guest.start(daemonArguments(files, ['--iface', underlay, '--log-format', 'json', ...more]))
   const isReady = async () => {
-    if (daemon.output.exitCode !== null) throw new Error(`the daemon ended: ${daemon.output.stderr}`)
+    if (daemon.output.exitCode !== null) throw new Error(`the daemon ended: ${(await daemon.ended).stderr}`)
     // Each look at the status starts a process in the guest, which takes the CPU from the daemon.
     if (!daemon.output.stderr.includes('"event":"ready"')) return false
     const status = await statusIn(guest)
@@ -108,13 +101,13 @@ export async function startDaemonIn(
 }
 
 /** Writes config and the lease of the VTEP outside into a store in the guest. */
-async function prepareStore(guest: UmlGuest): Promise<void> {
+async function prepareStore(guest: LinkedGuest): Promise<void> {
   const script = `mkdir -p ${STORE}/subnets && cd ${STORE} && printf %s "$1" >config && printf %s "$2" >subnets/10.244.1.0-24`
   await mustRunIn(guest, ['bash', '-c', script, 'prepare', JSON.stringify(CONFIG), OUTSIDE_LEASE])
 }
 
 /** An etcd on the guest's underlay with the same content. */
-async function etcdOutside(guest: UmlGuest): Promise<EtcdServer> {
+async function etcdOutside(guest: LinkedGuest): Promise<EtcdServer> {
   const { namespace } = guest
   const etcd = await EtcdServer.start({ namespace, address: OUTSIDE, clientPort: 2379, peerPort: 2380 })
   etcd.ctl('put', `${PREFIX}/config`, JSON.stringify(CONFIG))
@@ -123,12 +116,12 @@ async function etcdOutside(guest: UmlGuest): Promise<EtcdServer> {
 }
 
 /** Release of the guest's kernel. */
-export async function releaseOf(guest: UmlGuest): Promise<string> {
+export async function releaseOf(guest: LinkedGuest): Promise<string> {
   return (await mustRunIn(guest, ['uname', '-r'])).trim()
 }
 
 /** The daemon's status; `null` while there is none. */
-export async function statusIn(guest: UmlGuest): Promise<DaemonStatus | null> {
+export async function statusIn(guest: LinkedGuest): Promise<DaemonStatus | null> {
   const { exitCode, stdout } = await runIn(guest, ['cat', STATUS])
   return exitCode === 0 ? (JSON.parse(stdout) as DaemonStatus) : null
 }

@@ -4,7 +4,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { BlastResult } from '../../dataplane/internal.ts'
 import { isKernelAtLeast } from '../../dataplane/io/kernel-release.ts'
 import { loadProgram } from '../../src/lab/bench/responders.ts'
-import { flannelette } from '../support/lab/daemon-under-test.ts'
+import { KERNEL_TREE, loadModules } from '../support/guests/guest.ts'
 import {
   expectIntact,
   guestHost,
@@ -13,22 +13,16 @@ import {
   STATE,
   startDaemonIn,
   statusIn,
-} from '../support/uml/guest-without-vxlan.ts'
+} from '../support/guests/guest-without-vxlan.ts'
 import {
   bootedHost,
   describeGuestWithoutVxlan,
   doctorIn,
   filesInGuest,
-} from '../support/uml/guest-without-vxlan-tests.ts'
-import {
-  GUEST,
-  loadModule,
-  mustRunIn,
-  type Place,
-  type RunningProgram,
-  runIn,
-  type UmlGuest,
-} from '../support/uml/uml-guest.ts'
+} from '../support/guests/guest-without-vxlan-tests.ts'
+import { GUEST, type LinkedGuest } from '../support/guests/linked-guest.ts'
+import { mustRunIn, type Place, type RunningProgram, runIn } from '../support/guests/place.ts'
+import { flannelette } from '../support/lab/daemon-under-test.ts'
 
 const MEBIBYTES = 16
 /** For tests in which each packet costs a call. */
@@ -104,35 +98,34 @@ describe('a transfer with the right SHA-256 in both directions', () => {
  * In both directions, until the end of the test. Received packets are redirected through a device with a queue, without
  * merging by the kernel, so that a fault does not hit a whole GRO batch.
  */
-async function withNetem(guest: UmlGuest, faults: string): Promise<void> {
-  for (const module of ['sch_netem', 'ifb', 'sch_ingress', 'cls_matchall', 'act_mirred'])
-    await loadModule(guest, module)
+async function withNetem(guest: LinkedGuest, faults: string): Promise<void> {
+  await loadModules(guest, 'sch_netem', 'ifb', 'sch_ingress', 'cls_matchall', 'act_mirred')
   const netem = `root netem ${faults}`
   await runAll(guest, [
-    `tc qdisc replace dev vec0 ${netem}`,
-    'ethtool -K vec0 gro off',
+    `tc qdisc replace dev eth0 ${netem}`,
+    'ethtool -K eth0 gro off',
     'ip link add in0 type ifb',
     'ip link set in0 up',
     `tc qdisc add dev in0 ${netem}`,
-    'tc qdisc add dev vec0 ingress',
-    'tc filter add dev vec0 ingress matchall action mirred egress redirect dev in0',
+    'tc qdisc add dev eth0 ingress',
+    'tc filter add dev eth0 ingress matchall action mirred egress redirect dev in0',
   ])
   onTestFinished(() =>
     runAll(guest, [
-      'tc qdisc delete dev vec0 root',
-      'tc qdisc delete dev vec0 ingress',
+      'tc qdisc delete dev eth0 root',
+      'tc qdisc delete dev eth0 ingress',
       'ip link delete in0',
-      'ethtool -K vec0 gro on',
+      'ethtool -K eth0 gro on',
     ]),
   )
 }
 
-async function runAll(guest: UmlGuest, commands: readonly string[]): Promise<void> {
+async function runAll(guest: LinkedGuest, commands: readonly string[]): Promise<void> {
   for (const command of commands) await mustRunIn(guest, command.split(' '))
 }
 
 /** Sums of the nstat(8) counters outside and in the guest. */
-function hits(guest: UmlGuest, names: readonly string[]): Promise<number[]> {
+function hits(guest: LinkedGuest, names: readonly string[]): Promise<number[]> {
   const sum = (shown: string) =>
     [...shown.matchAll(/^\w+ +(\d+)/gm)].reduce((total, [, value]) => total + Number(value), 0)
   return Promise.all(
@@ -142,9 +135,9 @@ function hits(guest: UmlGuest, names: readonly string[]): Promise<number[]> {
 
 describe('without vxlan and without a userspace daemon', () => {
   /** Runs a command while the guest has a directory of modules that contains all of them except vxlan. */
-  async function withModulesButVxlan(guest: UmlGuest, argv: readonly string[]): Promise<readonly string[]> {
-    await loadModule(guest, 'overlay')
-    const script = `from=/run/modules/lib/modules/$(uname -r); to=/run/shown/modules/$(uname -r); mkdir -p $to
+  async function withModulesButVxlan(guest: LinkedGuest, argv: readonly string[]): Promise<readonly string[]> {
+    await loadModules(guest, 'overlay')
+    const script = `from=${KERNEL_TREE}/lib/modules/$(uname -r); to=/run/shown/modules/$(uname -r); mkdir -p $to
       cp $from/modules.builtin $to; grep -v /vxlan.ko $from/modules.dep >$to/modules.dep
       mount -t overlay -o lowerdir=/run/shown:/usr/lib overlay /usr/lib && exec "$@"`
     return ['unshare', '--mount', 'bash', '-c', script, 'shown', ...argv]
@@ -172,7 +165,7 @@ describe('without vxlan and without a userspace daemon', () => {
     const { guest } = bootedHost(host, context)
     const files = ['--store', 'file:/run/other', '--state-dir', '/run/other-state', '--subnet-file', '/run/other.env']
     await mustRunIn(guest, ['bash', '-c', `mkdir /run/other && ${OTHER_CONFIG} /run/store/config >/run/other/config`])
-    const command = flannelette('run', '--iface', 'vec0', '--dataplane', 'kernel', ...files)
+    const command = flannelette('run', '--iface', 'eth0', '--dataplane', 'kernel', ...files)
     const { exitCode, stderr } = await runIn(guest, command)
     expect(JSON.parse(stderr.trim().split('\n').at(-1)!)).toMatchObject({
       level: 'fatal',
@@ -189,7 +182,7 @@ describe('with another daemon on the same device', () => {
     const { guest, daemon, overlay } = bootedHost(host, context)
     const offloadSmall = await smallPacketSpeeds(guest, overlay)
     await end(daemon)
-    const plainDaemon = await startDaemonIn(guest, 'vec0', ['--driver', 'plain'])
+    const plainDaemon = await startDaemonIn(guest, 'eth0', ['--driver', 'plain'])
     onTestFinished(() => end(plainDaemon))
     expect(await statusIn(guest)).toMatchObject({ driver: 'plain', features: { 'udp-gso': { on: false } } })
     await expectIntact(guest, guest.outside, OUTSIDE_OVERLAY, FEWER_MEBIBYTES)
@@ -216,7 +209,7 @@ describe('with another daemon on the same device', () => {
 })
 
 /** 64-byte UDP packets that arrive in a second, out and in. */
-async function smallPacketSpeeds(guest: UmlGuest, overlay: string): Promise<number[]> {
+async function smallPacketSpeeds(guest: LinkedGuest, overlay: string): Promise<number[]> {
   const out = await smallPackets(guest, guest.outside, OUTSIDE_OVERLAY)
   return [out, await smallPackets(guest.outside, guest, overlay)]
 }
@@ -240,15 +233,15 @@ async function end(daemon: RunningProgram): Promise<void> {
   await daemon.ended
 }
 
-const countersIn = async (guest: UmlGuest) => (await statusIn(guest))?.counters ?? {}
+const countersIn = async (guest: LinkedGuest) => (await statusIn(guest))?.counters ?? {}
 
-/** Moves the underlay to a bridge above `vec0`, whose checksum offload, unlike that of `vec0`, can be disabled. */
-async function disableChecksumOffload(guest: UmlGuest): Promise<void> {
-  await loadModule(guest, 'bridge')
+/** Moves the underlay to a bridge above `eth0`, and disables the bridge's checksum offload. */
+async function disableChecksumOffload(guest: LinkedGuest): Promise<void> {
+  await loadModules(guest, 'bridge')
   await runAll(guest, [
     `ip link add ${BRIDGE} type bridge`,
-    `ip address delete ${GUEST}/24 dev vec0`,
-    `ip link set vec0 master ${BRIDGE}`,
+    `ip address delete ${GUEST}/24 dev eth0`,
+    `ip link set eth0 master ${BRIDGE}`,
     `ip address add ${GUEST}/24 dev ${BRIDGE}`,
     `ip link set ${BRIDGE} up`,
     `ethtool -K ${BRIDGE} tx off`,

@@ -1,9 +1,11 @@
 // `--dataplane auto` on a kernel without vxlan, and on the same kernel after the module was loaded.
 import { expect, test } from 'vitest'
+import { KERNEL_TREE } from '../support/guests/guest.ts'
+import { guestHost, OUTSIDE_OVERLAY, STATE, startDaemonIn, statusIn } from '../support/guests/guest-without-vxlan.ts'
+import { bootedHost, doctorIn, filesInGuest } from '../support/guests/guest-without-vxlan-tests.ts'
+import type { LinkedGuest } from '../support/guests/linked-guest.ts'
+import { mustRunIn, type Place, runIn } from '../support/guests/place.ts'
 import { flannelette } from '../support/lab/daemon-under-test.ts'
-import { guestHost, OUTSIDE_OVERLAY, STATE, startDaemonIn, statusIn } from '../support/uml/guest-without-vxlan.ts'
-import { bootedHost, doctorIn, filesInGuest } from '../support/uml/guest-without-vxlan-tests.ts'
-import { mustRunIn, type Place, runIn, type UmlGuest } from '../support/uml/uml-guest.ts'
 
 const AUTO = ['--dataplane', 'auto']
 const host = guestHost('file', AUTO)
@@ -14,22 +16,28 @@ async function expectReached(from: Place, address: string): Promise<void> {
   await expect.poll(ping, { timeout: 30_000 }).toContain(' 0% packet loss')
 }
 
-const kindOf = async (guest: UmlGuest) => {
+const kindOf = async (guest: LinkedGuest) => {
   const links = await mustRunIn(guest, ['ip', '-json', '-details', 'link', 'show', 'flannel.1'])
   return (JSON.parse(links) as [{ linkinfo: { info_kind: string } }])[0].linkinfo.info_kind
 }
-const dataplaneFinding = async (guest: UmlGuest) => {
+const dataplaneFinding = async (guest: LinkedGuest) => {
   const { report } = await doctorIn(guest, filesInGuest(STATE))
   return report.findings.find(({ check }) => check === 'dataplane')
 }
 
 /** Runs the remedy of a second daemon, which demands the kernel dataplane. The guest has its modules in an unusual folder. */
-async function loadModuleAsAdvised(guest: UmlGuest): Promise<void> {
+async function loadModuleAsAdvised(guest: LinkedGuest): Promise<void> {
   const config = JSON.stringify({ Network: '10.99.0.0/16', Backend: { Type: 'vxlan', VNI: 2, Port: 9472 } })
   await mustRunIn(guest, ['sh', '-c', `mkdir /run/other && echo '${config}' >/run/other/config`])
   const files = ['--store=file:/run/other', '--state-dir=/run/other-state', '--subnet-file=/run/other.env']
-  const { stderr } = await runIn(guest, flannelette('run', '--iface=vec0', '--dataplane=kernel', ...files))
-  await mustRunIn(guest, ['env', 'MODPROBE_OPTIONS=-d /run/modules', 'sh', '-c', /`(modprobe .*?)`/.exec(stderr)![1]!])
+  const { stderr } = await runIn(guest, flannelette('run', '--iface=eth0', '--dataplane=kernel', ...files))
+  await mustRunIn(guest, [
+    'env',
+    `MODPROBE_OPTIONS=-d ${KERNEL_TREE}`,
+    'sh',
+    '-c',
+    /`(modprobe .*?)`/.exec(stderr)![1]!,
+  ])
 }
 
 test('without the module the userspace dataplane is chosen, and log, status and doctor give the reason', async (context) => {
@@ -54,7 +62,7 @@ test('with the module the kernel is chosen at the next start, and the node remai
   expect(await dataplaneFinding(guest)).toMatchObject({ message: expect.stringContaining('meanwhile the kernel can') })
   daemon.kill()
   await daemon.ended
-  const next = await startDaemonIn(guest, 'vec0', AUTO)
+  const next = await startDaemonIn(guest, 'eth0', AUTO)
   const status = await statusIn(guest)
   expect(status).toMatchObject({ dataplane: 'kernel', dataplaneWhy: 'auto: this kernel has vxlan devices' })
   expect([status?.node, status?.lease?.subnet]).toEqual([before?.node, before?.lease?.subnet])

@@ -3,10 +3,11 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test, vi } from 'vitest'
 import { flannelValue, PREFIX } from '../support/etcd/etcd-network.ts'
+import { type GuestHost, guestHost, statusIn } from '../support/guests/guest-without-vxlan.ts'
+import { bootedHost } from '../support/guests/guest-without-vxlan-tests.ts'
+import { type LinkedGuest, OUTSIDE } from '../support/guests/linked-guest.ts'
+import { mustRunIn } from '../support/guests/place.ts'
 import { SteadyPing } from '../support/lab/steady-ping.ts'
-import { type GuestHost, guestHost, statusIn } from '../support/uml/guest-without-vxlan.ts'
-import { bootedHost } from '../support/uml/guest-without-vxlan-tests.ts'
-import { mustRunIn, OUTSIDE, type UmlGuest } from '../support/uml/uml-guest.ts'
 
 /** The lease is renewed a day less this after the start: after one minute, without clock steps. */
 const MARGIN_MINUTES = 1439
@@ -18,7 +19,7 @@ const AFTER_A_STEP_MS = 4000
 /** Without rules: the guest's kernel has no firewall, and the daemon would log that repeatedly. */
 const host = guestHost('etcd', [`--subnet-lease-renew-margin=${MARGIN_MINUTES}`, '--iptables-forward-rules=false'])
 
-const uptimeOf = async (guest: UmlGuest) => Number.parseFloat(await mustRunIn(guest, ['cat', '/proc/uptime']))
+const uptimeOf = async (guest: LinkedGuest) => Number.parseFloat(await mustRunIn(guest, ['cat', '/proc/uptime']))
 
 function logOf({ daemon }: GuestHost) {
   const lines = daemon.output.stderr.split('\n').filter((line) => line.startsWith('{'))
@@ -30,7 +31,7 @@ function logOf({ daemon }: GuestHost) {
 const eventsOf = (booted: GuestHost, event: string) => logOf(booted).filter((line) => line.event === event)
 
 /** Sets the guest's clock and waits for reactions. Returns the hours that it is ahead of the machine's. */
-async function step(guest: UmlGuest, change: string): Promise<number> {
+async function step(guest: LinkedGuest, change: string): Promise<number> {
   const seconds = await mustRunIn(guest, ['date', '-s', change, '+%s'])
   const ahead = Math.round((Number(seconds) * 1000 - Date.now()) / 3_600_000)
   await pause(AFTER_A_STEP_MS)

@@ -1,12 +1,14 @@
 // The links of a lab on a kernel with netem: the faults of timing use it, and no delay line.
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { guestObstacle, loadModules } from '../support/guests/guest.ts'
+import { bootLinkedGuest, type LinkedGuest } from '../support/guests/linked-guest.ts'
+import { mustRunIn, runIn } from '../support/guests/place.ts'
 import { flannelette } from '../support/lab/daemon-under-test.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
 import { TIMING_FAULTS } from '../support/scenarios/lab-faults.ts'
-import { guestObstacle, loadModule, mustRunIn, runIn, UmlGuest } from '../support/uml/uml-guest.ts'
 
 const obstacle = guestObstacle()
-let guest: UmlGuest
+let guest: LinkedGuest
 
 const lab = (line: string) => mustRunIn(guest, flannelette('lab', ...line.split(' ')))
 const qdiscs = () => mustRunIn(guest, ['tc', '-n', 'flannelette-lab-switch', 'qdisc'])
@@ -15,9 +17,9 @@ const ping = (flags: string[]) =>
 
 beforeAll(async () => {
   if (obstacle !== null) return
-  guest = await UmlGuest.boot()
-  for (const module of ['ipv6', 'veth', 'bridge', 'sch_netem']) await loadModule(guest, module)
-  await mustRunIn(guest, [process.execPath, `${ROOT}/test/support/uml/lab-underlay.mjs`])
+  guest = await bootLinkedGuest()
+  await loadModules(guest, 'veth', 'bridge', 'sch_netem')
+  await mustRunIn(guest, [process.execPath, `${ROOT}/test/support/guests/lab-underlay.mjs`])
 }, 240_000)
 afterAll(() => guest?.stop())
 

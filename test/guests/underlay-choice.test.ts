@@ -2,13 +2,15 @@
 // answers of `ip` are recorded for the unit tests.
 import { writeFileSync } from 'node:fs'
 import { afterAll, beforeAll } from 'vitest'
-import { guestObstacle, loadModule, mustRunIn, runIn, UmlGuest } from '../support/uml/uml-guest.ts'
+import { guestObstacle, loadModules } from '../support/guests/guest.ts'
+import { bootLinkedGuest, type LinkedGuest } from '../support/guests/linked-guest.ts'
+import { mustRunIn, runIn } from '../support/guests/place.ts'
 import { testUnderlayCases } from '../support/underlay/cases.ts'
 import { HOSTS, RECORDING, SWITCH } from '../support/underlay/hosts.ts'
 
 const obstacle = guestObstacle()
 const answers = new Map<string, readonly [host: string, command: string, output: unknown]>()
-let guest: UmlGuest | undefined
+let guest: LinkedGuest | undefined
 
 const namespaceOf = (host: string) => `flx-${host.replaceAll(' ', '-')}`
 
@@ -24,8 +26,8 @@ function scriptOf(host: string, lines: readonly string[]): string {
 
 beforeAll(async () => {
   if (obstacle !== null) return
-  guest = await UmlGuest.boot()
-  for (const name of 'ipv6 veth bridge bonding 8021q vrf dummy vxlan'.split(' ')) await loadModule(guest, name)
+  guest = await bootLinkedGuest()
+  await loadModules(guest, 'veth', 'bridge', 'bonding', '8021q', 'vrf', 'dummy', 'vxlan')
   await mustRunIn(guest, ['ip', 'netns', 'add', SWITCH])
   for (const [host, lines] of Object.entries(HOSTS)) await mustRunIn(guest, ['sh', '-exc', scriptOf(host, lines)])
 }, 600_000)

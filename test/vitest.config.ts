@@ -7,7 +7,7 @@ const LONG = ['test/long/**/*.test.ts', 'test/**/*.long.test.ts']
 const SLOW_UNIT = 'test/{src,dataplane}/**/*.slow.test.ts'
 const NETNS = 'test/netns/**/*.test.ts'
 const SLOW = 'test/netns/**/*.slow.test.ts'
-const UML = 'test/guests/**/*.test.ts'
+const GUESTS = 'test/guests/**/*.test.ts'
 const BOARDS = 'test/boards/**/*.test.ts'
 const SLOW_BOARDS = 'test/boards/**/*.slow.test.ts'
 const K8S = 'test/k8s/**/*.test.ts'
@@ -16,7 +16,7 @@ const MEASURED = 'test/measured/**/*.test.ts'
 const LOSSLESS = ['test/measured/takeover.test.ts', 'test/measured/large-swap.test.ts']
 const COMPAT = 'test/compat/**/*.test.ts'
 const FUZZ = 'test/fuzz/**/*.test.ts'
-const NOT_UNIT = [NETNS, UML, BOARDS, K8S, CLUSTER, COMPAT, MEASURED, FUZZ, ...LONG]
+const NOT_UNIT = [NETNS, GUESTS, BOARDS, K8S, CLUSTER, COMPAT, MEASURED, FUZZ, ...LONG]
 
 /** A file cannot share its process if it replaces modules or timers, or measures memory. */
 const NEEDS_OWN_PROCESS = /\b(vi\.(mock|doMock|resetModules|useFakeTimers)|memoryUsage)\(/
@@ -65,8 +65,8 @@ const PROJECTS: Record<string, Project> = {
   netns: { ...NAMESPACES, include: [NETNS], exclude: [SLOW, ...LONG] },
   // More of those, for which the ten minutes of `npm test` have no room.
   slow: { ...NAMESPACES, include: [SLOW] },
-  // A second kernel as a process, which is slow.
-  uml: { ...POOL, include: [UML], testTimeout: 600_000, hookTimeout: 300_000 },
+  // A second kernel in QEMU, which is slow.
+  guests: { ...POOL, include: [GUESTS], testTimeout: 600_000, hookTimeout: 300_000 },
   // The life of a node on a host with a poor or old kernel.
   boards: { ...POOL, include: [BOARDS], exclude: [SLOW_BOARDS], testTimeout: 1_200_000 },
   // More of those, for which `npm run test:all` has no room.
@@ -120,7 +120,7 @@ class LongestFirst extends BaseSequencer {
       const place = LONGEST.findIndex((name) => moduleId.endsWith(`/${name}.test.ts`))
       if (place >= 0) return place - LONGEST.length
       const source = readFileSync(moduleId, 'utf8')
-      if (/support\/(uml|boards)\//.test(source)) return 1
+      if (/support\/(guests|boards)\//.test(source)) return 1
       return source.includes('support/scenarios/') ? 3 : 2
     }
     return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))

@@ -5,13 +5,13 @@
 #   unit       only the npm packages and the build
 #   test       what `npm test` needs, as far as this user can install it. All further modes insist on all of it, and on root
 #   bench      the programs that generate the loads of `flannelette bench`
-#   uml        insists on user-mode Linux
+#   uml        QEMU and Debian's kernel, for guests
 #   boards     roots of Debian 11 and 12, one of Debian 13 for arm64, and an emulator
 #   k8s        Kubernetes and Helm from conda-forge
 #   compat     builds of the released commits, and what k8s has
 #   cluster    a container runtime and images, and what compat has
 #   package    clean Debian roots
-#   ci         two roots of Debian 12, and what compat has
+#   ci         two roots of Debian 12, and what uml and compat have
 #   pictures   a browser with fonts
 #   all        everything, with the large packages that only long tests need
 #
@@ -45,14 +45,12 @@ KUBERNETES='kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.
 NODE_VERSIONS='20 22 24 26'
 # Referees for the clients of AWS and GCE: test/support/cloud-referees/python.ts.
 CLOUD_REFEREES=('moto[ec2]==5.2.7' flask flask-cors google-api-python-client==2.204.1)
-# Debian has user-mode Linux for this machine only; elsewhere its tests are left out, with that reason.
-UML_COMMANDS='linux.uml:user-mode-linux modprobe:kmod'
-UML_MACHINE='x86_64'
-# The guest with the kernel's WireGuard runs this machine's programs, so it needs that machine too.
-QEMU_COMMANDS='qemu-system-x86_64:qemu-system-x86 cpio:cpio'
+# A guest runs this machine's programs on a kernel for x86-64. Elsewhere its tests are skipped, with that reason.
+GUEST_MACHINE='x86_64'
+GUEST_COMMANDS='qemu-system-x86_64:qemu-system-x86 cpio:cpio modprobe:kmod zstd:zstd'
 # The imitations of old kernels are written in C.
-BOARD_COMMANDS='gcc:gcc /usr/include/stdio.h:libc6-dev'
-ARM64_COMMANDS='qemu-system-aarch64:qemu-system-arm cpio:cpio mke2fs:e2fsprogs'
+BOARD_COMMANDS='gcc:gcc /usr/include/stdio.h:libc6-dev mke2fs:e2fsprogs'
+ARM64_COMMANDS='qemu-system-aarch64:qemu-system-arm'
 BOARD_PACKAGES='busybox-static kmod iproute2 iptables nftables iputils-ping libstdc++6'
 
 # PATH may lack the folders in which ip, nft and ethtool live.
@@ -196,14 +194,25 @@ make_manager_root() { # suite, further packages
     --include="$CONTAINER_HOST_PACKAGES $MANAGER_PACKAGES ${2:-}"
 }
 
-make_debian_11_board() {
-  make_root bullseye-board bullseye --variant=essential --include="$BOARD_PACKAGES user-mode-linux"
+unpack_guest_kernel() {
+  bash test/support/guests/unpack-kernel.sh </dev/null ||
+    fail "Debian's kernel could not be fetched" 'see the words above; is there a network?'
+}
+
+make_amd64_boards() {
+  # The tests make their own initramfs.
+  local options=(--variant=essential --dpkgopt=force-unsafe-io --include="$BOARD_PACKAGES linux-image-cloud-amd64")
+  INITRD=No make_root board-12-amd64 bookworm "${options[@]}"
+  # The security archive of Debian 11 lists files that it does not serve.
+  INITRD=No make_root board-11-amd64 bullseye "${options[@]}" --aptopt='APT::Default-Release "bullseye"'
 }
 
 # This machine cannot run the scripts of these packages, so they are only unpacked.
 make_arm64_board() {
-  make_root trixie-arm64 trixie --variant=extract --architectures=arm64 \
-    --include="$BOARD_PACKAGES base-files libc-bin dash coreutils findutils grep sed tar util-linux nodejs linux-image-cloud-arm64"
+  local base='base-files libc-bin dash coreutils diffutils dpkg findutils grep init-system-helpers perl-base sed tar util-linux'
+  make_root board-13-arm64 trixie --variant=extract --architectures=arm64 \
+    --extract-hook='bash test/support/boards/register-packages.sh "$1"' \
+    --include="$BOARD_PACKAGES $base nodejs linux-image-cloud-arm64"
   npm cache add --loglevel=error "@koromix/koffi-linux-arm64@$(node -p 'require("./package.json").dependencies.koffi')" </dev/null ||
     fail 'npm could not fetch koffi for arm64' 'see its words above; is there a network?'
 }
@@ -278,11 +287,11 @@ case $MODE in
   all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $K8S_COMMANDS $CLUSTER_COMMANDS $LONG_COMMANDS" ;;
   *) fail "unknown mode '$MODE'" 'use: setup.sh demo | unit | test | bench | uml | boards | k8s | cluster | compat | package | ci | pictures | all' ;;
 esac
-if [ "$(uname -m)" = "$UML_MACHINE" ]; then
-  [ "$MODE" = demo ] || commands="$commands $UML_COMMANDS"
-  [ "$MODE" != all ] || commands="$commands $QEMU_COMMANDS $BOARD_COMMANDS"
+if [ "$(uname -m)" = "$GUEST_MACHINE" ]; then
+  case $MODE in uml | boards | ci | all) commands="$commands $GUEST_COMMANDS" ;; esac
+  [ "$MODE" != all ] || commands="$commands $BOARD_COMMANDS"
 elif [ "$MODE" = uml ] || [ "$MODE" = boards ]; then
-  fail "Debian has no user-mode Linux for $(uname -m)" "use an $UML_MACHINE machine"
+  fail "the guests cannot run on $(uname -m)" "use an $GUEST_MACHINE machine"
 fi
 check_machine
 # The lab names what it lacks itself, and the runner skips the tests that the machine does not allow.
@@ -296,10 +305,11 @@ install_modules
 [ "$MODE" = demo ] || try_raw_socket
 case $MODE in package | ci | all) unpack_debian_etcd ;; esac
 case $MODE in package | ci | all) make_root bookworm bookworm ;; esac
-case $MODE in package | boards | cluster | all) make_container_roots ;; esac
+case $MODE in package | cluster | all) make_container_roots ;; esac
 case $MODE in package | ci | all) make_manager_root bookworm ;; esac
 case $MODE in package | all) make_manager_root trixie docker-cli ;; esac
-case $MODE in boards | all) [ "$(uname -m)" != "$UML_MACHINE" ] || make_debian_11_board ;; esac
+case $MODE in uml | ci | all) [ "$(uname -m)" != "$GUEST_MACHINE" ] || unpack_guest_kernel ;; esac
+case $MODE in boards | all) [ "$(uname -m)" != "$GUEST_MACHINE" ] || make_amd64_boards ;; esac
 [ "$MODE" != boards ] || make_arm64_board
 case $MODE in package | all) cache_dependencies ;; esac
 case $MODE in package | all) make_root trixie-node trixie --include='nodejs npm' ;; esac
@@ -310,8 +320,6 @@ case $MODE in compat | ci | cluster | all) bash test/support/compat/build-releas
 case $MODE in k8s | compat | ci | cluster | all) install_from_conda kubernetes kubelet $KUBERNETES ;; esac
 case $MODE in cluster | all) [ ! -x "$CACHE/kubernetes/bin/kubelet" ] || build_images ;; esac
 if [ "$MODE" = all ]; then
-  [ "$(uname -m)" != "$UML_MACHINE" ] || bash test/support/qemu/cloud-kernel.sh </dev/null ||
-    fail "Debian's cloud kernel could not be fetched" 'see the words above; is there a network?'
   for version in $NODE_VERSIONS; do install_from_conda "node-$version" node "nodejs=$version"; done
   install_cloud_referees
 fi

@@ -9,6 +9,7 @@ import { makePlainVtep, setPlainPeer } from '../lab/plain-vtep.ts'
 import { expectDigests, TRANSFER_PROGRAM } from '../lab/transfer.ts'
 import { guestObstacle } from './guest.ts'
 import { bootLinkedGuest, type LinkedGuest, OUTSIDE, UNDERLAY_DEVICE } from './linked-guest.ts'
+import { GUEST_LIMIT_MS } from './machine-process.ts'
 import { mustRunIn, type Place, type RunningProgram, runIn } from './place.ts'
 
 export const OUTSIDE_OVERLAY = '10.244.1.0'
@@ -19,10 +20,8 @@ const STORE = '/run/store'
 export const STATE = '/run/state'
 export const SUBNET_FILE = '/run/subnet.env'
 const STATUS = `${STATE}/status.json`
-/** A start takes 5 s in a guest, and several times as long on a busy machine. */
-const READY_LIMIT_MS = 120_000
 /** More than the limits of boot and start together, so that either can fail and clean up. */
-const HOOK_LIMIT_MS = 300_000
+const HOOK_LIMIT_MS = 3 * GUEST_LIMIT_MS
 const PORT = 7000
 
 export interface GuestHost {
@@ -92,7 +91,7 @@ export async function startDaemonIn(
     return status?.state === 'ready' && status.peers.length === 1
   }
   try {
-    await vi.waitUntil(isReady, { timeout: READY_LIMIT_MS, interval: 200 })
+    await vi.waitUntil(isReady, { timeout: GUEST_LIMIT_MS, interval: 200 })
   } catch (error) {
     // In a hook no failing test would print this.
     throw new Error(`not ready: ${JSON.stringify(await statusIn(guest))}\n${daemon.output.stderr}`, { cause: error })
@@ -136,7 +135,7 @@ export function foundFeatures(daemon: RunningProgram): Readonly<Record<string, u
 export async function expectIntact(from: Place, to: Place, address: string, mebibytes: number): Promise<number> {
   const receiver = to.start([process.execPath, TRANSFER_PROGRAM, 'receive', String(PORT)])
   const listening = () => receiver.output.stdout !== '' || receiver.output.exitCode !== null
-  await vi.waitUntil(listening, { timeout: READY_LIMIT_MS, interval: 20 })
+  await vi.waitUntil(listening, { timeout: GUEST_LIMIT_MS, interval: 20 })
   const start = performance.now()
   const sender = from.start([process.execPath, TRANSFER_PROGRAM, 'send', address, String(PORT), String(mebibytes), '0'])
   onTestFinished(() => {

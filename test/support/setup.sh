@@ -144,7 +144,7 @@ has_raw_socket() { # the optional package is there, and its machine code loads
 }
 
 try_raw_socket() { # where it cannot be built, the tests of the raw driver are left out, with that reason
-  local tool refused=node_modules/.raw-socket-refused
+  local tool prefix headers=() refused=node_modules/.raw-socket-refused
   if has_raw_socket || [ -e "$refused" ]; then return 0; fi
   for tool in python3 make g++; do
     if ! command -v "$tool" >/dev/null; then
@@ -154,7 +154,13 @@ try_raw_socket() { # where it cannot be built, the tests of the raw driver are l
   done
   report 'building raw-socket'
   # Not npm ci, which would take everything away first.
-  npm install --no-save --include=dev --include=optional --no-audit --no-fund --loglevel=error </dev/null >&2 || true
+  npm install --no-save --ignore-scripts --include=dev --include=optional --no-audit --no-fund --loglevel=error </dev/null >&2 || true
+  # As in the remedy of `--driver raw`: src/daemon/backend/userspace/raw-socket-remedy.ts.
+  prefix=$(node -p 'path.join(process.execPath, "../..")')
+  if [ "$prefix" != /usr ] && [ -e "$prefix/include/node/node.h" ]; then
+    headers=("npm_config_nodedir=$prefix" "CPATH=$prefix/include")
+  fi
+  env "${headers[@]}" npm rebuild --silent raw-socket </dev/null >&2 || true
   has_raw_socket && return 0
   touch "$refused"
   report 'raw-socket could not be built: the tests of the raw driver are left out'

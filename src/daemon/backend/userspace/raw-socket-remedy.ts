@@ -15,6 +15,16 @@ export function rawSocketRemedy(root: string): string {
   const isClone = existsSync(join(root, 'src'))
   const selection = isClone ? ['--include=dev'] : ['--omit=dev', '--legacy-peer-deps']
   const install = shellCommand('npm', 'install', '--prefix', root, '--no-save', '--ignore-scripts', ...selection)
-  const build = shellCommand('npm', 'rebuild', '--prefix', root, 'raw-socket')
+  const build = shellCommand(...withOwnHeaders(), 'npm', 'rebuild', '--prefix', root, 'raw-socket')
   return `install python3, make and g++, and build it: ${install} && ${build}`
+}
+
+/**
+ * Returns the words that build with the headers of a Node that is not the system's. node-gyp would download them, or take
+ * those that npm is configured with. conda-forge has the headers of libuv one directory above those of Node.
+ */
+function withOwnHeaders(): string[] {
+  const prefix = join(process.execPath, '../..')
+  if (prefix === '/usr' || !existsSync(`${prefix}/include/node/node.h`)) return []
+  return ['env', `npm_config_nodedir=${prefix}`, `CPATH=${prefix}/include`]
 }

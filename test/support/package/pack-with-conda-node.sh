@@ -13,14 +13,15 @@ install -D /bin/true placeholder/bin/node
 touch placeholder/LICENSE
 bash "$dist" --out packed --node placeholder/bin/node "${@:4}"
 
-install -D "$conda/bin/node" runtime/bin/node
-ldd "$conda/bin/node" | grep -o "$conda/[^ ]*" | xargs install -D -t runtime/lib
+# The `install` of a tarball copies by the order of names, and this folder must come before the link to it.
+install -D "$conda/bin/node" conda/bin/node
+ldd "$conda/bin/node" | grep -o "$conda/[^ ]*" | xargs install -D -t conda/lib
 mkdir tar
 tar -xzf packed/*.tar.gz -C tar
 dpkg-deb --raw-extract packed/*.deb deb
 for prefix in deb/usr tar/*; do
-  cp -al runtime "$prefix/lib/flannelette"
-  ln -sf runtime/bin/node "$prefix/lib/flannelette/node"
+  cp -al conda "$prefix/lib/flannelette"
+  ln -sf conda/bin/node "$prefix/lib/flannelette/node"
 done
 sed -i '\|lib/flannelette/node$|d' deb/DEBIAN/md5sums
 dpkg-deb --root-owner-group -Zgzip -z1 --build deb packed/*.deb

@@ -9,9 +9,9 @@ import { type LinkedGuest, OUTSIDE } from '../support/guests/linked-guest.ts'
 import { mustRunIn } from '../support/guests/place.ts'
 import { SteadyPing } from '../support/lab/steady-ping.ts'
 
-/** The lease is renewed a day less this after the start: after one minute, without clock steps. */
-const MARGIN_MINUTES = 1439
-const RENEWAL_SECONDS = 60
+/** The lease is renewed a day less this after the start: after two minutes, without clock steps. */
+const MARGIN_MINUTES = 1438
+const RENEWAL_SECONDS = 120
 const DAY_SECONDS = 86_400
 /** Time for the daemon to react to a step. */
 const AFTER_A_STEP_MS = 4000
@@ -69,7 +69,7 @@ test('a clock set 3 h ahead and 3 h back: the lease is held and renewed once, wh
   const events = logOf(booted).map(({ event }) => event)
   expect(events.slice(logged)).toEqual(['lease-renewed'])
   expect(etcd!.value(key)).toBe(value)
-  expect(DAY_SECONDS - etcd!.secondsLeft(key)).toBeLessThan(3 * RENEWAL_SECONDS)
+  expect(DAY_SECONDS - etcd!.secondsLeft(key)).toBeLessThan(RENEWAL_SECONDS)
   expect((await statusIn(guest))?.lease).toMatchObject({ state: 'held', subnet: lease.subnet })
   console.log(`renewed ${uptime.toFixed(0)} s after the boot`)
   const { sent, lost } = await ping.end()

@@ -106,7 +106,8 @@ test("our daemon uses the kernel's device, which forwards through a restart and 
 test('flanneld is a peer, and its lease has the same form', async (context) => {
   context.skip(!isInstalled('flanneld'), 'there is no flanneld in PATH')
   const { etcd, daemon, inGuest, flags, expectTraffic } = await nodeAndGuest(['br_netfilter'])
-  await inGuest(`flanneld ${flags} >/run/log 2>&1 &`)
+  const flanneld = (await run(['sh', '-c', 'command -v flanneld'])).trim()
+  await inGuest(`${flanneld} ${flags} >/run/log 2>&1 &`)
   await expectTraffic()
   const { lease, peers, wireguard } = daemon.status!
   const leaseValue = (subnet: string) => etcd.value(`${PREFIX}/subnets/${subnet.replace('/', '-')}`)

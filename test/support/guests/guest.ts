@@ -118,7 +118,7 @@ function prepareBoot(directory: string, links: GuestOptions['links']): string[] 
     modules: [ARCHITECTURES.amd64.busModule, 'virtio_net', '9pnet_virtio', '9p', 'tun'],
     // With this cache the guest does not see later changes to a file that it has read.
     mount: '-t 9p -o ro,trans=virtio,cache=loose,msize=512000 machine',
-    init: ['/bin/bash', join(folder, 'guest-init.sh'), process.env.PATH ?? '', addresses, ...agent],
+    init: ['/bin/bash', join(folder, 'guest-init.sh'), addresses, ...agent],
   })
   return qemuCommand({
     architecture: 'amd64',

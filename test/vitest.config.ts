@@ -44,6 +44,9 @@ const POOL = {
 /** Tests in network namespaces mostly wait, so three files share two cores. */
 const NAMESPACES = { maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000, group: 'namespaces' }
 
+/** An emulated processor needs a core for itself. */
+const EMULATED = { maxWorkers: 2, expect: POOL.expect, group: 'emulated' }
+
 interface Project extends TestUserConfig {
   /** Projects of one group run at the same time. Default: the name of the project. */
   readonly group?: string
@@ -66,11 +69,11 @@ const PROJECTS: Record<string, Project> = {
   // More of those, for which the ten minutes of `npm test` have no room.
   slow: { ...NAMESPACES, include: [SLOW] },
   // A second kernel in QEMU, which is slow.
-  guests: { ...POOL, include: [GUESTS], testTimeout: 600_000, hookTimeout: 300_000 },
+  guests: { ...EMULATED, include: [GUESTS], testTimeout: 600_000, hookTimeout: 300_000 },
   // The life of a node on a host with a poor or old kernel.
-  boards: { ...POOL, include: [BOARDS], exclude: [SLOW_BOARDS], testTimeout: 1_200_000 },
+  boards: { ...EMULATED, include: [BOARDS], exclude: [SLOW_BOARDS], testTimeout: 1_200_000 },
   // More of those, for which `npm run test:all` has no room.
-  'slow-boards': { ...POOL, include: [SLOW_BOARDS], testTimeout: 1_800_000 },
+  'slow-boards': { ...EMULATED, include: [SLOW_BOARDS], testTimeout: 1_800_000 },
   // A real API server for each file.
   k8s: { ...POOL, include: [K8S], testTimeout: 600_000, hookTimeout: 300_000 },
   // Against builds of the released commits.

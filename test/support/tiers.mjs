@@ -22,7 +22,19 @@ export const TIERS = {
   },
   // `npm run test:all`.
   all: {
-    projects: [...UNIT, 'measured', 'lossless', 'netns', 'slow', 'guests', 'boards', 'k8s', 'cluster', 'compat', 'long'],
+    projects: [
+      ...UNIT,
+      'measured',
+      'lossless',
+      'netns',
+      'slow',
+      'guests',
+      'boards',
+      'k8s',
+      'cluster',
+      'compat',
+      'long',
+    ],
     minutes: 240,
   },
   // `npm run test:boards`.

@@ -18,14 +18,14 @@ export function makeInitramfs(directory: string, { tree, modules, mount, init }:
   const busybox = ['usr/bin/busybox', 'bin/busybox'].map((path) => join(tree, path)).find(existsSync)!
   const moduleFiles = modulePaths(tree, modules)
   for (const file of [busybox, ...moduleFiles]) copyFileSync(file, join(directory, basename(file)))
-  mkdirSync(join(directory, 'root'))
+  mkdirSync(join(directory, 'disk'))
   const script = [
     '#!/busybox sh',
     ...moduleFiles.map((file) => `/busybox insmod /${basename(file)}`),
     '/busybox mount -t devtmpfs devtmpfs /dev',
-    `/busybox mount ${mount} /root`,
-    '/busybox mount --move /dev /root/dev',
-    `exec /busybox switch_root /root ${init.map(quoted).join(' ')}`,
+    `/busybox mount ${mount} /disk`,
+    '/busybox mount --move /dev /disk/dev',
+    `exec /busybox switch_root /disk ${init.map(quoted).join(' ')}`,
   ]
   writeFileSync(join(directory, 'init'), script.join('\n'), { mode: 0o755 })
   const input = readdirSync(directory).join('\n')

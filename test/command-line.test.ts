@@ -16,11 +16,11 @@ const wordsOf = (text: string) => text.split(/\s+/).filter((word) => word !== '\
 
 /** Parses the first call of `flannelette` in a line for a shell. No command runs. */
 async function expectAccepted(line: string): Promise<void> {
-  const tree = await commandTree()
-  const action = vi.fn()
-  for (const leaf of tree.filter(({ commands }) => commands.length === 0)) leaf.action(action)
   const [, call] = /flannelette ((?:'[^']*'|"[^"]*"|[^|)>&#;])*)/.exec(line)!
   const words = call!.match(/(?:'[^']*'|"[^"]*"|\S)+/g)!.map((word) => word.replace(/^(['"])(.*)\1$/, '$2'))
+  const tree = await commandTree(words)
+  const action = vi.fn()
+  for (const leaf of tree.filter(({ commands }) => commands.length === 0)) leaf.action(action)
   expect.soft(() => tree[0]!.parse(normalizeFlags(words), { from: 'user' }), line).not.toThrow()
   expect.soft(action, line).toHaveBeenCalledOnce()
 }

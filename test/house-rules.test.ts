@@ -24,6 +24,7 @@ import {
   sentencesAreNotRead,
 } from './support/rules/house-rules.ts'
 import { importsPointOneWay, noCycleOfFolders } from './support/rules/import-rules.ts'
+import { commandsAreWordLists } from './support/rules/shell-rules.ts'
 import { projectFiles, textOf } from './support/rules/source-tree.ts'
 
 const FILES = projectFiles()
@@ -39,6 +40,7 @@ test.for<[string, Rule]>([
   ['code asks a backend for a property, not for its name, port 0 or VNI 0', backendsAreAskedForProperties],
   ['a module of the sources has no variable', modulesHaveNoVariables],
   ['each name is assigned by itself', oneNameAtATime],
+  ['a printed command is made of a list of words', commandsAreWordLists],
   ['no file has a machine-specific path', noPathOfOneMachine],
   ['links between documents have a target', deadLinks],
   ['paths of sources in documents exist', deadPaths],

@@ -13,16 +13,11 @@ import { LOCAL, stepOf, stepsTo } from './support/commands/described-network.ts'
 import { healthy, peer, readable, status, withPeers, withStatus } from './support/commands/doctor-facts.ts'
 import { AWKWARD_DEVICES, AWKWARD_NAMES, callsOf } from './support/commands/printed-command.ts'
 import { commandsAreWordLists } from './support/rules/shell-rules.ts'
-import { projectFiles } from './support/rules/source-tree.ts'
 
-describe('the rule', () => {
+describe('the rule, which house-rules.test.ts applies to the sources', () => {
   /** The samples write `#{` for the start of a placeholder. */
   const complaintsAbout = (code: string) =>
     commandsAreWordLists([{ path: 'src/a.ts', text: `export const text = ${code.replaceAll('#{', '${')}` }])
-
-  test('holds for the sources', () => {
-    expect(commandsAreWordLists(projectFiles())).toEqual([])
-  })
 
   test.each([
     '`if no program needs it: ip route delete #{route}`',

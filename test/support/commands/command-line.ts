@@ -9,7 +9,7 @@ export async function runMain(...argv: string[]) {
   return { code, out: out.join(''), err: err.join('') }
 }
 
-/** Returns new instances of all commands, the root first; they print nothing. */
-export async function commandTree() {
-  return (await program({ out: () => {}, err: () => {} }, () => {})).tree
+/** Returns new instances of the commands that `argv` needs, by default of all, the root first; they print nothing. */
+export async function commandTree(argv: readonly string[] = []) {
+  return (await program({ out: () => {}, err: () => {} }, () => {}, argv)).tree
 }

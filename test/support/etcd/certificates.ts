@@ -68,5 +68,7 @@ function issue(directory: string, name: string, ca: Ca, extension: string): TlsF
 }
 
 function openssl(...args: string[]): void {
-  execFileSync('openssl', args, { stdio: ['ignore', 'ignore', 'pipe'] })
+  // Loading the machine's CAs would take most of the time.
+  const env = { ...process.env, SSL_CERT_FILE: '/dev/null' }
+  execFileSync('openssl', args, { env, stdio: ['ignore', 'ignore', 'pipe'] })
 }

@@ -50,15 +50,22 @@ export const syntaxTree = memoizeByObject((file: SourceFile): SyntaxNode => {
 
 /** Calls `visit` for every node, outermost first. */
 export function walk(node: SyntaxNode, visit: (node: SyntaxNode) => void): void {
+  for (const descendant of nodesOf(node)) visit(descendant)
+}
+
+/** Each rule walks the same trees. */
+const nodesOf = memoizeByObject((node: SyntaxNode): SyntaxNode[] => {
+  const nodes: SyntaxNode[] = []
   const step = (value: unknown): void => {
     if (Array.isArray(value)) for (const item of value) step(item)
     else if (isNode(value)) {
-      visit(value)
+      nodes.push(value)
       for (const child of Object.values(value)) step(child)
     }
   }
   step(node)
-}
+  return nodes
+})
 
 function isNode(value: unknown): value is SyntaxNode {
   return value !== null && typeof value === 'object' && typeof (value as SyntaxNode).type === 'string'

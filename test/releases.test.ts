@@ -24,9 +24,10 @@ test('only an upgrade step excuses a missing fact, and only one of the first rel
 })
 
 describe.each(RELEASES)('this build opens what version $version has stored', (release) => {
-  test.each(formatsOf(release))('%s', (format) =>
-    expectOpens(format, JSON.parse(recorded(release, sampleName(format)))),
-  )
+  for (const format of formatsOf(release)) {
+    const tags = format === 'request of a member' ? ['openssl'] : []
+    test(format, { tags }, () => expectOpens(format, JSON.parse(recorded(release, sampleName(format)))))
+  }
 })
 
 test('each release has a folder of recordings, by which it is built', () => {

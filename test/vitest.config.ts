@@ -1,7 +1,10 @@
 // How Vitest finds and runs the tests. support/tiers.mjs says which projects each npm script runs.
 import { readdirSync, readFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { defineConfig, type TestUserConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
+import { WATCHED_POOL } from './support/runner/hang-limit.mjs'
+import { requirementTags } from './support/runner/requirements.mjs'
 
 const LONG = ['test/long/**/*.test.ts', 'test/**/*.long.test.ts']
 const SLOW_UNIT = 'test/{src,dataplane}/**/*.slow.test.ts'
@@ -27,8 +30,11 @@ const ISOLATED = readdirSync('test', { recursive: true, encoding: 'utf8' })
 const SETUP = 'test/support/equal-bytes.ts'
 const UNIT_SETUP = [SETUP, 'test/support/seed-properties.ts']
 
-/** Files of unit tests share their process, whose start would take longer than most of them do. */
-const SHARED_PROCESS = { maxWorkers: 2, isolate: false, setupFiles: UNIT_SETUP, group: 'unit' }
+/**
+ * The projects of `npm test` share one pool of workers, so that unit tests use the time in which the last tests on the kernel
+ * wait. Those wait for about half of their time, so each core has two workers.
+ */
+const QUICK = { maxWorkers: Math.min(2 * availableParallelism(), 8), group: 'quick' }
 
 /**
  * The slow projects share one pool of workers, so that no core waits for the last file of a project. Three files share two
@@ -36,13 +42,12 @@ const SHARED_PROCESS = { maxWorkers: 2, isolate: false, setupFiles: UNIT_SETUP, 
  */
 const POOL = {
   maxWorkers: 6,
-  setupFiles: [SETUP, 'test/support/wait-for-idle-cpu.ts'],
+  setupFiles: [SETUP, 'test/support/runner/wait-for-idle-cpu.ts'],
   expect: { poll: { timeout: 60_000 } },
   group: 'pool',
 }
 
-/** Tests in network namespaces mostly wait, so three files share two cores. */
-const NAMESPACES = { maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000, group: 'namespaces' }
+const NAMESPACE_LIMITS = { testTimeout: 180_000, hookTimeout: 180_000 }
 
 /** An emulated processor needs a core for itself. */
 const EMULATED = { maxWorkers: 2, expect: POOL.expect, group: 'emulated' }
@@ -58,16 +63,22 @@ const PROJECTS: Record<string, Project> = {
   measured: { include: [MEASURED], exclude: LOSSLESS, maxWorkers: 2, testTimeout: 1_200_000 },
   // Each needs both cores, because it counts the packets that are lost under load.
   lossless: { include: LOSSLESS, maxWorkers: 1, testTimeout: 1_200_000 },
-  // Needs no privilege.
-  unit: { ...SHARED_PROCESS, include: ['test/**/*.test.ts'], exclude: [...NOT_UNIT, ...ISOLATED, SLOW_UNIT] },
-  // More of those, for which the ten minutes of `npm test` have no room.
-  'slow-unit': { ...SHARED_PROCESS, include: [SLOW_UNIT], exclude: ISOLATED },
+  // Real devices and kernel peers in network namespaces. Files share their process, which saves a second for each.
+  netns: { ...QUICK, ...NAMESPACE_LIMITS, isolate: false, include: [NETNS], exclude: [SLOW, ...LONG] },
   // Unit tests with a process for each file.
-  isolated: { include: ISOLATED, exclude: NOT_UNIT, maxWorkers: 2, setupFiles: UNIT_SETUP },
-  // Real devices and kernel peers in network namespaces.
-  netns: { ...NAMESPACES, include: [NETNS], exclude: [SLOW, ...LONG] },
-  // More of those, for which the ten minutes of `npm test` have no room.
-  slow: { ...NAMESPACES, include: [SLOW] },
+  isolated: { ...QUICK, include: ISOLATED, exclude: NOT_UNIT, setupFiles: UNIT_SETUP },
+  // Needs no privilege. The start of a process would take longer than most of these files do.
+  unit: {
+    ...QUICK,
+    isolate: false,
+    include: ['test/**/*.test.ts'],
+    exclude: [...NOT_UNIT, ...ISOLATED, SLOW_UNIT],
+    setupFiles: UNIT_SETUP,
+  },
+  // Unit tests of the second tier.
+  'slow-unit': { ...QUICK, isolate: false, include: [SLOW_UNIT], exclude: ISOLATED, setupFiles: UNIT_SETUP },
+  // Tests in network namespaces of the second tier.
+  slow: { ...POOL, ...NAMESPACE_LIMITS, include: [SLOW] },
   // A second kernel in QEMU, which is slow.
   guests: { ...EMULATED, include: [GUESTS], testTimeout: 600_000, hookTimeout: 300_000 },
   // The life of a node on a host with a poor or old kernel.
@@ -88,11 +99,17 @@ const PROJECTS: Record<string, Project> = {
   pictures: { include: ['test/pictures/*.ts'], maxWorkers: 1, testTimeout: 120_000, hookTimeout: 60_000 },
 }
 
-/** What a test polls for comes within milliseconds; a busy machine may take seconds. */
 const DEFAULTS = {
+  pool: WATCHED_POOL,
+  tags: requirementTags(),
+  // Without it each project compiles the sources again.
+  experimental: { fsModuleCache: true },
+  // A top-level bash whose input is a socket, as Node's pipes are, takes itself for a remote shell and reads ~/.bashrc.
+  env: { SHLVL: '2' },
   testTimeout: 120_000,
   hookTimeout: 120_000,
-  expect: { poll: { timeout: 10_000 } },
+  // What a test polls for comes within milliseconds; a busy machine may take seconds.
+  expect: { poll: { timeout: 30_000 } },
   setupFiles: [SETUP],
 }
 
@@ -114,19 +131,32 @@ const LONGEST = [
   'garbage',
   'init-join-leave',
   'invitations',
+  'engine/reference',
+  'house-rules',
+  'releases',
+  'engine/transfer',
+  'explain/fuzz',
 ]
 
+/** Vitest keeps a process only if the next file is of the same project, so the quick projects follow each other. */
+function phaseOf({ project }: TestSpecification): number {
+  return PROJECTS[project.name]?.group === QUICK.group ? Object.keys(PROJECTS).indexOf(project.name) : 0
+}
+
 /** The longest files come first, then the guests. The short scenarios fill the time at the end. */
+function rankOf({ moduleId }: TestSpecification): number {
+  const place = LONGEST.findIndex((name) => moduleId.endsWith(`/${name}.test.ts`))
+  if (place >= 0) return place - LONGEST.length
+  const source = readFileSync(moduleId, 'utf8')
+  if (/support\/(guests|boards)\//.test(source)) return 1
+  return source.includes('support/scenarios/') ? 3 : 2
+}
+
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = ({ moduleId }: TestSpecification) => {
-      const place = LONGEST.findIndex((name) => moduleId.endsWith(`/${name}.test.ts`))
-      if (place >= 0) return place - LONGEST.length
-      const source = readFileSync(moduleId, 'utf8')
-      if (/support\/(guests|boards)\//.test(source)) return 1
-      return source.includes('support/scenarios/') ? 3 : 2
-    }
-    return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))
+    const ranked = (await super.sort(files)).map((file) => ({ file, phase: phaseOf(file), rank: rankOf(file) }))
+    ranked.sort((a, b) => a.phase - b.phase || a.rank - b.rank)
+    return ranked.map(({ file }) => file)
   }
 }
 
@@ -134,6 +164,7 @@ const GROUPS = Object.entries(PROJECTS).map(([name, { group = name }]) => group)
 
 export default defineConfig({
   test: {
+    experimental: DEFAULTS.experimental,
     sequence: { sequencer: LongestFirst },
     projects: Object.entries(PROJECTS).map(([name, { group = name, ...project }]) => ({
       test: { ...DEFAULTS, ...project, name, sequence: { groupOrder: GROUPS.indexOf(group) } },

@@ -1,5 +1,5 @@
 // A hundred thousand frames of a busy host, every checksum verified by tshark.
-import { describeWireChecksums } from '../support/wire/wire-checksums.ts'
+import { labUnderTest } from '../support/lab/lab-under-test.ts'
+import { BUSY_LAB, describeWireChecksums } from '../support/wire/wire-checksums.ts'
 
-describeWireChecksums({ frames: 100_000, family: 'ipv4' })
-describeWireChecksums({ frames: 100_000, family: 'ipv6' })
+describeWireChecksums(labUnderTest({ name: 'checksums', ...BUSY_LAB }), 100_000)

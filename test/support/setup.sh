@@ -26,7 +26,7 @@ DEMO_COMMANDS="$LAB_COMMANDS iperf3:iperf3 ethtool:ethtool"
 TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
 TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl groff:groff-base conntrack:conntrack"
 TEST_COMMANDS="$TEST_COMMANDS /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox ps:procps"
-TEST_COMMANDS="$TEST_COMMANDS wireguard-go:wireguard-go wg:wireguard-tools xxd:xxd hexdump:bsdextrautils"
+TEST_COMMANDS="$TEST_COMMANDS wireguard-go:wireguard-go wg:wireguard-tools xxd:xxd hexdump:bsdextrautils python3:python3-minimal"
 K8S_COMMANDS='bwrap:bubblewrap faketime:faketime'
 CLUSTER_COMMANDS='git:git containerd:containerd runc:runc buildah:buildah mmdebstrap:mmdebstrap'
 # Without a Chinese font, browsers draw boxes of another width.

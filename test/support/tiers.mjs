@@ -1,24 +1,25 @@
 // What each npm script runs: projects of test/vitest.config.ts, and of these only the files that match a filter, if the tier
-// has filters. A run is stopped after its minutes. Those of `npm test` are a promise of the README. The others only catch
-// a hang, and leave room for a machine of half the usual speed.
+// has filters.
 
 /** The projects that need no privilege. */
 export const UNIT = ['unit', 'slow-unit', 'isolated']
 
 export const TIERS = {
   // `npm test`. It has a test of every guard whose failure would harm a user.
-  test: { projects: ['unit', 'isolated', 'netns'], minutes: 10 },
+  test: { projects: ['unit', 'isolated', 'netns'] },
+  // `npm run test:unit`.
+  unit: { projects: UNIT },
   // `npm run test:ci`: what .ci/run adds to `npm test`.
   ci: {
     projects: ['slow-unit', 'slow', 'compat', 'long'],
     filters: [
       '.slow.test.ts',
       'test/compat/',
+      'test/long/support/test-runner.long.test.ts',
       'test/long/web/server.long.test.ts',
       'test/long/package/install.long.test.ts',
       'test/long/package/managers/docker-zone.long.test.ts',
     ],
-    minutes: 40,
   },
   // `npm run test:all`.
   all: {
@@ -35,10 +36,9 @@ export const TIERS = {
       'compat',
       'long',
     ],
-    minutes: 240,
   },
   // `npm run test:boards`.
-  boards: { projects: ['boards', 'slow-boards'], minutes: 45 },
+  boards: { projects: ['boards', 'slow-boards'] },
   // `npm run test:fuzz`: the randomised tests of `npm test`, and their long forms.
-  fuzz: { projects: [...UNIT, 'netns', 'fuzz'], minutes: 120, hasFreshSeed: true },
+  fuzz: { projects: [...UNIT, 'netns', 'fuzz'], hasFreshSeed: true },
 }

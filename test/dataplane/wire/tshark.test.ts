@@ -1,9 +1,10 @@
 // Wireshark's dissector against ours: what it reads in the golden frames must equal what describe returns.
-import { describe, expect, it, type TestContext } from 'vitest'
+// @module-tag tshark
+import { describe, expect, it } from 'vitest'
 import type { FieldNote } from '../../../dataplane/wire/field.ts'
 import { describeLayers } from '../../../dataplane/wire/layers.ts'
 import { GOLDEN_FRAMES, goldenFrame } from '../../support/wire/golden-frames.ts'
-import { dissect, whyNoTshark } from '../../support/wire/tshark.ts'
+import { dissect } from '../../support/wire/tshark.ts'
 import { numberOf } from '../../support/wire/wire-properties.ts'
 
 /** Our layer (or layers) and field, its name in tshark, and the factor between our unit and tshark's. */
@@ -92,14 +93,8 @@ function numbersOf(notes: readonly FieldNote[], layer: string, name: string, fac
   return valuesOf(notes, layer, name).map((value) => numberOf(value) * factor)
 }
 
-function needTshark(context: TestContext): void {
-  const reason = whyNoTshark()
-  if (reason !== undefined) context.skip(reason)
-}
-
 describe('tshark', () => {
-  it('reads in the golden frames what describe returns', (context) => {
-    needTshark(context)
+  it('reads in the golden frames what describe returns', () => {
     const dissected = dissect(
       FRAMES,
       [...SAME, ...FIRST, ...SAME_TEXT].map(([, , field]) => field),
@@ -127,8 +122,7 @@ describe('tshark', () => {
     expect([...compared].filter(([, count]) => count === 0)).toEqual([])
   })
 
-  it('finds every checksum in the golden frames correct, as describe does', (context) => {
-    needTshark(context)
+  it('finds every checksum in the golden frames correct, as describe does', () => {
     const dissected = dissect(FRAMES, STATUS)
     for (const [index, frame] of dissected.entries()) {
       const statuses = STATUS.flatMap((field) => frame.get(field) ?? [])
@@ -137,8 +131,7 @@ describe('tshark', () => {
     }
   })
 
-  it('and describe both find one flipped bit, each in the right checksum', (context) => {
-    needTshark(context)
+  it('and describe both find one flipped bit, each in the right checksum', () => {
     const names = ['tcp-data', 'udp', 'icmp-echo-request'].map((name) => `vxlan-noudpcsum/${name}`)
     const flipped = [...names, 'vxlan-ipv6/icmpv6-echo-request'].map((name) => {
       const frame = goldenFrame(name).slice()

@@ -99,7 +99,8 @@ describe('two hosts with two workers each', () => {
 
   test('ping finds that no daemon receives on the peer', async (context) => {
     const { findings } = await askDoctor(lab(), 'host2')
-    if (findings.some(({ message }) => message.includes('tunnel4'))) context.skip('this kernel has tunnel4')
+    if (findings.some(({ message }) => message.includes('tunnel4')))
+      context.skip('not applicable: this kernel has tunnel4')
     await killDaemon(lab(), 'host2')
     const { steps } = await askPing(lab(), 'host1', 'host2', '-c', '1')
     expect(steps[1]).toMatchObject({ verdict: 'bad', text: expect.stringContaining('IP protocol 4 is refused') })

@@ -36,7 +36,7 @@ import { expectTransfer, startTransfer } from '../../support/lab/transfer.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 import { replace } from '../../support/scenarios/takeover.ts'
 import { withoutFreeFields } from '../../support/wire/free-fields.ts'
-import { dissect, whyNoTshark } from '../../support/wire/tshark.ts'
+import { dissect } from '../../support/wire/tshark.ts'
 
 const SENT = 'outbound.super-packets.tunnel-gso'
 const REFUSED = 'outbound.super-packets.refused'
@@ -86,9 +86,7 @@ async function framesOf(lab: Lab, family: IpFamily): Promise<Uint8Array[]> {
 describe('frames', () => {
   const lab = labUnderTest({ ...LAB, name: 'gsobytes', kernel: ['host2'] })
 
-  test('are those of a kernel VTEP, also when the TAP refuses them', async (context) => {
-    const reason = whyNoTshark()
-    if (reason !== undefined) context.skip(reason)
+  test('are those of a kernel VTEP, also when the TAP refuses them', { tags: ['tshark'] }, async () => {
     const bothFamilies = async () => [...(await framesOf(lab(), 'ipv4')), ...(await framesOf(lab(), 'ipv6'))]
     const whole = await bothFamilies()
     await eventually(() => expect(counter(lab(), 'host1', SENT)).toBe(2 * SHAPES.length))

@@ -1,4 +1,5 @@
 // `init --restore` while systemd restarts an etcd that crashes on its data.
+// @module-tag debian-etcd
 import { copyFileSync, realpathSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { STORE_DIRECTORY, storePaths } from '../../../src/setup/store/layout.ts'

@@ -1,5 +1,6 @@
 // The procedures of docs/running-a-network.md, with systemd: three members go from the etcd of Debian 12 to that of Debian 13, and the
 // first host then continues alone.
+// @module-tag debian-etcd
 import { copyFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { TaskPage } from '../../support/docs/task-page.ts'

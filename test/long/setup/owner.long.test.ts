@@ -1,5 +1,6 @@
 // Random operations of an owner on real etcd members: protection never weakens, no host loses its subnet, and ready nodes
 // forward (docs/contributing.md).
+// @module-tag debian-etcd
 import { onTestFailed, test } from 'vitest'
 import { programOf } from '../../support/compat/releases.ts'
 import { initNetwork, perform } from '../../support/owner/operations.ts'

@@ -1,31 +1,39 @@
 // The test runner with small test suites that it must accept or refuse. Needs root: it makes namespaces.
-import { spawnSync } from 'node:child_process'
-import { cpSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { execSync, spawnSync } from 'node:child_process'
+import { cpSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
-/** Runs a suite of that one file with the runner of a clone. */
-function runSuiteIn(clone: string, text: string, ...words: string[]): { status: number | null; lines: string[] } {
+/** Returns a folder with a test file for each key. */
+function suiteOf(files: Record<string, string>): string {
   const folder = temporaryDirectory()
-  writeFileSync(join(folder, 'planted.test.mjs'), text)
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, `${name}.test.mjs`), text)
+  return folder
+}
+
+/** Runs a suite with the runner of a clone. `prefix` is a command line that starts the runner. */
+function runFolder(folder: string, words: string[] = [], { clone = ROOT, prefix = [] as string[] } = {}) {
   const runner = join(clone, 'test/support/run-tests.mjs')
   const environment = { ...process.env, FLANNELETTE_TEST_RUN: undefined, VITEST: undefined, NO_COLOR: '1' }
-  const { status, stdout } = spawnSync(process.execPath, [runner, '--root', folder, ...words], {
+  const { status, stdout } = spawnSync('env', [...prefix, process.execPath, runner, '--root', folder, ...words], {
     encoding: 'utf8',
     env: environment,
   })
   return { status, lines: stdout.trimEnd().split('\n') }
 }
 
-const runSuite = (text: string, ...words: string[]) => runSuiteIn(ROOT, text, ...words)
+const runSuite = (text: string, ...words: string[]) => runFolder(suiteOf({ planted: text }), words)
 
 const run = `import { execSync, spawn } from 'node:child_process'\n`
 
 test('a clean suite passes, and the reason of a skip is printed', () => {
   const { status, lines } = runSuite(`test('a', () => {}); test('b', (context) => context.skip('no such device'))`)
-  expect(lines.slice(-2)).toEqual(['skipped  b: no such device', '1 passed, 0 failed, 1 skipped'])
+  expect(lines.slice(-2)).toEqual([
+    'skipped  1 test in planted.test.mjs: no such device',
+    '1 passed, 0 failed, 1 skipped',
+  ])
   expect(status).toBe(0)
 })
 
@@ -38,7 +46,7 @@ test('an ordinary user reaches a clone in a home that only root may enter, and t
   const planted = `${run}
     test('clone', () => void execSync('setpriv --reuid=65534 cat "${clone}/test/support/tiers.mjs"'))
     test('other files', () => expect(String(execSync('cat ${home}/.npmrc'))).toBe('fund=false'))`
-  expect(runSuiteIn(clone, planted).lines.at(-1)).toBe('2 passed, 0 failed, 0 skipped')
+  expect(runFolder(suiteOf({ planted }), [], { clone }).lines.at(-1)).toBe('2 passed, 0 failed, 0 skipped')
   expect(statSync(home).mode & 0o777).toBe(0o700)
 })
 
@@ -107,13 +115,74 @@ test('what a suite does to interfaces stays inside it', () => {
   expect(spawnSync('ip', ['-br', 'link'], { encoding: 'utf8' }).stdout).toBe(before)
 })
 
-test('a suite that hangs is ended by the time limit, with its processes', () => {
-  const { status, lines } = runSuite(
-    `${run}test('a', () => { spawn('sleep', ['4712'], { detached: true, stdio: 'ignore' }).unref(); for (;;); })`,
-    '--minutes=0.05',
-  )
-  expect(lines.at(-2)).toContain('stopped by the time limit of 0.05 minutes')
-  expect(lines.at(-1)).toBe('0 passed, 1 failed, 0 skipped')
+test('a file that hangs is ended with its processes, and a slow one that makes progress passes', () => {
+  const folder = suiteOf({
+    hanging: `${run}test('a', () => { spawn('sleep', ['4712'], { detached: true, stdio: 'ignore' }).unref(); for (;;); })`,
+    slow: `test.each(Array(18).fill())('b', () => new Promise((resolve) => setTimeout(resolve, 1000)))`,
+  })
+  const { status, lines } = runFolder(folder, ['--minutes=0.25'])
+  expect(lines).toContain('stopped after 0.25 minutes without progress')
+  expect(lines).toContain('failed   hanging.test.mjs: the file did not reach its end')
+  expect(lines).toContainEqual(expect.stringMatching(/^slowest +\d+ s {2}slow.test.mjs$/))
+  expect(lines.at(-1)).toMatch(/^18 passed, [1-9] failed, 0 skipped$/)
   expect(status).toBe(1)
   expect(spawnSync('pgrep', ['-fx', 'sleep 4712']).status).toBe(1)
+})
+
+test('without TUN a test that needs it is skipped with its hooks and a remedy, and --strict fails it', () => {
+  const prefix = ['unshare', '--mount', 'sh', '-c', 'mount -t tmpfs tmpfs /dev/net && exec "$@"', 'sh']
+  const folder = suiteOf({
+    planted: `test('a', { tags: ['root'] }, () => {})
+      test('b', (context) => context.skip('not applicable: another CPU'))
+      describe('c', { tags: ['tun', 'root'] }, () => {
+        beforeAll(() => { throw new Error('planted') })
+        test.each([1, 2])('d', () => {})
+      })`,
+  })
+  expect(runFolder(folder, [], { prefix }).lines.slice(-2)).toEqual([
+    expect.stringMatching(/^skipped {2}2 tests in planted.test.mjs: \/dev\/net\/tun .* modprobe tun/),
+    '1 passed, 0 failed, 3 skipped',
+  ])
+  const strict = runFolder(folder, ['--strict'], { prefix })
+  expect(strict.lines.at(-1)).toBe('1 passed, 2 failed, 1 skipped')
+  expect(strict.status).toBe(1)
+})
+
+test('without a sandbox a file for the real kernel is not even loaded', () => {
+  const prefix = ['setpriv', '--bounding-set=-all,+dac_override', '--inh-caps=-all']
+  const { lines } = runFolder(suiteOf({ planted: `throw new Error('loaded')` }), [], { prefix })
+  expect(lines).toContainEqual(expect.stringMatching(/^skipped {2}planted.test.mjs: .*cannot create namespaces/))
+  expect(lines.at(-1)).toBe('0 passed, 0 failed, 1 skipped')
+})
+
+test('--resume runs only the files that failed or did not run, and names the commit of each result', () => {
+  const calls = `${temporaryDirectory()}/calls`
+  const folder = suiteOf({
+    good: `${run}test('a', () => { execSync('echo good >>${calls}') })`,
+    bad: `test('b', () => { throw new Error('planted') })`,
+  })
+  const commit = () => {
+    const identity = '-c user.name=test -c user.email=test@example.org -c commit.gpgSign=false'
+    const script = `git init -q; git add *.mjs; git ${identity} commit -qm test; git rev-parse --short HEAD`
+    return execSync(script, { cwd: folder, encoding: 'utf8', stdio: 'pipe' }).trim()
+  }
+  const first = commit()
+  expect(runFolder(folder).status).toBe(1)
+  for (const name of ['bad', 'new']) writeFileSync(`${folder}/${name}.test.mjs`, `test('b', () => {})`)
+  const second = commit()
+  expect(runFolder(folder, ['bad']).status).toBe(0)
+
+  expect(runFolder(folder, ['--resume']).lines.slice(-3)).toEqual([
+    `kept     commit ${first}: good.test.mjs`,
+    `ran now  commit ${second}: bad.test.mjs, new.test.mjs`,
+    '3 passed, 0 failed, 0 skipped',
+  ])
+  expect(runFolder(folder, ['--resume']).status).toBe(0)
+  expect(readFileSync(calls, 'utf8')).toBe('good\n')
+})
+
+test('--resume does not forget a namespace that a passing test has left', () => {
+  const folder = suiteOf({ planted: `${run}test('a', () => { execSync('ip netns add flx-left') })` })
+  expect(runFolder(folder).status).toBe(1)
+  expect(runFolder(folder, ['--resume']).status).toBe(1)
 })

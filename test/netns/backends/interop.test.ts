@@ -1,5 +1,9 @@
 // Userspace and kernel VXLAN hosts in one network: one direction on each underlay. test/long has all pairs of settings,
 // and measures rates.
+// @module-tag daemon
+// @module-tag vxlan
+// @module-tag ethtool
+// @module-tag iperf3
 import { describeInterop, FROM_KERNEL, TO_KERNEL } from '../../support/scenarios/interop.ts'
 
 describeInterop({ underlay: 'veth', udpChecksum: true, directions: [FROM_KERNEL], measuresRates: false })

@@ -1,4 +1,5 @@
 // The backend ipip on the userspace dataplane. test/long/backends/ipip.long.test.ts has more, test/guests the kernel's device.
+// @module-tag daemon
 import { expect, test } from 'vitest'
 import { countingBytes, tcpPacket } from '../../support/engine/packets.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'

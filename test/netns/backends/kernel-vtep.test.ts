@@ -1,4 +1,7 @@
 // The kernel dataplane on a real kernel: two VTEPs reach each other, tables follow the leases, refusals are clear.
+// @module-tag vxlan
+// @module-tag ping
+// @module-tag sysctl
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { parseIpv4, parseMac } from '../../../dataplane/index.ts'
 import type { FlanneletteError } from '../../../src/base/errors.ts'

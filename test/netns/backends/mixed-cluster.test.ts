@@ -1,5 +1,7 @@
 // Three nodes with IPv4 and IPv6, each with another dataplane: all pods reach each other by both families, and a node
 // changes its dataplane and remains the same node.
+// @module-tag daemon
+// @module-tag vxlan
 import { expect, test } from 'vitest'
 import { IP_FAMILIES } from '../../../src/base/ip-family.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'

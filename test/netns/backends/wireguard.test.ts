@@ -1,4 +1,6 @@
 // The backend `wireguard` with wireguard-go: two nodes, the life of the program, and starts that must fail.
+// @module-tag daemon
+// @module-tag wireguard-go
 import { cpSync, existsSync, readFileSync, renameSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { expect, test } from 'vitest'

@@ -1,4 +1,5 @@
 // What cleanup recognizes as ours and removes, on a host without a running daemon.
+// @module-tag firewall
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { copyFileSync, existsSync, linkSync, mkdirSync, writeFileSync } from 'node:fs'
@@ -43,7 +44,9 @@ test('a subnet.env that no other trace of the daemon confirms stays, and what an
   expect(plan.kept).toEqual([expect.stringContaining('subnet.env stays')])
 })
 
-test('without the permission to read rules and devices cleanup makes no statement about them', async () => {
+test('without the permission to read rules and devices cleanup makes no statement about them', {
+  tags: ['root'],
+}, async () => {
   const command = flannelette('cleanup', '--dry-run', '--state-dir', temporaryDirectory())
   const result = await attempt(['setpriv', '--reuid', '65534', '--clear-groups', ...command])
   expect(result).toMatchObject({
@@ -72,7 +75,9 @@ test('a device of ours confirms the subnet.env; a file of another program keeps 
   expect(await planCleanup(host)).toEqual({ steps: [], kept: [] })
 })
 
-test("routes of the operator that equal ours are not rewritten, and are no steps; flanneld's is taken over", async () => {
+test("routes of the operator that equal ours are not rewritten, and are no steps; flanneld's is taken over", {
+  tags: ['tun'],
+}, async () => {
   const host = emptyHost()
   const on = (line: string) => ip('-n', host.namespace, ...line.split(' '))
   const overlay = { name: 'flannel.1', mtuBytes: 1450, queuePackets: 500 }

@@ -1,5 +1,6 @@
 // Stops and restarts of a daemon: what a stop leaves on the host, what the next start finds, and that a second daemon is
 // refused.
+// @module-tag daemon
 import { existsSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { readLink } from '../../../src/host/ip.ts'

@@ -1,4 +1,5 @@
 // A daemon and `cleanup` remove stale entries of flannelette. What other programs made stays, however similar it looks.
+// @module-tag daemon
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { keyFileOf } from '../../../src/config/wireguard-options.ts'

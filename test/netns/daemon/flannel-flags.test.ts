@@ -1,4 +1,5 @@
 // A daemon that is started like flanneld: flags with one dash, FLANNELD_ variables, flannel's log format.
+// @module-tag daemon
 import { expect, test } from 'vitest'
 import { flannelette, RunningDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
 

@@ -1,4 +1,5 @@
 // An underlay that loses its route, as a VPN may, on a host whose default route leaves by another interface.
+// @module-tag daemon
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { formatLeaseFile } from '../../../src/model/lease/lease-file.ts'

@@ -1,4 +1,5 @@
 // What other users of a host can open of a running daemon (docs/security.md).
+// @module-tag daemon
 import { readFileSync, statSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { API_SOCKET, WEB_URL_FILE } from '../../../src/model/state/file-names.ts'

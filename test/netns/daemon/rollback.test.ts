@@ -1,4 +1,5 @@
 // Changes that cannot work, on the real kernel. More ways to fail are in rollback.slow.test.ts.
+// @module-tag daemon
 import { expect, onTestFinished, test } from 'vitest'
 import { answered } from '../../support/lab/answered.ts'
 import { readyDaemon, runDaemons, startDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'

@@ -1,4 +1,5 @@
 // The programs that a start runs. Each costs a small host more time for the fork of the daemon than for its own work.
+// @module-tag daemon
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'

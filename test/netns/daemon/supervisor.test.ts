@@ -1,4 +1,5 @@
 // The supervisors of two containers on one node: takeover, restart of a killed daemon, and the way back.
+// @module-tag daemon
 import { expect, test } from 'vitest'
 import { container, isZombie } from '../../support/lab/supervised-container.ts'
 import { pingedNode } from '../../support/scenarios/takeover.ts'

@@ -1,5 +1,7 @@
 // The underlay interface is deleted, as when its driver is reloaded, and made again under its name. The kernel deletes its
 // VTEP with it; both dataplanes recover by themselves.
+// @module-tag daemon
+// @module-tag vxlan
 import { expect, test } from 'vitest'
 import { ip } from '../../support/host/own-namespace.ts'
 import { untilAnswered } from '../../support/lab/answered.ts'

@@ -1,5 +1,6 @@
 // A dataplane worker on a TUN and a UDP socket of the kernel, in a thread or (raw) on the main one: forwarding, commands,
 // reports, packets of unknown sources, and its end. Runs the built worker, because a thread cannot load sources.
+// @module-tag tun
 import { beforeEach, describe, expect, test } from 'vitest'
 import { EBADFD } from '../../../dataplane/driver/errno.ts'
 import { decodeDrops } from '../../../dataplane/engine/flight-recorder/drop-steps.ts'

@@ -1,5 +1,7 @@
 // The dgram driver on a link that is slower than its pod: packets wait in the device's queue, none that was read is dropped,
 // and the worker handles messages meanwhile.
+// @module-tag tun
+// @module-tag root
 import { expect, test } from 'vitest'
 import * as libc from '../../../dataplane/io/linux/libc.ts'
 import { entryFor } from '../../support/engine/engine-pair.ts'

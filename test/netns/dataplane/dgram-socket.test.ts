@@ -101,7 +101,7 @@ describe('a Node socket', () => {
     expect(sockets.rooms()).toBe(1)
   })
 
-  test('stays full while the link is slow, and sends all datagrams in order', async () => {
+  test('stays full while the link is slow, and sends all datagrams in order', { tags: ['root'] }, async () => {
     const sockets = harness()
     // Nearly nothing passes until the pending sends have been checked.
     const setRate = slowLoopback(sockets.namespace, '8mb', '8kbit')

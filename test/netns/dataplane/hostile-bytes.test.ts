@@ -1,4 +1,5 @@
 // Malformed packets to the UDP port and into the TUN: the daemon keeps running and forwarding, and counts every packet.
+// @module-tag daemon
 import { expect, test } from 'vitest'
 import { parseMac } from '../../../dataplane/index.ts'
 import { readLink } from '../../../src/host/ip.ts'

@@ -66,7 +66,7 @@ function twoHosts(receivers = 1) {
   return { first, second, sender: workersIn(first, HERE)[0]!, receivers: workersIn(second, THERE, receivers) }
 }
 
-test('packets of one message leave in order, each with its own TTL and DF', async () => {
+test('packets of one message leave in order, each with its own TTL and DF', { tags: ['capture'] }, async () => {
   const { first, sender, receivers } = twoHosts()
   const capture = await Capture.start({ namespace: first, direction: 'out', filter: 'ip proto 4' })
   const packets = [{ ttl: 9 }, { ttl: 255, ...NO_DF }, { ttl: 1 }, { ttl: 0 }].map((options) => udpPacket(options))
@@ -135,7 +135,7 @@ test('a probe arrives as an empty datagram', async () => {
 })
 
 test('an ICMP error of a peer fails no later send, and a probe reports it', async (context) => {
-  if (existsSync('/sys/module/tunnel4')) context.skip('this kernel has tunnel4, which answers no probe')
+  if (existsSync('/sys/module/tunnel4')) context.skip('not applicable: this kernel has tunnel4, which answers no probe')
   const [first] = joinedNamespaces()
   const [sender] = workersIn(first, HERE)
   const probe = inNetwork(first, () => sendIpipProbe(HERE, THERE))!

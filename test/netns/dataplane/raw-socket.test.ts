@@ -75,7 +75,9 @@ describe('a raw socket', () => {
     expect(ports).toEqual(senders.map((sender) => FIRST_PORT + sender))
   })
 
-  test('writes correct outer headers: addresses, ports, TTL, ECN, and both checksums', async () => {
+  test('writes correct outer headers: addresses, ports, TTL, ECN, and both checksums', {
+    tags: ['capture'],
+  }, async () => {
     const sockets = harness({ ports: 10 })
     const filter = `udp and dst host ${FAR}`
     const capture = await Capture.start({ namespace: sockets.namespace, device: 'lo', direction: 'in', filter })

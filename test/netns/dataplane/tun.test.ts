@@ -1,5 +1,6 @@
 // The TUN on the real kernel, in a network namespace: the compliance suite, opening, and which virtio-net headers the kernel
 // accepts.
+// @module-tag tun
 import { describe, expect, test } from 'vitest'
 import { EBADFD, EBUSY, EINVAL } from '../../../dataplane/driver/errno.ts'
 import { HeaderlessDevice } from '../../../dataplane/engine/offload/headerless-device.ts'
@@ -99,7 +100,7 @@ describe('opening a TUN', () => {
     }
   })
 
-  test('removes offloads and header from a device that had them', async () => {
+  test('removes offloads and header from a device that had them', { tags: ['ethtool'] }, async () => {
     const namespace = ownNamespace()
     const first = opened(open(namespace))
     setPersistent(first.fd, true)

@@ -1,5 +1,9 @@
 // Frames on the underlay are those that the kernel's VXLAN sends for the same packets of a pod: host1 sends the packets twice,
 // with the userspace and with the kernel dataplane, and the frames on its link are compared.
+// @module-tag daemon
+// @module-tag vxlan
+// @module-tag ethtool
+// @module-tag capture
 import { beforeAll, describe, expect, test } from 'vitest'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
@@ -13,7 +17,7 @@ import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { Capture } from '../../support/lab/capture.ts'
 import { ipOn, labUnderTest, NO_KEEPALIVES, outputOn } from '../../support/lab/lab-under-test.ts'
 import { notesOf, withoutFreeFields } from '../../support/wire/free-fields.ts'
-import { describeWireChecksums } from '../../support/wire/wire-checksums.ts'
+import { BUSY_LAB, describeWireChecksums } from '../../support/wire/wire-checksums.ts'
 
 const LAB = {
   name: 'bytes',
@@ -142,5 +146,6 @@ describe('the frame on the wire', () => {
   })
 })
 
-describeWireChecksums({ frames: 5000, family: 'ipv4' })
-describeWireChecksums({ frames: 5000, family: 'ipv6' })
+describe('under load', () => {
+  describeWireChecksums(labUnderTest({ name: 'checksums', ...BUSY_LAB }), 5000)
+})

@@ -1,5 +1,6 @@
 // Two workers on one device and one port, each with its own queue: both forward, no flow changes its worker once both sides
 // have sent, and a flow's source port does not depend on the worker.
+// @module-tag tun
 import { describe, expect, test } from 'vitest'
 import { ReceiveSlots } from '../../../dataplane/driver/receive-slots.ts'
 import * as libc from '../../../dataplane/io/linux/libc.ts'

@@ -1,5 +1,6 @@
 // A worker whose thread dies of a JavaScript error while it handles a packet: the next thread continues with the same device,
 // socket, table and counters, and no caller waits for the dead one.
+// @module-tag tun
 import { setTimeout as pause } from 'node:timers/promises'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { entryFor } from '../../support/engine/engine-pair.ts'

@@ -1,4 +1,6 @@
 // `attach` and `detach` with the real CNI plugins, on a host that has a subnet.env.
+// @module-tag cni-plugins
+// @module-tag ping
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'

@@ -1,4 +1,5 @@
 // The printed remedies against real packets, under a small sample of rule sets.
+// @module-tag firewall
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { findObstacles } from '../../../src/host/firewall/remedy/obstacles.ts'

@@ -1,4 +1,5 @@
 // The firewall verdict against real packets: under the rules of common programs, special cases, and a few random sets.
+// @module-tag firewall
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import type { IpFamily } from '../../../src/base/ip-family.ts'

@@ -1,4 +1,7 @@
 // Which processes count as flanneld. Its flags decide which files root reads, and where root sends them.
+// @module-tag root
+// @module-tag firewall
+// @module-tag sysctl
 import { chmodSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { Underlay } from '../../support/etcd/etcd-network.ts'

@@ -1,5 +1,6 @@
 // Random routes and policy rules on the real kernel: unless a condition says otherwise, the table sends a
 // packet to the peer whose VTEP address the kernel has chosen as its gateway.
+// @module-tag tun
 import { expect, test } from 'vitest'
 import { encodeForwardingTable, ForwardingTable, parseIpv4 } from '../../../dataplane/index.ts'
 import { planTable } from '../../../src/daemon/backend/routes/table-additions.ts'

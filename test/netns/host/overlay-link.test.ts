@@ -1,4 +1,5 @@
 // The overlay device's address and route on the real kernel, beside a pod bridge inside the same network.
+// @module-tag tun
 import { describe, expect, test } from 'vitest'
 import { parseIpv4, parseIpv6, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
 import { run } from '../../../src/host/command.ts'

@@ -86,7 +86,9 @@ test('routes that another process alters are restored, its own routes stay and a
   expect(shown()).toEqual(unrelated)
 })
 
-test('a daemon with --on-exit=remove deletes its routes; those of a killed daemon are deleted by cleanup', async () => {
+test('a daemon with --on-exit=remove deletes its routes; those of a killed daemon are deleted by cleanup', {
+  tags: ['firewall'],
+}, async () => {
   const [first, second] = twoHosts()
   writeConfig(first.store, { Network: '10.244.0.0/16', Backend: { Type: 'host-gw' } })
   const before = networkStateOf(first)

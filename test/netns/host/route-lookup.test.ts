@@ -1,4 +1,7 @@
 // Routes of flows as a real kernel decides them, with the rule and the table that are named for them.
+// @module-tag firewall
+// @module-tag ping
+// @module-tag sysctl
 import { expect, test } from 'vitest'
 import { parseIpPrefix } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../../src/base/ip-family.ts'

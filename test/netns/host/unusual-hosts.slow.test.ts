@@ -29,7 +29,7 @@ function withOddName({ namespace }: Host, script: string): void {
 }
 
 test('a CPU without SSE4.1 forwards with scalar checksums, and the status says so', async (context) => {
-  if (process.arch !== 'x64') context.skip('only V8 for x86-64 can switch SSE4.1 off')
+  if (process.arch !== 'x64') context.skip('not applicable: only V8 for x86-64 can switch SSE4.1 off')
   const [a, b] = twoHosts()
   const here = new RunningDaemon(a, daemonArguments(a).toSpliced(1, 0, '--no-enable-sse4-1'))
   const other = startDaemon(b)

@@ -1,4 +1,5 @@
 // `flannelette lab demo`: its output, its exit code, and that it leaves nothing.
+// @module-tag daemon
 import { existsSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'

@@ -1,4 +1,6 @@
 // The lab: hosts and pods on this machine, faults and their repair, and nothing left afterwards.
+// @module-tag daemon
+// @module-tag vxlan
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { FlanneletteError } from '../../../src/base/errors.ts'
@@ -60,7 +62,7 @@ describe('a lab of three hosts, one of them with the kernel as dataplane', () =>
     expect((await lab.exec('pod3.2', ['cat', '/sys/class/net/eth0/mtu'])).stdout).toBe('1450\n')
   })
 
-  test('measures throughput between pods', async () => {
+  test('measures throughput between pods', { tags: ['iperf3'] }, async () => {
     const result = await lab.iperf('pod1.1', 'pod3.1', { seconds: 1 })
     expect(result).toMatchObject({ from: 'pod1.1', to: 'pod3.1', protocol: 'tcp' })
     expect(result.bitsPerSecond).toBeGreaterThan(1e6)
@@ -199,22 +201,26 @@ describe('a lab is removed completely', () => {
 })
 
 describe('underlays', () => {
-  test.each(['uso', 'wire'] as const)('%s has its offloads on every device, and passes packets', async (underlay) => {
-    downAtEnd('links')
-    const lab = withLongWaits(await Lab.up({ name: 'links', ...KERNEL, underlay }))
-    const feature = async (member: string, device: string, name: string) => {
-      const shown = (await lab.exec(member, ['ethtool', '-k', device])).stdout
-      return new RegExp(`^\\s*${name}: (on|off)`, 'm').exec(shown)?.[1]
-    }
-    for (const [member, device] of [
-      ['host1', 'eth0'],
-      ['switch', 'host2'],
-    ] as const) {
-      expect(await feature(member, device, 'tx-udp-segmentation')).toBe(underlay === 'uso' ? 'on' : 'off')
-      expect(await feature(member, device, 'tx-checksumming')).toBe(underlay === 'uso' ? 'on' : 'off')
-      expect(await feature(member, device, 'tcp-segmentation-offload')).toBe('off')
-      expect(await feature(member, device, 'generic-receive-offload')).toBe(member === 'switch' ? 'off' : 'on')
-    }
-    expect(await lab.ping('pod1.1', 'pod2.1')).toMatchObject({ received: 1 })
-  })
+  test.each(['uso', 'wire'] as const)(
+    '%s has its offloads on every device, and passes packets',
+    { tags: ['ethtool'] },
+    async (underlay) => {
+      downAtEnd('links')
+      const lab = withLongWaits(await Lab.up({ name: 'links', ...KERNEL, underlay }))
+      const feature = async (member: string, device: string, name: string) => {
+        const shown = (await lab.exec(member, ['ethtool', '-k', device])).stdout
+        return new RegExp(`^\\s*${name}: (on|off)`, 'm').exec(shown)?.[1]
+      }
+      for (const [member, device] of [
+        ['host1', 'eth0'],
+        ['switch', 'host2'],
+      ] as const) {
+        expect(await feature(member, device, 'tx-udp-segmentation')).toBe(underlay === 'uso' ? 'on' : 'off')
+        expect(await feature(member, device, 'tx-checksumming')).toBe(underlay === 'uso' ? 'on' : 'off')
+        expect(await feature(member, device, 'tcp-segmentation-offload')).toBe('off')
+        expect(await feature(member, device, 'generic-receive-offload')).toBe(member === 'switch' ? 'off' : 'on')
+      }
+      expect(await lab.ping('pod1.1', 'pod2.1')).toMatchObject({ received: 1 })
+    },
+  )
 })

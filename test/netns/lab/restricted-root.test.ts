@@ -1,4 +1,5 @@
 // The lab for a root who lacks something: sbin in PATH as after a plain `su`, or what a container withholds.
+// @module-tag daemon
 import { expect, onTestFinished, test } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
 import { existingNamespaces, tearDown } from '../../../src/lab/lifecycle.ts'

@@ -1,4 +1,5 @@
 // A ping between two pods, traced on both hosts. test/long/trace/ has the faults, the other sources and the other forms.
+// @module-tag daemon
 import { expect, test } from 'vitest'
 import { labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
 import { packetLines, startTrace } from '../../support/trace/running-trace.ts'

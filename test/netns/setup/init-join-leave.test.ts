@@ -1,4 +1,7 @@
 // `init`, `join` and `leave` once, on hosts without systemd and with a real etcd. The state of a host is compared as text.
+// @module-tag root
+// @module-tag daemon
+// @module-tag etcd
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { formatToken, parseToken } from '../../../src/setup/store/token.ts'

@@ -1,4 +1,5 @@
 // The guards of a backup and of its restore, with a real etcd.
+// @module-tag etcd
 import { once } from 'node:events'
 import { existsSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'

@@ -1,5 +1,6 @@
 // Access to etcd: certificates, users, permissions, wrong addresses. Each failure names cause and remedy, and no message
 // contains a password.
+// @module-tag etcd
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

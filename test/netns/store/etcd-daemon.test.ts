@@ -1,5 +1,8 @@
 // Daemons on a real etcd: they reach each other and a plain kernel VTEP, write leases in flannel's form, and forward after a
 // start without etcd. More faults are in test/long/store/etcd-faults.long.test.ts.
+// @module-tag daemon
+// @module-tag vxlan
+// @module-tag etcd
 import { expect, test } from 'vitest'
 import {
   flannelValue,

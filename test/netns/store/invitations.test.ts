@@ -1,4 +1,5 @@
 // Invitations, with a real etcd and etcdctl: what an invited host may do, and what ends with `remove-node` and `token --disable`.
+// @module-tag etcd
 
 import { X509Certificate } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'

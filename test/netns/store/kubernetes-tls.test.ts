@@ -1,4 +1,5 @@
 // The Kubernetes store sends its token only to a server that it has verified.
+// @module-tag openssl
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:https'

@@ -1,4 +1,5 @@
 // `flannelette network` as a process, with an etcd of the operator.
+// @module-tag etcd
 import { spawnSync } from 'node:child_process'
 import { expect, test } from 'vitest'
 import { EtcdServer } from '../../support/etcd/etcd-server.ts'

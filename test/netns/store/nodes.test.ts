@@ -1,4 +1,5 @@
 // `nodes` and `remove-node` with the stores that `init` has not made. Addresses of loopback answer; the runner has no other route.
+// @module-tag openssl
 import { writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'

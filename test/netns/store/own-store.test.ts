@@ -1,4 +1,5 @@
 // The store of `init` with a real etcd: who may do what, the token, and each refusal of `join`.
+// @module-tag etcd
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'

@@ -96,7 +96,10 @@ export function describeForwarding({ name, lab: options, family, peer, checks, e
       },
     )
 
-    for (const [sentence, check] of Object.entries(checks)) test(sentence, () => check(lab(), family))
+    for (const [sentence, check] of Object.entries(checks)) {
+      const tags = check === expectKernelEntries ? [] : ['capture']
+      test(sentence, { tags }, () => check(lab(), family))
+    }
 
     if (engine) test('loses no packet that the userspace dataplane has read', () => expectBalancedEngines(lab()))
   })

@@ -3,16 +3,17 @@ import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'vitest'
-import { isInstalled } from '../../../src/host/command.ts'
 import { readPackets } from '../../../src/tools/explain/input.ts'
 import type { CapturedPacket } from '../../../src/tools/trace/capture/captured-packet.ts'
 import { readCapture } from '../../../src/tools/trace/capture/read-capture.ts'
 import { dissectFrame } from '../../../src/tools/trace/dissect/dissect.ts'
 import { isIpHeader } from '../../../src/tools/trace/dissect/frame.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
+import { unmetRequirement } from '../runner/requirements.mjs'
 
 export function needCaptureTools(context: TestContext): void {
-  if (!['tcpdump', 'tshark'].every(isInstalled)) context.skip('a program is missing: apt-get install tcpdump tshark')
+  const reason = unmetRequirement(['tcpdump', 'tshark'])
+  if (reason !== null) context.skip(reason)
 }
 
 export function captureFile(bytes: Uint8Array = new Uint8Array(0)): string {

@@ -26,18 +26,6 @@ export function pcapOf(frames: readonly Uint8Array[], linkType = LINKTYPE_ETHERN
   return Buffer.concat([header, ...records])
 }
 
-let answer: { readonly reason: string | undefined } | undefined
-
-/** `undefined` when tshark can run here, else the reason. Determined once. */
-export function whyNoTshark(): string | undefined {
-  if (answer === undefined) {
-    const { status, error } = spawnSync('tshark', ['--version'])
-    const failure = `tshark does not run here (${error?.message ?? `exit ${status}`}): apt-get install tshark`
-    answer = { reason: status === 0 ? undefined : failure }
-  }
-  return answer.reason
-}
-
 const SETTINGS = ['ip.check_checksum', 'udp.check_checksum', 'tcp.check_checksum'].flatMap((name) => [
   '-o',
   `${name}:TRUE`,

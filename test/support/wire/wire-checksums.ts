@@ -1,12 +1,11 @@
 // Every packet that a host sends under load, verified by tshark with all of its checksum checks. One captured frame is
 // damaged on purpose, which proves that the checks are on. For the short and the long suite.
 import { describe, expect, test } from 'vitest'
-import { FAMILY_NAMES, IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
+import { IP_FAMILIES, type IpFamily } from '../../../src/base/ip-family.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import { ip } from '../host/own-namespace.ts'
 import { Capture } from '../lab/capture.ts'
-import { labUnderTest } from '../lab/lab-under-test.ts'
-import { dissect, whyNoTshark } from './tshark.ts'
+import { dissect } from './tshark.ts'
 
 const CHECKSUMS = ['ip', 'udp', 'tcp', 'icmp', 'icmpv6'].map((protocol) => `${protocol}.checksum.status`)
 const MALFORMED = '_ws.malformed'
@@ -14,23 +13,17 @@ const MALFORMED = '_ws.malformed'
 const BAD = '0'
 const GOOD = '1'
 
-export interface BusyWire {
-  readonly frames: number
-  /** The family of the pods' addresses. */
-  readonly family: IpFamily
-}
+export const BUSY_LAB = { hosts: 2, pods: 2, ipv6: true, underlay: 'wire' } as const
 
-export function describeWireChecksums({ frames: wanted, family }: BusyWire): void {
-  describe(`${wanted} frames of a busy host with ${FAMILY_NAMES[family]} inside, read by tshark`, () => {
+/** `lab` has the options of {@link BUSY_LAB}. `wanted` is the number of frames for each family of the pods' addresses. */
+export function describeWireChecksums(lab: () => Lab, wanted: number): void {
+  describe.each(IP_FAMILIES)(`${wanted} frames of a busy host with %s inside, read by tshark`, (family) => {
     const ipv6 = family === 'ipv6'
-    const lab = labUnderTest({ name: `checksums${IP_VERSIONS[family]}`, hosts: 2, pods: 2, ipv6, underlay: 'wire' })
     /** IPv6 has no header checksum. */
     const headers = ipv6 ? GOOD : `${GOOD},${GOOD}`
     const echo = `${ipv6 ? 'icmpv6' : 'icmp'}.checksum.status`
 
-    test('are whole and right, except the damaged one', async (context) => {
-      const reason = whyNoTshark()
-      if (reason !== undefined) context.skip(reason)
+    test('are whole and right, except the damaged one', { tags: ['tshark', 'iperf3'] }, async () => {
       const frames = await busyFrames(lab(), wanted, family)
       expect(frames.length).toBeGreaterThanOrEqual(wanted)
       const planted = frames.findIndex((frame, index) => index > wanted / 2 && frame.length > 1000)

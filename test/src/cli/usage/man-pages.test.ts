@@ -5,10 +5,9 @@ import { expect, test } from 'vitest'
 import { commandTree, runMain } from '../../../support/commands/command-line.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
-test('each command has a page without warnings, in 80 columns, whose flags and examples can be copied', async ({
-  skip,
-}) => {
-  if (spawnSync('groff', ['--version']).error) skip('groff is not installed')
+test('each command has a page without warnings, in 80 columns, whose flags and examples can be copied', {
+  tags: ['groff'],
+}, async () => {
   const directory = join(temporaryDirectory(), 'man1')
   await runMain('man-pages', directory)
   const commands = await commandTree()

@@ -1,17 +1,13 @@
 // Trust in the server of a store, tried in real handshakes.
+// @module-tag openssl
 import { once } from 'node:events'
 import { copyFileSync, readFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import { connect, createServer } from 'node:tls'
-import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { tlsTrust } from '../../../../src/daemon/store/tls-trust.ts'
-import { isInstalled } from '../../../../src/host/command.ts'
 import { makeChain } from '../../../support/etcd/certificates.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
-
-beforeEach((context) => {
-  if (!isInstalled('openssl')) context.skip('openssl, which makes the certificates, is not installed')
-})
 
 const text = (path: string) => readFileSync(path, 'utf8')
 

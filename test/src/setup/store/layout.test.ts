@@ -8,8 +8,7 @@ vi.mock('node:fs', async (original) => ({ ...(await original<object>()), renameS
 
 const NOBODY = 65_534
 
-test('a file of the member has its owner before it gets its name', (context) => {
-  if (process.geteuid?.() !== 0) context.skip('only root can give a file to another user')
+test('a file of the member has its owner before it gets its name', { tags: ['root'] }, () => {
   const { member, config } = storePaths(temporaryDirectory())
   mkdirSync(member)
   chownSync(member, NOBODY, NOBODY)

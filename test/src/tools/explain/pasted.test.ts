@@ -6,6 +6,7 @@ import { hexOf } from '../../../../dataplane/index.ts'
 import { guessFirstHeader } from '../../../../src/tools/explain/first-header.ts'
 import { readPasted } from '../../../../src/tools/explain/pasted.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
+import { unmetRequirement } from '../../../support/runner/requirements.mjs'
 import { GOLDEN_FRAMES, goldenFrame } from '../../../support/wire/golden-frames.ts'
 import { bytesFrom } from '../../../support/wire/hex-bytes.ts'
 import { pcapOf } from '../../../support/wire/tshark.ts'
@@ -30,7 +31,7 @@ function outputOf(command: string, input: Uint8Array, { skip }: TestContext): st
   const cwd = temporaryDirectory()
   writeFileSync(`${cwd}/input`, input)
   const { status, stdout, stderr } = spawnSync('sh', ['-c', `${command} input`], { cwd, encoding: 'utf8' })
-  if (status === 127) skip(stderr)
+  if (status === 127) skip(unmetRequirement([command.split(' ')[0]]))
   expect(status, stderr).toBe(0)
   return stdout
 }

@@ -1,16 +1,12 @@
 // TLS files are checked before a connection is made; an error names flag and file.
+// @module-tag openssl
 import { createPrivateKey } from 'node:crypto'
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
-import { beforeEach, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { readTlsMaterial } from '../../../../../src/daemon/store/etcd/credentials.ts'
-import { isInstalled } from '../../../../../src/host/command.ts'
 import { makeCertificates } from '../../../../support/etcd/certificates.ts'
 import { etcdOptionsFor } from '../../../../support/etcd/etcd-harness.ts'
 import { temporaryDirectory } from '../../../../support/host/temporary-directory.ts'
-
-beforeEach((context) => {
-  if (!isInstalled('openssl')) context.skip('openssl, which makes the certificates, is not installed')
-})
 
 function files() {
   const directory = temporaryDirectory()

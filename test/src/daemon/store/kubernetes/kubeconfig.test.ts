@@ -1,4 +1,5 @@
 // The connection of the store with each form of a kubeconfig. test/k8s/ runs the same suite with kubectl.
+// @module-tag openssl
 import { text } from 'node:stream/consumers'
 import { systemClock } from '../../../../../src/base/clock.ts'
 import { inOneLine } from '../../../../../src/base/errors.ts'

@@ -8,6 +8,8 @@ const STEADY_WORKERS = 3
 const WINDOW_MS = 2000
 /** The idle time that a further file needs, in cores. */
 const MIN_IDLE_CORES = 0.3
+/** A machine that other programs keep busy never has time to spare. */
+const MAX_WAIT_MS = 300_000
 
 function idleMs(): number {
   return cpus().reduce((sum, { times }) => sum + times.idle, 0)
@@ -22,6 +24,7 @@ async function idleCores(windowMs: number): Promise<number> {
 const placeInLine = Number(process.env.VITEST_POOL_ID) - STEADY_WORKERS
 if (placeInLine > 0) {
   // Each looks for longer than the one before it, so that one idle moment does not start a file in all of them.
+  const deadline = performance.now() + MAX_WAIT_MS
   let idle = 0
-  while (idle < MIN_IDLE_CORES) idle = await idleCores(placeInLine * WINDOW_MS)
+  while (idle < MIN_IDLE_CORES && performance.now() < deadline) idle = await idleCores(placeInLine * WINDOW_MS)
 }

@@ -1,5 +1,7 @@
 // The underlay of two hosts gets a smaller MTU while their daemons run, and then its old one: device, status and subnet.env
-// follow, and no packet that fits both is lost.
+// follow, and no packet that fits both is lost. Then both hosts get another address.
+// @module-tag daemon
+// @module-tag vxlan
 import { expect, test } from 'vitest'
 import { IPV4_OVERHEAD_BYTES } from '../../../dataplane/index.ts'
 import {
@@ -15,6 +17,7 @@ import {
 } from '../../support/lab/lab-under-test.ts'
 import { SteadyPing } from '../../support/lab/steady-ping.ts'
 import { onePing } from '../../support/scenarios/size-sweep.ts'
+import { testUnderlayMove } from '../../support/scenarios/underlay-move.ts'
 
 /** The change must be followed within 5 s; the limit is three times that. */
 const LIMIT_MS = 3 * 5000
@@ -71,3 +74,5 @@ test('a userspace and a kernel host follow a smaller and a larger one, and pings
   await expect.poll(events).toEqual(HOSTS.map(() => ['mtu-changed', 'mtu-changed']))
   await expectBalanced(lab(), 'host1')
 })
+
+testUnderlayMove('a userspace and a kernel host that change their addresses at the same time', lab)

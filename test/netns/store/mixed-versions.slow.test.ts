@@ -1,4 +1,5 @@
 // A store whose members are upgraded from etcd 3.4 to 3.5, with the real programs of Debian 12 and 13.
+// @module-tag debian-etcd
 
 import { expect, test } from 'vitest'
 import type { EtcdOptions } from '../../../src/config/etcd-options.ts'

@@ -1,5 +1,6 @@
 // The backlogs of a worker on the real kernel. Addresses, ports and sizes are fixed, so no result depends on the machine.
 // @module-tag tun
+// @module-tag root
 import { describe, expect, test } from 'vitest'
 import { entryFor } from '../../support/engine/engine-pair.ts'
 import { udpPacket, viewOf } from '../../support/engine/packets.ts'

@@ -12,7 +12,7 @@ const RECORD = {
   changes: [{ kind: 'node', target: 'flannelette', netfilter: null }],
 }
 
-test('leave does not release a lease that another host has taken', { tags: ['daemon'] }, async () => {
+test('leave does not release a lease that another host has taken', { tags: ['root', 'daemon'] }, async () => {
   const [host, other] = twoHosts()
   await (await readyDaemon(host, 0)).end('SIGTERM')
   const leaseFile = `${host.store}/subnets/${readdirSync(`${host.store}/subnets`)[0]}`

@@ -3,10 +3,13 @@
 import { relative } from 'node:path'
 import { ForksPoolWorker } from 'vitest/node'
 
+const NAME = 'watched-forks'
 /** How many of its project's time limits for a test a file may be silent. */
 const TEST_TIMEOUTS = 3
 
 class WatchedWorker extends ForksPoolWorker {
+  /** Vitest gives a process a further file only if this is the name of the pool. */
+  name = NAME
   #limitMs
   #timer
 
@@ -41,4 +44,4 @@ class WatchedWorker extends ForksPoolWorker {
   }
 }
 
-export const WATCHED_POOL = { name: 'watched-forks', createPoolWorker: (options) => new WatchedWorker(options) }
+export const WATCHED_POOL = { name: NAME, createPoolWorker: (options) => new WatchedWorker(options) }

@@ -31,14 +31,14 @@ const PACKAGES = {
 }
 
 const CHECKS = {
-  // The machine's own root, who can act as another user.
+  // The machine's own root, who can act as another user, write to /etc and exceed the limits of socket buffers.
   root: checkRoot,
   tun: () => checkTun() ?? checkPrograms('sysctl'),
   vxlan: () => checkKernel('vxlan', 'ip link add probe type vxlan id 1 dstport 8472'),
   firewall: () => checkPrograms('nft', 'iptables') ?? checkKernel('nf_tables', 'nft add table inet probe'),
   // A daemon with the userspace dataplane, alone or in a lab.
   daemon: () => unmetRequirement(['tun', 'firewall', 'ping']),
-  // tcpdump changes its user when it captures.
+  tcpdump: () => checkPrograms('tcpdump') ?? checkTcpdumpUser(),
   capture: () => unmetRequirement(['root', 'tcpdump']),
   etcd: () => checkPrograms('etcd', 'etcdctl', 'openssl'),
   'debian-etcd': checkDebianEtcd,
@@ -94,6 +94,11 @@ function checkRoot() {
   } finally {
     rmdirSync(folder)
   }
+}
+
+/** As root, tcpdump changes its user even to read a file. sandbox.sh spares it that in a user namespace. */
+function checkTcpdumpUser() {
+  return isInSandbox() || process.geteuid() !== 0 ? null : checkRoot()
 }
 
 function checkTun() {

@@ -26,6 +26,14 @@ for path in /etc/default/flannelette /etc/{default,sysconfig}/flanneld; do
 done
 
 [ $# != 0 ] || exit 0
-[ "$kind" != root ] || bash "$(dirname "$0")/open-parents.sh" "$1" "$2"
+if [ "$kind" = root ]; then
+  bash "$(dirname "$0")/open-parents.sh" "$1" "$2"
+elif tcpdump=$(command -v tcpdump); then
+  # As root, tcpdump changes to a user that does not exist here. In a further user namespace it is not root, and can read files.
+  mkdir /run/wrappers
+  printf '#!/bin/sh\nexec unshare --user %q "$@"\n' "$tcpdump" >/run/wrappers/tcpdump
+  chmod 755 /run/wrappers/tcpdump
+  PATH=/run/wrappers:$PATH
+fi
 "$@" &
 wait $!

@@ -68,7 +68,7 @@ test.for([
   ['tcpdump -n -xx -r - <', 0],
   ['tcpdump -n -evv -XX -r - <', 0],
   ['tshark -n -P -x -r', 0],
-] as const)('%s', ([command, from], context) => {
+] as const)('%s', { tags: ['tcpdump', 'tshark'] }, ([command, from], context) => {
   const text = outputOf(command, pcapOf(FRAMES), context)
   const expected = FRAMES.map((bytes) => hexOf(bytes.subarray(from)))
   expect(read(text)).toEqual(expected)

@@ -16,7 +16,8 @@ test.each(SCENARIOS.filter(({ isDropped }) => !isDropped))(
 test('work that leaves garbage is noticed', async () => {
   const kept: number[][] = []
   const { collections } = await watchHeap(() => {
-    for (let i = 0; i < 2_000_000; i++) kept[i % 1000] = [i, i]
+    // From Node 24 on, the space for young objects grows to 64 MiB.
+    for (let i = 0; i < 8_000_000; i++) kept[i % 1000] = [i, i]
   })
   expect(collections).toBeGreaterThan(2)
 })

@@ -3,6 +3,7 @@
 // @module-tag vxlan
 // @module-tag ethtool
 // @module-tag iperf3
+// @module-tag socket-buffers
 import { describeForwarding, FORWARDING_CASES, isShortCase } from '../../support/scenarios/forwarding-matrix.ts'
 
 for (const row of FORWARDING_CASES) {

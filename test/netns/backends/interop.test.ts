@@ -4,6 +4,7 @@
 // @module-tag vxlan
 // @module-tag ethtool
 // @module-tag iperf3
+// @module-tag socket-buffers
 import { describeInterop, FROM_KERNEL, TO_KERNEL } from '../../support/scenarios/interop.ts'
 
 describeInterop({ underlay: 'veth', udpChecksum: true, directions: [FROM_KERNEL], measuresRates: false })

@@ -39,7 +39,9 @@ test('segments that wait in the socket are coalesced', async () => {
   expect(grown('host2', 'inbound.calls.write')).toBeLessThan(segments / 2)
 })
 
-test("the lease is flannel's, and a stream arrives intact and without a drop", async () => {
+test("the lease is flannel's, and a stream arrives intact and without a drop", {
+  tags: ['socket-buffers'],
+}, async () => {
   expect(leaseText('ipip', '10.244.1.0-24')).toBe('{"PublicIP":"192.168.56.11","PublicIPv6":null,"BackendType":"ipip"}')
   await expectTransfer(lab().endpoint('pod1.1'), lab().endpoint('pod2.1'), 8)
   await eventually(() => {

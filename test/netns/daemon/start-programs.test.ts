@@ -1,5 +1,6 @@
 // The programs that a start runs. Each costs a small host more time for the fork of the daemon than for its own work.
 // @module-tag daemon
+// @module-tag socket-buffers
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'

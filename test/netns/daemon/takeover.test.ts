@@ -1,5 +1,6 @@
 // `flannelette run --take-over` on the real kernel. Other backends and failing successors are in test/long/daemon/.
 // @module-tag daemon
+// @module-tag socket-buffers
 import { expect, test } from 'vitest'
 import { holdFileLock } from '../../../src/base/file-lock.ts'
 import { REGISTRY_DIRECTORY, readRecords } from '../../../src/model/instances/registry.ts'

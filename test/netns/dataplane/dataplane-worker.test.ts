@@ -99,7 +99,7 @@ describe.each(['offload', 'dgram', 'raw'] as const)('a worker of the %s driver',
     await expect.poll(dropped).toContainEqual(expect.objectContaining({ reason: 'vxlan-short', length: 5 }))
   })
 
-  test('survives what an unknown host sends, and counts every datagram', async () => {
+  test('survives what an unknown host sends, and counts every datagram', { tags: ['socket-buffers'] }, async () => {
     const { group, namespace, worker, pod, peer } = await runningWorker(driver)
     await group.replaceTable([entryFor(THERE)])
     const unknownHost = NamespaceSocket.udp(namespace, { to: [HERE.underlay, UNDERLAY_PORT] })

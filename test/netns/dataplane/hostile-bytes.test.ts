@@ -1,5 +1,6 @@
 // Malformed packets to the UDP port and into the TUN: the daemon keeps running and forwarding, and counts every packet.
 // @module-tag daemon
+// @module-tag socket-buffers
 import { expect, test } from 'vitest'
 import { parseMac } from '../../../dataplane/index.ts'
 import { readLink } from '../../../src/host/ip.ts'

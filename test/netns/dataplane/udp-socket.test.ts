@@ -75,7 +75,7 @@ describe('the self-test of segmented sends on this kernel', () => {
 })
 
 describe('opening a UDP socket', () => {
-  test('grants segmented sends, merged receives and a large buffer', () => {
+  test('grants segmented sends, merged receives and a large buffer', { tags: ['socket-buffers'] }, () => {
     const { opened } = harness()
     expect(opened.maxSegments).toBeGreaterThanOrEqual(63)
     expect(opened.receivesMerged).toBe(true)

@@ -3,6 +3,7 @@
 // @module-tag daemon
 // @module-tag vxlan
 // @module-tag etcd
+// @module-tag socket-buffers
 import { expect, test } from 'vitest'
 import {
   flannelValue,

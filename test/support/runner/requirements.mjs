@@ -1,11 +1,12 @@
 // What a test may need of the machine, as tags of Vitest. A test with a tag that the machine cannot satisfy is skipped, with
 // its hooks, and the summary prints the reason and the remedy. Each check returns those, or `null` if all is there.
 import { spawnSync } from 'node:child_process'
-import { chownSync, closeSync, existsSync, mkdtempSync, openSync, rmdirSync } from 'node:fs'
+import { chownSync, closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { isInSandbox } from './sandbox.mjs'
 
 const NOBODY = 65534
+const SOCKET_BUFFER_BYTES = 4 * 2 ** 20
 const AS_ROOT = 'run the tests as root, and start a container with --privileged'
 
 /** The Debian package of each program. */
@@ -33,6 +34,8 @@ const PACKAGES = {
 const CHECKS = {
   // The machine's own root, who can act as another user, write to /etc and exceed the limits of socket buffers.
   root: checkRoot,
+  // Without these a daemon warns, and loses bursts.
+  'socket-buffers': checkSocketBuffers,
   tun: () => checkTun() ?? checkPrograms('sysctl'),
   vxlan: () => checkKernel('vxlan', 'ip link add probe type vxlan id 1 dstport 8472'),
   firewall: () => checkPrograms('nft', 'iptables') ?? checkKernel('nf_tables', 'nft add table inet probe'),
@@ -99,6 +102,13 @@ function checkRoot() {
 /** As root, tcpdump changes its user even to read a file. sandbox.sh spares it that in a user namespace. */
 function checkTcpdumpUser() {
   return isInSandbox() || process.geteuid() !== 0 ? null : checkRoot()
+}
+
+/** Root may exceed the limit. Older kernels do not show it in a namespace. */
+function checkSocketBuffers() {
+  const limit = '/proc/sys/net/core/rmem_max'
+  const isLarge = existsSync(limit) && Number(readFileSync(limit, 'utf8')) >= SOCKET_BUFFER_BYTES
+  return isLarge ? null : checkRoot()
 }
 
 function checkTun() {

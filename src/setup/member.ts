@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { formatAddress } from '../../dataplane/index.ts'
 import { removeEmptyDirectory } from '../base/directories.ts'
-import { FlanneletteError, inOneLine } from '../base/errors.ts'
+import { inOneLine } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import type { EtcdOptions } from '../config/etcd-options.ts'
 import type { RunOptions } from '../config/options.ts'
@@ -97,9 +97,7 @@ async function promote(setup: HostSetup, login: EtcdOptions, { id, address }: Li
   const attempt = () =>
     promoteMember(login, id).catch((error: unknown) => {
       state = inOneLine(error)
-      if (!isWrongPassword(error)) throw error
-      state = 'the keeper of the first host has not created the login of this member'
-      throw new FlanneletteError('store-refused', state, { retryable: true, cause: error })
+      throw error
     })
   try {
     await setup.awaiting(

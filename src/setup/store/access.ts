@@ -10,7 +10,7 @@ import { decisiveError, type EtcdFailure, failureOf, storeError } from '../../da
 import type { ClientIdentity } from './client-identity.ts'
 
 export { readTlsMaterial, type TlsMaterial } from '../../daemon/store/etcd/credentials.ts'
-export { isWrongPassword } from '../../daemon/store/etcd/failure.ts'
+export { isPermissionDenied, isWrongPassword } from '../../daemon/store/etcd/failure.ts'
 export { otherEndpoints } from './members.ts'
 
 /** The values of a node's `--etcd-*` flags. The prefix is the default. */

@@ -1,17 +1,32 @@
 // Changes of etcd's list of members. Each takes a login with the role `root`, and can be repeated.
 
 import type { Etcd3, IMember } from 'etcd3'
+import { FlanneletteError } from '../../base/errors.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { setupError } from '../record.ts'
 import type { Report } from '../report.ts'
-import { retrying, withEtcd } from './access.ts'
+import { isPermissionDenied, isWrongPassword, retrying, withEtcd } from './access.ts'
 import { decimalId, hexId, type PublishedMember, publishMembers, readMembers } from './members.ts'
 
 /** etcd refuses a change of its members until all have been connected for 5 s, and an election may come on top. */
 export const SETTLE_MS = 20_000
 
-/** Makes a learner vote. @throws FlanneletteError `store-unreadable`, which is retryable, until it has caught up */
+/**
+ * Makes a learner vote. For a folder of version 0.3.0 the keeper of the first host creates the member's login only now, and in
+ * two steps: the user, then its role.
+ * @throws FlanneletteError which is retryable until the login is complete and the learner has caught up
+ */
 export async function promoteMember(login: EtcdOptions, id: string): Promise<void> {
+  try {
+    await promoteAtLeader(login, id)
+  } catch (error) {
+    if (!isWrongPassword(error) && !isPermissionDenied(error)) throw error
+    const message = 'the keeper of the first host has not created the login of this member'
+    throw new FlanneletteError('store-refused', message, { retryable: true, cause: error })
+  }
+}
+
+async function promoteAtLeader(login: EtcdOptions, id: string): Promise<void> {
   const voters = (await withEtcd(login, readMembers)).filter(({ isLearner }) => !isLearner)
   const endpoints = [...new Set([...voters.map(({ url }) => url), ...login.endpoints])]
   await withEtcd({ ...login, endpoints }, async (etcd) => {

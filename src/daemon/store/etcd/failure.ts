@@ -48,7 +48,7 @@ function loginFailure(text: string, base: Base, { username, prefix }: EtcdOption
   if (/user name is empty/.test(text)) {
     return { ...refused, why: 'it requires a user name', remedy: 'give --etcd-username and --etcd-password' }
   }
-  if (!/permission denied|PERMISSION_DENIED/.test(text)) return null
+  if (!isPermissionDenied(text)) return null
   const who = username === null ? 'without a user' : `for user "${username}"`
   return {
     ...refused,
@@ -137,6 +137,11 @@ export function decisiveError(errors: readonly unknown[]): unknown {
 /** Reads the answer of etcd, which has one status code for this and for other invalid arguments. */
 export function isWrongPassword(error: unknown): boolean {
   return /authentication failed/.test(String(error instanceof FlanneletteError ? error.cause : error))
+}
+
+/** Returns whether etcd has accepted the login, but none of the user's roles allows the call. */
+export function isPermissionDenied(error: unknown): boolean {
+  return /permission denied|PERMISSION_DENIED/.test(String(error instanceof FlanneletteError ? error.cause : error))
 }
 
 /** Returns whether etcd has refused the login, or a key to the user's role. */

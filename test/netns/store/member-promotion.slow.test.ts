@@ -1,0 +1,21 @@
+// A member that promotes itself while the keeper of the first host creates its login.
+// @module-tag etcd
+import { expect, test } from 'vitest'
+import { withEtcd } from '../../../src/setup/store/access.ts'
+import { answeringId, promoteMember } from '../../../src/setup/store/membership.ts'
+import { rootOptions } from '../../../src/setup/store/provision.ts'
+import { createOwnStore } from '../../support/etcd/own-store.ts'
+
+test('it may try again while its user is missing, and while that user has no role', async () => {
+  const root = rootOptions((await createOwnStore()).directory)
+  const id = await withEtcd(root, answeringId)
+  const login = { ...root, username: 'newcomer', password: 'secret' }
+  const pending = { retryable: true, message: expect.stringContaining('has not created the login') }
+  await expect(promoteMember(login, id)).rejects.toMatchObject(pending)
+
+  await withEtcd(root, ({ auth }) => auth.userAdd({ name: login.username, password: login.password }))
+  await expect(promoteMember(login, id)).rejects.toMatchObject(pending)
+
+  await withEtcd(root, ({ auth }) => auth.userGrantRole({ user: login.username, role: 'root' }))
+  await expect(promoteMember(login, id)).resolves.toBeUndefined()
+})

@@ -4,6 +4,7 @@ import { availableParallelism } from 'node:os'
 import { defineConfig, type TestUserConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 import { WATCHED_POOL } from './support/runner/hang-limit.mjs'
+import { PACED_POOL } from './support/runner/paced-pool.mjs'
 import { requirementTags } from './support/runner/requirements.mjs'
 
 const LONG = ['test/long/**/*.test.ts', 'test/**/*.long.test.ts']
@@ -42,7 +43,7 @@ const QUICK = { maxWorkers: Math.min(2 * availableParallelism(), 8), group: 'qui
  */
 const POOL = {
   maxWorkers: 6,
-  setupFiles: [SETUP, 'test/support/runner/wait-for-idle-cpu.ts'],
+  pool: PACED_POOL,
   expect: { poll: { timeout: 60_000 } },
   group: 'pool',
 }

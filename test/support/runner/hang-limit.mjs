@@ -7,7 +7,7 @@ const NAME = 'watched-forks'
 /** How many of its project's time limits for a test a file may be silent. */
 const TEST_TIMEOUTS = 3
 
-class WatchedWorker extends ForksPoolWorker {
+export class WatchedWorker extends ForksPoolWorker {
   /** Vitest gives a process a further file only if this is the name of the pool. */
   name = NAME
   #limitMs

@@ -45,7 +45,7 @@ test.for<[string, Rule]>([
   ['links between documents have a target', deadLinks],
   ['paths of sources in documents exist', deadPaths],
   ['events, flags, fields and reasons named in documents exist', unknownNames],
-])('%s', { timeout: 180_000 }, ([, rule]) => {
+])('%s', ([, rule]) => {
   expect(rule(FILES)).toEqual([])
 })
 

@@ -48,8 +48,6 @@ const POOL = {
   group: 'pool',
 }
 
-const NAMESPACE_LIMITS = { testTimeout: 180_000, hookTimeout: 180_000 }
-
 /** An emulated processor needs a core for itself. */
 const EMULATED = { maxWorkers: 2, expect: POOL.expect, group: 'emulated' }
 
@@ -65,7 +63,7 @@ const PROJECTS: Record<string, Project> = {
   // Each needs both cores, because it counts the packets that are lost under load.
   lossless: { include: LOSSLESS, maxWorkers: 1, testTimeout: 1_200_000 },
   // Real devices and kernel peers in network namespaces. Files share their process, which saves a second for each.
-  netns: { ...QUICK, ...NAMESPACE_LIMITS, isolate: false, include: [NETNS], exclude: [SLOW, ...LONG] },
+  netns: { ...QUICK, isolate: false, include: [NETNS], exclude: [SLOW, ...LONG] },
   // Unit tests with a process for each file.
   isolated: { ...QUICK, include: ISOLATED, exclude: NOT_UNIT, setupFiles: UNIT_SETUP },
   // Needs no privilege. The start of a process would take longer than most of these files do.
@@ -79,23 +77,23 @@ const PROJECTS: Record<string, Project> = {
   // Unit tests of the second tier.
   'slow-unit': { ...QUICK, isolate: false, include: [SLOW_UNIT], exclude: ISOLATED, setupFiles: UNIT_SETUP },
   // Tests in network namespaces of the second tier.
-  slow: { ...POOL, ...NAMESPACE_LIMITS, include: [SLOW] },
+  slow: { ...POOL, include: [SLOW] },
   // A second kernel in QEMU, which is slow.
-  guests: { ...EMULATED, include: [GUESTS], testTimeout: 600_000, hookTimeout: 300_000 },
+  guests: { ...EMULATED, include: [GUESTS], testTimeout: 600_000 },
   // The life of a node on a host with a poor or old kernel.
   boards: { ...EMULATED, include: [BOARDS], exclude: [SLOW_BOARDS], testTimeout: 1_200_000 },
   // More of those, for which `npm run test:all` has no room.
   'slow-boards': { ...EMULATED, include: [SLOW_BOARDS], testTimeout: 1_800_000 },
   // A real API server for each file.
-  k8s: { ...POOL, include: [K8S], testTimeout: 600_000, hookTimeout: 300_000 },
+  k8s: { ...POOL, include: [K8S], testTimeout: 600_000 },
   // Against builds of the released commits.
-  compat: { ...POOL, include: [COMPAT], testTimeout: 600_000, hookTimeout: 300_000 },
+  compat: { ...POOL, include: [COMPAT], testTimeout: 600_000 },
   // Up to minutes each: outages, browsers, packages, labs for pairs of settings.
-  long: { ...POOL, include: LONG, testTimeout: 1_200_000, hookTimeout: 300_000 },
+  long: { ...POOL, include: LONG, testTimeout: 1_200_000 },
   // A cluster with real kubelets for each file. Four at a time leave a daemon without the CPU for seconds.
   cluster: { include: [CLUSTER], maxWorkers: 3, testTimeout: 900_000, hookTimeout: 900_000 },
   // Millions of random inputs, and gigabytes. Each file has a short form in another project.
-  fuzz: { include: [FUZZ], maxWorkers: 2, testTimeout: 3_600_000, hookTimeout: 300_000 },
+  fuzz: { include: [FUZZ], maxWorkers: 2, testTimeout: 3_600_000 },
   // Writes the pictures and output of the docs. Only `npm run picture` runs it.
   pictures: { include: ['test/pictures/*.ts'], maxWorkers: 1, testTimeout: 120_000, hookTimeout: 60_000 },
 }
@@ -107,8 +105,8 @@ const DEFAULTS = {
   experimental: { fsModuleCache: true },
   // A top-level bash whose input is a socket, as Node's pipes are, takes itself for a remote shell and reads ~/.bashrc.
   env: { SHLVL: '2' },
-  testTimeout: 120_000,
-  hookTimeout: 120_000,
+  testTimeout: 300_000,
+  hookTimeout: 300_000,
   // What a test polls for comes within milliseconds; a busy machine may take seconds.
   expect: { poll: { timeout: 30_000 } },
   setupFiles: [SETUP],

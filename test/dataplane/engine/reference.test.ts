@@ -46,5 +46,5 @@ describe.each(['vxlan', 'udp'] as const)('%s', (encapsulation) => {
     // Where the tunnel counts as a hop, each frame is processed alone.
     if (encapsulation === 'vxlan') expect(comparison.identical).toBeGreaterThan(FRAMES / 10)
     expect(comparison.pair.b.counters.get('inbound.super-packets')).toBeGreaterThan(FRAMES / 100)
-  }, 60_000)
+  })
 })

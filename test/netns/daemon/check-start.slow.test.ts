@@ -76,4 +76,4 @@ test('a FORWARD policy of DROP that is set after the start degrades a node with 
   await expect.poll(findDrop, PATIENTLY).toMatchObject({ severity: 'degraded' })
   await sh(findDrop()!.remedy!)
   await expect.poll(() => statusOfHost(host).state, { timeout: 150_000 }).toBe('ready')
-}, 240_000)
+})

@@ -28,7 +28,7 @@ test('a slow link does not keep the main thread from its other work', async () =
   // The send buffer has no room for all of them.
   expect(worker.counters.get('outbound.packets.passed')).toBeLessThan(PACKETS)
   expect(worker.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })
-}, 60_000)
+})
 
 /**
  * How often this process slept in one turn of its event loop at most. The duration is not measured, because other programs

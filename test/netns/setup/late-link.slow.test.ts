@@ -76,7 +76,7 @@ test('neither tunnel nor store leaves a link that is late or gone, until the ope
   await host.sh(VPN_DOWN)
   await untilKeeperSays('bring vpn0 up')
   await expectTunnelAt('192.0.2.2')
-}, 300_000)
+})
 
 test('a VPN that keeps its address and loses its route sends nothing by the default route', async () => {
   const [first, host] = await makeHosts()
@@ -98,7 +98,7 @@ add rule ip leaks out oifname "eth0" ip daddr 10.8.0.1 counter'`)
   await node.interrupt()
   expect(await host.command('leave --yes')).toMatchObject({ exitCode: 0 })
   expect(await host.sh('ip route')).not.toContain('unreachable')
-}, 300_000)
+})
 
 test('a restore on a new host keeps store and tunnel in the VPN of the lost host', async () => {
   const [first, host] = await makeHosts()
@@ -109,4 +109,4 @@ test('a restore on a new host keeps store and tunnel in the VPN of the lost host
   const restored = await host.startNode(`init --restore ${file}`)
   expect(restored.output.stdout).toContain('join 10.8.0.2 ')
   expect((await readStatus(host)).lease).toMatchObject({ publicIp: '10.8.0.2' })
-}, 300_000)
+})

@@ -6,7 +6,7 @@ import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const ETCDCTL = `. ${STORE_DIRECTORY}/etcdctl.env && etcdctl --command-timeout 20s --dial-timeout 20s`
 
-test('a member without a login stays when its node leaves, and the cure removes it', { timeout: 300_000 }, async () => {
+test('a member without a login stays when its node leaves, and the cure removes it', async () => {
   const [first, second] = await twoPrivateHosts()
   const folder = `${temporaryDirectory()}/second`
   const join = joinLineIn((await first.startNode('init')).output.stdout)

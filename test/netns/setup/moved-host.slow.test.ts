@@ -71,4 +71,4 @@ test('a host keeps its lease at another address, and neither the start nor leave
   await readdress(host, 21)
   expect((await host.command('leave --yes')).exitCode).toBe(0)
   expect(await readKeys()).not.toContain(subnet.replace('/', '-'))
-}, 300_000)
+})

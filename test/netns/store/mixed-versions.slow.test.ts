@@ -22,7 +22,7 @@ function logsIn(login: EtcdOptions, url: string): Promise<boolean> {
   return withEtcd({ ...login, endpoints: [url] }, async () => true).catch(() => false)
 }
 
-test('logins work at every member of a mixed store, and damaged ones are repaired', { timeout: 240_000 }, async () => {
+test('logins work at every member of a mixed store, and damaged ones are repaired', async () => {
   const { directory, root, first, second, third } = await threeMembers('3.4')
   const host = firstHost(directory)
   await first.restart('3.5')

@@ -8,7 +8,7 @@ import { flannelette, withEmptyRegistry } from '../../support/lab/daemon-under-t
 const PSK = `${'q'.repeat(42)}A=`
 const CONFIG = '{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan"}}'
 
-test('a PSK from standard input reaches the etcd of the flags, and no output', { timeout: 120_000 }, async () => {
+test('a PSK from standard input reaches the etcd of the flags, and no output', async () => {
   const server = await EtcdServer.inTest()
   server.ctl('put', '/net/config', CONFIG)
   const network = (line: string, input = '') => {

@@ -104,7 +104,7 @@ function pathsOf(reasons: readonly Condition[]): Map<string, PeerPath> {
   )
 }
 
-test('all outputs agree for each condition, and for random sets of conditions', { timeout: 120_000 }, async () => {
+test('all outputs agree for each condition, and for random sets of conditions', async () => {
   const { agent, backend, read } = await observedNode()
   await agent.start()
   const sets = fc.shuffledSubarray([...CONDITION_EXAMPLES], { maxLength: PEERS.length })

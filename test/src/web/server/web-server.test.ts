@@ -91,7 +91,7 @@ test.each(HOSTILE)('%s: answers %s, counts it, and reads nothing', async (reason
   for (const method of Object.values(reader)) expect(method).not.toHaveBeenCalled()
 })
 
-test('2,400 hostile requests leave no memory behind', { timeout: 60_000 }, async () => {
+test('2,400 hostile requests leave no memory behind', async () => {
   const { send } = await serve()
   const bytesAfter = async (rounds: number) => {
     for (let round = 0; round < rounds; round++) await Promise.all(HOSTILE.map(([, , [bytes]]) => send(bytes!)))

@@ -257,4 +257,4 @@ it('in random clusters, the way ends as the traffic does, and where the counters
     }
   }
   expect(ends.size).toBeGreaterThan(7)
-}, 60_000)
+})

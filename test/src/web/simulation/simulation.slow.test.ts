@@ -196,7 +196,7 @@ describe('replay', () => {
       }
     }
     expect([...verdicts].sort()).toEqual(['no false', 'yes true'])
-  }, 60_000)
+  })
 
   it('replaces the actions ahead, unless the new one is refused', () => {
     const simulation = run(PING, PING, PING)

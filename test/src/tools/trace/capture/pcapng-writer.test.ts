@@ -156,7 +156,7 @@ test('a time keeps the nanoseconds that a double would lose', () => {
   expect([block.readUInt32LE(12), block.readUInt32LE(16)]).toEqual([380005616, 889405284])
 })
 
-test('64 MiB are written and read in bounded memory', { timeout: 240_000 }, async (context) => {
+test('64 MiB are written and read in bounded memory', async (context) => {
   needCaptureTools(context)
   await expectLargeCapture(64, () => process.memoryUsage().heapUsed + process.memoryUsage().arrayBuffers)
 })

@@ -127,7 +127,8 @@ test('the drop-in removes the old command before it sets the new one', () => {
 })
 
 test('systemd accepts the unit, and flanneld’s unit with the drop-in', (context) => {
-  if (spawnSync('systemd-analyze', ['--version']).error !== undefined) context.skip('no systemd-analyze here')
+  if (spawnSync('systemd-analyze', ['--version']).error !== undefined)
+    context.skip('systemd-analyze is missing; on Debian: apt-get install systemd')
   const directory = temporaryDirectory()
   const own = join(directory, 'flannelette.service')
   writeFileSync(own, read(UNITS[0]!))

@@ -40,7 +40,7 @@ test('the file is not tried for a daemon that has started with it, or for anothe
   expect(await obstaclesOf(path, null, 'flanneld')).toBe('')
 })
 
-test('a TCP port is an obstacle unless the running daemon holds it', async () => {
+test('a TCP port is an obstacle unless the running daemon holds it', { tags: ['ip'] }, async () => {
   const server = createServer().listen({ host: '127.0.0.1', port: 0 })
   onTestFinished(() => void server.close())
   await once(server, 'listening')

@@ -56,7 +56,11 @@ export function dissect(frames: readonly Uint8Array[], fields: readonly string[]
   if (run.status !== 0) throw new Error(`tshark: ${run.stderr}`)
   const lines = run.stdout.split('\n').slice(0, frames.length)
   return lines.map((line) => {
-    const columns = line.split(';')
+    // The tshark of Debian 13 prints a flag as a word, that of Debian 12 as a digit.
+    const columns = line
+      .replace(/\bTrue\b/g, '1')
+      .replace(/\bFalse\b/g, '0')
+      .split(';')
     return new Map(
       fields.map((field, index) => [field, (columns[index] ?? '').split(',').filter((text) => text !== '')]),
     )

@@ -206,8 +206,8 @@ done
 (cd "$out" && sha256sum "${files[@]}" >SHA256SUMS)
 du -h "${files[@]/#/$out/}" "$out/SHA256SUMS"
 if [ -n "$why_no_node" ]; then
-  printf 'dist: %s\n' "$why_no_node" "so these packages run on the host's Node; on Debian 13, apt-get installs it with the .deb" \
-    "for hosts with an older Node, such as Debian 12, $OTHER_RUNTIME" >&2
+  printf 'dist: %s\n' "these packages run on the host's Node; on Debian 13, apt-get installs it with the .deb" \
+    "they have no Node of their own, because $why_no_node" "for hosts with an older Node, such as Debian 12, $OTHER_RUNTIME" >&2
 fi
 for runtime in "${runtimes[@]}"; do
   bash "$HERE/check-node.sh" "$runtime" "$(date -u +%F)"

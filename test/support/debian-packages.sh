@@ -4,6 +4,8 @@
 #
 #   debian-packages.sh PACKAGE…
 set -euo pipefail
+# dpkg needs sbin, which root lacks after a plain `su`.
+PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
 
 # Debian's packages ask this program whether they may start a service.
 POLICY=/usr/sbin/policy-rc.d

@@ -94,9 +94,11 @@ install_packages() { # pairs…
   packages=$(missing_packages "$@")
   [ -n "$packages" ] || return 0
   if ! command -v apt-get >/dev/null; then
-    remedy='there is no apt-get, so install them with your own package tool'
+    remedy="there is no apt-get, so install the equivalents of these Debian packages: $packages"
   elif ! is_root; then
     remedy="ask the administrator: apt-get install $packages"
+    # apt-get alone would start etcd.
+    [ "$MODE" = demo ] || remedy="ask the administrator: bash test/support/debian-packages.sh $packages"
   else
     report "installing Debian packages: $packages"
     # shellcheck disable=SC2086 — the list is split on purpose
@@ -106,7 +108,7 @@ install_packages() { # pairs…
     remedy='see the words of apt-get above; is there a network?'
   fi
   can_run_without_packages || fail "missing: $packages (Debian package names)" "$remedy"
-  report "going on without $packages; $remedy"
+  report "going on without some programs; $remedy"
 }
 
 can_run_without_packages() {
@@ -148,7 +150,7 @@ try_raw_socket() { # where it cannot be built, the tests of the raw driver are l
   if has_raw_socket || [ -e "$refused" ]; then return 0; fi
   for tool in python3 make g++; do
     if ! command -v "$tool" >/dev/null; then
-      report "no $tool: raw-socket is not built, and the tests of the raw driver are left out"
+      report "no $tool: raw-socket is not built; for the tests of the raw driver, install python3, make and g++"
       return 0
     fi
   done

@@ -81,7 +81,8 @@ function isInstalled(program) {
 function checkPrograms(...programs) {
   if (programs.every(isInstalled)) return null
   const missing = Object.keys(PACKAGES).filter((program) => !isInstalled(program))
-  return `programs are missing; on Debian: apt-get install ${missing.map((program) => PACKAGES[program]).join(' ')}`
+  const packages = missing.map((program) => PACKAGES[program]).join(' ')
+  return `programs are missing; on Debian, as root: bash test/support/debian-packages.sh ${packages}`
 }
 
 function checkRoot() {

@@ -89,7 +89,8 @@ describe('hosts with a tunnel of each family', () => {
       }))
       expect(kernelEntries(namespace, family, device)).toEqual(expectedEntries(peers, family))
     }
-    expect(ipOn(lab(), 'host3', '-d', 'link', 'show', 'flannel-v6.1')).toMatch(/ noudp6zerocsumtx noudp6zerocsumrx /)
+    const [link] = JSON.parse(ipOn(lab(), 'host3', '-json', '-d', 'link', 'show', 'flannel-v6.1'))
+    expect(link.linkinfo.info_data).toMatchObject({ udp_zero_csum6_tx: false, udp_zero_csum6_rx: false })
   })
 
   test('have the configured dataplane, or the one that `auto` chose, for both families', () => {

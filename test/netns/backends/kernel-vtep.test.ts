@@ -67,7 +67,7 @@ describe('two kernel VTEPs', () => {
     await two.setPeers([lease(1)])
     expect(pendingIn(one.report().paths)).toEqual({})
     expect(await answered(first, '10.244.2.0', 1)).toBe(1)
-    expect(shown(second, '-d', 'link', 'show', 'flannel.1')).toContain('noudpcsum')
+    expect(shown(second, '-json', '-d', 'link', 'show', 'flannel.1')).toContain('"udp_csum":false')
   })
 })
 
@@ -184,7 +184,7 @@ describe('the device', () => {
     const [first] = joinedNamespaces()
     await startIn(first, 1, { udpChecksum: true })
     await startIn(first, 1, { udpChecksum: false })
-    expect(shown(first, '-d', 'link', 'show', 'flannel.1')).toContain('noudpcsum')
+    expect(shown(first, '-json', '-d', 'link', 'show', 'flannel.1')).toContain('"udp_csum":false')
   })
 
   test('is removed on request', async () => {

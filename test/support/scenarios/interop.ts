@@ -69,8 +69,8 @@ export function describeInterop(options: InteropOptions): void {
     const lab = labUnderTest({ name, pods: 1, kernel: ['host2'], underlay, ipv6, udpChecksum, daemonArguments })
 
     test('has the kind of outer checksum that was configured', () => {
-      const link = ipOn(lab(), 'host2', '-d', 'link', 'show', 'flannel.1')
-      expect(link.match(/\b(no)?udpcsum\b/)?.[0]).toBe(checksum)
+      const [link] = JSON.parse(ipOn(lab(), 'host2', '-json', '-d', 'link', 'show', 'flannel.1'))
+      expect(link.linkinfo.info_data.udp_csum).toBe(udpChecksum)
     })
 
     test('every ping between its pods and those of the other nodes is answered', () =>

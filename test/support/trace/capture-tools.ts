@@ -38,6 +38,14 @@ export function tsharkFields(
   return toolLines(argv, env).map((line) => line.split('\t'))
 }
 
+/** Returns the columns of a profile by their titles. The tshark of Debian 13 does not offer these as fields. */
+export function tsharkColumns(file: string, profile: string): Record<string, string[]> {
+  const summary = toolLines(['tshark', '-r', file, '-T', 'psml'], { WIRESHARK_CONFIG_DIR: profile }).join('')
+  const cellsOf = (row: string) => [...row.matchAll(/<section>(.*?)<\/section>/g)].map((match) => match[1]!)
+  const [titles = [], ...packets] = summary.split('<packet>').map(cellsOf)
+  return Object.fromEntries(titles.map((title, column) => [title, packets.map((cells) => cells[column]!)]))
+}
+
 /** Adds the packets to `packets`, where they remain after an error. */
 export async function readAll(chunks: Iterable<Uint8Array>, packets: CapturedPacket[] = []): Promise<CapturedPacket[]> {
   for await (const packet of readCapture(chunks, 'the file')) packets.push(packet)

@@ -15,6 +15,7 @@ import {
   needCaptureTools,
   readAll,
   toolLines,
+  tsharkColumns,
   tsharkFields,
 } from '../../../../support/trace/capture-tools.ts'
 import { expectLargeCapture } from '../../../../support/trace/large-capture.ts'
@@ -70,14 +71,6 @@ test('tshark with the profile, and tcpdump, show a ping at four capture points a
     'eth.dst': macs(onB.node),
     'ip.dst_host': ['pod-b', 'b|pod-b', 'b|pod-b', 'pod-b', '10.244.9.9'],
     'ip.checksum.status': [1, '1|1', '1|1', 1, 1],
-    '_ws.col.VNI': ['', 1, 1, '', ''],
-    '_ws.col.Verdict': [
-      `step=tun-read peer=b ${gen}`,
-      `step=send verdict=sent peer=b ${gen}`,
-      `step=receive peer=a ${gen}`,
-      `step=tun-write verdict=delivered peer=a ${gen}`,
-      `step=tun-read verdict=dropped reason=no-route ${gen}`,
-    ],
     '_ws.malformed': Array(5).fill(''),
   }
   const rows = tsharkFields(['--color', '-o', 'ip.check_checksum:TRUE', '-r', file], Object.keys(expected), {
@@ -91,6 +84,16 @@ test('tshark with the profile, and tcpdump, show a ping at four capture points a
       )
       .toEqual(values.map(String))
   }
+  expect(tsharkColumns(file, profile)).toMatchObject({
+    VNI: ['', '1', '1', '', ''],
+    Verdict: [
+      `step=tun-read peer=b ${gen}`,
+      `step=send verdict=sent peer=b ${gen}`,
+      `step=receive peer=a ${gen}`,
+      `step=tun-write verdict=delivered peer=a ${gen}`,
+      `step=tun-read verdict=dropped reason=no-route ${gen}`,
+    ],
+  })
   expect(toolLines(['tcpdump', '-nr', file]).filter((line) => line.includes('echo request'))).toHaveLength(5)
   const summary = toolLines(['capinfos', file]).join('\n')
   expect(summary).toMatch(/application: +flannelette \d.*-d udp.port==8472,vxlan.*OTV/s)

@@ -6,7 +6,7 @@ import { readOffsetDump } from './offset-dump.ts'
 
 /** Each returns no packet for text in another form. The more distinctive forms come first. */
 const FORMS: Readonly<Record<string, (lines: readonly string[]) => Uint8Array[]>> = {
-  'hex dump': readOffsetDump,
+  'hex dump': (lines) => readOffsetDump(withoutDerivedData(lines)),
   'byte array': readArrays,
   'escaped string': readStrings,
   'hex digits': readDigits,
@@ -35,6 +35,20 @@ export function readPasted(text: string): { readonly form: string; readonly pack
     text.trim() === '' ? 'the input is empty' : `found no packet in "${sanitize(text.trim(), 40)}"`,
     'give a capture file, the output of tcpdump, a hex dump, hex digits or base64',
   )
+}
+
+/** Behind a frame, `tshark -x` prints what it has reassembled or decoded, each under a title. Those bytes are no packet. */
+function withoutDerivedData(lines: readonly string[]): string[] {
+  const kept: string[] = []
+  let section: 'none' | 'frame' | 'derived' = 'none'
+  for (const line of lines) {
+    const title = /^(.+) \(\d+ bytes?\):$/.exec(line)?.[1]
+    if (line === '') section = 'none'
+    else if (title === 'Frame') section = 'frame'
+    else if (title !== undefined && section === 'frame') section = 'derived'
+    if (section !== 'derived') kept.push(line)
+  }
+  return kept
 }
 
 /** `{ 0x45, 0x00 }` of C and Go, `[69, 0]` of Go, Rust and JSON, and the lines of gdb's `x/xb`. */

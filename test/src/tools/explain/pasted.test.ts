@@ -124,3 +124,10 @@ test.each([
 
 test('admits a guess', () =>
   expect(guessFirstHeader(Buffer.from('Every byte of this is text, not a header.')).certainty).toBe('guess'))
+
+test('what tshark has reassembled is no packet', (context) => {
+  const dump = (bytes: Uint8Array) => outputOf('od -Ax -tx1', bytes, context)
+  const frame = `Frame (${PING.length} bytes):\n${dump(PING)}`
+  const text = `${frame}Reassembled IPv4 (${AWKWARD.length} bytes):\n${dump(AWKWARD)}\n${dump(PING)}`
+  expect(read(text)).toEqual([hexOf(PING), hexOf(PING)])
+})

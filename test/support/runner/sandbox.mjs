@@ -16,6 +16,7 @@ const SANDBOXES = [
 ]
 /** Variables of the caller that would configure the programs under test. */
 const HIDDEN_VARIABLES = /^(FLANNELD_|FLANNELETTE_(?!TEST_)|ETCD|KUBE|AWS_|NODE_NAME$|NOTIFY_SOCKET$|\w+_PROXY$)/i
+const DISPLAY_VARIABLES = /^(LC_\w+|LANGUAGE|COLUMNS|FORCE_COLOR)$/
 
 export function isInSandbox() {
   return process.env[INSIDE] !== undefined
@@ -24,6 +25,10 @@ export function isInSandbox() {
 /** Gives the tests the same environment, whoever starts them. */
 export function cleanEnvironment() {
   for (const name of Object.keys(process.env)) if (HIDDEN_VARIABLES.test(name)) delete process.env[name]
+  // Commands choose their signs, colours and width by these.
+  for (const name of Object.keys(process.env)) if (DISPLAY_VARIABLES.test(name)) delete process.env[name]
+  process.env.LANG = 'C.UTF-8'
+  process.env.TERM = 'xterm'
   // With extra certificates every Node process parses all certificates at its start, for a network that tests do not use.
   delete process.env.NODE_EXTRA_CA_CERTS
   // An ordinary user has no sbin in PATH, and neither has root after a plain `su`.

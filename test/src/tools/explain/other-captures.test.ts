@@ -89,6 +89,12 @@ function layersOf({ headers }: Explanation): string[] {
   return headers.map(({ layer }) => layer).filter((layer) => Object.values(NAMES).includes(layer))
 }
 
+/** The tshark of Debian 13 decodes the IP header behind MPLS, but leaves it out of `frame.protocols`. */
+function layersIn(protocols: string): string[] {
+  const complete = protocols.replace('mpls:icmpv6', 'mpls:ipv6:icmpv6').replace(/mpls:(icmp|udp)/, 'mpls:ip:$1')
+  return complete.split(':').flatMap((name) => NAMES[name] ?? [])
+}
+
 async function expectAsTshark(file: Uint8Array): Promise<Explanation[]> {
   const ours = await explained(file)
   const theirs = tsharkFields(
@@ -101,8 +107,7 @@ async function expectAsTshark(file: Uint8Array): Promise<Explanation[]> {
       .map((header) => fieldValue(header, name))
       .join('|')
   const packets = theirs.map(
-    ([number, protocols, ...fields]) =>
-      [Number(number), protocols!.split(':').flatMap((name) => NAMES[name] ?? []), ...fields] as const,
+    ([number, protocols, ...fields]) => [Number(number), layersIn(protocols!), ...fields] as const,
   )
   expect(
     ours.map((one) => [one.number, layersOf(one), values(one, 'IPv4', 'source'), values(one, 'VXLAN', 'vni')]),

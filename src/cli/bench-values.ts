@@ -4,12 +4,16 @@ import { basename, resolve } from 'node:path'
 import { InvalidArgumentError, Option } from 'commander'
 import { CONTESTANTS, type Contestant } from '../lab/bench/contestants.ts'
 import { MATCH_CONTESTANTS } from '../lab/bench/match.ts'
-import { APPLICATION_LOADS, MEASURE_NAMES, type MeasureName } from '../lab/bench/measures.ts'
+import { APPLICATION_LOADS, CLIENT_LOADS, MEASURE_NAMES, type MeasureName } from '../lab/bench/measures.ts'
 import { OTHER_OVERLAYS, type OtherOverlay } from '../lab/bench/peers/replace-daemons.ts'
 import type { BenchServer } from '../lab/bench/remote.ts'
 
 /** The command line of every version, in a clone and in a package. */
 const MAIN_IN_BUILD = 'dist/src/main.js'
+const MEASURE_GROUPS: Readonly<Record<string, readonly MeasureName[]>> = {
+  apps: APPLICATION_LOADS,
+  clients: CLIENT_LOADS,
+}
 
 export function listOf<T>(parse: (word: string) => T): (text: string) => T[] {
   return (text) => [...new Set(text.split(','))].map(parse)
@@ -29,8 +33,8 @@ export function someOf(flags: string, about: string, known: readonly string[]): 
 
 export function parseMeasures(text: string): MeasureName[] | 'all' {
   if (text === 'all') return text
-  const words = listOf((word) => oneOf(word, [...MEASURE_NAMES, 'apps']))(text)
-  return [...new Set(words.flatMap((word) => (word === 'apps' ? APPLICATION_LOADS : (word as MeasureName))))]
+  const words = listOf((word) => oneOf(word, [...MEASURE_NAMES, ...Object.keys(MEASURE_GROUPS)]))(text)
+  return [...new Set(words.flatMap((word) => MEASURE_GROUPS[word] ?? (word as MeasureName)))]
 }
 
 /** The kernel's names have at most 15 characters (`TCP_CA_NAME_MAX`). */

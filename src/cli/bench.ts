@@ -63,7 +63,7 @@ const PROGRESS_MS = 10_000
 export function benchCommand(output: Writers, exit: (code: number) => void): CliCommand {
   return new CliCommand('bench')
     .description('measure kernel VXLAN and flannelette side by side')
-    .example('flannelette bench', 'measure the standard set, in about 25 minutes')
+    .example('flannelette bench', 'measure the standard set, in about 30 minutes')
     .example('flannelette bench --measure apps', 'compare nginx and redis, in about 3 minutes')
     .example('flannelette bench --measure tcp', 'compare one TCP stream, in half a minute')
     .note('Without a command it runs `bench run`; `flannelette bench run --help` lists the flags.')
@@ -97,7 +97,7 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
     )
     .option(
       '--measure <names>',
-      `what is measured: ${MEASURE_NAMES.join(', ')}; apps for the loads of applications, or all`,
+      `what is measured: ${MEASURE_NAMES.join(', ')}; apps for http-1k to tcp-ping, clients for postgres-1 to redis-4k, or all`,
       parseMeasures,
     )
     .option(

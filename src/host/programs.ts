@@ -48,6 +48,7 @@ const ROWS: readonly (readonly [debianPackage: string, neededBy: string, names: 
   ['wrk', 'bench --measure apps', 'wrk'],
   ['redis-server', 'bench --measure apps', 'redis-server'],
   ['redis-tools', 'bench --measure apps', 'redis-benchmark'],
+  ['postgresql', 'two measures of bench', 'postgres initdb pgbench'],
   ['util-linux', 'bench --measure apps', 'setsid'],
   ['linux-perf', 'npm run bench:profile', 'perf'],
   ['git', 'nothing: without it a result of bench names no commit', 'git'],

@@ -32,6 +32,7 @@ CLUSTER_COMMANDS='git:git containerd:containerd runc:runc buildah:buildah mmdebs
 # Without a Chinese font, browsers draw boxes of another width.
 BROWSER_COMMANDS='chromium:chromium /usr/share/fonts/truetype/wqy/wqy-microhei.ttc:fonts-wqy-microhei'
 BENCH_COMMANDS='sockperf:sockperf nginx:nginx wrk:wrk redis-server:redis-server redis-benchmark:redis-tools'
+BENCH_COMMANDS+=' pg_ctlcluster:postgresql'
 LONG_COMMANDS="$BENCH_COMMANDS git:git nebula:nebula ovs-vswitchd:openvswitch-switch"
 LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish'
 LONG_COMMANDS+=" $BROWSER_COMMANDS firefox-esr:firefox-esr"

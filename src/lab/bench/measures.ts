@@ -2,25 +2,22 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { BlastResult, RequestsResult } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { parseReport, summarize } from '../iperf.ts'
-import { APPLICATION_MEASURES } from './applications.ts'
+import { APPLICATION_MEASURES, CLIENT_MEASURES } from './applications/loads.ts'
+import { onGigabitLink } from './lab-path.ts'
 import { watchCpu } from './machine.ts'
-import { type EndResponder, flowPorts, LOAD_PORTS, loadProgram, type ResponderKind } from './responders.ts'
+import { flowPorts, LOAD_PORTS, loadProgram } from './responders.ts'
 import { quantile, type RoundFigures } from './result.ts'
-import { besideBusyProcesses, type Measure, runClient, type TestPath, withCost } from './round.ts'
+import { besideBusyProcesses, type Measure, responding, runClient, type TestPath, withCost } from './round.ts'
+import { type Clients, duringBulk, streams } from './streams.ts'
 
 /** Milliseconds for the last datagrams to arrive. */
 const IN_FLIGHT_MS = 100
-/** Milliseconds for a TCP stream to fill the queues. */
-const BULK_LEAD_MS = 300
 /** Trials of the search for the highest rate without loss; the result is within 1/16 of the peak. */
 const SEARCH_TRIALS = 5
 /** An idle round is this much longer than others, to include the daemon's periodic checks. */
 const IDLE_LENGTH = 5
 const PING_INTERVAL_SECONDS = 0.02
 
-/** The arguments of each iperf3. */
-type Clients = readonly (readonly string[])[]
 /** iperf3 before 3.16 has one thread, which would limit the kernel's VXLAN to one core. */
 const MANY_STREAMS: Clients = Array(4).fill(['--parallel=16'])
 
@@ -68,6 +65,13 @@ const TABLE = {
     programs: ['ping'],
     round: streamBesidePing,
   },
+  ...CLIENT_MEASURES,
+  'tcp-gigabit': {
+    title: 'TCP, 1 stream on 1 Gbit/s',
+    figure: 'cpuPerGbit',
+    needsLab: true,
+    round: (path, seconds) => onGigabitLink(path.lab!, () => streams(path, seconds, [[]])),
+  },
   idle: { title: 'idle daemon', figure: 'daemonCpuPercent', length: IDLE_LENGTH, round: idle },
 } satisfies Record<string, Measure>
 
@@ -76,43 +80,8 @@ export const MEASURES: Readonly<Record<MeasureName, Measure>> = TABLE
 export const MEASURE_NAMES = Object.keys(TABLE) as readonly MeasureName[]
 /** What `--measure apps` stands for. */
 export const APPLICATION_LOADS = [...Object.keys(APPLICATION_MEASURES), 'tcp-ping'] as readonly MeasureName[]
-
-/** Runs `use` while the responders listen. */
-async function responding<T>(
-  path: TestPath,
-  kinds: readonly ResponderKind[],
-  use: (ends: EndResponder[]) => Promise<T>,
-) {
-  const ends: EndResponder[] = []
-  try {
-    for (const kind of kinds) ends.push(await path.respond(kind))
-    return await use(ends)
-  } finally {
-    await Promise.allSettled(ends.map((end) => end()))
-  }
-}
-
-/** Runs one iperf3 for each list of arguments. */
-function streams(path: TestPath, seconds: number, clients: Clients) {
-  const servers = clients.map((_, index) => `iperf3-${index}` as ResponderKind)
-  const transfer = async (words: readonly string[], index: number) => {
-    const argv = ['iperf3', '-c', path.address, '-p', LOAD_PORTS.iperf3 + index, '-t', seconds, '-i', 0, '--json']
-    const output = await runClient(path, seconds, [...argv, '--connect-timeout=5000', ...words])
-    return summarize(parseReport(output) ?? {}, false)
-  }
-  return responding(path, servers, async () => {
-    const { outcome, ...cost } = await withCost(path, () => Promise.all(clients.map(transfer)))
-    const gbit = outcome.reduce((sum, { bytes }) => sum + (bytes * 8) / 1e9, 0)
-    // Several clients do not start at the same moment, so the sum of their rates would be too high.
-    const gbitPerSecond = gbit / (outcome.length === 1 ? outcome[0]!.seconds : cost.seconds)
-    return {
-      gbitPerSecond,
-      cpuPerGbit: cost.machineSeconds / gbit,
-      daemonCpuPerGbit: cost.daemonSeconds / gbit,
-      ...cost.counts,
-    }
-  })
-}
+/** What `--measure clients` stands for. */
+export const CLIENT_LOADS = Object.keys(CLIENT_MEASURES) as readonly MeasureName[]
 
 /** The machine's CPU time says nothing here: all cores are busy. */
 async function streamOnBusyHost(path: TestPath, seconds: number): Promise<RoundFigures> {
@@ -177,19 +146,6 @@ async function requests(path: TestPath, verb: 'ask' | 'connect', seconds: number
 
 function roundTrips(path: TestPath, seconds: number): Promise<RoundFigures> {
   return responding(path, ['requests'], () => requests(path, 'ask', seconds))
-}
-
-/** Runs `probe`, which takes `seconds`, in the middle of a bulk transfer. Adds the rate of the transfer to its figures. */
-async function duringBulk(
-  path: TestPath,
-  seconds: number,
-  clients: Clients,
-  probe: () => Promise<RoundFigures>,
-): Promise<RoundFigures> {
-  const bulk = streams(path, seconds + 1, clients)
-  const times = pause(BULK_LEAD_MS).then(probe)
-  await Promise.allSettled([bulk, times])
-  return { ...(await times), gbitPerSecond: (await bulk).gbitPerSecond }
 }
 
 function roundTripsUnderBulk(path: TestPath, seconds: number, clients: Clients): Promise<RoundFigures> {

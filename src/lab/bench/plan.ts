@@ -6,6 +6,7 @@ import { isInstalled } from '../../host/command.ts'
 import { PROGRAMS } from '../../host/programs.ts'
 import { LAB_BACKEND_ROWS } from '../backends.ts'
 import type { UnderlayKind } from '../plan.ts'
+import { postgresProgram } from './applications/postgres.ts'
 import { type BenchSetting, CONTESTANTS, type Contestant, type OpenContestant, openInLab } from './contestants.ts'
 import { MEASURE_NAMES, MEASURES, type MeasureName } from './measures.ts'
 import type { OtherOverlay } from './peers/replace-daemons.ts'
@@ -48,7 +49,8 @@ function installedContestants(): string[] {
 }
 
 function missingPrograms(measure: MeasureName): string[] {
-  return MEASURES[measure].programs?.filter((program) => !isInstalled(program)) ?? []
+  const pathOf = (program: string) => (program === 'postgres' ? postgresProgram(program) : program)
+  return MEASURES[measure].programs?.filter((program) => !isInstalled(pathOf(program))) ?? []
 }
 
 /** Returns the measures whose programs are installed, and one error that names the packages for all the others. */
@@ -63,7 +65,7 @@ function checkPrograms(measures: readonly MeasureName[]): { runnable: MeasureNam
   return { runnable, error: new FlanneletteError('host-command', message, { remedy }) }
 }
 
-/** A measure that the user has named must be possible; `all` stands for those that are. */
+/** A measure that the user has named must be possible, but PostgreSQL is optional beside other measures. `all` stands for those that are. */
 function selectMeasures(wanted: readonly MeasureName[] | 'all', hasLabs: boolean, warn: Warn): MeasureName[] {
   const fitsPath = (name: MeasureName) => hasLabs || !MEASURES[name].needsLab
   if (wanted === 'all') {
@@ -74,7 +76,10 @@ function selectMeasures(wanted: readonly MeasureName[] | 'all', hasLabs: boolean
   const unfit = wanted.find((name) => !fitsPath(name))
   if (unfit !== undefined) throw usageError(`${unfit} is measured in labs only`, 'leave out --between or that measure')
   const { runnable, error } = checkPrograms(wanted)
-  if (error !== null) throw error
+  if (error === null) return runnable
+  const lacksOnlyPostgres = wanted.flatMap(missingPrograms).every((program) => program === 'postgres')
+  if (!lacksOnlyPostgres || runnable.length === 0) throw error
+  warn(inOneLine(error))
   return runnable
 }
 

@@ -26,6 +26,8 @@ export interface ServerProgram {
   readonly ready: string
   /** True if it prints a result when its input ends; other programs are killed. */
   readonly reports?: true
+  /** Default: SIGKILL. */
+  readonly endSignal?: NodeJS.Signals
 }
 
 const iperf3 = (index: number): ServerProgram => ({
@@ -68,7 +70,8 @@ export function startResponder(kind: ResponderKind, at: ServerLocation): Promise
 }
 
 /** Starts a server and waits until it listens. @throws FlanneletteError `host-command` */
-export function startServerProgram({ argv, ready, reports }: ServerProgram, at: ServerLocation): Promise<EndResponder> {
+export function startServerProgram(server: ServerProgram, at: ServerLocation): Promise<EndResponder> {
+  const { argv, ready, reports, endSignal = 'SIGKILL' } = server
   const command = argv(at.address).map(String)
   const [program = '', ...words] = inNamespace(at.namespace, command)
   const child = spawn(program, words)
@@ -78,7 +81,7 @@ export function startServerProgram({ argv, ready, reports }: ServerProgram, at: 
   const failure = () => commandFailure(command, { ...output, stderr: output.stderr || output.stdout }, at.namespace)
   const end = async () => {
     if (reports) child.stdin.on('error', () => {}).end()
-    else child.kill('SIGKILL')
+    else child.kill(endSignal)
     if ((await closed) !== 0 && reports) throw failure()
     return reports ? output.stdout.trim() : ''
   }

@@ -50,6 +50,21 @@ export async function runClient({ namespace, signal }: TestPath, seconds: number
   throw commandFailure(argv, { ...result, stderr: error ?? (result.stderr || result.stdout) }, namespace)
 }
 
+/** Runs `use` while the responders listen. */
+export async function responding<T>(
+  path: TestPath,
+  kinds: readonly ResponderKind[],
+  use: (ends: EndResponder[]) => Promise<T>,
+) {
+  const ends: EndResponder[] = []
+  try {
+    for (const kind of kinds) ends.push(await path.respond(kind))
+    return await use(ends)
+  } finally {
+    await Promise.allSettled(ends.map((end) => end()))
+  }
+}
+
 /** Runs `load`, and returns its outcome with the CPU time and the daemons' counts. An unknown figure is NaN. */
 export async function withCost<T>(path: TestPath, load: () => Promise<T>) {
   const before = await daemonCounts(path)

@@ -1,6 +1,8 @@
 // The figures that are read from the output of wrk and redis-benchmark.
 import { expect, test } from 'vitest'
-import { parseRedisBenchmark, parseWrk } from '../../../../src/lab/bench/applications.ts'
+import { parseWrk } from '../../../../src/lab/bench/applications/http.ts'
+import { parsePgbench } from '../../../../src/lab/bench/applications/postgres.ts'
+import { parseRedisBenchmark } from '../../../../src/lab/bench/applications/redis.ts'
 
 const wrkOutput = ({ p99 = '4.50ms', requests = 3000, errors = '' }) => `Running 2s test @ http://10.244.1.2:80/file
   1 threads and 64 connections
@@ -45,4 +47,11 @@ test('the columns of redis-benchmark are found by their names', () => {
 
 test('a redis-benchmark that prints no latency fails', () => {
   expect(() => parseRedisBenchmark('"GET","41000.50"\n')).toThrow('no latency')
+})
+
+test('the rate of pgbench comes from its report, and the latencies from its log', () => {
+  const output = 'latency average = 0.700 ms\ntps = 1428.571429 (without initial connection time)\n'
+  const log = '0 1 900 0 1798742400 1900\n0 2 500 0 1798742400 2400\n0 3 700 0 1798742400 3100\n'
+  expect(parsePgbench(output, log)).toMatchObject({ requests: 3, requestsPerSecond: 1428.571429, p50: 700 })
+  expect(() => parsePgbench(output, '')).toThrow('pgbench reported no rate or no latency')
 })

@@ -1,0 +1,89 @@
+// The loads of real applications. They run in labs only, because `bench serve` must not offer a database without a password to
+// the network.
+import { onGigabitLink } from '../lab-path.ts'
+import type { RoundFigures } from '../result.ts'
+import { besideBusyProcesses, type Measure } from '../round.ts'
+import { duringBulk } from '../streams.ts'
+import type { PathInLab } from './client.ts'
+import { type HttpLoad, http } from './http.ts'
+import { type PostgresLoad, postgres } from './postgres.ts'
+import { type RedisLoad, redis } from './redis.ts'
+
+const HTTP_PROGRAMS = ['nginx', 'wrk']
+const SMALL_FILE: HttpLoad = { fileBytes: 1000, connections: 64, keepAlive: true }
+const LARGE_FILE: HttpLoad = { fileBytes: 100_000, connections: 64, keepAlive: true }
+const NEW_CONNECTIONS: HttpLoad = { fileBytes: 1000, connections: 32, keepAlive: false }
+const ONE_CLIENT: HttpLoad = { ...SMALL_FILE, connections: 1 }
+/** Milliseconds for the downloads to open their windows. */
+const DOWNLOAD_LEAD_MS = 800
+
+/** The applications of `--measure apps`. */
+export const APPLICATION_MEASURES = {
+  'http-1k': ofHttp('HTTP 1 kB, 64 connections', SMALL_FILE),
+  'http-100k': ofHttp('HTTP 100 kB, 64 connections', LARGE_FILE),
+  'http-close': ofHttp('HTTP 1 kB, a connection per request', NEW_CONNECTIONS),
+  redis: ofRedis('redis GET, 50 clients', { command: 'get', valueBytes: 3 }),
+  'http-busy': onBusyHost('HTTP 100 kB on a busy host', LARGE_FILE),
+  'http-gigabit': application('HTTP 100 kB on 1 Gbit/s', HTTP_PROGRAMS, (path, seconds) =>
+    onGigabitLink(path.lab, () => http(path, seconds, LARGE_FILE)),
+  ),
+}
+
+/** Few clients, and requests of middle size. */
+export const CLIENT_MEASURES = {
+  'postgres-1': ofPostgres('PostgreSQL, 1 client', { clients: 1, script: 'tpcb-like' }),
+  'one-1k': ofHttp('HTTP 1 kB, 1 client', ONE_CLIENT),
+  'one-100k': ofHttp('HTTP 100 kB, 1 client', { ...LARGE_FILE, connections: 1 }),
+  'one-busy': onBusyHost('HTTP 1 kB, 1 client on a busy host', ONE_CLIENT),
+  'beside-4': besideDownloads(4),
+  'beside-8': besideDownloads(8),
+  'postgres-16': ofPostgres('PostgreSQL, 16 clients', { clients: 16, script: 'select-only' }),
+  'http-20k': ofHttp('HTTP 20 kB, 64 connections', { ...LARGE_FILE, fileBytes: 20_000 }),
+  'redis-4k': ofRedis('redis SET 4 kB, 50 clients', { command: 'set', valueBytes: 4000 }),
+}
+
+function application(
+  title: string,
+  programs: readonly string[],
+  round: (path: PathInLab, seconds: number) => Promise<RoundFigures>,
+): Measure {
+  return {
+    title,
+    figure: 'requestsPerSecond',
+    programs,
+    needsLab: true,
+    round: (path, seconds) => round({ ...path, lab: path.lab! }, seconds),
+  }
+}
+
+function ofHttp(title: string, load: HttpLoad): Measure {
+  return application(title, HTTP_PROGRAMS, (path, seconds) => http(path, seconds, load))
+}
+
+function ofRedis(title: string, load: RedisLoad): Measure {
+  return application(title, ['redis-server', 'redis-benchmark'], (path, seconds) => redis(path, seconds, load))
+}
+
+function ofPostgres(title: string, load: PostgresLoad): Measure {
+  return application(title, ['postgres'], (path, seconds) => postgres(path, seconds, load))
+}
+
+/** Leaves out the machine's CPU time, because all cores are busy. */
+function onBusyHost(title: string, load: HttpLoad): Measure {
+  return application(title, HTTP_PROGRAMS, async (path, seconds) => {
+    const requests = () => http(path, seconds, load)
+    const { cpuPerRequest: _, ...figures } = await besideBusyProcesses({ seconds, ownSessions: true }, requests)
+    return figures
+  })
+}
+
+/** Leaves out the CPU time, most of which belongs to the downloads. */
+function besideDownloads(count: number): Measure {
+  const round = async (path: PathInLab, seconds: number) => {
+    const requests = () => http(path, seconds, { ...SMALL_FILE, connections: 4 })
+    const all = await duringBulk(path, seconds, [[`--parallel=${count}`]], requests, DOWNLOAD_LEAD_MS)
+    const { cpuPerRequest: _machine, daemonCpuPerRequest: _daemons, ...figures } = all
+    return figures
+  }
+  return { ...application(`HTTP 1 kB beside ${count} downloads`, HTTP_PROGRAMS, round), length: 1.5 }
+}

@@ -1,0 +1,48 @@
+// Bulk TCP by iperf3: alone, or as the background of another load.
+import { setTimeout as pause } from 'node:timers/promises'
+import { parseReport, summarize } from '../iperf.ts'
+import { LOAD_PORTS, type ResponderKind } from './responders.ts'
+import type { RoundFigures } from './result.ts'
+import { responding, runClient, type TestPath, withCost } from './round.ts'
+
+/** Milliseconds for a TCP stream to fill the queues. */
+const BULK_LEAD_MS = 300
+
+/** The arguments of each iperf3. */
+export type Clients = readonly (readonly string[])[]
+
+/** Runs one iperf3 for each list of arguments. */
+export function streams(path: TestPath, seconds: number, clients: Clients) {
+  const servers = clients.map((_, index) => `iperf3-${index}` as ResponderKind)
+  const transfer = async (words: readonly string[], index: number) => {
+    const argv = ['iperf3', '-c', path.address, '-p', LOAD_PORTS.iperf3 + index, '-t', seconds, '-i', 0, '--json']
+    const output = await runClient(path, seconds, [...argv, '--connect-timeout=5000', ...words])
+    return summarize(parseReport(output) ?? {}, false)
+  }
+  return responding(path, servers, async () => {
+    const { outcome, ...cost } = await withCost(path, () => Promise.all(clients.map(transfer)))
+    const gbit = outcome.reduce((sum, { bytes }) => sum + (bytes * 8) / 1e9, 0)
+    // Several clients do not start at the same moment, so the sum of their rates would be too high.
+    const gbitPerSecond = gbit / (outcome.length === 1 ? outcome[0]!.seconds : cost.seconds)
+    return {
+      gbitPerSecond,
+      cpuPerGbit: cost.machineSeconds / gbit,
+      daemonCpuPerGbit: cost.daemonSeconds / gbit,
+      ...cost.counts,
+    }
+  })
+}
+
+/** Runs `probe`, which takes `seconds`, in the middle of a bulk transfer. Adds the rate of the transfer to its figures. */
+export async function duringBulk(
+  path: TestPath,
+  seconds: number,
+  clients: Clients,
+  probe: () => Promise<RoundFigures>,
+  leadMs = BULK_LEAD_MS,
+): Promise<RoundFigures> {
+  const bulk = streams(path, seconds + 1, clients)
+  const times = pause(leadMs).then(probe)
+  await Promise.allSettled([bulk, times])
+  return { ...(await times), gbitPerSecond: (await bulk).gbitPerSecond }
+}

@@ -15,6 +15,7 @@ import type { SendErrors } from './send-errors.ts'
 import { SenderOrder } from './sender-order.ts'
 import { SingleSends } from './single-sends.ts'
 import { MSG_DONTWAIT, MSG_TRUNC } from './socket-constants.ts'
+import { SpareSenders } from './spare-senders.ts'
 import type { PathFds } from './udp-open.ts'
 
 const MSG_CTRUNC = 0x8
@@ -52,6 +53,7 @@ export class UdpSocket implements UnderlaySocket {
   /** The socket that receives. */
   #fd: number
   readonly #senderFds: readonly number[]
+  readonly #spares: SpareSenders
   /** -1 where outer DF is clear. */
   readonly #fragmentingFd: number
   readonly #order = new SenderOrder(MESSAGES)
@@ -79,6 +81,7 @@ export class UdpSocket implements UnderlaySocket {
     // Without sending sockets, everything leaves from the service port.
     this.#senderFds = options.senderFds?.length ? options.senderFds : [options.fd]
     this.senders = this.#senderFds.length
+    this.#spares = new SpareSenders(this.senders)
     this.tunnelGso = options.tunnelGso?.(this.#senderFds.map(localPort))
     this.#memory = memory
     this.#writable = new PollSet(memory, [options.fd], POLLOUT)
@@ -139,6 +142,7 @@ export class UdpSocket implements UnderlaySocket {
 
   send(batch: SendBatch): void {
     if (!this.#hasSent) this.#beginSending()
+    this.#spares.expire()
     const headers = this.#sendHeaders
     const order = this.#order.of(batch)
     for (let place = 0; place < batch.count; place++) {
@@ -179,7 +183,7 @@ export class UdpSocket implements UnderlaySocket {
       return place + 1
     }
     const count = this.#endOfSends(batch, order, place) - place
-    const sent = this.#sendSome(this.#fdFor(batch, message), this.#sendHeaders, place, count)
+    const sent = this.#sendWhereRoom(batch, message, this.#sendHeaders, place, count)
     if (sent > 0) return place + sent
     this.#handleFailure(batch, message, -sent)
     return place + 1
@@ -188,7 +192,17 @@ export class UdpSocket implements UnderlaySocket {
   #fdFor(batch: SendBatch, message: number): number {
     const sender = batch.sender[message]!
     if (sender === this.paths?.fragmentingSender) return this.#fragmentingFd
-    return this.#senderFds[sender % this.senders]!
+    return this.#senderFds[this.#spares.socketOf(sender % this.senders)]!
+  }
+
+  /** As {@link #sendSome} on the socket of that message. If it stays full, the other sockets are tried. */
+  #sendWhereRoom(batch: SendBatch, message: number, headers: MessageHeaders, first: number, count: number): number {
+    for (let tried = 1; ; tried++) {
+      const fd = this.#fdFor(batch, message)
+      const sent = this.#sendSome(fd, headers, first, count)
+      if (sent !== -EAGAIN || tried === this.senders || fd === this.#fragmentingFd) return sent
+      this.#spares.replace(batch.sender[message]! % this.senders)
+    }
   }
 
   /**
@@ -255,13 +269,12 @@ export class UdpSocket implements UnderlaySocket {
   /** Sends a message frame by frame; a failed frame does not stop the others. Returns whether any was sent. */
   #sendFrames(batch: SendBatch, message: number): boolean {
     const singles = this.#singles
-    const fd = this.#fdFor(batch, message)
     batch.resent += 1
     let errno = 0
     singles.begin(batch, message)
     while (singles.next(batch, message)) {
       for (let done = 0; done < singles.count; ) {
-        const sent = this.#sendSome(fd, singles.headers, done, singles.count - done)
+        const sent = this.#sendWhereRoom(batch, message, singles.headers, done, singles.count - done)
         if (sent <= 0) errno = -sent
         for (let frame = done; frame < done + sent; frame++) {
           batch.sentPackets[message]! += 1
@@ -279,11 +292,12 @@ export class UdpSocket implements UnderlaySocket {
    * has dropped the message on purpose, and some of its segments or fragments may have left.
    */
   #mayRetry(fd: number, errno: number, retries: number): boolean {
-    if (errno === EAGAIN && retries === 0) {
+    if (errno === EAGAIN && retries === 0 && !this.#spares.isActive) {
       this.#errors?.discard(fd) // a queued error would end the wait at once
       this.#writable.setDescriptor(0, fd)
-      // A failed wait says nothing about room.
-      return this.#writable.wait(SEND_WAIT_MS) !== 0
+      // The wait ends only when half of the buffer is free, so a slow link may have made room although it has timed out.
+      this.#writable.wait(SEND_WAIT_MS)
+      return true
     }
     // The error of an earlier datagram, reported once: this message has not been sent yet.
     return errno === ECONNREFUSED && retries === 0

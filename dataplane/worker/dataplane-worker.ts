@@ -75,12 +75,14 @@ export class DataplaneWorker {
   /** Its thread starts with the first table: until then packets stay in the kernel's queues. @throws Error as openWakeUpFd */
   static async start(options: DataplaneWorkerOptions): Promise<DataplaneWorker> {
     const run = await starterOf(options.settings.driver)
-    const { socketFd, moreSocketFds = [] } = options.descriptors
-    const { socketDrops } = await import('../io/linux/libc.ts')
-    const { stopOverflowMessages } = await import('../io/linux/udp-open.ts')
+    const { socketFd, moreSocketFds = [], senderFds, pathFds } = options.descriptors
+    const { socketLosses } = await import('../io/linux/socket-losses.ts')
+    const { obeyRouteMtu, stopOverflowMessages } = await import('../io/linux/udp-open.ts')
     const socketFds = [socketFd, ...moreSocketFds]
     for (const fd of socketFds) stopOverflowMessages(fd)
-    const readLosses = () => socketFds.reduce((sum, fd) => sum + Math.max(socketDrops(fd), 0), 0)
+    for (const fd of [socketFd, ...senderFds]) obeyRouteMtu(fd)
+    if (pathFds) obeyRouteMtu(pathFds.fragmentingFd)
+    const readLosses = () => socketFds.reduce((sum, fd) => sum + socketLosses(fd), 0)
     return new DataplaneWorker(options, await openWakeUpFd(), readLosses, run)
   }
 

@@ -126,14 +126,16 @@ export function limitReceiveBuffer(socket: OpenUdpSocket, maxBytes: number): Ope
 /** Sets the send buffer and DF. */
 function prepareSends(fd: number, options: FamilyOptions, outerDf: OuterDf): void {
   enlargeSendBuffer(fd)
-  const { level, mtuDiscover } = options
-  if (outerDf === 'set') {
-    libc.setsockopt(fd, level, mtuDiscover, PMTUDISC_DO)
-    return
-  }
-  // As flannel's VTEP: learnt path MTUs are ignored over IPv4. Over IPv6 this kernel fragments at the learnt MTU.
-  const ignoring = options === IPV4_OPTIONS && libc.setsockopt(fd, level, mtuDiscover, PMTUDISC_OMIT) >= 0
-  if (!ignoring) libc.setsockopt(fd, level, mtuDiscover, PMTUDISC_DONT)
+  libc.setsockopt(fd, options.level, options.mtuDiscover, outerDf === 'set' ? PMTUDISC_DO : PMTUDISC_DONT)
+}
+
+/**
+ * Makes an IPv4 socket inherited from version 0.5 or older fragment at the MTU of the route, as the kernel's VTEP does, and not at
+ * that of the interface.
+ */
+export function obeyRouteMtu(fd: number): void {
+  const { level, mtuDiscover } = IPV4_OPTIONS
+  if (libc.getsockopt(fd, level, mtuDiscover) === PMTUDISC_OMIT) libc.setsockopt(fd, level, mtuDiscover, PMTUDISC_DONT)
 }
 
 /** Opens the socket on `address`:`port`. Fails with `bind` EADDRINUSE when another socket is bound there. */

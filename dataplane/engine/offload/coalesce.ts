@@ -301,9 +301,11 @@ export class Coalescer {
   }
 }
 
-/** Data with ACK and at most PSH or ECE. */
+/**
+ * Data with ACK and at most PSH or ECE. Accurate ECN (RFC 9768) counts in AE, CWR and ECE. A kernel that segments the result again
+ * copies AE and ECE to each segment, but not CWR.
+ */
 function isPlainData(view: DataView, transport: number): boolean {
   const flags = tcp.getFlags(view, transport)
-  if ((flags & ~MERGEABLE_FLAGS) !== 0 || (flags & tcp.FLAG_ACK) === 0) return false
-  return tcp.getAccurateEcn(view, transport) === 0
+  return (flags & ~MERGEABLE_FLAGS) === 0 && (flags & tcp.FLAG_ACK) !== 0
 }

@@ -66,6 +66,8 @@ export interface TunOptions {
   readonly header?: boolean
   /** True if super-packets and partial checksums may be read, true by default. */
   readonly offloads?: boolean
+  /** False if the kernel is to segment UDP before it enters the queue, true by default. */
+  readonly udpSuperPackets?: boolean
   /** True if other descriptors may share the device, false by default. */
   readonly multiQueue?: boolean
   /** True for a TAP, which moves Ethernet frames, false by default. */
@@ -79,7 +81,7 @@ export interface TunOptions {
  */
 export function openTun(
   name: string,
-  { header = true, offloads = true, multiQueue = false, ethernet = false }: TunOptions = {},
+  { header = true, offloads = true, udpSuperPackets = true, multiQueue = false, ethernet = false }: TunOptions = {},
 ): OpenTun | TunFailure {
   const fd = openCloneDevice()
   if (fd < 0) return { step: 'open', errno: -fd }
@@ -91,7 +93,7 @@ export function openTun(
     (ethernet ? IFF_TAP : IFF_TUN) | IFF_NO_PI | (header ? IFF_VNET_HDR : 0) | (multiQueue ? IFF_MULTI_QUEUE : 0)
   const attached = attach(fd, name, flags)
   if (typeof attached === 'number') return fail('attach', attached)
-  const queue = configureQueue(fd, { header, offloads })
+  const queue = configureQueue(fd, { header, offloads, udpSuperPackets })
   return typeof queue === 'number' ? fail('offload', queue) : queue
 }
 
@@ -132,14 +134,18 @@ export function attachTunnelTap(fd: number, prefix: string): string | TunFailure
  * Sets header size and offloads of an attached queue: a persistent device keeps those of its last owner. Changes nothing for a
  * process that uses the queue with the same options. Returns -errno when that fails.
  */
-export function configureQueue(fd: number, { header = true, offloads = true }: TunOptions): OpenTun | number {
+export function configureQueue(
+  fd: number,
+  { header = true, offloads = true, udpSuperPackets = true }: TunOptions,
+): OpenTun | number {
   if (header) {
     const headerSize = setHeaderSize(fd, virtioNet.HEADER_LEN)
     if (headerSize < 0) return headerSize
   }
   for (const mask of header && offloads ? OFFLOADS : NO_OFFLOADS) {
+    if (!udpSuperPackets && (mask & TUN_F_USO) !== 0) continue
     if (libc.ioctlValue(fd, TUNSETOFFLOAD, mask) < 0) continue
-    return { fd, offloads: mask, features: tunFeatures(mask, header && offloads) }
+    return { fd, offloads: mask, features: tunFeatures(mask, header && offloads, udpSuperPackets) }
   }
   return -EBUSY
 }
@@ -201,14 +207,17 @@ export function setQueueAttached(fd: number, isAttached: boolean): number {
   return libc.ioctlPointer(fd, TUNSETQUEUE, request)
 }
 
-function tunFeatures(offloads: number, wanted: boolean): Feature[] {
+function tunFeatures(offloads: number, wanted: boolean, udpSuperPackets: boolean): Feature[] {
   const granted = (mask: number, name: FeatureName): Feature => {
     if (!wanted) return disabledFeature(name, 'not asked for')
     return (offloads & mask) === mask
       ? enabledFeature(name, 'granted by the kernel')
       : unsupportedFeature(name, 'refused by the kernel')
   }
-  return [granted(TUN_F_TSO4 | TUN_F_TSO6, 'tun-tso'), granted(TUN_F_USO, 'tun-uso')]
+  const uso = udpSuperPackets
+    ? granted(TUN_F_USO, 'tun-uso')
+    : disabledFeature('tun-uso', 'a queue of UDP super-packets would need too much memory')
+  return [granted(TUN_F_TSO4 | TUN_F_TSO6, 'tun-tso'), uso]
 }
 
 /**

@@ -9,14 +9,15 @@ import {
   openOverlayFlowQueues,
   setOverlayQueuesAttached,
   type TunFailure,
+  type TunOptions,
 } from '../../../../dataplane/linux.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
-import { maxQueuePackets, type QueueMemory } from './queue-memory.ts'
+import { affordsUdpSuperPackets, maxQueuePackets, type QueueMemory } from './queue-memory.ts'
 
 /** Packets in a queue, so that a worker can pause for some milliseconds. */
 const QUEUE_PACKETS = 4000
 
-type QueueSettings = Pick<OperatorSettings, 'driver' | 'tunOffload'>
+type QueueSettings = Pick<OperatorSettings, 'driver' | 'tunOffload'> & QueueMemory
 
 export interface DeviceQueues {
   /** Dealt out to the workers in turn. */
@@ -25,8 +26,8 @@ export interface DeviceQueues {
   readonly writeFd?: number | undefined
 }
 
-export function queuePacketsOf({ queues }: DeviceQueues, memory: QueueMemory): number {
-  return Math.min(QUEUE_PACKETS, maxQueuePackets(memory, queues.length))
+export function queuePacketsOf({ queues }: DeviceQueues, memory: QueueMemory, mtuBytes: number): number {
+  return Math.min(QUEUE_PACKETS, maxQueuePackets(memory, queues.length, mtuBytes))
 }
 
 /** Fails with `attach` EINVAL if several queues are asked of a device that was created with one. */
@@ -35,7 +36,7 @@ export async function openQueues(
   settings: QueueSettings,
   count: number,
 ): Promise<DeviceQueues | TunFailure> {
-  const options = tunOptions(settings)
+  const options = tunOptions(settings, count)
   if (settings.driver === 'offload') {
     const opened = await openOverlayFlowQueues(deviceName, count, options)
     if (!('step' in opened)) return opened
@@ -63,7 +64,7 @@ export async function adoptQueues(
   const fds = [...shared.take(names.queues), ...shared.take(names.more)]
   if (fds.length === 0) return null
   const [writeFd] = shared.take(names.writer)
-  const queues = await adoptOverlayDevice(fds, tunOptions(settings))
+  const queues = await adoptOverlayDevice(fds, tunOptions(settings, fds.length))
   return 'step' in queues ? queues : { queues, writeFd }
 }
 
@@ -91,6 +92,10 @@ function writerOf(device: DeviceQueues | null): number[] {
   return device?.writeFd === undefined ? [] : [device.writeFd]
 }
 
-function tunOptions({ driver, tunOffload }: QueueSettings) {
-  return { header: driver !== 'plain', offloads: tunOffload }
+function tunOptions(settings: QueueSettings, queues: number): TunOptions {
+  return {
+    header: settings.driver !== 'plain',
+    offloads: settings.tunOffload,
+    udpSuperPackets: affordsUdpSuperPackets(settings, queues),
+  }
 }

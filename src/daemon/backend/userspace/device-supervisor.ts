@@ -6,13 +6,21 @@ import { persistOverlayDevice } from '../../../../dataplane/linux.ts'
 import { inOneLine } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import { SharedDescriptors } from '../../../base/shared-descriptors.ts'
+import { readLink } from '../../../host/ip.ts'
 import { RouteConflictError } from '../../../host/overlay-link.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
 import { hostUnreadable } from '../host-conditions.ts'
 import { type LocalVtep, outlivesDaemon } from '../node.ts'
 import { closeQueues, type DeviceQueues, offerQueues, queuePacketsOf } from './device-queues.ts'
-import { adoptDevice, configureDevice, isConfigured, openDevice, TRIAL_DEVICE } from './overlay-device.ts'
+import {
+  adoptDevice,
+  configureDevice,
+  isConfigured,
+  openDevice,
+  TRIAL_DEVICE,
+  transmitDropped,
+} from './overlay-device.ts'
 import type { QueueMemory } from './queue-memory.ts'
 
 /** Receives the descriptors of a device that was created again: its queues, and the one that is written. */
@@ -28,6 +36,10 @@ export class DeviceSupervisor {
   /** Why the repair fails, where that is known; reported in place of `#broken`. */
   #obstacle: Condition | null = null
   #unreadable: Condition | null = null
+  /** The length of the queues. The kernel drops packets while it changes, so it stays through a takeover and a new MTU. */
+  #queuePackets: number | null = null
+  /** Packets that the queues had lost when their length was last considered. */
+  #overflows = 0
 
   constructor(settings: OperatorSettings & QueueMemory, log: Log) {
     this.#settings = settings
@@ -44,8 +56,10 @@ export class DeviceSupervisor {
   /** Creates or opens the device, which the kernel removes with the process until `keep`. @throws FlanneletteError as openDevice */
   async open(deviceName: string, shared = new SharedDescriptors()): Promise<void> {
     const settings = this.#settings
-    this.#opened =
-      (await adoptDevice(deviceName, settings, shared)) ?? (await openDevice(deviceName, settings, this.#log))
+    const adopted = await adoptDevice(deviceName, settings, shared)
+    this.#opened = adopted ?? (await openDevice(deviceName, settings, this.#log))
+    if (adopted !== null) this.#queuePackets = (await readLink(deviceName))?.txqlen ?? null
+    this.#overflows = transmitDropped(deviceName)
     offerQueues(deviceName, settings.workers, () => this.#opened, shared)
   }
 
@@ -56,7 +70,8 @@ export class DeviceSupervisor {
 
   /** @throws as configureOverlayLink */
   configure(local: LocalVtep, device = this.opened): Promise<void> {
-    return configureDevice(local, queuePacketsOf(device, this.#settings), this.#log)
+    this.#queuePackets ??= queuePacketsOf(device, this.#settings, local.mtuBytes)
+    return configureDevice(local, this.#queuePackets, this.#log)
   }
 
   /** Makes the device persistent once it works, if it is to outlive the daemon. */
@@ -96,7 +111,10 @@ export class DeviceSupervisor {
     else await this.#read(local)
     this.#conditionLog.replace([this.#unreadable])
     try {
-      if (this.#broken === null) return this.#unreadable === null
+      if (this.#broken === null) {
+        await this.#resizeAfterOverflow(local)
+        return this.#unreadable === null
+      }
       if (this.#isLost) await this.#reopen(local, onReplaced)
       else await this.#configureAgain(local)
       this.#obstacle = null
@@ -107,6 +125,15 @@ export class DeviceSupervisor {
       this.#log.error('device-lost', inOneLine(error))
     }
     return this.#unreadable === null
+  }
+
+  /** Corrects the length of queues that are losing packets anyway. */
+  async #resizeAfterOverflow(local: LocalVtep): Promise<void> {
+    const wanted = queuePacketsOf(this.opened, this.#settings, local.mtuBytes)
+    if (this.#queuePackets === wanted || transmitDropped(local.deviceName) === this.#overflows) return
+    await configureDevice(local, wanted, this.#log)
+    this.#queuePackets = wanted
+    this.#overflows = transmitDropped(local.deviceName)
   }
 
   get #isLost(): boolean {
@@ -129,6 +156,8 @@ export class DeviceSupervisor {
   /** The workers keep running, so the new device needs as many queues as the lost one. */
   async #reopen(local: LocalVtep, onReplaced: OnReplaced): Promise<void> {
     const lost = this.opened
+    this.#queuePackets = null
+    this.#overflows = 0
     const opened = await openDevice(local.deviceName, this.#settings, this.#log, lost.queues.length)
     try {
       await this.configure(local, opened)

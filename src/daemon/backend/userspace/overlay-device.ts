@@ -27,6 +27,7 @@ import { hasIpv6Address, hasRoute } from '../../../host/routes/proc-route.ts'
 import type { LocalVtep, VtepPlan } from '../node.ts'
 import { warnOfRemovedAddresses } from '../removed-addresses.ts'
 import { adoptQueues, type DeviceQueues, openQueues } from './device-queues.ts'
+import type { QueueMemory } from './queue-memory.ts'
 
 /**
  * Creates or opens the device; see openQueues. One that an earlier run made with one queue cannot serve several workers, and
@@ -34,7 +35,7 @@ import { adoptQueues, type DeviceQueues, openQueues } from './device-queues.ts'
  */
 export async function openDevice(
   deviceName: string,
-  settings: OperatorSettings,
+  settings: OperatorSettings & QueueMemory,
   log: Log,
   queues: number = settings.workers,
 ): Promise<DeviceQueues> {
@@ -59,7 +60,11 @@ export async function openDevice(
 }
 
 /** Uses the queues of a predecessor; resolves with `null` without one. @throws FlanneletteError tun-unavailable */
-export async function adoptDevice(deviceName: string, settings: OperatorSettings, shared: SharedDescriptors) {
+export async function adoptDevice(
+  deviceName: string,
+  settings: OperatorSettings & QueueMemory,
+  shared: SharedDescriptors,
+) {
   const adopted = await adoptQueues(deviceName, settings, shared)
   if (adopted !== null && 'step' in adopted) throw tunError(deviceName, adopted)
   return adopted

@@ -54,6 +54,7 @@ export const DROP_REASONS = {
   'too-many-extensions': { where: 'both', about: 'more IPv6 extension headers than any host sends' },
   'bad-version': { where: 'both', about: 'the IP version field is wrong' },
   'standing-queue': { where: 'both', about: 'TCP without ECN kept a queue filled; the drop slows the sender down' },
+  'backlog-full': { where: 'both', about: 'a flow other than TCP kept sending more than the worker can forward' },
 } as const satisfies Record<string, { where: 'outbound' | 'inbound' | 'both'; about: string }>
 
 /** A key of {@link DROP_REASONS}. */

@@ -43,10 +43,17 @@ export interface OperatorSettings {
   readonly realtime?: boolean
   /** Microseconds for which a worker of these drivers polls after a packet, unless it is `realtime`. Default: 0. */
   readonly busyPollUs?: number
+  /** True if a worker with neither of these polls while that shortens round trips (worker/adaptive-pacer.ts). Default: false. */
+  readonly adaptivePolling?: boolean
   /** UDP source ports that flows are spread over: 1 (the service port) to 256. */
   readonly sourcePorts: number
   /** True if all flows to a peer with a userspace dataplane use the first of these ports, and so share sends. Default: false. */
   readonly sharesSourcePort?: boolean
+  /**
+   * True if bulk flows get ports that light flows avoid, and a port is given up when the peer stays silent. `sharesSourcePort`
+   * then holds for light flows only. Default: false.
+   */
+  readonly adaptiveSourcePorts?: boolean
   readonly udpGso: UdpGsoMode
   /** True if GSO packets and partial checksums may cross the TUN. */
   readonly tunOffload: boolean
@@ -61,7 +68,8 @@ export interface OperatorSettings {
 }
 
 /** The settings that the engine uses. Of these only the MTU changes while it runs, see Engine.setMtu. */
-export interface EngineSettings extends Pick<OperatorSettings, 'sourceCheck' | 'sourceAllow' | 'sharesSourcePort'> {
+export interface EngineSettings
+  extends Pick<OperatorSettings, 'sourceCheck' | 'sourceAllow' | 'sharesSourcePort' | 'adaptiveSourcePorts'> {
   /** This node's overlay address, unsigned 32-bit: the source of ICMP errors. `null`: no ICMP errors. */
   readonly overlayAddress: number | null
   /** This node's IPv6 overlay address, unsigned 128-bit. `null`: no ICMPv6 errors. */

@@ -17,8 +17,7 @@ export function hasPorts(protocol: number): boolean {
 
 /**
  * Hash of a flow as a signed 32-bit number: of both addresses (`addressBytes` bytes from `addressesAt` on, a multiple
- * of 4), the protocol, and both ports. `portsAt` is the offset of the two ports; negative leaves them out, so that all
- * fragments of a datagram have the same hash, the first one included, which does carry ports.
+ * of 4), the protocol, and both ports. `portsAt` is the offset of the two ports; negative leaves them out.
  */
 export function flowHash(
   view: DataView,

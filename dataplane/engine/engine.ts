@@ -80,6 +80,11 @@ export class Engine {
     return this.#movedPackets
   }
 
+  /** Returns whether the last call of that direction has moved more than TCP's acknowledgments. */
+  hasMovedData(direction: Direction): boolean {
+    return direction === 'outbound' ? this.#outbound.hasMovedData : this.#inbound.hasMovedData
+  }
+
   /** Counts the outbound packets that are probably requests or answers, modulo 2^16. They must not wait long. */
   get requests(): number {
     return this.#outbound.requests.count

@@ -70,6 +70,8 @@ const VERDICTS = { [CHECKSUM_GOOD]: 'verified', [CHECKSUM_PARTIAL]: 'partial', [
 export class Inbound {
   /** Packets of the last turn, see {@link run}. */
   movedPackets = 0
+  /** True if the last turn has moved more than TCP's acknowledgments. */
+  hasMovedData = false
   readonly congestion: CongestionSignal
   readonly #memory: PacketMemory
   readonly #view: DataView
@@ -105,7 +107,7 @@ export class Inbound {
     this.#encapsulation = encapsulation
     this.#encapBytes = encapsulation.headerBytes
     this.#counters = counters
-    this.congestion = new CongestionSignal(memory, counters, 'inbound')
+    this.congestion = new CongestionSignal(memory, counters, 'inbound', options.backlogs?.inbound)
     this.#unsegmented = new UnsegmentedPackets(memory.view, settings.mtuBytes)
     this.#mayExtend = !encapsulation.countsHop
     this.#slots = new ReceiveSlots(memory, SLOTS)
@@ -149,6 +151,7 @@ export class Inbound {
     let heldBytes = 0
     let error = 0
     slots.first = 0
+    this.hasMovedData = false
     while (packets < maxPackets) {
       slots.wanted = datagramsToAsk(maxPackets - packets, total, packets)
       const received = this.#receiver.receive(slots)
@@ -305,6 +308,7 @@ export class Inbound {
   /** Steps 5 to 7; returns the packets that it stands for. Ethernet padding behind the packet is not written. */
   #deliver(id: number, frameBytes: number, segmentSize: number): number {
     const packet = this.#packet
+    if (packet.length > packet.headerBytes) this.hasMovedData = true
     if (packet.headerBytes === 0) {
       // Fragments, other protocols and malformed transport headers are left to the pod's stack, in order.
       this.#coalescer.flushHosts(packet)

@@ -5,9 +5,11 @@ import type { Encapsulation } from '../encap/encapsulation.ts'
 import type { ForwardingTable } from '../forwarding/forwarding-table.ts'
 import type { PacketMemory } from '../memory/packet-memory.ts'
 import type { EngineSettings } from '../settings.ts'
+import type { Direction } from '../step.ts'
 import type { Counters } from './accounting/counters.ts'
 import type { PeerActivity } from './accounting/peer-activity.ts'
 import type { DropRecorder } from './flight-recorder/drop-recorder.ts'
+import type { Backlog } from './scheduler/backlog.ts'
 import type { PeerAddresses } from './source-check/peer-addresses.ts'
 
 export interface EngineOptions {
@@ -17,6 +19,8 @@ export interface EngineOptions {
   readonly socket: UnderlaySocket
   /** Receives in place of `socket`, as a scheduler in front of it does. */
   readonly receiver?: Receiver
+  /** The backlogs of such a scheduler. The engine marks or drops packets of the flows that fill them. */
+  readonly backlogs?: Readonly<Record<Direction, Backlog>>
   readonly encapsulation: Encapsulation
   readonly counters: Counters
   readonly settings: EngineSettings
@@ -29,7 +33,9 @@ export interface EngineOptions {
 }
 
 /** The options of an engine, and the shared state of its directions. */
-export interface DirectionOptions extends Required<Omit<EngineOptions, 'dropLog'>> {
+export interface DirectionOptions
+  extends Required<Omit<EngineOptions, 'dropLog' | 'backlogs'>>,
+    Pick<EngineOptions, 'backlogs'> {
   /** Empty, until the first table is handed over. */
   readonly table: ForwardingTable
   readonly activity: PeerActivity

@@ -9,7 +9,7 @@
 //                 dropped and answered with ICMP; a packet from a standing queue may be marked or dropped (congestion/)
 //   5  segment    a super-packet is segmented, unless it leaves whole (outbound-tunnel-gso.ts); a partial checksum is
 //                 completed
-//   6  encap      tunnel header in front, in the headroom; outer ECN and source port follow from the inner packet;
+//   6  encap      tunnel header in front, in the headroom; outer ECN and source port (source-ports/) follow from the inner packet;
 //                 equal-sized frames to one peer share a message
 //   7  send       full messages leave at once, the rest when the TUN is empty or the memory is full; a refused size
 //                 lowers the limit of its path (paths/)
@@ -20,6 +20,7 @@ import type { SendBatch } from '../driver/send-batch.ts'
 import type { UnderlaySocket } from '../driver/underlay-socket.ts'
 import type { DropReason } from '../drop-reason.ts'
 import type { Encapsulation } from '../encap/encapsulation.ts'
+import { choiceOf } from '../encap/flow-hash.ts'
 import { type ForwardingTable, NO_ENTRY } from '../forwarding/forwarding-table.ts'
 import type { PacketMemory } from '../memory/packet-memory.ts'
 import { holdsForFlow, isTraced, SKIP_FLOW, type StepSink, TRACE_PACKET } from '../step.ts'
@@ -30,12 +31,12 @@ import { CongestionSignal } from './congestion/congestion-signal.ts'
 import type { DropRecorder } from './flight-recorder/drop-recorder.ts'
 import { FlowCache } from './flow-cache.ts'
 import { IcmpAnswer } from './icmp/icmp-answer.ts'
+import { FlowHasher } from './inner/flow-hasher.ts'
 import { InnerPacket } from './inner/inner-packet.ts'
 import { OwnSubnets } from './inner/own-subnets.ts'
 import { isProbe } from './inner/probe.ts'
 import { readAddress } from './inner/read-address.ts'
 import { RequestCounter } from './inner/request-counter.ts'
-import { senderOf } from './inner/sender-of.ts'
 import { decrementTtl } from './inner/ttl.ts'
 import type { DirectionOptions } from './options.ts'
 import { checkOutbound, destinationOf, gsoSizeOf, isTunnelDatagram } from './outbound-check.ts'
@@ -44,6 +45,7 @@ import { BatchSender } from './outbound-send.ts'
 import { partialChecksumOffset, traceRead } from './outbound-trace.ts'
 import { PathLimits } from './paths/path-limits.ts'
 import { PathRefusals } from './paths/path-refusals.ts'
+import { FlowPorts } from './source-ports/flow-ports.ts'
 
 const READ_PACKETS = cellOf('outbound.packets.read')
 const READ_BYTES_CELL = cellOf('outbound.bytes.read')
@@ -57,6 +59,8 @@ type Refusal = 'no-route' | 'too-big' | 'ttl-expired'
 export class Outbound {
   /** Packets of the last turn, see {@link run}. */
   movedPackets = 0
+  /** True if the last turn has moved more than TCP's acknowledgments. */
+  hasMovedData = false
   readonly requests = new RequestCounter()
   readonly congestion: CongestionSignal
   readonly #device: PacketDevice
@@ -68,6 +72,9 @@ export class Outbound {
   readonly #drops: DropRecorder
   #mtu: number
   readonly #sharesSourcePort: boolean
+  readonly #hasher: FlowHasher
+  /** `null` where the hash of a flow alone decides its source port. */
+  readonly #ports: FlowPorts | null
   readonly #sender: BatchSender
   readonly #frames: OutboundFrames
   readonly #icmp: IcmpAnswer
@@ -96,10 +103,12 @@ export class Outbound {
     this.#memory = memory
     this.#view = memory.view
     this.#counters = options.counters
-    this.congestion = new CongestionSignal(memory, options.counters, 'outbound')
+    this.congestion = new CongestionSignal(memory, options.counters, 'outbound', options.backlogs?.outbound)
     this.#drops = options.drops
     this.#mtu = settings.mtuBytes
     this.#sharesSourcePort = settings.sharesSourcePort === true
+    this.#hasher = new FlowHasher(memory.view)
+    this.#ports = settings.adaptiveSourcePorts ? new FlowPorts(memory.view, socket.senders ?? 1, activity) : null
     this.#sender = new BatchSender(options, (batch) => this.#onSent(batch))
     this.#frames = new OutboundFrames(options, this.#packet, this.#sender)
     this.#icmp = new IcmpAnswer(options)
@@ -115,6 +124,7 @@ export class Outbound {
     this.#table = table
     this.#frames.table = table
     this.#limits.replaceTable(table)
+    this.#ports?.replaceTable(table)
     this.#lastFlow.clear()
   }
 
@@ -147,8 +157,8 @@ export class Outbound {
     let reads = 0
     let error = 0
     this.movedPackets = 0
-    if (this.#isLastFlowTraced) this.#lastFlow.clear() // a repeat never refers to the steps of an earlier turn
-    if (this.congestion.due > 0) this.#lastFlow.clear() // a repeat gives no signal
+    this.hasMovedData = false
+    this.#lastFlow.clear() // traces, signals and source ports depend on the turn
     while (this.movedPackets < maxPackets) {
       const at = this.#frames.makeRoom()
       const read = this.#device.read(at - virtioNet.HEADER_LEN, READ_BYTES)
@@ -219,14 +229,16 @@ export class Outbound {
       this.#refuse('ttl-expired', id, length, entry, size, limit)
       return
     }
-    if (this.congestion.give(packet) !== null) {
-      this.#drops.congested(at, length, this.#drop('standing-queue', id, at, length), size, limit)
+    const congested = this.congestion.give(packet)
+    if (congested !== null) {
+      this.#drops.congested(congested, at, length, this.#drop(congested, id, at, length), size, limit)
       return
     }
+    if (packet.length > packet.headerBytes) this.hasMovedData = true
     this.requests.add(this.#view, packet)
     const isOwn = this.#own.containsSource(this.#view, packet)
     if (!isOwn) this.#counters.add(FOREIGN_SOURCE, packet.segments(gsoSize))
-    packet.sender = this.#senderFor(entry, fits)
+    packet.sender = this.#senderFor(entry, fits, gsoSize !== 0)
     if (!fits) this.#counters.add(OVERSIZED, packet.segments(gsoSize))
     if (gsoSize !== 0) {
       this.movedPackets += packet.segments(gsoSize) - 1
@@ -235,7 +247,8 @@ export class Outbound {
     }
     // The next frame overwrites bytes behind the packet's own length before a sink has copied them.
     const mayRepeat = holdsForFlow(selection) && (id === 0 || length === packet.length)
-    if (mayRepeat && fits && isOwn && !this.#encapsulation.countsHop) {
+    const isSettled = !packet.isFragment && !this.congestion.isActive && this.#ports?.isSettled !== false
+    if (mayRepeat && isSettled && fits && isOwn && !this.#encapsulation.countsHop) {
       this.#lastFlow.remember(this.#view, at, length)
       this.#isLastFlowTraced = id !== 0
     }
@@ -249,11 +262,16 @@ export class Outbound {
   }
 
   /** Where outer DF is set, a packet that does not fit its path leaves from a port without DF. */
-  #senderFor(entry: number, fits: boolean): number {
-    const { senders, paths } = this.#socket
+  #senderFor(entry: number, fits: boolean, isSuperPacket: boolean): number {
+    const { senders = 1, paths } = this.#socket
     if (!fits && paths !== undefined) return paths.fragmentingSender
-    if (this.#sharesSourcePort && (this.#table.isUserspacePeer(entry) || this.#encapsulation.isUserspaceOnly)) return 0
-    return senderOf(this.#view, this.#packet, senders)
+    const isShared =
+      this.#sharesSourcePort && (this.#table.isUserspacePeer(entry) || this.#encapsulation.isUserspaceOnly === true)
+    const hash = this.#hasher.hashOf(this.#packet)
+    if (this.#ports === null) return isShared ? 0 : choiceOf(hash, senders)
+    const sender = this.#ports.choose(this.#packet, isSuperPacket, hash, this.#table.peer(entry) | 0, isShared)
+    if (this.#ports.hasMoved) this.#frames.flush()
+    return sender
   }
 
   /** Step 3. */

@@ -23,10 +23,15 @@ export const FIELDS = [
 
 export const HEADER_LEN = lengthOf(FIELDS)
 
+const NEXT_HEADER = offsetOf(FIELDS, 'nextHeader')
 const FRAGMENT_WORD = offsetOf(FIELDS, 'fragmentOffset')
 const IDENTIFICATION = offsetOf(FIELDS, 'identification')
 const MORE_FRAGMENTS = 1
 const OFFSET_MASK = 0xfff8
+
+export function getNextHeader(view: DataView, at: number): number {
+  return view.getUint8(at + NEXT_HEADER)
+}
 
 /** Offset of this fragment's payload, in bytes: 0-65528. */
 export function getOffsetBytes(view: DataView, at: number): number {

@@ -1,6 +1,8 @@
 // How a worker waits for packets: asleep at normal priority, asleep at real-time priority, or polling before it sleeps.
-// Real-time priority and polling both end when the thread has used its CPU budget, so neither can starve the host.
+// Real-time priority and fixed polling both end when the thread has used its CPU budget, so neither can starve the host.
 import type { OperatorSettings } from '../settings.ts'
+import { AdaptivePacer } from './adaptive-pacer.ts'
+import type { Pacer, ThreadScheduler, Waits } from './waiting.ts'
 
 /** The budget: this much CPU time of the thread in each window, milliseconds. */
 export const BUDGET_MS = 40
@@ -10,34 +12,19 @@ export const DISPLACED_MS = 1
 /** Time without polling after that, milliseconds: a packet preempts such a process only for a worker that sleeps. */
 export const POLL_REST_MS = 250
 
-/** The kernel's scheduler, for the calling thread. */
-interface ThreadScheduler {
-  /** Monotonic milliseconds. */
-  nowMs(): number
-  cpuMs(): number
-  /** Returns 0 or -errno. */
-  setRealtime(isRealtime: boolean): number
-  yieldCpu(): void
-}
-
-interface Waits {
-  /** Returns how many descriptors are ready, or -errno. */
-  wait(timeoutMs: number): number
-}
-
-export interface Pacer {
-  /** Waits as `waits` does, for at most `timeoutMs`. A loop with a backlog calls it too, with 0. */
-  wait(waits: Waits, timeoutMs: number): number
-}
-
 /** `onPriority` receives the first result of a request for real-time priority, and each different one: 0 or an errno. */
 export function pacerFor(
-  { realtime = false, busyPollUs = 0 }: Pick<OperatorSettings, 'realtime' | 'busyPollUs'>,
+  {
+    realtime = false,
+    busyPollUs = 0,
+    adaptivePolling = false,
+  }: Pick<OperatorSettings, 'realtime' | 'busyPollUs' | 'adaptivePolling'>,
   scheduler: ThreadScheduler,
   onPriority: (errno: number) => void,
 ): Pacer {
   if (realtime) return new RealtimePacer(scheduler, onPriority)
   if (busyPollUs > 0) return new PollingPacer(scheduler, busyPollUs / 1000)
+  if (adaptivePolling) return new AdaptivePacer(scheduler)
   return { wait: (waits, timeoutMs) => waits.wait(timeoutMs) }
 }
 

@@ -117,6 +117,7 @@ export class PacketLoop {
       device: new JoiningDevice(memory, device, counters),
       socket: driver.socket,
       receiver,
+      backlogs: { outbound: device.backlog, inbound: receiver.backlog },
       encapsulation,
       counters,
       settings,
@@ -144,8 +145,8 @@ export class PacketLoop {
     return isIdle && !this.#stalls.isPaused && this.#socketRestsUntilMs === 0 ? IDLE_SLEEP_MS : this.#sleepMs
   }
 
-  get hasEndedBurst(): boolean {
-    return this.#turns.hasEndedBurst
+  get isInteractive(): boolean {
+    return this.#turns.isInteractive
   }
 
   /** Handles the events of the last wait, which found `ready` descriptors. Returns false after a stop command. */
@@ -241,6 +242,7 @@ export class PacketLoop {
   /** One turn of both directions. */
   #move(): void {
     const { waits } = this
+    this.#turns.nowMs = this.#nowMs
     if (this.#socketRestsUntilMs > 0 && this.#nowMs >= this.#socketRestsUntilMs) {
       this.#socketRestsUntilMs = 0
       this.#pollSockets(true)

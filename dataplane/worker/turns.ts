@@ -1,12 +1,13 @@
 // What a worker moves between two waits. Each direction reads the queues that are ready, and releases a part of its backlog.
 import type { Engine } from '../engine/engine.ts'
+import { QUANTUM_BYTES, SHORT_QUANTUM_BYTES } from '../engine/scheduler/backlog.ts'
 import type { ScheduledDevice } from '../engine/scheduler/scheduled-device.ts'
 import type { ScheduledReceiver } from '../engine/scheduler/scheduled-receiver.ts'
 
 /** The backlog ends a turn, and not the engine. */
 const ALL_PACKETS = 2 ** 20
-/** A turn that receives this much is part of a transfer. */
-const BURST_BYTES = 40_000
+/** Data that crosses in both directions within this time counts as requests and responses, milliseconds. */
+export const INTERACTIVE_MS = 2
 
 interface TurnsOptions {
   readonly engine: Engine
@@ -18,10 +19,14 @@ interface TurnsOptions {
 }
 
 export class Turns {
+  /** When the present turn began. Set by the owner. */
+  nowMs = 0
   readonly device: ScheduledDevice
   readonly receiver: ScheduledReceiver
   readonly #engine: Engine
   readonly #options: TurnsOptions
+  #outboundDataMs = Number.NEGATIVE_INFINITY
+  #inboundDataMs = Number.NEGATIVE_INFINITY
 
   constructor(options: TurnsOptions) {
     this.device = options.device
@@ -35,18 +40,25 @@ export class Turns {
     return !this.device.backlog.isEmpty || !this.receiver.backlog.isEmpty
   }
 
-  /** True if the last turn has caught up with a transfer, whose next burst is probably on its way. */
-  get hasEndedBurst(): boolean {
-    return this.receiver.backlog.readBytes >= BURST_BYTES && !this.hasBacklog
+  /** True while requests and responses pass. A transfer has only acknowledgments in one direction. */
+  get isInteractive(): boolean {
+    return this.nowMs - Math.min(this.#outboundDataMs, this.#inboundDataMs) < INTERACTIVE_MS
+  }
+
+  /** Transfers in both directions only look like requests and responses. */
+  get #quantumBytes(): number {
+    const isOneWay = this.device.backlog.isEmpty || this.receiver.backlog.isEmpty
+    return isOneWay && this.isInteractive ? SHORT_QUANTUM_BYTES : QUANTUM_BYTES
   }
 
   /** Returns the number of packets and super-packets that have moved. */
   outbound(): number {
     const { queues, backlog } = this.device
     if (queues.isEmpty && backlog.isEmpty) return 0
-    backlog.beginTurn()
+    backlog.beginTurn(this.#quantumBytes)
     // The last segments of a super-packet share the send of the next one, if that already waits.
     const reads = this.#engine.outbound(ALL_PACKETS, true)
+    if (this.#engine.hasMovedData('outbound')) this.#outboundDataMs = this.nowMs
     if (backlog.isEmpty) this.flush()
     if (reads >= 0) return reads
     queues.setAll(false)
@@ -57,9 +69,10 @@ export class Turns {
   /** Returns the number of datagrams and GRO batches that have moved. */
   inbound(): number {
     const { queues, backlog } = this.receiver
-    backlog.beginTurn()
     if (queues.isEmpty && backlog.isEmpty) return 0
+    backlog.beginTurn(this.#quantumBytes)
     const result = this.#engine.inbound(ALL_PACKETS)
+    if (this.#engine.hasMovedData('inbound')) this.#inboundDataMs = this.nowMs
     if (result < 0) this.#options.onSocketFailed(-result)
     return Math.max(result, 0)
   }

@@ -11,12 +11,6 @@ import type { WorkerCommand, WorkerReport, WorkerSetup } from './messages.ts'
 import { pacerFor } from './pacer.ts'
 import { loopMemoryBytes, PacketLoop } from './packet-loop.ts'
 
-/**
- * Interrupt moderation, microseconds: the next burst of a transfer gathers meanwhile. A worker that each burst wakes is moved
- * to the CPU that delivers the bursts, while another one is idle. The kernel adds its timer slack.
- */
-const BURST_PAUSE_US = 50
-
 const port = parentPort!
 const setup = workerData as WorkerSetup
 const report = (what: WorkerReport): void => port.postMessage(what)
@@ -48,12 +42,7 @@ if (setup.settings.driver === 'dgram') {
   const pacer = pacerFor(setup.settings, scheduler, onPriority)
   // A function, because V8 does not optimize the body of a module that awaits.
   const waitAndTurn = (): boolean => {
-    let ready = 0
-    if (loop.hasEndedBurst) {
-      ready = pacer.wait(loop.waits, 0)
-      if (ready === 0) scheduler.pause(BURST_PAUSE_US)
-    }
-    if (ready === 0) ready = pacer.wait(loop.waits, loop.sleepMs)
+    const ready = pacer.wait(loop.waits, loop.sleepMs, loop.isInteractive)
     if (ready < 0 && ready !== -EINTR) throw new Error(`poll failed (errno ${-ready})`)
     return loop.turn(ready)
   }

@@ -60,8 +60,14 @@ function rowsFrom(from: Flag['from']) {
       text(name, value, '', about, { kind: 'list', ...more }),
     toggle: (name: string, standard: boolean, about: string, more?: Details) =>
       text(name, 'true|false', String(standard), about, { kind: 'boolean', ...more }),
-    integer: (name: string, value: string, standard: number, range: [number, number], about: string, more?: Details) =>
-      text(name, value, String(standard), about, { kind: 'integer', range, ...more }),
+    integer: (
+      name: string,
+      value: string,
+      standard: number | 'auto',
+      range: [number, number],
+      about: string,
+      more?: Details,
+    ) => text(name, value, String(standard), about, { kind: 'integer', range, ...more }),
     /** The first choice is the default. */
     choice: (name: string, value: string, choices: readonly [string, ...string[]], about: string, more?: Details) =>
       text(name, value, choices[0], about, { kind: 'choice', choices, ...more }),
@@ -213,10 +219,10 @@ const PROBES = [
   own.integer(
     'peer-keepalive',
     'seconds',
-    0,
+    'auto',
     [0, 3600],
-    'seconds without a packet from a peer after which it gets an empty probe (0-3600); unset: only peers that leave traffic unanswered; set to 0: no probes',
-    { unit: 'seconds' },
+    'seconds without a packet from a peer after which it gets an empty probe (0-3600); auto: only peers that leave traffic unanswered; 0: no probes',
+    { unit: 'seconds', acceptsAuto: true },
   ),
   own.text('api-socket', 'path', '', 'local socket for other commands (default: api.sock in the state directory)'),
 ]
@@ -265,19 +271,19 @@ const DATAPLANE = [
   own.integer(
     'busy-poll',
     'microseconds',
-    0,
+    'auto',
     [0, 1000],
-    'microseconds for which a worker polls after a packet before it sleeps (0-1000)',
-    { unit: 'microseconds', ...USERSPACE },
+    'microseconds for which a worker polls after a packet before it sleeps (0-1000); auto: while requests follow each other closely and a CPU is free',
+    { unit: 'microseconds', acceptsAuto: true, ...USERSPACE },
   ),
   own.toggle('warm-up', false, 'compile the packet path before forwarding; the start takes a second longer', USERSPACE),
   own.integer(
     'source-ports',
     'n',
-    16,
+    'auto',
     [1, 256],
-    'UDP source ports for flows (1-256); unless given, one worker uses one of them towards userspace peers; 1: the service port; above 1 with --driver raw: all local ports',
-    USERSPACE,
+    'UDP source ports over which flows are hashed (1-256); auto: 16, on which one worker keeps bulk and light flows apart; 1: the service port; above 1 with --driver raw: all local ports',
+    { acceptsAuto: true, ...USERSPACE },
   ),
   own.choice('udp-checksum', 'mode', ['on', 'off'], 'outer UDP checksum of the kernel dataplane', KERNEL),
 ]

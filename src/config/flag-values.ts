@@ -77,6 +77,11 @@ export class FlagValues {
     return readNumber(this.#setting(name).flag, this.text(name))
   }
 
+  /** As {@link integer}; `null` for `auto`. */
+  integerUnlessAuto(name: string): number | null {
+    return this.text(name) === 'auto' ? null : this.integer(name)
+  }
+
   /** `Choice` is the union of the flag's choices. */
   choice<Choice extends string>(name: string): Choice {
     return this.text(name) as Choice

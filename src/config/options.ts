@@ -153,8 +153,8 @@ export function runOptions(values: FlagValues): RunOptions {
     ...(web === null ? {} : { webListen: parseListenAddress(web) }),
     metricsPeers: values.text('metrics-peers') === 'on',
     httpAllowHosts: values.list('http-allow-host').map(parseHostName),
-    peerKeepaliveSeconds: values.integer('peer-keepalive'),
-    probesSilentPeers: !values.isGiven('peer-keepalive'),
+    peerKeepaliveSeconds: values.integerUnlessAuto('peer-keepalive') ?? 0,
+    probesSilentPeers: values.text('peer-keepalive') === 'auto',
     ...(values.last('api-socket') === null ? {} : { apiSocket: values.text('api-socket') }),
     dataplane: values.choice('dataplane'),
     isDataplaneSet: values.isGiven('dataplane'),
@@ -201,13 +201,16 @@ function storeOf(values: FlagValues): string {
   )
 }
 
+const AUTO_SOURCE_PORTS = 16
+
 /** The settings of the userspace dataplane. @throws FlanneletteError `usage` */
 function operatorSettings(values: FlagValues): UserspaceSettings {
   const driver = values.choice<WorkerDriver>('driver')
-  const workers = values.text('workers') === 'auto' ? 1 : values.integer('workers')
+  const workers = values.integerUnlessAuto('workers') ?? 1
   refuseWorkersOf(driver, workers)
   const realtime = values.text('worker-priority') === 'realtime'
-  const busyPollUs = values.integer('busy-poll')
+  const busyPollUs = values.integerUnlessAuto('busy-poll') ?? 0
+  const sourcePorts = values.integerUnlessAuto('source-ports')
   if (realtime && busyPollUs > 0) {
     const both = `${values.source('busy-poll')} contradicts ${values.last('worker-priority')?.asWritten}`
     throw usageError(`${both}: a real-time worker that polls keeps its CPU from the pods`, 'leave one of them out')
@@ -218,8 +221,10 @@ function operatorSettings(values: FlagValues): UserspaceSettings {
     warmUp: driver === 'offload' && values.boolean('warm-up'),
     realtime: realtime && hasOwnThreads(driver),
     busyPollUs: hasOwnThreads(driver) ? busyPollUs : 0,
-    sourcePorts: values.integer('source-ports'),
-    sharesSourcePort: driver === 'offload' && workers === 1 && !values.isGiven('source-ports'),
+    adaptivePolling: hasOwnThreads(driver) && !realtime && values.text('busy-poll') === 'auto',
+    sourcePorts: sourcePorts ?? AUTO_SOURCE_PORTS,
+    sharesSourcePort: driver === 'offload' && workers === 1 && sourcePorts === null,
+    adaptiveSourcePorts: driver !== 'raw' && workers === 1 && sourcePorts === null,
     udpGso: values.choice('udp-gso'),
     tunOffload: values.text('tun-offload') === 'on',
     tunnelGso: values.text('tunnel-gso') !== 'auto' && values.boolean('tunnel-gso'),
@@ -250,7 +255,8 @@ function whyIgnored(setting: FlagSetting, values: FlagValues, etcd: EtcdOptions)
   const chosen = values.choice<DataplaneKind>('dataplane')
   if (dataplane !== undefined && chosen !== 'auto' && chosen !== dataplane) return ` with --dataplane ${chosen}`
   if (name === 'warm-up' && values.text('driver') !== 'offload') return ` with --driver ${values.text('driver')}`
-  const isPacing = ['worker-priority', 'busy-poll'].includes(name) && !hasDefaultValue(setting)
+  const isPacing =
+    ['worker-priority', 'busy-poll'].includes(name) && !hasDefaultValue(setting) && values.text(name) !== '0'
   if (isPacing && !hasOwnThreads(values.choice('driver'))) return ` with --driver ${values.text('driver')}`
   if (name === 'peer-transit' && values.text('source-check') === 'off') return ' with --source-check off'
   if (name === 'apply-config' && values.boolean(name) && values.boolean('supervise')) return ' with --supervise'
@@ -268,7 +274,7 @@ function settingsOfTunnel(values: FlagValues): FlagSetting[] {
   const chosen = values.choice<DataplaneKind>('dataplane')
   const counts = ({ name, dataplane }: Flag) => {
     if (name === 'outer-df') return values.text(name) === 'set'
-    if (name === 'peer-keepalive') return values.integer(name) > 0
+    if (name === 'peer-keepalive') return (values.integerUnlessAuto(name) ?? 0) > 0
     return dataplane !== undefined && ['auto', dataplane].includes(chosen)
   }
   return values.settings.filter(({ flag, origin }) => origin !== 'default' && counts(flag))

@@ -28,7 +28,9 @@ export function withAutoWorkers(
   const cpus = Math.min(count(), ...quotas(readLimits, log))
   const workers = Math.max(1, Math.min(Math.floor(cpus / CPUS_PER_WORKER), MAX_WORKERS))
   log.info('workers-chosen', `chose ${pluralize(workers, 'worker')} for ${pluralize(cpus, 'CPU')}`, { workers, cpus })
-  return { ...options, userspace: { ...options.userspace, workers } }
+  // A worker knows neither the flows nor the responses that the others see.
+  const ports = workers > 1 ? { sharesSourcePort: false, adaptiveSourcePorts: false } : {}
+  return { ...options, userspace: { ...options.userspace, workers, ...ports } }
 }
 
 /** In CPUs. */

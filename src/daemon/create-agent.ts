@@ -9,6 +9,7 @@ import { withoutFlagVariables } from '../config/flag-values.ts'
 import type { RunOptions } from '../config/options.ts'
 import { keyFileOf } from '../config/wireguard-options.ts'
 import { answersPing } from '../host/address-in-use.ts'
+import { hasCpuQuota } from '../host/cpu-limits.ts'
 import { readLink } from '../host/ip.ts'
 import { isRoute, isRouting, sharedMonitor } from '../host/route-monitor.ts'
 import { routeTable } from '../host/routes/route-table.ts'
@@ -139,7 +140,9 @@ function backendHost(
     dataplane,
     kernel: (why) => new KernelVtep({ log, clock, udpChecksum, why }),
     userspace: (why, devices = 1) => {
-      const settings = { ...options.userspace, ...queueMemory(usableMemoryBytes(), devices) }
+      // Polling would use up a CPU quota, and the kernel would then stop the daemon for the rest of the period.
+      const adaptivePolling = options.userspace.adaptivePolling === true && !hasCpuQuota()
+      const settings = { ...options.userspace, adaptivePolling, ...queueMemory(usableMemoryBytes(), devices) }
       return new UserspaceBackend({
         settings,
         tools: routes,

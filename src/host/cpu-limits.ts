@@ -1,6 +1,7 @@
 // The CPU limits of a process: those of its cgroup and of the ancestors that a mounted cgroup file system shows, with the
 // kernel's count of throttled periods. Both versions are read (cgroups(7), sched-bwc.rst and cgroup-v2.rst of Linux).
 import { readFileSync, statSync } from 'node:fs'
+import { orNull } from '../base/or-null.ts'
 import { cgroupLister, type MountedCgroup } from './cgroups.ts'
 
 export interface CpuLimit {
@@ -20,6 +21,12 @@ export interface CpuLimit {
 export function cpuLimitReader(pid: number | 'self', proc = '/proc'): () => CpuLimit[] {
   const listCgroups = cgroupLister('cpu', pid, proc)
   return () => listCgroups().flatMap((cgroup) => limitOf(cgroup) ?? [])
+}
+
+/** Returns whether this process has a limit that it can read. */
+export function hasCpuQuota(): boolean {
+  const limits = orNull(() => cpuLimitReader('self')()) ?? []
+  return limits.length > 0
 }
 
 /** The files with the quota and the period, both in microseconds. */

@@ -41,7 +41,6 @@ export class PeerActivity {
   readonly #nowMs: () => number
   #table: ForwardingTable
   #cells: Float64Array
-  /** Milliseconds, as of {@link readClock}. */
   #now = 0
   /** Signed peer ID of the last lookup: consecutive messages often have the same peer. */
   #lastPeer = 0
@@ -65,6 +64,17 @@ export class PeerActivity {
   /** Caches the time for a batch of packets: V8 allocates a number for each reading of the clock. */
   readClock(): void {
     this.#now = this.#nowMs()
+  }
+
+  /** Milliseconds, as of {@link readClock}. */
+  get nowMs(): number {
+    return this.#now
+  }
+
+  /** Returns the peer's answers under the present table, modulo 2^30. */
+  responsesOf(peer: number): number {
+    const cell = this.#cellOf(peer)
+    return cell === NONE ? 0 : this.#cells[cell + ANSWERS]! & 0x3fff_ffff
   }
 
   /** `peer` is a signed peer ID (see peer-addresses.ts). Unknown sources are not counted. */

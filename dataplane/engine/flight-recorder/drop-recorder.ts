@@ -22,6 +22,7 @@ const AFTER_SOURCE_LOOKUP = new Set<DropReason>([
   'ecn-illegal',
   'ttl-expired',
   'standing-queue',
+  'backlog-full',
 ])
 
 interface DropRecorderOptions {
@@ -79,9 +80,9 @@ export class DropRecorder {
     this.#publish()
   }
 
-  /** A read from the TUN that was dropped to slow down its sender, see {@link refused}. */
-  congested(at: number, length: number, packets: number, size: number, mtuBytes: number): void {
-    this.#beginFitted('standing-queue', at, length, packets, size, mtuBytes)
+  /** A read from the TUN that was dropped because its flow fills a queue, see {@link refused}. */
+  congested(reason: DropReason, at: number, length: number, packets: number, size: number, mtuBytes: number): void {
+    this.#beginFitted(reason, at, length, packets, size, mtuBytes)
     this.#publish()
   }
 

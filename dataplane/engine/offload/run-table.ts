@@ -1,8 +1,8 @@
 // The flows of the batch that the coalescer works on, each with its run of packets. A bounded hash table with linear probing.
 // A flow keeps its entry until the table is cleared, also after its run was written, so that nothing is ever removed.
 import * as tcp from '../../wire/tcp.ts'
+import { flowHashOf } from '../inner/flow-hasher.ts'
 import { InnerPacket, sameHosts } from '../inner/inner-packet.ts'
-import { flowHashOf } from '../inner/sender-of.ts'
 
 /** More than the frames of a GRO batch. */
 const MAX_FLOWS = 128

@@ -1,52 +1,96 @@
 // The scheduler of one direction. In a turn the worker empties the kernel's queue. Each flow may move one quantum at once, and
 // the rest of it waits in the backlog, of which the turn then moves a part. So a request overtakes a download, and no packet
-// overtakes its own flow. Nothing is dropped: while the backlog is full, packets wait in the kernel.
+// overtakes its own flow. While the backlog is full, all packets wait in the kernel; congestion/heavy-flows.ts prevents that.
 
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import { RecordQueue } from '../../memory/record-queue.ts'
+import { FlowHasher } from '../inner/flow-hasher.ts'
 import { InnerPacket } from '../inner/inner-packet.ts'
-import { flowHashOf } from '../inner/sender-of.ts'
 
 /** Three super-packets. A request waits for so much of a download; with less, the download needs more system calls. */
 export const QUANTUM_BYTES = 180_000
+/** One super-packet, while requests pass. */
+export const SHORT_QUANTUM_BYTES = 60_000
 /** A turn reads no more than this, so that the other direction runs as well. */
 const TURN_BYTES = 1_500_000
 const TURN_READS = 1024
 /** Flows are told apart by so many values of their hash. A power of two. */
-const FLOWS = 4096
+export const FLOWS = 4096
 /** Each record begins with the number of its flow. */
 const FLOW_BYTES = 4
+/** The shares of the memory from which heavy flows are slowed down, and from which a flood is dropped. */
+const CROWDED_SHARE = 0.6
+const FLOODED_SHARE = 0.8
+/** A backlog that is crowded for so many turns holds no burst, but a flood. */
+export const FLOOD_TURNS = 200
+/** A turn drops no more than this, so that reading a flood leaves time to forward. */
+const MAX_SHED_BYTES = 4 * QUANTUM_BYTES
 
 export class Backlog {
+  waitingBytes = 0
+  /** All bytes that have ever left the backlog. */
+  totalReleasedBytes = 0
+  readonly #hasher: FlowHasher
+  readonly #chunks: number
+  #quantumBytes = QUANTUM_BYTES
+  #crowdedTurns = 0
   readonly #view: DataView
   readonly #records: RecordQueue
   readonly #hasMemory: boolean
   readonly #packet = new InnerPacket()
-  /** For each flow: its records, the last turn in which it has moved bytes at once, and how many. */
-  readonly #recordsOf = new Int32Array(FLOWS)
+  /** For each flow: its waiting bytes, the last turn in which it has moved bytes at once, and how many. */
+  readonly #waitingOf = new Int32Array(FLOWS)
   readonly #turnOf = new Uint16Array(FLOWS)
   readonly #bytesOf = new Int32Array(FLOWS)
   #turn = 0
   /** True if records are left from an earlier turn. Otherwise their flows have had their quantum in this one. */
   #hasWaited = false
-  /** What this turn has read, added to the backlog, and taken from it. */
+  /** What this turn has read, added to the backlog, taken from it, and dropped. */
   #reads = 0
   #readBytes = 0
   #addedBytes = 0
   #releasedBytes = 0
+  #shedBytes = 0
 
   /** With a `maxBytes` of 0, all packets move in the order of their arrival. */
   constructor(memory: PacketMemory, maxBytes: number) {
     this.#view = memory.view
     this.#records = new RecordQueue(memory, maxBytes)
-    this.#hasMemory = this.#records.freeChunks > 0
+    this.#hasher = new FlowHasher(memory.view)
+    this.#chunks = this.#records.freeChunks
+    this.#hasMemory = this.#chunks > 0
   }
 
   get isEmpty(): boolean {
     return this.#records.count === 0
   }
 
-  beginTurn(): void {
+  /** As of the beginning of the turn. */
+  get isCrowded(): boolean {
+    return this.#crowdedTurns > 0
+  }
+
+  get isFlooded(): boolean {
+    return (
+      this.#crowdedTurns === FLOOD_TURNS &&
+      this.#shedBytes < MAX_SHED_BYTES &&
+      this.#usedChunks >= FLOODED_SHARE * this.#chunks
+    )
+  }
+
+  get #usedChunks(): number {
+    return this.#chunks - this.#records.freeChunks
+  }
+
+  waitingBytesOf(flow: number): number {
+    return this.#waitingOf[flow]!
+  }
+
+  beginTurn(quantumBytes = QUANTUM_BYTES): void {
+    const isCrowded = !this.isEmpty && this.#usedChunks >= CROWDED_SHARE * this.#chunks
+    this.#crowdedTurns = isCrowded ? Math.min(this.#crowdedTurns + 1, FLOOD_TURNS) : 0
+    this.#quantumBytes = quantumBytes
+    this.#shedBytes = 0
     this.#turn = (this.#turn + 1) & 0xffff
     this.#hasWaited = !this.isEmpty
     this.#reads = 0
@@ -67,25 +111,26 @@ export class Backlog {
     return !this.isEmpty || (this.#hasMemory && this.#readBytes > QUANTUM_BYTES)
   }
 
-  get readBytes(): number {
-    return this.#readBytes
-  }
-
   countRead(bytes: number): void {
     this.#reads += 1
     this.#readBytes += bytes
   }
 
+  /** Released bytes that are dropped do not use up the quantum. */
+  countShed(bytes: number): void {
+    this.#shedBytes += bytes
+  }
+
   /** Returns the number of the flow of the IP packet at `at`. Malformed packets count as one flow. */
   flowOf(at: number, length: number): number {
     const flaw = this.#packet.read(this.#view, at, length)
-    return flaw === null ? flowHashOf(this.#view, this.#packet) & (FLOWS - 1) : 0
+    return flaw === null ? this.#hasher.hashOf(this.#packet) & (FLOWS - 1) : 0
   }
 
   /** Charges `bytes` to the flow's quantum and returns true, or returns false if they must wait. */
   tryToPass(flow: number, bytes: number): boolean {
     const usedBytes = this.#turnOf[flow] === this.#turn ? this.#bytesOf[flow]! : 0
-    if (this.#recordsOf[flow]! > 0 || usedBytes >= QUANTUM_BYTES) return false
+    if (this.#waitingOf[flow]! > 0 || usedBytes >= QUANTUM_BYTES) return false
     this.#turnOf[flow] = this.#turn
     this.#bytesOf[flow] = usedBytes + bytes
     return true
@@ -100,7 +145,8 @@ export class Backlog {
   push(flow: number, length: number): number {
     const at = this.#records.push(FLOW_BYTES + length)
     this.#view.setInt32(at, flow, true)
-    this.#recordsOf[flow]! += 1
+    this.#waitingOf[flow]! += length
+    this.waitingBytes += length
     this.#addedBytes += length
     return at + FLOW_BYTES
   }
@@ -108,7 +154,7 @@ export class Backlog {
   /** A turn releases one quantum, or as much as has overtaken the backlog, so that many short flows cannot starve it. */
   get mayRelease(): boolean {
     if (this.isEmpty || !this.#hasWaited) return false
-    return this.#releasedBytes < Math.max(QUANTUM_BYTES, this.#readBytes - this.#addedBytes)
+    return this.#releasedBytes - this.#shedBytes < Math.max(this.#quantumBytes, this.#readBytes - this.#addedBytes)
   }
 
   get firstAt(): number {
@@ -121,8 +167,11 @@ export class Backlog {
 
   /** Removes the first record. Its bytes stay until the next turn, because a turn reads nothing once it releases. */
   shift(): void {
-    this.#recordsOf[this.#view.getInt32(this.#records.firstAt, true)]! -= 1
-    this.#releasedBytes += this.firstLength
+    const length = this.firstLength
+    this.#waitingOf[this.#view.getInt32(this.#records.firstAt, true)]! -= length
+    this.waitingBytes -= length
+    this.totalReleasedBytes += length
+    this.#releasedBytes += length
     this.#records.shift()
   }
 }

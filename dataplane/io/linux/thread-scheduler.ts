@@ -1,4 +1,5 @@
 // The scheduling policy and the CPU time of the calling thread (sched(7)).
+import { performance } from 'node:perf_hooks' // the global is a getter, which costs more than the clock
 import { EPERM } from '../../driver/errno.ts'
 import * as libc from './libc.ts'
 
@@ -14,8 +15,6 @@ export class LinuxThreadScheduler {
   /** `struct timespec` as four little-endian words, of which the upper two stay 0. */
   readonly #time = new Uint32Array(new SharedArrayBuffer(16))
   readonly #timeAddress = libc.addressOf(new Uint8Array(this.#time.buffer))
-  /** Nothing ever wakes a thread that waits for this cell. */
-  readonly #never = new Int32Array(new SharedArrayBuffer(4))
 
   nowMs(): number {
     return performance.now()
@@ -32,10 +31,6 @@ export class LinuxThreadScheduler {
   setRealtime(isRealtime: boolean): number {
     const policy = isRealtime ? SCHED_FIFO : SCHED_OTHER
     return libc.schedSetscheduler(policy | SCHED_RESET_ON_FORK, isRealtime ? PRIORITY : 0)
-  }
-
-  pause(microseconds: number): void {
-    Atomics.wait(this.#never, 0, 0, microseconds / 1000)
   }
 
   yieldCpu(): void {

@@ -27,6 +27,8 @@ export interface Scheduling {
   readonly priority: 'normal' | 'realtime'
   /** Microseconds for which a worker polls after a packet. */
   readonly busyPollUs: number
+  /** True if workers poll by `--busy-poll auto`; absent before version 0.6. */
+  readonly adaptivePolling?: boolean
 }
 
 export interface DaemonStatus {

@@ -100,7 +100,7 @@ function facts({ status, storeHealth }: StatusReport, terminal: Terminal, nowMs:
   return lines.map(([name, text]) => paragraph(text!, terminal, name!.padEnd(NAME_COLUMNS))).join('')
 }
 
-/** `null` for the default: one worker that sleeps at normal priority. */
+/** `null` for the default: one worker at normal priority, without a fixed time of polling. */
 function workersInWords({ scheduling }: DaemonStatus): string | null {
   if (scheduling === undefined) return null
   const { workers, priority, busyPollUs } = scheduling

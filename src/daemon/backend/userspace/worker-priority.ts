@@ -37,8 +37,8 @@ export class WorkerPriority {
   }
 
   get scheduling(): Scheduling {
-    const { workers, busyPollUs = 0 } = this.#settings
-    return { workers, priority: this.#isRealtime ? 'realtime' : 'normal', busyPollUs }
+    const { workers, busyPollUs = 0, adaptivePolling = false } = this.#settings
+    return { workers, priority: this.#isRealtime ? 'realtime' : 'normal', busyPollUs, adaptivePolling }
   }
 
   #refused(report: PriorityReport): Condition {

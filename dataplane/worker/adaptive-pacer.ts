@@ -1,0 +1,67 @@
+// Polls while requests and responses follow each other closely and a CPU is free. A single client otherwise spends most of its
+// time waiting for sleeping CPUs to wake.
+import type { Pacer, ThreadScheduler, Waits } from './waiting.ts'
+
+/** The longest poll, milliseconds. */
+export const POLL_MS = 0.3
+/** A wait of at most this length would have been worth polling for; it includes the wake-ups. Milliseconds. */
+const SHORT_WAIT_MS = 0.6
+/** Each short wait adds 1 to the score, and a longer one takes the penalty. */
+const SCORE = { polling: 4, max: 16, penalty: 4 } as const
+/** A yield that lasts this long has left the CPU to a process that computes, milliseconds. */
+const LONG_YIELD_MS = 1
+/** The time without polling after that. It grows while the host stays busy. Milliseconds. */
+const MIN_REST_MS = 1
+export const MAX_REST_MS = 1000
+const REST_GROWTH = 4
+/** So many polls without a long yield show that the host is no longer busy. */
+const QUIET_POLLS = 64
+
+export class AdaptivePacer implements Pacer {
+  readonly #scheduler: ThreadScheduler
+  #score = 0
+  #restMs = MIN_REST_MS
+  #restsUntilMs = 0
+  #quietPolls = 0
+
+  constructor(scheduler: ThreadScheduler) {
+    this.#scheduler = scheduler
+  }
+
+  wait(waits: Waits, timeoutMs: number, isInteractive = false): number {
+    if (timeoutMs === 0 || !isInteractive) return waits.wait(timeoutMs)
+    const startMs = this.#scheduler.nowMs()
+    if (startMs < this.#restsUntilMs) return waits.wait(timeoutMs)
+    let ready = this.#score >= SCORE.polling ? this.#poll(waits, startMs) : 0
+    let isShort = true
+    if (ready === 0) {
+      ready = waits.wait(timeoutMs)
+      isShort = this.#scheduler.nowMs() - startMs <= SHORT_WAIT_MS
+    }
+    this.#score = isShort ? Math.min(this.#score + 1, SCORE.max) : Math.max(this.#score - SCORE.penalty, 0)
+    return ready
+  }
+
+  /** Yields between two polls, because the pod that the worker has just woken may wait for the same CPU. */
+  #poll(waits: Waits, startMs: number): number {
+    let ready = waits.wait(0)
+    if (ready !== 0) return ready
+    for (let nowMs = startMs; ready === 0 && nowMs - startMs < POLL_MS; ) {
+      const beforeMs = nowMs
+      this.#scheduler.yieldCpu()
+      nowMs = this.#scheduler.nowMs()
+      if (nowMs - beforeMs >= LONG_YIELD_MS) this.#rest(nowMs)
+      ready = waits.wait(0)
+    }
+    if (this.#quietPolls < QUIET_POLLS) this.#quietPolls += 1
+    else this.#restMs = MIN_REST_MS
+    return ready
+  }
+
+  /** A packet preempts a process that computes only for a worker that sleeps. */
+  #rest(nowMs: number): void {
+    this.#restsUntilMs = nowMs + this.#restMs
+    this.#restMs = Math.min(this.#restMs * REST_GROWTH, MAX_REST_MS)
+    this.#quietPolls = 0
+  }
+}

@@ -75,7 +75,7 @@ export class DataplaneWorker {
   /** Its thread starts with the first table: until then packets stay in the kernel's queues. @throws Error as openWakeUpFd */
   static async start(options: DataplaneWorkerOptions): Promise<DataplaneWorker> {
     const run = await starterOf(options.settings.driver)
-    const { socketFd, moreSocketFds = [], senderFds, pathFds } = options.descriptors
+    const { socketFd, moreSocketFds = [], senderFds = [], pathFds } = options.descriptors
     const { socketLosses } = await import('../io/linux/socket-losses.ts')
     const { obeyRouteMtu, stopOverflowMessages } = await import('../io/linux/udp-open.ts')
     const socketFds = [socketFd, ...moreSocketFds]

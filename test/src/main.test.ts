@@ -55,6 +55,8 @@ const DEFAULTS = {
     busyPollUs: 0,
     sourcePorts: 16,
     sharesSourcePort: true,
+    adaptiveSourcePorts: true,
+    adaptivePolling: true,
     udpGso: 'auto',
     tunOffload: true,
     tunnelGso: false,
@@ -88,8 +90,19 @@ test.for([
   ['', { FLANNELETTE_SOURCE_PORTS: '16' }],
   ['--workers=2', {}],
 ])('flows use all source ports with %j and %j', async ([line, environment]) => {
-  expect((await optionsOf(line, environment)).userspace).toMatchObject({ sourcePorts: 16, sharesSourcePort: false })
+  expect((await optionsOf(line, environment)).userspace).toMatchObject({
+    sourcePorts: 16,
+    sharesSourcePort: false,
+    adaptiveSourcePorts: false,
+  })
 })
+
+test.for(['--busy-poll=0', '--busy-poll=200', '--worker-priority=realtime'])(
+  '%s turns adaptive polling off',
+  async (line) => {
+    expect((await optionsOf(line)).userspace.adaptivePolling).toBe(false)
+  },
+)
 
 test('every flag of flannel arrives', async () => {
   const options = await optionsOf(`
@@ -149,6 +162,8 @@ test('every flag that flannel does not have arrives', async () => {
       workers: 2,
       sourcePorts: 1,
       sharesSourcePort: false,
+      adaptiveSourcePorts: false,
+      adaptivePolling: true,
       udpGso: 'on',
       tunOffload: false,
       sourceCheck: 'off',

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { EIO } from '../../../dataplane/driver/errno.ts'
 import { ENGINE_MEMORY_BYTES } from '../../../dataplane/engine/engine.ts'
-import { Backlog, QUANTUM_BYTES } from '../../../dataplane/engine/scheduler/backlog.ts'
+import { Backlog, FLOOD_TURNS, QUANTUM_BYTES } from '../../../dataplane/engine/scheduler/backlog.ts'
 import { ReadyQueues } from '../../../dataplane/engine/scheduler/ready-queues.ts'
 import { ScheduledDevice } from '../../../dataplane/engine/scheduler/scheduled-device.ts'
 import { ScheduledReceiver } from '../../../dataplane/engine/scheduler/scheduled-receiver.ts'
@@ -12,7 +12,7 @@ import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import { CHUNK_BYTES } from '../../../dataplane/memory/record-queue.ts'
 import { Turns } from '../../../dataplane/worker/turns.ts'
 import { entryFor, MemoryNode, NODE_A, NODE_B, PORT } from '../../support/engine/engine-pair.ts'
-import { countingBytes, fromTun, ip, superFromTun, tcpPacket, viewOf } from '../../support/engine/packets.ts'
+import { countingBytes, fromTun, ip, superFromTun, tcpPacket, udpPacket, viewOf } from '../../support/engine/packets.ts'
 
 const QUEUES = 2
 const MSS = 1398
@@ -22,6 +22,9 @@ const HEADER_BYTES = 40
 const TUNNEL_BYTES = 22
 const DOWNLOAD = 1000
 const REQUEST = 2000
+/** The one flow of UDP. */
+const FLOOD = 3000
+const ECT0 = 2
 const PATHS = {
   outbound: { source: '10.244.1.2', destination: '10.244.2.3' },
   inbound: { source: '10.244.2.3', destination: '10.244.1.2' },
@@ -29,12 +32,14 @@ const PATHS = {
 /** Every flow sends these bytes, of which 251 make a period. */
 const STREAM = Buffer.alloc(FULL + 65_536, countingBytes(251))
 const payloadAt = (sequence, bytes) => STREAM.subarray(sequence % 251, (sequence % 251) + bytes)
+const floodOn = (path) => superFromTun(udpPacket({ ...path, sourcePort: FLOOD, payload: payloadAt(0, 45 * MSS) }), MSS)
+const FLOODS = { outbound: floodOn(PATHS.outbound), inbound: floodOn(PATHS.inbound) }
 
 const memory = new PacketMemory(2 * ENGINE_MEMORY_BYTES + 48 * 2 ** 20)
 const download = (superPackets) => Array(superPackets).fill([DOWNLOAD, FULL])
 
 /** Node A and its peer, with TCP flows in one direction. Each packet that arrives is checked for its order and bytes. */
-function worker(direction, chunks = 16) {
+function worker(direction, chunks = 16, { signals = false } = {}) {
   memory.reset()
   const underlay = new MemoryUnderlay(memory)
   const queues = Array.from({ length: QUEUES }, () => [])
@@ -56,6 +61,7 @@ function worker(direction, chunks = 16) {
   const device = new ScheduledDevice(memory, { read, write }, ready(), backlog())
   const receiver = new ScheduledReceiver(memory, { receive }, ready(), backlog(), TUNNEL_BYTES)
   const node = new MemoryNode(underlay, NODE_A, {
+    backlogs: signals ? { outbound: device.backlog, inbound: receiver.backlog } : undefined,
     wrapDevice: () => device,
     wrapSocket: (own) => ({
       maxSegments: own.maxSegments,
@@ -71,10 +77,13 @@ function worker(direction, chunks = 16) {
   /** Bytes of each flow, by its port. */
   const sent = {}
   const arrived = {}
-  const nextPacket = ([sourcePort, bytes]) => {
+  /** The port of each loss. */
+  const gaps = []
+  const nextPacket = ([sourcePort, bytes, tos = 0]) => {
+    if (sourcePort === FLOOD) return FLOODS[direction]
     const sequence = sent[sourcePort] ?? 0
     sent[sourcePort] = sequence + bytes
-    const packet = tcpPacket({ ...PATHS[direction], sourcePort, sequence, payload: payloadAt(sequence, bytes) })
+    const packet = tcpPacket({ ...PATHS[direction], sourcePort, sequence, tos, payload: payloadAt(sequence, bytes) })
     return bytes > MSS ? superFromTun(packet, MSS) : fromTun(packet)
   }
   const collect = () => {
@@ -83,7 +92,9 @@ function worker(direction, chunks = 16) {
       const port = viewOf(packet).getUint16(20)
       const sequence = viewOf(packet).getUint32(24)
       const payload = packet.subarray(HEADER_BYTES)
-      expect(sequence).toBe(arrived[port] ?? 0)
+      if (port === FLOOD) continue
+      if (signals && sequence > (arrived[port] ?? 0)) gaps.push(port)
+      else expect(sequence).toBe(arrived[port] ?? 0)
       expect(payloadAt(sequence, payload.length).equals(payload)).toBe(true)
       arrived[port] = sequence + payload.length
     }
@@ -104,7 +115,7 @@ function worker(direction, chunks = 16) {
   const untilAsleep = () => {
     while (turns.hasBacklog || !isKernelEmpty()) turn()
   }
-  return { turns, state, sent, arrived, queue, turn, collect, isKernelEmpty, untilAsleep }
+  return { node, gaps, turns, state, sent, arrived, queue, turn, collect, isKernelEmpty, untilAsleep }
 }
 
 describe.for(['outbound', 'inbound'])('%s', (direction) => {
@@ -149,6 +160,42 @@ describe.for(['outbound', 'inbound'])('%s', (direction) => {
     expect(isKernelEmpty()).toBe(false)
     untilAsleep()
     expect(arrived).toEqual(sent)
+  })
+
+  test.for([
+    ['a drop', 0],
+    ['a mark', ECT0],
+  ])('a download that crowds the backlog gets %s, but not at its tail, and short transfers get none', ([, tos]) => {
+    const { node, gaps, queue, untilAsleep, sent, arrived } = worker(direction, 8, { signals: true })
+    queue(Array(30).fill([DOWNLOAD, FULL, tos]))
+    for (let flow = 0; flow < 10; flow++) queue(Array(2).fill([REQUEST + flow, 50_000, tos]))
+    untilAsleep()
+    expect(gaps).toEqual(tos === 0 ? [DOWNLOAD] : [])
+    expect(node.counters.get(`${direction}.congestion-marks`)).toBe(tos === 0 ? 0 : 1)
+    expect(arrived).toEqual(sent)
+  })
+
+  test('a download that leaves room in the backlog loses nothing', () => {
+    const { gaps, queue, untilAsleep } = worker(direction, 16, { signals: true })
+    queue(download(25))
+    untilAsleep()
+    expect(gaps).toEqual([])
+  })
+
+  test('a burst of UDP waits in the kernel, and a flood is dropped so that requests do not', () => {
+    const { node, queue, turn, untilAsleep, isKernelEmpty } = worker(direction, 8, { signals: true })
+    const dropped = () => node.counters.dropped(direction, 'backlog-full').packets
+    const flood = (count) => queue(Array(count).fill([FLOOD]))
+    flood(60)
+    untilAsleep()
+    expect(dropped()).toBe(0)
+    flood(60)
+    for (let turns = 0; turns < FLOOD_TURNS + 50; turns++) {
+      flood(turns < FLOOD_TURNS ? 3 : 4)
+      turn()
+    }
+    expect(dropped()).toBeGreaterThan(0)
+    expect(isKernelEmpty()).toBe(true)
   })
 
   test('draining moves all that was read, and leaves the rest to a successor', () => {

@@ -40,7 +40,7 @@ test('only the worker has real-time priority, and it gives way to a flood withou
   ])
   await expect
     .poll(() => daemon.status?.scheduling, PATIENT)
-    .toEqual({ workers: 1, priority: 'realtime', busyPollUs: 0 })
+    .toEqual({ workers: 1, priority: 'realtime', busyPollUs: 0, adaptivePolling: false })
   const children = readFileSync(`/proc/${daemon.pid}/task/${daemon.pid}/children`, 'latin1').match(/\d+/g)!
   const all = [daemon.pid, children[0]!].flatMap(threadsOf)
   expect(all.filter(({ policy }) => policy !== SCHED_OTHER)).toEqual([{ name: 'dataplane', policy: SCHED_FIFO }])
@@ -80,7 +80,12 @@ test('a polling worker forwards, and sleeps after the last packet; auto follows 
   const daemon = new RunningDaemon(host, ['taskset', '--cpu-list', cpu, ...daemonArguments(host, flags)])
   const other = await readyDaemon(peer, 1, flags)
   await daemon.ready(1)
-  expect(daemon.status?.scheduling).toEqual({ workers: 1, priority: 'normal', busyPollUs: 1000 })
+  expect(daemon.status?.scheduling).toEqual({
+    workers: 1,
+    priority: 'normal',
+    busyPollUs: 1000,
+    adaptivePolling: false,
+  })
   expect(daemon.output).toContain('chose 1 worker for 1 CPU"')
   expect(other.status?.scheduling?.workers).toBeLessThanOrEqual(Math.max(1, availableParallelism() / 2))
   const flood = await run(pingArguments(other.overlayAddress, 500, ['-i', '0']), { ...host, timeoutMs: 60_000 })

@@ -5,10 +5,12 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { expect, onTestFinished, test } from 'vitest'
+import { tmpdir } from 'node:os'
+import { postgresProgram } from '../../../src/lab/bench/applications/postgres.ts'
 import { attempt, inNamespace, isInstalled, run } from '../../../src/host/command.ts'
 import { CONTESTANTS, openInLab } from '../../../src/lab/bench/contestants.ts'
 import { onGigabitLink } from '../../../src/lab/bench/lab-path.ts'
-import { APPLICATION_LOADS, MEASURES, type MeasureName } from '../../../src/lab/bench/measures.ts'
+import { APPLICATION_LOADS, CLIENT_LOADS, MEASURES, type MeasureName } from '../../../src/lab/bench/measures.ts'
 import type { BenchResult } from '../../../src/lab/bench/result.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import { existingNamespaces } from '../../../src/lab/lifecycle.ts'
@@ -72,6 +74,14 @@ test('each application has a rate and a latency, over both families', async (con
     for (const name of APPLICATION_LOADS) expect(measures[name]?.p99?.median, name).toBeGreaterThan(0)
     expect(measures['http-gigabit']?.requestsPerSecond?.median).toBeLessThan(1e9 / 8 / 100_000)
   }
+})
+
+test('each load of few clients has a rate, and no database is left', async (context) => {
+  const programs = ['nginx', 'wrk', 'redis-server', postgresProgram('postgres')]
+  if (!programs.every(isInstalled)) context.skip('nginx, wrk, redis or PostgreSQL is not installed')
+  const result = await bench('--contestant to-kernel --measure clients,tcp-gigabit')
+  expectMeasured(result, 1, [...CLIENT_LOADS, 'tcp-gigabit'])
+  expect(readdirSync(tmpdir()).filter((name) => name.startsWith('flannelette-postgres-'))).toEqual([])
 })
 
 test('both ends use the chosen congestion control, and the limit of the link ends with its load', async ({

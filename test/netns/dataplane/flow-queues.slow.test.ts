@@ -80,9 +80,12 @@ test('the queues of a host with 512 MiB hold less than a tenth of it, also those
     const buffers = [...sockets.matchAll(/\brb(\d+)/g)].map(([, bytes]) => Number(bytes))
     expect(link.linkinfo.info_data.numqueues).toBe(1)
     expect(buffers).toHaveLength(1)
-    const heldBytes = link.txqlen * 65_536 + buffers.reduce((sum, bytes) => sum + bytes)
+    const offloads = (await attempt(['ethtool', '-k', 'flannel.1'], host)).stdout
+    expect(offloads).toContain('tx-udp-segmentation: off')
+    expect(link.txqlen).toBeGreaterThanOrEqual(2000)
+    const heldBytes = link.txqlen * 2 * link.mtu + buffers.reduce((sum, bytes) => sum + bytes)
     expect(heldBytes).toBeLessThan(memoryBytes / 10)
-    expect(heldBytes).toBeGreaterThan(memoryBytes / 20)
+    expect(heldBytes).toBeGreaterThan(memoryBytes / 40)
   }
   const [large, far] = await runDaemons([host, peer])
   const successor = await replace(large!, startSmall('--take-over'))
@@ -97,4 +100,18 @@ test('the queues of a host with 512 MiB hold less than a tenth of it, also those
   await expectQueues()
   expect(restarted.output).not.toContain('receive buffer')
   expect((await attempt(['ping', '-c', '1', '-w', '20', far!.overlayAddress], host)).stdout).toContain(' 1 received')
+})
+
+test('a takeover keeps the length of the queue, until that overflows', async () => {
+  const { near, far } = await twoNodes([])
+  const queueLength = async () =>
+    JSON.parse((await attempt(['ip', '-j', 'link', 'show', 'flannel.1'], near)).stdout)[0].txqlen
+  const chosen = await queueLength()
+  ip('-n', near.namespace, 'link', 'set', 'flannel.1', 'txqueuelen', '173')
+  const successor = await replace(near.daemon, startDaemon(near.host, ['--take-over']))
+  expect(await queueLength()).toBe(173)
+  await whileStopped(successor, () => new NumberedFlows(near, far).send(200))
+  // Any change of the routes makes the daemon check its device.
+  ip('-n', near.namespace, 'route', 'add', 'blackhole', '203.0.113.0/24')
+  await expect.poll(queueLength).toBe(chosen)
 })

@@ -6,6 +6,7 @@ import { EADDRINUSE, EADDRNOTAVAIL } from '../../../dataplane/driver/errno.ts'
 import { ReceiveSlots } from '../../../dataplane/driver/receive-slots.ts'
 import { testSegmentedSend } from '../../../dataplane/io/linux/gso-self-test.ts'
 import * as libc from '../../../dataplane/io/linux/libc.ts'
+import { listedLosses } from '../../../dataplane/io/linux/socket-losses.ts'
 import {
   type OpenUdpSocket,
   openSenders,
@@ -224,6 +225,7 @@ describe('a receive queue that overflows', () => {
     const arrived = (await exchange.rest()).length
     expect(arrived).toBeLessThan(sent)
     expect(libc.socketDrops(sockets.farFd)).toBe(sent - arrived)
+    expect(listedLosses(sockets.farFd)).toBe(sent - arrived)
   })
 })
 

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { parseIpv4 } from '../../../dataplane/wire/address.ts'
 import { parseIpv6Prefix, parsePrefix } from '../../../dataplane/wire/prefix.ts'
-import { DRIVERS } from '../../../src/config/flag-table.ts'
+import { DRIVERS, FLAGS } from '../../../src/config/flag-table.ts'
 import { runOptions } from '../../../src/config/options.ts'
 import { type Flags, flagValues, refusalOf } from '../../support/commands/operator-input.ts'
 import { ip6 } from '../../support/engine/packets.ts'
@@ -96,10 +96,10 @@ test.each(DRIVERS)('real-time priority, polling and --workers auto need offload 
   expect(optionsOf({ driver, workers: 'auto' })).toMatchObject({ autoWorkers: applies, userspace: { workers: 1 } })
 })
 
-test('a real-time worker cannot poll, and only --workers takes auto', () => {
+test('a real-time worker cannot poll, and not every number takes auto', () => {
   expect(() => optionsOf({ 'worker-priority': 'realtime', 'busy-poll': '1' })).toThrow(/--busy-poll contradicts/)
   expect(refusalOf(() => optionsOf({ workers: 'all' })).remedy).toBe('give a number from 1 to 16, or auto')
-  expect(() => optionsOf({ 'busy-poll': 'auto' })).toThrow(/is not a whole number/)
+  expect(() => optionsOf({ 'healthz-port': 'auto' })).toThrow(/is not a whole number/)
 })
 
 test('DF is clear by default, and must be clear with the kernel dataplane', () => {
@@ -150,4 +150,15 @@ describe('etcd flags without effect are reported', () => {
     expect(notices.filter((notice) => / has no effect/.test(notice))).toHaveLength(count)
     expect(notices.join()).not.toContain('hunter2')
   })
+})
+
+test('typing the shown default of a flag changes no setting of the engine or its probes', () => {
+  const { userspace, peerKeepaliveSeconds, probesSilentPeers } = optionsOf({})
+  for (const flag of FLAGS.filter((flag) => flag.default !== '')) {
+    expect(optionsOf({ [flag.name]: flag.default }), flag.name).toMatchObject({
+      userspace,
+      peerKeepaliveSeconds,
+      probesSilentPeers,
+    })
+  }
 })

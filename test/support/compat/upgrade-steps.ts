@@ -11,7 +11,12 @@ const SUPERSEDED: readonly (readonly [fact: RegExp, words: string])[] = [
 ]
 
 /** Defaults that have changed, each with the words by which the upgrade steps say how to keep the old one. */
-const CHANGED_DEFAULTS: Readonly<Record<string, string>> = { 'default --tunnel-gso false': '`--tunnel-gso=false`' }
+const CHANGED_DEFAULTS: Readonly<Record<string, string>> = {
+  'default --tunnel-gso false': '`--tunnel-gso=false`',
+  'default --busy-poll 0': '`--busy-poll 0`',
+}
+/** Defaults that were shown wrongly: without the flag, the last release behaves as `auto` does. */
+const CORRECTED_DEFAULTS = ['default --source-ports 16', 'default --peer-keepalive 0']
 
 /** Returns the facts of a release that are missing in `offered`, and that no upgrade step explains. */
 export function brokenPromises(release: Release, promised: readonly string[], offered: readonly string[]): string[] {
@@ -21,6 +26,6 @@ export function brokenPromises(release: Release, promised: readonly string[], of
       ? steps.includes(CHANGED_DEFAULTS[fact]!)
       : release === FIRST_RELEASE &&
         SUPERSEDED.some(([pattern, words]) => pattern.test(fact) && steps.includes(fact.replace(pattern, words)))
-  const present = new Set(offered)
+  const present = new Set([...offered, ...CORRECTED_DEFAULTS])
   return promised.filter((fact) => !present.has(fact) && !isExplained(fact))
 }

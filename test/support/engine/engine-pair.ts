@@ -1,6 +1,7 @@
 // Two nodes in memory, as the fixture of most engine tests: node A holds 10.244.1.0/24 and fd00:10:244:1::/64 at
 // 192.0.2.1, node B 10.244.2.0/24 and fd00:10:244:2::/64 at 192.0.2.2. VXLAN with VNI 1 on port 8472, plain UDP on
 // 8285, or ipip. What either writes to its TUN is recorded.
+
 import type { PacketDevice } from '../../../dataplane/driver/packet-device.ts'
 import type { UnderlaySocket } from '../../../dataplane/driver/underlay-socket.ts'
 import { encapsulationOf } from '../../../dataplane/encap/choose.ts'
@@ -8,6 +9,7 @@ import { IPV4_OVERHEAD_BYTES } from '../../../dataplane/encap/overhead.ts'
 import { Counters } from '../../../dataplane/engine/accounting/counters.ts'
 import { ENGINE_MEMORY_BYTES, Engine } from '../../../dataplane/engine/engine.ts'
 import { dropLogMemory } from '../../../dataplane/engine/flight-recorder/drop-log.ts'
+import type { EngineOptions } from '../../../dataplane/engine/options.ts'
 import { encodeForwardingTable } from '../../../dataplane/forwarding/forwarding-table.ts'
 import type { ForwardingEntry } from '../../../dataplane/forwarding/remote-vtep.ts'
 import { gather, MemoryDevice } from '../../../dataplane/io/memory/memory-device.ts'
@@ -83,6 +85,7 @@ export interface NodeOptions {
   readonly wrapDevice?: (device: PacketDevice) => PacketDevice
   /** Wraps the socket of node A, or replaces it. */
   readonly wrapSocket?: (socket: UnderlaySocket, memory: PacketMemory) => UnderlaySocket
+  readonly backlogs?: EngineOptions['backlogs']
   readonly dropLog?: SharedArrayBuffer
   readonly nowMs?: () => number
   /** Errno with which the TUN refuses a write, 0 to accept it. */
@@ -120,6 +123,7 @@ export class MemoryNode {
       encapsulation: encapsulationOf({ encapsulation, vni: VNI, mac: facts.mac }),
       counters: this.counters,
       dropLog: this.dropLog,
+      backlogs: options.backlogs,
       settings: {
         ...DEFAULT_ENGINE_SETTINGS,
         overlayAddress: ip(facts.subnet),

@@ -145,9 +145,9 @@ const SEND_ROWS: readonly ErrorRow[] = [
     'tx-queue-full for that message, and the next is offered',
     (error) => {
       scripted.give('poll', 0)
-      const { passed, dropped } = send(3, 1, -error, 2)
+      const { passed, dropped } = send(3, 1, -error, -error, 2)
       expect([passed, dropped('tx-queue-full')]).toEqual([2, 1])
-      expect(scripted.made).toEqual(['sendmmsg', 'poll', 'sendmmsg'])
+      expect(scripted.made).toEqual(['sendmmsg', 'poll', 'sendmmsg', 'sendmmsg'])
     },
   ),
   ...rowsOf('sendmmsg', 'a full queue', { ENOBUFS }, 'tx-nobufs for that message, and the next is offered', (error) => {

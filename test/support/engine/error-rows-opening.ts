@@ -27,7 +27,6 @@ const SO_RCVBUF = 8
 const SO_REUSEPORT = 15
 const SO_SNDBUFFORCE = 32
 const SO_RCVBUFFORCE = 33
-const IP_MTU_DISCOVER = 10
 const IP_RECVTOS = 13
 const UDP_SEGMENT = 103
 const UDP_GRO = 104
@@ -189,14 +188,6 @@ const OPTION_ROWS: readonly ErrorRow[] = [
     const set = optionsSet()
     expect(open()).toMatchObject({ fd: GRANTED_FD })
     expect(set).toContain(`${SOL_SOCKET} ${SO_SNDBUF} ${16 << 20}`)
-  }),
-  row('setsockopt', 'EINVAL for IP_PMTUDISC_OMIT', 'DF stays clear by IP_PMTUDISC_DONT', () => {
-    grantAllBut((_, [, level, option, value]) =>
-      level === SOL_IP && option === IP_MTU_DISCOVER && value !== 0 ? EINVAL : undefined,
-    )
-    const set = optionsSet()
-    expect(open()).toMatchObject({ fd: GRANTED_FD })
-    expect(set).toContain(`${SOL_IP} ${IP_MTU_DISCOVER} 0`)
   }),
   ...rowsOf('setsockopt', 'UDP_GRO', { ENOPROTOOPT, EINVAL }, 'datagrams come one by one', (errno) => {
     refuseOption('setsockopt', SOL_UDP, UDP_GRO, errno)

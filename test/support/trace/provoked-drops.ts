@@ -26,6 +26,8 @@ type Provocation = (pair: Tapped) => void
 
 /** Lost in the kernel's queues before they were read: counted by the kernel, never by the engine. */
 type LostInKernel = 'tun-queue-full' | 'rx-queue-full'
+/** Needs the turns of a worker: test/dataplane/worker/turns.test.ts. */
+type OfBacklog = 'backlog-full'
 
 const read =
   (packet: Uint8Array): Provocation =>
@@ -84,7 +86,7 @@ const congested =
 
 const longHeaders = { ...IPV6, extensions: extensions(8), payload: countingBytes(300), checksum: 'partial' } as const
 
-const PROVOKED: Record<Exclude<DropReason, LostInKernel>, Provoked> = {
+const PROVOKED: Record<Exclude<DropReason, LostInKernel | OfBacklog>, Provoked> = {
   'vnet-inconsistent': outbound(read(fromTun(tcpPacket({ payload: countingBytes(9) }), { gsoType: 4, gsoSize: 3 }))),
   'no-route': outbound(read(fromTun(icmpEcho({ destination: '10.244.9.9' })))),
   'headers-too-long': outbound(read(superFromTun(tcpPacket(longHeaders), 1000))),

@@ -41,6 +41,13 @@ describe.each(FAMILIES)('consecutive segments of a flow, $name', ({ segment, ipB
   const headers = ipBytes + tcp.HEADER_LEN
   const segments = [segment(0), segment(1), segment(2)]
 
+  it('are coalesced until the counter of accurate ECN changes', () => {
+    const counted = [0, 0, FLAG_ECE, FLAG_ECE].map((bit, index) =>
+      segment(index, { accurateEcn: 1, flags: FLAG_ACK | bit }),
+    )
+    expectWrites(counted, [headers + 2 * SIZE, headers + 2 * SIZE])
+  })
+
   it('become one super-packet that stands for exactly these', () => {
     const { written } = receivePackets(segments)
     expect(written).toHaveLength(1)
@@ -110,7 +117,6 @@ describe.each(FAMILIES)('segments that differ are not coalesced, $name', (family
     ['missing ACK', { flags: 0 }],
     ['missing ACK on both', { flags: 0 }, { flags: 0 }],
     ['AE bit', { accurateEcn: 1 }],
-    ['AE bit on both', { accurateEcn: 1 }, { accurateEcn: 1 }],
     ['a longer payload', { payload: countingBytes(SIZE + 1) }],
     ['no payload', { payload: new Uint8Array(0) }],
     ['a bad checksum', { checksum: 'bad' }],

@@ -4,7 +4,7 @@ import { Ipv6PeerAddresses } from '../../../../dataplane/engine/source-check/pee
 import { encodeForwardingTable, ForwardingTable } from '../../../../dataplane/forwarding/forwarding-table.ts'
 import * as libc from '../../../../dataplane/io/linux/libc.ts'
 import { PathProbe } from '../../../../dataplane/io/linux/path-probe.ts'
-import { openPathSockets, openSenders, openUdpSockets } from '../../../../dataplane/io/linux/udp-open.ts'
+import { obeyRouteMtu, openPathSockets, openSenders, openUdpSockets } from '../../../../dataplane/io/linux/udp-open.ts'
 import { ip, ip6 } from '../../../support/engine/packets.ts'
 
 const LOOPBACK = { 4: ip('127.0.0.1'), 6: ip6('::1') }
@@ -33,10 +33,9 @@ function pathsOn(family: 4 | 6) {
 describe.each([4, 6] as const)('over IPv%i', (family) => {
   const [level, name] = DISCOVER[family]
   const discoverOf = (fd: number) => libc.getsockopt(fd, level, name)
-  const fragmenting = family === 4 ? OMIT : DONT
 
   test.each([
-    ['clear', fragmenting],
+    ['clear', DONT],
     ['set', DO],
   ] as const)('sockets that send and the one that receives have DF as asked: %s', (outerDf, expected) => {
     const senders = openSenders(LOOPBACK[family], 2, outerDf)
@@ -47,8 +46,18 @@ describe.each([4, 6] as const)('over IPv%i', (family) => {
   })
 
   test('the socket for what must be fragmented has DF clear', () => {
-    expect(discoverOf(pathsOn(family).fragmentingFd)).toBe(fragmenting)
+    expect(discoverOf(pathsOn(family).fragmentingFd)).toBe(DONT)
   })
+})
+
+test.for([
+  [OMIT, DONT],
+  [DO, DO],
+])('an inherited socket with the mode %i obeys the MTU of routes by the mode %i', ([inherited, expected]) => {
+  const fd = pathsOn(4).fragmentingFd
+  libc.setsockopt(fd, ...DISCOVER[4], inherited)
+  obeyRouteMtu(fd)
+  expect(libc.getsockopt(fd, ...DISCOVER[4])).toBe(expected)
 })
 
 test('the path to an IPv4 address takes the MTU of its device less IP and UDP headers, each time it is read', () => {

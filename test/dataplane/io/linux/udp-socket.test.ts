@@ -93,11 +93,23 @@ describe('sending from several ports', () => {
     expect(scripted.made).toHaveLength(3)
   })
 
-  test('a full one loses its own messages alone, and a failure is reported for the message that failed', () => {
-    scripted.give('sendmmsg', -EAGAIN, 1, 1, -EPERM)
-    scripted.give('poll', 0)
+  test('a failure is reported for the message that failed', () => {
+    scripted.give('sendmmsg', 2, 1, -EPERM)
     // Sent as 0 0 | 1 | 2.
-    expect(send(many, [2, 0, 1, 0])).toEqual([EPERM, EAGAIN, 0, 0])
+    expect(send(many, [2, 0, 1, 0])).toEqual([EPERM, 0, 0, 0])
+  })
+
+  test.for([
+    [[11, 12], 0],
+    [[11, 12, 13], EAGAIN],
+  ])('while the sockets %j stay full, only the first message waits, and all end with errno %i', ([full, errno]) => {
+    const fresh = new UdpSocket(new PacketMemory(1024 * 1024), { fd: 7, senderFds: [11, 12, 13], maxSegments: 63 })
+    scripted.otherwise((name, [fd]) => {
+      if (name === 'poll') return 0
+      return full.includes(fd) ? -EAGAIN : 1
+    })
+    expect(send(fresh, [0, 0, 1])).toEqual([errno, errno, errno])
+    expect(scripted.made.filter((name) => name === 'poll')).toHaveLength(1)
   })
 
   test('and has that many senders', () => {

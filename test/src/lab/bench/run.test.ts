@@ -45,7 +45,7 @@ test.each([{}, { measure: 'all' } as const])('%j leaves out an application that 
   expect(kernel!.measures).toContain('http-100k')
   expect(kernel!.measures).not.toContain('redis')
   expect(warn).toHaveBeenCalledExactlyOnceWith(
-    expect.stringMatching(/measure redis .*install redis-server redis-tools/),
+    expect.stringMatching(/measure redis, .*install redis-server redis-tools/),
   )
 })
 

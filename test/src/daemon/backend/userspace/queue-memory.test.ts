@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { type DeviceQueues, queuePacketsOf } from '../../../../../src/daemon/backend/userspace/device-queues.ts'
 import {
+  affordsUdpSuperPackets,
   maxBacklogBytes,
   maxReceiveBytes,
   queueMemory,
@@ -14,16 +15,20 @@ function sizes(memoryMiB: number, devices = 1, workers = 1, queues = workers) {
   const memory = queueMemory(memoryMiB * MIB, devices)
   const device = { queues: Array.from({ length: queues }) } as DeviceQueues
   return {
-    packets: queuePacketsOf(device, memory),
+    packets: queuePacketsOf(device, memory, 1450),
+    // What the kernel allocates for the largest datagram in the queue.
+    packetBytes: affordsUdpSuperPackets(memory, queues) ? 65_536 : 2304,
     receiveBytes: maxReceiveBytes(memory, queues),
     backlogBytes: maxBacklogBytes(memory, workers),
   }
 }
 
 test.for([
-  [256, 173, 2.9],
-  [512, 346, 5.8],
-  [2048, 1387, 8],
+  [128, 2082, 1.4],
+  [256, 4000, 2.9],
+  [512, 4000, 5.8],
+  [2048, 4000, 8],
+  [4096, 2775, 8],
   [8192, 4000, 8],
 ] as const)(
   'a host with %i MiB has a queue of %i packets, and backlogs of %d MiB',
@@ -43,8 +48,8 @@ test('full queues of all devices hold less than a tenth of the memory', () => {
   fc.assert(
     fc.property(hosts, ([memoryMiB, devices, workers, areInherited]) => {
       const queues = areInherited ? 16 : workers
-      const { packets, receiveBytes, backlogBytes } = sizes(memoryMiB, devices, workers, queues)
-      const heldBytes = queues * (packets * 65_536 + receiveBytes) + 2 * workers * backlogBytes
+      const { packets, packetBytes, receiveBytes, backlogBytes } = sizes(memoryMiB, devices, workers, queues)
+      const heldBytes = queues * (packets * packetBytes + receiveBytes) + 2 * workers * backlogBytes
       expect(devices * heldBytes).toBeLessThan((memoryMiB * MIB) / 10)
     }),
   )

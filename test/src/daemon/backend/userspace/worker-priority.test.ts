@@ -22,7 +22,10 @@ test.each([
     expect.stringContaining(cause),
   ])
   priority.note({ type: 'priority', errno: 0, isFiltered: false })
-  expect([priority.scheduling, priority.refusal]).toEqual([{ workers: 2, priority: 'realtime', busyPollUs: 0 }, null])
+  expect([priority.scheduling, priority.refusal]).toEqual([
+    { workers: 2, priority: 'realtime', busyPollUs: 0, adaptivePolling: false },
+    null,
+  ])
   expect(log.lines.map(({ event }) => event)).toEqual(['realtime-refused', 'realtime-granted'])
 })
 

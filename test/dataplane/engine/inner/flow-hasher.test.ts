@@ -1,14 +1,16 @@
 // The source port of each frame: one port for a flow, whatever its packets look like.
 import { describe, expect, it } from 'vitest'
+import { choiceOf } from '../../../../dataplane/encap/flow-hash.ts'
+import { FlowHasher } from '../../../../dataplane/engine/inner/flow-hasher.ts'
 import { InnerPacket } from '../../../../dataplane/engine/inner/inner-packet.ts'
-import { senderOf } from '../../../../dataplane/engine/inner/sender-of.ts'
 import { enginePair, entriesFor, NODE_B, type NodeOptions, packetsIn } from '../../../support/engine/engine-pair.ts'
 import {
   countingBytes,
   fromTun,
-  type IpOptions,
+  IPV6,
   icmpEcho,
   ipv4Packet,
+  ipv6Packet,
   superFromTun,
   tcpPacket,
   udpPacket,
@@ -18,11 +20,12 @@ import {
 const POOL = 16
 const MORE_FRAGMENTS = 0x2000
 const UDP = 17
+const IPV6_FRAGMENT = 44
 
 function senderFor(bytes: Uint8Array, senders = POOL): number {
   const packet = new InnerPacket()
   expect(packet.read(viewOf(bytes), 0, bytes.length)).toBeNull()
-  return senderOf(viewOf(bytes), packet, senders)
+  return choiceOf(new FlowHasher(viewOf(bytes)).hashOf(packet), senders)
 }
 
 /** Node A with a pool of source ports, and the port index and the number of frames of each message that it sends. */
@@ -49,14 +52,21 @@ describe('the source port of a flow', () => {
     expect(new Set(senders).size).toBe(1)
   })
 
-  it('is one for all fragments between two hosts', () => {
-    const fragment = (fragmentWord: number, payload: Uint8Array, more: IpOptions = {}) =>
-      senderFor(ipv4Packet(UDP, payload, { fragmentWord, ...more }))
-    const ports = (n: number) => Uint8Array.of(n, n, n, n, 0, 16, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8)
-    const first = Array.from({ length: 30 }, (_, n) => fragment(MORE_FRAGMENTS, ports(n)))
-    const later = Array.from({ length: 30 }, (_, n) => fragment(MORE_FRAGMENTS | (n + 1), ports(n)))
-    const last = fragment(100, ports(9))
-    expect(new Set([...first, ...later, last]).size).toBe(1)
+  it.for([4, 6])('is that of its fragments too, also where those of 30 flows alternate: IPv%i', (version) => {
+    const { a, sent } = sending()
+    const sendersOf = (packets) => {
+      for (const packet of packets) a.send(packet)
+      return sent.splice(0).map(({ sender }) => sender)
+    }
+    const fragment = (identification, isFirst, payload) => {
+      if (version === 4) return ipv4Packet(UDP, payload, { identification, fragmentWord: isFirst ? MORE_FRAGMENTS : 1 })
+      return ipv6Packet(IPV6_FRAGMENT, Uint8Array.of(UDP, 0, 0, isFirst ? 1 : 8, 0, 0, 0, identification, ...payload))
+    }
+    const whole = Array.from({ length: 30 }, (_, n) => udpPacket({ ...(version === 6 && IPV6), sourcePort: 7000 + n }))
+    const senders = sendersOf(whole)
+    expect(new Set(senders).size).toBeGreaterThan(POOL / 2)
+    expect(sendersOf(whole.map((packet, n) => fragment(n, true, packet.slice(-8))))).toEqual(senders)
+    expect(sendersOf(whole.map((_, n) => fragment(n, false, countingBytes(8))))).toEqual(senders)
   })
 
   it('depends on the ports of whole packets', () => {

@@ -60,17 +60,19 @@ export class FlowPorts {
     const isTcp = packet.protocol === ipv4.PROTOCOL_TCP
     const isRequest = this.#isRequest(packet)
     if (isRequest) ports.checkSilence(this.#activity.responsesOf(peer))
-    const mustMove = isRequest && ports.isBlocked(previous)
+    const mustMove = ports.isBlocked(previous)
     const wasBulk = nowMs < this.#bulkUntilMs[flow]! && !mustMove
     const isBulk = isSuperPacket || (isTcp ? this.#isMidTransfer(packet) : wasBulk || this.#countDatagram(packet, flow))
 
     let port = previous
-    if (isBulk && !wasBulk) {
+    if (isRequest && ports.probing !== null) {
+      port = ports.probing
+    } else if (isBulk && !wasBulk) {
       // Only TCP restores the order of its packets. Any other flow keeps its port, and the light flows leave.
       const mayMove = isTcp || mustMove || pauseMs >= BULK_MS
       if (mayMove || !ports.tryToVacate(previous)) port = ports.nextBulkPort()
     } else if (!wasBulk && (isTcp || mustMove || pauseMs >= PAUSE_MS)) {
-      port = isShared ? ports.light : choiceOf(hash, this.#count)
+      port = isShared || ports.hasBlockedPort ? ports.light : choiceOf(hash, this.#count)
       if (!ports.isFree(port)) port = ports.light
     }
 

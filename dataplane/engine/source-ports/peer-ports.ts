@@ -5,7 +5,7 @@ export const BULK_MS = 1000
 /** A little less than the second after which TCP repeats a SYN, milliseconds. */
 const SILENCE_MS = 900
 /** Longer than the 30 s after which Linux forgets an unanswered UDP flow (nf_conntrack_udp_timeout), milliseconds. */
-export const BLOCKED_MS = 35_000
+const BLOCKED_MS = 35_000
 const NONE = -1
 
 /** The time is a field, because V8 allocates a fraction that is passed as an argument. */
@@ -16,10 +16,13 @@ export interface CachedClock {
 export class PeerPorts {
   /** The port that light flows share. */
   light = 0
+  /** The port of all requests while the peer is silent, else `null`. Other packets avoid it. */
+  probing: number | null = null
   readonly #clock: CachedClock
   readonly #count: number
   readonly #bulkUntilMs: Float64Array
   readonly #blockedUntilMs: Float64Array
+  #anyBlockedUntilMs = 0
   #lastBulkPort = 0
   /** The oldest request without a response: its port, its time, and the peer's responses until then. */
   #requestPort = NONE
@@ -31,6 +34,10 @@ export class PeerPorts {
     this.#count = count
     this.#bulkUntilMs = new Float64Array(count)
     this.#blockedUntilMs = new Float64Array(count)
+  }
+
+  get hasBlockedPort(): boolean {
+    return this.#clock.nowMs < this.#anyBlockedUntilMs
   }
 
   isBlocked(port: number): boolean {
@@ -66,18 +73,29 @@ export class PeerPorts {
    * has been silent since: a NAT or a firewall may hold a wrong entry for that port, which each packet would keep alive.
    */
   checkSilence(responses: number): void {
-    if (responses !== this.#responses) this.#requestPort = NONE
-    this.#responses = responses
+    if (responses !== this.#responses) {
+      this.#responses = responses
+      this.#requestPort = NONE
+      this.probing = null
+    }
     if (this.#requestPort === NONE || this.#clock.nowMs - this.#requestMs < SILENCE_MS) return
-    this.#blockedUntilMs[this.#requestPort] = this.#clock.nowMs + BLOCKED_MS
-    if (this.#requestPort === this.light) this.light = this.#bestAfter(this.light)
+    this.#block(this.#requestPort)
     this.#requestPort = NONE
+    // A response does not say which port has worked. So the next one counts as blocked at once, and light flows stay one ahead.
+    this.probing = this.light
+    this.#block(this.probing)
   }
 
   noteRequest(port: number): void {
     if (this.#requestPort !== NONE) return
     this.#requestPort = port
     this.#requestMs = this.#clock.nowMs
+  }
+
+  #block(port: number): void {
+    this.#anyBlockedUntilMs = this.#clock.nowMs + BLOCKED_MS
+    this.#blockedUntilMs[port] = this.#anyBlockedUntilMs
+    if (port === this.light) this.light = this.#bestAfter(port)
   }
 
   /** Returns the next free port, or else the next that is not blocked. Only if there is neither, returns the light port. */

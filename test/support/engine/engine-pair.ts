@@ -123,7 +123,7 @@ export class MemoryNode {
       encapsulation: encapsulationOf({ encapsulation, vni: VNI, mac: facts.mac }),
       counters: this.counters,
       dropLog: this.dropLog,
-      backlogs: options.backlogs,
+      ...(options.backlogs && { backlogs: options.backlogs }),
       settings: {
         ...DEFAULT_ENGINE_SETTINGS,
         overlayAddress: ip(facts.subnet),

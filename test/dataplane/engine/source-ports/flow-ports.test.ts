@@ -96,9 +96,9 @@ describe.for(Object.keys(MACS))('towards a %s peer', (peer) => {
       clock.nowMs += 1000
     }
     expect(unanswered.size).toBe(3)
-    const used = portsOf(PING)
+    const used = portsOf(...Array(2 * BULK_PACKETS).fill(datagram(1)))
     respond()
-    used.push(...portsOf(...flows(50, syn), ...flows(50, BULK['super-packets'])))
+    used.push(...portsOf(PING, ...flows(50, syn), ...flows(50, BULK['super-packets'])))
     expect(used.filter((port) => unanswered.has(port))).toEqual([])
   })
 

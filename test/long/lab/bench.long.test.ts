@@ -1,11 +1,10 @@
 // `flannelette bench` with one short round. Its figures prove function only.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { expect, onTestFinished, test } from 'vitest'
-import { tmpdir } from 'node:os'
 import { postgresProgram } from '../../../src/lab/bench/applications/postgres.ts'
 import { attempt, inNamespace, isInstalled, run } from '../../../src/host/command.ts'
 import { CONTESTANTS, openInLab } from '../../../src/lab/bench/contestants.ts'

@@ -1,10 +1,11 @@
 // The parts of docs/benchmarks.md and README.md that are made from results of `flannelette bench`.
 import { markdownCode } from '../../../src/base/escape.ts'
-import { APPLICATION_LOADS, MEASURES, type MeasureName } from '../../../src/lab/bench/measures.ts'
+import { APPLICATION_LOADS, CLIENT_LOADS, MEASURES, type MeasureName } from '../../../src/lab/bench/measures.ts'
 import { busyWarning, figureText, isTooNoisy, runFacts, sectionsMarkdown } from '../../../src/lab/bench/report.ts'
 import { type BenchEntry, type BenchResult, entryRatio, FIGURES, findEntry } from '../../../src/lab/bench/result.ts'
 
-/** What the README shows below the applications. */
+/** What the README shows above and below the applications. */
+const FEW_CLIENTS: readonly MeasureName[] = ['postgres-1', 'one-1k', 'one-100k', 'beside-4', 'beside-8']
 const SYNTHETIC_LOADS: readonly MeasureName[] = ['tcp', 'udp-64', 'sockperf']
 
 function markdownTable(rows: readonly (readonly string[])[]): string {
@@ -35,7 +36,7 @@ function readmeBlock(result: BenchResult): string {
   const kernel = findEntry(result, 'wire', 'kernel')!
   const ours = findEntry(result, 'wire', 'ours')!
   const heading = ['load', 'kernel VXLAN', 'flannelette', 'ratio', 'p99 ms, kernel', 'p99 ms, flannelette']
-  const measured = [...APPLICATION_LOADS, ...SYNTHETIC_LOADS].filter((name) => name in ours.measures)
+  const measured = [...FEW_CLIENTS, ...APPLICATION_LOADS, ...SYNTHETIC_LOADS].filter((name) => name in ours.measures)
   const rows = measured.map((name) => [
     loadTitle(name),
     medianText(kernel, name),
@@ -46,7 +47,7 @@ function readmeBlock(result: BenchResult): string {
   ])
   const { cores, cpu, congestion } = result.machines[0]!
   const method =
-    `nginx under wrk, redis-benchmark and iperf3 with ${(result.congestion ?? congestion)?.toUpperCase()} on \`wire\`; ` +
+    `pgbench, nginx under wrk, redis-benchmark and iperf3 with ${(result.congestion ?? congestion)?.toUpperCase()} on \`wire\`; ` +
     `medians of ${result.rounds} rounds on ${cores} cores of ${cpu}; ≈ is within the noise.`
   return `${markdownTable([heading, ...rows])}\n${[method, ...busyWarning(result.busyPercent)].join('\n')}\n`
 }
@@ -60,7 +61,8 @@ function applicationsBlock(result: BenchResult): string {
     return `${rate} (${p99Text(entry, name)})`
   }
   const heading = ['load', ...entries.map(({ contestant }) => contestant)]
-  const rows = APPLICATION_LOADS.map((name) => [loadTitle(name), ...entries.map((entry) => cell(entry, name))])
+  const loads = [...CLIENT_LOADS, ...APPLICATION_LOADS, 'tcp-gigabit'] as const
+  const rows = loads.map((name) => [loadTitle(name), ...entries.map((entry) => cell(entry, name))])
   return `${markdownTable([heading, ...rows])}\n${factsOf(result)}`
 }
 

@@ -19,6 +19,8 @@ const CONTROL_TAP = 'tap-control'
 const CONTROL_OUTSIDE = '198.51.100.1'
 const CONTROL_GUEST = '198.51.100.2'
 const AGENT_PORT = 7100
+const FOLDER = join(ROOT, 'test/support/guests')
+const AGENT = [process.execPath, join(FOLDER, 'guest-agent.mjs'), CONTROL_GUEST, String(AGENT_PORT)]
 /** The client of the agent in the guest, which ends with its connection: bash connects, cat reads. */
 const CLIENT = `exec 3<>/dev/tcp/${CONTROL_GUEST}/${AGENT_PORT} && printf '%s\\n' "$1" >&3 && exec cat <&3`
 
@@ -65,7 +67,7 @@ export class Guest implements Place {
     const directory = mkdtempSync(join(tmpdir(), 'flannelette-guest-'))
     let guest: Guest | undefined
     try {
-      guest = new Guest(namespace, prepareBoot(directory, [...links, control]))
+      guest = new Guest(namespace, prepareBoot(directory, [...links, control], AGENT))
       await guest.#machine.readUntil(/the agent is listening\n/, 'the boot')
       return guest
     } catch (error) {
@@ -108,17 +110,20 @@ export class Guest implements Place {
   }
 }
 
-/** Writes the initramfs into the directory, and returns the command of QEMU. */
-function prepareBoot(directory: string, links: GuestOptions['links']): string[] {
-  const folder = join(ROOT, 'test/support/guests')
+/** Writes the initramfs into the directory, and returns the command of QEMU. The guest lives as long as `program`. */
+export function prepareBoot(
+  directory: string,
+  links: GuestOptions['links'],
+  program: readonly string[],
+  modules: readonly string[] = [],
+): string[] {
   const addresses = links.map(({ address }) => address).join(' ')
-  const agent = [process.execPath, join(folder, 'guest-agent.mjs'), CONTROL_GUEST, String(AGENT_PORT)]
   const initramfs = makeInitramfs(directory, {
     tree: KERNEL_TREE,
-    modules: [ARCHITECTURES.amd64.busModule, 'virtio_net', '9pnet_virtio', '9p', 'tun'],
+    modules: [ARCHITECTURES.amd64.busModule, 'virtio_net', '9pnet_virtio', '9p', 'tun', ...modules],
     // With this cache the guest does not see later changes to a file that it has read.
     mount: '-t 9p -o ro,trans=virtio,cache=loose,msize=512000 machine',
-    init: ['/bin/bash', join(folder, 'guest-init.sh'), addresses, ...agent],
+    init: ['/bin/bash', join(FOLDER, 'guest-init.sh'), addresses, ...program],
   })
   return qemuCommand({
     architecture: 'amd64',

@@ -1,6 +1,8 @@
 // Sockets of the test process in a network namespace: setns(2) moves this thread there for the call that makes the socket,
 // which stays in its namespace. With them a test sends and receives as a pod, a peer or an unknown host, byte for byte.
 import { closeSync, openSync } from 'node:fs'
+import { Socket } from 'node:net'
+import { constants } from 'node:os'
 import koffi from 'koffi'
 import { onTestFinished } from 'vitest'
 import { EAGAIN, ECONNREFUSED, ENOBUFS } from '../../../dataplane/driver/errno.ts'
@@ -10,13 +12,16 @@ import { IOVEC_BYTES, PacketMemory } from '../../../dataplane/memory/packet-memo
 import { ip as address, bytesOfIpv6, ip6 } from '../engine/packets.ts'
 
 const CLONE_NEWNET = 0x40000000
+const SOCK_STREAM = 1
 const SOCK_DGRAM = 2
 const SOCK_RAW = 3
 const SOCK_NONBLOCK = 0x800
 const SOCK_CLOEXEC = 0x80000
 const SOL_SOCKET = 1
 const SOL_UDP = 17
+const IPPROTO_ICMP = 1
 const IPPROTO_UDP = 17
+const IPPROTO_ICMPV6 = 58
 const SO_SNDBUFFORCE = 32
 const SO_RCVBUFFORCE = 33
 const UDP_SEGMENT = 103
@@ -80,6 +85,15 @@ function connect(fd: number, name: Uint8Array): void {
   if (connectTo(fd, name, name.length) < 0) throw new Error(`connect: errno ${koffi.errno()}`)
 }
 
+/** Begins a TCP connection from a namespace. Writes wait until it is open. The caller destroys it. */
+export function connectFrom(namespace: string, [host, port]: SocketName): Socket {
+  const isIpv6 = host.includes(':')
+  const fd = makeSocket(namespace, isIpv6 ? AF_INET6 : AF_INET, SOCK_STREAM, 0)
+  const result = libc.connect(fd, socketAddress(isIpv6 ? ip6(host) : address(host), port))
+  if (result !== -constants.errno.EINPROGRESS) checked(result, 'connect')
+  return new Socket({ fd, readable: true, writable: true })
+}
+
 /** Closes descriptors at the end of the test. */
 export function closeAtEnd(...fds: readonly number[]): void {
   onTestFinished(() => fds.forEach((fd) => void libc.close(fd)))
@@ -111,6 +125,14 @@ export class NamespaceSocket {
     if (from !== undefined) checked(libc.bind(fd, socketAddress(parse(from[0]), from[1])), 'bind')
     if (to !== undefined) connect(fd, socketAddress(parse(to[0]), to[1]))
     if (segmentBytes !== undefined) checked(libc.setsockopt(fd, SOL_UDP, UDP_SEGMENT, segmentBytes), 'UDP_SEGMENT')
+    return new NamespaceSocket(fd)
+  }
+
+  /** Echo requests and their replies, from the ICMP header on. The namespace needs `ping_group_range`: icmp(7). */
+  static echo(namespace: string, to: string): NamespaceSocket {
+    const isIpv6 = to.includes(':')
+    const fd = makeSocket(namespace, isIpv6 ? AF_INET6 : AF_INET, SOCK_DGRAM, isIpv6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP)
+    connect(fd, socketAddress(isIpv6 ? ip6(to) : address(to), 0))
     return new NamespaceSocket(fd)
   }
 

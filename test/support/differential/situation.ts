@@ -1,0 +1,31 @@
+// A situation of the differential test: rows of its three tables, chosen by a test or drawn from a seed.
+import { createHash } from 'node:crypto'
+import { seededRandom } from '../wire/seeded-random.ts'
+import { HOSTS } from './hosts.ts'
+import { LINKS } from './links.ts'
+import { TRAFFIC } from './traffic.ts'
+
+const HOST_ROW_CHANCE = 1 / 3
+const MAX_TRAFFIC_ROWS = 3
+
+export interface Situation {
+  readonly link: keyof typeof LINKS
+  readonly hosts: readonly (keyof typeof HOSTS)[]
+  /** The rounds follow each other on the same hosts. The rows of one round run beside each other. */
+  readonly rounds: readonly (readonly (keyof typeof TRAFFIC)[])[]
+}
+
+/** Consecutive seeds take the links in turn. */
+export function drawSituation(seed: number): Situation {
+  // Without the hash, the generator begins with almost the same number for all small seeds.
+  const random = seededRandom(createHash('sha256').update(String(seed)).digest().readUint32BE())
+  const links = namesOf(LINKS)
+  const hosts = namesOf(HOSTS).filter(() => random() < HOST_ROW_CHANCE)
+  const traffic = namesOf(TRAFFIC)
+  const drawn = Array.from({ length: MAX_TRAFFIC_ROWS }, () => traffic[Math.floor(random() * traffic.length)]!)
+  return { link: links.at(seed % links.length)!, hosts, rounds: [[...new Set(drawn)]] }
+}
+
+function namesOf<Name extends string>(table: Record<Name, unknown>): Name[] {
+  return Object.keys(table) as Name[]
+}

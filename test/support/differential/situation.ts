@@ -23,7 +23,11 @@ export function drawSituation(seed: number): Situation {
   const hosts = namesOf(HOSTS).filter(() => random() < HOST_ROW_CHANCE)
   const traffic = namesOf(TRAFFIC)
   const drawn = Array.from({ length: MAX_TRAFFIC_ROWS }, () => traffic[Math.floor(random() * traffic.length)]!)
-  return { link: links.at(seed % links.length)!, hosts, rounds: [[...new Set(drawn)]] }
+  const rows = [...new Set(drawn)]
+  const link = links.at(seed % links.length)!
+  // Beside so many flows even a ping exceeds its share of the slow link, and the kernel's outcome is a matter of chance.
+  const isCrowded = link === 'slow with fq_codel' && rows.includes('200 clients')
+  return { link, hosts, rounds: isCrowded ? rows.map((row) => [row]) : [rows] }
 }
 
 function namesOf<Name extends string>(table: Record<Name, unknown>): Name[] {

@@ -9,7 +9,7 @@ import type { Network } from './network.ts'
 import type { LinkLoss, Outcome } from './outcome.ts'
 
 /** Pings and streams of datagrams last for so many ticks. */
-const TICKS = 80
+const TICKS = 120
 const TICK_MS = 20
 /** Twice what the slow link carries. */
 const STREAM_BITS_PER_SECOND = 6e6
@@ -34,7 +34,7 @@ export const TRAFFIC = {
 
 /** Returns a size for which eight transfers take at most a few seconds. */
 function transferBytes({ isSlow, lossRate }: LinkLoss): number {
-  if (isSlow) return 80_000
+  if (isSlow) return 120_000
   return lossRate ? 400_000 : 1_000_000
 }
 

@@ -3,7 +3,7 @@
 import type { Pacer, ThreadScheduler, Waits } from './waiting.ts'
 
 /** The longest poll, milliseconds. */
-export const POLL_MS = 0.3
+const POLL_MS = 0.3
 /** A wait of at most this length would have been worth polling for; it includes the wake-ups. Milliseconds. */
 const SHORT_WAIT_MS = 0.6
 /** Each short wait adds 1 to the score, and a longer one takes the penalty. */

@@ -6,7 +6,7 @@ import type { InnerPacket } from '../inner/inner-packet.ts'
 import { type Backlog, FLOWS } from '../scheduler/backlog.ts'
 
 /** Two super-packets. */
-export const HEAVY_BYTES = 128_000
+const HEAVY_BYTES = 128_000
 /** A sender's reaction shows after its waiting packets have left, so the backlog turns over twice between two signals. */
 const SPARED_BACKLOGS = 2
 

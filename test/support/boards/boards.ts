@@ -97,7 +97,8 @@ export const ARM64_BOARD: Board = {
   iptables: 'nft',
   workingIptables: 'nft',
   lacks: ['comment', 'multiport'],
-  udpOffloads: UDP_OFFLOADS,
+  // It has too little memory for a queue of UDP super-packets.
+  udpOffloads: ['udp-gso', 'udp-gro'],
   describesTun: true,
 }
 

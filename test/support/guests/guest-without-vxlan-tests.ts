@@ -1,6 +1,5 @@
 // What a host without the vxlan module must be able to do, for test/netns and test/guests.
 import { describe, expect, type TestContext, test } from 'vitest'
-import { isKernelAtLeast } from '../../../dataplane/io/kernel-release.ts'
 import { pingArguments, pingsIn } from '../lab/answered.ts'
 import { flannelette } from '../lab/daemon-under-test.ts'
 import { guestObstacle } from './guest.ts'
@@ -15,9 +14,8 @@ import {
 import type { LinkedGuest } from './linked-guest.ts'
 import { mustRunIn, type Place, runIn } from './place.ts'
 
-/** TUN_F_ bits: checksum and TSO for both families; USO for both. */
+/** TUN_F_ bits: checksum and TSO for both families. The guest has too little memory for USO. */
 const TSO = 0x07
-const USO = 0x60
 
 const PINGS = 3
 
@@ -39,7 +37,7 @@ export function describeGuestWithoutVxlan(host: () => GuestHost | null, mebibyte
       console.log(
         `guest ${release}: offloads ${offloads}, ${maxSegments} segments a send, merged receive ${receivesMerged}`,
       )
-      expect(offloads).toBe(isKernelAtLeast(release, [6, 2, 0]) ? TSO | USO : TSO)
+      expect(offloads).toBe(TSO)
       expect(receivesMerged).toBe(true)
     })
 

@@ -142,11 +142,12 @@ export async function expectBalanced(lab: Lab, host: string): Promise<void> {
 /** Counts what a kernel sends to its neighbours when a device gets an IPv6 address. */
 export const NOISE = 'outbound.dropped.link-local-or-multicast'
 
-/** Every packet is accounted for, and nothing was dropped but noise and the `provoked` reasons. */
+/** Every packet is accounted for, and nothing was dropped but noise, congestion signals and the `provoked` reasons. */
 export function expectCleanCounters(counters: DaemonCounters, provoked: readonly string[] = []): void {
   expect(imbalanceOf(counters)).toEqual({ packets: 0, bytes: 0 })
   const names = Object.keys(newDrops({}, counters))
-  expect(names.filter((name) => name !== NOISE && !provoked.includes(name))).toEqual([])
+  const isNormal = (name: string) => name === NOISE || name.endsWith('.standing-queue')
+  expect(names.filter((name) => !isNormal(name) && !provoked.includes(name))).toEqual([])
 }
 
 /** Drop counters that grew from `before` to `after`, with how much: `inbound.dropped.vni-unknown` → 3. */

@@ -56,13 +56,14 @@ async function expectFloodSurvived(lab: Lab, seconds: number): Promise<void> {
   await eventually(() => {
     const sender = (name: string) => counter(lab, 'host1', `outbound.${name}`)
     const receiver = (name: string) => counter(lab, 'host2', `inbound.${name}`)
-    const surplus = sender('super-packets') + sender('lost.tun-queue-full') - sends
+    const shed = sender('dropped.backlog-full') / DATAGRAMS_PER_SEND
+    const surplus = sender('super-packets') + shed + sender('lost.tun-queue-full') - sends
     expect(surplus).toBeGreaterThanOrEqual(0)
     expect(surplus).toBeLessThanOrEqual(pings + NOISE_PACKETS)
     const missing = sender('packets.passed') - receiver('packets.read')
     expect(missing).toBeGreaterThanOrEqual(receiver('lost.rx-queue-full'))
     expect(missing).toBeLessThanOrEqual(128 * receiver('lost.rx-queue-full'))
-    for (const host of HOSTS) expectCleanCounters(countersOf(lab, host))
+    for (const host of HOSTS) expectCleanCounters(countersOf(lab, host), ['outbound.dropped.backlog-full', 'inbound.dropped.backlog-full'])
   })
 
   const forwarded = counter(lab, 'host2', 'inbound.packets.passed')

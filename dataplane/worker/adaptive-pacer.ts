@@ -14,6 +14,8 @@ const LONG_YIELD_MS = 1
 const MIN_REST_MS = 1
 export const MAX_REST_MS = 1000
 const REST_GROWTH = 4
+/** Longer than a time slice: probably a CPU quota that was set after the start. Milliseconds. */
+const THROTTLED_MS = 20
 /** So many polls without a long yield show that the host is no longer busy. */
 const QUIET_POLLS = 64
 
@@ -50,7 +52,7 @@ export class AdaptivePacer implements Pacer {
       const beforeMs = nowMs
       this.#scheduler.yieldCpu()
       nowMs = this.#scheduler.nowMs()
-      if (nowMs - beforeMs >= LONG_YIELD_MS) this.#rest(nowMs)
+      if (nowMs - beforeMs >= LONG_YIELD_MS) this.#rest(nowMs, nowMs - beforeMs)
       ready = waits.wait(0)
     }
     if (this.#quietPolls < QUIET_POLLS) this.#quietPolls += 1
@@ -59,7 +61,8 @@ export class AdaptivePacer implements Pacer {
   }
 
   /** A packet preempts a process that computes only for a worker that sleeps. */
-  #rest(nowMs: number): void {
+  #rest(nowMs: number, yieldMs: number): void {
+    if (yieldMs >= THROTTLED_MS) this.#restMs = MAX_REST_MS
     this.#restsUntilMs = nowMs + this.#restMs
     this.#restMs = Math.min(this.#restMs * REST_GROWTH, MAX_REST_MS)
     this.#quietPolls = 0

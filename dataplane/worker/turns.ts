@@ -7,7 +7,7 @@ import type { ScheduledReceiver } from '../engine/scheduler/scheduled-receiver.t
 /** The backlog ends a turn, and not the engine. */
 const ALL_PACKETS = 2 ** 20
 /** Data that crosses in both directions within this time counts as requests and responses, milliseconds. */
-export const INTERACTIVE_MS = 2
+const INTERACTIVE_MS = 2
 
 interface TurnsOptions {
   readonly engine: Engine

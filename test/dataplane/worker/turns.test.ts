@@ -115,7 +115,7 @@ function worker(direction, chunks = 16, { signals = false } = {}) {
   const untilAsleep = () => {
     while (turns.hasBacklog || !isKernelEmpty()) turn()
   }
-  return { node, gaps, turns, state, sent, arrived, queue, turn, collect, isKernelEmpty, untilAsleep }
+  return { node, peer, gaps, turns, state, sent, arrived, queue, turn, collect, isKernelEmpty, untilAsleep }
 }
 
 describe.for(['outbound', 'inbound'])('%s', (direction) => {
@@ -249,4 +249,25 @@ test('emptying the device moves every queue and the backlog', () => {
   turns.emptyDevice(4096)
   collect()
   expect(arrived).toEqual(sent)
+})
+
+test('a download moves one super-packet in a turn while requests come back, but three beside ACKs', () => {
+  const { node, peer, turns, queue, turn } = worker('outbound')
+  const superPacketsBeside = (bytes) => {
+    peer.learn(entryFor({ ...NODE_A, underlay: '192.0.2.10' }))
+    peer.send(tcpPacket({ ...PATHS.inbound, payload: payloadAt(0, bytes) }))
+    turns.inbound()
+    expect(node.takeWritten()).toHaveLength(1)
+    const before = node.counters.get('outbound.super-packets')
+    turn()
+    return node.counters.get('outbound.super-packets') - before
+  }
+  queue(download(20))
+  turn()
+  expect(superPacketsBeside(0)).toBe(3)
+  expect(superPacketsBeside(100)).toBe(1)
+  expect(turns.isInteractive).toBe(true)
+  turns.nowMs += 10
+  expect(superPacketsBeside(0)).toBe(3)
+  expect(turns.isInteractive).toBe(false)
 })

@@ -8,23 +8,22 @@ const POLL_MS = 0.3
 const SHORT_WAIT_MS = 0.6
 /** Each short wait adds 1 to the score, and a longer one takes the penalty. */
 const SCORE = { polling: 4, max: 16, penalty: 4 } as const
-/** A yield that lasts this long has left the CPU to a process that computes, milliseconds. */
-const LONG_YIELD_MS = 1
-/** The time without polling after that. It grows while the host stays busy. Milliseconds. */
-const MIN_REST_MS = 1
+/** A yield that lasts this long has lost the CPU to a process that computes, or to a CPU quota; milliseconds. */
+const LONG_YIELD_MS = 0.8
+/** The host is busy once such yields add up to this, milliseconds. Each poll forgives a little, because every host has some. */
+const MAX_LOST_MS = 8
+const FORGIVEN_MS = 0.03
+/** The time without polling on a busy host. It grows until all is forgiven. Milliseconds. */
+const MIN_REST_MS = 8
 export const MAX_REST_MS = 1000
 const REST_GROWTH = 4
-/** Longer than a time slice: probably a CPU quota that was set after the start. Milliseconds. */
-const THROTTLED_MS = 20
-/** So many polls without a long yield show that the host is no longer busy. */
-const QUIET_POLLS = 64
 
 export class AdaptivePacer implements Pacer {
   readonly #scheduler: ThreadScheduler
   #score = 0
   #restMs = MIN_REST_MS
   #restsUntilMs = 0
-  #quietPolls = 0
+  #lostMs = 0
 
   constructor(scheduler: ThreadScheduler) {
     this.#scheduler = scheduler
@@ -52,19 +51,20 @@ export class AdaptivePacer implements Pacer {
       const beforeMs = nowMs
       this.#scheduler.yieldCpu()
       nowMs = this.#scheduler.nowMs()
-      if (nowMs - beforeMs >= LONG_YIELD_MS) this.#rest(nowMs, nowMs - beforeMs)
+      if (nowMs - beforeMs >= LONG_YIELD_MS) this.#lostMs += nowMs - beforeMs
       ready = waits.wait(0)
     }
-    if (this.#quietPolls < QUIET_POLLS) this.#quietPolls += 1
-    else this.#restMs = MIN_REST_MS
+    this.#restIfBusy()
     return ready
   }
 
   /** A packet preempts a process that computes only for a worker that sleeps. */
-  #rest(nowMs: number, yieldMs: number): void {
-    if (yieldMs >= THROTTLED_MS) this.#restMs = MAX_REST_MS
-    this.#restsUntilMs = nowMs + this.#restMs
+  #restIfBusy(): void {
+    this.#lostMs = Math.max(this.#lostMs - FORGIVEN_MS, 0)
+    if (this.#lostMs === 0) this.#restMs = MIN_REST_MS
+    if (this.#lostMs <= MAX_LOST_MS) return
+    this.#lostMs = MAX_LOST_MS
+    this.#restsUntilMs = this.#scheduler.nowMs() + this.#restMs
     this.#restMs = Math.min(this.#restMs * REST_GROWTH, MAX_REST_MS)
-    this.#quietPolls = 0
   }
 }

@@ -312,6 +312,10 @@ flock 9
 install_packages $commands
 install_modules
 [ "$MODE" = demo ] || try_raw_socket
+# This and the roots below each use one core.
+case $MODE in compat | ci | cluster | all) bash test/support/compat/build-releases.sh ;; esac &
+building_releases=$!
+trap wait EXIT
 case $MODE in package | ci | all) unpack_debian_etcd ;; esac
 case $MODE in package | ci | all) make_root bookworm bookworm ;; esac
 case $MODE in package | cluster | all) make_container_roots ;; esac
@@ -324,9 +328,9 @@ case $MODE in package | all) cache_dependencies ;; esac
 case $MODE in package | all) make_root trixie-node trixie --include='nodejs npm' ;; esac
 case $MODE in package) for version in 24 26; do install_from_conda "node-$version" node "nodejs=$version"; done ;; esac
 case $MODE in boards | cluster | ci) can_bundle_node || install_from_conda node-24 node nodejs=24 ;; esac
-case $MODE in compat | ci | cluster | all) bash test/support/compat/build-releases.sh ;; esac
 # shellcheck disable=SC2086 — the list is split on purpose
 case $MODE in k8s | compat | ci | cluster | all) install_from_conda kubernetes kubelet $KUBERNETES ;; esac
+wait "$building_releases" || fail 'the releases could not be built' 'see the words above; is there a network?'
 case $MODE in cluster | all) [ ! -x "$CACHE/kubernetes/bin/kubelet" ] || build_images ;; esac
 if [ "$MODE" = all ]; then
   for version in $NODE_VERSIONS; do install_from_conda "node-$version" node "nodejs=$version"; done

@@ -78,7 +78,7 @@ test.for(withLastRelease(THIRD_RELEASE))(
     const other = { namespace: peer.namespace, address: first.status!.peers[0]!.subnet.replace(/\/\d+$/, '') }
     const old = await replace(first, start(host, '--take-over'))
     const last = await replace(old, successor())
-    expect((await lost()).length).toBeLessThanOrEqual(MAX_LOST_PINGS)
+    expect((await lost()).length).toBeLessThanOrEqual(release === THIRD_RELEASE ? MAX_LOST_PINGS : 0)
     expect(flowQueuesOf(last)?.on).toBe(true)
     await new NumberedFlows(own, other).settle()
     await new NumberedFlows(other, own).settle()

@@ -68,8 +68,9 @@ export class FlowPorts {
     if (isRequest && ports.probing !== null) {
       port = ports.probing
     } else if (isBulk && !wasBulk) {
-      // Only TCP restores the order of its packets. Any other flow keeps its port, and the light flows leave.
-      const mayMove = isTcp || mustMove || pauseMs >= BULK_MS
+      // Only TCP restores the order of its packets. Any other flow keeps its port if it can, and the light flows leave.
+      const isTaken = !ports.isFree(previous) && (packet.length >= LARGE_PACKET_BYTES || pauseMs >= PAUSE_MS)
+      const mayMove = isTcp || mustMove || isTaken || pauseMs >= BULK_MS
       if (mayMove || !ports.tryToVacate(previous)) port = ports.nextBulkPort()
     } else if (!wasBulk && (isTcp || mustMove || pauseMs >= PAUSE_MS)) {
       port = isShared || ports.hasBlockedPort ? ports.light : choiceOf(hash, this.#count)

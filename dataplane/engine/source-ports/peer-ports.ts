@@ -79,6 +79,8 @@ export class PeerPorts {
       this.probing = null
     }
     if (this.#requestPort === NONE || this.#clock.nowMs - this.#requestMs < SILENCE_MS) return
+    // Requests to a pod that is gone cause one short silence after another, which must not use up the ports.
+    if (this.probing === null) this.#blockedUntilMs.fill(0)
     this.#block(this.#requestPort)
     this.#requestPort = NONE
     // A response does not say which port has worked. So the next one counts as blocked at once, and light flows stay one ahead.

@@ -130,10 +130,11 @@ export class DeviceSupervisor {
   /** Corrects the length of queues that are losing packets anyway. */
   async #resizeAfterOverflow(local: LocalVtep): Promise<void> {
     const wanted = queuePacketsOf(this.opened, this.#settings, local.mtuBytes)
-    if (this.#queuePackets === wanted || transmitDropped(local.deviceName) === this.#overflows) return
+    const before = this.#overflows
+    this.#overflows = transmitDropped(local.deviceName)
+    if (this.#queuePackets === wanted || this.#overflows === before) return
     await configureDevice(local, wanted, this.#log)
     this.#queuePackets = wanted
-    this.#overflows = transmitDropped(local.deviceName)
   }
 
   get #isLost(): boolean {

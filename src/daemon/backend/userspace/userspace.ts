@@ -169,6 +169,8 @@ export class UserspaceBackend implements TunnelBackend {
       workers: this.#settings.workers,
       queues: this.#device.opened.queues.length,
       entropy: entropyOf(sockets),
+      adaptiveSourcePorts: this.#settings.adaptiveSourcePorts === true,
+      adaptivePolling: this.#settings.adaptivePolling === true,
       offloads: this.#device.opened.queues[0]!.offloads,
       maxSegments,
       receivesMerged,

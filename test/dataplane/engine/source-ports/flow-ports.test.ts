@@ -140,3 +140,18 @@ test('the earlier packets of a flow are sent before it changes its port', () => 
   const [shared, own] = portsOf(request(1), BULK['segments of a small MTU'](1))
   expect(batches).toEqual([[shared], [own]])
 })
+
+test('streams of UDP that begin together with a small datagram each get their own port', () => {
+  const { portsOf } = sender()
+  expect(portsOf(...flows(4, datagram), ...flows(4, BULK['large datagrams']))).toHaveLength(4)
+})
+
+test('pings to a pod that is gone, whose host reports that every 3 s, leave ports for bulk', () => {
+  const { clock, portsOf, respond } = sender()
+  for (let second = 1; second <= 30; second++) {
+    portsOf(PING)
+    clock.nowMs += 1000
+    if (second % 3 === 0) respond()
+  }
+  expect(portsOf(PING, ...flows(8, BULK['super-packets']))).toHaveLength(9)
+})

@@ -112,7 +112,7 @@ export class DeviceSupervisor {
     this.#conditionLog.replace([this.#unreadable])
     try {
       if (this.#broken === null) {
-        await this.#resizeAfterOverflow(local)
+        if (this.#unreadable === null) await this.#resizeAfterOverflow(local)
         return this.#unreadable === null
       }
       if (this.#isLost) await this.#reopen(local, onReplaced)

@@ -225,7 +225,7 @@ describe('a receive queue that overflows', () => {
     const arrived = (await exchange.rest()).length
     expect(arrived).toBeLessThan(sent)
     expect(libc.socketDrops(sockets.farFd)).toBe(sent - arrived)
-    expect(listedLosses(sockets.farFd)).toBe(sent - arrived)
+    expect(inNetwork(sockets.namespace, () => listedLosses(sockets.farFd))).toBe(sent - arrived)
   })
 })
 

@@ -40,7 +40,7 @@ export const LINKS = {
   lossy: { lossRate: LOSS_PERCENT / 100, prepare: addLoss },
   'smaller MTU': { prepare: lowerMtu },
   NAT: { hasNat: true, prepare: addNat },
-  'NAT with a late route': { prepare: routeToUplink, open: correctRouteLate },
+  'NAT with a late route': { prepare: routeToUplink, open: correctRouteLate, blocksPort: true },
 } satisfies Record<string, Link>
 
 /** Uses the lab's delay line, which needs no netem. */

@@ -17,12 +17,16 @@ export interface LinkLoss {
   readonly lossRate?: number
   /** It has 3 Mbit/s and fq_codel. */
   readonly isSlow?: boolean
+  /** It begins with a stale entry for the source port of the pings. */
+  readonly blocksPort?: boolean
 }
 
 /** veth has a queue for each CPU, so a sender that moves to another CPU can overtake itself. */
 const CHANCE_REORDERINGS = 2
 /** CoDel drops from any flow that has waited while the router had no CPU. */
 const CHANCE_CODEL_DROPS = 4
+/** A difference that the manual states: pings leave a blocked port after up to a second. */
+const PINGS_PER_SECOND = 50
 
 export function emptyOutcome(unit: Outcome['unit']): Outcome {
   return { unit, sent: 0, delivered: 0, damaged: 0, duplicated: 0, reordered: 0 }
@@ -41,8 +45,9 @@ export function findDifferences(kernel: Outcome, userspace: Outcome, link: LinkL
 }
 
 /** Returns by how much a second run with the kernel could fall short of the first. */
-function chanceLoss({ unit, sent, delivered }: Outcome, { lossRate = 0, isSlow }: LinkLoss): number {
+function chanceLoss({ unit, sent, delivered }: Outcome, { lossRate = 0, isSlow, blocksPort }: LinkLoss): number {
   if (unit === 'connections') return 0
+  if (unit === 'pings' && blocksPort) return PINGS_PER_SECOND
   // All datagram flows overload the slow link, so their loss measures speed. They only must not starve.
   if (isSlow) return unit === 'pings' ? CHANCE_CODEL_DROPS : 0.9 * delivered
   // Five standard deviations of the difference of two runs. On average a ping or a datagram needs at most two frames.

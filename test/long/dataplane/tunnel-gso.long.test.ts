@@ -84,7 +84,9 @@ async function framesOf(lab: Lab, family: IpFamily): Promise<Uint8Array[]> {
 }
 
 describe('frames', () => {
-  const lab = labUnderTest({ ...LAB, name: 'gsobytes', kernel: ['host2'] })
+  // With a fixed hash each flow has one port, which the TAP and the socket must both use.
+  const daemonArguments = [...LAB.daemonArguments, '--source-ports=16']
+  const lab = labUnderTest({ ...LAB, daemonArguments, name: 'gsobytes', kernel: ['host2'] })
 
   test('are those of a kernel VTEP, also when the TAP refuses them', { tags: ['tshark'] }, async () => {
     const bothFamilies = async () => [...(await framesOf(lab(), 'ipv4')), ...(await framesOf(lab(), 'ipv6'))]

@@ -63,7 +63,8 @@ async function expectFloodSurvived(lab: Lab, seconds: number): Promise<void> {
     const missing = sender('packets.passed') - receiver('packets.read')
     expect(missing).toBeGreaterThanOrEqual(receiver('lost.rx-queue-full'))
     expect(missing).toBeLessThanOrEqual(128 * receiver('lost.rx-queue-full'))
-    for (const host of HOSTS) expectCleanCounters(countersOf(lab, host), ['outbound.dropped.backlog-full', 'inbound.dropped.backlog-full'])
+    for (const host of HOSTS)
+      expectCleanCounters(countersOf(lab, host), ['outbound.dropped.backlog-full', 'inbound.dropped.backlog-full'])
   })
 
   const forwarded = counter(lab, 'host2', 'inbound.packets.passed')

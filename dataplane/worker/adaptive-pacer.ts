@@ -17,6 +17,10 @@ const FORGIVEN_MS = 0.03
 const MIN_REST_MS = 8
 export const MAX_REST_MS = 1000
 const REST_GROWTH = 4
+/** The client and the server that a worker has woken may wait for a moment. More threads mean a busy host. */
+const MAX_WAITING_THREADS = 2
+/** The time between two counts of them, milliseconds. */
+const COUNT_INTERVAL_MS = 100
 
 export class AdaptivePacer implements Pacer {
   readonly #scheduler: ThreadScheduler
@@ -24,6 +28,7 @@ export class AdaptivePacer implements Pacer {
   #restMs = MIN_REST_MS
   #restsUntilMs = 0
   #lostMs = 0
+  #countDueMs = 0
 
   constructor(scheduler: ThreadScheduler) {
     this.#scheduler = scheduler
@@ -32,6 +37,7 @@ export class AdaptivePacer implements Pacer {
   wait(waits: Waits, timeoutMs: number, isInteractive = false): number {
     if (timeoutMs === 0 || !isInteractive) return waits.wait(timeoutMs)
     const startMs = this.#scheduler.nowMs()
+    if (this.#score >= SCORE.polling && startMs >= this.#countDueMs) this.#restIfThreadsWait(startMs)
     if (startMs < this.#restsUntilMs) return waits.wait(timeoutMs)
     let ready = this.#score >= SCORE.polling ? this.#poll(waits, startMs) : 0
     let isShort = true
@@ -41,6 +47,14 @@ export class AdaptivePacer implements Pacer {
     }
     this.#score = isShort ? Math.min(this.#score + 1, SCORE.max) : Math.max(this.#score - SCORE.penalty, 0)
     return ready
+  }
+
+  /** Beside waiting threads, a poll spends the share of CPU time for which a wake-up would have preempted them. */
+  #restIfThreadsWait(nowMs: number): void {
+    this.#countDueMs = nowMs + COUNT_INTERVAL_MS
+    if (this.#scheduler.waitingThreads() <= MAX_WAITING_THREADS) return
+    this.#restsUntilMs = Math.max(this.#restsUntilMs, this.#countDueMs)
+    this.#score = 0
   }
 
   /** Yields between two polls, because the pod that the worker has just woken may wait for the same CPU. */

@@ -7,6 +7,8 @@ export interface ThreadScheduler {
   cpuMs(): number
   /** Returns 0 or -errno. */
   setRealtime(isRealtime: boolean): number
+  /** Returns the host's runnable threads beyond its number of CPUs. It reads a file. */
+  waitingThreads(): number
   yieldCpu(): void
 }
 

@@ -8,7 +8,16 @@ import { BUDGET_MS, DISPLACED_MS, POLL_REST_MS, pacerFor, WINDOW_MS } from '../.
 const POLL_MS = 1 / 128
 
 function scripted(settings: Parameters<typeof pacerFor>[0], isInteractive = true) {
-  const thread = { nowMs: 1000, cpuMs: 0, realtimeMs: 0, isRealtime: false, refusal: 0, yieldMs: 0, polls: 0 }
+  const thread = {
+    nowMs: 1000,
+    cpuMs: 0,
+    realtimeMs: 0,
+    isRealtime: false,
+    refusal: 0,
+    yieldMs: 0,
+    polls: 0,
+    waiting: 0,
+  }
   const compute = (ms: number) => {
     thread.nowMs += ms
     thread.cpuMs += ms
@@ -22,6 +31,7 @@ function scripted(settings: Parameters<typeof pacerFor>[0], isInteractive = true
       if (thread.refusal === 0) thread.isRealtime = isRealtime
       return -thread.refusal
     },
+    waitingThreads: () => thread.waiting,
     yieldCpu: () => {
       thread.nowMs += thread.yieldMs
     },
@@ -132,6 +142,16 @@ describe('a worker with adaptive polling', () => {
     thread.polls = 0
     serve(100, 0)
     expect(thread.polls).toBe(0)
+  })
+
+  test('does not poll while threads wait for a CPU', () => {
+    const { thread, awaitPacket, serve } = scripted(ADAPTIVE)
+    thread.waiting = 3
+    serve(0.125, 0.125)
+    expect(thread.polls).toBe(0)
+    thread.waiting = 0
+    serve(0.125, 0.125)
+    expect(awaitPacket(0.125)).toBe(false)
   })
 
   test('never polls for a transfer, or for rare requests with quick responses', () => {

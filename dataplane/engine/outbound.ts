@@ -267,8 +267,9 @@ export class Outbound {
     if (!fits && paths !== undefined) return paths.fragmentingSender
     const isShared =
       this.#sharesSourcePort && (this.#table.isUserspacePeer(entry) || this.#encapsulation.isUserspaceOnly === true)
+    if (this.#ports === null && (isShared || senders <= 1)) return 0
     const hash = this.#hasher.hashOf(this.#packet)
-    if (this.#ports === null) return isShared ? 0 : choiceOf(hash, senders)
+    if (this.#ports === null) return choiceOf(hash, senders)
     const sender = this.#ports.choose(this.#packet, isSuperPacket, hash, this.#table.peer(entry) | 0, isShared)
     if (this.#ports.hasMoved) this.#frames.flush()
     return sender

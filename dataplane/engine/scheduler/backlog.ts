@@ -36,7 +36,6 @@ export class Backlog {
   #crowdedTurns = 0
   readonly #view: DataView
   readonly #records: RecordQueue
-  readonly #hasMemory: boolean
   readonly #packet = new InnerPacket()
   /** For each flow: its waiting bytes, the last turn in which it has moved bytes at once, and how many. */
   readonly #waitingOf = new Int32Array(FLOWS)
@@ -58,7 +57,6 @@ export class Backlog {
     this.#records = new RecordQueue(memory, maxBytes)
     this.#hasher = new FlowHasher(memory.view)
     this.#chunks = this.#records.freeChunks
-    this.#hasMemory = this.#chunks > 0
   }
 
   get isEmpty(): boolean {
@@ -103,12 +101,12 @@ export class Backlog {
   get readsLeft(): number {
     if (this.#readBytes >= TURN_BYTES || this.#releasedBytes > 0) return 0
     const left = TURN_READS - this.#reads
-    return this.#hasMemory ? Math.min(left, this.#records.freeChunks) : left
+    return this.#chunks > 0 ? Math.min(left, this.#records.freeChunks) : left
   }
 
   /** False while no packet can have to wait, so that a worker that keeps up does not look at flows. */
   get isSorting(): boolean {
-    return !this.isEmpty || (this.#hasMemory && this.#readBytes > QUANTUM_BYTES)
+    return !this.isEmpty || (this.#chunks > 0 && this.#readBytes > QUANTUM_BYTES)
   }
 
   countRead(bytes: number): void {

@@ -38,6 +38,7 @@ export const INPUT_LIMITS = {
   ),
   cniInput: ofBytes('the input of the CNI plugin', 4 * MIB, 'check the network configuration of the container runtime'),
   cniData: ofBytes('a file of the CNI data directory', 4 * MIB, 'remove the file'),
+  runtimeFile: ofBytes("a container runtime's file with names", 4 * MIB, 'give the address of the pod'),
   stateFile: ofBytes('a state file', 64 * MIB, 'remove the file if no other program needs it'),
   backup: ofBytes('a backup of the store, unpacked', 3072 * MIB, 'shrink the store with etcdctl defrag'),
   backupFields: ofBytes('a backup without its snapshot', 4 * MIB),

@@ -1,20 +1,25 @@
 // The veth pairs that connect pods to their bridge, and the faults that cut off a single pod. A veth that has left its
 // bridge does not show where it belongs, so the address of its other end is read in the pod's namespace.
-import { join } from 'node:path'
-import { orNull } from '../base/or-null.ts'
-import { mapConcurrently } from '../base/serial-queue.ts'
+import { basename, dirname } from 'node:path'
 import { linkSetCommand, shellCommand } from '../base/shell-command.ts'
-import { type InNamespace, run } from './command.ts'
-import { type AddressInfo, type LinkInfo, parseIpJson, showJson } from './ip.ts'
+import type { InNamespace } from './command.ts'
+import type { AddressInfo, LinkInfo } from './ip.ts'
 import { isBridge } from './pod-bridge.ts'
-import { namesIn } from './reservations.ts'
+import { isPodName, type PodNames, readPodNames } from './pod-names.ts'
+import { NAMED_NAMESPACES, readPodEnds } from './pod-namespaces.ts'
 import { covers } from './routes/policy-rules.ts'
 
 export interface PodPort {
-  /** The host's end of the pair. */
+  /** The host's end of the pair. Its `master` is the bridge. */
   readonly port: LinkInfo
   /** The other end; `undefined` if its namespace cannot be read, as without root or from within a pod. */
   readonly podLink: LinkInfo | undefined
+  /** The path of the pod's network namespace; `undefined` if it cannot be read. */
+  readonly netns: string | undefined
+  /** The global addresses of the pod's end. */
+  readonly addresses: readonly AddressInfo[]
+  /** `NAMESPACE/NAME` in Kubernetes, else the name of the container or of its network namespace. */
+  readonly name: string | undefined
 }
 
 export interface PortFault {
@@ -22,42 +27,32 @@ export interface PortFault {
   readonly remedy: string
 }
 
-/** Docker keeps its namespaces where `ip netns` does not list them. */
-const DOCKER_NAMESPACES = '/run/docker/netns'
-const PARALLEL_READS = 8
+/** containerd, CRI-O and Podman name a namespace with a UUID. */
+const GENERATED_NAME = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
 const RECREATE_POD = 'delete the pod or container, and create it again'
 
-/** Returns the veths among `links` that lead into another namespace and are not routed. Never rejects. */
+/** Lists the pods and containers: the veths among `links` that lead into another namespace and are not routed. Never rejects. */
 export async function readPodPorts(links: readonly LinkInfo[], where: InNamespace = {}): Promise<PodPort[]> {
   const ports = links.filter(
     (link) =>
       link.linkinfo?.info_kind === 'veth' && link.link_netnsid !== undefined && globalAddresses(link).length === 0,
   )
   if (ports.length === 0) return []
-  const namespaces = await orNone(showJson<{ name: string; id?: number }>('ip', ['netns', 'list'], where))
-  const names = new Map(namespaces.map(({ id, name }) => [id, name]))
-  const ofDocker = ports.every((port) => names.has(port.link_netnsid)) ? [] : await readDockerLinks()
-  return mapConcurrently(ports, PARALLEL_READS, async (port) => {
-    const namespace = names.get(port.link_netnsid)
-    const candidates =
-      namespace === undefined ? ofDocker : await orNone(showJson<LinkInfo>('ip', ['address', 'show'], { namespace }))
-    const podLink = candidates.find((link) => link.ifindex === port.link_index && link.link_index === port.ifindex)
-    return { port, podLink }
+  const ends = await readPodEnds(ports, where)
+  const names = readPodNames()
+  return ports.map((port) => {
+    const { netns, link: podLink } = ends.get(port) ?? {}
+    return { port, podLink, netns, addresses: globalAddresses(podLink), name: nameOf(port, netns, names) }
   })
 }
 
-async function readDockerLinks(): Promise<LinkInfo[]> {
-  const names = orNull(() => namesIn(DOCKER_NAMESPACES)) ?? []
-  const lists = await mapConcurrently(names, PARALLEL_READS, (name) => {
-    const listing = run(['nsenter', `--net=${join(DOCKER_NAMESPACES, name)}`, 'ip', '-json', 'address', 'show'])
-    return orNone(listing.then(parseIpJson<LinkInfo>))
-  })
-  return lists.flat()
-}
-
-/** A pod may end at any time, and only root may enter its namespace. Its end of the pair then stays unknown. */
-function orNone<T>(reading: Promise<T[]>): Promise<T[]> {
-  return reading.catch(() => [])
+function nameOf({ ifname }: LinkInfo, netns: string | undefined, names: PodNames): string | undefined {
+  const ofRuntime = names.byPort.get(ifname) ?? names.byNetns.get(netns ?? '')
+  if (ofRuntime !== undefined || netns === undefined) return ofRuntime
+  const name = basename(netns)
+  if (dirname(netns) !== NAMED_NAMESPACES || GENERATED_NAME.test(name) || !isPodName(name)) return undefined
+  // A lab gives the veth the name of the pod, and the namespace that name after a prefix.
+  return name.endsWith(`-${ifname}`) ? ifname : name
 }
 
 function globalAddresses(link: LinkInfo | undefined): AddressInfo[] {
@@ -65,8 +60,8 @@ function globalAddresses(link: LinkInfo | undefined): AddressInfo[] {
 }
 
 /** Returns the pod's address within a prefix. A pod with a host address, as Calico gives it, needs no bridge and is left out. */
-export function podAddressIn(prefix: string, { podLink }: PodPort): AddressInfo | undefined {
-  return globalAddresses(podLink).find(
+export function podAddressIn(prefix: string, { addresses }: PodPort): AddressInfo | undefined {
+  return addresses.find(
     ({ family, local, prefixlen }) => covers(prefix, local) && prefixlen < (family === 'inet' ? 32 : 128),
   )
 }

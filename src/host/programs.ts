@@ -32,7 +32,7 @@ const ROWS: readonly (readonly [debianPackage: string, neededBy: string, names: 
   ['systemd', 'services, on a host with systemd', 'systemctl journalctl networkctl'],
   ['firewalld', 'doctor, on a host with firewalld', 'firewall-cmd'],
   ['network-manager', 'doctor, on a host with NetworkManager', 'nmcli'],
-  ['util-linux', "attach, the lab, and the check of Docker's veths", 'nsenter unshare flock'],
+  ['util-linux', 'attach, the lab, and the checks of pods', 'nsenter unshare flock'],
   ['util-linux', 'nothing: without it a monitor ends a little later than a killed daemon', 'setpriv'],
   ['util-linux', 'trace --wireshark', 'runuser'],
   ['mount', 'the lab, and another directory for the sockets of WireGuard', 'mount'],

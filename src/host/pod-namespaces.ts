@@ -1,0 +1,82 @@
+// Finds the network namespace at the other end of a veth pair, and reads that end.
+import { statSync } from 'node:fs'
+import { join } from 'node:path'
+import { orNull } from '../base/or-null.ts'
+import { attempt, type InNamespace } from './command.ts'
+import { type LinkInfo, parseIpJson, showJson } from './ip.ts'
+import { namesIn } from './reservations.ts'
+import { namespacesDirectory, withOwnNamespaces } from './user-namespace.ts'
+
+export interface PodEnd {
+  /** The path of the namespace. */
+  readonly netns: string
+  readonly link: LinkInfo
+}
+
+export const NAMED_NAMESPACES = '/run/netns'
+/** Docker keeps its namespaces where `ip netns` does not list them. */
+const DOCKER_NAMESPACES = '/run/docker/netns'
+const PARALLEL_READS = 4
+/**
+ * Prints a NUL after the links of each namespace. A shell starts programs much faster than Node does, and nsenter, unlike
+ * `ip -n`, does not copy the mount table, which grows with the pods.
+ */
+const LIST_LINKS = `for path; do nsenter --net="$path" ip -json -details address show; printf '\\0'; done`
+
+/** Returns the command line that runs `argv` in the network namespace with this path. */
+export function inPodNamespace(netns: string, argv: readonly string[]): string[] {
+  return withOwnNamespaces(['nsenter', `--net=${netns}`, ...argv])
+}
+
+/** Leaves out a port whose pod has ended, or whose namespace this process may not enter. Never rejects. */
+export async function readPodEnds(ports: readonly LinkInfo[], where: InNamespace): Promise<Map<LinkInfo, PodEnd>> {
+  const named = await showJson<{ name: string; id?: number }>('ip', ['netns', 'list'], where).catch(() => [])
+  const paths = new Map(named.map(({ id, name }) => [id, join(NAMED_NAMESPACES, name)]))
+  const [ofNamed, ofUnnamed] = await Promise.all([
+    readLinks([...new Set(ports.flatMap((port) => paths.get(port.link_netnsid) ?? []))]),
+    readLinks(ports.every((port) => paths.has(port.link_netnsid)) ? [] : unnamedNamespaces()),
+  ])
+  const ends = new Map<LinkInfo, PodEnd>()
+  for (const port of ports) {
+    const path = paths.get(port.link_netnsid)
+    const candidates = path === undefined ? ofUnnamed : ofNamed.filter(({ netns }) => netns === path)
+    const matches = candidates.filter(
+      ({ link }) => link.ifindex === port.link_index && link.link_index === port.ifindex,
+    )
+    // A pod of a nested node may have the same two indexes, but it is not a container of this host's Docker.
+    const end = matches.length === 1 ? matches[0] : matches.find(({ netns }) => netns.startsWith(DOCKER_NAMESPACES))
+    if (end !== undefined) ends.set(port, end)
+  }
+  return ends
+}
+
+/** Returns one path for each namespace of Docker or of a process that `ip netns` does not list. */
+function unnamedNamespaces(): string[] {
+  const pathsIn = (folder: string) => (orNull(() => namesIn(folder)) ?? []).map((name) => join(folder, name))
+  const inodeOf = (path: string) => orNull(() => statSync(path).ino)
+  const processes = pathsIn('/proc').filter((folder) => /^\/proc\/\d+$/.test(folder))
+  const seen = new Set(['/proc/self/ns/net', ...pathsIn(namespacesDirectory())].map(inodeOf))
+  const paths: string[] = []
+  for (const path of [...pathsIn(DOCKER_NAMESPACES), ...processes.map((folder) => `${folder}/ns/net`)]) {
+    const inode = inodeOf(path)
+    if (inode !== null && !seen.has(inode)) paths.push(path)
+    seen.add(inode)
+  }
+  return paths
+}
+
+async function readLinks(paths: readonly string[]): Promise<PodEnd[]> {
+  const count = Math.min(PARALLEL_READS, paths.length)
+  const batches = Array.from({ length: count }, (_, batch) => paths.filter((_, index) => index % count === batch))
+  return (await Promise.all(batches.map(readBatch))).flat()
+}
+
+async function readBatch(paths: readonly string[]): Promise<PodEnd[]> {
+  // After a failure the pods' ends stay unknown, as they are without root.
+  const result = await attempt(withOwnNamespaces(['sh', '-c', LIST_LINKS, 'sh', ...paths])).catch(() => null)
+  const listings = result?.stdout.split('\0') ?? []
+  return paths.flatMap((netns, index) => {
+    const links = orNull(() => parseIpJson<LinkInfo>(listings[index] ?? '')) ?? []
+    return links.map((link) => ({ netns, link }))
+  })
+}

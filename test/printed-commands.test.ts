@@ -10,7 +10,7 @@ import { commandsOf } from '../src/model/status/launch.ts'
 import { examine } from '../src/tools/doctor/checks/all.ts'
 import { decodeHint } from '../src/tools/trace/capture/wireshark-profile.ts'
 import { LOCAL, stepOf, stepsTo } from './support/commands/described-network.ts'
-import { healthy, peer, readable, status, withPeers, withStatus } from './support/commands/doctor-facts.ts'
+import { healthy, peer, status, withPeers, withStatus } from './support/commands/doctor-facts.ts'
 import { AWKWARD_DEVICES, AWKWARD_NAMES, callsOf } from './support/commands/printed-command.ts'
 import { commandsAreWordLists } from './support/rules/shell-rules.ts'
 
@@ -64,8 +64,8 @@ describe.each(AWKWARD_DEVICES)('the device %s is one word', (dev) => {
   test('in a remedy of doctor', () => {
     const facts = withStatus({ node: { ...status().node!, underlayInterface: dev } })
     const { links } = healthy()
-    const down = links.readable ? links.value.map((link) => ({ ...link, ifname: dev, flags: [] })) : []
-    const findings = examine({ ...facts, links: readable(down) })
+    const down = links.map((link) => ({ ...link, ifname: dev, flags: [] }))
+    const findings = examine({ ...facts, links: down })
     const { remedy } = findings.find(({ check }) => check === 'underlay-interface')!
     expect(callsOf(remedy!)).toEqual([['ip', 'link', 'set', dev, 'up']])
   })

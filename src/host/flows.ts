@@ -47,7 +47,6 @@ interface Routing extends RouteDecision {
 export interface HostFlows {
   readonly ruleset: HostRuleset
   readonly flows: readonly Flow[]
-  readonly configuredBridges?: readonly ConfiguredBridge[]
 }
 
 /** The ends of the kernel's default ip_local_port_range, from which VTEPs and pods take their source ports. */

@@ -1,6 +1,8 @@
 // `why` for a whole lab: pods, hosts, and the bridges between them are read from their namespaces.
 
 import { familyOf } from '../base/ip-family.ts'
+import { linkWithAddress } from '../host/links.ts'
+import { EMPTY_HOST, HOST_PARTS, readHost } from '../host/snapshot.ts'
 import { askNodeView } from '../tools/doctor/node-view.ts'
 import { enterKernel } from '../tools/why/hops/forwarding.ts'
 import type { Followed } from '../tools/why/hops/hop.ts'
@@ -11,7 +13,7 @@ import type { PacketPath } from '../tools/why/path.ts'
 import type { Departure, Position } from '../tools/why/position.ts'
 import { addressIn, type PacketOptions, packetOf } from '../tools/why/question.ts'
 import { followRecording } from '../tools/why/recorded.ts'
-import { linkWithAddress, readStack, routeDetails, type Stack } from '../tools/why/stack.ts'
+import { type Stack, stackOf } from '../tools/why/stack.ts'
 import { answerWhy, type Scope, type WhyAnswer } from '../tools/why/walk.ts'
 import { SOURCE_CHECK_TABLE } from './cloud/router.ts'
 import type { Lab } from './lab.ts'
@@ -32,7 +34,7 @@ export async function askLab(lab: Lab, from: string, to: string, flags: PacketOp
   const stack = await scope.stack(sender.name)
   if (addressIn(from) !== null) return answerWhy(scope, packet)
   // A host has several addresses, of which its route selects one.
-  const route = await routeDetails(stack, { packet: { ...packet, source: undefined, direction: 'output' } })
+  const route = await stack.kernel.routeDetails({ packet: { ...packet, source: undefined, direction: 'output' } })
   return answerWhy(scope, { ...packet, source: route?.prefsrc ?? packet.source })
 }
 
@@ -61,7 +63,11 @@ class LabScope implements Scope {
     const { lab } = this
     const pathNode = this.#pathNodeOf(name)
     const view = pathNode.kind === 'host' ? await askNodeView(hostFiles(lab.name, name).stateDirectory) : null
-    const read = await readStack({ name, pathNode, namespace: lab.namespace(name), view })
+    const where = { namespace: lab.namespace(name) }
+    // The ports of the switch lead to hosts, of which a lab may have a hundred.
+    const parts = HOST_PARTS.filter((part) => part !== 'podPorts' || pathNode.kind === 'host')
+    const host = { ...EMPTY_HOST, ...(await readHost(parts, where)) }
+    const read = await stackOf({ name, pathNode, view }, host, where)
     const chains = read.ruleset.chains.filter(
       (chain) => !LAB_TABLES.some((start) => chain.name.table.startsWith(start)),
     )

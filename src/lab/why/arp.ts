@@ -2,10 +2,12 @@
 import { familyOf } from '../../base/ip-family.ts'
 import { linkOperand, shellCommand } from '../../base/shell-command.ts'
 import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
+import { linkWithAddress } from '../../host/links.ts'
+import { effectiveSetting } from '../../host/network-settings.ts'
 import { deviceSysctl } from '../../host/sysctl.ts'
 import type { PacketPath } from '../../tools/why/path.ts'
 import type { Departure } from '../../tools/why/position.ts'
-import { linkWithAddress, routeDetails, type Stack, sysctlOf } from '../../tools/why/stack.ts'
+import type { Stack } from '../../tools/why/stack.ts'
 import { endsOf, type LinkEnd, type ReadLab, type Segment } from './segment.ts'
 
 /** The two ends of a request for a MAC, and the addresses that it names. */
@@ -46,15 +48,14 @@ export async function checkArp(
   for (const stack of new Set([departure.stack, ...bridgeOwners, receiver.stack])) checkFrameRules(path, stack)
 }
 
-/** Returns the setting that applies to a device: the larger of its own and that for all (ip-sysctl.rst). */
-function settingOn({ stack, link }: LinkEnd, address: string, setting: string): Promise<number> {
-  return sysctlOf(stack, ...['all', link.ifname].map((scope) => `net/${familyOf(address)}/conf/${scope}/${setting}`))
+function settingOn({ stack, link }: LinkEnd, address: string, setting: string): number {
+  return effectiveSetting(stack, familyOf(address), link.ifname, setting)
 }
 
 async function checkProxies(path: PacketPath, read: ReadLab, segment: Segment, target: string): Promise<void> {
   const setting = familyOf(target) === 'ipv4' ? 'proxy_arp' : 'proxy_ndp'
   for await (const end of endsOf(read, segment)) {
-    if ((await settingOn(end, target, setting)) === 0) continue
+    if (settingOn(end, target, setting) === 0) continue
     const text = `${setting} is on, so ${end.link.ifname} may answer for ${target}`
     path.at(end.stack.name, 'neighbour').cannotFollow(text)
     return
@@ -71,17 +72,17 @@ async function checkAnswer(path: PacketPath, { receiver, source, target }: Reque
     record.mayDrop(`${text}: ${setting} is ${value}`, { remedy: shellCommand('sysctl', '-w', ...assignments) })
   }
   // 1 only asks that the address is on the device which gets the request.
-  const ignoring = await settingOn(receiver, target, 'arp_ignore')
+  const ignoring = settingOn(receiver, target, 'arp_ignore')
   if (ignoring > 1 || (ignoring === 1 && linkWithAddress(stack, target) !== link)) report('arp_ignore', ignoring)
 
   if (source === undefined) return
   const probe = { family: 'ipv4', protocol: 'icmp', state: 'new' } as const
   const arriving = { ...probe, direction: 'input', source, destination: target, inputDevice: link.ifname } as const
-  if ((await routeDetails(stack, { packet: arriving })) === undefined) {
+  if ((await stack.kernel.routeDetails({ packet: arriving })) === undefined) {
     record.mayDrop(`${text}: the routes or rp_filter refuse packets from ${source}`)
   }
-  if ((await settingOn(receiver, target, 'arp_filter')) === 0) return
-  const back = await routeDetails(stack, { packet: { ...probe, direction: 'output', destination: source } })
+  if (settingOn(receiver, target, 'arp_filter') === 0) return
+  const back = await stack.kernel.routeDetails({ packet: { ...probe, direction: 'output', destination: source } })
   if (back?.dev !== link.ifname) report('arp_filter', 1)
 }
 

@@ -4,14 +4,15 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { isNftLiteral } from '../../host/firewall/remedy/accept-rules.ts'
 import { type ChainName, describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
-import { type FdbInfo, type LinkInfo, showJson } from '../../host/ip.ts'
+import type { LinkInfo } from '../../host/ip.ts'
+import { linkNamed } from '../../host/links.ts'
 import { checkDevice, filtersBridge } from '../../tools/why/devices.ts'
 import { passFirewall } from '../../tools/why/firewall.ts'
 import { switchFrame } from '../../tools/why/hops/forwarding.ts'
 import { type ImaginedPacket, IP_HEADER_BYTES } from '../../tools/why/packet.ts'
 import type { PacketPath } from '../../tools/why/path.ts'
 import { checkPodPort } from '../../tools/why/pods.ts'
-import { linkNamed, type Stack } from '../../tools/why/stack.ts'
+import type { Stack } from '../../tools/why/stack.ts'
 import type { Crossing } from './segment.ts'
 
 /** A veth or a bridge passes frames that exceed the MTU by a VLAN tag (is_skb_forwardable). */
@@ -19,16 +20,11 @@ const VLAN_TAG_BYTES = 4
 const SAME_MTU = 'give all devices of the link the same MTU'
 
 /** Returns the packet, or its largest fragment: br_netfilter fragments IPv4 for a port, and drops what it may not fragment. */
-export async function fitToPort(
-  path: PacketPath,
-  owner: Stack,
-  receiver: Stack,
-  packet: ImaginedPacket,
-): Promise<ImaginedPacket> {
+export function fitToPort(path: PacketPath, owner: Stack, receiver: Stack, packet: ImaginedPacket): ImaginedPacket {
   const port = linkNamed(owner, receiver.name)
   const bridge = linkNamed(owner, port?.master)
   if (port === undefined || bridge === undefined || packet.sizeBytes <= port.mtu) return packet
-  if (!(await filtersBridge(owner, bridge, packet))) return packet
+  if (!filtersBridge(owner, bridge, packet)) return packet
   const record = path.at(owner.name, 'size', 'mtu')
   const text = `${port.ifname} has the MTU ${port.mtu}`
   if (packet.mayFragment && packet.family === 'ipv4') {
@@ -50,7 +46,7 @@ export function checkPort(path: PacketPath, stack: Stack, link: LinkInfo, { size
 }
 
 /** A port has the name of the member behind it. */
-export async function crossBridge(path: PacketPath, owner: Stack, crossing: Crossing, receiver: Stack): Promise<null> {
+export function crossBridge(path: PacketPath, owner: Stack, crossing: Crossing, receiver: Stack): null {
   const { stack: sender, packet } = crossing.departure
   const closed = path.at(owner.name, 'bridge', 'link-down')
   const names = [sender, receiver].filter((end) => end !== owner).map(({ name }) => name)
@@ -58,7 +54,7 @@ export async function crossBridge(path: PacketPath, owner: Stack, crossing: Cros
   const bridge = bridgeOf(owner, crossing)
   for (const [index, port] of ports.entries()) {
     if (bridge === undefined || port?.master !== bridge.ifname) {
-      await checkPodPort(path, owner, names[index] === sender.name ? packet.source : packet.destination)
+      checkPodPort(path, owner, names[index] === sender.name ? packet.source : packet.destination)
       return closed.drop(`${names[index]} is not on the bridge`)
     }
     if (port.ifname === receiver.name) checkPort(path, owner, port, packet)
@@ -85,13 +81,13 @@ export async function crossBridge(path: PacketPath, owner: Stack, crossing: Cros
     record.mayDrop(`${rule} may drop the frame of this ${packet.sizeBytes}-byte packet`, listing(verdict.rule))
   }
   if (ports.every((port) => port?.linkinfo?.info_slave_data?.isolated)) return closed.drop('both ports are isolated')
-  if (!(await filtersBridge(owner, bridge!, packet))) return null
+  if (!filtersBridge(owner, bridge!, packet)) return null
   const devices = { inputDevice: bridge?.ifname, outputDevice: bridge?.ifname }
   return passFirewall(path, owner, { ...packet, ...devices, direction: 'forward' })
 }
 
 /** Checks that the bridge sends frames for the MAC to the receiver. */
-export async function checkLearned(path: PacketPath, owner: Stack, crossing: Crossing, receiver: Stack): Promise<void> {
+export function checkLearned(path: PacketPath, owner: Stack, crossing: Crossing, receiver: Stack): void {
   const { departure, entry: neighbour, mac } = crossing
   const bridge = bridgeOf(owner, crossing)
   if (bridge === undefined) return
@@ -102,8 +98,7 @@ export async function checkLearned(path: PacketPath, owner: Stack, crossing: Cro
   if (bridge.linkinfo?.info_data?.vlan_filtering) record.mayDrop(`${bridge.ifname} filters VLANs, which are not read`)
   if (inPort?.locked) record.mayDrop(`the port ${departure.stack.name} is locked, and passes only known senders`)
 
-  const entries = await showJson<FdbInfo>('bridge', ['fdb', 'show', 'br', bridge.ifname], owner)
-  const entry = entries.find((candidate) => candidate.mac === mac && candidate.master === bridge.ifname)
+  const entry = owner.fdb.find((candidate) => candidate.mac === mac && candidate.master === bridge.ifname)
   // The answer to an ARP request teaches the bridge the port, unless an operator has fixed it.
   const isFixed = entry?.state === 'permanent' || entry?.state === 'static'
   if (neighbour === undefined && !isFixed) return

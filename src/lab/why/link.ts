@@ -1,5 +1,6 @@
 // Follows a frame over a link of a lab: by the MAC of its next hop, through the ports of a bridge, to the receiving device.
 import { shellCommand } from '../../base/shell-command.ts'
+import { linkNamed, neighbourEntry } from '../../host/links.ts'
 import { receiveOn } from '../../tools/why/devices.ts'
 import { askNeighbour, crossUnderlay, passPort, send } from '../../tools/why/hops/forwarding.ts'
 import { withFieldsOf } from '../../tools/why/hops/headers.ts'
@@ -7,7 +8,6 @@ import { restoreBridged } from '../../tools/why/nat.ts'
 import type { PacketPath } from '../../tools/why/path.ts'
 import type { Departure, Position } from '../../tools/why/position.ts'
 import { deviceIn, neighbourRow } from '../../tools/why/rows.ts'
-import { linkNamed, neighbourEntry } from '../../tools/why/stack.ts'
 import { checkArp } from './arp.ts'
 import { checkLearned, checkPort, crossBridge, fitToPort } from './bridge.ts'
 import { checkFaults, checkVpc, isCut } from './faults.ts'
@@ -92,25 +92,23 @@ async function carry(path: PacketPath, read: ReadLab, crossing: Crossing): Promi
   if (segment.underlay !== null) crossUnderlay(hopList, segment.underlay, nextHop)
   else if (port !== undefined) passPort(hopList, stack.pathNode, port.ifname, 'out')
   if (receiver === undefined) return withoutNeighbour(path, departure)
-  if (bridgeOwner !== null) await checkLearned(path, bridgeOwner, crossing, receiver.stack)
+  if (bridgeOwner !== null) checkLearned(path, bridgeOwner, crossing, receiver.stack)
   const isBridged = bridgeOwner !== null && bridgeOwner !== stack && bridgeOwner !== receiver.stack
-  const packet = isBridged ? await fitToPort(path, bridgeOwner, receiver.stack, departure.packet) : departure.packet
+  const packet = isBridged ? fitToPort(path, bridgeOwner, receiver.stack, departure.packet) : departure.packet
   if (bridgeOwner !== null) {
-    await crossBridge(path, bridgeOwner, { ...crossing, departure: { ...departure, packet } }, receiver.stack)
+    crossBridge(path, bridgeOwner, { ...crossing, departure: { ...departure, packet } }, receiver.stack)
   }
   if (segment.underlay !== null) checkFaults(path, read.lab, departure, receiver.stack)
   if (segment.bridgeOwner === SWITCH) checkVpc(path, read.lab, departure, receiver.stack)
   const bridge = bridgeOwner && linkNamed(bridgeOwner, port?.master)
-  const delivered = isBridged && bridge ? await restoreBridged(path, bridgeOwner, bridge, packet) : packet
+  const delivered = isBridged && bridge ? restoreBridged(path, bridgeOwner, bridge, packet) : packet
   hopList.headers = withFieldsOf(hopList.headers, delivered)
   if (receiver.stack.pathNode.kind === 'pod') passPort(hopList, receiver.stack.pathNode, receiver.stack.name, 'in')
   checkPort(path, receiver.stack, receiver.link, packet)
   const isForOther = mac !== receiver.link.address && hasPermanentEntry(crossing)
   // A bridge does not hand a frame for another MAC to its own device.
   const arrival =
-    isForOther && receiver.stack === bridgeOwner
-      ? null
-      : await receiveOn(path, receiver.stack, receiver.link, delivered)
+    isForOther && receiver.stack === bridgeOwner ? null : receiveOn(path, receiver.stack, receiver.link, delivered)
   if (isForOther) return path.at(stack.name, 'neighbour', 'wrong-mac').drop(...wrongEntry(crossing, receiver))
   path.at('link', 'cross').pass(`${packet.sizeBytes} bytes to ${receiver.link.ifname} of ${receiver.stack.name}`)
   return arrival

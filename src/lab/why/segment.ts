@@ -1,8 +1,9 @@
 // Who is on a link of a lab, and with which device.
 import { DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
 import type { LinkInfo, NeighborInfo } from '../../host/ip.ts'
+import { linkNamed, linkWithAddress } from '../../host/links.ts'
 import type { Departure } from '../../tools/why/position.ts'
-import { linkNamed, linkWithAddress, type Stack } from '../../tools/why/stack.ts'
+import type { Stack } from '../../tools/why/stack.ts'
 import type { Lab } from '../lab.ts'
 import { SWITCHES, UNDERLAY_INTERFACE } from '../plan.ts'
 

@@ -2,15 +2,13 @@
 // check is a function of plain data.
 
 import type { Prefix } from '../../../dataplane/index.ts'
-import type { IpFamily } from '../../base/ip-family.ts'
 import type { BackendRow } from '../../config/backend-rows.ts'
 import type { LineProblem } from '../../config/environment-file.ts'
 import type { CpuLimit } from '../../host/cpu-limits.ts'
 import type { HostFlows } from '../../host/flows.ts'
-import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import type { KernelTrial } from '../../host/kernel-trial.ts'
-import type { PodPort } from '../../host/pod-ports.ts'
 import type { ProgramFault } from '../../host/program-faults.ts'
+import type { PartlyReadHost } from '../../host/snapshot.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
 import type { StoreHealth } from '../../model/status/store-health.ts'
 import type { Finding } from './finding.ts'
@@ -59,7 +57,7 @@ export interface CniConfig {
 
 export type ModuleSupport = 'present' | 'loadable' | 'absent' | 'unknown'
 
-export interface Facts {
+export interface Facts extends PartlyReadHost {
   /** Wall clock, milliseconds since the epoch. */
   readonly now: number
   /** True if the host is checked for the next start of the daemon. */
@@ -110,13 +108,6 @@ export interface Facts {
   readonly stateProblem: string | null
   /** The daemon's counters a second later; `null` when they were not read again. */
   readonly laterCounters: Readonly<Record<string, number>> | null
-  readonly links: Reading<readonly LinkInfo[]>
-  /** The veths among the links that may belong to pods. Default: none. */
-  readonly podPorts?: readonly PodPort[]
-  /** Routes of the main table. */
-  readonly routes: Readonly<Record<IpFamily, Reading<readonly RouteInfo[]>>>
-  /** By path below /proc/sys; absent: no such setting, or not readable. */
-  readonly settings: ReadonlyMap<string, string>
   /** Offloads of the underlay interface by ethtool's long names; `null` without ethtool. */
   readonly offloads: Reading<Readonly<Record<string, boolean>>> | null
   readonly udpPorts: Reading<readonly PortSocket[]>
@@ -177,11 +168,6 @@ export function overlayNames(facts: Facts): string[] {
 /** The UDP port of the first tunnel device. */
 export function tunnelPort(facts: Facts): number {
   return tunnelPorts(facts)[0]
-}
-
-/** The interfaces; empty if they could not be read, which their own checks report. */
-export function readableLinks({ links }: Facts): readonly LinkInfo[] {
-  return links.readable ? links.value : []
 }
 
 /** Judges the facts. Its name is also its anchor in the docs. */

@@ -9,25 +9,24 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Prefix } from '../../../dataplane/index.ts'
 import { inOneLine } from '../../base/errors.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
-import { orNull } from '../../base/or-null.ts'
 import { readRegularFile } from '../../base/own-file.ts'
 import { isCniConfigName, pluginsIn } from '../../host/cni-config.ts'
 import { attempt, firstLine, isInstalled, MissingProgramError, run, TimeLimitError } from '../../host/command.ts'
 import { cpuLimitReader } from '../../host/cpu-limits.ts'
 import { readMisplacedBridges } from '../../host/firewall/remedy/docker-zone.ts'
+import type { HostFlows } from '../../host/flows.ts'
 import { readFeatures } from '../../host/interface.ts'
-import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
 import { type KernelTrial, tryKernel } from '../../host/kernel-trial.ts'
-import { readPodPorts } from '../../host/pod-ports.ts'
 import { mayConfigureNetwork, mayOpenRawSockets, sharesNetwork } from '../../host/process.ts'
 import { readProgramFaults } from '../../host/program-faults.ts'
+import { HOST_PARTS, type PartlyReadHost, tryReadHost, unreadableHost } from '../../host/snapshot.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { inUseBy, listInstances } from '../../model/instances/registry.ts'
 import { readSubnetText } from '../../model/state/subnet-file.ts'
 import { droppedPackets } from '../../model/status/drop-counts.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
 import type { CniConfig, Facts, ManagedDevice, ModuleSupport, PortSocket, Reading } from './facts.ts'
-import { readHostFlows } from './node-flows.ts'
+import { FLOW_PARTS, routeHostFlows } from './node-flows.ts'
 import { askNodeView, type NodeView, socketAnswers } from './node-view.ts'
 import { pathOriginOf, pathsTo } from './path.ts'
 import { probeLargePackets } from './ping/large-packets.ts'
@@ -66,6 +65,11 @@ const PROGRAM_MS = 5000
 /** A second Node may need many seconds on a small board. */
 const NODE_START_MS = 30_000
 
+const OTHER_NAMESPACE = 'the daemon runs in another network namespace'
+
+/** What the checks of the preflight read. */
+const PREFLIGHT_PARTS = [...FLOW_PARTS, 'routes', 'settings'] as const
+
 /** Reads a fact of the daemon's network. */
 type ReadHere = <T>(read: () => Promise<T>) => Promise<Reading<T>>
 
@@ -79,11 +83,13 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   const inOtherNamespace = pid !== null && !sharesNetwork(pid)
   // In another network namespace doctor would read the network of another host.
   const readHere: ReadHere = <T>(read: () => Promise<T>) =>
-    inOtherNamespace ? Promise.resolve(unread<T>('the daemon runs in another network namespace')) : attemptRead(read)
+    inOtherNamespace ? Promise.resolve(unread<T>(OTHER_NAMESPACE)) : attemptRead(read)
   const daemonArguments =
     pid === null ? unread<string[]>('the daemon does not run') : await attemptRead(async () => wordsOf(pid))
+  const parts = options.preflight ? PREFLIGHT_PARTS : HOST_PARTS
+  const host = inOtherNamespace ? unreadableHost(OTHER_NAMESPACE) : await tryReadHost(parts)
   const { network, system, apiAnswers, laterCounters } = await awaitAll({
-    network: readNetwork(view, readHere, options.askEveryPeer),
+    network: readNetwork(view, host, readHere, options.askEveryPeer),
     system: readSystem(pid),
     apiAnswers: attemptRead(() => socketAnswers(apiSocket)),
     laterCounters: sampleAgain(view),
@@ -95,6 +101,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   const largePackets = probesSomePeers ? await readHere(() => askForLargePackets(view)) : null
   const start = (await readFor('start', 'the next start', async () => options.readNextStart?.(pid))) ?? undefined
   return {
+    ...host,
     ...system,
     ...network,
     now: Date.now(),
@@ -106,7 +113,6 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     apiAnswers,
     laterCounters,
     stateProblem: storageProblem(options.stateDirectory, system.root),
-    settings: inOtherNamespace ? new Map() : readSettings(network.links),
     largePackets,
     ...(await readFor('source-filter', 'probes from addresses of pods', () => askFromPodAddress(view, largePackets))),
     peerMatrix: await readFor('peer-matrix', 'probes of peers', () =>
@@ -127,7 +133,6 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     cniPlugins: await readFor('cni-plugins', 'CNI plugins', async () =>
       readCniPlugins(firstCniConfig(options.cniDirectory)),
     ),
-    podPorts: network.links.readable && !options.preflight ? await readPodPorts(network.links.value) : [],
     misplacedBridges: await readFor('docker-zone', 'zones of firewalld', readMisplacedBridges),
     reservations: await attemptRead(async () => readReservations(options.cniDirectory)),
     ...(options.storePorts && { storePorts: options.storePorts }),
@@ -296,21 +301,20 @@ function moduleSupport(name: string): ModuleSupport {
   }
 }
 
-// Devices, routes, filters and ports.
+// Offloads, ports, flows and network managers.
 
-async function readNetwork(view: NodeView, readHere: ReadHere, judgesAllPeers: boolean) {
+async function readNetwork(view: NodeView, host: PartlyReadHost, readHere: ReadHere, judgesAllPeers: boolean) {
   const underlay = view.status?.node?.underlayInterface
-  const showRoutes = (option: '-4' | '-6') => readHere(() => showJson<RouteInfo>('ip', [option, 'route', 'show']))
   const noUnderlay = unread<Record<string, boolean>>('no daemon has reported an underlay interface')
   const readOffloads = (name: string) => (isInstalled('ethtool') ? readHere(() => readFeatures(name)) : null)
   const local = judgesAllPeers ? pathOriginOf(view.status, null) : null
   const paths = local === null ? undefined : view.peers.flatMap((peer) => pathsTo(peer, local))
+  const whyNoFlows = host.unread.links ?? host.unread.rules
   return awaitAll({
-    links: readHere(() => showJson<LinkInfo>('ip', ['address', 'show'])),
-    routes: awaitAll({ ipv4: showRoutes('-4'), ipv6: showRoutes('-6') }),
     offloads: underlay === undefined ? noUnderlay : readOffloads(underlay),
     udpPorts: readHere(async () => parsePorts(await run(['ss', '-Hulnp'], { timeoutMs: PROGRAM_MS }))),
-    hostFlows: readHere(() => readHostFlows(view, paths)),
+    hostFlows:
+      whyNoFlows === undefined ? attemptRead(() => routeHostFlows(view, host, paths)) : unread<HostFlows>(whyNoFlows),
     managed: readHere(readManaged),
   })
 }
@@ -365,27 +369,6 @@ export function parseManaged(nmcli: string, networkctl: string): ManagedDevice[]
     return device === undefined || isUnmanaged ? [] : [{ device, by: 'systemd-networkd' } as const]
   })
   return [...byManager, ...byNetworkd]
-}
-
-const SETTINGS = ['net/ipv4/ip_forward', 'net/bridge/bridge-nf-call-iptables', 'net/ipv6/conf/all/forwarding']
-/** Settings of each device, and of `all`. */
-const DEVICE_SETTINGS = [
-  'net/ipv6/conf/*/force_forwarding',
-  'net/ipv4/conf/*/rp_filter',
-  'net/ipv4/conf/*/forwarding',
-  'net/ipv6/conf/*/forwarding',
-  'net/ipv6/conf/*/accept_ra',
-]
-
-function readSettings(links: Facts['links']): Map<string, string> {
-  const names = links.readable ? links.value.map(({ ifname }) => ifname) : []
-  const paths = ['all', ...names].flatMap((name) => DEVICE_SETTINGS.map((one) => one.replace('*', name)))
-  const settings = new Map<string, string>()
-  for (const path of [...SETTINGS, ...paths]) {
-    const value = orNull(() => readRegularFile(`/proc/sys/${path}`))
-    if (value !== null) settings.set(path, value.trim())
-  }
-  return settings
 }
 
 // Files for pods.

@@ -2,8 +2,6 @@
 
 import { parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { readConfiguredBridges } from '../../host/configured-bridges.ts'
-import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import {
   type Flow,
   type HostFlows,
@@ -14,26 +12,26 @@ import {
   routeFlows,
   tunnelFlows,
 } from '../../host/flows.ts'
-import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
+import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import type { ConfiguredBridge } from '../../host/pod-bridge.ts'
-import { readPolicyRules } from '../../host/routes/policy-rules.ts'
 import type { Hop } from '../../host/routes/route-lookup.ts'
+import type { HostSnapshot } from '../../host/snapshot.ts'
 import { isLoopback } from '../../host/underlay/topology.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import { carriedNetworks } from './family.ts'
 import type { NodeView } from './node-view.ts'
 import { type Path, pathOriginOf, pathsTo } from './path.ts'
 
-/** @throws FlanneletteError `host-command` */
-export async function readHostFlows(view: NodeView, paths = judgedPaths(view)): Promise<HostFlows> {
-  const [ruleset, rules, links] = await Promise.all([
-    readRuleset(),
-    readPolicyRules(),
-    showJson<LinkInfo>('ip', ['-details', 'address', 'show']),
-  ])
-  const configuredBridges = readConfiguredBridges()
+export const FLOW_PARTS = ['links', 'rules', 'ruleset', 'configuredBridges'] as const
+
+/** Asks the kernel for the routes of the flows. @throws FlanneletteError `host-command` */
+export async function routeHostFlows(
+  view: NodeView,
+  { links, rules, ruleset, configuredBridges }: Pick<HostSnapshot, (typeof FLOW_PARTS)[number]>,
+  paths = judgedPaths(view),
+): Promise<HostFlows> {
   const flows = await routeFlows(flowsAlong(paths, view, links, configuredBridges), rules, ruleset)
-  return { ruleset, flows, configuredBridges }
+  return { ruleset, flows }
 }
 
 /** Returns the paths to at most {@link MOST_JUDGED_PEERS} peers; those from which packets arrive are left out first. */

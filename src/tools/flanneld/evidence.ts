@@ -2,14 +2,9 @@
 import { orNull } from '../../base/or-null.ts'
 import { readRegularFile } from '../../base/own-file.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
-import {
-  type FdbInfo,
-  type LinkInfo,
-  type NeighborInfo,
-  type RouteInfo,
-  showFamilies,
-  showJson,
-} from '../../host/ip.ts'
+import type { LinkInfo } from '../../host/ip.ts'
+import { globalAddresses } from '../../host/links.ts'
+import { type HostSnapshot, readHost } from '../../host/snapshot.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import type { UnreadableEntry } from '../../model/lease/lease-store.ts'
 import type { FlanneldSettings } from './settings.ts'
@@ -35,30 +30,22 @@ export const UNKNOWN_STORE: StoreContent = {
   problem: 'it is not known how to reach the store',
 }
 
-export interface Evidence {
+const TABLES = ['links', 'routes', 'neighbours', 'fdb'] as const
+
+export interface Evidence extends Pick<HostSnapshot, (typeof TABLES)[number]> {
   readonly settings: FlanneldSettings
   readonly store: StoreContent
   /** Empty if the file cannot be read. */
   readonly subnetText: string
-  readonly links: readonly LinkInfo[]
-  /** The main table. Of two routes to one destination, the kernel uses the first. */
-  readonly routes: readonly RouteInfo[]
-  readonly neighbours: readonly (NeighborInfo & { readonly dev: string })[]
-  readonly fdb: readonly FdbInfo[]
 }
 
 /** @throws FlanneletteError `host-command` */
 export async function readEvidence(settings: FlanneldSettings, store: StoreContent): Promise<Evidence> {
-  const [links, routes, neighbours, fdb] = await Promise.all([
-    showJson<LinkInfo>('ip', ['address', 'show']),
-    showFamilies<RouteInfo>(['route', 'show']),
-    showJson<Evidence['neighbours'][number]>('ip', ['neighbour', 'show', 'nud', 'permanent']),
-    showJson<FdbInfo>('bridge', ['fdb', 'show']),
-  ])
+  const tables = await readHost(TABLES)
   const subnetText = orNull(() => readRegularFile(settings.subnetFile, 'subnetFile')) ?? ''
-  return { settings, store, subnetText, links, routes, neighbours, fdb }
+  return { settings, store, subnetText, ...tables }
 }
 
 export function addressesOfLink(link: LinkInfo | undefined): string[] {
-  return (link?.addr_info ?? []).filter(({ scope }) => scope === 'global').map(({ local }) => local)
+  return globalAddresses(link).map(({ local }) => local)
 }

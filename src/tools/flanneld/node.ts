@@ -155,7 +155,7 @@ function findUnderlay(
   const tunnel = (device?.linkinfo?.info_data ?? {}) as { link?: string; local?: string; local6?: string }
   const publicAddress = (lease && tunnelFor(lease, family)?.publicAddress) ?? null
   const published = publicAddress === null ? undefined : formatAddress(publicAddress)
-  const toPeer = routes.find(({ dst, gateway, flags }) => {
+  const toPeer = routes[family].find(({ dst, gateway, flags }) => {
     return gateway !== undefined && !flags?.includes('onlink') && liesWithin([network], dst)
   })
   const hints = [
@@ -163,7 +163,7 @@ function findUnderlay(
     published,
     ...settings.ifaces,
     toPeer?.dev,
-    routes.find(({ dst }) => dst === 'default')?.dev,
+    [...routes.ipv4, ...routes.ipv6].find(({ dst }) => dst === 'default')?.dev,
   ]
   const [link] = hints.flatMap((hint = '') =>
     links.filter((candidate) => candidate.ifname === hint || addressesOfLink(candidate).includes(hint)),

@@ -54,7 +54,9 @@ export class PeerEntries {
   readonly #linkPrefixes: readonly string[]
 
   constructor(evidence: Evidence, overlay: FamilyOverlay) {
-    const { routes, neighbours, fdb } = evidence
+    const { fdb } = evidence
+    const routes = evidence.routes[overlay.family]
+    const neighbours = evidence.neighbours.filter(({ state }) => state?.includes('PERMANENT'))
     const { device, underlayInterface } = overlay
     this.overlay = overlay
     this.#evidence = evidence
@@ -164,8 +166,8 @@ export class PeerEntries {
 
   /** Returns the routes that look like flanneld's: through a gateway, to a subnet of the usual size. */
   #peerRoutes(): RouteInfo[] {
-    const { network, subnet } = this.overlay
-    return this.#evidence.routes.filter(({ dst, gateway }) => {
+    const { family, network, subnet } = this.overlay
+    return this.#evidence.routes[family].filter(({ dst, gateway }) => {
       return gateway !== undefined && liesWithin([network], dst) && parseDestination(dst)?.length === subnet.length
     })
   }

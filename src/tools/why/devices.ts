@@ -3,12 +3,14 @@ import { linkSetCommand, shellCommand } from '../../base/shell-command.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
 import type { LinkInfo } from '../../host/ip.ts'
+import { linkWithAddress } from '../../host/links.ts'
+import { settingValue } from '../../host/network-settings.ts'
 import { arrive } from './hops/forwarding.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
 import type { Position } from './position.ts'
 import { deviceIn } from './rows.ts'
-import { linkWithAddress, type Stack, sysctlOf } from './stack.ts'
+import type { Stack } from './stack.ts'
 
 /** Checks that a device passes packets. A TUN without its daemon has no carrier, which tunnel.ts explains. */
 export function checkDevice(path: PacketPath, stack: Stack, { ifname, flags, xdp, linkinfo }: LinkInfo): void {
@@ -29,23 +31,14 @@ export function checkDevice(path: PacketPath, stack: Stack, { ifname, flags, xdp
 }
 
 /** Returns whether br_netfilter shows the frames of a bridge to the firewall for IP. */
-export async function filtersBridge(
-  stack: Stack,
-  { linkinfo }: LinkInfo,
-  { family }: ImaginedPacket,
-): Promise<boolean> {
+export function filtersBridge(stack: Stack, { linkinfo }: LinkInfo, { family }: ImaginedPacket): boolean {
   const tables = family === 'ipv4' ? 'iptables' : 'ip6tables'
   if (linkinfo?.info_data?.[`nf_call_${tables}`]) return true
-  return (await sysctlOf(stack, `net/bridge/bridge-nf-call-${tables}`)) !== 0
+  return settingValue(stack, `net/bridge/bridge-nf-call-${tables}`) !== 0
 }
 
 /** Lets a device that is no tunnel receive the packet. */
-export async function receiveOn(
-  path: PacketPath,
-  stack: Stack,
-  link: LinkInfo,
-  packet: ImaginedPacket,
-): Promise<Position> {
+export function receiveOn(path: PacketPath, stack: Stack, link: LinkInfo, packet: ImaginedPacket): Position {
   const { hopList } = path
   const { ifname: inputDevice } = link
   const device = deviceIn(stack, link)
@@ -53,8 +46,7 @@ export async function receiveOn(
     // Some hooks see a frame before the bridge's own device does.
     const direction = linkWithAddress(stack, packet.destination) === undefined ? 'forward' : 'input'
     const { drop } = verdictBeforeRouting(stack.ruleset, { ...packet, direction, inputDevice })
-    const isEarly =
-      drop?.hook === 'prerouting' ? await filtersBridge(stack, link, packet) : drop?.hook?.startsWith('bridge-')
+    const isEarly = drop?.hook === 'prerouting' ? filtersBridge(stack, link, packet) : drop?.hook?.startsWith('bridge-')
     if (drop !== null && isEarly) {
       hopList.reach({ place: 'bridge', host: stack.pathNode.host })
       hopList.drop('firewall', { detail: `${describeRule(drop.rule)} drops the frame` })

@@ -1,7 +1,6 @@
 // Finds the peer as a tunnel device of the kernel does: VXLAN by its neighbour and FDB entries, ipip by the route's gateway.
 import { parseMac, type RemoteVtep } from '../../../dataplane/index.ts'
 import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
-import { type FdbInfo, showJson } from '../../host/ip.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import { checkFlanneld } from './flanneld.ts'
 import { enterVtep, wrapByFdb, wrapInIp } from './hops/tunnels.ts'
@@ -17,11 +16,7 @@ const DEFAULT_FDB_MAC = '00:00:00:00:00:00'
 type KernelPeer = RemoteVtep & { readonly boundDevice?: string | undefined }
 
 /** Returns `null` if the path has ended. `own` is the engine that stands for the device. */
-export async function kernelEntries(
-  path: PacketPath,
-  departure: Departure,
-  own: EngineState,
-): Promise<KernelPeer | null> {
+export function kernelEntries(path: PacketPath, departure: Departure, own: EngineState): KernelPeer | null {
   const { stack, link, nextHop } = departure
   const { hopList } = path
   const end = tunnelEndIn(stack, link)
@@ -39,7 +34,7 @@ export async function kernelEntries(
   const { mac } = row
   neighbour.pass(`${nextHop} has the VTEP MAC ${mac}`)
   enterVtep(hopList, end, row)
-  const entries = await showJson<FdbInfo>('bridge', ['fdb', 'show', 'dev', link.ifname], stack)
+  const entries = stack.fdb.filter(({ ifname }) => ifname === link.ifname)
   const entryFor = (wanted: string) => entries.find((entry) => entry.mac === wanted)
   const entry = entryFor(mac) ?? entryFor(DEFAULT_FDB_MAC)
   const fdb = path.at(stack.name, 'fdb', 'no-fdb-entry')

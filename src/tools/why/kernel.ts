@@ -6,14 +6,10 @@ import { firewallVerdict, routingMark, verdictBeforeRouting } from '../../host/f
 import { misroutingOf } from '../../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import type { IpsecPolicy } from '../../host/ipsec-policies.ts'
+import { linkNamed, linkWithAddress } from '../../host/links.ts'
+import { settingValue } from '../../host/network-settings.ts'
 import { covers, type RouteQuery } from '../../host/routes/policy-rules.ts'
-import {
-  describeDecision,
-  type Hop,
-  lookUpRoutes,
-  queryWords,
-  type RouteDecision,
-} from '../../host/routes/route-lookup.ts'
+import { describeDecision, type Hop, queryWords, type RouteDecision } from '../../host/routes/route-lookup.ts'
 import { passFirewall, recordVerdict, sourceChangeIn, withSourceKept } from './firewall.ts'
 import { checkFlanneld } from './flanneld.ts'
 import { enterKernel, route } from './hops/forwarding.ts'
@@ -25,7 +21,7 @@ import { forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './pack
 import type { PacketPath } from './path.ts'
 import type { Departure, Position } from './position.ts'
 import { deviceIn, routeRow } from './rows.ts'
-import { linkNamed, linkWithAddress, routeDetails, type Stack, sysctlOf } from './stack.ts'
+import type { Stack } from './stack.ts'
 
 /** Returns a position for a packet that the stack accepts for itself, `null` if the path has ended. */
 export async function passKernel(path: PacketPath, arrival: Position): Promise<Departure | Position | null> {
@@ -46,14 +42,14 @@ export async function passKernel(path: PacketPath, arrival: Position): Promise<D
     const text = `${packet.destination} ${describeDecision(routing)}, which is not followed`
     return path.at(stack.name, 'route').cannotFollow(text)
   }
-  if (direction === 'forward') await checkForwarding(path, arrival)
+  if (direction === 'forward') checkForwarding(path, arrival)
   if (!isLocal) checkPodRoute(path, stack, packet.destination, routing)
   checkFlanneld(path, stack, packet.destination, ['device', 'route'])
   const hop = checkRoute(path, stack, routing)
   if (hop === null) return null
   const link = linkNamed(stack, hop.device)!
-  const metrics = isLocal ? undefined : (await routeDetails(stack, query))?.metrics?.[0]
-  const hopsAtStart = direction === 'output' ? await setFirstTtl(path, { stack, packet }, link, metrics) : 0
+  const metrics = isLocal ? undefined : (await stack.kernel.routeDetails(query))?.metrics?.[0]
+  const hopsAtStart = direction === 'output' ? setFirstTtl(path, { stack, packet }, link, metrics) : 0
   if (row !== undefined) passRoute(path, { ...arrival, packet }, row, link)
   if (routing.entry?.via !== undefined) path.divert(`the route "${routing.route}" has a gateway of the other family`)
   checkIpsec(path, stack, packet, direction)
@@ -79,7 +75,7 @@ export async function passKernel(path: PacketPath, arrival: Position): Promise<D
   if (sent === null) return null
   const isTurnedBack = packet.state === 'new' && nat.original !== undefined && link.ifname === inputDevice
   if (isTurnedBack && link.linkinfo?.info_kind === 'bridge') {
-    await checkSameBridge(path, arrival, { ...departure, packet: sent })
+    checkSameBridge(path, arrival, { ...departure, packet: sent })
   }
   return conclude(path, arrival, { ...departure, packet: sent }, isStateless)
 }
@@ -101,7 +97,7 @@ async function lookUp(path: PacketPath, arrival: Position) {
     boundDevice,
     mark: readsMark ? routingMark(stack.ruleset, described) : 0,
   }
-  const decision = (await lookUpRoutes([query], stack.rules, stack))[0]!
+  const decision = await stack.kernel.route(query)
   const routed = { ...described, outputDevice: decision.hops[0]?.device }
   return { ...decision, query, reverse, translated, isLocal, routed, verdict: firewallVerdict(stack.ruleset, routed) }
 }
@@ -118,17 +114,17 @@ function isOrdinaryRoute(stack: Stack, { entry, hops: [hop] }: RouteDecision, is
 }
 
 /** Gives a packet of the stack the TTL of its route, or else that of the stack. Returns by how much it is below the usual one. */
-async function setFirstTtl(
+function setFirstTtl(
   path: PacketPath,
   { stack, packet }: Position,
   link: LinkInfo,
   metrics: NonNullable<RouteInfo['metrics']>[number] | undefined,
-): Promise<number> {
+): number {
   // A recording has its TTL, IP in IP copies the inner one, and the raw driver writes the outer header itself.
   const isGiven = packet.isOuter ? packet.protocol === 'ipip' || stack.view?.status?.driver === 'raw' : path.isReal
   if (isGiven) return 0
   const setting = packet.family === 'ipv4' ? 'net/ipv4/ip_default_ttl' : `net/ipv6/conf/${link.ifname}/hop_limit`
-  const ttl = metrics?.hoplimit || (await sysctlOf(stack, setting)) || FIRST_TTL
+  const ttl = metrics?.hoplimit || settingValue(stack, setting) || FIRST_TTL
   path.hopList.headers = withTtlChanged(path.hopList.headers, ttl - FIRST_TTL)
   return FIRST_TTL - ttl
 }
@@ -223,16 +219,16 @@ async function routeOfForwardedReply(stack: Stack, packet: ImaginedPacket): Prom
   return back.hops.length > 0 ? back : undefined
 }
 
-async function routeOf(stack: Stack, packet: RouteQuery['packet']): Promise<RouteDecision> {
-  return (await lookUpRoutes([{ packet }], stack.rules, stack))[0]!
+function routeOf(stack: Stack, packet: RouteQuery['packet']): Promise<RouteDecision> {
+  return stack.kernel.route({ packet })
 }
 
 /** `ip route get` ignores this setting for IPv6. */
-async function checkForwarding(path: PacketPath, { stack, packet, inputDevice }: Position): Promise<void> {
+function checkForwarding(path: PacketPath, { stack, packet, inputDevice }: Position): void {
   const ofIpv6 = ['net/ipv6/conf/all/forwarding', `net/ipv6/conf/${inputDevice}/force_forwarding`]
   const paths = packet.family === 'ipv4' ? [`net/ipv4/conf/${inputDevice}/forwarding`] : ofIpv6
-  if ((await sysctlOf(stack, ...paths)) !== 0) return
-  const isOffForAll = packet.family === 'ipv4' && (await sysctlOf(stack, 'net/ipv4/ip_forward')) === 0
+  if (paths.some((setting) => settingValue(stack, setting) !== 0)) return
+  const isOffForAll = packet.family === 'ipv4' && settingValue(stack, 'net/ipv4/ip_forward') === 0
   const remedy = shellCommand('sysctl', '-w', `${isOffForAll ? 'net.ipv4.ip_forward' : paths[0]}=1`)
   path
     .at(stack.name, 'route', 'not-forwarding')

@@ -1,12 +1,12 @@
 // Address translation on the path of a packet: destination NAT, by which kube-proxy implements Services, a change of the
 // source, and the reverse translation of the reply by connection tracking.
 
-import { existsSync } from 'node:fs'
 import { shellCommand } from '../../base/shell-command.ts'
 import { withPort } from '../../base/text.ts'
 import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import type { LinkInfo } from '../../host/ip.ts'
+import { linkWithAddress } from '../../host/links.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
@@ -17,7 +17,7 @@ import { isInPodNetwork, missingLease } from './leases.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { PacketPath, RequestTranslation } from './path.ts'
 import type { Departure, Position } from './position.ts'
-import { linkWithAddress, routeDetails, type Stack } from './stack.ts'
+import type { Stack } from './stack.ts'
 
 /** A packet as it is routed, and what the firewall must know about its translation. */
 interface Translated {
@@ -68,7 +68,7 @@ async function describeArrival(
     return { ...packet, direction, inputDevice, hasReversePath }
   }
   const sent = { ...packet, direction: 'output' } as const
-  const route = await routeDetails(stack, { packet: sent })
+  const route = await stack.kernel.routeDetails({ packet: sent })
   return route === undefined ? null : { ...sent, outputDevice: route.dev }
 }
 
@@ -143,7 +143,7 @@ export async function changeSource(
 async function masqueradeAddress({ stack, packet, link, nextHop }: Departure): Promise<string | undefined> {
   if (packet.family === 'ipv6') {
     const own = { ...packet, source: undefined, direction: 'output' } as const
-    return (await routeDetails(stack, { packet: own, boundDevice: link.ifname }))?.prefsrc
+    return (await stack.kernel.routeDetails({ packet: own, boundDevice: link.ifname }))?.prefsrc
   }
   const primaryOf = ({ addr_info = [] }: LinkInfo) =>
     addr_info.filter(({ family, scope, secondary }) => family === 'inet' && scope === 'global' && !secondary)
@@ -155,10 +155,10 @@ async function masqueradeAddress({ stack, packet, link, nextHop }: Departure): P
  * Checks a packet that destination NAT sends back into the bridge on which it has arrived.
  * @param sent the packet as it leaves
  */
-export async function checkSameBridge(path: PacketPath, { stack, packet }: Position, sent: Departure): Promise<void> {
+export function checkSameBridge(path: PacketPath, { stack, packet }: Position, sent: Departure): void {
   const { ifname, flags } = sent.link
   const record = path.at(stack.name, 'bridge')
-  const isFiltered = await filtersBridge(stack, sent.link, packet)
+  const isFiltered = filtersBridge(stack, sent.link, packet)
   // With br_netfilter the packet is bridged, and a bridge sends no frame back to its port except in hairpin mode.
   if (!isFiltered || sent.packet.destination !== packet.source || flags.includes('PROMISC')) return
   const ports = stack.links.filter(({ master }) => master === ifname)
@@ -210,20 +210,19 @@ export function restoreSource(
 }
 
 /** Returns a packet as it leaves a bridge that switches it. Only with br_netfilter is a reply translated back there. */
-export async function restoreBridged(
+export function restoreBridged(
   path: PacketPath,
   stack: Stack,
   bridge: LinkInfo,
   packet: ImaginedPacket,
-): Promise<ImaginedPacket> {
+): ImaginedPacket {
   const request = translationFor(path, stack.name, packet)?.before
   if (request === undefined) return packet
-  if (await filtersBridge(stack, bridge, packet))
-    return restoreSource(path, stack, restoreDestination(path, stack, packet))
+  if (filtersBridge(stack, bridge, packet)) return restoreSource(path, stack, restoreDestination(path, stack, packet))
 
   const setting = `net.bridge.bridge-nf-call-${packet.family === 'ipv4' ? 'iptables' : 'ip6tables'}`
   const enable = shellCommand('sysctl', '-w', `${setting}=1`)
-  const isLoaded = existsSync('/proc/sys/net/bridge')
+  const isLoaded = stack.settings.has('net/bridge/bridge-nf-call-iptables')
   const actual = withPort(packet.source, packet.sourcePort)
   const expected = withPort(request.destination, request.destinationPort)
   const text = `br_netfilter is ${isLoaded ? 'off' : 'not loaded'}, so the reply crosses ${bridge.ifname} with the source ${actual} instead of ${expected}`

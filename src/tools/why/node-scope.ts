@@ -5,6 +5,7 @@ import { usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
+import { linkNamed, linkWithAddress, neighbourEntry } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
@@ -27,7 +28,7 @@ import type { PacketPath } from './path.ts'
 import { checkEndpointExists, checkPodPort } from './pods.ts'
 import { type Departure, isDeparture, type Position } from './position.ts'
 import { deviceIn, neighbourRow } from './rows.ts'
-import { linkNamed, linkWithAddress, neighbourEntry, type Stack } from './stack.ts'
+import type { Stack } from './stack.ts'
 import { isOverlayDevice } from './tunnel.ts'
 import type { Scope } from './walk.ts'
 
@@ -66,7 +67,7 @@ async function arrive(
   if (isOuter || !isOverlayDevice(stack, link)) {
     const from = nodeNote('from', peerAt(stack, source))
     path.at(stack.name, 'arrive').outOfSight(`assumed: the packet from ${source} arrives on ${hop.device}${from}`)
-    await checkPodPort(path, stack, source)
+    checkPodPort(path, stack, source)
     checkDevice(path, stack, link)
     return receiveFrom(path, { stack, packet, link, nextHop: hop.gateway ?? source })
   }
@@ -82,7 +83,7 @@ async function arrive(
 }
 
 /** Lets a device receive a frame whose sender cannot be read. `from.nextHop` leads back to that sender. */
-async function receiveFrom(path: PacketPath, from: Departure): Promise<Position | null> {
+function receiveFrom(path: PacketPath, from: Departure): Position | null {
   const { stack, packet, link } = from
   const { hopList } = path
   const device = deviceIn(stack, link)
@@ -100,17 +101,17 @@ async function receiveFrom(path: PacketPath, from: Departure): Promise<Position 
   if (isSwitched) {
     switchFrame(hopList, stack.pathNode.host, device.name)
     hopList.leaveSight()
-    if (!(await filtersBridge(stack, link, packet))) return switchUnfiltered(path, from)
+    if (!filtersBridge(stack, link, packet)) return switchUnfiltered(path, from)
   }
   return receiveOn(path, stack, link, packet)
 }
 
 /** Without br_netfilter, a frame between two pods meets neither the routes of the host nor its rules for IP. */
-async function switchUnfiltered(path: PacketPath, { stack, packet, link }: Departure): Promise<null> {
+function switchUnfiltered(path: PacketPath, { stack, packet, link }: Departure): null {
   const frame = { ...packet, direction: 'forward' } as const
   recordVerdict(path, stack, frame, bridgeVerdict(stack.ruleset, frame))
-  await restoreBridged(path, stack, link, packet)
-  await checkPodPort(path, stack, packet.destination)
+  restoreBridged(path, stack, link, packet)
+  checkPodPort(path, stack, packet.destination)
   return path.at(stack.name, 'leave').outOfSight(`${link.ifname} switches the frame to ${packet.destination}`)
 }
 
@@ -142,8 +143,8 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
   const { destination } = packet
   const record = path.at(stack.name, 'leave')
   askNeighbour(path.hopList, stack.pathNode, deviceIn(stack, link))
-  await checkPodPort(path, stack, nextHop)
-  await checkEndpointExists(path, departure)
+  checkPodPort(path, stack, nextHop)
+  checkEndpointExists(path, departure)
   if (neighbourEntry(stack, link.ifname, nextHop)?.state?.some((state) => ['FAILED', 'INCOMPLETE'].includes(state))) {
     const text = `${nextHop} did not answer the last ${packet.family === 'ipv4' ? 'ARP request' : 'solicitation'}`
     path.at(stack.name, 'neighbour').mayDrop(`${text} on ${link.ifname}`, { remedy: 'check that it exists and is up' })

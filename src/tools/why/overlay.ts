@@ -7,7 +7,7 @@ import { encrypt, encryptedByPeer } from './wireguard.ts'
 
 /** Returns `null` if the path has ended. */
 export async function enterOverlay(path: PacketPath, departure: Departure): Promise<InTunnel | null> {
-  return findsPeerByKey(departure) ? encrypt(path, departure) : withExit(await enterTunnel(path, departure))
+  return findsPeerByKey(departure) ? encrypt(path, departure) : withExit(enterTunnel(path, departure))
 }
 
 /**
@@ -16,7 +16,7 @@ export async function enterOverlay(path: PacketPath, departure: Departure): Prom
  */
 export async function arriveByOverlay(path: PacketPath, arrival: Departure, behind: string): Promise<InTunnel | null> {
   if (findsPeerByKey(arrival)) return encryptedByPeer(path, arrival, behind)
-  return withExit(await sentByPeer(path, arrival, behind))
+  return withExit(sentByPeer(path, arrival, behind))
 }
 
 function findsPeerByKey({ stack }: Departure): boolean {

@@ -1,17 +1,13 @@
-// What a host can tell about a pod behind one of its bridges.
-import { memoizeByObject } from '../../base/memoize.ts'
-import { podAddressIn, portFault, readPodPorts } from '../../host/pod-ports.ts'
+import { podAddressIn, portFault } from '../../host/pod-ports.ts'
 import { isInOwnSubnet } from './leases.ts'
 import type { PacketPath } from './path.ts'
 import type { Departure } from './position.ts'
 import type { Stack } from './stack.ts'
 
-const podPortsOf = memoizeByObject((stack: Stack) => readPodPorts(stack.links, stack))
-
 /** Checks the veth pair of the pod with this address, if it is a pod of this host. */
-export async function checkPodPort(path: PacketPath, stack: Stack, address: string): Promise<void> {
+export function checkPodPort(path: PacketPath, stack: Stack, address: string): void {
   if (!isInOwnSubnet(stack, address)) return
-  for (const pod of await podPortsOf(stack)) {
+  for (const pod of stack.podPorts) {
     const podAddress = podAddressIn(address, pod)
     const fault = podAddress && portFault(pod.port, podAddress, stack.links)
     if (fault) path.at(stack.name, 'bridge', 'link-down').drop(fault.cause, { remedy: fault.remedy })
@@ -19,13 +15,10 @@ export async function checkPodPort(path: PacketPath, stack: Stack, address: stri
 }
 
 /** Checks that a pod has the address to which NAT sends a request. That is known only if all ports of the bridge can be read. */
-export async function checkEndpointExists(
-  path: PacketPath,
-  { stack, link, packet, nextHop }: Departure,
-): Promise<void> {
+export function checkEndpointExists(path: PacketPath, { stack, link, packet, nextHop }: Departure): void {
   const isEndpoint = path.translations.some(({ before }) => before.destination !== packet.destination)
   if (packet.state !== 'new' || !isEndpoint || link.linkinfo?.info_kind !== 'bridge') return
-  const pods = await podPortsOf(stack)
+  const pods = stack.podPorts
   const podLinks = stack.links
     .filter(({ master }) => master === link.ifname)
     .map((port) => pods.find((pod) => pod.port === port)?.podLink)

@@ -7,7 +7,9 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { sanitize } from '../../base/text.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
+import { linkWithAddress } from '../../host/links.ts'
 import { sharesNetwork } from '../../host/process.ts'
+import { HOST_PARTS, type HostSnapshot, readHost } from '../../host/snapshot.ts'
 import { nodeNamed } from '../../model/status/node-names.ts'
 import { notSetUp } from '../doctor/flanneld-report.ts'
 import { askNodeView, type NodeView } from '../doctor/node-view.ts'
@@ -18,7 +20,7 @@ import { nodeScope } from './node-scope.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import { followRecording } from './recorded.ts'
 import { isRoutedUnicast } from './rows.ts'
-import { linkWithAddress, readStack, type Stack } from './stack.ts'
+import { type Stack, stackOf } from './stack.ts'
 import { answerWhy, type WhyAnswer } from './walk.ts'
 
 /** The flags of `why` that describe the packet. Default: a ping. */
@@ -80,7 +82,17 @@ async function readNode(view: NodeView, name = THIS_NODE): Promise<Stack> {
     const remedy = `run the command there: ${shellCommand('nsenter', '-t', status.pid, '-n', 'flannelette', 'why')} …`
     throw usageError(`the daemon (pid ${status.pid}) runs in another network namespace`, remedy)
   }
-  return readStack({ name: THIS_NODE, pathNode: { kind: 'host', name, host: name }, namespace: undefined, view })
+  return nodeStack(view, await readHost(HOST_PARTS), name)
+}
+
+/** `view` must have the status of a started node. @throws FlanneletteError `daemon-unreachable` */
+export function nodeStack(view: NodeView, host: HostSnapshot, name = THIS_NODE): Promise<Stack> {
+  return stackOf({ name: THIS_NODE, pathNode: { kind: 'host', name, host: name }, view }, host)
+}
+
+/** Follows a packet and its reply through one node. */
+export function askStack(stack: Stack, packet: ImaginedPacket): Promise<WhyAnswer> {
+  return answerWhy(nodeScope(stack), packet)
 }
 
 /** `from` and `to` are addresses, or names of nodes. `name` is that of this node in the hops. @throws FlanneletteError */
@@ -105,7 +117,7 @@ export async function askNode(
     const remedy = `run the command on the node of one of them; this node has ${view.status?.lease?.subnet}`
     throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
   }
-  return answerWhy(nodeScope(stack), packet)
+  return askStack(stack, packet)
 }
 
 /** Follows a packet that the engine of this node has recorded under that name. @throws FlanneletteError */

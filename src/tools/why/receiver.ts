@@ -1,9 +1,9 @@
 // Whether the destination takes a packet that has arrived.
 import { shellCommand } from '../../base/shell-command.ts'
-import { run } from '../../host/command.ts'
+import { linkWithAddress } from '../../host/links.ts'
+import { settingValue } from '../../host/network-settings.ts'
 import type { PacketPath } from './path.ts'
 import type { Position } from './position.ts'
-import { linkWithAddress, sysctlOf } from './stack.ts'
 
 /** Checks that the destination takes a packet that has arrived. */
 export async function checkReceiver(path: PacketPath, { stack, packet }: Position): Promise<null> {
@@ -21,11 +21,10 @@ export async function checkReceiver(path: PacketPath, { stack, packet }: Positio
   }
   if (protocol === 'icmp') {
     const setting = family === 'ipv4' ? 'net/ipv4/icmp_echo_ignore_all' : 'net/ipv6/icmp/echo_ignore_all'
-    if ((await sysctlOf(stack, setting)) === 0) return accept('the kernel answers the echo request')
+    if (settingValue(stack, setting) === 0) return accept('the kernel answers the echo request')
     return record.drop('the kernel ignores echo requests', { remedy: shellCommand('sysctl', '-w', `${setting}=0`) })
   }
-  const listing = await run(['ss', '-Hln', `--${protocol}`, `sport = :${port}`], stack)
-  const bound = listing.split('\n').flatMap((line) => line.split(/\s+/)[3] ?? [])
+  const bound = await stack.kernel.listeners(protocol, port!)
   const accepting =
     family === 'ipv4' ? ['*', '0.0.0.0', destination, `[::ffff:${destination}]`] : ['*', '[::]', `[${destination}]`]
   const socket = bound.find((local) => accepting.includes(local.replace(/(%.*)?:\d+$/, '')))

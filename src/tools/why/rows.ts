@@ -2,13 +2,14 @@
 import type { IpFamily } from '../../base/ip-family.ts'
 import { encapsulationOfLink } from '../../config/encapsulations.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
+import { neighbourEntry } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import type { Device, DeviceTunnel, NeighbourRow, RouteRow } from './hops/tables.ts'
 import type { TunnelEnd } from './hops/tunnels.ts'
 import type { Departure } from './position.ts'
-import { neighbourEntry, type Stack } from './stack.ts'
+import type { Stack } from './stack.ts'
 
 const REFUSING_TYPES = ['blackhole', 'unreachable', 'prohibit'] as const
 

@@ -134,7 +134,7 @@ function isGoal({ goal }: PacketPath, stack: Stack, link: LinkInfo, direction: D
 }
 
 /** Returns `null` if the path has ended. */
-export async function enterTunnel(path: PacketPath, departure: Departure): Promise<Tunnelled | null> {
+export function enterTunnel(path: PacketPath, departure: Departure): Tunnelled | null {
   const { stack, link, packet } = departure
   if (isGoal(path, stack, link, 'outbound')) return path.reachGoal()
   const isKernel = isKernelVtep(link)
@@ -144,7 +144,7 @@ export async function enterTunnel(path: PacketPath, departure: Departure): Promi
     path.hopList.reach({ place: 'tunnel', host: stack.pathNode.host })
     return withoutEngine(path, stack)
   }
-  const vtep = isKernel ? await kernelEntries(path, departure, engine) : undefined
+  const vtep = isKernel ? kernelEntries(path, departure, engine) : undefined
   if (vtep === null) return null
   if (vtep !== undefined) engine = withOnlyPeer(engine, vtep)
   const simulation = send(engine, packet)
@@ -181,12 +181,12 @@ export function sentAsRecorded(stack: Stack, pass: EnginePass, inner: ImaginedPa
  * Returns what a peer sends for the packet, if it agrees with this node's tables.
  * @param behind an address that is routed through that peer
  */
-export async function sentByPeer(path: PacketPath, arrival: Departure, behind: string): Promise<Tunnelled | null> {
+export function sentByPeer(path: PacketPath, arrival: Departure, behind: string): Tunnelled | null {
   const { stack, link, packet } = arrival
   const engine = engineOf(stack, link)
   if (engine === undefined) return withoutEngine(path, stack)
   const reverse = new PacketPath()
-  const back = await enterTunnel(reverse, {
+  const back = enterTunnel(reverse, {
     ...arrival,
     packet: { ...replyTo(packet), destination: behind, sizeBytes: headerBytesOf(packet) },
   })

@@ -115,7 +115,7 @@ export async function follow(
   // A bridge loses its carrier with its last working port, which is then the cause. The flag NO-CARRIER would not do:
   // it appears up to a second after LOWER_UP has gone.
   const { flags } = departure.link
-  if (flags.includes('UP') && !flags.includes('LOWER_UP')) await checkPodPort(path, stack, departure.nextHop)
+  if (flags.includes('UP') && !flags.includes('LOWER_UP')) checkPodPort(path, stack, departure.nextHop)
   checkDevice(path, stack, departure.link)
   if (path.hasEnded) return null
   if (!isOverlayDevice(stack, departure.link)) return follow(path, scope, await scope.cross(path, departure), visited)

@@ -5,7 +5,8 @@ import { wireguard } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { LinkInfo } from '../../host/ip.ts'
-import { describeDecision, lookUpRoutes } from '../../host/routes/route-lookup.ts'
+import { linkNamed } from '../../host/links.ts'
+import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { commandsOf } from '../../model/status/launch.ts'
 import { addressAndName } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
@@ -25,7 +26,7 @@ import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
 import type { Departure, InTunnel, Position } from './position.ts'
 import { tunnelEndIn } from './rows.ts'
-import { linkNamed, routeDetails, type Stack } from './stack.ts'
+import type { Stack } from './stack.ts'
 
 /** The sender pads a packet to a multiple of this, but not beyond the MTU of its device. */
 const PADDING_BYTES = 16
@@ -157,7 +158,7 @@ async function findPeer(path: PacketPath, { stack, link }: Departure, address: s
   }
   // WireGuard's socket has no address: the route to the endpoint chooses the source.
   const toEndpoint = { family: familyOf(endpoint.address), protocol: 'udp', state: 'new', direction: 'output' } as const
-  const route = await routeDetails(stack, { packet: { ...toEndpoint, destination: endpoint.address } })
+  const route = await stack.kernel.routeDetails({ packet: { ...toEndpoint, destination: endpoint.address } })
   const subnet = familyOf(address) === 'ipv6' ? peer.ipv6Subnet! : peer.subnet
   const { publicKey: key, lastHandshake } = session
   if (route?.prefsrc !== undefined) return { key, subnet, lastHandshake, endpoint, localAddress: route.prefsrc }
@@ -175,10 +176,10 @@ function isProgram({ linkinfo }: LinkInfo): boolean {
 
 /** wireguard-go gives up its last interface when a route changes, but does not notice a policy rule. */
 async function checkPolicyRules(path: PacketPath, stack: Stack, outer: ImaginedPacket): Promise<void> {
-  const [decision] = await lookUpRoutes([{ packet: { ...outer, direction: 'output' } }], stack.rules, stack)
-  const { rule, hops } = decision!
+  const decision = await stack.kernel.route({ packet: { ...outer, direction: 'output' } })
+  const { rule, hops } = decision
   if (rule === null || hops[0]?.device === stack.view?.status?.node?.underlayInterface) return
-  path.at(stack.name, 'route').mayDivert(`${outer.destination} ${describeDecision(decision!)}, ${LAST_INTERFACE}`)
+  path.at(stack.name, 'route').mayDivert(`${outer.destination} ${describeDecision(decision)}, ${LAST_INTERFACE}`)
 }
 
 /** Hands a message that a stack has accepted to its device. Returns `null` if the path has ended. */

@@ -1,6 +1,8 @@
-// Reads the devices and tables of a host or a pod for the map. Reading changes nothing.
+// Converts the snapshot of a host or a pod into the devices and tables of the map.
+
+import { IP_FAMILIES } from '../../base/ip-family.ts'
 import type { InNamespace } from '../../host/command.ts'
-import { type FdbInfo, ipFamilies, type LinkInfo, type NeighborInfo, type RouteInfo, showJson } from '../../host/ip.ts'
+import { type HostSnapshot, readHost } from '../../host/snapshot.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import type { Device, FdbRow, NeighbourRow } from '../../tools/why/hops/tables.ts'
 import { deviceOf, isOfLink, routeRow, tunnelOfLink } from '../../tools/why/rows.ts'
@@ -15,24 +17,22 @@ export function unreadHost(identity: HostIdentity): NetworkHost {
   return { ...identity, isKnown: false, devices: [], routes: [], neighbours: [], fdb: [], pods: [] }
 }
 
+type KernelRows = Omit<NetworkStack, 'name' | 'devices'> & Pick<HostSnapshot, 'links'>
+
 /** The links, the main routing table and the neighbours. @throws FlanneletteError `host-command` */
-export async function readKernelTables(
-  where: InNamespace,
-): Promise<Omit<NetworkStack, 'name' | 'devices'> & { links: LinkInfo[] }> {
-  const routesOf = async (family: '-4' | '-6') =>
-    (await showJson<RouteInfo>('ip', [family, 'route', 'show'], where)).map((route) =>
-      routeRow(route, family === '-4' ? 'ipv4' : 'ipv6'),
-    )
-  const [links, neighbours, routes] = await Promise.all([
-    showJson<LinkInfo>('ip', ['address', 'show'], where),
-    showJson<NeighborInfo & { readonly dev: string }>('ip', ['neighbour', 'show'], where),
-    Promise.all(ipFamilies().map(routesOf)),
-  ])
+export async function readKernelTables(where: InNamespace): Promise<KernelRows> {
+  return kernelRows(await readHost(['links', 'routes', 'neighbours'], where))
+}
+
+function kernelRows({ links, routes, neighbours }: Pick<HostSnapshot, 'links' | 'routes' | 'neighbours'>): KernelRows {
+  const routeRows = IP_FAMILIES.flatMap((family) => routes[family].map((route) => routeRow(route, family)))
   return {
     links,
-    routes: routes.flat().filter(({ subnet }) => !isOfLink(subnet.split('/')[0]!)),
-    neighbours: neighbours.flatMap(({ dst: address, lladdr: mac, dev: device }): NeighbourRow[] =>
-      mac === undefined || isOfLink(address) ? [] : [{ holder: 'kernel', address, mac, device }],
+    routes: routeRows.filter(({ subnet }) => !isOfLink(subnet.split('/')[0]!)),
+    neighbours: neighbours.flatMap(({ dst: address, lladdr: mac, dev: device, state }): NeighbourRow[] =>
+      mac === undefined || isOfLink(address) || state?.includes('NOARP')
+        ? []
+        : [{ holder: 'kernel', address, mac, device }],
     ),
   }
 }
@@ -49,9 +49,10 @@ interface HostSources {
 }
 
 /** Lists only the devices on the way of pods' packets, and no pods. @throws FlanneletteError `host-command` */
-export async function readHost(identity: HostIdentity, sources: HostSources): Promise<NetworkHost> {
+export async function readNetworkHost(identity: HostIdentity, sources: HostSources): Promise<NetworkHost> {
   const { status, apiSocket, where, underlayInterface, ports } = sources
-  const { links, routes, neighbours } = await readKernelTables(where)
+  const host = await readHost(['links', 'routes', 'neighbours', 'fdb'], where)
+  const { links, routes, neighbours } = kernelRows(host)
   const devices = links.flatMap((link): Device[] => {
     const tunnel = tunnelOfLink(link, status)
     if (tunnel !== undefined) return [{ ...deviceOf(link, 'tunnel'), tunnel }]
@@ -63,7 +64,7 @@ export async function readHost(identity: HostIdentity, sources: HostSources): Pr
   // A daemon that has ended has no table.
   const daemon = status === null ? NO_ROWS : await readDaemonRows(status, apiSocket).catch(() => NO_ROWS)
   const kernelVteps = devices.filter(({ tunnel }) => tunnel?.mac != null && !tunnel.isUserspace)
-  const fdb = await Promise.all(kernelVteps.map(({ name }) => readFdb(name, where)))
+  const fdb = kernelVteps.flatMap(({ name }) => fdbRows(host.fdb, name))
   const isListed = ({ device }: NeighbourRow) => devices.some(({ name }) => name === device)
   return {
     ...unreadHost(identity),
@@ -71,12 +72,12 @@ export async function readHost(identity: HostIdentity, sources: HostSources): Pr
     devices,
     routes: [...routes, ...daemon.routes],
     neighbours: [...daemon.neighbours, ...neighbours.filter(isListed)],
-    fdb: [...daemon.fdb, ...fdb.flat()],
+    fdb: [...daemon.fdb, ...fdb],
   }
 }
 
-async function readFdb(device: string, where: InNamespace): Promise<FdbRow[]> {
-  const entries = await showJson<FdbInfo>('bridge', ['fdb', 'show', 'dev', device], where)
+function fdbRows(fdb: HostSnapshot['fdb'], device: string): FdbRow[] {
+  const entries = fdb.filter(({ ifname }) => ifname === device)
   return entries.flatMap(({ mac, dst }): FdbRow[] => (dst ? [{ holder: 'kernel', device, mac, destination: dst }] : []))
 }
 

@@ -10,7 +10,7 @@ import type { RouteRow } from '../../tools/why/hops/tables.ts'
 import { deviceOf } from '../../tools/why/rows.ts'
 import { isInSubnet } from '../way/lookup.ts'
 import type { Network, NetworkHost, Pod, Router } from '../way/network.ts'
-import { type HostIdentity, readHost, readKernelTables, unreadHost } from './host-network.ts'
+import { type HostIdentity, readKernelTables, readNetworkHost, unreadHost } from './host-network.ts'
 import { distinct } from './host-rows.ts'
 
 /** Each member costs four runs of `ip`, and a lab may have 5,000. Those that a question is about are read as well. */
@@ -53,7 +53,13 @@ async function readLabHost(
   const apiSocket = socketOfView({ status: host.status, stateDirectory: hostFiles(lab.name, name).stateDirectory })
   const ports = listed.map((pod) => pod.name)
   const [own, pods] = await Promise.all([
-    readHost(identity, { status, apiSocket, where: { namespace }, underlayInterface: UNDERLAY_INTERFACE, ports }),
+    readNetworkHost(identity, {
+      status,
+      apiSocket,
+      where: { namespace },
+      underlayInterface: UNDERLAY_INTERFACE,
+      ports,
+    }),
     Promise.all(listed.map(readPod)),
   ])
   return { ...own, pods: pods.filter(({ devices }) => devices.length > 0) }

@@ -23,7 +23,7 @@ import type { ClusterSnapshot, HostTables } from '../cluster.ts'
 import { isInSubnet } from '../way/lookup.ts'
 import type { Network } from '../way/network.ts'
 import type { ClusterReader } from './cluster-reader.ts'
-import { readHost, unreadHost, withFewerRows } from './host-network.ts'
+import { readNetworkHost, unreadHost, withFewerRows } from './host-network.ts'
 import { hostOfLease, hostOfStatus, leaseRow, readTables } from './host-rows.ts'
 import { WebServer } from './web-server.ts'
 
@@ -118,7 +118,7 @@ export async function readNodeNetwork(
       ({ subnets }, index) => index < MOST_PEERS || subnets.some((own) => about.some((one) => isInSubnet(own, one))),
     )
   const sources = { status, apiSocket, where: {}, underlayInterface: status.node?.underlayInterface ?? '', ports: [] }
-  const own = await readHost(identityOf(nameOnPage(status), status.lease), sources)
+  const own = await readNetworkHost(identityOf(nameOnPage(status), status.lease), sources)
   return {
     backend: backendOf(status).type,
     isWhole: false,

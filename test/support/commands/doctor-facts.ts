@@ -2,9 +2,10 @@
 import { expect, test } from 'vitest'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 import type { LinkInfo, RouteInfo } from '../../../src/host/ip.ts'
+import { EMPTY_HOST } from '../../../src/host/snapshot.ts'
 import type { DaemonStatus, PeerStatus } from '../../../src/model/status/daemon-status.ts'
 import { examine } from '../../../src/tools/doctor/checks/all.ts'
-import { type Facts, readableLinks } from '../../../src/tools/doctor/facts.ts'
+import type { Facts } from '../../../src/tools/doctor/facts.ts'
 import type { Severity } from '../../../src/tools/doctor/finding.ts'
 import { flowsAlong, judgedPaths } from '../../../src/tools/doctor/node-flows.ts'
 import type { LargePacketProbe } from '../../../src/tools/doctor/ping/large-packets.ts'
@@ -91,7 +92,7 @@ export function withIpv6Alone(more: Partial<Facts> = {}): Facts {
   }
   const peers = [2, 3].map((number) => peer(number, lease(number)))
   const facts: Partial<Facts> = {
-    links: readable([LINKS[0]!, ...IPV6_LINKS]),
+    links: [LINKS[0]!, ...IPV6_LINKS],
     subnetFile: readable(`${IPV6_SUBNET_FILE}FLANNEL_MTU=1430\nFLANNEL_IPMASQ=false\n`),
     ...more,
   }
@@ -161,10 +162,10 @@ const IPV6_LINKS: readonly LinkInfo[] = [
 /** Replaces or adds links. */
 export function links(...changed: readonly LinkInfo[]): Partial<Facts> {
   const names = changed.map(({ ifname }) => ifname)
-  return { links: readable([...LINKS.filter(({ ifname }) => !names.includes(ifname)), ...changed]) }
+  return { links: [...LINKS.filter(({ ifname }) => !names.includes(ifname)), ...changed] }
 }
 
-export const withoutLink = (name: string) => ({ links: readable(LINKS.filter(({ ifname }) => ifname !== name)) })
+export const withoutLink = (name: string) => ({ links: LINKS.filter(({ ifname }) => ifname !== name) })
 
 /** Changes the overlay device. */
 export const tun = (more: Partial<LinkInfo>) => links({ ...LINKS[2]!, ...more })
@@ -208,8 +209,8 @@ export function sysctl(path: string, value: string) {
 }
 
 /** Replaces the routes of one family. */
-export function routesOf(family: IpFamily, reading: Facts['routes'][IpFamily]): Partial<Facts> {
-  return { routes: { ...healthy().routes, [family]: reading } }
+export function routesOf(family: IpFamily, routes: readonly RouteInfo[]): Partial<Facts> {
+  return { routes: { ...healthy().routes, [family]: routes } }
 }
 
 /** Replaces the firewall by lines of iptables-save; {@link healthy} adds the flows. */
@@ -223,7 +224,7 @@ export const ip6tables = (...lines: string[]) => firewall('ipv6', lines)
 function withFlows(facts: Facts): Facts {
   const { hostFlows, view } = facts
   if (!hostFlows.readable || hostFlows.value.flows.some(({ routing }) => routing)) return facts
-  const flows = flowsAlong(judgedPaths(view), view, readableLinks(facts))
+  const flows = flowsAlong(judgedPaths(view), view, facts.links)
   return { ...facts, hostFlows: readable({ ...hostFlows.value, flows }) }
 }
 
@@ -235,6 +236,8 @@ const IPV6_SUBNET_FILE = 'FLANNEL_IPV6_NETWORK=fd00:10:244::/48\nFLANNEL_IPV6_SU
 export function healthy(more: Partial<Facts> = {}): Facts {
   const daemon = status()
   return withFlows({
+    ...EMPTY_HOST,
+    unread: {},
     now: NOW,
     root: true,
     kernelRelease: '6.12.30',
@@ -261,8 +264,8 @@ export function healthy(more: Partial<Facts> = {}): Facts {
     daemonArguments: readable(['node', 'launcher.cjs', 'run', '--store', 'file:/run/store']),
     apiAnswers: readable(true),
     laterCounters: null,
-    links: readable(LINKS),
-    routes: { ipv4: readable(ROUTES), ipv6: readable(IPV6_ROUTES) },
+    links: LINKS,
+    routes: { ipv4: ROUTES, ipv6: IPV6_ROUTES },
     settings: new Map(SETTINGS),
     offloads: readable({ 'generic-receive-offload': true, 'tx-udp-segmentation': true }),
     udpPorts: readable([{ port: 8472, address: '192.0.2.1', holders: [{ pid: PID, program: 'node' }] }]),

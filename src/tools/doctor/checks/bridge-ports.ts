@@ -2,13 +2,13 @@
 import { formatPrefix } from '../../../../dataplane/index.ts'
 import { linkSetCommand } from '../../../base/shell-command.ts'
 import { type PodPort, podAddressIn, portFault } from '../../../host/pod-ports.ts'
-import { type Facts, readableLinks } from '../facts.ts'
+import type { Facts } from '../facts.ts'
 import { error, type Finding, ok, warning } from '../finding.ts'
 import { ownSubnets, podBridges } from './pod-bridges.ts'
 
 export function bridgePorts(facts: Facts): Finding[] {
-  if (!facts.links.readable || ownSubnets(facts).length === 0) return []
-  const findings = (facts.podPorts ?? []).flatMap((pod) => checkPort(pod, facts) ?? [])
+  if (facts.unread.links || ownSubnets(facts).length === 0) return []
+  const findings = facts.podPorts.flatMap((pod) => checkPort(pod, facts) ?? [])
   return findings.length > 0 ? findings : [ok('no veth of a pod is down or off its bridge')]
 }
 
@@ -17,7 +17,7 @@ function checkPort(pod: PodPort, facts: Facts): Finding | null {
   const [address] = ownSubnets(facts).flatMap((subnet) => podAddressIn(formatPrefix(subnet), pod) ?? [])
   const isOnPodBridge = podBridges(facts).some(({ ifname }) => ifname === port.master)
   if (address === undefined && !isOnPodBridge) return checkUnknownPort(pod)
-  const fault = portFault(port, address, readableLinks(facts))
+  const fault = portFault(port, address, facts.links)
   // A pod without an address may be starting.
   if (fault !== null) return (address === undefined ? warning : error)(fault.cause, fault.remedy)
   if (podLink === undefined || podLink.mtu <= port.mtu) return null

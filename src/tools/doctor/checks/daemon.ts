@@ -371,8 +371,8 @@ const NO_MAC = '00:00:00:00:00:00'
 /** Devices of this host that have the VTEP's MAC. */
 function macTaken({ view, links }: Facts): Finding[] {
   const node = view.status?.node ?? null
-  if (!links.readable || node === null || node.mac === NO_MAC) return []
-  const same = links.value.filter(({ address, ifname }) => address === node.mac && ifname !== node.device)
+  if (node === null || node.mac === NO_MAC) return []
+  const same = links.filter(({ address, ifname }) => address === node.mac && ifname !== node.device)
   return same.map(({ ifname }) => {
     const remedy = 'give that interface another MAC, or delete it'
     return error(`the interface ${ifname} has the VTEP's MAC ${node.mac}`, remedy)

@@ -1,7 +1,7 @@
 // Checks of what the firewall and the routing of this host do to the packets of the tunnel and of pods. The tables of the
 // other files list them, each in its group.
 import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
-import { familyOf, type IpFamily } from '../../../base/ip-family.ts'
+import { familyOf } from '../../../base/ip-family.ts'
 import { findMasquerading } from '../../../host/firewall/remedy/masquerading.ts'
 import { type BaseChain, describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
@@ -16,10 +16,9 @@ import {
   tunnelFlows,
 } from '../../../host/flows.ts'
 import { describePacket } from '../../../host/packet.ts'
-import type { ConfiguredBridge } from '../../../host/pod-bridge.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { answersBy } from '../answering-peers.ts'
-import { type Facts, overlayName, readableLinks, tunnelPort } from '../facts.ts'
+import { type Facts, overlayName, tunnelPort } from '../facts.ts'
 import { FAMILY_TOOLS } from '../family.ts'
 import { type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { knownBackend, tunnelPorts } from '../known-backend.ts'
@@ -121,7 +120,7 @@ export function podsOutside(facts: Facts): Finding[] {
   const node = view.status?.node
   if (node == null || !subnetFile.readable || !/^FLANNEL_IPMASQ=true$/m.test(subnetFile.value ?? '')) return []
   const flows = podsOf(facts).map((pods) =>
-    outsideFlow(pods, defaultDevice(facts, pods.family) ?? node.underlayInterface),
+    outsideFlow(pods, defaultDeviceIn(facts.routes[pods.family]) ?? node.underlayInterface),
   )
   if (flows.length === 0) return []
   const lacksRules = view.status?.conditions?.some(({ code }) => code === 'masquerade-missing') ?? false
@@ -193,7 +192,7 @@ function flowsOfPeers({ hostFlows }: Facts, kind: Flow['kind']): Flow[] {
 function flowsOfTunnel(facts: Facts): Flow[] {
   const ofPeers = flowsOfPeers(facts, 'tunnel')
   if (ofPeers.length > 0) return ofPeers
-  const addresses = readableLinks(facts).flatMap(({ addr_info = [] }) => addr_info)
+  const addresses = facts.links.flatMap(({ addr_info = [] }) => addr_info)
   return flowsOfAnyTunnel(facts).map((flow) => {
     const own = addresses.find(({ local }) => local === (flow.packet.source ?? flow.packet.destination))
     const prefix = own && parseIpPrefix(`${own.local}/${own.prefixlen}`)
@@ -208,8 +207,8 @@ function flowsOfTunnel(facts: Facts): Flow[] {
 function flowsOfAnyTunnel(facts: Facts): Flow[] {
   if (facts.view.status?.node != null) return tunnelFlowsOf(facts.view)
   const chosen = facts.start?.underlay
-  const underlayInterface = chosen?.interface ?? defaultDevice(facts, 'ipv4')
-  const addresses = readableLinks(facts).find(({ ifname }) => ifname === underlayInterface)?.addr_info
+  const underlayInterface = chosen?.interface ?? defaultDeviceIn(facts.routes.ipv4)
+  const addresses = facts.links.find(({ ifname }) => ifname === underlayInterface)?.addr_info
   const local = chosen?.addresses[0] ?? addresses?.find(({ family }) => family === 'inet')?.local
   return tunnelFlows({
     family: local === undefined ? 'ipv4' : familyOf(local),
@@ -227,18 +226,9 @@ function flowsOfPods(facts: Facts): Flow[] {
   if (ofPeers.length > 0) return ofPeers
   const node = facts.view.status?.node
   if (node == null) return podFlows({ family: 'ipv4' }, { device: overlayName(facts), gateway: null })
-  return flowsOfAnyPeer(facts.view, readableLinks(facts), configuredBridges(facts))
+  return flowsOfAnyPeer(facts.view, facts.links, facts.configuredBridges)
 }
 
 function podsOf(facts: Facts): LocalPods[] {
-  return localPods(facts.view, readableLinks(facts), configuredBridges(facts))
-}
-
-function configuredBridges({ hostFlows }: Facts): readonly ConfiguredBridge[] {
-  return hostFlows.readable ? (hostFlows.value.configuredBridges ?? []) : []
-}
-
-function defaultDevice({ routes }: Facts, family: IpFamily): string | undefined {
-  const reading = routes[family]
-  return reading.readable ? defaultDeviceIn(reading.value) : undefined
+  return localPods(facts.view, facts.links, facts.configuredBridges)
 }

@@ -5,7 +5,7 @@ import { shellCommand } from '../../../base/shell-command.ts'
 import { zoneConflict } from '../../../host/firewall/remedy/docker-zone.ts'
 import { closedSettings } from '../../../host/forwarding.ts'
 import { featureRemedy, KERNEL_FEATURES } from '../../../host/kernel-features.ts'
-import { type Check, type Facts, overlayNames, readableLinks } from '../facts.ts'
+import { type Check, type Facts, overlayNames } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { hasTunnel } from '../known-backend.ts'
@@ -55,7 +55,7 @@ function devicesFromPeers(family: IpFamily, facts: Facts): string[] {
 }
 
 function dockerZone(facts: Facts): Finding[] {
-  const conflict = zoneConflict(facts.misplacedBridges ?? [], carriedNetworks(facts), readableLinks(facts))
+  const conflict = zoneConflict(facts.misplacedBridges ?? [], carriedNetworks(facts), facts.links)
   return conflict === null ? [] : [error(conflict.message, conflict.remedy)]
 }
 

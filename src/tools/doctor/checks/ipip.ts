@@ -51,12 +51,12 @@ function rawSockets(facts: Facts): Finding[] {
 }
 
 /** The daemon's own kernel device is more specific than `tunl0`, and takes the packets. A raw socket only gets copies. */
-function otherDevices({ view, links }: Facts): Finding[] {
+function otherDevices({ view, links, unread }: Facts): Finding[] {
   const node = view.status?.node
   if (node == null || view.status?.dataplane !== 'userspace') return []
-  if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
+  if (unread.links) return [unreadable(`interfaces: ${unread.links}`)]
   const peers = view.peers.map(({ publicIp }) => publicIp)
-  const rivals = links.value.filter((link) => receivesIpip(link, node.underlayAddress, peers))
+  const rivals = links.filter((link) => receivesIpip(link, node.underlayAddress, peers))
   if (rivals.length === 0) return [ok('no device of the kernel takes the packets of peers as well')]
   return rivals.map(({ ifname }) => {
     const message = `the kernel's device ${ifname} takes the packets of peers too: pods may get them twice, and without the source check`

@@ -14,7 +14,7 @@ import { repeatedSetup } from '../../../model/status/setup-remedies.ts'
 import { answerInWords, outageInWords } from '../../../model/status/status-line.ts'
 import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
 import { unreadableCondition } from '../../../model/status/unreadable-leases.ts'
-import { type Check, type Facts, readableLinks } from '../facts.ts'
+import type { Check, Facts } from '../facts.ts'
 import { carriedNetworks } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { storePortsOpen } from './flows.ts'
@@ -80,7 +80,7 @@ function lease(facts: Facts): Finding[] {
 function judgePublicIp(facts: Facts, { node, dataplane, setupRole }: DaemonStatus, lease: LeaseStatus): Finding[] {
   const { publicIp } = lease
   const terms = storeTermsOf(lease)
-  if (node === null || publicIp === node.underlayAddress || !facts.links.readable) return []
+  if (node === null || publicIp === node.underlayAddress || facts.unread.links) return []
   if (!hasAddress(facts, publicIp)) {
     const message = `peers send to ${publicIp}, which is not an address of this host (the socket has ${node.underlayAddress})`
     const correction =
@@ -113,7 +113,7 @@ function judgeExpiry(lease: NonNullable<DaemonStatus['lease']>, now: number): Fi
 }
 
 function hasAddress(facts: Facts, address: string): boolean {
-  return readableLinks(facts).some(({ addr_info }) => (addr_info ?? []).some(({ local }) => local === address))
+  return facts.links.some(({ addr_info }) => (addr_info ?? []).some(({ local }) => local === address))
 }
 
 const RESTORED = 'a running daemon restores it at the next resync, or at once after SIGHUP'

@@ -2,7 +2,7 @@
 import { linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
 import { namedFew } from '../../../base/text.ts'
 import { DOCKER_BRIDGE } from '../../../host/engine-bridges.ts'
-import { type Facts, overlayNames, readableLinks } from '../facts.ts'
+import { type Facts, overlayNames } from '../facts.ts'
 import { type Finding, ok, unreadable, warning } from '../finding.ts'
 import { podBridges } from './pod-bridges.ts'
 
@@ -40,10 +40,10 @@ export function managedDevice(facts: Facts): Finding[] {
  * udev it owns each veth that had a carrier before it joined its bridge.
  */
 function networkManagerRemedy(facts: Facts, patterns: readonly string[], owned: readonly string[]): string {
-  if (owned.length > 0 && !facts.links.readable) {
+  if (owned.length > 0 && facts.unread.links) {
     return `NetworkManager would set ${namedFew(owned, MAX_NAMED)} down if it stopped managing them; ${MANUAL_STEPS}`
   }
-  const ownedLinks = readableLinks(facts).filter(({ ifname }) => owned.includes(ifname))
+  const ownedLinks = facts.links.filter(({ ifname }) => owned.includes(ifname))
   const addressed = ownedLinks.filter(({ addr_info = [] }) => addr_info.some(({ scope }) => scope === 'global'))
   if (addressed.length > 0) {
     const names = addressed.map(({ ifname }) => ifname)

@@ -49,9 +49,9 @@ export const OVERLAY_CHECKS: readonly Check[] = [
 
 function overlayDevice(facts: Facts): Finding[] {
   const { view, links } = facts
-  if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
+  if (facts.unread.links) return [unreadable(`interfaces: ${facts.unread.links}`)]
   if (view.status?.node == null) return []
-  return overlayNames(facts).map((name) => judgeDevice(name, links.value, view))
+  return overlayNames(facts).map((name) => judgeDevice(name, links, view))
 }
 
 function judgeDevice(name: string, links: readonly LinkInfo[], { alive, status }: NodeView): Finding {
@@ -78,11 +78,11 @@ const KEEP_FLANNELD =
 
 function kernelVtep(facts: Facts): Finding[] {
   const { view, links } = facts
-  if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
+  if (facts.unread.links) return [unreadable(`interfaces: ${facts.unread.links}`)]
   const isKernel = view.status?.dataplane === 'kernel'
   const names = overlayNames(facts)
   const port = tunnelPort(facts)
-  const found = links.value.filter((link) => {
+  const found = links.filter((link) => {
     return isConflictingVtep(link, names, port) && !(isKernel && names.includes(link.ifname))
   })
   if (found.length === 0) return [ok('no VTEP of another program conflicts with ours')]
@@ -110,22 +110,22 @@ function judgeNetworkRoute(carried: CarriedNetwork, facts: Facts): Finding[] {
   const { view, routes: all } = facts
   const { family, network, device: deviceName, underlayAddress } = carried
   const routes = all[family]
-  if (!routes.readable) return [unreadable(`routes of ${FAMILY_NAMES[family]}: ${routes.why}`)]
+  if (facts.unread.routes) return [unreadable(`routes of ${FAMILY_NAMES[family]}: ${facts.unread.routes}`)]
   const underlayInterface = view.status?.node?.underlayInterface ?? ''
-  const overlap = findNetworkOverlap({ network, deviceName, underlayInterface, underlayAddress }, routes.value)
+  const overlap = findNetworkOverlap({ network, deviceName, underlayInterface, underlayAddress }, routes)
   const text = formatPrefix(network)
   const found: Finding[] = []
   if (overlap !== null) {
     const { networkKey } = FAMILY_TOOLS[family]
     found.push(error(`the pod network ${text} ${overlap}`, `choose another ${networkKey}, or delete that route`))
   }
-  if (view.alive && needsNetworkRoute(view) && !hasNetworkRoute(routes.value, network, deviceName)) {
+  if (view.alive && needsNetworkRoute(view) && !hasNetworkRoute(routes, network, deviceName)) {
     const message = `the route of ${text} into ${deviceName} is missing`
     found.push(
       error(message, 'the daemon restores it within seconds; find the program that deletes it: ip monitor route'),
     )
   }
-  found.push(...partialRoutes(routes.value, carried, facts))
+  found.push(...partialRoutes(routes, carried, facts))
   return found.length === 0 ? [ok(`${text} leads into ${deviceName}`)] : found
 }
 
@@ -201,7 +201,7 @@ function rpFilter(facts: Facts): Finding[] {
   const names = [node.device, node.underlayInterface, ...podBridges(facts).map(({ ifname }) => ifname)]
   const text = [`all=${all}`, ...names.map((name) => `${name}=${read(name)}`)].join(' ')
   const network = parsePrefix(node.network)
-  const isRouted = !routes.readable || network === null || hasNetworkRoute(routes.value, network, node.device)
+  const isRouted = facts.unread.routes || network === null || hasNetworkRoute(routes, network, node.device)
   // The larger of both applies (ip-sysctl.rst): 2, loose, is the more permissive one.
   const isStrict = Math.max(all, read(node.device)) === 1
   if (isStrict && !isRouted && needsNetworkRoute(view)) {

@@ -1,6 +1,6 @@
 // Checks whether a silent peer has published an address that does not lead to it.
 import { answersBy } from '../answering-peers.ts'
-import { type Facts, readableLinks } from '../facts.ts'
+import type { Facts } from '../facts.ts'
 import { error, type Finding, ok, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
 import { firstHostDoubt, sharedAddressFault } from '../ping/published-address.ts'
 
@@ -8,7 +8,7 @@ export function peerAddresses(facts: Facts): Finding[] {
   const { status, peers } = facts.view
   if (status === null) return []
   const answers = answersBy('publicIp', facts)
-  const own = readableLinks(facts).flatMap(({ addr_info = [] }) => addr_info.map(({ local }) => local))
+  const own = facts.links.flatMap(({ addr_info = [] }) => addr_info.map(({ local }) => local))
   const silent = peers.filter(({ publicIp }) => answers.get(publicIp) === false)
   const found = silent.flatMap(({ publicIp: peer }): PeerFinding[] => {
     if (own.includes(peer)) {

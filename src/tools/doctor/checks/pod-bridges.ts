@@ -3,7 +3,7 @@ import type { Prefix } from '../../../../dataplane/index.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { bridgesIn, isBridge } from '../../../host/pod-bridge.ts'
 import { parseSubnetFile } from '../../../model/state/subnet-file.ts'
-import { type Facts, readableLinks } from '../facts.ts'
+import type { Facts } from '../facts.ts'
 import { carriedNetworks } from '../family.ts'
 
 /** The subnets for pods of this host, one for each family: those of the lease, else those of subnet.env. */
@@ -16,7 +16,7 @@ export function ownSubnets(facts: Facts): Prefix[] {
 
 /** The bridges with an address in this node's subnets; without any, those that seem to have a previous subnet. */
 export function podBridges(facts: Facts): LinkInfo[] {
-  const links = readableLinks(facts)
+  const links = facts.links
   const current = bridgesIn(ownSubnets(facts), links)
   if (current.length > 0) return current
   const inNetwork = bridgesIn(

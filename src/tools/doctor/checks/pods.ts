@@ -62,14 +62,14 @@ function bridgeAddress(facts: Facts): Finding[] {
   const { links } = facts
   const subnets = ownSubnets(facts)
   if (subnets.length === 0) return []
-  if (!links.readable) return [unreadable(`bridges: ${links.why}`)]
+  if (facts.unread.links) return [unreadable(`bridges: ${facts.unread.links}`)]
   const carried = carriedNetworks(facts)
   const networkOf = (subnet: Prefix) => carried.find(({ network }) => overlaps(network, subnet))?.network
   // The daemon remembers a bridge of any name that has lost its address.
   const conditions = facts.view.alive ? (facts.view.status?.conditions ?? []) : []
   const known = conditions.filter(({ code }) => code.startsWith('pod-bridge-')).map(({ subject }) => subject)
   const own = subnets.map((subnet) => ({ subnet, network: networkOf(subnet) }))
-  const faults = bridgeFaults(own, links.value, { known, foreign: facts.foreignNetworks ?? [] })
+  const faults = bridgeFaults(own, links, { known, foreign: facts.foreignNetworks ?? [] })
   if (faults.length > 0) return faults.map(({ cause, remedy }) => error(cause, remedy))
   return [ok("the bridge of the pods is in this node's subnet, or not created yet")]
 }
@@ -78,8 +78,8 @@ function subnetTwice(facts: Facts): Finding[] {
   const { links } = facts
   const subnets = ownSubnets(facts)
   if (subnets.length === 0) return []
-  if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
-  const others = links.value.filter(({ ifname }) => !overlayNames(facts).includes(ifname))
+  if (facts.unread.links) return [unreadable(`interfaces: ${facts.unread.links}`)]
+  const others = links.filter(({ ifname }) => !overlayNames(facts).includes(ifname))
   const found = subnets.flatMap((subnet) => {
     const inSubnet = addressesOf(others, subnet).filter(
       ({ prefix }) => lastAddress(prefix) > prefix.address && overlaps(prefix, subnet),
@@ -143,8 +143,7 @@ function engineOptions(facts: Facts): Finding[] {
 
 /** The bridge of a container engine that was started before the options were written. */
 function engineBridge({ links }: Facts, subnet: Prefix): Finding[] {
-  if (!links.readable) return []
-  const bridges = links.value.filter(({ ifname }) => ifname === 'docker0')
+  const bridges = links.filter(({ ifname }) => ifname === 'docker0')
   return wrongAddresses(bridges, subnet).map(({ text }) => {
     const message = `docker0 has ${text}, but the subnet of this node is ${formatPrefix(subnet)}`
     return warning(message, 'restart the container engine: it was started with older options')

@@ -12,7 +12,7 @@ export function podReservations(facts: Facts): Finding[] {
   if (subnets.length === 0) return []
   if (!reservations.readable) return [unreadable(`addresses that host-local has reserved: ${reservations.why}`)]
   const bridges = podBridges(facts).map(({ ifname }) => ifname)
-  const ports = links.readable ? links.value.filter(({ master }) => bridges.includes(master ?? '')).length : null
+  const ports = !facts.unread.links ? links.filter(({ master }) => bridges.includes(master ?? '')).length : null
   const uses = reservations.value.flatMap(({ path, names, usesBridge }) =>
     subnets.map((subnet) => ({
       folder: path,

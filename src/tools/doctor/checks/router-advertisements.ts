@@ -10,10 +10,7 @@ import { error, type Finding, ok, unreadable, warning } from '../finding.ts'
 
 /** Interfaces whose route or address the kernel took from advertisements. A network manager sets accept_ra to 0. */
 function dependentInterfaces({ links, routes, settings }: Facts) {
-  const advertised = advertisedInterfaces(
-    links.readable ? links.value : [],
-    routes.ipv6.readable ? routes.ipv6.value : [],
-  )
+  const advertised = advertisedInterfaces(links, routes.ipv6)
   return advertised.filter(({ name }) => settings.get(`net/ipv6/conf/${name}/accept_ra`) === '1')
 }
 
@@ -28,7 +25,7 @@ export function settingsBeforeForwarding(facts: Facts): string[] {
 
 /** Reports routes and addresses that are not renewed; as a warning where no tunnel depends on IPv6. */
 export function routerAdvertisements(facts: Facts): Finding[] {
-  if (!facts.links.readable) return [unreadable(`interfaces: ${facts.links.why}`)]
+  if (facts.unread.links) return [unreadable(`interfaces: ${facts.unread.links}`)]
   const ignoring = dependentInterfaces(facts).filter(({ name }) => {
     return facts.settings.get(`net/ipv6/conf/${name}/forwarding`) === '1'
   })

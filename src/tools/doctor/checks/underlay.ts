@@ -15,7 +15,7 @@ import { repeatedSetup } from '../../../model/status/setup-remedies.ts'
 import type { SetupRole } from '../../../model/status/setup-role.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import { PATH_CHECKS } from '../explain.ts'
-import { type Check, type Facts, overlayNames, type PortSocket, readableLinks, tunnelPort } from '../facts.ts'
+import { type Check, type Facts, overlayNames, type PortSocket, tunnelPort } from '../facts.ts'
 import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
 import { hasTunnel, hasUdpEngine, knownBackend } from '../known-backend.ts'
 import { isBlackHole, type LargePacketProbe } from '../ping/large-packets.ts'
@@ -38,22 +38,22 @@ export const UNDERLAY_CHECKS: readonly Check[] = [
 
 type Node = NonNullable<DaemonStatus['node']>
 
-function underlayInterface({ view, links, routes, start }: Facts): Finding[] {
-  if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
+function underlayInterface({ view, links, routes, start, unread }: Facts): Finding[] {
+  if (unread.links) return [unreadable(`interfaces: ${unread.links}`)]
   const node = view.status?.node ?? null
-  if (node !== null) return [judgeUnderlayInterface(node, links.value, view.status?.setupRole)]
+  if (node !== null) return [judgeUnderlayInterface(node, links, view.status?.setupRole)]
   const chosen = start?.underlay
   if (chosen)
     return [ok(`the underlay would be ${chosen.interface} (${chosen.addresses.join(', ')}, by ${chosen.how})`)]
   // The check of the start says why the flags lead to no interface.
-  return start?.namesInterface ? [] : [likelyUnderlay(links.value, routes.ipv4)]
+  if (start?.namesInterface) return []
+  return [unread.routes ? unreadable(`routes: ${unread.routes}`) : likelyUnderlay(links, routes.ipv4)]
 }
 
 /** The interface that a daemon would choose. */
 function likelyUnderlay(links: readonly LinkInfo[], routes: Facts['routes']['ipv4']): Finding {
-  if (!routes.readable) return unreadable(`routes: ${routes.why}`)
   try {
-    const facts = { links, routes: { inet: routes.value, inet6: [] }, nexthops: [], routeToReach: null }
+    const facts = { links, routes: { inet: routes, inet6: [] }, nexthops: [], routeToReach: null }
     const request = { families: 'ipv4', podPrefixes: [], previous: [] } as const
     const { name, addresses, how } = chooseUnderlay(facts, { ifaces: [], ifaceRegexes: [] }, request)
     return ok(`the underlay would be ${name} (${formatAddress(addresses[0])}, by ${how})`)
@@ -89,8 +89,8 @@ function mtu(facts: Facts): Finding[] {
   const { view, links } = facts
   const node = view.status?.node ?? null
   if (node === null) return []
-  if (!links.readable) return [unreadable(`MTU: ${links.why}`)]
-  const mtuOf = (name: string) => links.value.find(({ ifname }) => ifname === name)?.mtu
+  if (facts.unread.links) return [unreadable(`MTU: ${facts.unread.links}`)]
+  const mtuOf = (name: string) => links.find(({ ifname }) => ifname === name)?.mtu
   const underlay = mtuOf(node.underlayInterface)
   const overhead = overheadBytes(knownBackend(facts).encapsulation, familyOf(node.underlayAddress) === 'ipv6')
   const found: Finding[] = []
@@ -118,7 +118,7 @@ function mtu(facts: Facts): Finding[] {
   for (const { ifname, mtu: has } of podBridges(facts)) {
     if (has <= node.mtu) continue
     // The kernel gives a bridge without ports the MTU 1500, and lowers it with the first port.
-    if (!links.value.some(({ master }) => master === ifname)) continue
+    if (!links.some(({ master }) => master === ifname)) continue
     const message = `${ifname} has MTU ${has}, the overlay ${node.mtu}: packets of pods are refused or fragmented`
     found.push(warning(message, bridgeMtuRemedy(ifname, node.mtu)))
   }
@@ -218,7 +218,7 @@ function portOwner(facts: Facts): Finding[] {
     const remedy = `${shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)}; ip -d link show type vxlan`
     // The holder may be a daemon whose status is not known, or the device that a start takes over.
     if (view.statusProblem !== null) return [unreadable(`the holder of UDP port ${port} may be the daemon`, remedy)]
-    const isKept = first.holders.length === 0 && readableLinks(facts).some((link) => isOverlayVtep(link, facts))
+    const isKept = first.holders.length === 0 && facts.links.some((link) => isOverlayVtep(link, facts))
     return [isKept ? warning(message, remedy) : error(message, remedy)]
   }
   // A program that the daemon starts also holds the daemon's sockets for a moment.

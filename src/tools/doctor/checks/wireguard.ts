@@ -9,7 +9,7 @@ import { isAttached } from '../../../host/overlay-link.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { WireguardDeviceStatus } from '../../../model/status/wireguard-status.ts'
 import { PATH_CHECKS } from '../explain.ts'
-import { type Check, type Facts, type PortSocket, readableLinks } from '../facts.ts'
+import type { Check, Facts, PortSocket } from '../facts.ts'
 import { error, type Finding, note, ok, oneForAllPeers, type PeerFinding, unreadable, warning } from '../finding.ts'
 import { tunnelPorts } from '../known-backend.ts'
 import type { PeerView } from '../node-view.ts'
@@ -43,7 +43,7 @@ function offloads(facts: Facts): Finding[] {
   const { status, alive } = facts.view
   if (status?.wireguard?.program == null || !alive) return []
   const { devices } = status.wireguard
-  const links = readableLinks(facts).filter((link) => isAttached(link) && link.linkinfo?.info_data?.vnet_hdr === false)
+  const links = facts.links.filter((link) => isAttached(link) && link.linkinfo?.info_data?.vnet_hdr === false)
   const slow = devices.filter(({ device }) => links.some(({ ifname }) => ifname === device))
   if (slow.length === 0) return []
   // The status names the program that the daemon would start. The running one outlives a restart, so it may be another.
@@ -93,7 +93,7 @@ function ports(facts: Facts): Finding[] {
   const socketsOn = (port: number) => udpPorts.value.filter((socket) => socket.port === port)
   if (devices !== null) return devices.map((device) => judgeOwnPort(device, socketsOn(device.port)))
   // The devices of an earlier daemon stay, and a start takes them over.
-  const hasDevice = readableLinks(facts).some(({ ifname }) => ifname.startsWith('flannel-wg'))
+  const hasDevice = facts.links.some(({ ifname }) => ifname.startsWith('flannel-wg'))
   return tunnelPorts(facts).map((port) => {
     const [socket] = socketsOn(port)
     if (socket === undefined) return ok(`UDP port ${port} is free`)

@@ -11,11 +11,12 @@ import { carriesAddress } from '../../../host/interface.ts'
 import { type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
 import { askIpip } from '../../../host/ipip-refusal.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
+import { readHost } from '../../../host/snapshot.ts'
 import { probeTcp, type TcpProbeOptions } from '../../../host/tcp-probe.ts'
 import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { askUdpPort, type UdpAnswer } from '../../../host/udp-refusal.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
-import { readHostFlows } from '../node-flows.ts'
+import { FLOW_PARTS, routeHostFlows } from '../node-flows.ts'
 import type { NodeView } from '../node-view.ts'
 import { type Path, type PathOrigin, pathOriginOf } from '../path.ts'
 import { findLargest, type LargestPacket, type SizeAnswer } from './sizes.ts'
@@ -119,7 +120,7 @@ export function networkProbes(view: NodeView): Probes {
           : askUdpPort(address, port, localAddress, REFUSAL_WAIT_MS)
       return answer.catch(() => 'silent' as const)
     },
-    flowsAlong: memoizeByObject((path: Path) => readHostFlows(view, [path])),
+    flowsAlong: memoizeByObject(async (path: Path) => routeHostFlows(view, await readHost(FLOW_PARTS), [path])),
     traceDrop,
     now: Date.now,
   }

@@ -2,26 +2,24 @@
 import { describe, expect, test } from 'vitest'
 import type { RouteInfo } from '../../../../src/host/ip.ts'
 import { examine } from '../../../../src/tools/doctor/checks/all.ts'
-import { type Facts, readableLinks } from '../../../../src/tools/doctor/facts.ts'
+import type { Facts } from '../../../../src/tools/doctor/facts.ts'
 import {
   bridge,
   IPV6_ROUTES,
   ip6tables,
   link,
   links,
-  readable,
   routesOf,
   sysctl,
   testCheck,
-  UNREADABLE,
   withIpv6,
   withIpv6Alone,
   withStatus,
 } from '../../../support/commands/doctor-facts.ts'
 
-const routes = (...more: RouteInfo[]) => routesOf('ipv6', readable([...IPV6_ROUTES, ...more]))
+const routes = (...more: RouteInfo[]) => routesOf('ipv6', [...IPV6_ROUTES, ...more])
 const WITHOUT_NETWORK = IPV6_ROUTES.filter(({ dst }) => dst !== 'fd00:10:244::/48')
-const NO_NETWORK_ROUTE = routesOf('ipv6', readable(WITHOUT_NETWORK))
+const NO_NETWORK_ROUTE = routesOf('ipv6', WITHOUT_NETWORK)
 const OFF: Partial<Facts> = sysctl('net/ipv6/conf/all/forwarding', '0')
 const DROP = '-A INPUT -p udp -m udp --dport 8472 -j DROP'
 
@@ -58,7 +56,7 @@ describe.each(HOSTS)('routes of IPv6 %s', (_, node, third) => {
       'ok',
       'leads into flannel-v6.1',
     ],
-    ['unreadable', node(routesOf('ipv6', UNREADABLE)), 'unseen', /routes of IPv6: not permitted/],
+    ['unreadable', node({ unread: { routes: 'not permitted' } }), 'unseen', /routes of IPv6: not permitted/],
   ])
 })
 
@@ -105,7 +103,7 @@ test('a fault of IPv6 is reported for IPv6 only', () => {
   expect(bad(withIpv6(OFF))).toEqual([expect.stringContaining('net.ipv6.conf.all.forwarding=1')])
   const bridges = ['10.244.1.1/24', 'fd00:10:244:1::1/64'].map((cidr) => bridge('cni0', cidr, 1430))
   const dualStack = { ...bridges[0]!, addr_info: bridges.flatMap(({ addr_info = [] }) => addr_info) }
-  const others = readableLinks(withIpv6()).filter(({ ifname }) => ifname !== 'cni0')
+  const others = withIpv6().links.filter(({ ifname }) => ifname !== 'cni0')
   expect(bad(withIpv6({ ...ip6tables(':FORWARD DROP'), ...links(...others, dualStack) }))).toEqual([
     ['-i cni0 -o flannel-v6.1', '-i flannel-v6.1 -o cni0']
       .map((devices) => `ip6tables -A FORWARD ${devices} -s fd00:10:244::/48 -d fd00:10:244::/48 -j ACCEPT`)

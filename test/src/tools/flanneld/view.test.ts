@@ -51,8 +51,8 @@ const HEALTHY: Evidence = {
   ...withLeases([lease(1), lease(2)]),
   subnetText: 'FLANNEL_NETWORK=10.244.0.0/16\nFLANNEL_SUBNET=10.244.1.1/24\nFLANNEL_MTU=1450\n',
   links: [ETH0, VTEP],
-  routes: [{ dst: '10.244.2.0/24', gateway: '10.244.2.0', dev: 'flannel.1', flags: ['onlink'] }],
-  neighbours: [{ dst: '10.244.2.0', lladdr: macOf(2), dev: 'flannel.1' }],
+  routes: { ipv4: [{ dst: '10.244.2.0/24', gateway: '10.244.2.0', dev: 'flannel.1', flags: ['onlink'] }], ipv6: [] },
+  neighbours: [{ dst: '10.244.2.0', lladdr: macOf(2), dev: 'flannel.1', state: ['PERMANENT'] }],
   fdb: [{ mac: macOf(2), ifname: 'flannel.1', dst: '192.0.2.2' }],
 }
 
@@ -64,7 +64,7 @@ function problemsOf(changes: Partial<Evidence>): string[] {
 
 test.each<[string, Partial<Evidence>]>([
   ['a tunnel', {}],
-  ['a direct route', { routes: [DIRECT_ROUTE], neighbours: [], fdb: [] }],
+  ['a direct route', { routes: { ipv4: [DIRECT_ROUTE], ipv6: [] }, neighbours: [], fdb: [] }],
   ['a public address behind NAT', withLeases([lease(1, 8, 1), lease(2)])],
   ['no store', { store: UNKNOWN_STORE }],
 ])('a healthy node with %s has no problem', (_, changes) => {
@@ -72,7 +72,7 @@ test.each<[string, Partial<Evidence>]>([
 })
 
 test.each<[RegExp, Partial<Evidence>]>([
-  [/^the route to 10.244.2.0\/24 .*is missing; systemctl restart flanneld$/, { routes: [] }],
+  [/^the route to 10.244.2.0\/24 .*is missing; systemctl restart flanneld$/, { routes: { ipv4: [], ipv6: [] } }],
   [/^the ARP entry .* is missing/, { neighbours: [] }],
   [/^the FDB entry .* is missing/, { fdb: [] }],
   [/flannel.1 is gone/, { links: [ETH0] }],
@@ -88,7 +88,7 @@ test.each<[RegExp, Partial<Evidence>]>([
   [/^the ARP entry .* is stale/, withLeases([lease(1), lease(2, 2, 7)])],
   [/^the FDB entry .* is stale/, withLeases([lease(1), lease(2, 7, 2)])],
   [/is stale: no lease .* ip route delete 10.244.2.0\/24 via 10.244.2.0$/, withLeases([lease(1)])],
-  [/leads to 192.0.2.7 on eth0/, { routes: [{ ...DIRECT_ROUTE, gateway: '192.0.2.7' }] }],
+  [/leads to 192.0.2.7 on eth0/, { routes: { ipv4: [{ ...DIRECT_ROUTE, gateway: '192.0.2.7' }], ipv6: [] } }],
   [/no lease for this node/, withLeases([lease(2)])],
   [/has leased this node's subnet 10.244.1.0\/24 to 192.0.2.7/, withLeases([lease(1, 7), lease(2)])],
   [/peers send to 02:00:00:00:00:07/, withLeases([lease(1, 1, 7), lease(2)])],
@@ -101,7 +101,12 @@ test.each<[RegExp, Partial<Evidence>]>([
 test('a wrong MAC cuts off the peers behind the tunnel, but not those with a direct route', () => {
   const evidence = { ...HEALTHY, ...withLeases([lease(1, 1, 7), lease(2)]) }
   expect(findingsThatBlock(viewOfEvidence(evidence).flanneld, '10.244.2.2')).toHaveLength(1)
-  expect(findingsThatBlock(viewOfEvidence({ ...evidence, routes: [DIRECT_ROUTE] }).flanneld, '10.244.2.2')).toEqual([])
+  expect(
+    findingsThatBlock(
+      viewOfEvidence({ ...evidence, routes: { ipv4: [DIRECT_ROUTE], ipv6: [] } }).flanneld,
+      '10.244.2.2',
+    ),
+  ).toEqual([])
 })
 
 test.each([
@@ -110,6 +115,12 @@ test.each([
   ['ipip', 1480, link('flannel.ipip', '10.244.1.0', 1480)],
 ])('without the store, %s is known by its MTU of %i and the devices', (backend, mtu, device) => {
   const subnetText = HEALTHY.subnetText.replace('1450', `${mtu}`)
-  const evidence = { ...HEALTHY, store: UNKNOWN_STORE, subnetText, links: [ETH0, device], routes: [DIRECT_ROUTE] }
+  const evidence = {
+    ...HEALTHY,
+    store: UNKNOWN_STORE,
+    subnetText,
+    links: [ETH0, device],
+    routes: { ipv4: [DIRECT_ROUTE], ipv6: [] },
+  }
   expect(viewOfEvidence(evidence).status.node).toMatchObject({ backend, underlayInterface: 'eth0' })
 })

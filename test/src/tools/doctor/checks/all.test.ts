@@ -1,6 +1,7 @@
 // All checks of doctor together: on a healthy host, on one that shows little, and beside their page in the docs.
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { unreadableHost } from '../../../../../src/host/snapshot.ts'
 import { CHECKS, examine } from '../../../../../src/tools/doctor/checks/all.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
 import {
@@ -57,13 +58,11 @@ test('skips the checks of device and port for a backend without a tunnel', () =>
 test('works on a host that no daemon has run on, without root: unreadable, never thrown', () => {
   const blind = neverRun({
     root: false,
-    links: UNREADABLE,
-    routes: { ipv4: UNREADABLE, ipv6: UNREADABLE },
+    ...unreadableHost('not permitted'),
     udpPorts: UNREADABLE,
     hostFlows: UNREADABLE,
     managed: UNREADABLE,
     subnetFile: UNREADABLE,
-    settings: new Map(),
   })
   expect(examine(blind).some(({ severity }) => severity === 'error')).toBe(false)
   expect(examine(blind).filter(({ severity }) => severity === 'unseen').length).toBeGreaterThan(5)

@@ -2,7 +2,6 @@
 import { expect, test } from 'vitest'
 import type { Flow } from '../../../../../src/host/flows.ts'
 import type { RouteDecision } from '../../../../../src/host/routes/route-lookup.ts'
-import { readableLinks } from '../../../../../src/tools/doctor/facts.ts'
 import { flowsAlong, judgedPaths } from '../../../../../src/tools/doctor/node-flows.ts'
 import { into } from '../../../../support/commands/described-network.ts'
 import {
@@ -166,7 +165,7 @@ test('no exempting rule is suspected while the daemon cannot write its masquerad
 /** Gives the packets of that kind that leave for a peer another route. */
 function routing(kind: Flow['kind'], decision: Partial<RouteDecision>) {
   const facts = healthy()
-  const flows = flowsAlong(judgedPaths(facts.view), facts.view, readableLinks(facts))
+  const flows = flowsAlong(judgedPaths(facts.view), facts.view, facts.links)
     .filter((flow) => flow.kind === kind && flow.packet.direction === 'output')
     .map((flow) => routed(flow, decision))
   return { hostFlows: readable({ ruleset: savedRules('ipv4'), flows }) }
@@ -245,7 +244,7 @@ test('no finding shows the ports that stand for those of pods', () => {
 })
 
 test('no command names a bridge that the host neither has nor has configured', () => {
-  const links = readable(readableLinks(healthy()).filter(({ ifname }) => ifname !== 'cni0'))
+  const links = healthy().links.filter(({ ifname }) => ifname !== 'cni0')
   const closed = { ...iptables('-A FORWARD -j REJECT'), links }
   const remedy = expect.stringMatching(/^the remedy depends on the bridge/)
   expect(findingsOf('forward-policy', neverRun(closed))).toMatchObject([{ severity: 'warning', remedy }])
@@ -260,8 +259,8 @@ test.each([
   [[REJECT], 'iptables -I INPUT -i podman1 -s 10.244.0.0/16 -d 10.244.1.129 -p udp --dport 53 -j ACCEPT'],
 ])("under %j, DNS to Podman's bridge is opened for UDP and TCP", (rules, command) => {
   const configuredBridges = [{ name: 'podman1', subnet: '10.244.1.128/25', nameServer: '10.244.1.129' }]
-  const hostFlows = readable({ ruleset: savedRules('ipv4', ...rules), flows: [], configuredBridges })
-  expect(findingsOf('pods-dns', { ...healthy(), links: readable([]), hostFlows })).toMatchObject([
+  const hostFlows = readable({ ruleset: savedRules('ipv4', ...rules), flows: [] })
+  expect(findingsOf('pods-dns', { ...healthy(), links: [], configuredBridges, hostFlows })).toMatchObject([
     { severity: 'error', remedy: `${command}; ${command.replace('udp', 'tcp')}` },
   ])
 })

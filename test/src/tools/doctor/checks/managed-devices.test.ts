@@ -1,7 +1,7 @@
 // What doctor finds about network managers, and that its remedy cuts no pod off.
 import { expect, test } from 'vitest'
 import { managedDevice } from '../../../../../src/tools/doctor/checks/managed-devices.ts'
-import { type ManagedDevice, readableLinks } from '../../../../../src/tools/doctor/facts.ts'
+import type { ManagedDevice } from '../../../../../src/tools/doctor/facts.ts'
 import { parseManaged } from '../../../../../src/tools/doctor/gather.ts'
 import { address, healthy, link, readable, testCheck } from '../../../../support/commands/doctor-facts.ts'
 
@@ -15,14 +15,14 @@ testCheck('managed-device', [
 /** Returns the remedy for a host on which nmcli prints these further lines. */
 function remedyWith(...lines: string[]) {
   const links = [
-    ...readableLinks(healthy()),
+    ...healthy().links,
     link('veth1', { addr_info: [{ ...address('fe80::1/64'), scope: 'link' }] }),
     link('veth2'),
     link('veth-down', { flags: [] }),
     link('podman0', { addr_info: [address('10.88.0.1/16')] }),
   ]
   const nmcli = ['eth0:connected', 'flannel.1:connected (externally)', ...lines].join('\n')
-  return managedDevice(healthy({ links: readable(links), managed: readable(parseManaged(nmcli, '')) }))[0]!.remedy
+  return managedDevice(healthy({ links, managed: readable(parseManaged(nmcli, '')) }))[0]!.remedy
 }
 
 test('the remedy sets up again each veth that NetworkManager sets down', () => {
@@ -46,7 +46,8 @@ test.each(['cni0', 'podman0'])('no command is printed that would remove the addr
 
 test('no command is printed for an owned device while the links cannot be read', () => {
   const facts = healthy({
-    links: { readable: false, why: 'ip failed' },
+    links: [],
+    unread: { links: 'ip failed' },
     managed: readable(parseManaged('veth1:connected', '')),
   })
   const { remedy } = managedDevice(facts)[0]!

@@ -12,7 +12,6 @@ import {
   neverRun,
   peer,
   ROUTES,
-  readable,
   routesOf,
   sysctl,
   testCheck,
@@ -23,8 +22,11 @@ import {
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
 
-const route = (added: RouteInfo) => routesOf('ipv4', readable([...ROUTES, added]))
-const NO_ROUTE = routesOf('ipv4', readable(ROUTES.filter(({ dst }) => dst !== '10.244.0.0/16')))
+const route = (added: RouteInfo) => routesOf('ipv4', [...ROUTES, added])
+const NO_ROUTE = routesOf(
+  'ipv4',
+  ROUTES.filter(({ dst }) => dst !== '10.244.0.0/16'),
+)
 const vtep = (ifname: string, port = 8472) =>
   link(ifname, { linkinfo: { info_kind: 'vxlan', info_data: { id: 1, port } } })
 

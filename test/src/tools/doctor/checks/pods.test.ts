@@ -66,7 +66,7 @@ testCheck('engine-options', [
 
 describe('a bridge of pods with another name', () => {
   const named = (cidr: string, mtu?: number) => ({
-    links: readable([...withoutLink('cni0').links.value, bridge('pods', cidr, mtu), link('veth0', { master: 'pods' })]),
+    links: [...withoutLink('cni0').links, bridge('pods', cidr, mtu), link('veth0', { master: 'pods' })],
   })
   const own = named('10.244.1.1/24')
   testCheck('bridge-address', [

@@ -22,7 +22,7 @@ function judged(reserved: number, pods: number, usesBridge = true) {
     master: bridge.ifname,
     addr_info: [],
   }))
-  const links = readable([bridge, ...ports])
+  const links = [bridge, ...ports]
   return podReservations({ ...facts, links, reservations: readable([{ path: FOLDER, names, usesBridge }]) })
 }
 

@@ -1,17 +1,9 @@
 // What doctor says about IPv6 forwarding on a host that has its route or address from router advertisements.
 import { expect, test } from 'vitest'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
-import {
-  findingsOf,
-  link,
-  links,
-  readable,
-  routesOf,
-  testCheck,
-  withIpv6,
-} from '../../../../support/commands/doctor-facts.ts'
+import { findingsOf, link, links, routesOf, testCheck, withIpv6 } from '../../../../support/commands/doctor-facts.ts'
 
-const ROUTE = routesOf('ipv6', readable([{ dst: 'default', dev: 'eth0', protocol: 'ra', expires: 40 }]))
+const ROUTE = routesOf('ipv6', [{ dst: 'default', dev: 'eth0', protocol: 'ra', expires: 40 }])
 const SLAAC = { family: 'inet6', local: '2001:db8::1', prefixlen: 64, scope: 'global' } as const
 const ADDRESS = links(link('eth0', { addr_info: [{ ...SLAAC, dynamic: true, mngtmpaddr: true, valid_life_time: 50 }] }))
 

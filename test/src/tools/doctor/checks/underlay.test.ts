@@ -37,9 +37,9 @@ testCheck('underlay-interface', [
   ['down', eth0({ flags: [] }), 'error', /is down/],
   ['no carrier', eth0({ flags: ['UP'] }), 'error', /no carrier/],
   ['another address', eth0({ addr_info: [] }), 'error', /no longer has/],
-  ['unreadable', { links: UNREADABLE }, 'unseen', /not permitted/],
+  ['unreadable', { unread: { links: 'not permitted' } }, 'unseen', /not permitted/],
   ['not chosen yet', neverRun(), 'ok', 'would be eth0 (192.0.2.1, by default route)'],
-  ['none to choose', neverRun(routesOf('ipv4', readable([]))), 'warning', /no IPv4 default route/],
+  ['none to choose', neverRun(routesOf('ipv4', [])), 'warning', /no IPv4 default route/],
 ])
 
 testCheck('mtu', [

@@ -39,7 +39,7 @@ function wireguardHost(more: Partial<DaemonStatus> = {}, facts: Partial<Facts> =
   const host = {
     ...socket(PROGRAM),
     ...links(link(DEVICE, { mtu: 1420 })),
-    ...routesOf('ipv4', readable([{ dst: '10.244.0.0/16', dev: DEVICE }])),
+    ...routesOf('ipv4', [{ dst: '10.244.0.0/16', dev: DEVICE }]),
   }
   const own = { dataplane: 'wireguard', driver: 'program', node, wireguard, counters: {} } as const
   return withStatus({ ...own, peers: [wireguardPeer(2), wireguardPeer(3)], ...more }, { ...host, ...facts })

@@ -38,6 +38,7 @@ import type { AgentOptions } from './agent-options.ts'
 import { Availability } from './availability.ts'
 import { ConfigCheck } from './config-check.ts'
 import { EarlyForwarding } from './early-forwarding.ts'
+import { FirstSnapshot } from './first-snapshot.ts'
 import { Forwarder, prepareBackend } from './forwarder.ts'
 import { describeNode, type InheritedNode } from './inherited-node.ts'
 import { LateLink } from './late-link.ts'
@@ -76,11 +77,8 @@ export class NodeAgent {
   readonly #stopping = new AbortController()
   #stage: NodeStage = 'starting'
   #phase: Phase = { name: 'planning' }
-  #resolveFirstSnapshot!: () => void
   #resolveLost!: (error: FlanneletteError) => void
-  readonly #firstSnapshot = new Promise<void>((resolve) => {
-    this.#resolveFirstSnapshot = resolve
-  })
+  readonly #firstSnapshot = new FirstSnapshot()
   /** Resolves with the reason when the lease is lost; the agent has then already stopped forwarding. */
   readonly lost = new Promise<FlanneletteError>((resolve) => {
     this.#resolveLost = resolve
@@ -251,7 +249,7 @@ export class NodeAgent {
       const readLeases = () => (claim === undefined ? readPersistedLeases(state, lease) : [])
       if (needsTable) await forwarder.offer(readLeases(), lease, 'persisted leases')
       joined.manager.start()
-      if (isConfirmed) await this.#firstSnapshot
+      if (isConfirmed) await this.#awaitPeers(joined)
     }
     await Promise.all([forward(), hostWork.start(node, plan.config.enableNftables ? 'nftables' : 'iptables')])
     if (signal.aborted) return
@@ -263,10 +261,18 @@ export class NodeAgent {
     joined.changes.follow()
   }
 
+  /** Falls back to the persisted leases if the store stops after it has confirmed the own lease. */
+  async #awaitPeers({ forwarder, manager }: Joined): Promise<void> {
+    await this.#firstSnapshot.wait(this.#options, (error) => this.#store.onWatch(false, error))
+    if (this.#firstSnapshot.hasArrived || this.#stopping.signal.aborted || forwarder.peers.generation > 0) return
+    const leases = readPersistedLeases(this.#options.state, manager.lease)
+    // An empty table would remove the routes that flanneld has left, which still work.
+    if (leases.length > 0) await forwarder.offer(leases, manager.lease, 'persisted leases')
+  }
+
   #assemble(plan: StartPlan, forwarder: Forwarder, { lease, isConfirmed, claim }: ObtainedLease): Joined {
     const options = this.#options
     const { store, clock, log, state, renewMarginMs } = options
-    let isFirstSnapshot = true
     const manager: LeaseManager = new LeaseManager(lease, isConfirmed, {
       store,
       clock,
@@ -275,12 +281,13 @@ export class NodeAgent {
       claim,
       formerAddresses: (own) => state.readFormerAddresses(own),
       onLeases: (leases) => {
-        void this.#onLeases(joined, leases, isFirstSnapshot)
-        isFirstSnapshot = false
+        const programmed = this.#onLeases(joined, leases, !this.#firstSnapshot.hasArrived)
+        this.#firstSnapshot.onSnapshot(programmed)
       },
       onOwnLease: () => state.writeLease(persistedOf(joined, this.#options)),
       onStore: (isReachable, error) => {
         this.#store.onWatch(isReachable, error)
+        if (!isReachable) this.#firstSnapshot.onOutage()
         // A start with the persisted config says at once what is wrong with the stored one.
         if (plan.outage !== null) configCheck.resync()
       },
@@ -304,7 +311,6 @@ export class NodeAgent {
     await forwarder.offer(leases, manager.lease, generation === 0 ? 'first leases' : 'lease change')
     this.#options.changes?.notify() // a renewal of a peer is not logged
     if (isFirst || forwarder.peers.generation !== generation) await this.#persisted.offer(leases)
-    this.#resolveFirstSnapshot()
   }
 
   async #onLost(joined: Joined, error: FlanneletteError): Promise<void> {
@@ -355,7 +361,7 @@ export class NodeAgent {
     joined?.manager.stop()
     joined?.configCheck.stop()
     joined?.forwarder.peers.close()
-    this.#resolveFirstSnapshot()
+    this.#firstSnapshot.stop()
     await Promise.all([joined?.changes.stop(), this.#early.end()])
   }
 

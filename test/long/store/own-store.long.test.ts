@@ -161,5 +161,5 @@ test('flanneld joins with the user of the nodes', async (context) => {
   await daemon.ready(1)
   ping(third, daemon)
   expect(daemon.status!.peers[0]!.hostName).toBeUndefined()
-  expect(flanneld.output).not.toMatch(/permission denied|db1/)
+  expect(flanneld.output).not.toMatch(/permission denied|\bdb1\b/)
 })

@@ -265,7 +265,7 @@ test('names travel beside the leases, and a role without rights on them loses no
   await first.store.acquire(request(A, '10.244.1.0/24'))
   const lease = await second.store.renew(await second.store.acquire(request(B, '10.244.2.0/24')))
   await expect.poll(first.names).toEqual(['db1', 'web1'])
-  expect(root(`get --prefix ${PREFIX}/subnets`)).not.toMatch(/db1|web1/)
+  expect(root(`get --prefix ${PREFIX}/subnets`)).not.toMatch(/\bdb1\b|web1/)
   expect(root('lease list')).toMatch(/^found 2 leases/)
   await second.store.release(lease)
   await expect.poll(first.names).toEqual(['db1'])

@@ -43,7 +43,11 @@ export const INPUT_LIMITS = {
   backup: ofBytes('a backup of the store, unpacked', 3072 * MIB, 'shrink the store with etcdctl defrag'),
   backupFields: ofBytes('a backup without its snapshot', 4 * MIB),
   traceLine: ofBytes('a line of a trace file', 4 * MIB),
-  pastedText: ofBytes('input that is neither pcap nor pcapng', MIB, 'convert it with editcap or text2pcap'),
+  pastedText: ofBytes(
+    'input that is neither pcap nor pcapng',
+    MIB,
+    'explain a part of it (head -n 2000 FILE | flannelette explain), or capture with tcpdump -w, whose files may have any size',
+  ),
   benchResult: ofBytes('a bench result', 4 * MIB),
   labCloudCall: ofBytes("a call to a lab's cloud", 64 * KIB, 'send one route in a call'),
   filter: { noun: 'a filter', most: 4096, unit: 'characters', remedy: 'name a range with `net` instead of many hosts' },

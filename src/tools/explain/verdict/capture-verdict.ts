@@ -108,10 +108,21 @@ function openQuestion(runs: readonly RunTraffic[], exchanges: readonly Exchange[
   if (tunnelled !== undefined) {
     return `tunnel packets go ${fromTo(tunnelled.tunnel ?? tunnelled)}, and the capture has none in the other direction`
   }
+  const halfOpen = unfinishedHandshake(exchanges)
+  if (halfOpen !== undefined) {
+    return `the capture is too short or too narrow to tell: a SYN ${fromTo(halfOpen.request.last)} gets a SYN-ACK, but no ACK shows that the client received it`
+  }
   const segments = runs.flatMap((run) => [...run.streams.values()].flatMap(({ pending }) => [...pending.values()]))
   const repeated = segments.find(({ sent, isAcknowledged }) => sent.count > 1 && !isAcknowledged)
   if (repeated === undefined) return null
   return `the capture ends while a TCP segment of ${repeated.bytes} bytes ${fromTo(repeated.sent.last)} is retransmitted`
+}
+
+/** Returns a TCP handshake that stops after its SYN-ACK, on a path where none is completed. */
+function unfinishedHandshake(exchanges: readonly Exchange[]): Exchange | undefined {
+  const pathOf = ({ request }: Exchange): string => fromTo(request.last)
+  const completed = new Set(exchanges.filter(({ isEstablished }) => isEstablished).map(pathOf))
+  return exchanges.find((exchange) => exchange.kind === 'syn' && !completed.has(pathOf(exchange)))
 }
 
 /** Returns the verdict with the number of its packet, and then the hints. */

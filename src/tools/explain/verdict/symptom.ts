@@ -1,5 +1,6 @@
 // A symptom is one thing that is wrong in a capture. This file has its type, and the sentences that several share.
 import { hostAndPort, type Observation, type PacketEnds } from '../observation.ts'
+import { addressScope } from './address-scope.ts'
 import type { ObservedIcmpError, RunTraffic } from './traffic.ts'
 
 /** An earlier kind says more about the cause than a later one, and so becomes the verdict. */
@@ -66,13 +67,27 @@ export function describeIcmpError({ error, packet, target, mtu }: ObservedIcmpEr
   return { text: `${packet.source.host} reports "${name}"${about}${limit}`, cause }
 }
 
+function isForInternet({ source, destination, tunnel, device, direction }: Observation): boolean {
+  if (tunnel !== null || device?.startsWith('flannel') || addressScope(destination.host) !== 'internet') return false
+  // A packet that arrives from the internet is for the capturing host itself.
+  return direction !== 'in' || addressScope(source.host) === 'site'
+}
+
 /** Says how far a lost packet got, and where to look next. */
-export function pathHints({ device, direction, tunnel }: Observation): string[] {
+export function pathHints(packet: Observation): string[] {
+  const { device, direction, tunnel } = packet
   const hints: string[] = []
   if (device !== null && direction !== null) {
     hints.push(`The packets are last seen ${direction === 'in' ? 'arriving on' : 'leaving by'} ${device}.`)
   }
-  if (direction === 'in') {
+  if (isForInternet(packet)) {
+    hints.push(
+      `${packet.destination.host} is a public address, so unless a pod has it, the tunnel is not involved.`,
+      "Capture on the node's uplink. If the packets leave with a pod's address, masquerading (--ip-masq) is missing. If they " +
+        "leave with the node's address, look beyond the node: its router, a firewall or the destination. If they do not leave, " +
+        'run flannelette doctor (on that node).',
+    )
+  } else if (direction === 'in') {
     hints.push('They reach the capturing host. To check its firewall and routes, run flannelette doctor')
   } else if (tunnel === null) {
     hints.push(

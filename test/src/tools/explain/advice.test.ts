@@ -1,0 +1,49 @@
+// The verdict of `explain` claims no more than a paste shows, and its advice fits the input.
+import { expect, test } from 'vitest'
+import { explainPacket } from '../../../../src/tools/explain/explanation.ts'
+import { readPackets } from '../../../../src/tools/explain/input.ts'
+import { CaptureAnalysis } from '../../../../src/tools/explain/verdict/capture-verdict.ts'
+
+async function verdictOf(lines) {
+  const analysis = new CaptureAnalysis()
+  for await (const packet of readPackets([Buffer.from(`${lines.join('\n')}\n`)], 'input')) {
+    analysis.add(explainPacket(packet, []), true)
+  }
+  return analysis.verdict()!
+}
+
+function segment(seconds, from, to, fields) {
+  const time = `10:00:${seconds.toFixed(6).padStart(9, '0')}`
+  return `${time} ${from.includes(':') ? 'IP6' : 'IP'} ${from} > ${to}: Flags ${fields}, win 64860, length 0`
+}
+
+const CLIENT = '10.244.1.2.40000'
+const SERVER = '10.244.2.2.80'
+const HALF_OPEN = [segment(0, CLIENT, SERVER, '[S], seq 100'), segment(0.069, SERVER, CLIENT, '[S.], seq 500, ack 101')]
+
+test('a handshake proves a path only with its last ACK', async () => {
+  expect(await verdictOf(HALF_OPEN)).toMatchObject({ kind: 'inconclusive', text: expect.stringContaining('too short') })
+  expect(await verdictOf([...HALF_OPEN, segment(0.07, CLIENT, SERVER, '[.], ack 1')])).toMatchObject({
+    kind: 'answered',
+  })
+})
+
+test.for([
+  ['10.244.1.2', '203.0.113.9', true],
+  ['198.51.100.7', '203.0.113.9', true],
+  ['fd00:1::2', '2001:db8::9', true],
+  ['10.244.1.2', '10.244.2.2', false],
+  ['100.64.1.2', '100.64.2.2', false],
+  ['fd00:1::2', 'fd00:2::2', false],
+])('SYNs from %s to %s point beyond the node: %s', async ([from, to, isOutside]) => {
+  const { hints } = await verdictOf([0, 1, 3].map((at) => segment(at, `${from}.40000`, `${to}.443`, '[S], seq 100')))
+  expect(hints.join(' ').includes('beyond the node')).toBe(isOutside)
+  expect(hints.join(' ').includes('FDB')).toBe(!isOutside)
+})
+
+test('the part of a long text that the remedy names is explained', async () => {
+  const lines = Array.from({ length: 12_000 }, (_, index) => segment(index / 1000, CLIENT, SERVER, '[S], seq 100'))
+  const { remedy } = await verdictOf(lines).catch((error) => error)
+  const count = Number(/head -n (\d+)/.exec(remedy)![1])
+  expect(await verdictOf(lines.slice(0, count))).toMatchObject({ kind: 'unanswered' })
+})

@@ -89,7 +89,7 @@ export async function main(argv: readonly string[], writers: Output): Promise<nu
   }
 }
 
-const WITH_FLANNEL_FLAGS = [['run'], ['config', 'show'], ['migrate', 'etcd-v2']]
+const WITH_FLANNEL_FLAGS = [['run'], ['config', 'show'], ['config', 'check'], ['migrate', 'etcd-v2']]
 
 /** Commands with flannel's flags accept them in Go's form. */
 export function normalizeFlags(argv: readonly string[]): string[] {

@@ -13,7 +13,7 @@ import { type RunOptions, runOptions } from '../config/options.ts'
 import { instanceOf } from '../model/instances/registry.ts'
 import type { HostChoice } from '../model/status/start-facts.ts'
 import { flagsSetIn, readDaemonFlags } from './daemon-flags.ts'
-import { addRunFlags, FLAG_NOTES, givenFlags } from './run.ts'
+import { acceptOtherRunFlags, addRunFlags, FLAG_NOTES, givenFlags } from './run.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText } from './usage/result.ts'
 
@@ -50,7 +50,7 @@ function checkCommand(write: (text: string) => void, exit: (code: number) => voi
       'check the config in etcd',
     )
     .exitCodes({ ok: 'valid, also with warnings', usage: 'a node would not start with it, or wrong usage' })
-  addRunFlags(command, HOST_FLAGS)
+  acceptOtherRunFlags(addRunFlags(command, HOST_FLAGS), '--host')
   return command.action(async (file: string, flags: { output: OutputForm; host?: true }) => {
     const given = givenFlags(command)
     const [unused] = flags.host ? [] : given.keys()
@@ -74,7 +74,7 @@ interface HostStart {
   readonly daemon: number | null
 }
 
-/** Adds the flags of a running daemon: all of them, or, if the operator describes another start, those that this command lacks. */
+/** Adds the flags of a running daemon: all of them, or, if the operator describes another start, those beside store and underlay. */
 async function hostStart(values: FlagValues): Promise<HostStart> {
   const alone = { options: runOptions(values), daemon: null }
   const daemon = process.geteuid?.() === 0 ? (await instanceOf(alone.options.stateDirectory))?.pid : undefined
@@ -92,7 +92,8 @@ async function hostOutcome(rawConfig: string, { options, daemon }: HostStart): P
   const { openStore } = await import('../daemon/daemon.ts')
   const { changesRunningNode, checkStart } = await import('../daemon/check-start.ts')
   try {
-    return await checkStart(rawConfig, { options, openStore, isChange: changesRunningNode(rawConfig, options, daemon) })
+    const isChange = changesRunningNode(rawConfig, options, daemon)
+    return await checkStart(rawConfig, { options, openStore, isChange, triesBackend: true })
   } catch (error) {
     if (!(error instanceof FlanneletteError)) throw error
     return { error: { code: error.code, message: error.message, remedy: error.remedy } }

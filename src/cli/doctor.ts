@@ -31,7 +31,7 @@ import { readDaemonFlags } from './daemon-flags.ts'
 import { bundleText, type DoctorReport, doctorData, doctorText, summaryOf } from './doctor-output.ts'
 import { askFlanneld, chooseView, type DiagnosisFlags, flanneldOption } from './flanneld.ts'
 import { interruption } from './interruption.ts'
-import { addRunFlags, givenFlags } from './run.ts'
+import { acceptOtherRunFlags, addRunFlags, givenFlags } from './run.ts'
 import { startRequestOf } from './start-flags.ts'
 import { CliCommand } from './usage/command.ts'
 import { resultText } from './usage/result.ts'
@@ -49,7 +49,7 @@ interface Flags extends DiagnosisFlags {
   readonly environmentFile?: string
 }
 
-/** The flags of `run` that `--preflight` takes: those of store, underlay and listeners. */
+/** The flags of `run` that the help lists for `--preflight`: those of store, underlay and listeners. */
 const START_FLAGS = flagNames(
   /^(store$|etcd-|kube|net-config-path|iface|public-ip|healthz-|metrics-address|web-listen)/,
 )
@@ -103,8 +103,9 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
       `for --preflight: file with the flags of the unit (default: ${DEFAULT_ENVIRONMENT_FILE})`,
     )
     .outputForms()
-  return addRunFlags(command, START_FLAGS).action(async (flags: Flags) => {
-    const given = givenFlags(command, START_FLAGS)
+  const otherFlags = acceptOtherRunFlags(addRunFlags(command, START_FLAGS), '--preflight')
+  return command.action(async (flags: Flags) => {
+    const given = givenFlags(command, [...START_FLAGS, ...otherFlags])
     refuseContradictions(flags, given)
     const listen = flags.flanneld ? given.get('web-listen')?.at(-1) : undefined
     if (listen === undefined) exit(await doctor(flags, given))

@@ -54,6 +54,18 @@ export function addRunFlags(command: CliCommand, names?: readonly string[]): Cli
   return command
 }
 
+/**
+ * Lets a command that checks a start take the whole command line of `run`, without listing it in its help.
+ * Returns the names of the added flags. A flag that the command already has keeps its meaning.
+ */
+export function acceptOtherRunFlags(command: CliCommand, mode: string): string[] {
+  const taken = command.options.flatMap(({ long, short }) => [long, short])
+  const others = FLAGS.filter(({ name }) => !taken.includes(`--${name}`) && !taken.includes(`-${name}`))
+  for (const flag of others) command.addOption(optionOf(flag).hideHelp())
+  command.note(`With ${mode}, the other flags of \`run\` apply too.`)
+  return others.map(({ name }) => name)
+}
+
 /** Values that the command line gave to flags of the table; default: to all. */
 export function givenFlags(command: CliCommand, names?: readonly string[]): GivenFlags {
   const given = new Map<string, readonly string[]>()

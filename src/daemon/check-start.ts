@@ -32,10 +32,13 @@ interface StartCheck {
    * CAP_NET_ADMIN. On a host that is no node yet, flanneld may still hold them, and doctor's other checks apply.
    */
   readonly isChange: boolean
+  /** True to try the backend's programs, driver and kernel support without a change too, on a spare device and port. */
+  readonly triesBackend?: boolean
 }
 
 /** @throws FlanneletteError with which the start would end */
-export async function checkStart(rawConfig: string, { options, openStore, isChange }: StartCheck): Promise<HostChoice> {
+export async function checkStart(rawConfig: string, check: StartCheck): Promise<HostChoice> {
+  const { options, openStore, isChange, triesBackend = false } = check
   const warnings: string[] = []
   const warn = (event: string, message: string) => {
     if (event !== 'option-without-effect') warnings.push(message)
@@ -52,6 +55,8 @@ export async function checkStart(rawConfig: string, { options, openStore, isChan
     const running = (persisted && persistedConfig(persisted)?.backend) ?? backend
     await checkBackend({ config: backend, node, running, host: hostForCheck(options, store) })
     await checkFirewallChange({ ...plan, persisted }, options)
+  } else if (triesBackend && backend.cloud === undefined && isNetworkAdmin()) {
+    await checkBackend({ config: backend, node, running: backend, host: hostForCheck(options, store) })
   }
   return {
     interface: underlay.name,

@@ -15,7 +15,7 @@ import type { RunOptions } from '../config/options.ts'
 import { attempt, isInstalled } from '../host/command.ts'
 import { isNetworkAdmin } from '../host/process.ts'
 import type { HostChoice, StartFacts } from '../model/status/start-facts.ts'
-import { chooseDataplane, KERNEL_TRIALS, kernelObstacle } from './backend/open-backend.ts'
+import { chooseDataplane, KERNEL_TRIALS } from './backend/open-backend.ts'
 import { changesRunningNode, checkStart } from './check-start.ts'
 import { openStore } from './daemon.ts'
 import { listenersOf } from './observe/probe-server.ts'
@@ -47,8 +47,10 @@ export async function readStartFacts(request: StartRequest, daemon: number | nul
     const { type, port, ipv6Port } = decodeBackend(config)
     network = { type, port, families, ...(ipv6Port === undefined ? {} : { ipv6Port }) }
     const isChange = changesRunningNode(rawConfig, options, daemon)
-    underlay = await checkStart(rawConfig, { options, openStore, isChange })
-    forwarder = await tryForwarder(type, options)
+    // Doctor's own checks cover what the default dataplane and driver need.
+    const triesBackend = options.dataplane === 'kernel' || options.userspace.driver === 'raw'
+    underlay = await checkStart(rawConfig, { options, openStore, isChange, triesBackend })
+    forwarder = await chooseForwarder(type, options)
   } catch (error) {
     if (!(error instanceof FlanneletteError)) throw error
     obstacles.unshift({ message: error.message, remedy: error.remedy })
@@ -78,17 +80,9 @@ export async function readRestartFacts(options: RunOptions, daemon: number): Pro
   return readStartFacts({ options, origin: 'the flags of the running daemon', rawConfig }, daemon)
 }
 
-/** @throws FlanneletteError `host-command` if the operator has named the kernel dataplane, and this host cannot have it */
-async function tryForwarder(type: BackendType, options: RunOptions): Promise<'kernel' | 'userspace' | null> {
-  const backend = BACKENDS[type]
-  if (backend.engine === null || !isNetworkAdmin()) return null
+async function chooseForwarder(type: BackendType, options: RunOptions): Promise<'kernel' | 'userspace' | null> {
+  if (BACKENDS[type].engine === null || !isNetworkAdmin()) return null
   const { dataplane, isDataplaneSet } = options
-  const obstacle = dataplane === 'kernel' ? await kernelObstacle(backend, KERNEL_TRIALS) : null
-  if (obstacle !== null) {
-    throw new FlanneletteError('host-command', `the kernel dataplane cannot run: ${obstacle}`, {
-      remedy: 'use --dataplane auto or --dataplane userspace',
-    })
-  }
   const chosen = await chooseDataplane({ type }, { ...KERNEL_TRIALS, dataplane, isDataplaneSet, log: silentLog })
   return chosen.dataplane
 }

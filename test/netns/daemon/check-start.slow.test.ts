@@ -13,10 +13,10 @@ import {
 import { PATIENTLY } from '../../support/lab/supervised-container.ts'
 import { occupyPort, setBackend, statusOfHost, wentBack } from '../../support/scenarios/failed-change.ts'
 
-/** Resolves with the errors of both commands. Neither is given the daemon's flags. */
-async function askCommands({ namespace, stateDirectory, store }: Host) {
+/** Resolves with the errors of both commands. Without `flags` they read those of the daemon. */
+async function askCommands({ namespace, stateDirectory, store }: Host, ...flags: string[]) {
   const ask = async (...words: string[]) => {
-    const argv = flannelette(...words, '--state-dir', stateDirectory, '--json')
+    const argv = flannelette(...words, ...flags, '--state-dir', stateDirectory, '--json')
     return JSON.parse((await attempt(argv, { namespace, timeoutMs: 60_000 })).stdout)
   }
   const findings: Record<string, string>[] = (await ask('doctor', '--preflight')).findings
@@ -39,6 +39,17 @@ test('a new port that another program holds is found beside the running daemon, 
   expect(await askCommands(host)).toMatchObject(bothSay('4789 is in use'))
   setBackend(host, { Type: 'vxlan', MTU: 1400 })
   expect(await askCommands(host)).toEqual({})
+})
+
+test('before the first start, both commands take all flags of run, and refuse a dataplane that the host lacks', async () => {
+  const [host] = twoHosts()
+  const flags = ['--store', `file:${host.store}`, '--iface=eth0', '--ip-masq', '--workers=1', '--dataplane=kernel']
+  expect(await askCommands(host, ...flags)).toEqual({})
+  setBackend(host, { Type: 'wireguard' })
+  const trial = await attempt(['ip', 'link', 'add', 'trial', 'type', 'wireguard'], { namespace: host.namespace })
+  const answers = await askCommands(host, ...flags)
+  if (trial.exitCode === 0) expect(answers).toEqual({})
+  else expect(answers).toMatchObject(bothSay('this kernel has no WireGuard'))
 })
 
 test('nftables behind a FORWARD policy of DROP is refused, also at a restart, until the printed rules exist', async () => {

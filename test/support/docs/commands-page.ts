@@ -46,7 +46,8 @@ function flagNames(command: CliCommand): string {
   const names = listed
     .filter((option) => !readsStore || !isRunFlag(option))
     .map(({ long, short }) => code(long ?? short!))
-  return [...names, ...(readsStore ? ['[flags of run](#flags-of-run)'] : [])].join(', ')
+  const which = command.options.some(({ long }) => long === '--dataplane') ? 'flags' : 'store flags'
+  return [...names, ...(readsStore ? [`[${which} of run](#flags-of-run)`] : [])].join(', ')
 }
 
 /** Returns the rows of a command and of its subcommands. docs/lab.md lists the faults. */

@@ -93,7 +93,12 @@ export function readOwnBytes(path: string, kind: InputKind = 'stateFile'): Buffe
 
 /** As {@link readOwnFile} for a file of the operator, to which a link may lead. */
 export function readRegularFile(path: string, kind: InputKind = 'stateFile'): string {
-  return closing(openRegular(path, O_RDONLY), (fd) => decodeText(readDescriptor(fd, path, kind)))
+  return decodeText(readRegularBytes(path, kind))
+}
+
+/** As {@link readRegularFile}, without decoding. */
+export function readRegularBytes(path: string, kind: InputKind): Buffer {
+  return closing(openRegular(path, O_RDONLY), (fd) => readDescriptor(fd, path, kind))
 }
 
 /** As {@link readRegularFile}, but reads only the last `bytes` of a longer file. */

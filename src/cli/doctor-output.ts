@@ -43,7 +43,10 @@ export function summaryOf({ findings, strict }: DoctorReport) {
 /** The fields of `-o json`. */
 export function doctorData(report: DoctorReport) {
   const { at, findings, peers, peersNotProbed } = report
-  return { at, ...summaryOf(report), findings, peers, peersNotProbed }
+  const { sign, sentence, next, lead } = diagnosisOf(report)
+  // `finding` is the index of the finding that the verdict rests on.
+  const verdict = { sign, sentence, next, finding: lead && findings.indexOf(lead) }
+  return { at, ...summaryOf(report), verdict, findings, peers, peersNotProbed }
 }
 
 /** In the order of the output. */
@@ -52,7 +55,7 @@ const PROBLEMS: readonly Severity[] = ['error', 'unseen', 'warning']
 /** The verdict and the next step, then the other findings. With `verbose` these are all findings. */
 export function doctorText(report: DoctorReport, terminal: Terminal, verbose: boolean): string {
   const problems = inOrder(problemsOf(report.findings))
-  const diagnosis = diagnoseHost(withStoreFirst(problems, report), report.silentHosts, countChecks(report.findings))
+  const diagnosis = diagnosisOf(report)
   const shown = [...problems, ...report.findings.filter(({ isAlwaysShown }) => isAlwaysShown)]
   const findings = verbose ? inOrder(report.findings) : shown.filter((finding) => finding !== diagnosis.lead)
   const lines = findings.map((finding, index) => {
@@ -63,6 +66,11 @@ export function doctorText(report: DoctorReport, terminal: Terminal, verbose: bo
   const opening = diagnosisText(diagnosis, terminal) + (verbose ? '' : leadText(diagnosis, terminal))
   const closing = problems.length === 0 ? '' : paragraph(closingLine(report), terminal)
   return [opening, lines.join(''), peersText(report, terminal), closing].filter(Boolean).join('\n')
+}
+
+function diagnosisOf(report: DoctorReport): DoctorDiagnosis {
+  const problems = inOrder(problemsOf(report.findings))
+  return diagnoseHost(withStoreFirst(problems, report), report.silentHosts, countChecks(report.findings))
 }
 
 /** The daemon's warning about a store that is away only points to the warning of the store, which has the remedy. */

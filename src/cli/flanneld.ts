@@ -7,6 +7,7 @@ import type { GivenFlags } from '../config/flag-values.ts'
 import { runningFlannel } from '../model/instances/flanneld-process.ts'
 import { listInstances } from '../model/instances/registry.ts'
 import type { NodeView } from '../tools/doctor/node-view.ts'
+import { readPodCrash } from '../tools/doctor/pod-log.ts'
 import type { FlanneldView } from '../tools/flanneld/view.ts'
 import type { OutputForm } from './usage/result.ts'
 
@@ -37,7 +38,7 @@ export async function askFlanneld(given: GivenFlags = new Map()): Promise<Flanne
 /** Returns the view of flanneld if the command is about it, else `ours`. @throws FlanneletteError as {@link askFlanneld} */
 export async function chooseView(ours: NodeView, flags: DiagnosisFlags, given?: GivenFlags): Promise<NodeView> {
   if (flags.flanneld) return askFlanneld(given)
-  const program = ours.alive || flags.stateDir !== undefined ? undefined : runningFlannel()
+  const program = ours.alive || flags.stateDir !== undefined ? undefined : (runningFlannel() ?? crashedFlanneld())
   if (program === undefined || (await listInstances()).length > 0) return ours
   const hasRunOurs = ours.status !== null || ours.statusProblem !== null || ours.peers.length > 0
   if (hasRunOurs || flags.output !== 'text') {
@@ -50,9 +51,13 @@ export async function chooseView(ours: NodeView, flags: DiagnosisFlags, given?: 
   return askFlanneld(given)
 }
 
+function crashedFlanneld(): 'flanneld' | undefined {
+  return readPodCrash()?.program === 'flanneld' ? 'flanneld' : undefined
+}
+
 /** Returns the error of a command that has found no daemon, with the command that works if this node runs flanneld. */
 export function withFlanneldRemedy(error: unknown, command: 'doctor' | 'nodes'): unknown {
-  const program = runningFlannel()
+  const program = runningFlannel() ?? crashedFlanneld()
   if (program === undefined || !(error instanceof FlanneletteError)) return error
   const remedy = `this node runs ${program}: ${shellCommand('flannelette', command, '--flanneld')}`
   return new FlanneletteError(error.code, error.message, { remedy, retryable: error.retryable, cause: error })

@@ -7,7 +7,7 @@ import { type LinkInfo, parseIpJson, showJson } from './ip.ts'
 import { namesIn } from './reservations.ts'
 import { namespacesDirectory, withOwnNamespaces } from './user-namespace.ts'
 
-export interface PodEnd {
+interface PodEnd {
   /** The path of the namespace. */
   readonly netns: string
   readonly link: LinkInfo
@@ -28,15 +28,18 @@ export function inPodNamespace(netns: string, argv: readonly string[]): string[]
   return withOwnNamespaces(['nsenter', `--net=${netns}`, ...argv])
 }
 
-/** Leaves out a port whose pod has ended, or whose namespace this process may not enter. Never rejects. */
-export async function readPodEnds(ports: readonly LinkInfo[], where: InNamespace): Promise<Map<LinkInfo, PodEnd>> {
+/** An end lacks its link if the pod has ended, or if this process may not enter its namespace. Never rejects. */
+export async function readPodEnds(
+  ports: readonly LinkInfo[],
+  where: InNamespace,
+): Promise<Map<LinkInfo, Partial<PodEnd>>> {
   const named = await showJson<{ name: string; id?: number }>('ip', ['netns', 'list'], where).catch(() => [])
   const paths = new Map(named.map(({ id, name }) => [id, join(NAMED_NAMESPACES, name)]))
   const [ofNamed, ofUnnamed] = await Promise.all([
     readLinks([...new Set(ports.flatMap((port) => paths.get(port.link_netnsid) ?? []))]),
     readLinks(ports.every((port) => paths.has(port.link_netnsid)) ? [] : unnamedNamespaces()),
   ])
-  const ends = new Map<LinkInfo, PodEnd>()
+  const ends = new Map<LinkInfo, Partial<PodEnd>>()
   for (const port of ports) {
     const path = paths.get(port.link_netnsid)
     const candidates = path === undefined ? ofUnnamed : ofNamed.filter(({ netns }) => netns === path)
@@ -46,6 +49,7 @@ export async function readPodEnds(ports: readonly LinkInfo[], where: InNamespace
     // A pod of a nested node may have the same two indexes, but it is not a container of this host's Docker.
     const end = matches.length === 1 ? matches[0] : matches.find(({ netns }) => netns.startsWith(DOCKER_NAMESPACES))
     if (end !== undefined) ends.set(port, end)
+    else if (path !== undefined) ends.set(port, { netns: path })
   }
   return ends
 }

@@ -42,7 +42,13 @@ export async function readPodPorts(links: readonly LinkInfo[], where: InNamespac
   const names = readPodNames()
   return ports.map((port) => {
     const { netns, link: podLink } = ends.get(port) ?? {}
-    return { port, podLink, netns, addresses: globalAddresses(podLink), name: nameOf(port, netns, names) }
+    return {
+      port,
+      podLink,
+      netns: podLink && netns,
+      addresses: globalAddresses(podLink),
+      name: nameOf(port, netns, names),
+    }
   })
 }
 

@@ -32,8 +32,8 @@ export function whyCommand({ out, err }: Writers, exit: (code: number) => void):
       unreachable: 'there is no status of a daemon',
       notPermitted: 'not permitted',
     })
-    .argument('<from>', 'source: an address, the name of a node, or a pod of a lab')
-    .argument('<to>', 'destination: an address, the name of a node, or a pod of a lab')
+    .argument('<from>', 'source: an address, or the name of a node or of a pod of this node or lab')
+    .argument('<to>', 'destination: an address, or the name of a node or of a pod of this node or lab')
     .option('--tcp <port>', 'a TCP connection to this port, in place of a ping', wholeNumber)
     .addOption(new Option('--udp <port>', 'a UDP datagram to this port').argParser(wholeNumber).conflicts('tcp'))
     .option('--size <bytes>', 'bytes of the IP packet with its headers, in both directions', wholeNumber)

@@ -1,5 +1,5 @@
 // A lease in the status document: text and ISO 8601 in place of numbers.
-import { formatIpv6, formatMac, formatPrefix } from '../../../dataplane/index.ts'
+import { formatAddress, formatIpv6, formatMac, formatPrefix } from '../../../dataplane/index.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
 import { type HostNames, hostNameOf } from '../lease/holder.ts'
 import { identityInWords, type Lease, nameOf, tunnelFor } from '../lease/lease.ts'
@@ -21,6 +21,8 @@ export interface LeaseStatus {
   readonly revision: number
   /** Name of the Kubernetes Node; absent with other stores. */
   readonly nodeName?: string
+  /** The InternalIP and ExternalIP addresses of that Node; absent if the lease publishes them all. */
+  readonly nodeAddresses?: readonly string[]
   /** With other stores, the name that the host has published; absent without one, as for flanneld. Not unique. */
   readonly hostName?: string
 }
@@ -44,10 +46,20 @@ export const leaseStatus = memoizeByObject((lease: Lease): LeaseStatus => {
   }
 })
 
-/** The field that names the holder of a lease in a status; no field for a holder without a name. */
-export function nameField(lease: Lease, hostNames?: HostNames): Pick<LeaseStatus, 'nodeName' | 'hostName'> {
-  const { nodeName } = lease
-  if (nodeName !== undefined) return { nodeName }
+/** The fields that name the holder of a lease in a status; no field for a holder without a name. */
+export function nameField(
+  lease: Lease,
+  hostNames?: HostNames,
+): Pick<LeaseStatus, 'nodeName' | 'nodeAddresses' | 'hostName'> {
+  const { nodeName, nodeAddresses = [], attributes } = lease
+  if (nodeName !== undefined) {
+    // A Node may have an IPv6 address while the overlay has no IPv6.
+    const isUnpublished = (address: number | bigint) =>
+      address !== (typeof address === 'bigint' ? (attributes.publicIpv6 ?? address) : attributes.publicIp)
+    return nodeAddresses.some(isUnpublished)
+      ? { nodeName, nodeAddresses: nodeAddresses.map(formatAddress) }
+      : { nodeName }
+  }
   const hostName = hostNameOf(lease, hostNames)
   return hostName === undefined ? {} : { hostName }
 }

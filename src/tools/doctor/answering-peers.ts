@@ -18,6 +18,11 @@ export function withProbeAnswers(facts: Facts): Facts {
   return { ...facts, view: { ...facts.view, peers } }
 }
 
+export function silentPeers(facts: Facts): PeerView[] {
+  const answers = answersBy('publicIp', facts)
+  return facts.view.peers.filter(({ publicIp }) => answers.get(publicIp) === false)
+}
+
 export function hasAnsweredProbe(facts: Facts): boolean {
   return [...answersBy('subnet', facts).values()].includes(true)
 }

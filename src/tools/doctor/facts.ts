@@ -19,6 +19,7 @@ import type { LargePacketProbe } from './ping/large-packets.ts'
 import type { MatrixRow } from './ping/peer-matrix.ts'
 import type { PeerStep } from './ping/peer-steps.ts'
 import type { PodSourceProbe } from './ping/pod-source.ts'
+import type { PodCrash } from './pod-log.ts'
 import type { ReservationFolder } from './read-reservations.ts'
 
 /** A value of the host, or the reason for which it could not be read. */
@@ -140,6 +141,10 @@ export interface Facts extends PartlyReadHost {
   /** The pod networks of the other daemons of this host. */
   readonly foreignNetworks?: readonly Prefix[]
   readonly subnetFilePath: string
+  /** Read only while no daemon runs. */
+  readonly podCrash?: PodCrash | null
+  /** The addresses of silent peers' Nodes that answer a ping. */
+  readonly answeringNodeAddresses?: readonly string[] | null
   /** Text of subnet.env, `null` when there is none. */
   readonly subnetFile: Reading<string | null>
   /** Container engine options made from subnet.env; `null` when there is no such file. */

@@ -1,5 +1,6 @@
 // The output of `flannelette doctor`: findings, each with a severity, one sentence and a remedy.
 import { namedFew } from '../../base/text.ts'
+import type { HopPlace } from '../why/hops/hop.ts'
 
 /**
  * `ok`: checked and fine. `note`: worth knowing, nothing to do. `unseen`: could not be checked; the sentence says why.
@@ -21,6 +22,8 @@ export interface Finding {
   readonly isAlwaysShown?: true
   /** Possible causes that doctor cannot tell apart, the likeliest first, each with its test. */
   readonly guesses?: readonly string[]
+  /** Where on this host packets stop, if the name of the check does not tell. */
+  readonly place?: HopPlace | undefined
   /** Checks whose errors explain this finding; explain.ts replaces them by `explainedBy`. */
   readonly causes?: readonly string[]
 }

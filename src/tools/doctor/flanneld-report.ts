@@ -9,7 +9,7 @@ export type BlockedAt = 'device' | 'route' | 'neighbour' | 'fdb' | 'lease' | 'ma
 
 export interface FlanneldFinding extends Finding {
   /** The check of `doctor` that reports it. */
-  readonly check: 'daemon' | 'store' | 'lease' | 'overlay-device' | 'peer-routes'
+  readonly check: 'daemon' | 'store' | 'lease' | 'subnet-file' | 'overlay-device' | 'peer-routes'
   /** Present if it stops packets between this node and that subnet. */
   readonly blocks?: { readonly subnet: string; readonly at: BlockedAt }
 }

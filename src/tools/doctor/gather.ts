@@ -25,7 +25,9 @@ import { inUseBy, listInstances } from '../../model/instances/registry.ts'
 import { readSubnetText } from '../../model/state/subnet-file.ts'
 import { droppedPackets } from '../../model/status/drop-counts.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
+import { silentPeers } from './answering-peers.ts'
 import type { CniConfig, Facts, ManagedDevice, ModuleSupport, PortSocket, Reading } from './facts.ts'
+import { pingNodeAddresses } from './node-addresses.ts'
 import { FLOW_PARTS, routeHostFlows } from './node-flows.ts'
 import { askNodeView, type NodeView, socketAnswers } from './node-view.ts'
 import { pathOriginOf, pathsTo } from './path.ts'
@@ -34,6 +36,7 @@ import { askPeers, askSilentPeers } from './ping/peer-matrix.ts'
 import { askPeerSteps, withFlows } from './ping/peer-steps.ts'
 import { probePodSources } from './ping/pod-source.ts'
 import { networkProbes, readPathOrigin } from './ping/probes.ts'
+import { readPodCrash } from './pod-log.ts'
 import { readCniPlugins } from './read-cni-plugins.ts'
 import { readOptionsFile } from './read-options-file.ts'
 import { readReservations } from './read-reservations.ts'
@@ -100,7 +103,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   // After the counters were read: otherwise these packets would count as traffic of pods.
   const largePackets = probesSomePeers ? await readHere(() => askForLargePackets(view)) : null
   const start = (await readFor('start', 'the next start', async () => options.readNextStart?.(pid))) ?? undefined
-  return {
+  const facts: Facts = {
     ...host,
     ...system,
     ...network,
@@ -124,6 +127,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
       ? null
       : await readFor('kernel-features', 'trial of the kernel', () => tryKernelFor(view, start)),
     foreignNetworks: (await readFor('bridge-address', 'other daemons', () => readForeignNetworks(pid))) ?? [],
+    podCrash: view.alive ? null : readPodCrash(),
     subnetFilePath: options.subnetFile,
     subnetFile: await attemptRead(async () => readIfPresent(options.subnetFile)),
     engineOptions: await readFor('engine-options', 'engine options', async () =>
@@ -139,6 +143,8 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     optionsFile: await readUnitOptions(options, view, pid),
     failures,
   }
+  const pingSilent = () => pingNodeAddresses(silentPeers(facts))
+  return { ...facts, answeringNodeAddresses: await readFor('peer-address', 'probes of Nodes', pingSilent) }
 }
 
 /** The status of a daemon does not say whether it uses nftables; its conditions say what it lacks. */

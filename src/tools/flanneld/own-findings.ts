@@ -2,17 +2,20 @@
 import { containsPrefix, formatAddress, formatMac, formatPrefix, samePrefix } from '../../../dataplane/index.ts'
 import { linkSetCommand } from '../../base/shell-command.ts'
 import { holderOf, tunnelFor } from '../../model/lease/lease.ts'
+import { hasOnlyOptions } from '../../model/state/options-in-subnet-file.ts'
 import { commandsOf } from '../../model/status/launch.ts'
 import { error, type Finding, ok, unreadable, warning } from '../doctor/finding.ts'
 import type { FlanneldFinding } from '../doctor/flanneld-report.ts'
+import { crashFinding } from '../doctor/pod-log.ts'
 import { addressesOfLink, type Evidence } from './evidence.ts'
 import type { FamilyOverlay, FlanneldNode } from './node.ts'
+import { pluginProblem } from './plugin-reading.ts'
 
 /** VirtualBox and QEMU give this address to the NAT interface of every guest. */
 const NAT_GUEST_ADDRESS = '10.0.2.15'
 
 export function ownFindings(evidence: Evidence, node: FlanneldNode | null): FlanneldFinding[] {
-  const ofProcess = [processFinding(evidence, node), ...storeFindings(evidence)]
+  const ofProcess = [processFinding(evidence, node), ...storeFindings(evidence), ...subnetFileFindings(evidence)]
   if (node === null) return ofProcess
   return [
     ...ofProcess,
@@ -22,10 +25,11 @@ export function ownFindings(evidence: Evidence, node: FlanneldNode | null): Flan
   ]
 }
 
-function processFinding({ settings, store }: Evidence, node: FlanneldNode | null): FlanneldFinding {
+function processFinding({ settings, store, crash }: Evidence, node: FlanneldNode | null): FlanneldFinding {
   const { pid, launch, subnetFile } = settings
   const { log, start } = commandsOf(launch)
   const check = 'daemon'
+  if (crash && (pid === null || node === null)) return { check, ...crashFinding(crash) }
   if (node === null) {
     const message = `${launch.program} ${pid === null ? 'does not run, and' : 'runs, but'} has written no subnet to ${subnetFile}`
     const needs =
@@ -44,6 +48,16 @@ function storeFindings({ store }: Evidence): FlanneldFinding[] {
   const message = `whether routes, ARP and FDB agree with the leases: ${store.problem}`
   const remedy = 'check that the store answers, or name it: set FLANNELD_KUBECONFIG_FILE or FLANNELD_ETCD_ENDPOINTS'
   return [{ check: 'store', ...unreadable(message, remedy) }]
+}
+
+/** Docker's options alone are no input of the CNI plugin. */
+function subnetFileFindings({ settings, subnetBytes, subnetText }: Evidence): FlanneldFinding[] {
+  const problem = subnetBytes && !hasOnlyOptions(subnetText) ? pluginProblem(subnetBytes) : null
+  if (problem === null) return []
+  const { subnetFile, launch } = settings
+  const remedy = `let ${launch.program} write the file again: ${commandsOf(launch).restart}`
+  const effect = problem.isRefused ? `refuses ${subnetFile}, so no pod can start` : `misreads ${subnetFile}`
+  return [{ check: 'subnet-file', ...error(`flannel's CNI plugin ${effect}: ${problem.cause}`, remedy) }]
 }
 
 function leaseFindings(evidence: Evidence, node: FlanneldNode, overlay: FamilyOverlay): FlanneldFinding[] {

@@ -4,18 +4,18 @@ import { checkCount } from '../../base/check-count.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { sanitize } from '../../base/text.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
 import { linkWithAddress } from '../../host/links.ts'
+import type { PodPort } from '../../host/pod-ports.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { HOST_PARTS, type HostSnapshot, readHost } from '../../host/snapshot.ts'
-import { nodeNamed } from '../../model/status/node-names.ts'
 import { notSetUp } from '../doctor/flanneld-report.ts'
 import { askNodeView, type NodeView } from '../doctor/node-view.ts'
 import type { Followed } from './hops/hop.ts'
 import type { Recording } from './hops/recording.ts'
 import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
+import { addressOfNode, addressOfPod } from './named-ends.ts'
 import { nodeScope } from './node-scope.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import { followRecording } from './recorded.ts'
@@ -60,13 +60,11 @@ export function packetOf(source: string, destination: string, flags: PacketOptio
   return { family, protocol, state: 'new', source, destination, ...ports, sizeBytes, mayFragment }
 }
 
-/** Returns the address, or the public address of the node with that name. @throws FlanneletteError `usage` */
-function addressOf(word: string, { status, peers }: NodeView, isIpv6: boolean): string {
-  const node = addressIn(word) === null ? nodeNamed(word, [...(status?.lease ? [status.lease] : []), ...peers]) : null
-  const address = addressIn(node ? (isIpv6 && node.publicIpv6) || node.publicIp : word)
-  if (address !== null) return address
-  const remedy = 'give an address, or the name of a node as flannelette status shows it'
-  throw usageError(`"${sanitize(word)}" is not an address`, remedy)
+/** A node comes before a pod of the same name. @throws FlanneletteError `usage` */
+function addressOf(word: string, view: NodeView, pods: readonly PodPort[], isIpv6: boolean): string {
+  const lease = view.status?.lease
+  const subnets = lease ? [lease.subnet, lease.ipv6Subnet ?? lease.subnet] : []
+  return addressIn(word) ?? addressOfNode(word, view, isIpv6) ?? addressOfPod(word, pods, subnets, isIpv6)
 }
 
 /** Reads this node, whose hops get the name. @throws FlanneletteError */
@@ -95,7 +93,7 @@ export function askStack(stack: Stack, packet: ImaginedPacket): Promise<WhyAnswe
   return answerWhy(nodeScope(stack), packet)
 }
 
-/** `from` and `to` are addresses, or names of nodes. `name` is that of this node in the hops. @throws FlanneletteError */
+/** `from` and `to` are addresses, or names of nodes and local pods. `name` is that of this node in the hops. @throws FlanneletteError */
 export async function askNode(
   view: NodeView,
   from: string,
@@ -104,8 +102,12 @@ export async function askNode(
   name?: string,
 ): Promise<WhyAnswer> {
   const isIpv6 = flags[6] === true || [from, to].some((word) => word.includes(':'))
-  const packet = packetOf(addressOf(from, view, isIpv6), addressOf(to, view, isIpv6), flags)
-  const stack = await readNode(view, name)
+  // A wrong question is refused before the host is read, unless it names a pod.
+  const namesPod = [from, to].some((word) => addressIn(word) === null && !addressOfNode(word, view, isIpv6))
+  const started = namesPod && view.status?.node != null ? await readNode(view, name) : null
+  const pods = started?.podPorts ?? []
+  const packet = packetOf(addressOf(from, view, pods, isIpv6), addressOf(to, view, pods, isIpv6), flags)
+  const stack = started ?? (await readNode(view, name))
   const ends = [packet.source, packet.destination]
   // This node may be the gateway between the pod of a peer and an address outside the pod network.
   const mayForward = ends.some((end) => peerHolding(stack, end)) && ends.some((end) => !isInPodNetwork(stack, end))

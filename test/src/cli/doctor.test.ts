@@ -157,6 +157,7 @@ describe("doctor's report", () => {
       findings: [GOOD, BAD],
       peers: null,
       peersNotProbed: null,
+      verdict: expect.objectContaining({ sentence: expect.any(String) }),
     })
   })
 })

@@ -49,7 +49,7 @@ export class FlanneldHost {
   /** flanneld asks etcd for the subnet in this file. */
   writeSubnetFile(number: number): void {
     const lines = ['FLANNEL_NETWORK=10.244.0.0/16', `FLANNEL_SUBNET=10.244.${number}.1/24`, 'FLANNEL_MTU=1450']
-    writeFileSync(this.subnetFile, `${lines.join('\n')}\n`)
+    writeFileSync(this.subnetFile, `${lines.join('\n')}\nFLANNEL_IPMASQ=false\n`)
   }
 
   /** Connects the pod as 10.244.NUMBER.2, as the CNI plugin `bridge` does. */

@@ -25,6 +25,7 @@ import { type Check, type Facts, tunnelPort } from '../facts.ts'
 import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
 import { hasEngine, knownBackend } from '../known-backend.ts'
 import type { PeerView } from '../node-view.ts'
+import { crashFinding } from '../pod-log.ts'
 import { silentTunnel } from './peers.ts'
 
 export const DAEMON_CHECKS: readonly Check[] = [
@@ -41,7 +42,8 @@ export const DAEMON_CHECKS: readonly Check[] = [
   { id: 'duplicate-identity', judge: duplicateIdentity },
 ]
 
-function daemon({ view }: Facts): Finding[] {
+function daemon({ view, podCrash }: Facts): Finding[] {
+  if (podCrash?.program === 'flannelette') return [crashFinding(podCrash)]
   const { status, stateDirectory } = view
   if (status === null) {
     if (view.statusProblem !== null) {

@@ -22,6 +22,15 @@ const OF_OUR_DAEMON: ReadonlySet<string> = new Set([
   ],
 ])
 
+const PLACES = {
+  device: 'tunnel',
+  mac: 'tunnel',
+  lease: undefined,
+  route: 'route',
+  neighbour: 'arp',
+  fdb: 'fdb',
+} as const
+
 const PATH_CAUSES = ['lease', 'peer-routes', 'overlay-device']
 
 /** By check: further checks whose errors explain its findings, because flanneld does not repair what they find. */
@@ -57,7 +66,7 @@ function reportedFor(id: string, { findings }: FlanneldReport): Finding[] {
     .filter(({ check }) => check === id)
     .map(({ check, blocks, ...finding }) => {
       const key = check === 'peer-routes' && blocks ? `${blocks.at} ${finding.remedy}` : finding.message
-      return { key, peer: blocks?.subnet ?? '', finding }
+      return { key, peer: blocks?.subnet ?? '', finding: blocks ? { ...finding, place: PLACES[blocks.at] } : finding }
     })
   return oneForAllPeers(each)
 }
@@ -69,7 +78,6 @@ function remediesOf({ view }: Facts, { program }: FlanneldReport): Readonly<Reco
   return {
     'subnet-file': `${restart}; then restart the pods created meanwhile`,
     'port-owner': `stop any other program on that port, or set another Backend.Port on all nodes; then ${restart}`,
-    'peer-address': `on that peer, ${iface}`,
     'duplicate-identity': `delete the lease or Node of a host that is gone; on hosts with one address, ${iface}; on clones with one MAC, renew /etc/machine-id`,
     'engine-options': 'run mk-docker-opts.sh again, then restart the container engine',
   }

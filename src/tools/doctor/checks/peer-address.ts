@@ -1,20 +1,28 @@
-// Checks whether a silent peer has published an address that does not lead to it.
-import { answersBy } from '../answering-peers.ts'
+// Checks whether this node or a silent peer has published an address that does not lead to it.
+import { hasAnsweredProbe, silentPeers } from '../answering-peers.ts'
 import type { Facts } from '../facts.ts'
 import { error, type Finding, ok, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
+import { ownAddressFinding, peerAddressFinding } from '../node-addresses.ts'
 import { firstHostDoubt, sharedAddressFault } from '../ping/published-address.ts'
 
 export function peerAddresses(facts: Facts): Finding[] {
-  const { status, peers } = facts.view
+  const { status } = facts.view
   if (status === null) return []
-  const answers = answersBy('publicIp', facts)
   const own = facts.links.flatMap(({ addr_info = [] }) => addr_info.map(({ local }) => local))
-  const silent = peers.filter(({ publicIp }) => answers.get(publicIp) === false)
-  const found = silent.flatMap(({ publicIp: peer }): PeerFinding[] => {
+  const silent = silentPeers(facts)
+  const answering = facts.answeringNodeAddresses ?? []
+  const compared = status.lease && { links: facts.links, own: status.lease, program: status.launch?.program, answering }
+  const isCutOff = silent.length > 0 && !hasAnsweredProbe(facts)
+  const ofThisNode = compared && isCutOff ? ownAddressFinding(silent, compared) : null
+  if (ofThisNode !== null) return [{ ...ofThisNode, place: 'nic' }]
+  const found = silent.flatMap((lease): PeerFinding[] => {
+    const peer = lease.publicIp
     if (own.includes(peer)) {
       const { cause, remedy } = sharedAddressFault(peer, status)
       return [{ key: peer, peer, finding: error(cause, remedy) }]
     }
+    const ofNode = compared && peerAddressFinding(lease, compared)
+    if (ofNode !== null) return [{ key: peer, peer, finding: ofNode }]
     // The check `store` has the advice for a store that does not answer.
     const doubt = status.store.reachable ? firstHostDoubt(peer, status) : null
     if (doubt === null) return []

@@ -1,9 +1,11 @@
 // Signs that a peer is silent because the address in its lease is wrong, which no route or firewall rule would mend.
 import { isIP } from 'node:net'
 import { parseIpAddress } from '../../../../dataplane/index.ts'
+import { readHost } from '../../../host/snapshot.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { hasPublicAddress } from '../../../model/status/lease-status.ts'
 import { PUBLISH_STORE_ADDRESS } from '../../../model/status/setup-remedies.ts'
+import { peerAddressFinding, pingNodeAddresses } from '../node-addresses.ts'
 import type { Path } from '../path.ts'
 import { type Outcome, outcome } from './outcome.ts'
 import type { PingRun } from './ping-run.ts'
@@ -23,15 +25,26 @@ export async function withAddressAdvice(
     return outcome('bad', cause, remedy)
   }
   const isSilent = found.verdict === 'bad' && found.averageMs === null
-  const doubt = isSilent ? firstHostDoubt(publicIp, status) : null
+  const doubt = isSilent ? (firstHostDoubt(publicIp, status) ?? (await nodeAddressDoubt(publicIp, status))) : null
   return doubt === null ? found : { ...found, next: `${doubt}. Otherwise ${found.next}` }
 }
 
+async function nodeAddressDoubt(publicIp: string, { peers, lease, launch }: DaemonStatus): Promise<string | null> {
+  const peer = peers.find((node) => node.publicIp === publicIp)
+  if (peer?.nodeAddresses === undefined || lease === null) return null
+  const [{ links }, answering] = await Promise.all([readHost(['links']), pingNodeAddresses([peer])])
+  const finding = peerAddressFinding(peer, { links, answering, own: lease, program: launch?.program })
+  return finding && `${finding.message}: ${finding.remedy}`
+}
+
 /** For a peer that publishes an address of this host, as the guests of Vagrant do. */
-export function sharedAddressFault(publicIp: string, { setupRole }: DaemonStatus): { cause: string; remedy: string } {
+export function sharedAddressFault(
+  publicIp: string,
+  { setupRole, launch }: DaemonStatus,
+): { cause: string; remedy: string } {
   const command =
     setupRole === undefined
-      ? 'start its daemon with --iface NAME'
+      ? `start ${launch?.program ?? 'its daemon'} with ${launch?.program === 'k3s' ? '--flannel-iface' : '--iface'} NAME`
       : 'run there flannelette init --iface NAME, or join --iface NAME if it has joined'
   return {
     cause: `a peer publishes the wrong address: this host has ${publicIp} too`,

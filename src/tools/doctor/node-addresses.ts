@@ -1,0 +1,116 @@
+// Compares the addresses that nodes publish for the tunnel with those of their Kubernetes Nodes. A difference is no fault,
+// because a cluster may have a separate network for the overlay. It only explains why a tunnel is silent.
+import { familyOf } from '../../base/ip-family.ts'
+import { nameOperand, shellCommand } from '../../base/shell-command.ts'
+import { echo } from '../../host/echo.ts'
+import { globalAddresses, linkWithAddress } from '../../host/links.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
+import type { HostSnapshot } from '../../host/snapshot.ts'
+import type { Launch } from '../../model/status/launch.ts'
+import type { LeaseStatus } from '../../model/status/lease-status.ts'
+import { error, type Finding, warning } from './finding.ts'
+
+type NodeLease = Pick<LeaseStatus, 'publicIp' | 'nodeName' | 'nodeAddresses'>
+
+export interface AddressFacts extends Pick<HostSnapshot, 'links'> {
+  readonly own: NodeLease
+  readonly program: Launch['program']
+  /** The result of {@link pingNodeAddresses}. */
+  readonly answering: readonly string[]
+}
+
+const PRIVATE_NETWORKS = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10', 'fc00::/7']
+const MAX_PINGED_PEERS = 4
+
+/** Resolves with the addresses that answer, of those silent peers whose Node has another address than the published one. */
+export async function pingNodeAddresses(silent: readonly NodeLease[]): Promise<string[]> {
+  const peers = silent.filter((peer) => unpublished(peer).length > 0).slice(0, MAX_PINGED_PEERS)
+  const addresses = peers.flatMap((peer) => [peer.publicIp, ...unpublished(peer)])
+  const results = await Promise.all(addresses.map((address) => echo(address, { count: 2, anyAnswer: true })))
+  return addresses.filter((_, index) => results[index]!.received > 0)
+}
+
+/** Explains why no peer answers this node. */
+export function ownAddressFinding(silent: readonly NodeLease[], facts: AddressFacts): Finding | null {
+  const { own, program } = facts
+  const used = linkWithAddress(facts, own.publicIp)
+  // An operator has chosen an address that no interface has, and peers on the same link show that the interface is right.
+  if (used === undefined || silent.some(({ publicIp }) => isOnLink({ links: [used] }, publicIp))) return null
+  for (const address of unpublished(own)) {
+    const link = linkWithAddress(facts, address)
+    if (link === undefined && isPrivate(own.publicIp) && !silent.some(({ publicIp }) => isPrivate(publicIp))) {
+      const message = `this node is behind NAT: it publishes the private address ${own.publicIp}, and its Node also has ${address}`
+      return error(message, natRemedy(own, address))
+    }
+    if (link === undefined || link === used) continue
+    const leadsToPeers = silent.some(({ publicIp }) => isOnLink({ links: [link] }, publicIp))
+    if (leadsToPeers || (!publishesNodeAddress(own) && silent.every(publishesNodeAddress))) {
+      const message = `this node publishes ${own.publicIp} of ${used.ifname}, but its Node has the address ${address} of ${link.ifname}`
+      return error(message, interfaceRemedy(own, address, link.ifname, program))
+    }
+  }
+  return null
+}
+
+/** Explains why the tunnel to one peer is silent. */
+export function peerAddressFinding(peer: NodeLease, facts: AddressFacts): Finding | null {
+  const { publicIp, nodeName } = peer
+  const { own, answering, program } = facts
+  if (nodeName === undefined) return null
+  const others = unpublished(peer)
+  const reached = others.find((address) => answering.includes(address))
+  const address = reached ?? others[0]
+  const mayBeBehindNat = isPrivate(publicIp) && !isOnLink(facts, publicIp) && publishesNodeAddress(peer)
+  const remedy =
+    mayBeBehindNat || address === undefined
+      ? natRemedy(peer, address ?? 'ADDRESS')
+      : interfaceRemedy(peer, address, 'NAME', program)
+  const isPublishedSilent = !answering.includes(publicIp)
+  if (reached !== undefined && isPublishedSilent) {
+    const message = `${nodeName} publishes ${publicIp}, which does not answer, but its Node answers at ${reached}`
+    return error(message, remedy)
+  }
+  if (!publishesNodeAddress(peer) && publishesNodeAddress(own)) {
+    const message = `${nodeName} publishes ${publicIp}, but its Node has the address ${address}`
+    // A peer whose Node is silent too may just be down.
+    if (reached === undefined) return warning(message, `if that node is up, ${remedy}`)
+    return isOnLink(facts, publicIp) ? error(message, remedy) : warning(message, `unless that is intended, ${remedy}`)
+  }
+  if (!mayBeBehindNat || !isPublishedSilent || isPrivate(own.publicIp)) return null
+  const message = `${nodeName} publishes the private address ${publicIp}, which is on no network of this host`
+  return warning(message, `if that node is behind NAT, ${remedy}`)
+}
+
+/** Returns the Node's other addresses in the family of the published one. */
+function unpublished({ publicIp, nodeAddresses = [] }: NodeLease): string[] {
+  return nodeAddresses.filter((address) => address !== publicIp && familyOf(address) === familyOf(publicIp))
+}
+
+function publishesNodeAddress(node: NodeLease): boolean {
+  return unpublished(node).length === 0 || node.nodeAddresses!.includes(node.publicIp)
+}
+
+function isPrivate(address: string): boolean {
+  return PRIVATE_NETWORKS.some((network) => covers(network, address))
+}
+
+function isOnLink({ links }: Pick<HostSnapshot, 'links'>, address: string): boolean {
+  return links.flatMap(globalAddresses).some(({ local, prefixlen }) => covers(`${local}/${prefixlen}`, address))
+}
+
+/** The annotation comes first, because a flag of the DaemonSet would change all nodes. */
+function interfaceRemedy(node: NodeLease, address: string, ifname: string, program: Launch['program']): string {
+  if (program === 'k3s') return `on ${node.nodeName}, start k3s with ${shellCommand('--flannel-iface', ifname)}`
+  const command = annotate(node, familyOf(address) === 'ipv6' ? 'node-public-ipv6' : 'node-public-ip', address)
+  return `choose the interface of ${address}: ${command}; then restart flannel on ${node.nodeName}; or start it with ${shellCommand('--iface', ifname)}`
+}
+
+function natRemedy(node: NodeLease, address: string): string {
+  const name = familyOf(node.publicIp) === 'ipv6' ? 'public-ipv6-overwrite' : 'public-ip-overwrite'
+  return `publish the address that peers reach: ${annotate(node, name, address)}; then restart flannel on ${node.nodeName}; a NAT must forward the port of the tunnel`
+}
+
+function annotate({ nodeName = 'NODE' }: NodeLease, name: string, address: string): string {
+  const assignment = `flannel.alpha.coreos.com/${name}=${address}`
+  return shellCommand('kubectl', 'annotate', '--overwrite', 'node', ...nameOperand(nodeName), assignment)
+}

@@ -25,6 +25,9 @@ export interface Log {
 /** Milliseconds for which repetitions of a line are counted and not written. */
 export const REPEAT_WINDOW_MS = 60_000
 
+/** The count of a line that keeps repeating is written after twice as many windows each time, up to this many. */
+const MAX_COUNTED_WINDOWS = 60
+
 /** Most lines whose repetitions are counted at the same time: messages contain addresses and other free text. */
 const MAX_TRACKED = 256
 
@@ -117,9 +120,12 @@ function emitterOf({ format, level: least, clock, sink, reader }: LogOptions): E
 
 interface Repetition {
   readonly event: string
+  /** Repetitions that are not written yet. */
   count: number
-  readonly timer: Timer
-  flush(): void
+  /** Windows over which they have been counted, including the present one. */
+  windows: number
+  timer?: Timer
+  writeCount(): void
 }
 
 /** Lines of one pair of opposite events within a window. */
@@ -155,14 +161,33 @@ class RepeatLimiter {
     }
     this.#write(level, event, message, fields)
     if (this.#repetitions.size >= MAX_TRACKED) return
-    const flush = () => {
-      const entry = this.#repetitions.get(key)
-      this.#repetitions.delete(key)
-      if (entry === undefined || entry.count === 0) return
-      const times = `${entry.count} more times within ${REPEAT_WINDOW_MS / 1000} s`
+    const writeCount = () => {
+      if (entry.count === 0) return
+      const times = `${entry.count} more times within ${(entry.windows * REPEAT_WINDOW_MS) / 1000} s`
       this.#write(level, event, `${message} (${times})`, { ...fields, repeated: entry.count })
     }
-    this.#repetitions.set(key, { event, count: 0, timer: this.#clock.after(REPEAT_WINDOW_MS, flush), flush })
+    const entry: Repetition = { event, count: 0, windows: 0, writeCount }
+    this.#repetitions.set(key, entry)
+    this.#countWindow(key, entry, 1)
+  }
+
+  /** Counts until a window has no repetition. Each line costs a write to the disk, and an outage may last for days. */
+  #countWindow(key: string, entry: Repetition, dueWindows: number): void {
+    const countBefore = entry.count
+    entry.windows++
+    entry.timer = this.#clock.after(REPEAT_WINDOW_MS, () => {
+      if (entry.count === countBefore) {
+        this.#repetitions.delete(key)
+        entry.writeCount()
+      } else if (entry.windows < dueWindows) {
+        this.#countWindow(key, entry, dueWindows)
+      } else {
+        entry.writeCount()
+        entry.count = 0
+        entry.windows = 0
+        this.#countWindow(key, entry, Math.min(2 * dueWindows, MAX_COUNTED_WINDOWS))
+      }
+    })
   }
 
   /** Writes a line that may repeat. */
@@ -213,10 +238,11 @@ class RepeatLimiter {
   }
 
   #flush(isOver: (entry: Repetition) => boolean): void {
-    for (const entry of [...this.#repetitions.values()]) {
+    for (const [key, entry] of [...this.#repetitions]) {
       if (!isOver(entry)) continue
-      entry.timer.cancel()
-      entry.flush()
+      entry.timer?.cancel()
+      this.#repetitions.delete(key)
+      entry.writeCount()
     }
   }
 }

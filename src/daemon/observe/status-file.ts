@@ -1,11 +1,12 @@
 // The status of a node, and status.json in the state directory, which `flannelette lab status` reads. The file is checked once
-// a second after a change, less often where that takes long, and rewritten when the status changed. On an idle node the checks
-// wait for a signal. Fields are added, never renamed; `version` is incremented by incompatible changes.
+// a second after a change, less often where that takes long, and rewritten as status-writes.ts allows. On an idle node the
+// checks wait for a signal. Fields are added, never renamed; `version` is incremented by incompatible changes.
 
+import { dirname } from 'node:path'
 import { formatAddress, formatMac, formatPrefix } from '../../../dataplane/index.ts'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import type { ChangeSignal } from '../../base/change-signal.ts'
-import type { Clock } from '../../base/clock.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
 import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
 import type { LeaseReport } from '../../model/lease/lease-manager.ts'
@@ -24,8 +25,11 @@ import { type LocalNode, type LocalTunnel, localNetworks, networkFor } from '../
 import type { NodeReport, StoreReport } from '../node/node-report.ts'
 import type { HealthWatch } from './health.ts'
 import { peerStatuses } from './peer-status.ts'
+import { isAwaited, isInMemory, StatusWrites } from './status-writes.ts'
 
 const PERIOD_MS = 1000
+/** Interval at which an idle node with an unwritten status looks for a reader of the file, milliseconds. */
+const READER_POLL_MS = 4000
 
 /** After so many checks without a change or a signal, and so without a packet, the checks slow down to that period. */
 interface Pace {
@@ -140,7 +144,10 @@ export class StatusFile {
   #pace = POLLED
   #isSlow = false
   #signals: Watch | undefined
+  readonly #writes = new StatusWrites()
   #last = ''
+  #isUnwritten = false
+  #readerPoll: Timer | undefined
   #lastCheckMs = 0
   #checksSinceChange = 0
   #loop: Reconciler | null = null
@@ -172,29 +179,55 @@ export class StatusFile {
 
   async #check(): Promise<CheckResult> {
     const start = this.#clock.bootMs()
-    this.write()
+    this.#update((status) => this.#isDue(status))
     const tookMs = this.#clock.bootMs() - start
     // A single slow check is a process that was suspended, not a large cluster.
     const costMs = Math.min(tookMs, this.#lastCheckMs)
     this.#lastCheckMs = tookMs
     this.#isSlow = this.#checksSinceChange++ >= this.#pace.afterChecks
+    this.#awaitReader()
     const periodMs = this.#isSlow ? this.#pace.periodMs : PERIOD_MS
     return { retryInMs: Math.max(periodMs, costMs / LARGEST_SHARE) }
   }
 
-  /** Writes the file if anything but the time differs. A failure is ignored: the next check tries again. */
+  #awaitReader(): void {
+    this.#readerPoll?.cancel()
+    if (!this.isIdle || !this.#isUnwritten) return
+    this.#readerPoll = this.#clock.after(READER_POLL_MS, () => {
+      if (isAwaited(this.#path)) this.write()
+      this.#awaitReader()
+    })
+  }
+
+  /** A lab shows the counters of the file, and so may a script that polls it. */
+  #isDue(status: DaemonStatus): boolean {
+    if (status.launch?.by === 'lab' || isInMemory(dirname(this.#path)) || isAwaited(this.#path)) return true
+    return this.#writes.isDue(status, this.#clock.bootMs())
+  }
+
+  /** Writes the file if anything but the time differs. */
   write(): void {
+    this.#update(() => true)
+  }
+
+  /** A failure is ignored: the next check tries again. */
+  #update(isDue: (status: DaemonStatus) => boolean): void {
     try {
       const status = this.#status()
       this.#pace = this.#changes === undefined ? POLLED : paceOf(status)
       const { since, ...rest } = status
       const text = JSON.stringify(rest, null, 2)
-      if (text === this.#last) return
-      this.#checksSinceChange = 0
+      if (text !== this.#last) {
+        this.#last = text
+        this.#isUnwritten = true
+        this.#checksSinceChange = 0
+      }
+      if (!this.#isUnwritten || !isDue(status)) return
       // Serialized once: with ten thousand peers it is megabytes.
       const content = `{\n  "since": ${JSON.stringify(since)},${text.slice(1)}\n`
       writeFileAtomically(this.#path, content, { mode: 0o644, durable: false })
-      this.#last = text
+      this.#isUnwritten = false
+      this.#writes.record(status, content.length, this.#clock.bootMs())
     } catch {
       this.#pace = POLLED
       this.#last = ''
@@ -204,6 +237,7 @@ export class StatusFile {
   /** Leaves the file to another daemon. */
   release(): void {
     this.#signals?.stop()
+    this.#readerPoll?.cancel()
     this.#isSlow = false
     void this.#loop?.stop()
   }

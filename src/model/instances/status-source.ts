@@ -23,8 +23,13 @@ export interface StatusLocation {
 
 /** @throws FlanneletteError `daemon-unreachable` if there is neither a daemon nor a status file */
 export async function findStatus(location: StatusLocation): Promise<StatusFound> {
-  const last = orNull(() => readStatusFile(location.stateDirectory))
-  const socket = location.apiSocket ?? (await locateSocket(location.stateDirectory, last?.pid ?? null))
+  const { stateDirectory } = location
+  // The file is read only where it is needed, because the daemon writes it again after each read.
+  const readLast = () => orNull(() => readStatusFile(stateDirectory))
+  const socket =
+    location.apiSocket ??
+    (await instanceOf(stateDirectory))?.apiSocket ??
+    apiSocketOf(readLast()?.pid ?? null, stateDirectory)
   try {
     return { isLive: true, status: await askStatus(socket) }
   } catch (error) {
@@ -33,6 +38,7 @@ export async function findStatus(location: StatusLocation): Promise<StatusFound>
       const remedy = 'use the version of flannelette that the daemon has'
       throw new FlanneletteError('daemon-unreachable', `the answer of ${socket} ${error.message}`, { remedy })
     }
+    const last = readLast()
     if (last !== null) return { isLive: false, status: last }
     const message = `no daemon answers at ${socket}`
     const remedy = 'start it (flannelette init, join or run), or give its directory with --state-dir'

@@ -105,6 +105,19 @@ describe('a repeated warning', () => {
     expect(JSON.parse(written[1]!)).toMatchObject({ repeated: 418, msg: 'no answer (418 more times within 60 s)' })
   })
 
+  test('that lasts costs a line an hour, and is written at once when it returns after a pause', async () => {
+    const { log, written, clock } = make('json')
+    for (let round = 0; round < 2 * 183; round++) {
+      log.warn('store-call-failed', 'no answer')
+      await clock.advance(REPEAT_WINDOW_MS / 2)
+    }
+    expect(written.slice(1).map((line) => JSON.parse(line).repeated)).toEqual([1, 4, 8, 16, 32, 64, 120, 120])
+    expect(written.at(-1)).toContain('120 more times within 3600 s')
+    await clock.advance(REPEAT_WINDOW_MS)
+    log.warn('store-call-failed', 'no answer')
+    expect(JSON.parse(written.at(-1)!).msg).toBe('no answer')
+  })
+
   test('that comes once in a window is written as it is, with no count behind it', async () => {
     const { log, written, clock } = make('json')
     for (let round = 0; round < 3; round++) {

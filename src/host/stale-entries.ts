@@ -18,8 +18,9 @@ import { isOurDevice } from './ownership.ts'
 import { deleteBlackhole } from './routes/blackhole-route.ts'
 import { lostRoutesClause } from './routes/host-routing.ts'
 import { liesWithin } from './routes/network-overlap.ts'
-import { deleteRoute, isOurPeerRoute, isOurRoute, ROUTE_PROTOCOL } from './routes/route-entry.ts'
-import { guardMetric } from './underlay/guard-routes.ts'
+import { readPolicyRules } from './routes/policy-rules.ts'
+import { deleteRoute, isOurPeerRoute, metricOf, ROUTE_PROTOCOL } from './routes/route-entry.ts'
+import { guardCommands, guardTable, guardTableOf, NO_GUARDS, readGuardRoutes } from './underlay/guard-table.ts'
 
 export interface StaleEntries extends Removals {
   /** Commands that remove the entries, in this order: rules, routes, devices. */
@@ -41,19 +42,18 @@ const NOTHING: InUse = { instances: new Set(), devices: new Set(), networks: [] 
 
 /** Finds stale entries and changes nothing. @throws FlanneletteError `host-command`, `not-permitted` */
 export async function findStaleEntries(where: InNamespace = {}, inUse = NOTHING): Promise<StaleEntries> {
-  const [rules, links, routes] = await Promise.all([
+  const [rules, links, routes, guards] = await Promise.all([
     firewallRemovals(where, inUse.instances),
     showJson<LinkInfo>('ip', ['address', 'show'], where),
     // The daemon writes only the main table. A route with its protocol in another one is the operator's copy.
-    showFamilies<RouteInfo>(['route', 'show'], where),
+    showFamilies<RouteInfo>(['route', 'show', 'proto', `${ROUTE_PROTOCOL}`], where),
+    guardRemovals(where, inUse),
   ])
   const devices = links.filter((link) => isOurDevice(link) && !inUse.devices.has(link.ifname))
-  const usedMetrics = [...inUse.instances].map(guardMetric)
   const unused = routes.filter(
-    ({ dev = '', dst, metric = 0 }) =>
-      !inUse.devices.has(dev) && !liesWithin(inUse.networks, dst) && !usedMetrics.includes(metric),
+    ({ dev = '', dst, type }) => type !== 'unreachable' && !inUse.devices.has(dev) && !liesWithin(inUse.networks, dst),
   )
-  const removals = [...routeRemovals(unused), ...devices.map(({ ifname }) => `link delete dev ${ifname}`)]
+  const removals = [...guards, ...routeRemovals(unused), ...devices.map(({ ifname }) => `link delete dev ${ifname}`)]
   return {
     unlisted: rules.unlisted,
     commands: [...rules.commands, ...removals.map((command) => ({ argv: ['ip', ...command.split(' ')] }))],
@@ -100,6 +100,14 @@ export async function removeStaleRoutes(networks: readonly Prefix[]): Promise<st
 }
 
 function routeRemovals(routes: readonly RouteInfo[]): string[] {
-  const ours = routes.filter(({ protocol }) => isOurRoute(protocol))
-  return ours.map((route) => (route.type === 'blackhole' ? deleteBlackhole(route.dst) : deleteRoute(route)))
+  return routes.map((route) => (route.type === 'blackhole' ? deleteBlackhole(route.dst) : deleteRoute(route)))
+}
+
+async function guardRemovals(where: InNamespace, { instances }: InUse): Promise<string[]> {
+  const [routes, rules] = await Promise.all([readGuardRoutes(where), readPolicyRules(where)])
+  const tables = new Set([...routes.map(metricOf), ...rules.flatMap((rule) => guardTableOf(rule) ?? [])])
+  for (const instance of instances) tables.delete(guardTable(instance))
+  return [...tables].flatMap((table) =>
+    guardCommands(table, { routes: routes.filter(({ metric }) => metric === table), rules }, NO_GUARDS),
+  )
 }

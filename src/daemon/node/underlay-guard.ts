@@ -11,12 +11,23 @@ import { inOneLine } from '../../base/errors.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS, type Watch } from '../../base/reconciler.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
-import { attempt, hostFailureOf } from '../../host/command.ts'
-import { batch, type RouteInfo, readLink, showJson, showSelectedRoutes } from '../../host/ip.ts'
-import { ROUTE_PROTOCOL } from '../../host/routes/route-entry.ts'
-import { type Guard, guardCommand, guardMetric, planGuards, prefixesOf } from '../../host/underlay/guard-routes.ts'
+import { attempt, hostFailureOf, run } from '../../host/command.ts'
+import { batch, type RouteInfo, readLink, showJson } from '../../host/ip.ts'
+import { readPolicyRules } from '../../host/routes/policy-rules.ts'
+import { isVpn } from '../../host/underlay/attachment.ts'
+import { type Guard, planGuards, prefixesOf } from '../../host/underlay/guard-routes.ts'
+import {
+  guardCommands,
+  guardTable,
+  guardTableOf,
+  NO_GUARDS,
+  readGuardRoutes,
+  UNBOUND_SOURCE,
+  type WantedGuards,
+} from '../../host/underlay/guard-table.ts'
 import { ConditionLog } from '../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
+import type { LocalNode } from '../backend/node.ts'
 import type { PolicyRoutingOptions } from './policy-routing.ts'
 
 /** Milliseconds. The interval bounds the back-off. */
@@ -24,7 +35,7 @@ const CHECKS = { intervalMs: 60_000, idleMs: SAFETY_CHECK_MS, restMs: 2000, retr
 
 export class UnderlayGuard {
   readonly #options: PolicyRoutingOptions
-  readonly #instance: number
+  readonly #table: number
   readonly #conditionLog: ConditionLog
   readonly #loop: Reconciler
   readonly #nodeWatch: Watch | undefined
@@ -35,7 +46,7 @@ export class UnderlayGuard {
   constructor(options: PolicyRoutingOptions, instance: number) {
     const { clock, log, watch, changes } = options
     this.#options = options
-    this.#instance = instance
+    this.#table = guardTable(instance)
     this.#conditionLog = new ConditionLog(log)
     this.#loop = new Reconciler({ ...CHECKS, clock, watch, check: () => this.#check() })
     this.#nodeWatch = changes?.watch(() => {
@@ -60,7 +71,14 @@ export class UnderlayGuard {
 
   /** @throws FlanneletteError `host-command` */
   async remove(): Promise<void> {
-    await this.#write(await this.#readGuards(), [])
+    await this.#write(await this.#readGuards(), NO_GUARDS)
+  }
+
+  /** Limits the guards of release 0.5.0, which stop all packets, to these sources. @throws FlanneletteError `host-command` */
+  async narrow(sources: readonly UnderlayAddress[]): Promise<void> {
+    const present = await this.#readGuards()
+    if (!present.some(({ table = 'main' }) => table === 'main')) return
+    await this.#write(present, { prefixes: prefixesOf(present), sources: sources.map(formatAddress) })
   }
 
   async #check(): Promise<CheckResult> {
@@ -77,20 +95,24 @@ export class UnderlayGuard {
 
   async #sync(): Promise<Condition[]> {
     const present = await this.#readGuards()
-    const { node } = this.#options.report()
+    const { node, backend } = this.#options.report()
     if (node === null) return []
     this.#checkedNode = null
     // Packets from an address of a loopback device may leave by any uplink.
     const needsGuards = BACKENDS[node.backend].carrier === 'tunnel' && node.underlayLoopback === undefined
     const addresses = new Set(needsGuards ? node.tunnels.map(({ underlayAddress }) => underlayAddress) : [])
-    const wanted: Guard[] = []
-    for (const address of addresses) wanted.push(...(await this.#plan(node.underlayInterface, address, present)))
-    await this.#write(
-      present,
-      wanted.map(({ prefix }) => prefix),
-    )
+    const planned: Guard[] = []
+    for (const address of addresses)
+      planned.push(...(await this.#plan(node.underlayInterface, address, prefixesOf(present))))
+    const isInVpn = planned.length > 0 && (await this.#isInVpn(node))
+    // WireGuard encrypts its packets, so they may take any route.
+    const wanted = isInVpn || backend.dataplane !== 'wireguard' ? planned : []
+    const sources = [...addresses].map(formatAddress)
+    // New connections to the store must stay in a VPN too. The socket of the raw driver is not bound.
+    if (isInVpn || backend.driver === 'raw') sources.push(UNBOUND_SOURCE)
+    await this.#write(present, { prefixes: wanted.map(({ prefix }) => prefix), sources })
     for (const { prefix, isRouted } of wanted) {
-      if (isRouted || !(await this.#stopsPeer(prefix))) continue
+      if (isRouted || !(await this.#stopsPeer(prefix, [...addresses]))) continue
       return [condition('underlay-unrouted', node.underlayInterface, { prefix: formatPrefix(prefix) })]
     }
     return []
@@ -110,25 +132,36 @@ export class UnderlayGuard {
     return planGuards({ address, link, routes, guards, peers: this.#peerAddresses() })
   }
 
+  /** For an interface that is gone, the rule of an earlier check is the record. */
+  async #isInVpn({ underlayInterface }: LocalNode): Promise<boolean> {
+    const link = await readLink(underlayInterface)
+    if (link !== null) return isVpn(link)
+    const rules = await readPolicyRules()
+    return rules.some((rule) => guardTableOf(rule) === this.#table && rule.src === UNBOUND_SOURCE)
+  }
+
   /** Asks the kernel, because the operator may have routed the prefix over another interface. */
-  async #stopsPeer(prefix: Prefix): Promise<boolean> {
+  async #stopsPeer(prefix: Prefix, sources: readonly UnderlayAddress[]): Promise<boolean> {
     const peer = this.#peerAddresses()?.find((address) => containsAddress(prefix, address))
-    if (peer === undefined) return false
-    const { exitCode } = await attempt(['ip', 'route', 'get', formatAddress(peer)])
+    const source = sources.find((address) => typeof address === typeof peer)
+    if (peer === undefined || source === undefined) return false
+    const { exitCode } = await attempt(['ip', 'route', 'get', formatAddress(peer), 'from', formatAddress(source)])
     return exitCode !== 0
   }
 
-  async #readGuards(): Promise<Prefix[]> {
-    const routes = await showSelectedRoutes(['type', 'unreachable', 'proto', `${ROUTE_PROTOCOL}`])
-    return prefixesOf(routes.filter(({ metric }) => metric === guardMetric(this.#instance)))
+  async #readGuards(): Promise<RouteInfo[]> {
+    return (await readGuardRoutes()).filter(({ metric }) => metric === this.#table)
   }
 
-  async #write(present: readonly Prefix[], wanted: readonly Prefix[]): Promise<void> {
-    const commands = [
-      ...difference(wanted, present).map((prefix) => guardCommand('add', prefix, this.#instance)),
-      ...difference(present, wanted).map((prefix) => guardCommand('delete', prefix, this.#instance)),
-    ]
-    await batch('ip', commands)
+  async #write(routes: readonly RouteInfo[], wanted: WantedGuards): Promise<void> {
+    if (routes.length === 0 && wanted.prefixes.length === 0) return
+    const commands = guardCommands(this.#table, { routes, rules: await readPolicyRules() }, wanted)
+    // A line of a batch cannot select the family, which a rule of IPv6 needs.
+    if (commands.some((command) => command.startsWith('-6'))) {
+      for (const command of commands) await run(['ip', ...command.split(' ')])
+    } else {
+      await batch('ip', commands)
+    }
     for (const command of commands) {
       this.#options.log.info('guard-route', `changed a guard route: ${shellCommand('ip', ...command.split(' '))}`)
     }
@@ -147,9 +180,4 @@ export class UnderlayGuard {
     const addresses = node?.tunnels.map(({ underlayAddress }) => underlayAddress)
     return `${node?.underlayInterface} ${addresses} ${peers.generation}`
   }
-}
-
-function difference(prefixes: readonly Prefix[], others: readonly Prefix[]): Prefix[] {
-  const excluded = new Set(others.map(formatPrefix))
-  return prefixes.filter((prefix) => !excluded.has(formatPrefix(prefix)))
 }

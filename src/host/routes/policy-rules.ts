@@ -6,6 +6,7 @@ import type { InNamespace } from '../command.ts'
 import { ipFamilies, showJson } from '../ip.ts'
 import type { DescribedPacket } from '../packet.ts'
 import { parseDestination } from './network-overlap.ts'
+import { isGuardTable } from './route-entry.ts'
 
 type Range = 'sport' | 'dport' | 'uid'
 
@@ -28,6 +29,7 @@ export interface PolicyRule extends Partial<Readonly<Record<`${Range}${'' | '_st
   readonly table?: string
   /** Routes of the table with a prefix of at most this length are ignored. */
   readonly suppress_prefixlen?: number
+  readonly suppress_ifgroup?: string
   readonly goto?: number
   /** `blackhole`, `unreachable` or `prohibit`. */
   readonly action?: string
@@ -54,9 +56,9 @@ export async function readPolicyRules(where: InNamespace = {}): Promise<PolicyRu
   return (await Promise.all(lists)).flat()
 }
 
-/** Returns whether the rule only selects one of the tables of a host without policy routing. */
+/** Returns whether the rule only selects one of the tables of a host without policy routing, or our guard routes. */
 export function isOrdinary({ table = '' }: PolicyRule): boolean {
-  return ['local', 'main', 'default'].includes(table)
+  return ['local', 'main', 'default'].includes(table) || isGuardTable(table)
 }
 
 /** Returns the rules whose selectors match, in order, without those that a `goto` skips. */

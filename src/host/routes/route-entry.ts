@@ -8,6 +8,15 @@ import type { RouteInfo } from '../ip.ts'
  */
 export const ROUTE_PROTOCOL = 142
 
+/** This plus the number of a daemon on its host is the routing table of its guard routes. */
+export const GUARD_TABLE_BASE = 4_000_000
+
+/** Returns whether a table, as `ip` prints it, is in the range of the guard routes. */
+export function isGuardTable(table: string | undefined): boolean {
+  const instance = Number(table) - GUARD_TABLE_BASE
+  return instance >= 0 && instance < 1000
+}
+
 /** Interface alias (`ip link … alias`) of every device that flannelette creates. */
 export const DEVICE_ALIAS = 'flannelette'
 
@@ -44,8 +53,6 @@ export function verbFor(isOursPresent: boolean): 'replace' | 'add' {
 export function deleteRoute(route: RouteInfo): string {
   const device = route.dev === undefined ? '' : ` dev ${route.dev}`
   const via = route.gateway === undefined ? '' : ` via ${route.gateway}`
-  if (route.type === 'unreachable')
-    return `route delete unreachable ${route.dst} proto ${ROUTE_PROTOCOL} metric ${metricOf(route)}`
   return `route delete ${route.dst}${via}${device} proto ${ROUTE_PROTOCOL}`
 }
 

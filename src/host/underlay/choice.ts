@@ -16,8 +16,10 @@ import { DEVICE_ALIAS } from '../routes/route-entry.ts'
 import { addressObstacle, addressOf, carries, preferredAddress, usableAddresses } from './addresses.ts'
 import {
   DetachedError,
+  followsDefaultRoute,
   isAttachedAsBefore,
   isOnLink,
+  isVpn,
   type LastUnderlay,
   type UnderlayAttachment,
 } from './attachment.ts'
@@ -73,7 +75,7 @@ export interface UnderlayRequest {
   readonly podPrefixes: readonly Prefix[]
   /** The addresses by which peers may know this node; empty for a new node. */
   readonly previous: readonly UnderlayAddress[]
-  /** No route moves the node out of this network. Default: the node is new. */
+  /** No route moves the node out of a VPN, or of a network that flags have chosen. Default: the node is new. */
   readonly last?: LastUnderlay | undefined
   /** Addresses of this host that the operator has put on the Kubernetes Node. Default: none. */
   readonly annotated?: readonly UnderlayAddress[]
@@ -189,7 +191,8 @@ class Choice {
 
   #mayMoveTo(link: LinkInfo, last: LastUnderlay): boolean {
     if (isAttachedAsBefore(link, last)) return true
-    if (last.attachment !== undefined) return last.attachment.flags !== this.#flags
+    if (last.attachment !== undefined)
+      return last.attachment.flags !== this.#flags || followsDefaultRoute(last.attachment)
     // With the state of an earlier release, only the address that the host has joined at shows which network is meant.
     const { ifaceCanReach } = this.#options
     return ifaceCanReach === undefined || isOnLink(link, ifaceCanReach)
@@ -287,7 +290,12 @@ class Choice {
     const [first, ...others] = picked.map(({ best }) => addressOf(best))
     const how = reasons.filter((one) => one !== undefined).join('; ')
     const { ifname: name, mtu: mtuBytes } = egress
-    const attachment = { interface: link.ifname, prefixLength: picked[0]!.best.prefixlen, flags: this.#flags }
+    const attachment = {
+      interface: link.ifname,
+      prefixLength: picked[0]!.best.prefixlen,
+      flags: this.#flags,
+      isVpn: isVpn(link),
+    }
     const addresses = [first!, ...others] as const
     return { link, underlay: { name, addresses, loopback, vrf, mtuBytes, how, passedOver: [], attachment } }
   }

@@ -1,6 +1,6 @@
-// Guard routes keep packets to peers on the underlay interface. When a VPN loses its route, the kernel would send them by the
-// default route, in the clear. A guard is an `unreachable` route to the same prefix with a high metric. It has no effect while
-// any other route to that prefix exists, and it needs no reaction of the daemon, so no packet escapes meanwhile.
+// Guard routes keep the tunnel on the underlay interface. When a VPN loses its route, the kernel would send packets to peers by
+// the default route, in the clear. A guard is an `unreachable` route to the same prefix. It needs no reaction of the daemon, so
+// no packet escapes meanwhile. This file chooses the prefixes, and guard-table.ts the packets.
 import {
   containsAddress,
   containsPrefix,
@@ -11,13 +11,11 @@ import {
 } from '../../../dataplane/index.ts'
 import type { LinkInfo, RouteInfo } from '../ip.ts'
 import { parseDestination } from '../routes/network-overlap.ts'
-import { ROUTE_PROTOCOL } from '../routes/route-entry.ts'
 import { addressOf, usableAddresses } from './addresses.ts'
+import { isVpn } from './attachment.ts'
 
-const BASE_METRIC = 4_000_000
 /** A shorter prefix, such as OpenVPN's 0.0.0.0/1, may hold the server to which the VPN must connect again. */
 const MIN_PREFIX_LENGTH = 10
-const VPN_KINDS: readonly string[] = ['tun', 'wireguard']
 
 /** The host, in the address family of `address`. */
 export interface GuardFacts {
@@ -38,21 +36,12 @@ export interface Guard {
   readonly isRouted: boolean
 }
 
-/** Each daemon of a host has its own metric, by which it recognises its guards. */
-export function guardMetric(instance: number): number {
-  return BASE_METRIC + instance
-}
-
-export function guardCommand(verb: 'add' | 'delete', prefix: Prefix, instance: number): string {
-  return `route ${verb} unreachable ${formatPrefix(prefix)} proto ${ROUTE_PROTOCOL} metric ${guardMetric(instance)}`
-}
-
 /** Returns a guard for the network of the node's address, and one for each peer that has a host route, as with Tailscale. */
 export function planGuards({ address, link, routes, guards, peers }: GuardFacts): Guard[] {
   const unicast = routes.filter(({ type = 'unicast' }) => type === 'unicast')
   // Another table of an ordinary interface serves only some sources. A guard would stop the packets of all others.
-  const isVpn = VPN_KINDS.includes(link?.linkinfo?.info_kind ?? '')
-  const routed = prefixesOf(unicast.filter(({ table = 'main' }) => table === 'main' || isVpn))
+  const usesAllTables = link !== null && isVpn(link)
+  const routed = prefixesOf(unicast.filter(({ table = 'main' }) => table === 'main' || usesAllTables))
   const longestFirst = routed.toSorted((one, other) => other.length - one.length)
   const network = [...longestFirst, ...guards, ...connectedNetworks(link, address)].find(
     (prefix) => prefix.length >= MIN_PREFIX_LENGTH && !isHost(prefix) && containsAddress(prefix, address),

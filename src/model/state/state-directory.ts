@@ -60,7 +60,7 @@ export function lastUnderlay({ lease, underlayAddress, attachment }: PersistedLe
   return { address: underlayAddress ?? identityOf(lease.attributes), attachment }
 }
 
-type WrittenAttachment = Readonly<Record<'Interface' | 'PrefixLength' | 'Flags', unknown>>
+type WrittenAttachment = Readonly<Record<'Interface' | 'PrefixLength' | 'Flags' | 'Vpn', unknown>>
 
 type WrittenAddresses = Readonly<Record<'Local' | 'Published', readonly string[]>>
 
@@ -292,12 +292,22 @@ export function warnIfNewer(path: string, text: () => string, log: Log): boolean
 }
 
 function writtenAttachment(attachment: UnderlayAttachment): WrittenAttachment {
-  return { Interface: attachment.interface, PrefixLength: attachment.prefixLength, Flags: attachment.flags }
+  return {
+    Interface: attachment.interface,
+    PrefixLength: attachment.prefixLength,
+    Flags: attachment.flags,
+    Vpn: attachment.isVpn,
+  }
 }
 
-function readAttachment({ Interface, PrefixLength, Flags }: WrittenAttachment): UnderlayAttachment | undefined {
+function readAttachment({ Interface, PrefixLength, Flags, Vpn }: WrittenAttachment): UnderlayAttachment | undefined {
   if (typeof Interface !== 'string' || typeof PrefixLength !== 'number' || typeof Flags !== 'string') return undefined
-  return { interface: Interface, prefixLength: PrefixLength, flags: Flags }
+  return {
+    interface: Interface,
+    prefixLength: PrefixLength,
+    flags: Flags,
+    ...(typeof Vpn === 'boolean' && { isVpn: Vpn }),
+  }
 }
 
 function writtenAddresses({ local, published }: AnnotatedAddresses): WrittenAddresses | undefined {

@@ -97,7 +97,7 @@ add rule ip leaks out oifname "eth0" ip daddr 10.8.0.1 counter'`)
 
   await node.interrupt()
   expect(await host.command('leave --yes')).toMatchObject({ exitCode: 0 })
-  expect(await host.sh('ip route')).not.toContain('unreachable')
+  expect(await host.sh('ip route show table all; ip rule')).not.toMatch(/unreachable|32765:/)
 })
 
 test('a restore on a new host keeps store and tunnel in the VPN of the lost host', async () => {

@@ -5,7 +5,7 @@ import { LATE_LINK_LIMIT_MS } from '../../../../src/daemon/node/late-link.ts'
 import { DetachedError } from '../../../../src/host/underlay/attachment.ts'
 import { ETH0, running, stopped } from '../../../support/host/agent-host.ts'
 
-const VPN = { ...ETH0, name: 'wg0', attachment: { interface: 'wg0', prefixLength: 24, flags: '' } }
+const VPN = { ...ETH0, name: 'wg0', attachment: { interface: 'wg0', prefixLength: 24, flags: '', isVpn: true } }
 const LAST = { address: VPN.addresses[0], attachment: VPN.attachment }
 const DETACHED = new DetachedError(LAST, 'eth0')
 

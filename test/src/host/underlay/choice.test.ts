@@ -46,13 +46,15 @@ const WAITS = /is not usable, and eth0 is in another network; .* --iface eth0/
 test.each([
   ['waits for a missing link', REACH, `10.8.0.2/24 wg0 ${JOINED}`, WAITS],
   ['waits while it runs', `running ${REACH}`, `10.8.0.2/24 wg0 ${JOINED}`, WAITS],
-  ['waits for a link without an address', '', '10.8.0.2/24 wlan0', WAITS],
+  ['waits for a link without an address', REACH, `10.8.0.2/24 wlan0 ${JOINED}`, WAITS],
+  ['follows the default route that has chosen its interface', '', '10.8.0.2/24 wlan0', /^eth0 /],
+  ['follows that route while it runs', 'running', '10.8.0.2/24 wlan0', /^eth0 /],
   ['does not fall back from a name to a route', `iface=wg0 ${REACH}`, `10.8.0.2/24 wg0 --iface wg0 ${JOINED}`, WAITS],
   ['does not take a larger network for its own', '', '192.0.2.130/28 wg0', WAITS],
   ['stays on a link whose route is late', REACH, `172.16.0.1/24 eth2 ${JOINED}`, /^eth2 .*only --iface moves/],
-  ['takes a new address of its own interface', '', '10.8.0.2/24 eth2', /^eth2 172.16.0.1 /],
-  ['follows its interface into another network', '', '10.8.0.2/24 eth0', /^eth0 /],
-  ['takes another interface in the same network', '', '192.0.2.77/24 end0', /^eth0 /],
+  ['takes a new address of its own interface', REACH, `10.8.0.2/24 eth2 ${JOINED}`, /^eth2 172.16.0.1 /],
+  ['follows its interface into another network', REACH, `10.8.0.2/24 eth0 ${JOINED}`, /^eth0 /],
+  ['takes another interface in the same network', REACH, `192.0.2.77/24 end0 ${JOINED}`, /^eth0 /],
   ['moves to an interface that the operator names', `iface=eth0 ${REACH}`, `10.8.0.2/24 wg0 ${JOINED}`, /^eth0 /],
   ['moves when the operator changes the flag', REACH, '10.8.0.2/24 wg0 --iface-can-reach 10.8.0.1', /^eth0 /],
   ['waits with the state of an earlier release', REACH, '10.8.0.2', WAITS],
@@ -63,4 +65,10 @@ test.each([
   const attachment = name ? { interface: name, prefixLength: Number(length), flags: flags.join(' ') } : undefined
   const last = { address: parseIpv4(address!)!, attachment }
   expect(await outcomeOf(`${input} was=${address}`, (...args) => replay('plain', args), last)).toMatch(outcome)
+})
+
+test('a node waits for a VPN of any name that the default route has chosen', async () => {
+  const attachment = { interface: 'office', prefixLength: 24, flags: '', isVpn: true }
+  const last = { address: parseIpv4('10.8.0.2')!, attachment }
+  expect(await outcomeOf('was=10.8.0.2', (...args) => replay('plain', args), last)).toMatch(WAITS)
 })

@@ -27,7 +27,7 @@ function guardsOf(host: Host): string[] {
   } as const
   const planned = planGuards({
     address: parseDestination(local)!.address,
-    link: { ifindex: 3, ifname: 'vpn0', flags: ['UP'], mtu: 1420, linkinfo: { info_kind: kind }, addr_info: [info] },
+    link: { ifindex: 3, ifname: 'link0', flags: ['UP'], mtu: 1420, linkinfo: { info_kind: kind }, addr_info: [info] },
     routes: routes.map((dst) => ({ dst, table })),
     guards: guards.map((text) => parseDestination(text)!),
     peers: peers?.map((text) => parseDestination(text)!.address) ?? null,

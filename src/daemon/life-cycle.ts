@@ -10,6 +10,7 @@ import { awaitHealth, awaitTrial } from './node/inherited-node.ts'
 import type { NodeAgent } from './node/node-agent.ts'
 import { Operations, type ServePage } from './observe/operations.ts'
 import { watchStart } from './rollout/watch-start.ts'
+import type { DeletedPath } from './runtime-folders.ts'
 import type { MeteredStore } from './store/metered-store.ts'
 import { reportReady } from './takeover/detach.ts'
 import { Handover, type SuccessorProcess } from './takeover/handover.ts'
@@ -27,6 +28,8 @@ export interface Setting extends Omit<Context, 'store'> {
   readonly servePage: ServePage
   /** Resolves with the name of the signal that stops the node. */
   readonly signal: Promise<string>
+  /** Resolves when the daemon needs a new sandbox from systemd. */
+  readonly folderDeleted: Promise<DeletedPath>
 }
 
 export interface Daemon extends Setting, Context {
@@ -109,7 +112,7 @@ export async function serve(daemon: Daemon, starting: Promise<void>): Promise<En
   const running = awaitStart(daemon, starting).then(() => restartDue)
   let hasHandedOver = false
   try {
-    const event = await Promise.race([running, agent.lost, signal, handover.done])
+    const event = await Promise.race([running, agent.lost, signal, handover.done, daemon.folderDeleted])
     if (typeof event === 'object' && 'peerPid' in event) {
       hasHandedOver = true
       return await leave(daemon, event)
@@ -117,6 +120,14 @@ export async function serve(daemon: Daemon, starting: Promise<void>): Promise<En
     handover.cancel()
     rollout.dispatch({ type: 'stopped' })
     if (event instanceof FlanneletteError) return EXIT.failed
+    if (typeof event === 'object') {
+      log.warn(
+        'runtime-folder-deleted',
+        `another process deleted ${event.deletedPath}; ending, so that systemd creates it`,
+      )
+      await stopAgent(daemon, 'keep')
+      return EXIT.failed
+    }
     if (event === 'config-changed') {
       // systemd is not told of this stop: the unit stays active, and no unit that requires it ends.
       await stopAgent(daemon, 'keep', STOP_LIMIT_MS.restart)

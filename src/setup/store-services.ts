@@ -15,7 +15,7 @@ import { exclusively, SetupRecord } from './record.ts'
 import { Foreground } from './services/foreground.ts'
 import { KEEPER_SERVICE, type Service, STORE_SERVICE } from './services/service.ts'
 import { hasSystemd, Systemd } from './services/systemd.ts'
-import { isOwnUnit, keeperUnit, storeUnit, unitPath, withCommandOf } from './services/units.ts'
+import { isOwnUnit, keeperUnit, storeUnit, unitPath, withCommandOf, withStoreProtections } from './services/units.ts'
 import { isFurtherMember } from './store/further-member.ts'
 import { type KeeperHost, keepMember } from './store/keeper.ts'
 import { hasStore, STORE_DIRECTORY, storePaths } from './store/layout.ts'
@@ -89,15 +89,15 @@ export function recordMember(record: SetupRecord): void {
   record.commit()
 }
 
-/** The unit names Node by its path, which differs between the packages with and without Node. Other lines stay. */
-async function renewKeeperUnit(record: SetupRecord, systemd: Systemd): Promise<void> {
-  const path = unitPath(KEEPER_SERVICE)
+/** Edits a unit that `init` or `join` has written. */
+async function renewUnit(name: string, record: SetupRecord, edit: (unit: string) => string): Promise<void> {
+  const path = unitPath(name)
   if (kindAt(path) !== 'regular file') return
   const unit = readOwnFile(path)
   if (!isOwnUnit(unit)) return
-  const hasChanged = putFile(record, path, withCommandOf(keeperService(), unit))
+  const hasChanged = putFile(record, path, edit(unit))
   record.commit()
-  if (hasChanged) await systemd.reload()
+  if (hasChanged) await new Systemd().reload()
 }
 
 /** For the package: runs the installed version's keeper on a host with a member, also if an earlier version has set it up. */
@@ -116,8 +116,10 @@ export function upgradeKeeper(): Promise<void> {
       await systemd.reload()
       await systemd.enable(KEEPER_SERVICE)
     } else {
-      await renewKeeperUnit(record, systemd)
+      // The unit names Node by its path, which differs between the packages with and without Node.
+      await renewUnit(KEEPER_SERVICE, record, (unit) => withStoreProtections(withCommandOf(keeperService(), unit)))
     }
+    await renewUnit(STORE_SERVICE, record, withStoreProtections)
     if (!(await systemd.isEnabled(KEEPER_SERVICE))) return
     await systemd.stop(KEEPER_SERVICE)
     await systemd.start({ name: KEEPER_SERVICE })

@@ -9,6 +9,9 @@ export const UNIT_DIRECTORY = '/etc/systemd/system'
 
 const HEADER = '# Written by `flannelette init` or `join`, removed by `leave`. Change it with `systemctl edit`.\n'
 
+/** For etcd and its keeper. Without memory the kernel ends them after containers, and before the daemon. */
+const STORE_PROTECTIONS = ['OOMScoreAdjust=-900', 'SystemCallFilter=@system-service', 'SystemCallErrorNumber=EPERM']
+
 export function unitPath(name: string): string {
   return `${UNIT_DIRECTORY}/${name}.service`
 }
@@ -53,8 +56,11 @@ ProtectHome=yes
 PrivateTmp=yes
 PrivateDevices=yes
 ProtectControlGroups=yes
+# The setting above would make /run writable.
+ReadOnlyPaths=/run
 RestrictSUIDSGID=yes
 RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK
+${STORE_PROTECTIONS.join('\n')}
 
 [Install]
 WantedBy=multi-user.target
@@ -84,6 +90,7 @@ ProtectHome=read-only
 ProtectControlGroups=yes
 RestrictSUIDSGID=yes
 RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK
+${STORE_PROTECTIONS.join('\n')}
 
 [Install]
 WantedBy=multi-user.target
@@ -93,6 +100,12 @@ WantedBy=multi-user.target
 /** Returns the text of a unit with the command line of this service. */
 export function withCommandOf({ argv }: Service, unit: string): string {
   return unit.replace(/^ExecStart=.*$/m, () => `ExecStart=${argv.map(unitWord).join(' ')}`)
+}
+
+/** Adds the settings that an earlier version did not write to the unit of etcd or its keeper. A value of the operator stays. */
+export function withStoreProtections(unit: string): string {
+  const missing = STORE_PROTECTIONS.filter((setting) => !unit.includes(`\n${setting.split('=')[0]}=`))
+  return unit.replace(/^\[Service\]$/m, ['[Service]', ...missing].join('\n'))
 }
 
 /** Returns whether the sandbox of the daemon's unit hides a path. */

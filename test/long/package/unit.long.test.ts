@@ -34,9 +34,6 @@ async function bootedMachine(context: TestContext): Promise<CleanMachine> {
     install flannelette /usr/local/bin
     cp *.service /etc/systemd/system
     install -D -m 644 -t /etc/systemd/system/flanneld.service.d flannelette.conf
-    # Despite ProtectSystem=strict, the systemd of Debian 12 leaves /run writable for this unit.
-    mkdir /etc/systemd/system/flannelette.service.d
-    printf '[Service]\\nReadOnlyPaths=/run\\n' >/etc/systemd/system/flannelette.service.d/run.conf
     systemctl daemon-reload
     test ! -e /run/xtables.lock`)
   return machine

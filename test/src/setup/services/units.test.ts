@@ -3,7 +3,7 @@ import { cpSync } from 'node:fs'
 import { relative } from 'node:path'
 import { expect, test } from 'vitest'
 import type { Service } from '../../../../src/setup/services/service.ts'
-import { nodeUnit, storeUnit } from '../../../../src/setup/services/units.ts'
+import { keeperUnit, nodeUnit, storeUnit, withStoreProtections } from '../../../../src/setup/services/units.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 import { ROOT } from '../../../support/rules/source-tree.ts'
 
@@ -28,4 +28,13 @@ test('etcd runs as its user, without capabilities, and writes only its directory
   const service = { argv: ['etcd'], user: { name: 'etcd' } } as unknown as Service
   const expected = ['User=etcd', 'CapabilityBoundingSet=', 'ProtectSystem=strict', 'ReadWritePaths=/store/member']
   expect(storeUnit(service, '/store/member').split('\n')).toEqual(expect.arrayContaining(expected))
+})
+
+test('etcd and its keeper outlast containers without memory, also with the unit of an earlier version', () => {
+  const service = { argv: ['etcd'], user: null } as unknown as Service
+  for (const unit of [storeUnit(service, '/store/member'), keeperUnit(service), withStoreProtections('[Service]\n')]) {
+    expect(unit).toContain('\nOOMScoreAdjust=-900\nSystemCallFilter=@system-service\nSystemCallErrorNumber=EPERM\n')
+    expect(withStoreProtections(unit)).toBe(unit)
+  }
+  expect(withStoreProtections('[Service]\nOOMScoreAdjust=0\n')).not.toContain('-900')
 })

@@ -11,8 +11,10 @@ import {
   type NetworkOptions,
   type NetworkRemoval,
   type NetworkSetup,
+  OutdatedMtuError,
   PODMAN,
 } from '../../cni/containers/engine-network.ts'
+import { isInEngineUnit } from '../../cni/containers/engine-unit.ts'
 import { removePodmanNetwork, setUpPodmanNetwork } from '../../cni/containers/podman-network.ts'
 import type { ContainerHost } from '../../cni/containers/subnet-share.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../../config/flag-table.ts'
@@ -100,7 +102,14 @@ function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand 
         if (failure !== null) throw failure
         return out(resultText(output, { network: ENGINE_NETWORK, changes }))
       }
-      const setup = await kind.setUp({ subnetFile, stateDirectory }, options)
+      const setup = await kind.setUp({ subnetFile, stateDirectory }, options).catch((error: unknown) => {
+        // An operator who types the command has asked for the new MTU. The unit only has to keep containers working.
+        if (!(error instanceof OutdatedMtuError && isInEngineUnit(kind.engine))) throw error
+        const repetition = shellCommand('flannelette', `${program}-network`)
+        err(`warning: ${error.message}; they keep working; for the new MTU, remove them and run ${repetition}\n`)
+        return null
+      })
+      if (setup === null) return
       const { share, changes } = setup
       report(changes)
       if (changes.length > 0 && !setup.hasFixedRange) err(`${CHANGING_ADDRESSES}\n`)

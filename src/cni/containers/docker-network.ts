@@ -20,6 +20,7 @@ import {
   PODMAN,
   refuseContainers,
   refuseNetworkOf,
+  removeOutdatedNetwork,
   removeUnusedNetwork,
   runEngine,
   whyOutdated,
@@ -55,7 +56,8 @@ export async function setUpDockerNetwork(
     writeFileAtomically(DOCKER.recordFile(host.stateDirectory), '', { mode: 0o644, durable: true })
   }
   if (present === null || outdated !== null) {
-    if (outdated !== null) changes.push(await removeUnusedNetwork(DOCKER, outdated))
+    const differsOnlyInMtu = present !== null && describePresent(present, share.mtuBytes) === wanted
+    if (outdated !== null) changes.push(await removeOutdatedNetwork(DOCKER, outdated, differsOnlyInMtu))
     await runEngine(DOCKER, 'network', 'create', ...options, '--label', `${OWN_LABEL}=true`, ENGINE_NETWORK)
     changes.push(`created the Docker network ${ENGINE_NETWORK} with ${wanted}`)
   }

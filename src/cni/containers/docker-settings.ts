@@ -58,10 +58,10 @@ function familyOptions(families: readonly IpFamily[], majorVersion: number): str
 }
 
 /** Equals {@link describeWanted} unless the network must be created again. */
-export function describePresent({ IPAM, Options }: InspectedNetwork): string {
+export function describePresent({ IPAM, Options }: InspectedNetwork, mtuBytes = Number(Options?.[MTU_OPTION])): string {
   const subnets = (IPAM.Config ?? []).map(({ Subnet }) => Subnet)
   const isOpen = subnets.every((subnet) => Options?.[gatewayModeOption(familyOfSubnet(subnet))] === OPEN_MODE)
-  return describe(subnets, Number(Options?.[MTU_OPTION]), isOpen)
+  return describe(subnets, mtuBytes, isOpen)
 }
 
 export function describeWanted({ subnets, mtuBytes }: SubnetEnv, majorVersion: number): string {

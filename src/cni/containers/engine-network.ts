@@ -113,6 +113,23 @@ export async function removeUnusedNetwork(engine: ContainerEngine, predicate: st
   return `removed the ${engine.name} network ${ENGINE_NETWORK}`
 }
 
+/** Containers keep a network from getting the node's MTU. They still work, because their host fragments or sends ICMP. */
+export class OutdatedMtuError extends FlanneletteError {}
+
+/** Resolves with the change. @throws FlanneletteError `device-busy`, as {@link OutdatedMtuError} if `differsOnlyInMtu` */
+export async function removeOutdatedNetwork(
+  engine: ContainerEngine,
+  why: string,
+  differsOnlyInMtu: boolean,
+): Promise<string> {
+  try {
+    return await removeUnusedNetwork(engine, why)
+  } catch (error) {
+    const isBusy = error instanceof FlanneletteError && error.code === 'device-busy'
+    throw isBusy && differsOnlyInMtu ? new OutdatedMtuError(error.code, error.message, { remedy: error.remedy }) : error
+  }
+}
+
 /** Returns why an existing network must be created again, as a predicate; `null` if it can stay. */
 export function whyOutdated(present: string, wanted: string, lacksFixedRange: boolean): string | null {
   if (present !== wanted) return `has ${present}, and this node needs ${wanted}`

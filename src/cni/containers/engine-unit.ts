@@ -1,7 +1,8 @@
 // The unit that repeats `podman-network` or `docker-network` after each start of the daemon: the node may then have another
 // subnet or MTU, and a boot removes the rules for Podman.
-import { existsSync, rmSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
+import { orNull } from '../../base/or-null.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
 import { attempt, run } from '../../host/command.ts'
 import type { ContainerEngine } from './engine-network.ts'
@@ -20,6 +21,12 @@ const ORDER: Readonly<Record<ContainerEngine['name'], string>> = {
 
 function unitName({ program }: ContainerEngine): string {
   return `flannelette-${program}.service`
+}
+
+/** Returns whether the unit runs this process. A flag would not reach the units that earlier versions have written. */
+export function isInEngineUnit(engine: ContainerEngine): boolean {
+  const cgroups = orNull(() => readFileSync('/proc/self/cgroup', 'utf8')) ?? ''
+  return cgroups.includes(`/${unitName(engine)}\n`)
 }
 
 function hasSystemd(): boolean {

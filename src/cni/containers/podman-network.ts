@@ -22,6 +22,7 @@ import {
   PODMAN,
   refuseContainers,
   refuseNetworkOf,
+  removeOutdatedNetwork,
   removeUnusedNetwork,
   runEngine,
   whyOutdated,
@@ -60,7 +61,8 @@ export async function setUpPodmanNetwork(
   const hasRulesFile = holdsAlready(file, rules)
   // This comes first: containers that keep the network from getting a new MTU still need its rules after a boot.
   if (hasRulesFile) changes.push(...(await restoreRules(rules)))
-  if (outdated !== null) changes.push(await removeUnusedNetwork(PODMAN, outdated))
+  const differsOnlyInMtu = hasRulesFile && present !== null && describeNetwork(present, share.mtuBytes) === wanted
+  if (outdated !== null) changes.push(await removeOutdatedNetwork(PODMAN, outdated, differsOnlyInMtu))
   if (!hasRulesFile) {
     writeFileAtomically(file, rules, { mode: 0o644, durable: true })
     changes.push(`wrote ${file}: packets to other pods keep their source address`)
@@ -151,9 +153,9 @@ async function inspectNetwork(): Promise<InspectedNetwork | null> {
   return JSON.parse(await runEngine(PODMAN, 'network', 'inspect', ENGINE_NETWORK))[0]
 }
 
-function describeNetwork({ subnets = [], options }: InspectedNetwork): string {
+function describeNetwork({ subnets = [], options }: InspectedNetwork, mtuBytes = Number(options?.mtu)): string {
   return describeShare(
     subnets.map(({ subnet }) => subnet),
-    Number(options?.mtu),
+    mtuBytes,
   )
 }

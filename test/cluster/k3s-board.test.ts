@@ -28,7 +28,13 @@ test("every path works after the steps and after a reboot, and the undo gives th
     await board.run('flannelette doctor')
   }
 
-  for (const number of [1, 2, 3]) await board.run(page.commands('Change only the board', number))
+  for (const number of [1, 2]) await board.run(page.commands('Change only the board', number))
+  await board.run('echo NODE_NAME=other >>/etc/default/flannelette')
+  const misnamed = await board.attempt(page.commands('Change only the board', 3))
+  expect(misnamed.exitCode).not.toBe(0)
+  expect(misnamed.stdout).toMatch(/the Node other does not exist.*NODE_NAME/s)
+  await board.run('sed -i /^NODE_NAME=/d /etc/default/flannelette; systemctl stop flannelette')
+  await board.run(page.commands('Change only the board', 3))
   await expectServedByFlannelette()
 
   await rebootBoard(cluster(), board)

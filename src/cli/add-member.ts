@@ -2,8 +2,10 @@
 import { isIP } from 'node:net'
 import { basename, resolve } from 'node:path'
 import { shellCommand } from '../base/shell-command.ts'
+import { terminalOf } from '../base/terminal.ts'
 import { shellWord } from '../base/text.ts'
-import { STORE_DIRECTORY } from '../setup/store/layout.ts'
+import { paragraph } from '../base/wrap.ts'
+import { readStoreRecord, STORE_DIRECTORY } from '../setup/store/layout.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 
@@ -24,6 +26,7 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
       const { refuseReplacedHost } = await import('../setup/replaced-host.ts')
       await refuseReplacedHost(directory)
       const target = resolve(given)
+      for (const warning of await closedPortWarnings(address, directory)) output.err(warning)
       const id = await addMember({ directory, home: STORE_DIRECTORY, address, target })
       const lines = [
         `added ${address} as the learner ${id}`,
@@ -33,4 +36,15 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
       ]
       output.out(resultText(flags.output, { id, address, directory: target }, `${lines.join('\n')}\n`))
     })
+}
+
+/** A store of one member has not needed its second port. */
+async function closedPortWarnings(address: string, directory: string): Promise<string[]> {
+  const { closedPortText, closedStorePorts, readPortFacts } = await import('../setup/ports/closed-ports.ts')
+  const { NodeOptions } = await import('../setup/node-options.ts')
+  const { unitStartOf } = await import('./start-flags.ts')
+  const memberPort = readStoreRecord(directory).port
+  const facts = await readPortFacts(new NodeOptions(unitStartOf).run.stateDirectory)
+  const closed = closedStorePorts({ ...facts, members: [address] }, memberPort)
+  return closed.map((port) => paragraph(closedPortText(port), terminalOf(process.stderr)))
 }

@@ -67,7 +67,7 @@ export function statusCommand({ out, err }: Writers, exit: (code: number) => voi
       const form = flags.output
       if (flags.wait === true) exit(await wait(location, flags, form, { out, err }))
       else if (flags.watch === true) await watch(location, form, { out, err })
-      else exit(await once(location, form, out))
+      else exit(await once(location, form, { out, err }))
     })
 }
 
@@ -79,10 +79,19 @@ function goalOption(): Option {
     .implies({ wait: true })
 }
 
-async function once(location: StatusLocation, form: Output, out: (text: string) => void): Promise<number> {
+async function once(location: StatusLocation, form: Output, { out, err }: Writers): Promise<number> {
   const report = await readReport(location)
   out(await render(report, form, location))
+  const cutOff = form === 'text' || form === 'wide' ? await explainCutOff(report, location) : ''
+  if (cutOff !== '') err(cutOff)
   return exitCodeOf(report)
+}
+
+/** Resolves with an empty text unless the firewall of a node of `init` or `join` cuts its tunnel. */
+async function explainCutOff({ daemon }: StatusReport, { stateDirectory }: StatusLocation): Promise<string> {
+  if (daemon === 'dead' || readSetupRole(stateDirectory) === null) return ''
+  const { cutOffText } = await import('./status-ports.ts')
+  return cutOffText(stateDirectory)
 }
 
 /** Prints repeatedly until Ctrl-C; prints the error while no daemon answers. */
@@ -109,6 +118,7 @@ async function wait(location: StatusLocation, flags: Flags, form: Output, { out,
   const signal = interruption()
   const deadline = performance.now() + flags.timeout
   let why = ''
+  let printedCutOff = ''
   for (;;) {
     const report = await readReport(location).catch((error: FlanneletteError) => {
       if (!error.retryable) throw error
@@ -116,8 +126,13 @@ async function wait(location: StatusLocation, flags: Flags, form: Output, { out,
       return null
     })
     if (report !== null && isReached(report, flags.for)) {
-      out(await render(report, form, location))
-      return EXIT.ok
+      const cutOff = flags.for.kind === 'healthy' ? await explainCutOff(report, location) : ''
+      if (cutOff === '') {
+        out(await render(report, form, location))
+        return EXIT.ok
+      }
+      if (cutOff !== printedCutOff) err(cutOff)
+      printedCutOff = cutOff
     }
     if (performance.now() >= deadline) {
       if (report !== null) out(await render(report, form, location))

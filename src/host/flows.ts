@@ -1,7 +1,14 @@
 // The packets that a node must pass to work, described for the firewall verdict and the route lookup, and the routes that
 // the kernel gives them. The daemon, `doctor` and `ping` judge the same flows.
 
-import { formatAddress, formatPrefix, type Prefix, parseIpv6, prefixBehind } from '../../dataplane/index.ts'
+import {
+  formatAddress,
+  formatPrefix,
+  type Prefix,
+  parseIpPrefix,
+  parseIpv6,
+  prefixBehind,
+} from '../../dataplane/index.ts'
 import type { IpFamily } from '../base/ip-family.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { ENCAPSULATIONS, type Encapsulation } from '../config/encapsulations.ts'
@@ -63,6 +70,7 @@ export interface TunnelEnds {
   readonly encapsulation: Encapsulation
   readonly port: number
   readonly underlayInterface: string | undefined
+  readonly underlayNetwork?: string | undefined
   /** True if a loopback device holds the underlay address. Default: false. */
   readonly usesAnyUplink?: boolean
 }
@@ -76,6 +84,8 @@ export function tunnelFlows(ends: TunnelEnds): Flow[] {
     peer === undefined || name === undefined ? undefined : { device: name, gateway: null }
   // Both ends of WireGuard send from the port on which they listen.
   const sourcePorts: readonly number[] = tunnel.nextHop === 'key' || !hasPorts ? [port] : LOCAL_PORTS
+  const isAuthenticated = tunnel.nextHop === 'key'
+  const flow = { kind: 'tunnel', peer, usesAnyUplink, isAuthenticated, underlayNetwork: ends.underlayNetwork } as const
   return sourcePorts.flatMap((sourcePort): Flow[] => {
     const outer = {
       family,
@@ -93,10 +103,27 @@ export function tunnelFlows(ends: TunnelEnds): Flow[] {
     } as const
     const to = { ...outer, direction: 'output', source: local, destination: peer, outputDevice: device } as const
     return [
-      { kind: 'tunnel', peer, packet: from, expected: hop('lo'), usesAnyUplink },
-      { kind: 'tunnel', peer, packet: to, expected: hop(device), usesAnyUplink },
+      { ...flow, packet: from, expected: hop('lo') },
+      { ...flow, packet: to, expected: hop(device) },
     ]
   })
+}
+
+/** Returns the network of an address of this host, unless it has room for no other host. */
+export function networkOfAddress(address: string | undefined, links: readonly LinkInfo[]): string | undefined {
+  const own = links.flatMap(({ addr_info = [] }) => addr_info).find(({ local }) => local === address)
+  const prefix = own && parseIpPrefix(`${own.local}/${own.prefixlen}`)
+  return prefix && prefix.length < (own.family === 'inet' ? 32 : 128) ? formatPrefix(prefix) : undefined
+}
+
+/** Returns connections to a port of the store. Hosts open them from the addresses from which they send through the tunnel. */
+export function storeFlows(ofTunnel: readonly Flow[], destinationPort: number): Flow[] {
+  const arriving = ofTunnel.filter(({ packet }) => packet.direction === 'input')
+  return arriving.map((flow) => ({
+    ...flow,
+    kind: 'store',
+    packet: { ...flow.packet, protocol: 'tcp', sourcePort: LOCAL_PORTS[0], destinationPort },
+  }))
 }
 
 /** The pods of this node in one family, with their bridge if that is known. */

@@ -55,8 +55,10 @@ export interface NeededPacket {
   readonly peer?: string | undefined
   /** The pod network, text form; absent for a tunnel, or if it is not known. */
   readonly network?: string | undefined
-  /** The network in which the peer of a tunnel is expected, text form; only where `peer` is absent. */
+  /** The network of this host's underlay address, text form; absent if it has room for no other host. */
   readonly underlayNetwork?: string | undefined
+  /** True for a tunnel that accepts only packets with the key of a peer. */
+  readonly isAuthenticated?: boolean
   readonly packet: DescribedPacket
 }
 

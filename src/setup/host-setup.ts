@@ -21,6 +21,7 @@ import { putFile, recordDirectories, SECRET_MODE } from './files.ts'
 import { enableForwarding } from './forwarding.ts'
 import { readBuiltIns } from './netfilter.ts'
 import { type NodeFlags, NodeOptions, type ReadUnitStart } from './node-options.ts'
+import { closedPortsOf, closedPortText, readPortFacts } from './ports/closed-ports.ts'
 import { checkHost, refuseOtherNode } from './preflight.ts'
 import { type SetupKind, SetupRecord, setupError } from './record.ts'
 import type { Report } from './report.ts'
@@ -79,6 +80,7 @@ export class HostSetup {
   /** The services that this run has started. */
   readonly #started: string[] = []
   #wasRestarted = false
+  #printedRemedies: ReadonlySet<string | null> = new Set()
   /** The network config that this run has read from the store; `null` if it has not asked. */
   #rawConfig: string | null = null
 
@@ -141,8 +143,10 @@ export class HostSetup {
     this.#rawConfig = rawConfig
     const newPort = this.record.kind.role === 'first' ? (this.request.storePort ?? DEFAULT_STORE_PORT) : null
     const storePort = readMemberPort() ?? newPort
-    if (!this.isRepeated)
-      await checkHost({ options: this.options.run, rawConfig, isStored, storePort, ignored, warn: report.warn })
+    if (!this.isRepeated) {
+      const check = { options: this.options.run, rawConfig, isStored, storePort, ignored, warn: report.warn }
+      this.#printedRemedies = await checkHost(check)
+    }
     signal.throwIfAborted()
   }
 
@@ -225,7 +229,15 @@ export class HostSetup {
       nodeUnit(process.execPath, mainProgram()),
     )
     const status = await this.#awaitReady(stateDirectory)
+    await this.#warnOfClosedPorts(stateDirectory)
     return { status, foreground: services instanceof Foreground && services.hasChildren ? services : null }
+  }
+
+  /** The preflight knows no peers, and does not run for a node that gets a new address or role. */
+  async #warnOfClosedPorts(stateDirectory: string): Promise<void> {
+    for (const port of closedPortsOf(await readPortFacts(stateDirectory), readMemberPort())) {
+      if (!this.#printedRemedies.has(port.remedy)) this.request.report.warn(closedPortText(port))
+    }
   }
 
   async #restartNode(): Promise<void> {

@@ -8,6 +8,8 @@ import type { EtcdOptions } from '../config/etcd-options.ts'
 import type { RunOptions } from '../config/options.ts'
 import { KnownMembers } from '../model/state/store-members.ts'
 import type { HostSetup } from './host-setup.ts'
+import { readPortFacts } from './ports/closed-ports.ts'
+import { refuseClosedStorePorts, requireConnectedMember, STORE_PORTS_CHECK } from './ports/new-member-ports.ts'
 import { refuseBusyPorts } from './preflight.ts'
 import { setupError } from './record.ts'
 import type { Report } from './report.ts'
@@ -57,6 +59,7 @@ export async function becomeMember(setup: HostSetup, folder: string): Promise<vo
   const member = await checkMember(written, await loginToCheck(written, login, node), etcd)
   if (isNew) {
     await refuseNewMember(member, setup.options.run)
+    if (checksPorts(setup)) refuseClosedStorePorts(await readPortFacts(setup.options.run.stateDirectory), member.port)
     setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
     installMember(folder, STORE_DIRECTORY, member)
     report.changed(`created the member in ${STORE_DIRECTORY}`)
@@ -77,6 +80,10 @@ export async function becomeMember(setup: HostSetup, folder: string): Promise<vo
   warnOfTwoMembers(await withEtcd(login, readMembers).catch(() => []), report)
 }
 
+function checksPorts({ request }: HostSetup): boolean {
+  return !request.ignoredChecks.includes(STORE_PORTS_CHECK)
+}
+
 function keyIdIn(directory: string): string {
   return keyIdOf(readMemberCertificate(directory))
 }
@@ -91,14 +98,18 @@ async function refuseNewMember(member: ListedMember, { publicIp }: RunOptions): 
   await refuseBusyPorts(storePorts(port))
 }
 
-async function promote(setup: HostSetup, login: EtcdOptions, { id, address }: ListedMember): Promise<void> {
+async function promote(setup: HostSetup, login: EtcdOptions, { id, address, port }: ListedMember): Promise<void> {
   const { report, timeoutMs } = setup.request
   let state = 'it has not caught up with the store'
-  const attempt = () =>
-    promoteMember(login, id).catch((error: unknown) => {
+  const attempt = async () => {
+    try {
+      if (checksPorts(setup)) requireConnectedMember(port)
+      await promoteMember(login, id)
+    } catch (error) {
       state = inOneLine(error)
       throw error
-    })
+    }
+  }
   try {
     await setup.awaiting(
       STORE_SERVICE,

@@ -86,8 +86,18 @@ interface HostCheck {
   readonly warn: (sentence: string) => void
 }
 
-/** Judges the host as it will be with forwarding on. @throws FlanneletteError `setup-failed` for the first error */
-export async function checkHost({ options, rawConfig, isStored, storePort, ignored, warn }: HostCheck): Promise<void> {
+/**
+ * Judges the host as it will be with forwarding on. Resolves with the remedies that it has printed.
+ * @throws FlanneletteError `setup-failed` for the first error
+ */
+export async function checkHost({
+  options,
+  rawConfig,
+  isStored,
+  storePort,
+  ignored,
+  warn,
+}: HostCheck): Promise<Set<string | null>> {
   const start = await readStartFacts({ options, origin: 'these options', rawConfig }, null)
   const [obstacle] = start.obstacles
   if (obstacle !== undefined) {
@@ -107,9 +117,9 @@ export async function checkHost({ options, rawConfig, isStored, storePort, ignor
   })
   const findings = examine({ ...facts, settings: onceForwarding(facts.settings) }, { preflight: true })
   const fatal = findings.find(({ severity, check }) => severity === 'error' && !ignored.includes(check))
-  for (const finding of findings) {
-    const isProblem = finding.severity === 'error' || finding.severity === 'warning'
-    if (isProblem && finding !== fatal) warn(withRemedy(finding.message, finding.remedy))
+  const problems = findings.filter(({ severity }) => severity === 'error' || severity === 'warning')
+  for (const finding of problems) {
+    if (finding !== fatal) warn(withRemedy(finding.message, finding.remedy))
   }
   if (fatal !== undefined) {
     warn(`the check ${fatal.check} has failed; --ignore-check ${fatal.check} goes on regardless`)
@@ -120,6 +130,7 @@ export async function checkHost({ options, rawConfig, isStored, storePort, ignor
   if (network !== undefined && overlap !== undefined) {
     warn(`the pod network ${formatPrefix(network)} overlaps ${overlap.user}: some addresses of one will be unreachable`)
   }
+  return new Set(problems.map(({ remedy }) => remedy))
 }
 
 /** Resolves with the command after which the network needs no IPv6 address of this host; `null` unless that admits the host. */

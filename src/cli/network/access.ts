@@ -10,6 +10,8 @@ import { openStore } from '../../daemon/daemon.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
 import { explainLostQuorum } from '../../setup/health/read-health.ts'
 import type { ChangeRequest } from '../../setup/network/change.ts'
+import { readPortFacts } from '../../setup/ports/closed-ports.ts'
+import { checkNewTunnelPort } from '../../setup/ports/new-tunnel-port.ts'
 import { refuseReplacedHost } from '../../setup/replaced-host.ts'
 import { withCalls } from '../../setup/store/access.ts'
 import { storeAccess } from '../../setup/store/store-access.ts'
@@ -44,9 +46,13 @@ export async function withNetwork<Result>(
   const etcd = namesEtcd ? options.etcd : storeAccess(options).etcd
   const checkChange =
     role === null ? null : (rawConfig: string) => checkStart(rawConfig, { options, openStore, isChange: true })
+  const checkPorts: Network['checkPorts'] =
+    role === null
+      ? undefined
+      : async (backend) => checkNewTunnelPort(await readPortFacts(options.stateDirectory), backend)
   try {
     return await withCalls(etcd, (calls) =>
-      use({ stored: new StoredConfig(calls, etcd.prefix), checkStart: checkChange }),
+      use({ stored: new StoredConfig(calls, etcd.prefix), checkStart: checkChange, checkPorts }),
     )
   } catch (error) {
     const cause = role === null ? error : await explainLostQuorum(error, options.stateDirectory)

@@ -1,6 +1,7 @@
 // `flannelette network set` and `undo`: check a new network config, say what it means, and write it.
 import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
 import { pluralize } from '../../base/text.ts'
+import type { BackendConfig } from '../../config/backend-config.ts'
 import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import { type ConfigChange, configChanges } from '../../config/config-changes.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
@@ -30,6 +31,8 @@ export interface ChangeRequest {
   readonly stored: StoredConfig
   /** Tries a config on this host; `null` if the host is no node of the network. */
   readonly checkStart: ((rawConfig: string) => Promise<HostChoice>) | null
+  /** Resolves with warnings about the ports of a backend; absent if the host is no node. @throws if this host closes them */
+  readonly checkPorts?: ((backend: BackendConfig) => Promise<string[]>) | undefined
   /** Shows the plan, and resolves with whether it is to be written. */
   readonly agrees: (plan: ChangePlan) => Promise<boolean>
 }
@@ -136,9 +139,11 @@ function newNotices(before: string, after: string): string[] {
 }
 
 /** An obstacle on this host does not stop an undo, which the other nodes may need. */
-async function tryOnHost(rawConfig: string, kind: 'set' | 'undo', { checkStart }: ChangeRequest) {
+async function tryOnHost(rawConfig: string, kind: 'set' | 'undo', { checkStart, checkPorts }: ChangeRequest) {
   try {
-    return { interfaceBytes: (await checkStart?.(rawConfig))?.underlayMtu ?? ETHERNET_MTU_BYTES, warnings: [] }
+    const choice = await checkStart?.(rawConfig)
+    const warnings = (await checkPorts?.(decode(rawConfig).backend)) ?? []
+    return { interfaceBytes: choice?.underlayMtu ?? ETHERNET_MTU_BYTES, warnings }
   } catch (cause) {
     if (!(cause instanceof FlanneletteError)) throw cause
     if (kind === 'undo') {

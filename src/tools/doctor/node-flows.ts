@@ -7,6 +7,7 @@ import {
   type HostFlows,
   type LocalPods,
   MOST_JUDGED_PEERS,
+  networkOfAddress,
   podFlows,
   podsOfBridges,
   routeFlows,
@@ -80,7 +81,7 @@ export function flowsOfAnyPeer(
 
 /**
  * @param peer its public address; absent for any peer, in each family of tunnels
- * @param links the host's interfaces with addresses and kinds; only the route to a given peer depends on them
+ * @param links the host's interfaces with addresses and kinds; the route to a peer and the remedy depend on them
  */
 export function tunnelFlowsOf({ status }: NodeView, peer?: string, links: readonly LinkInfo[] = []): Flow[] {
   if (status?.node == null) return []
@@ -96,7 +97,7 @@ export function tunnelFlowsOf({ status }: NodeView, peer?: string, links: readon
     .flatMap((local) => {
       const own = local === underlayAddress ? port : (ipv6Device?.port ?? port)
       const ends = { encapsulation, local, peer, port: own, underlayInterface, usesAnyUplink }
-      return tunnelFlows({ family: familyOf(local), ...ends })
+      return tunnelFlows({ family: familyOf(local), underlayNetwork: networkOfAddress(local, links), ...ends })
     })
 }
 

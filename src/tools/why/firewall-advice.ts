@@ -5,7 +5,7 @@ import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../datapla
 import { findObstacles } from '../../host/firewall/remedy/obstacles.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import type { RuleName } from '../../host/firewall/verdict/ruleset.ts'
-import { type Flow, flowsBetween } from '../../host/flows.ts'
+import { type Flow, flowsBetween, networkOfAddress } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { tunnelTransport, usesTransport } from '../../host/tunnel-transport.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
@@ -37,14 +37,16 @@ export function firewallAdvice(
 }
 
 /** Returns the flows to which the packet belongs, beginning with its own; empty if the overlay does not need it. */
-function overlayFlows({ view }: Stack, packet: DescribedPacket): Flow[] {
+function overlayFlows({ view, links }: Stack, packet: DescribedPacket): Flow[] {
   const node = view?.status?.node
   if (node == null) return []
   if (packet.direction !== 'forward') {
     const peer = packet.direction === 'input' ? packet.source : packet.destination
     const isToPort = node.device !== '' && usesTransport(packet, tunnelTransport(backendOf(view!.status!), node.port))
     const isPeer = view!.peers.some(({ publicIp, publicIpv6 }) => peer === publicIp || peer === publicIpv6)
-    return isToPort && isPeer ? [{ kind: 'tunnel', peer, packet }] : []
+    const underlayNetwork = networkOfAddress(packet.direction === 'input' ? packet.destination : packet.source, links)
+    const isAuthenticated = backendOf(view!.status!).nextHop === 'key'
+    return isToPort && isPeer ? [{ kind: 'tunnel', peer, packet, underlayNetwork, isAuthenticated }] : []
   }
   const network = packet.family === 'ipv4' ? node.network : (node.ipv6Network ?? node.network)
   const prefix = parseIpPrefix(network)

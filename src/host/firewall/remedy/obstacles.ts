@@ -14,9 +14,10 @@ import {
   type RuleName,
 } from '../verdict/ruleset.ts'
 import { type FirewallVerdict, judgePacket, type RuleAction } from '../verdict/verdict.ts'
+import { needsKnownPeer } from './admitted-hosts.ts'
 import { isManager, openingCommands, settingOf } from './managers.ts'
 import { guardedContainer, type Owner, ownerOf } from './owners.ts'
-import { passageKey, passagesOf } from './passage.ts'
+import { passageKey, passagesOf, withoutOwnAddress } from './passage.ts'
 import { dropsOnlyUnusual, similarPackets } from './selective-rules.ts'
 
 /** In the order of their weight. `intended`: a rule drops some packets on purpose, and the node works. */
@@ -50,9 +51,9 @@ export function findObstacles(flows: readonly NeededPacket[], ruleset: HostRules
  * The remedy for a flow of any peer accepts the network of the underlay. Such a rule cannot be decided without an address,
  * so the first and the last one of that network stand for the peer.
  */
-function acceptsUnderlayNetwork(ruleset: HostRuleset, { packet, underlayNetwork = '' }: NeededPacket): boolean {
+function acceptsUnderlayNetwork(ruleset: HostRuleset, { packet, peer, underlayNetwork = '' }: NeededPacket): boolean {
   const network = parseIpPrefix(underlayNetwork)
-  if (network === null) return false
+  if (network === null || peer !== undefined) return false
   const peerField = packet.direction === 'input' ? 'source' : 'destination'
   return [network.address, lastAddress(network)].every(
     (address) => judgePacket(ruleset, { ...packet, [peerField]: formatAddress(address) }).verdict.kind === 'accepted',
@@ -251,9 +252,13 @@ function causeOf(flow: NeededPacket, { kind, rule }: Stopping, owner: Owner | un
 const AWAIT_BRIDGE =
   'the remedy depends on the bridge of the pods, which does not exist yet: docker-network, podman-network and attach print it, and so does doctor after the first pod'
 
+const AWAIT_PEER =
+  'the tunnel has no authentication, and this host is in no private network, so open it only to peers: flannelette doctor prints the rule after each has joined'
+
 function adviceOf(owner: Owner | undefined, flow: NeededPacket): string {
   const { kind, network = 'the pod network', packet } = flow
   if (flow.isBridgeAssumed) return AWAIT_BRIDGE
+  if (needsKnownPeer(flow)) return AWAIT_PEER
   const packets = {
     tunnel: `${tunnelTransport(packet, packet.destinationPort).name} between the nodes`,
     store: `TCP port ${packet.destinationPort} from the other hosts`,
@@ -269,7 +274,7 @@ function adviceOf(owner: Owner | undefined, flow: NeededPacket): string {
 
 function obstacleOf({ chain, owner, verdict, rule, index, flows: stopped }: Opening, ruleset: HostRuleset): Obstacle {
   const flows = [...stopped]
-  const known = flows.filter(({ isBridgeAssumed }) => !isBridgeAssumed)
+  const known = flows.filter((flow) => !flow.isBridgeAssumed && !needsKnownPeer(flow))
   const first = flows[0]!
   const obstacle = {
     kind: kindOf(verdict),
@@ -280,7 +285,7 @@ function obstacleOf({ chain, owner, verdict, rule, index, flows: stopped }: Open
   if (known.length === 0) return { ...obstacle, command: null }
   const hasPodmanRules = ruleset.chains.some(({ rules }) => rules.some(({ name }) => name.text.includes('NETAVARK')))
   const blockage = {
-    passages: passagesOf(known),
+    passages: passagesOf(known).map((passage) => withoutOwnAddress(passage, chain.hook)),
     rule,
     position: { ...chain, index },
     packet: first.packet,

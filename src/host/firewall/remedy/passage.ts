@@ -1,7 +1,7 @@
 // The packets that a remedy lets through: those of the stopped flows, bound to their devices, and no others.
-import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
 import type { NeededPacket } from '../../packet.ts'
+import { admittedHosts } from './admitted-hosts.ts'
 
 /** Packets in one direction. A field that is absent or empty allows every value. */
 export interface Passage {
@@ -21,9 +21,6 @@ export interface Passage {
   readonly isReply?: true
 }
 
-/** Most peers that a command lists; more are covered by prefixes. */
-const MOST_LISTED = 16
-
 /** Returns a text that is equal for flows that take the same passage. */
 export function passageKey({ kind, packet }: NeededPacket): string {
   const { family, direction, inputDevice, outputDevice, protocol } = packet
@@ -40,17 +37,12 @@ export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
     const outputDevice = direction === 'input' ? undefined : packet.outputDevice
     const path = { kind, family, direction, inputDevice, outputDevice }
     if (kind === 'tunnel' || kind === 'store') {
-      const addresses = (end: 'source' | 'destination') =>
-        covering(same.flatMap((flow) => flow.packet[end] ?? flow.underlayNetwork ?? []))
-      return [
-        {
-          ...path,
-          sources: addresses('source'),
-          destinations: addresses('destination'),
-          protocol: packet.protocol,
-          port: packet.destinationPort,
-        },
-      ]
+      const isSent = direction === 'output'
+      const address = same[0]!.underlayNetwork ?? (isSent ? packet.source : packet.destination)
+      const own = address === undefined ? [] : [address]
+      const others = admittedHosts(same)
+      const ends = isSent ? { sources: own, destinations: others } : { sources: others, destinations: own }
+      return [{ ...path, ...ends, protocol: packet.protocol, port: packet.destinationPort }]
     }
     if (kind === 'neighbours') return [{ ...path, sources: [], destinations: [] }]
     const pods = network === undefined ? [] : [network]
@@ -67,11 +59,9 @@ export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
   })
 }
 
-/** Returns the addresses, or the longest prefixes of which a command can list all that contain them. */
-function covering(addresses: readonly string[]): string[] {
-  let listed = [...new Set(addresses)]
-  for (let length = addresses[0]?.includes(':') ? 127 : 31; listed.length > MOST_LISTED; length--) {
-    listed = [...new Set(addresses.map((address) => formatPrefix(parseIpPrefix(`${address}/${length}`)!)))]
-  }
-  return listed
+/** The hooks `input` and `output` see only packets of this host. A rule there needs no address of it, which may change. */
+export function withoutOwnAddress(passage: Passage, hook: string): Passage {
+  if (passage.kind !== 'tunnel' && passage.kind !== 'store') return passage
+  if (hook === 'input') return { ...passage, destinations: [] }
+  return hook === 'output' ? { ...passage, sources: [] } : passage
 }

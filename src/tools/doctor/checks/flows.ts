@@ -1,6 +1,5 @@
 // Checks of what the firewall and the routing of this host do to the packets of the tunnel and of pods. The tables of the
 // other files list them, each in its group.
-import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { findMasquerading } from '../../../host/firewall/remedy/masquerading.ts'
 import { type BaseChain, describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
@@ -11,8 +10,10 @@ import {
   type LocalPods,
   MOST_JUDGED_PEERS,
   neighbourFlows,
+  networkOfAddress,
   outsideFlow,
   podFlows,
+  storeFlows,
   tunnelFlows,
 } from '../../../host/flows.ts'
 import { describePacket } from '../../../host/packet.ts'
@@ -25,9 +26,6 @@ import { knownBackend, tunnelPorts } from '../known-backend.ts'
 import { defaultDeviceIn, flowsOfAnyPeer, localPods, tunnelFlowsOf } from '../node-flows.ts'
 import { firewallObstacles, onePerCause, routeObstacles } from '../obstacles.ts'
 
-/** The first of the kernel's default ip_local_port_range. */
-const CLIENT_SOURCE_PORT = 32768
-
 export function firewallPort(facts: Facts): Finding[] {
   const [first, ...more] = tunnelPorts(facts)
   const packets = [tunnelTransport(knownBackend(facts), first).shortName, ...more].join(' and ')
@@ -36,16 +34,11 @@ export function firewallPort(facts: Facts): Finding[] {
   })
 }
 
-/** Hosts reach a member of the store from the addresses from which they send through the tunnel. */
 export function storePortsOpen(facts: Facts): Finding[] {
   if (facts.storePorts === undefined) return []
   const [clientPort, peerPort] = facts.storePorts
-  const arriving = flowsOfTunnel(facts).filter(({ packet }) => packet.direction === 'input')
   const obstaclesAt = (destinationPort: number, ruleset: HostRuleset, effect: string): Finding[] => {
-    const flows = arriving.map((flow): Flow => {
-      const packet = { ...flow.packet, protocol: 'tcp', sourcePort: CLIENT_SOURCE_PORT, destinationPort } as const
-      return { ...flow, kind: 'store', packet }
-    })
+    const flows = storeFlows(flowsOfTunnel(facts), destinationPort)
     return firewallObstacles(flows, ruleset).map((found) => ({ ...found, message: `${effect}: ${found.message}` }))
   }
   // A store of one member works without the second port, so the running first host only gets a note of it.
@@ -192,15 +185,10 @@ function flowsOfPeers({ hostFlows }: Facts, kind: Flow['kind']): Flow[] {
 function flowsOfTunnel(facts: Facts): Flow[] {
   const ofPeers = flowsOfPeers(facts, 'tunnel')
   if (ofPeers.length > 0) return ofPeers
-  const addresses = facts.links.flatMap(({ addr_info = [] }) => addr_info)
-  return flowsOfAnyTunnel(facts).map((flow) => {
-    const own = addresses.find(({ local }) => local === (flow.packet.source ?? flow.packet.destination))
-    const prefix = own && parseIpPrefix(`${own.local}/${own.prefixlen}`)
-    return {
-      ...flow,
-      underlayNetwork: prefix && prefix.length < (own.family === 'inet' ? 32 : 128) ? formatPrefix(prefix) : undefined,
-    }
-  })
+  return flowsOfAnyTunnel(facts).map((flow) => ({
+    ...flow,
+    underlayNetwork: networkOfAddress(flow.packet.source ?? flow.packet.destination, facts.links),
+  }))
 }
 
 /** Before a daemon has run, with the choices of its start, else with flannel's defaults. */

@@ -36,7 +36,7 @@ const called = (hook: string, chain: string, rule: string) => [
 test('the port is opened in the base chain, for the peers on the underlay, after earlier rules', () => {
   const ruleset = rules('-A INPUT -s 203.0.113.0/24 -j DROP', ...called('INPUT', 'shared', '-j REJECT'))
   expect(findObstacles(tunnel('192.0.2.2', '192.0.2.3'), ruleset)).toMatchObject([
-    { command: 'iptables -I INPUT 2 -i eth0 -s 192.0.2.2,192.0.2.3 -d 192.0.2.1 -p udp --dport 8472 -j ACCEPT' },
+    { command: 'iptables -I INPUT 2 -i eth0 -s 192.0.2.2,192.0.2.3 -p udp --dport 8472 -j ACCEPT' },
   ])
 })
 
@@ -50,7 +50,7 @@ test('IP in IP is opened by its protocol number; ufw has no command for that', (
   } as const
   const flows = tunnelFlows({ ...ends, peer: '192.0.2.2' })
   expect(findObstacles(flows, rules(':INPUT DROP'))).toMatchObject([
-    { command: 'iptables -A INPUT -i eth0 -s 192.0.2.2 -d 192.0.2.1 -p 4 -j ACCEPT' },
+    { command: 'iptables -A INPUT -i eth0 -s 192.0.2.2 -p 4 -j ACCEPT' },
   ])
   expect(findObstacles(flows, rules(...readFileSync('test/golden/firewall/ufw.v4', 'utf8').split('\n')))).toMatchObject(
     [{ command: null, advice: 'allow IP protocol 4 between the nodes in the settings of ufw' }],
@@ -60,7 +60,36 @@ test('IP in IP is opened by its protocol number; ufw has no command for that', (
 test('many peers are covered by a few prefixes', () => {
   const peers = Array.from({ length: 200 }, (_, index) => `198.51.100.${index}`)
   const [obstacle] = findObstacles(tunnel(...peers, '203.0.113.9'), rules(':INPUT DROP'))
-  expect(obstacle!.command).toMatch(/ -s (198\.51\.100\.\d+\/28,){13}203\.0\.113\.0\/28 -d /)
+  expect(obstacle!.command).toMatch(/ -s (198\.51\.100\.\d+\/28,){13}203\.0\.113\.0\/28 -p /)
+})
+
+test('scattered peers are listed, because a few prefixes would cover much of the internet', () => {
+  const peers = Array.from({ length: 20 }, (_, index) => `${index + 20}.0.0.1`)
+  expect(findObstacles(tunnel(...peers), rules(':INPUT DROP'))[0]!.command).toContain(` -s ${peers.join()} `)
+})
+
+test.each([
+  ['vxlan', '192.168.1.0/24', '192.168.1.7', '-s 192.168.1.0/24 '],
+  ['vxlan', '192.168.1.0/24', undefined, '-s 192.168.1.0/24 '],
+  ['vxlan', '192.168.1.0/24', '192.168.2.7', '-s 192.168.2.7 '],
+  ['vxlan', 'fd00:1::/64', 'fd00:1::7', '-s fd00:1::/64 '],
+  ['vxlan', '20.0.0.0/20', '20.0.0.7', '-s 20.0.0.7 '],
+  ['vxlan', '10.0.0.0/7', '10.0.0.7', '-s 10.0.0.7 '],
+  ['vxlan', '20.0.0.0/20', undefined, null],
+  ['vxlan', undefined, undefined, null],
+  ['wireguard', '192.168.1.0/24', '192.168.1.7', '-s 192.168.1.0/24 '],
+  ['wireguard', '20.0.0.0/20', '30.0.0.7', ''],
+] as const)('%s on the link %s with the peer %s is opened with %j', (encapsulation, underlayNetwork, peer, source) => {
+  const family = peer?.includes(':') ? 'ipv6' : 'ipv4'
+  const local = underlayNetwork?.split('/')[0] ?? '20.0.0.1'
+  const flows = tunnelFlows({ family, local, peer, encapsulation, port: 7, underlayInterface: 'eth0', underlayNetwork })
+  const { command, advice } = findObstacles(flows, savedRules(family, ':INPUT DROP'))[0]!
+  if (source !== null) expect(command).toContain(`-A INPUT -i eth0 ${source}-p udp --dport 7 -j ACCEPT`)
+  else expect({ command, advice }).toEqual({ command: null, advice: expect.stringContaining('only to peers') })
+})
+
+test('a rule before routing keeps its destination, because forwarded packets pass it too', () => {
+  expect(findObstacles(tunnel('192.0.2.2'), rules('*raw', ':PREROUTING DROP'))[0]!.command).toContain(' -d 192.0.2.1 ')
 })
 
 test('both drops of Docker 28 are found in one run, whichever address the container has', () => {
@@ -87,7 +116,7 @@ test('ufw gets its own commands, bound to devices and addresses', () => {
   const ruleset = rules(...readFileSync('test/golden/firewall/ufw.v4', 'utf8').split('\n'))
   const between = 'from 10.244.0.0/16 to 10.244.0.0/16'
   expect(findObstacles([...tunnel('192.0.2.2'), ...pods()], ruleset).map(({ command }) => command)).toEqual([
-    'ufw allow in on eth0 from 192.0.2.2 to 192.0.2.1 port 8472 proto udp',
+    'ufw allow in on eth0 from 192.0.2.2 to any port 8472 proto udp',
     `ufw route allow in on cni0 out on flannel.1 ${between}; ufw route allow in on flannel.1 out on cni0 ${between}`,
   ])
 })

@@ -116,7 +116,7 @@ test.each([
 
 test('without peers the port is opened to the link of the underlay only', () => {
   expect(findingsOf('firewall-port', healthy({ ...withPeers(), ...iptables(REJECT) }))).toMatchObject([
-    { remedy: 'iptables -I INPUT -i eth0 -s 192.0.2.0/24 -d 192.0.2.1 -p udp --dport 8472 -j ACCEPT' },
+    { remedy: 'iptables -I INPUT -i eth0 -s 192.0.2.0/24 -p udp --dport 8472 -j ACCEPT' },
   ])
 })
 

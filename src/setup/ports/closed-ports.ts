@@ -1,0 +1,93 @@
+// The ports of a running node and of its member of the store that the firewall of this host closes to other hosts.
+import { isIP } from 'node:net'
+import { withRemedy } from '../../base/errors.ts'
+import { familyOf } from '../../base/ip-family.ts'
+import { echo } from '../../host/echo.ts'
+import { findObstacles } from '../../host/firewall/remedy/obstacles.ts'
+import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
+import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
+import { type Flow, storeFlows } from '../../host/flows.ts'
+import { type LinkInfo, showJson } from '../../host/ip.ts'
+import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
+import { judgedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
+import { askNodeView, type NodeView } from '../../tools/doctor/node-view.ts'
+import { storePorts } from '../store/layout.ts'
+
+/** Peers that are probed at the same time. */
+const MAX_PROBED_PEERS = 3
+
+export interface PortFacts {
+  readonly view: NodeView
+  readonly links: readonly LinkInfo[]
+  readonly ruleset: HostRuleset
+  /** The addresses or names of the members of the store. */
+  readonly members: readonly string[]
+}
+
+export interface ClosedPort {
+  readonly cause: string
+  readonly remedy: string
+  /** The addresses of the hosts to which it is closed. */
+  readonly peers: readonly string[]
+}
+
+/** Never rejects. A firewall that cannot be read closes no port. */
+export async function readPortFacts(stateDirectory: string): Promise<PortFacts> {
+  const [view, ruleset, links] = await Promise.all([
+    askNodeView(stateDirectory),
+    readRuleset(),
+    // Without the links a remedy names single peers.
+    showJson<LinkInfo>('ip', ['address', 'show']).catch(() => []),
+  ])
+  return { view, ruleset, links, members: new KnownMembers(stateDirectory).read().members.map(hostIn) }
+}
+
+/** @param memberPort the port for clients; `null` on a host without a member */
+export function closedPortsOf(facts: PortFacts, memberPort: number | null): ClosedPort[] {
+  return [...closedTunnelPorts(facts), ...(memberPort === null ? [] : closedStorePorts(facts, memberPort))]
+}
+
+export function closedTunnelPorts({ view, links, ruleset }: PortFacts): ClosedPort[] {
+  const tunnels = judgedPaths(view).filter(({ kind }) => kind === 'tunnel')
+  const flows = tunnels.flatMap(({ publicIp }) => tunnelFlowsOf(view, publicIp, links))
+  return closedTo(flows, ruleset)
+}
+
+/** All nodes need the port for clients, and only members need the other. */
+export function closedStorePorts({ view, links, ruleset, members }: PortFacts, memberPort: number): ClosedPort[] {
+  const own = view.status?.node?.underlayAddress
+  if (own === undefined) return []
+  const isOtherHost = (host: string) =>
+    isIP(host) !== 0 && familyOf(host) === familyOf(own) && host !== own && host !== view.status?.lease?.publicIp
+  const closed = (port: number, hosts: readonly string[]) => {
+    const flows = hosts.filter(isOtherHost).flatMap((host) => tunnelFlowsOf(view, host, links))
+    return closedTo(storeFlows(flows, port), ruleset)
+  }
+  const [clientPort, peerPort] = storePorts(memberPort)
+  const nodes = judgedPaths(view).map(({ publicIp }) => publicIp)
+  return [...closed(clientPort, [...nodes, ...members]), ...closed(peerPort, members)]
+}
+
+/** Leaves out rules whose effect is not known. */
+export function closedTo(flows: readonly Flow[], ruleset: HostRuleset): ClosedPort[] {
+  const faults = findObstacles(flows, ruleset).filter(({ kind }) => kind === 'fault')
+  return faults.map(({ cause, command, advice, flows: stopped }) => ({
+    cause,
+    remedy: command ?? advice,
+    peers: stopped.flatMap(({ peer }) => peer ?? []),
+  }))
+}
+
+export function closedPortText({ cause, remedy }: ClosedPort): string {
+  return withRemedy(`the firewall of this host closes a port: ${cause}`, remedy)
+}
+
+/** A firewall admits replies, so WireGuard can work through a closed port. Only a probe tells. */
+export async function isCutOffByFirewall(facts: PortFacts): Promise<boolean> {
+  const peers = closedTunnelPorts(facts).flatMap((port) => port.peers)
+  const paths = judgedPaths(facts.view).filter(({ publicIp }) => peers.includes(publicIp))
+  if (paths.length === 0) return false
+  const probes = paths.slice(0, MAX_PROBED_PEERS).map(({ answeringIp }) => echo(answeringIp, { count: 1 }))
+  const results = await Promise.allSettled(probes)
+  return results.every((result) => result.status === 'fulfilled' && result.value.received === 0)
+}

@@ -1,0 +1,56 @@
+// Checks before `network set` moves the tunnel to another port or protocol that the hosts let its packets in.
+import { pluralize } from '../../base/text.ts'
+import type { BackendConfig } from '../../config/backend-config.ts'
+import { BACKENDS } from '../../config/backend-rows.ts'
+import { type Flow, tunnelFlows } from '../../host/flows.ts'
+import { askUdpPort } from '../../host/udp-refusal.ts'
+import { judgedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
+import { setupError } from '../record.ts'
+import { closedTo, type PortFacts } from './closed-ports.ts'
+
+const PROBE_WAIT_MS = 1000
+const MAX_NAMED_HOSTS = 8
+
+/**
+ * Resolves with warnings about other hosts. They may only be switched off, so they do not stop the change.
+ * @throws FlanneletteError `setup-failed` if the firewall of this host would drop the packets
+ */
+export async function checkNewTunnelPort(
+  facts: PortFacts,
+  backend: BackendConfig,
+  ask = askUdpPort,
+): Promise<string[]> {
+  const flows = newFlows(facts, backend)
+  const closed = closedTo(flows, facts.ruleset)
+  if (closed[0] !== undefined) {
+    const remedies = closed.map(({ remedy }) => remedy).join('; ')
+    throw setupError(closed[0].cause, `first open the firewall of each host; on this one: ${remedies}`)
+  }
+  const sent = flows.map(({ packet }) => packet).filter((one) => one.direction === 'output' && one.protocol === 'udp')
+  const byHost = new Map(sent.map((packet) => [packet.destination!, packet]))
+  // No program listens yet, so a host reports the port as unreachable unless a firewall drops or prohibits the probe.
+  const probes = [...byHost].map(async ([host, { source, destinationPort }]) => {
+    const response = await ask(host, destinationPort!, source!, PROBE_WAIT_MS).catch(() => 'prohibited')
+    return response === 'refused' ? [] : [`${host} (UDP ${destinationPort})`]
+  })
+  const unreached = (await Promise.all(probes)).flat()
+  if (unreached.length === 0) return []
+  const hosts = `${pluralize(unreached.length, 'host')}: ${unreached.slice(0, MAX_NAMED_HOSTS).join(', ')}`
+  return [`A probe did not reach the new port on ${hosts}. Open it there first, or their containers may be cut off.`]
+}
+
+/** Returns the packets from and to peers that differ in port or protocol from those of the running tunnel. */
+function newFlows({ view, links }: PortFacts, backend: BackendConfig): Flow[] {
+  if (BACKENDS[backend.type].carrier !== 'tunnel') return []
+  const present = judgedPaths(view).flatMap(({ publicIp }) => tunnelFlowsOf(view, publicIp, links))
+  return present
+    .filter(({ packet }) => packet.direction === 'input')
+    .flatMap(({ peer, underlayNetwork, packet: old }) => {
+      const { family, destination: local, inputDevice: underlayInterface } = old
+      const port = family === 'ipv6' ? (backend.ipv6Port ?? backend.port) : backend.port
+      const ends = { family, local, peer, port, underlayInterface, underlayNetwork }
+      return tunnelFlows({ ...ends, encapsulation: backend.encapsulation }).filter(
+        ({ packet }) => packet.protocol !== old.protocol || packet.destinationPort !== old.destinationPort,
+      )
+    })
+}

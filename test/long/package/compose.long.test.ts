@@ -1,25 +1,20 @@
 // The application of docs/containers.md, word for word, with Debian's docker-compose and podman-compose and the real redis.
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
-import { MANAGER_ROOTS, Switch, startDocker } from '../../support/package/container-host.ts'
+import { liveBehindFirewalls } from '../../support/package/compose-life.ts'
+import { type ComposeHostPlan, ComposeSite, runWithRules } from '../../support/package/compose-site.ts'
+import { MANAGER_ROOTS } from '../../support/package/container-host.ts'
 import { expectRefusal } from '../../support/package/docker-life.ts'
 import { packageObstacle, packInto } from '../../support/package/release.ts'
-import { BUSYBOX_IMAGE, containersStep, HOST_POLL, JOIN_LINE } from '../../support/package/web-container.ts'
-import { textOf } from '../../support/rules/source-tree.ts'
+import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE } from '../../support/package/web-container.ts'
 
-const SECTION = 'An application with Compose'
-const EXAMPLE_ADDRESS = '10.244.1.192'
 const REBOOTS = 3
-
-/** The hosts reach no registry, so Debian's redis gets the name of the official image. */
-const importRedis = (engine: string): string => `
-mkdir -p /tmp/redis/data
-cp --parents --dereference /usr/bin/redis-server $(ldd /usr/bin/redis-server | grep -o '/\\S*') /tmp/redis
-tar -c -C /tmp/redis . | ${engine} import --change 'ENV PATH=/usr/bin' --change 'WORKDIR /data' - docker.io/library/redis`
+const BEHIND_FIREWALLS: readonly ComposeHostPlan[] = [
+  { debian: 12, firewall: 'ufw' },
+  { debian: 13, firewall: 'firewalld' },
+  { debian: 12, firewall: 'ufw' },
+]
 
 /** Resolves with the last byte of each address on the network. */
 async function usedAddresses(host: CleanMachine, engine: string): Promise<number[]> {
@@ -29,60 +24,46 @@ async function usedAddresses(host: CleanMachine, engine: string): Promise<number
 }
 
 test.for([
-  ['docker', 12, 13],
-  ['podman', 12, 13],
-  ['podman', 13, 12],
+  ['docker', 'behind ufw and firewalld', BEHIND_FIREWALLS],
+  ['podman', 'on Debian 12', [{ debian: 12 }, { debian: 13 }]],
+  ['podman', 'on Debian 13', [{ debian: 13 }, { debian: 12 }]],
 ] as const)(
-  'with %s, redis on Debian %i serves a web front on Debian %i after each reboot',
-  async ([engine, ...versions], context) => {
+  'with %s, redis %s serves a web front on another host after each change',
+  { timeout: 2_700_000 },
+  async ([engine, , plans], context) => {
     const obstacle = packageObstacle(...Object.values(MANAGER_ROOTS))
     if (obstacle !== null) context.skip(obstacle)
     const shared = temporaryDirectory()
     await packInto(shared)
-    const lan = new Switch()
-    const boot = async (port: number): Promise<CleanMachine> => {
-      const host = await lan.boot(port, MANAGER_ROOTS[versions[port - 1]!], shared)
-      if (engine === 'docker') await startDocker(host)
-      await host.run('dpkg --install flannelette_*.deb')
-      return host
-    }
-    const hosts = await Promise.all([boot(1), boot(2)])
-    const [first, second] = hosts
-    await first.run(importRedis(engine))
-    await second.run(JOIN_LINE.exec(await first.run('flannelette init'))![0])
-    const [printed] = await Promise.all(hosts.map((host) => host.run(`flannelette ${engine}-network --fixed-range`)))
-    const fixedAddress = /^(\S+) to \S+ are kept/m.exec(printed!)![1]!
-    const file = codeBlocks(textOf('docs/containers.md'), 'yaml')[0]!
-    writeFileSync(join(shared, 'compose.yaml'), file.replaceAll(EXAMPLE_ADDRESS, fixedAddress))
+    const site = new ComposeSite(engine, plans, shared)
+    const onBoth = <Result>(step: (number: number) => Promise<Result>) => Promise.all([step(1), step(2)])
+    await onBoth((number) => site.install(number))
+    await runWithRules(site.host(2), JOIN_LINE.exec(await runWithRules(site.host(1), 'flannelette init'))![0])
+    const [fixedAddress] = await onBoth((number) => site.createNetwork(number))
+    site.writeComposeFile(fixedAddress)
 
     const startAnother = `${engine} run -d --network flannelette --restart always --stop-signal KILL ${BUSYBOX_IMAGE} httpd -f`
-    for (const [index, host] of hosts.entries()) {
-      const up = containersStep(SECTION, index)
-      const usesSocket = engine === 'podman' && versions[index] === 12
-      await host.run(startAnother)
-      await host.run(usesSocket ? containersStep(SECTION, 3) + up : up.replace('docker', engine))
-    }
-    let visits = 0
-    const expectNextVisit = async (): Promise<void> => {
-      const visit = async () =>
-        Number(/^visit (\d+)/.exec(await first.run(`timeout 5 busybox ${containersStep(SECTION, 2)}`))?.[1])
-      await expect.poll(visit, HOST_POLL).toBeGreaterThan(0)
-      const count = await visit()
-      expect(count).toBeGreaterThan(visits)
-      visits = count
-    }
-    await expectNextVisit()
+    await onBoth(async (number) => {
+      await site.host(number).run(startAnother)
+      await site.startService(number)
+    })
+    await site.expectNextVisit('at first')
+    // Both branches lower the MTU below running containers.
+    if (plans === BEHIND_FIREWALLS) await liveBehindFirewalls(site)
+    else await site.host(1).run('flannelette network set Backend.Type=wireguard')
+
+    const first = site.host(1)
+    const containers = (await usedAddresses(first, engine)).length
     for (let reboot = 1; reboot <= REBOOTS; reboot++) {
-      await Promise.all(
-        hosts.map(async (host, index) => {
-          await host.run(startAnother)
-          await host.reboot(() => lan.connect(index + 1))
-        }),
-      )
-      await expectNextVisit()
-      await expect.poll(() => usedAddresses(first, engine), HOST_POLL).toHaveLength(reboot + 2)
+      await onBoth(async (number) => {
+        await site.host(number).run(startAnother)
+        await site.reboot(number)
+      })
+      await site.expectNextVisit(`after reboot ${reboot}`)
+      await expect.poll(() => usedAddresses(first, engine), HOST_POLL).toHaveLength(containers + reboot)
       expect((await usedAddresses(first, engine)).filter((last) => last >= 192)).toEqual([192])
     }
+    await onBoth((number) => expectMtuWarning(site.host(number), engine))
 
     await first.run(`${engine} rm --force $(${engine} ps --quiet)`)
     await first.run(`${engine} network prune --force`)
@@ -91,6 +72,14 @@ test.for([
     await expectNoRangeByDefault(first, engine)
   },
 )
+
+/** The unit succeeds with the old MTU. The typed command has not done what it was asked for. */
+async function expectMtuWarning(host: CleanMachine, engine: string): Promise<void> {
+  await host.run(`systemctl start flannelette-${engine}`)
+  const log = () => host.run(`journalctl --boot --unit flannelette-${engine} --output cat`)
+  await expect.poll(log, HOST_POLL).toMatch(/^warning: .* and the MTU 1450, and this node needs /m)
+  await expectRefusal(host, `flannelette ${engine}-network`, 'containers use it')
+}
 
 const setUpWith = (engine: string, edit: string): string =>
   `sed '${edit}' /run/flannel/subnet.env >/tmp/other.env; flannelette ${engine}-network --subnet-file /tmp/other.env --json`

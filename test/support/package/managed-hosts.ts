@@ -7,7 +7,7 @@ import { GATEWAY, MANAGER_ROOTS, Switch, startDocker } from './container-host.ts
 import { packageObstacle, packInto } from './release.ts'
 import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE, WebContainer } from './web-container.ts'
 
-const MANAGERS = {
+export const MANAGERS = {
   // The underlay gets a zone like the default one, so that a rule in the wrong zone has no effect.
   firewalld: {
     start: () =>
@@ -39,7 +39,7 @@ export const ENGINES = ['docker', 'podman', 'attach'] as const
 type Engine = (typeof ENGINES)[number]
 
 /** From the first command of a line to its end. Without a terminal, flannelette does not wrap lines. */
-const PRINTED_COMMANDS =
+export const PRINTED_COMMANDS =
   /(?:firewall-cmd '?--|ufw (?:allow|route|prepend) |ip6?tables -|nft '?(?:add|insert) |printf ).*/g
 
 /** Serves /etc/hostname, as the containers do. */

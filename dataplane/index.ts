@@ -44,6 +44,7 @@ export { type AddressOf, PacketMemory } from './memory/packet-memory.ts'
 export {
   type DataplaneSettings,
   DEFAULT_BACKLOG_BYTES,
+  DEFAULT_DATAPLANE_SETTINGS,
   DEFAULT_ENGINE_SETTINGS,
   type EngineSettings,
   type OperatorSettings,

@@ -123,5 +123,26 @@ export interface DataplaneSettings extends OperatorSettings, EngineSettings {
   readonly backlogBytes?: number
 }
 
+/**
+ * One worker for VXLAN with VNI 1, without the offloads that need a test of the kernel. A program adds the two missing
+ * settings, and its `subnet`.
+ */
+export const DEFAULT_DATAPLANE_SETTINGS: Omit<DataplaneSettings, 'mac' | 'underlayAddress'> = {
+  ...DEFAULT_ENGINE_SETTINGS,
+  mergeUdp: false,
+  encapsulation: 'vxlan',
+  vni: 1,
+  driver: 'offload',
+  workers: 1,
+  warmUp: false,
+  sourcePorts: 1,
+  udpGso: 'auto',
+  maxSegments: 1,
+  tunOffload: true,
+  tunnelGso: false,
+  outerDf: 'clear',
+  rawPorts: { firstPort: 8472, ports: 1 },
+}
+
 /** Holds what a TCP stream has in flight, which Linux limits to 4 MiB by default (tcp_wmem), twice over. */
 export const DEFAULT_BACKLOG_BYTES = 8 * 1024 * 1024

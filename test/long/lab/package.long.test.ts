@@ -1,9 +1,10 @@
 // The npm package as users install it: packed, installed into an empty prefix without compiler and network, and run from
 // there. Its dependencies come from this tree, at the versions of the lock file.
-import { execFileSync, spawnSync } from 'node:child_process'
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { basename, delimiter, join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
@@ -98,18 +99,47 @@ test('the Kubernetes store and the CNI plugin run without the packages of develo
   expect(run(join(prefix, 'node_modules/.bin/flannelette-cni')).stderr).toContain('is a CNI plugin')
 })
 
+const readme = readFileSync(join(ROOT, 'dataplane/README.md'), 'utf8')
+
+function compile(file: string, code: string): void {
+  writeFileSync(join(prefix, file), code)
+  const tsc = join(ROOT, 'node_modules/typescript/bin/tsc')
+  const types = ['--typeRoots', join(ROOT, 'node_modules/@types'), '--types', 'node']
+  const words = [tsc, '--strict', '--target', 'es2023', '--module', 'nodenext', ...types, file]
+  const compiled = spawnSync(process.execPath, words, { cwd: prefix, encoding: 'utf8' })
+  expect(compiled).toMatchObject({ stdout: '', status: 0 })
+}
+
+test("the library's example makes a host an endpoint for the kernel's VXLAN", async () => {
+  compile('endpoint.mts', codeBlocks(readme, 'ts')[1])
+  const sh = (host, script) => execFileSync('ip', ['netns', 'exec', host, 'sh', '-ec', script], { encoding: 'utf8' })
+  for (const host of ['library', 'library-peer']) {
+    execFileSync('ip', ['netns', 'add', host])
+    onTestFinished(() => void execFileSync('ip', ['netns', 'delete', host]))
+  }
+  sh(
+    'library',
+    'ip link set lo up; ip link add eth0 up type veth peer eth0 netns library-peer; ip address add 192.0.2.1/24 dev eth0',
+  )
+  sh('library-peer', 'ip link set eth0 up; ip address add 192.0.2.2/24 dev eth0')
+  const words = ['netns', 'exec', 'library', process.execPath, 'endpoint.mjs']
+  const endpoint = spawn('ip', words, { cwd: prefix, stdio: ['ignore', 'pipe', 'inherit'] })
+  onTestFinished(() => void endpoint.kill())
+  const exit = once(endpoint, 'exit')
+  expect(String(await Promise.race([once(endpoint.stdout, 'data'), exit]))).toContain('forwarding')
+  expect(sh('library-peer', codeBlocks(readme, 'sh')[0])).toContain(' 1 received')
+  expect(sh('library', 'ping -c 1 -s 4000 10.244.2.0')).toContain(' 1 received')
+  endpoint.kill('SIGINT')
+  await exit
+  expect(sh('library', 'ip link')).not.toContain('overlay0')
+})
+
 test('the dataplane is a library: a strict program compiles against both exports and runs', () => {
-  const readme = readFileSync(join(ROOT, 'dataplane/README.md'), 'utf8')
   const onLinux = [
     "import { errno, readDeviceMtu } from 'flannelette/dataplane/linux'",
     "console.log((await readDeviceMtu('lo')) > 0, (await readDeviceMtu('none')) < 0, errno.EIO)",
   ]
-  writeFileSync(join(prefix, 'example.mts'), `${codeBlocks(readme, 'ts')[0]}${onLinux.join('\n')}\n`)
-  const tsc = join(ROOT, 'node_modules/typescript/bin/tsc')
-  const types = ['--typeRoots', join(ROOT, 'node_modules/@types'), '--types', 'node']
-  const words = [tsc, '--strict', '--target', 'es2023', '--module', 'nodenext', ...types, 'example.mts']
-  const compiled = spawnSync(process.execPath, words, { cwd: prefix, encoding: 'utf8' })
-  expect([compiled.stdout, compiled.status]).toEqual(['', 0])
+  compile('example.mts', `${codeBlocks(readme, 'ts')[0]}${onLinux.join('\n')}\n`)
   const { status, stdout, stderr } = run('node', 'example.mjs')
   expect([stderr, status]).toEqual(['', 0])
   expect(stdout).toBe(`${codeBlocks(readme, 'text')[0]}true true 5\n`)

@@ -8,6 +8,7 @@ export const STAND_IN_PORTS = { api: 8080, metadata: 8081 } as const
 
 /** Variables that hold keys or endpoints of the operator's own clouds, or that would send the calls to a proxy. */
 const OPERATOR_VARIABLE = /^(AWS_|GCE_|GOOGLE_|CLOUDSDK_|(HTTPS?|ALL)_PROXY$)/i
+const ETCD_VARIABLE = /^(ETCDCTL_|(HTTPS?|GRPC)_PROXY$)/i
 
 /** The variables of both clouds for services at these `ADDRESS:PORT`. */
 export function endpointVariables(api: string, metadata: string): Record<string, string> {
@@ -20,15 +21,18 @@ export function endpointVariables(api: string, metadata: string): Record<string,
   }
 }
 
-/** Returns the command line of a program in a lab. With a cloud it has the stand-in's endpoints, and no key of the operator. */
+/** Returns the command line of a program in a lab. With a cloud or etcd, it has no key or endpoint of the operator's own. */
 export function withLabEnvironment(
-  { backend }: Pick<LabOptions, 'backend'>,
+  { backend, etcd }: Pick<LabOptions, 'backend' | 'etcd'>,
   words: readonly string[],
   environment: NodeJS.ProcessEnv = process.env,
 ): string[] {
-  if (LAB_BACKEND_ROWS[backend].cloud === null) return [...words]
-  const removals = Object.keys(environment).flatMap((name) => (OPERATOR_VARIABLE.test(name) ? ['-u', name] : []))
+  const unset = (pattern: RegExp): string[] =>
+    Object.keys(environment).flatMap((name) => (pattern.test(name) ? ['-u', name] : []))
+  const command = etcd ? ['env', ...unset(ETCD_VARIABLE), ...words] : [...words]
+  if (LAB_BACKEND_ROWS[backend].cloud === null) return command
+  const removals = unset(OPERATOR_VARIABLE)
   const { api, metadata } = STAND_IN_PORTS
   const variables = endpointVariables(`${STAND_IN_ADDRESS}:${api}`, `${STAND_IN_ADDRESS}:${metadata}`)
-  return ['env', ...removals, ...Object.entries(variables).map(([name, value]) => `${name}=${value}`), ...words]
+  return ['env', ...removals, ...Object.entries(variables).map(([name, value]) => `${name}=${value}`), ...command]
 }

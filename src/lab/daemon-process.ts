@@ -19,8 +19,8 @@ import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { LAB_HOST_VARIABLE } from '../model/status/launch.ts'
 import { LAB_BACKEND_ROWS } from './backends.ts'
 import { withLabEnvironment } from './cloud-endpoints.ts'
-import { hostFiles, type LabHost } from './lab-state.ts'
-import { type HostPlan, type LabOptions, type LabPlan, UNDERLAY_INTERFACE } from './plan.ts'
+import { hostFiles, type LabHost, labFiles } from './lab-state.ts'
+import { etcdUrlOf, type HostPlan, type LabOptions, type LabPlan, planLab, UNDERLAY_INTERFACE } from './plan.ts'
 
 const READY_LIMIT_MS = 60_000
 const POLL_MS = 20
@@ -45,7 +45,7 @@ function daemonCommand(options: LabOptions, host: Pick<LabHost, 'name' | 'datapl
     process.execPath,
     options.daemonProgram ?? mainProgram(),
     'run',
-    `--store=file:${files.store}`,
+    options.etcd ? `--etcd-endpoints=${etcdUrlOf(planLab(options))}` : `--store=file:${files.store}`,
     `--iface=${UNDERLAY_INTERFACE}`,
     `--state-dir=${files.stateDirectory}`,
     `--subnet-file=${files.subnetFile}`,
@@ -134,13 +134,18 @@ export async function awaitStatus(
 export async function waitReady(lab: string, host: LabHost, peers: number | null, signal?: AbortSignal): Promise<void> {
   const isReady = ({ state, store, ...status }: DaemonStatus) =>
     peers === null
-      ? state === 'ready' || state === 'degraded' || (!store.reachable && !existsSync(hostFiles(lab, host.name).store))
+      ? state === 'ready' || state === 'degraded' || (!store.reachable && lacksStore(lab, host))
       : hasStartedWell({ state, ...status }) && status.peers.length >= peers
   if (await awaitStatus(lab, host, READY_LIMIT_MS, isReady, signal)) return
   const runs = host.daemon !== null && isAlive(host.daemon)
   const what = runs ? `is not ready after ${READY_LIMIT_MS / 1000} s` : 'ended at its start'
   const why = lastLine(hostFiles(lab, host.name).log) || 'it wrote no log'
   throw new FlanneletteError('lab-state', `the daemon of ${host.name} ${what}: ${why}`)
+}
+
+/** True while a fault has taken the directory of leases from a host. */
+function lacksStore(lab: string, host: LabHost): boolean {
+  return existsSync(labFiles(lab).store) && !existsSync(hostFiles(lab, host.name).store)
 }
 
 /** A start does not cure what the operator has changed in a host's forwarding or bridge. */

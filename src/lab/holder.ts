@@ -41,16 +41,26 @@ const WRAPPERS = '/run/flannelette/bin'
 
 /**
  * Runs in the user's directory, which is `$0` and may be below /run. The lock on it stops systemd-tmpfiles from removing
- * old files. Without a line on its input, its starter has died before it recorded the holder. The machine's CNI files
- * are covered: they say nothing about a lab, and `doctor` would fail on those that only root may read.
+ * old files. Without a line on its input, its starter has died before it recorded the holder.
+ *
+ * host-paths.ts needs an empty /etc/cni and /var/lib/cni, which a user cannot create. So their parents are replaced by
+ * directories with links to all other entries. Plain files are copied, since AppArmor lets tcpdump read them by their paths.
  */
 const HOLD = `set -e
 exec 9<.
 flock --shared 9
 mount -n -t tmpfs -o mode=755 tmpfs /run
-mkdir -p /run/netns "$0"
+mkdir -p /run/netns /run/flannel "$0"
 case $0 in /run/*) mount -n --no-canonicalize --bind . "$0" ;; esac
-for cni in /etc/cni /var/lib/cni; do [ ! -d $cni ] || mount -n -t tmpfs -o mode=755 tmpfs $cni; done
+mkdir /run/machine
+mount -n --rbind / /run/machine
+for parent in /etc /var/lib; do
+  [ -d $parent ] || continue
+  mkdir -p /run/links$parent/cni
+  cp $parent/* /run/links$parent 2>/dev/null || true
+  ln -s /run/machine$parent/* /run/links$parent 2>/dev/null || true
+  mount -n --bind /run/links$parent $parent
+done
 echo ready
 read -r line
 exec sleep infinity </dev/null >/dev/null 2>&1`

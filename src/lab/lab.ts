@@ -1,7 +1,6 @@
 // A lab: several hosts with pods on this machine, each host a network namespace with a separate daemon. The command
 // line, the tests and the benchmark use this class. A lab consists of its namespaces and its state file: no resource is
 // held between calls, and any process may open it again.
-import { writeFileAtomically } from '../base/atomic-file.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { holdFileLock } from '../base/file-lock.ts'
 import type { IpFamily } from '../base/ip-family.ts'
@@ -16,6 +15,7 @@ import type { Vpc } from './cloud/vpc.ts'
 import { changeVpc } from './cloud/vpc-file.ts'
 import { withLabEnvironment } from './cloud-endpoints.ts'
 import { readStatus, runningDaemon, startDaemon, waitReady } from './daemon-process.ts'
+import { requireEtcdPrograms, startLabEtcd } from './etcd.ts'
 import { type FaultTarget, faultName } from './faults/fault.ts'
 import {
   affectsStore,
@@ -48,7 +48,7 @@ import { buildLab, claimName, DAEMON_GRACE_MS, type Removed, tearDown, type UpCo
 import { machineRefusal, readLabMachine } from './machine-obstacles.ts'
 import { hasFirstLayout, migrateLab, usesSharedStore } from './migration.ts'
 import { type Endpoint, type PingOptions, type PingResult, ping, pingAll } from './ping.ts'
-import { checkLabName, LAB_DEFAULTS, type LabOptions, networkConfigJson, planLab } from './plan.ts'
+import { checkLabName, LAB_DEFAULTS, type LabOptions, planLab } from './plan.ts'
 import { requireShortPaths } from './user-obstacles.ts'
 
 /** Longest wait for another command that changes faults, milliseconds: it may wait for daemons to start. */
@@ -93,6 +93,7 @@ export class Lab {
     const needsTun = hasTunnels && plan.hosts.some(({ dataplane }) => dataplane === 'userspace')
     const refusal = machineRefusal(readLabMachine(needsTun))
     if (refusal !== null) throw refusal
+    if (whole.etcd) requireEtcdPrograms()
     const state: LabState = {
       version: LAB_STATE_VERSION,
       name: whole.name,
@@ -108,8 +109,6 @@ export class Lab {
     await claimWithHolder(() => claimName(state, context.progress))
     try {
       if (userDirectory() !== null) requireShortPaths(plan, whole.backend)
-      const config = { mode: 0o644, durable: false }
-      writeFileAtomically(`${labFiles(whole.name).store}/config`, networkConfigJson(plan, whole), config)
       return new Lab(await buildLab(plan, state, context))
     } catch (error) {
       await tearDown(whole.name)
@@ -290,7 +289,7 @@ export class Lab {
   }
 
   /**
-   * Removes faults: those of one kind (`loss`, `cut`, …), those of a host, or all. Starts daemons and a cloud's stand-in
+   * Removes faults: those of one kind (`loss`, `cut`, …), those of a host, or all. Starts daemons, etcd and a cloud's stand-in
    * that do not run, and waits until they are ready.
    * @throws FlanneletteError `usage` if `what` is neither a kind nor a host
    */
@@ -299,6 +298,7 @@ export class Lab {
     if (what !== undefined) checkHealing(what, this.#state.hosts)
     await this.#exclusively(async () => {
       if (this.hasCloud) await startStandIn(this.#state)
+      if (this.#state.options.etcd) await startLabEtcd(planLab(this.#state.options))
       for (const fault of this.#state.faults.toReversed()) if (isHealedBy(fault, what)) await this.#heal(fault)
       for (const { name, daemon } of this.report().hosts) {
         if (!isHealedBy({ kind: 'crash', host: name }, what)) continue
@@ -340,9 +340,9 @@ export class Lab {
   /** Starts a host's daemon again and waits until it is ready and has its peers, as far as faults allow. */
   async restart(name: string): Promise<void> {
     this.startDaemon(name)
-    const { faults, hosts, exercise } = this.#state
-    // A start cures neither a fault of the cloud nor a route that the operator has set.
-    const mayLackPeers = exercise !== undefined || faults.some(affectsStore) || this.hasCloud
+    const { faults, hosts, exercise, options } = this.#state
+    // A start cures neither a fault of the cloud, nor a route or a key of etcd that the operator has set.
+    const mayLackPeers = exercise !== undefined || faults.some(affectsStore) || this.hasCloud || options.etcd
     await waitReady(this.name, this.host(name), mayLackPeers ? null : hosts.length - 1)
   }
 

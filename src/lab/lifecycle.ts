@@ -2,6 +2,7 @@
 // a lab, complete or not: daemons, namespaces, files, in this order.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { formatPrefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
+import { writeFileAtomically } from '../base/atomic-file.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { pluralize } from '../base/text.ts'
@@ -16,7 +17,9 @@ import { awaitCloudRoutes, startStandIn } from './cloud/lab-cloud.ts'
 import { initialVpc } from './cloud/vpc.ts'
 import { createVpc } from './cloud/vpc-file.ts'
 import { runningDaemon, startDaemon, suggestSubnet, waitReady } from './daemon-process.ts'
+import { putLabConfig, startLabEtcd } from './etcd.ts'
 import { releaseHolder } from './holder.ts'
+import { removeMountPoints } from './host-paths.ts'
 import {
   claimLab,
   currentNamespace,
@@ -35,7 +38,15 @@ import {
 } from './lab-state.ts'
 import { explainRefusedProgram } from './machine-obstacles.ts'
 import { buildPodNetwork, buildUnderlay } from './network.ts'
-import { belongsToLab, LAB_DEFAULTS, type LabPlan, UNDERLAY_INTERFACE } from './plan.ts'
+import {
+  belongsToLab,
+  etcdUrlOf,
+  LAB_DEFAULTS,
+  type LabOptions,
+  type LabPlan,
+  networkConfigJson,
+  UNDERLAY_INTERFACE,
+} from './plan.ts'
 import { namespaceRefusal } from './user-obstacles.ts'
 
 export interface UpContext {
@@ -69,11 +80,12 @@ export async function buildLab(plan: LabPlan, initial: LabState, context: UpCont
     await createVpc(plan, initialVpc(plan.cloud, plan.hosts))
     await startStandIn(plan)
   }
+  await createStore(plan, options, context)
   context.signal?.throwIfAborted()
   progress('starting the daemons')
   const started = plan.hosts.map((host): LabHost => {
     suggestSubnet(plan, host)
-    linkStore(plan.name, host.name)
+    if (!options.etcd) linkStore(plan.name, host.name)
     return { ...host, subnet: '', ipv6Subnet: null, mtuBytes: 0, daemon: startDaemon(options, host) }
   })
   // Written before a step can fail, so that a later clean-up finds the processes.
@@ -86,6 +98,17 @@ export async function buildLab(plan: LabPlan, initial: LabState, context: UpCont
   const state: LabState = { ...initial, phase: 'up', hosts, pods: pods.flat() }
   writeLabState(state)
   return state
+}
+
+async function createStore(plan: LabPlan, options: LabOptions, { progress, signal }: UpContext): Promise<void> {
+  const config = networkConfigJson(plan, options)
+  if (!options.etcd) {
+    writeFileAtomically(`${labFiles(plan.name).store}/config`, config, { mode: 0o644, durable: false })
+    return
+  }
+  progress?.(`starting etcd at ${etcdUrlOf(plan)}`)
+  await startLabEtcd(plan, signal)
+  await putLabConfig(plan, config)
 }
 
 async function addNamespaces(names: readonly string[]): Promise<void> {
@@ -169,6 +192,7 @@ async function removeParts(name: string): Promise<Removed> {
   const namespaces = existingNamespaces(name)
   await removeNamespaces(namespaces)
   await sweepRegistry().catch(() => {}) // records of killed daemons; not part of the lab
+  if (labNames().every((other) => other === name)) removeMountPoints()
   return { daemons: daemons.length, namespaces: namespaces.length, files: removeLabFiles(name) }
 }
 

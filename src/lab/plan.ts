@@ -12,6 +12,7 @@ import {
 } from '../../dataplane/index.ts'
 import { checkCount } from '../base/check-count.ts'
 import { usageError } from '../base/errors.ts'
+import { withPort } from '../base/text.ts'
 import type { CloudType } from '../config/backend-rows.ts'
 import type { DataplaneKind } from '../config/options.ts'
 import { LAB_BACKEND_ROWS, LAB_BACKENDS, type LabBackend, type LabBackendRow } from './backends.ts'
@@ -52,6 +53,8 @@ export interface LabOptions {
   readonly ipv6: boolean
   /** Firewall rules in nftables form. */
   readonly nftables: boolean
+  /** True if the leases are in an etcd on host1. Default: in a directory. */
+  readonly etcd?: boolean
   /** Outer UDP checksums of kernel hosts. */
   readonly udpChecksum: boolean
   /** Arguments added to each daemon's command line. */
@@ -285,6 +288,13 @@ export function routedLinks(): { readonly link: string; readonly router: string 
     link: formatPrefix({ address: link, length: UNDERLAY_PREFIX_LENGTH }),
     router: formatIpv4(link + ROUTER),
   }))
+}
+
+export const ETCD_PORT = 2379
+
+/** The URL of etcd in a lab that has one. */
+export function etcdUrlOf({ hosts }: LabPlan): string {
+  return `http://${withPort(hosts[0]!.underlayAddress, ETCD_PORT)}`
 }
 
 /** The network config in the lab's store. */

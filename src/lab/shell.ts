@@ -1,10 +1,13 @@
-// Command lines that put an operator into a member of a lab: its network, its hostname, and a prompt that names it.
+// Command lines that put an operator into a member of a lab: its network, its hostname, its files, and a prompt that names it.
+
+import { dirname } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
-import { withOwnProgram } from '../base/own-program.ts'
+import { mainProgram, withOwnProgram } from '../base/own-program.ts'
 import { shellCommand } from '../base/shell-command.ts'
-import { inNamespace } from '../host/command.ts'
+import { inNamespace, isInstalled } from '../host/command.ts'
+import { prepareHostPaths } from './host-paths.ts'
+import type { Lab } from './lab.ts'
 import { labFiles } from './lab-state.ts'
-import type { Endpoint } from './ping.ts'
 
 /** Runs in a new UTS namespace, with the hostname as `$0`. Only the machine's root may write the file in /proc. */
 const SET_HOSTNAME =
@@ -12,16 +15,24 @@ const SET_HOSTNAME =
   'export HOSTNAME="$0" && exec "$@"'
 
 /** Returns the command line that runs `words` in a member. */
-export function inMember({ name, namespace }: Omit<Endpoint, 'address'>, words: readonly string[]): string[] {
-  return inNamespace(namespace, ['unshare', '--uts', 'sh', '-c', SET_HOSTNAME, name, ...words])
+export function inMember(lab: Lab, member: string, words: readonly string[]): string[] {
+  const { name, namespace } = lab.member(member)
+  const isHost = lab.hosts.some((host) => host.name === name)
+  const pods = lab.pods.filter(({ host }) => host === name)
+  // The mounts stay in the mount namespace that `ip netns exec` makes for each program.
+  const mounts = isHost && isInstalled('mount') ? prepareHostPaths(lab.name, name, pods) : []
+  const script = [...mounts, SET_HOSTNAME].join('\n')
+  return inNamespace(namespace, ['unshare', '--uts', 'sh', '-c', script, name, ...lab.command(words)])
 }
 
 /** Writes the start-up file of a lab's shells, and returns the command line of a shell in which `flannelette` is this build. */
 export function interactiveShell(lab: string): string[] {
   const path = `${labFiles(lab).directory}/bashrc`
   const program = shellCommand(...withOwnProgram(['flannelette']))
+  const plugin = shellCommand(process.execPath, `${dirname(mainProgram())}/flannelette-cni.cjs`)
   const lines = [
     `function flannelette { ${program} "$@"; }`,
+    `function flannelette-cni { ${plugin} "$@"; }`,
     '[[ $- == *i* ]] || return 0',
     '[ -r ~/.bashrc ] && . ~/.bashrc',
     'unset PROMPT_COMMAND',

@@ -90,6 +90,7 @@ function upCommand(): CliCommand {
     .option('--direct-routing', 'hosts on one link reach pods by routes, without tunnels')
     .addOption(choiceOption('--family <family>', 'addresses of hosts and pods, and tunnels between them', LAB_FAMILIES))
     .option('--ipv6', 'IPv6 addresses for the pods as well, carried over the IPv4 underlay')
+    .option('--etcd', 'keep the leases in a real etcd on host1, which etcdctl reaches on each host')
     .option('--nftables', 'firewall rules of the daemons in nftables form')
     .addOption(choiceOption('--udp-checksum <mode>', 'outer UDP checksums of kernel hosts', ['on', 'off']))
     .addOption(new Option('--driver <kind>', 'driver of the userspace hosts').choices(DRIVERS))

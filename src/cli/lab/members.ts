@@ -28,7 +28,7 @@ export function execCommand(): CliCommand {
       .argument('<command...>', 'the program and its arguments, after --')
       .action((member: string, words: string[], flags: LabFlags) => {
         const lab = Lab.enter(flags.name)
-        return runOnTerminal(inMember(lab.member(member), lab.command(withOwnProgram(words))), 'SIGTERM')
+        return runOnTerminal(inMember(lab, member, withOwnProgram(words)), 'SIGTERM')
       })
   )
 }
@@ -37,13 +37,15 @@ export function labShellCommand(): CliCommand {
   return labSubcommand('shell', 'open bash in a host, a pod or the switch, with its hostname and prompt')
     .example('flannelette lab shell host1', 'work on a node: flannelette status, tcpdump, ip')
     .example('flannelette lab shell pod1.1', 'work in a pod')
-    .note("The network and the hostname are the member's. Files and processes are those of this machine.")
+    .note(
+      "The network and the hostname are the member's, and on a host also /run/flannel, /etc/cni and /var/lib/cni. Other files and processes are those of this machine.",
+    )
     .note('The exit code is that of the program, once it has started.')
     .argument('<member>', 'host1, pod1.1, switch, …')
     .action((member: string, flags: LabFlags) => {
       const lab = Lab.enter(flags.name)
       // An interactive bash ignores SIGTERM; at SIGHUP it ends with its jobs.
-      return runOnTerminal(inMember(lab.member(member), lab.command(interactiveShell(lab.name))), 'SIGHUP')
+      return runOnTerminal(inMember(lab, member, interactiveShell(lab.name)), 'SIGHUP')
     })
 }
 

@@ -43,6 +43,12 @@ export function affectsStore(fault: Fault): boolean {
 export function checkFault(lab: FaultTarget, fault: Fault, active: readonly Fault[]): void {
   const hosts = hostsOf(fault)
   for (const name of hosts) lab.host(name)
+  if (lab.options.etcd && affectsStore(fault)) {
+    throw usageError(
+      `${fault.kind} changes the directory of leases, and this lab has etcd`,
+      'change the keys with etcdctl on a host, or use a lab without --etcd',
+    )
+  }
   rowOf(fault).check?.(fault, lab)
   const rival = active.filter(affectsStore).find((one) => hosts.length === 0 || isOnHost(one, hosts[0]!))
   if (!affectsStore(fault) || rival === undefined) return

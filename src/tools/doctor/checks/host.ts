@@ -59,7 +59,7 @@ function dockerZone(facts: Facts): Finding[] {
   return conflict === null ? [] : [error(conflict.message, conflict.remedy)]
 }
 
-function bridgeNetfilter({ settings, cniConfigs, inOtherNamespace }: Facts): Finding[] {
+function bridgeNetfilter({ view, settings, cniConfigs, inOtherNamespace }: Facts): Finding[] {
   const value = settings.get('net/bridge/bridge-nf-call-iptables')
   if (inOtherNamespace) return [unreadable('bridge-nf-call-iptables: the daemon runs in another network namespace')]
   if (value === '1') return [ok('bridged packets pass iptables (br_netfilter)')]
@@ -67,5 +67,6 @@ function bridgeNetfilter({ settings, cniConfigs, inOtherNamespace }: Facts): Fin
   const message = `${what}: ${KERNEL_FEATURES['bridge-netfilter'].lost}`
   const enable = 'sysctl -w net.bridge.bridge-nf-call-iptables=1'
   const remedy = value === undefined ? `${featureRemedy('bridge-netfilter')}; then ${enable}` : enable
-  return [(cniConfigs ?? []).length > 0 ? warning(message, remedy) : note(message, remedy)]
+  const hasRuntime = (cniConfigs ?? []).length > 0 && view.status?.launch?.by !== 'lab'
+  return [hasRuntime ? warning(message, remedy) : note(message, remedy)]
 }

@@ -13,11 +13,6 @@ const ping = (flags = '') => `lab exec pod1.1 -- ping -c 1 ${flags}10.244.2.2`
 /** The commands of each block, in the order of the page. */
 const BLOCKS: Record<string, readonly (readonly [words: string, exitCode: number, expected: string])[]> = {
   ping: [[ping(), 0, 'ttl=62']],
-  kernel: [
-    ['lab exec host3 -- ip route show dev flannel.1', 0, 'via 10.244.2.0'],
-    ['lab exec host3 -- ip neigh show dev flannel.1', 0, '10.244.2.0 lladdr'],
-    ['lab exec host3 -- bridge fdb show dev flannel.1', 0, 'dst 192.168.56.12'],
-  ],
   mtu: [
     ['lab fault mtu 1300 host2', 0, ''],
     [ping('-q -s 1222 '), 0, ' 1 received'],

@@ -34,7 +34,7 @@ BROWSER_COMMANDS='chromium:chromium /usr/share/fonts/truetype/wqy/wqy-microhei.t
 BENCH_COMMANDS='sockperf:sockperf nginx:nginx wrk:wrk redis-server:redis-server redis-benchmark:redis-tools'
 BENCH_COMMANDS+=' pg_ctlcluster:postgresql'
 LONG_COMMANDS="$BENCH_COMMANDS git:git nebula:nebula ovs-vswitchd:openvswitch-switch"
-LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish'
+LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish jq:jq'
 LONG_COMMANDS+=" $BROWSER_COMMANDS firefox-esr:firefox-esr"
 PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps'
 # test/support/package/clean-machine.ts boots the roots in this folder and never writes to them.

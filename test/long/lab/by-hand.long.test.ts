@@ -1,0 +1,86 @@
+// Types docs/by-hand.md into one shell, and checks what its text says about the output.
+import { spawn } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { expect, onTestFinished, test } from 'vitest'
+import { shellCommand } from '../../../src/base/shell-command.ts'
+import { attempt, run } from '../../../src/host/command.ts'
+import { Lab } from '../../../src/lab/lab.ts'
+import { codeBlocks } from '../../support/docs/code-blocks.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
+import { labUser } from '../../support/lab/lab-user.ts'
+import { textOf } from '../../support/rules/source-tree.ts'
+
+const BLOCKS = codeBlocks(textOf('docs/by-hand.md'), 'sh')
+const POLL = { timeout: 240_000 }
+/** This block only reads, and a reader types it some seconds after the new lease. */
+const TABLES = BLOCKS.findIndex((block) => block.includes('bridge fdb'))
+
+/** For each block of the page. */
+const OUTPUTS = [
+  /host1 +kernel/,
+  /"Type":"vxlan".*10\.244\.3\.0-24.*VtepMAC.*TTL\(86400s\)/s,
+  /"Lease" : 0/,
+  /--bip=10\.244\.1\.1\/24 --mtu=1450.*"type": "flannel"/s,
+  /10\.244\.1\.4\/24.* 1 received.*10\.244\.1\.2\n10\.244\.1\.3\n10\.244\.1\.4/s,
+  /OK/,
+  /via 10\.244\.9\.0.*10\.244\.9\.0 lladdr 02:.*09 dst 192\.168\.56\.19.*10\.244\.9\.0\/24.*192\.168\.56\.19/s,
+  /^1$/m,
+  /length 148: .*8472: OTV.*1422\(1450\).* 1 received/s,
+  /192\.168\.56\.11 > 192\.168\.56\.1: ICMP echo request.*MASQUERADE/s,
+  / 1 received/,
+  /10\.244\.2\.0\/24 via 192\.168\.56\.12.*length 98: 10\.244\.1\.2 > 10\.244\.2\.2/s,
+  /MTU=1500.*length 98: 10\.244\.1\.2 > .*MTU=1472.*8285: UDP, length 84/s,
+]
+
+async function typeLesson([program, ...words]) {
+  const shell = spawn(program, words)
+  onTestFinished(() => void shell.stdin.end())
+  let output = ''
+  shell.stdout.on('data', (chunk) => {
+    output += chunk
+  })
+  const type = async (lines) => {
+    output = ''
+    shell.stdin.write(`${lines}\necho END OF BLOCK\n`)
+    await expect.poll(() => output.includes('END OF BLOCK') || shell.exitCode !== null, POLL).toBe(true)
+    expect(shell.exitCode, output).toBeNull()
+    return output
+  }
+  await type(`exec 2>&1; set -e; export SHELLOPTS; shopt -s expand_aliases`)
+  await type(shellCommand('alias', `flannelette=${shellCommand(...flannelette())}`))
+  expect(BLOCKS).toHaveLength(OUTPUTS.length)
+  for (const [index, block] of BLOCKS.entries()) {
+    if (index === TABLES) await expect.poll(() => type(block), { timeout: 30_000 }).toMatch(OUTPUTS[index])
+    else expect(await type(block)).toMatch(OUTPUTS[index])
+  }
+  shell.stdin.end()
+}
+
+test('both languages have the same commands', () => {
+  expect(codeBlocks(textOf('docs/by-hand.zh.md'), 'sh')).toEqual(BLOCKS)
+})
+
+test('the lesson works as root, and the files of its hosts stay in the lab', async () => {
+  onTestFinished(() => Lab.down())
+  await typeLesson(['bash'])
+  expect(existsSync('/var/lib/cni/networks/cbr0/10.244.1.2')).toBe(false)
+})
+
+test('the lesson works without root, and leaves nothing', async () => {
+  const { command, leftovers } = labUser()
+  await typeLesson(command(['bash']))
+  await expect.poll(leftovers, POLL).toEqual([])
+})
+
+test('over IPv6 each host reaches etcd, and heal starts it again with its leases', async () => {
+  const lab = await Lab.up({ name: 'etcd6', hosts: 2, pods: 0, family: 'ipv6', etcd: true })
+  onTestFinished(() => lab.down())
+  const listener = () => run(['ss', '-Hltnp', 'src', '127.0.0.1:2379'], { namespace: lab.namespace('host1') })
+  process.kill(Number(/pid=(\d+)/.exec(await listener())![1]), 'SIGKILL')
+  await expect.poll(listener, POLL).toBe('')
+  await lab.heal()
+  const list = flannelette(...'lab exec --name etcd6 host2 -- etcdctl get --prefix /coreos.com'.split(' '))
+  const keys = async () => (await attempt(['env', 'ETCDCTL_ENDPOINTS=127.0.0.1:1', ...list])).stdout
+  await expect.poll(keys, { timeout: 30_000 }).toContain('fd00:10:244:2::-64')
+  await expect(lab.fault({ kind: 'vni', host: 'host2' })).rejects.toThrow('this lab has etcd')
+})

@@ -12,10 +12,12 @@ import { DEFAULT_ENVIRONMENT_FILE } from '../config/flag-table.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import { REGISTRY_DIRECTORY } from '../model/instances/registry.ts'
 import { findStatus } from '../model/instances/status-source.ts'
+import { nameOf } from '../model/lease/lease.ts'
 import { NODE_TLS_FILES } from '../model/state/setup-record.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { KnownMembers } from '../model/state/store-members.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
+import { repeatedSetup } from '../model/status/setup-remedies.ts'
 import { isForwarding, statusLine } from '../model/status/status-line.ts'
 import { putFile, recordDirectories, SECRET_MODE } from './files.ts'
 import { enableForwarding } from './forwarding.ts'
@@ -31,6 +33,7 @@ import { hasSystemd, Systemd } from './services/systemd.ts'
 import { nodeUnit, UNIT_DIRECTORY } from './services/units.ts'
 import type { NodeAccess } from './store/access.ts'
 import { DEFAULT_STORE_PORT } from './store/layout.ts'
+import { readOwnLease } from './store/node-list.ts'
 import { readMemberPort } from './store-ports.ts'
 import { refuseUnusedInterface } from './underlay.ts'
 import { undoChange } from './undo.ts'
@@ -54,7 +57,7 @@ export interface SetupRequest {
   readonly storePort?: number | undefined
   /** True if the command restores the store before it makes the changes of a run. Nothing undoes a restore. */
   readonly isAfterRestore?: boolean
-  /** True if the operator confirms that this host is the holder of its invitation, on other hardware. */
+  /** True if the operator confirms that this host replaces an earlier one. */
   readonly isSameHost?: boolean
   /** Longest wait for each service, milliseconds. */
   readonly timeoutMs: number
@@ -79,6 +82,8 @@ export class HostSetup {
   readonly isRepeated: boolean
   /** The services that this run has started. */
   readonly #started: string[] = []
+  /** The subnet of the node before this run. */
+  readonly #previousSubnet: string | null
   #wasRestarted = false
   #printedRemedies: ReadonlySet<string | null> = new Set()
   /** The network config that this run has read from the store; `null` if it has not asked. */
@@ -99,6 +104,8 @@ export class HostSetup {
     this.options = new NodeOptions(request.readUnitStart)
     if (!this.isRepeated) this.options.refuseOtherStore()
     this.options.set(request.flags)
+    const lease = this.isRepeated ? readOwnLease(this.options.run.stateDirectory) : null
+    this.#previousSubnet = lease && nameOf(lease)
   }
 
   /** Runs the steps of a command. If they fail, undoes what they have changed. */
@@ -230,6 +237,7 @@ export class HostSetup {
     )
     const status = await this.#awaitReady(stateDirectory)
     await this.#warnOfClosedPorts(stateDirectory)
+    this.#warnOfNewSubnet(status)
     return { status, foreground: services instanceof Foreground && services.hasChildren ? services : null }
   }
 
@@ -238,6 +246,15 @@ export class HostSetup {
     for (const port of closedPortsOf(await readPortFacts(stateDirectory), readMemberPort())) {
       if (!this.#printedRemedies.has(port.remedy)) this.request.report.warn(closedPortText(port))
     }
+  }
+
+  #warnOfNewSubnet({ lease }: DaemonStatus): void {
+    if (this.#previousSubnet === null || lease === null || lease.subnet === this.#previousSubnet) return
+    const { report, isSameHost } = this.request
+    const change = `the subnet of this node has changed from ${this.#previousSubnet} to ${lease.subnet}`
+    const confirm = repeatedSetup(this.record.kind.role, '--same-host')
+    const alternative = isSameHost ? '' : `; if its disk has moved to other hardware, run instead: ${confirm}`
+    report.warn(`${change}: create the containers of the old subnet and their network again${alternative}`)
   }
 
   async #restartNode(): Promise<void> {

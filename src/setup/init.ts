@@ -12,7 +12,7 @@ import { isEngineBridge } from '../host/engine-bridges.ts'
 import { SECRET_MODE } from './files.ts'
 import { explainLostQuorum } from './health/read-health.ts'
 import { HostSetup, type ReadyNode, type SetupRequest } from './host-setup.ts'
-import { reclaimLease } from './hosts/same-host.ts'
+import { reportSuccession, type Succession, succeedPredecessor } from './hosts/same-host.ts'
 import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
 import { selectNodeUnderlay } from './member-address.ts'
 import { keysOverIpv4 } from './network/edit-config.ts'
@@ -26,8 +26,9 @@ import { STORE_SERVICE } from './services/service.ts'
 import { isHiddenFromUnit } from './services/units.ts'
 import { putConfigIfAbsent } from './store/access.ts'
 import { DEFAULT_STORE_PORT, hasStore, readStoreRecord, STORE_DIRECTORY, storePorts } from './store/layout.ts'
+import { recordMemberHost } from './store/member-host.ts'
 import { findEtcd, prepareStore, type StorePlan } from './store/prepare.ts'
-import { provisionStore } from './store/provision.ts'
+import { provisionStore, rootOptions } from './store/provision.ts'
 import { startStoreServices } from './store-services.ts'
 import { preferNetworkOf, preferOnlyInterface, readInterfaces, readIpv6Addresses } from './underlay.ts'
 
@@ -53,14 +54,23 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
     return setup.run(async () => {
       const etcd = findEtcd()
       const isNew = !hasStore(STORE_DIRECTORY)
-      if (!isNew) await refuseReplacedHost(STORE_DIRECTORY)
+      if (!isNew) await refuseReplacedHost(STORE_DIRECTORY, request.isSameHost || request.isAfterRestore)
       const port = isNew ? newStorePort(setup, request) : keptStorePort(request)
       await prepareFirstHost(setup, port, isNew ? null : readStoreRecord(STORE_DIRECTORY).address)
       const addresses = await storeAddresses(setup, request)
       const wanted = await newConfig(setup, request, isNew)
       if (isNew) await setup.check(wanted, false)
       await startStore(setup, request, { etcd, addresses, port }, isNew)
-      const invitedLogin = () => firstNodeInvitation(STORE_DIRECTORY, setup.options.run)
+      let succession: Succession | null = null
+      const invitedLogin = async () => {
+        // The login depends on the subnet.
+        if (!isNew) succession = await succeedPredecessor(setup, rootOptions(STORE_DIRECTORY))
+        return firstNodeInvitation(
+          STORE_DIRECTORY,
+          setup.options.run,
+          succession?.isTaken ? succession.predecessor : null,
+        )
+      }
       const provision = (signal: AbortSignal) =>
         provisionStore({ directory: STORE_DIRECTORY, networkConfig: wanted, invitedLogin, signal })
       const store = await setup
@@ -72,8 +82,9 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
       const token = await sharedTokenOf(store, STORE_DIRECTORY, request.isInviteOnly === true)
       setup.useStore(store.access)
       if (!isNew) await setup.check(store.networkConfig)
-      if (request.isSameHost) await reclaimLease(setup)
-      return { ...(await setup.startNode()), join: { address: store.address, token, port } }
+      const node = await setup.startNode()
+      reportSuccession(succession, node, setup)
+      return { ...node, join: { address: store.address, token, port } }
     })
   })
 }
@@ -108,7 +119,10 @@ export function initWithEtcd(request: InitRequest, etcd: NodeFlags): Promise<Fir
       if (stored === null) request.report.note('wrote the network config to etcd, where it stays')
       refuseOtherConfig(inForce, request, 'leave it out, or start another network with --etcd-prefix')
       options.set(reachableFiles(setup, etcd))
-      return { ...(await setup.startNode()), join: null }
+      const succession = await succeedPredecessor(setup, options.run.etcd)
+      const node = await setup.startNode()
+      reportSuccession(succession, node, setup)
+      return { ...node, join: null }
     })
   })
 }
@@ -194,6 +208,7 @@ async function startStore(setup: HostSetup, request: InitRequest, plan: Omit<Sto
   if (isNew) setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
   const hasMoved = !isNew && readStoreRecord(STORE_DIRECTORY).address !== plan.addresses[0]
   await prepareStore({ directory: STORE_DIRECTORY, ...plan, isInviteOnly, signal })
+  recordMemberHost(STORE_DIRECTORY)
   if (isNew) report.changed(`created the store in ${STORE_DIRECTORY}`)
   else if (!setup.isRepeated) report.note(`using the store in ${STORE_DIRECTORY}, with its network and its token`)
   if (hasMoved) {

@@ -6,12 +6,13 @@ import { readOwnFile } from '../base/own-file.ts'
 import { subnetTexts } from '../model/lease/lease.ts'
 import { CA_FILE, HostSetup, type ReadyNode, type SetupRequest } from './host-setup.ts'
 import { refuseOtherSubnet } from './hosts/own-login.ts'
-import { reclaimLease } from './hosts/same-host.ts'
+import { reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
 import { becomeMember, resumeMember } from './member.ts'
 import { useStoreAt } from './new-address.ts'
 import { exclusively, setupError } from './record.ts'
 import { verifyJoin } from './store/join.ts'
 import { readOwnLease } from './store/node-list.ts'
+import { nodeEtcd } from './store-services.ts'
 import { preferInterfaceTo } from './underlay.ts'
 
 /**
@@ -37,14 +38,20 @@ export function joinNetwork(
       if (setup.isRepeated) await resumeMember(setup)
       if (server?.token) await useToken(setup, { ...server, token: server.token })
       else if (server !== null) await useStoreAt(setup, server.address)
-      if (request.isSameHost) await reclaimLease(setup)
-      if (memberFolder === undefined) return setup.startNode()
-      // A member is never undone, and only a node can take it out again. A node that runs is not touched before a refusal.
-      const newNode = setup.isRepeated ? null : await setup.startNode()
-      await becomeMember(setup, memberFolder)
-      return newNode ?? setup.startNode()
+      const succession = await succeedPredecessor(setup, nodeEtcd(setup.options.run))
+      const node = await startNodeAndMember(setup, memberFolder)
+      reportSuccession(succession, node, setup)
+      return node
     })
   })
+}
+
+async function startNodeAndMember(setup: HostSetup, memberFolder: string | undefined): Promise<ReadyNode> {
+  if (memberFolder === undefined) return setup.startNode()
+  // A member is never undone, and only a node can take it out again. A node that runs is not touched before a refusal.
+  const newNode = setup.isRepeated ? null : await setup.startNode()
+  await becomeMember(setup, memberFolder)
+  return newNode ?? setup.startNode()
 }
 
 async function useToken(setup: HostSetup, server: { address: string; token: string }): Promise<void> {

@@ -16,6 +16,7 @@ import { Systemd } from './services/systemd.ts'
 import { unitPath } from './services/units.ts'
 import { isFurtherMember } from './store/further-member.ts'
 import { hasStore, STORE_DIRECTORY } from './store/layout.ts'
+import { detectClone } from './store/member-host.ts'
 import { recordMember } from './store-services.ts'
 import { undoChange } from './undo.ts'
 
@@ -51,7 +52,7 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
     // Options that cannot be read end the command here, before its first change.
     const options = record?.has('node') ? new NodeOptions(request.readUnitStart).run : null
     // A store whose files are damaged must not keep its host from leaving.
-    const isReplaced = record?.kind.role === 'first' && (await findSuccessor().catch(() => null)) !== null
+    const isReplaced = record?.kind.role === 'first' && (await hasOtherFirstHost().catch(() => false))
     if (options !== null && record?.kind.role === 'first' && !isReplaced && !request.isForced)
       refuseWhileUsed(await otherNodes(options))
     if (options !== null) await refuseContainersInUse(options.stateDirectory)
@@ -105,7 +106,7 @@ export function leaveMembers(request: LeaveRequest): Promise<LeaveOutcome> {
     if (!record?.has('node')) return 'nothing-to-do'
     const isFirst = record.kind.role === 'first'
     // Without the directory, an earlier run of this command was killed before its last step.
-    if (isFirst && existsSync(STORE_DIRECTORY) && (await findSuccessor()) === null) {
+    if (isFirst && existsSync(STORE_DIRECTORY) && !(await hasOtherFirstHost())) {
       const remedy = 'to replace it, stop its etcd, and run flannelette init --restore BACKUP on another member'
       throw setupError('the first host must be a member of the store', remedy)
     }
@@ -126,6 +127,11 @@ export function leaveMembers(request: LeaveRequest): Promise<LeaveOutcome> {
     if (isFirst) record.changeRole('joined')
     return 'left'
   })
+}
+
+/** Resolves with whether this host has the files of a first host, but was replaced or is a clone. */
+async function hasOtherFirstHost(): Promise<boolean> {
+  return (await detectClone(STORE_DIRECTORY)) !== null || (await findSuccessor()) !== null
 }
 
 /** Version 0.3.0 had no command that starts a further member, and its `leave` did not touch one. */

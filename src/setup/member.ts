@@ -29,6 +29,7 @@ import {
   unknownMember,
 } from './store/further-member.ts'
 import { hasStore, STORE_DIRECTORY, storePaths, storePorts } from './store/layout.ts'
+import { detectClone, recordMemberHost } from './store/member-host.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from './store/member-login.ts'
 import { readMembers } from './store/members.ts'
 import { promoteMember, warnOfTwoMembers } from './store/membership.ts'
@@ -39,7 +40,15 @@ import { isOwnAddress, nodeEtcd, recordMember, startStoreServices } from './stor
 /** Starts the member of a host that has one. The store need not answer. */
 export async function resumeMember(setup: HostSetup): Promise<void> {
   recordMember(setup.record)
-  if (setup.record.has('store') && isFurtherMember(STORE_DIRECTORY)) await startStoreServices(setup, findEtcd())
+  if (!setup.record.has('store') || !isFurtherMember(STORE_DIRECTORY)) return
+  const { isSameHost, report } = setup.request
+  const cloneError = await detectClone(STORE_DIRECTORY, { isConfirmed: isSameHost })
+  if (cloneError !== null) {
+    if (isSameHost) throw cloneError
+    return report.warn(inOneLine(cloneError))
+  }
+  if (isSameHost) recordMemberHost(STORE_DIRECTORY)
+  await startStoreServices(setup, findEtcd())
 }
 
 /** Runs the member of a folder of `add-member` on this host, makes it vote, and removes the folder. */
@@ -62,6 +71,7 @@ export async function becomeMember(setup: HostSetup, folder: string): Promise<vo
     if (checksPorts(setup)) refuseClosedStorePorts(await readPortFacts(setup.options.run.stateDirectory), member.port)
     setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
     installMember(folder, STORE_DIRECTORY, member)
+    recordMemberHost(STORE_DIRECTORY)
     report.changed(`created the member in ${STORE_DIRECTORY}`)
   } else if (!setup.record.has('store')) {
     setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
@@ -148,7 +158,13 @@ export async function withdrawMember(
 ): Promise<'delete' | 'keep'> {
   const isFirst = hasStore(STORE_DIRECTORY)
   try {
-    const staying = await leaveStore(STORE_DIRECTORY, loginToLeave(node))
+    const login = loginToLeave(node)
+    const cloneError = (await detectClone(STORE_DIRECTORY)) ?? (await detectCloneOfMovedMember(login))
+    if (cloneError !== null) {
+      report.note(`${cloneError.message}; the store keeps that member`)
+      return 'delete'
+    }
+    const staying = await leaveStore(STORE_DIRECTORY, login)
     if (staying === null) return 'delete'
     report.changed('removed this host from the members of the store')
     warnOfTwoMembers(staying, report)
@@ -168,9 +184,22 @@ export async function withdrawMember(
     if (!isForced)
       throw setupError(message, 'start the other members, or add --force, which may cost the store its quorum')
     if (isFirst) report.warn(`${message}; flannelette init --restore on a member removes it`)
-    else report.warn(`${message}; if the first host still lists it, remove it there with etcdctl member remove`)
+    else
+      report.warn(
+        `${message}; if the first host still lists it, remove it there with flannelette remove-node ADDRESS, or replace it with flannelette add-member`,
+      )
   }
   return 'delete'
+}
+
+/** A copy may have the address that its original had when the disk was copied. */
+async function detectCloneOfMovedMember(login: EtcdOptions): Promise<Error | null> {
+  const members = await withEtcd(login, readMembers).catch((error: unknown) => {
+    if (isWrongPassword(error)) return [] // `leaveStore` finds out why
+    throw error
+  })
+  const listed = members.find(({ keyId }) => keyId === keyIdIn(STORE_DIRECTORY))
+  return listed === undefined ? null : detectClone(STORE_DIRECTORY, { listedAddress: listed.address })
 }
 
 function loginToLeave(node: RunOptions | null): EtcdOptions {

@@ -13,7 +13,7 @@ import { answersPing } from '../host/address-in-use.ts'
 import { type LinkInfo, showJson } from '../host/ip.ts'
 import { endProcesses, identify, sharesNetwork } from '../host/process.ts'
 import { instanceOf } from '../model/instances/registry.ts'
-import { areOtherMachines } from '../model/lease/holder.ts'
+import { identifyHost } from '../model/lease/host-identity.ts'
 import { InvitationEndedError } from '../model/lease/invitation-ended.ts'
 import { holderOf, identityOf, type Lease, sameHolder, sameSubnet, subnetsInWords } from '../model/lease/lease.ts'
 import { ANSWER_LIMIT_MS, type LeaseStore } from '../model/lease/lease-store.ts'
@@ -52,9 +52,7 @@ interface NodeRemoval {
 
 export async function removeNode(options: RunOptions, { netfilter, deletesStore }: NodeRemoval, report: Report) {
   const { stateDirectory, subnetFile, dockerOptsFile, apiSocket } = options
-  // In the foreground a takeover leaves a daemon that is no child of `init` or `join`.
-  const successor = identify((await instanceOf(stateDirectory))?.pid ?? 0)
-  if (successor !== null && sharesNetwork(successor.pid)) await endProcesses([successor], STOP_LIMIT_MS)
+  await endSuccessor(stateDirectory)
   // A host must be able to leave a network whose store is gone for ever.
   await releaseLease(options, report).catch((error: Error) => {
     if (deletesStore || error instanceof InvitationEndedError) return
@@ -80,7 +78,14 @@ export async function removeNode(options: RunOptions, { netfilter, deletesStore 
   if (netfilter !== null) await removeEmptyBuiltIns(netfilter)
 }
 
-async function releaseLease(options: RunOptions, { changed, warn }: Report): Promise<void> {
+/** In the foreground a takeover leaves a daemon that is no child of `init` or `join`. */
+export async function endSuccessor(stateDirectory: string): Promise<void> {
+  const successor = identify((await instanceOf(stateDirectory))?.pid ?? 0)
+  if (successor !== null && sharesNetwork(successor.pid)) await endProcesses([successor], STOP_LIMIT_MS)
+}
+
+/** Releases the lease in the state directory, unless it is that of another host. */
+export async function releaseLease(options: RunOptions, { changed, warn }: Report): Promise<void> {
   const state = new StateDirectory(options.stateDirectory, silentLog)
   const persisted = state.readLease()
   if (persisted === null || persisted.isLost) return
@@ -90,8 +95,9 @@ async function releaseLease(options: RunOptions, { changed, warn }: Report): Pro
     const stored = await store.read(own)
     if (stored === null || !(sameHolder(stored, own) || continuesLease(stored, persisted))) return
     // The copy of a disk has the lease of the original until its own daemon has started.
-    const isCertain =
-      isAtAddress && sameHolder(stored, own) && !areOtherMachines(persisted.machine, store.host?.machine)
+    const hasAddress = isAtAddress && sameHolder(stored, own)
+    const evidence = { hasState: true, hasAddress, holderMachine: persisted.machine, ownMachine: store.host?.machine }
+    const isCertain = hasAddress && identifyHost(evidence) === 'same'
     const inquiry = {
       store,
       state,

@@ -5,6 +5,7 @@ import { KnownMembers } from '../model/state/store-members.ts'
 import { SetupRecord, setupError } from './record.ts'
 import { withEtcd } from './store/access.ts'
 import { hasStore, STORE_DIRECTORY } from './store/layout.ts'
+import { refuseClone } from './store/member-host.ts'
 import { keyIdOf, readMemberCertificate } from './store/member-login.ts'
 import { readMembers } from './store/members.ts'
 import { answers } from './store/membership.ts'
@@ -25,9 +26,15 @@ export async function findSuccessor(): Promise<string | null> {
   return members.find(({ isFirst }) => isFirst)?.address ?? null
 }
 
-/** For the commands of the first host. @throws FlanneletteError `setup-failed`, `not-permitted` */
-export async function refuseReplacedHost(directory = STORE_DIRECTORY): Promise<void> {
-  const successor = directory === STORE_DIRECTORY ? await findSuccessor() : null
+/**
+ * For the commands of the first host. It also refuses a clone of that host.
+ * @param isConfirmed see `detectClone`
+ * @throws FlanneletteError `setup-failed`, `not-permitted`
+ */
+export async function refuseReplacedHost(directory = STORE_DIRECTORY, isConfirmed = false): Promise<void> {
+  if (directory !== STORE_DIRECTORY) return
+  if (hasStore(directory)) await refuseClone(directory, { isConfirmed })
+  const successor = await findSuccessor()
   if (successor === null) return
   const remedy = 'run this command there; to keep this host as a node: flannelette leave --member-only'
   throw setupError(`${successor} has replaced this host as the first host`, remedy)

@@ -13,6 +13,7 @@ import { STORE_SERVICE } from './services/service.ts'
 import { Systemd } from './services/systemd.ts'
 import type { Backup } from './store/backup-format.ts'
 import { parseStoreRecord, STORE_DIRECTORY } from './store/layout.ts'
+import { refuseClone } from './store/member-host.ts'
 import { findEtcd } from './store/prepare.ts'
 import { restoreStore } from './store/restore.ts'
 import type { RestorePlan, UnpackedBackup } from './store/restore-plan.ts'
@@ -41,6 +42,7 @@ async function restoreHost(
   }
   const services = record?.kind.manager === 'foreground' ? new Foreground() : new Systemd()
   const service = { isRunning: () => services.isRunning(STORE_SERVICE), stop: () => services.stop(STORE_SERVICE) }
+  await refuseClone(STORE_DIRECTORY, { isConfirmed: true })
   await refuseUnfitHost(request, record?.kind.role ?? 'first', backup)
   const node = record?.has('node') ? new NodeOptions(readUnitStart).run : null
   const ofNode = {

@@ -1,8 +1,9 @@
 // `flannelette invite`: prints the command with which one host joins under its own login.
 import { InvalidArgumentError } from 'commander'
-import { formatPrefix, type Prefix, parseIpPrefix } from '../../../dataplane/index.ts'
+import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import { parseSubnetList } from '../../model/lease/node-word.ts'
 import { STORE_DIRECTORY } from '../../setup/store/layout.ts'
 import { formatToken, parseToken } from '../../setup/store/token.ts'
 import { noteOutdatedBackup } from '../outdated-backup.ts'
@@ -56,8 +57,8 @@ export function inviteCommand({ out, err }: Writers, directory = STORE_DIRECTORY
 }
 
 function parseSubnets(text: string): Prefix[] {
-  const subnets = text.split(',').map(parseIpPrefix)
-  const families = subnets.map((subnet) => subnet && familyOf(subnet.address)).join()
-  if (families === 'ipv4' || families === 'ipv4,ipv6') return subnets.filter((subnet) => subnet !== null)
+  const subnets = parseSubnetList(text) ?? []
+  const families = subnets.map((subnet) => familyOf(subnet.address)).join()
+  if (families === 'ipv4' || families === 'ipv4,ipv6') return subnets
   throw new InvalidArgumentError('It must be a subnet, such as 10.244.3.0/24 or 10.244.3.0/24,fd00:10:244:3::/64.')
 }

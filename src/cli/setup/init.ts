@@ -92,7 +92,7 @@ export function initCommand(writers: Writers): CliCommand {
 }
 
 /** Returns `null` without `--etcd-endpoints`. Variables complete the flags, as for `run`. */
-function etcdFlagsOf(command: CliCommand, { storePort, inviteOnly, sameHost }: Flags): NodeFlags | null {
+function etcdFlagsOf(command: CliCommand, { storePort, inviteOnly }: Flags): NodeFlags | null {
   const given = givenFlags(command, ETCD_FLAGS)
   if (!given.has('etcd-endpoints')) {
     const [unused] = given.keys()
@@ -100,7 +100,6 @@ function etcdFlagsOf(command: CliCommand, { storePort, inviteOnly, sameHost }: F
     throw usageError(`--${unused} has no effect without --etcd-endpoints`, 'add that flag, or leave this one out')
   }
   if (storePort !== undefined) throw usageError('--store-port has no effect with --etcd-endpoints', 'leave it out')
-  if (sameHost) throw usageError('--same-host has no effect with --etcd-endpoints', 'leave it out')
   if (inviteOnly) throw usageError('--invite-only has no effect with --etcd-endpoints', 'leave it out')
   const values = new FlagValues(given, process.env)
   const set = values.settings.filter(({ flag, origin }) => ETCD_FLAGS.includes(flag.name) && origin !== 'default')

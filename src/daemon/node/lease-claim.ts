@@ -5,6 +5,7 @@ import { formatAddress, type Prefix, samePrefix, type UnderlayAddress } from '..
 import { FlanneletteError } from '../../base/errors.ts'
 import { sameAttributes } from '../../model/lease/diff.ts'
 import { areOtherMachines, type Holder } from '../../model/lease/holder.ts'
+import { identifyHost } from '../../model/lease/host-identity.ts'
 import { identityInWords, identityOf, type Lease, leaseKey, subnetsInWords } from '../../model/lease/lease.ts'
 import { type AcquireRequest, withDeadline } from '../../model/lease/lease-store.ts'
 import { sameTunnelEnd } from '../../model/lease/own-lease.ts'
@@ -114,14 +115,14 @@ export async function whyNotOwn(
   const { store, clock, answersPing } = inquiry
   const address = identityOf(stored.attributes)
   const holder = await withDeadline(clock, store.readHolder?.(stored) ?? Promise.resolve(null), store.name)
-  if (areOtherMachines(holder?.machine ?? persisted?.machine, store.host?.machine)) {
-    return `the holder at ${formatAddress(address)} is another machine`
-  }
+  const holderMachine = holder?.machine ?? persisted?.machine
+  const evidence = { hasState: true, hasAddress: false, holderMachine, ownMachine: store.host?.machine }
+  if (identifyHost(evidence) === 'clone') return `the holder at ${formatAddress(address)} is another machine`
   const state = await askHolder(stored, inquiry)
+  const isHolderRunning = state === 'unknown' ? ((await answersPing?.(address)) ?? true) : state === 'running'
+  if (identifyHost({ ...evidence, isHolderRunning }) === 'same') return null
   if (state === 'running') return `the holder at ${formatAddress(address)} is running`
-  if (state === 'silent') return null
-  const isAnswered = (await answersPing?.(address)) ?? true
-  return isAnswered ? `the holder cannot be asked, and its address ${formatAddress(address)} is in use` : null
+  return `the holder cannot be asked, and its address ${formatAddress(address)} is in use`
 }
 
 async function askHolder(stored: Lease, { store, clock, log, signal }: Inquiry) {
@@ -144,7 +145,7 @@ async function requireOwnReservation(reserved: Lease, plan: StartPlan, options: 
   giveUpSubnet(plan.persisted, options)
   const message = `this host has the invitation of another host, and does not take its lease ${subnetsInWords(reserved)}: ${why}`
   const remedy =
-    'if this is that host on other hardware, run flannelette join --same-host, on the first host flannelette init --same-host; ' +
+    'if this is that host on other hardware, repeat flannelette join with --same-host, on the first host flannelette init --same-host; ' +
     'on a copy, run flannelette leave, and join with a new token from flannelette invite NAME'
   throw new FlanneletteError('lease-conflict', message, { remedy })
 }
@@ -152,7 +153,14 @@ async function requireOwnReservation(reserved: Lease, plan: StartPlan, options: 
 /** A clone has the `--public-ip` of its original, which would take a write of the lease for its loss. */
 async function refuseSharedAddress(stored: Lease, plan: StartPlan, options: AgentOptions, inquiry: Inquiry) {
   if (!hasAddressOfPlan(stored, plan) || hasMoved(plan) || !hasOtherUnderlay(plan, options)) return
-  if ((await askHolder(stored, inquiry)) !== 'running') return
+  const relation = identifyHost({
+    hasState: true,
+    hasAddress: true,
+    holderMachine: plan.persisted?.machine,
+    ownMachine: options.store.host?.machine,
+    isHolderRunning: (await askHolder(stored, inquiry)) === 'running',
+  })
+  if (relation !== 'clone') return
   giveUpSubnet(plan.persisted, options)
   const address = identityInWords(stored.attributes)
   const message = `another host runs with the public address ${address} and the lease ${subnetsInWords(stored)}`
@@ -161,7 +169,7 @@ async function refuseSharedAddress(stored: Lease, plan: StartPlan, options: Agen
 }
 
 /** See `AcquireRequest.isForeign`. */
-function foreignLeaseTest(subnets: readonly Prefix[], plan: StartPlan, { store }: AgentOptions) {
+function foreignLeaseTest(subnets: readonly Prefix[], plan: StartPlan, { store, log }: AgentOptions) {
   const hasLease = plan.persisted !== null && !plan.persisted.isLost
   return (lease: Lease, holder: Holder | null): boolean => {
     if (holder?.isInvited && !hasLease) return true
@@ -170,9 +178,17 @@ function foreignLeaseTest(subnets: readonly Prefix[], plan: StartPlan, { store }
     const isReservation = lease.expiresAtMs === null
     if (holder === null) return hasMoved(plan) && !isReservation
     if (hasLease) return true
-    // A host that has lost its state directory is known by its machine and its name.
+    if (isReservation) return false
     const { machine, name = holder.name } = store.host ?? {}
-    return !isReservation && (areOtherMachines(holder.machine, machine) || holder.name !== name)
+    const machines = { holderMachine: holder.machine, ownMachine: machine }
+    if (identifyHost({ hasState: false, hasAddress: true, hasName: holder.name === name, ...machines }) === 'same')
+      return false
+    const cause = 'it has the address of this host, but another name or machine'
+    log.info(
+      'lease-of-predecessor',
+      `left the lease ${subnetsInWords(lease)} alone, and asked for another subnet: ${cause}`,
+    )
+    return true
   }
 }
 

@@ -7,7 +7,7 @@ import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { fitsNetwork } from '../../model/lease/allocate.ts'
 import { makeLease } from '../../model/lease/flannel-json.ts'
-import { areOtherMachines } from '../../model/lease/holder.ts'
+import { identifyHost } from '../../model/lease/host-identity.ts'
 import { identityOf, type Lease, leaseKey, sameHolder, subnetsInWords } from '../../model/lease/lease.ts'
 import { type LeaseStore, type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
 import { fromWritten } from '../../model/state/state-directory.ts'
@@ -114,7 +114,8 @@ function unconfirmed(lease: Lease, { plan: { persisted }, options, signal }: Lea
 function movedLease({ persisted, addresses, config, backend }: StartPlan, store: LeaseStore): Lease | null {
   if (persisted === null || persisted.isLost || store.assignsSubnets || !addsRoutes(backend)) return null
   const { lease, machine } = persisted
-  if (areOtherMachines(machine, store.host?.machine) || !fitsNetwork(config, lease)) return null
+  const evidence = { hasState: true, hasAddress: false, holderMachine: machine, ownMachine: store.host?.machine }
+  if (identifyHost(evidence) === 'clone' || !fitsNetwork(config, lease)) return null
   return makeLease(leaseKey(lease), { ...lease.attributes, ...addresses }, lease.expiresAtMs, lease.revision)
 }
 

@@ -12,6 +12,9 @@ const NO_LEADER = `start more than half of the members, which flannelette nodes 
 const FULL =
   'on the first host load /var/lib/flannelette-etcd/etcdctl.env, compact and defragment the store, then: etcdctl alarm disarm'
 
+export const REPLACE_FIRST_HOST =
+  'if the first host is lost, run flannelette init --restore BACKUP, on a member of the store if one is left'
+
 export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record<StoreFault, string>>>> = {
   first: {
     unreachable: `check the store of this host: ${STORE_STATUS}; flannelette doctor shows its members and its quorum`,
@@ -21,7 +24,7 @@ export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record
     full: FULL,
   },
   joined: {
-    unreachable: `if the first host has a new address, run flannelette join ADDRESS with it; else check there: ${STORE_STATUS}`,
+    unreachable: `if the first host has a new address, run flannelette join ADDRESS with it; else check there: ${STORE_STATUS}; ${REPLACE_FIRST_HOST}`,
     login:
       'the login of this host has ended: run flannelette invite NAME --subnet CIDR with its subnet on the first host, and here the command that it prints; or flannelette leave',
     certificate:

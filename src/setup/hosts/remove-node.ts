@@ -8,14 +8,18 @@ import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
 import { withStore } from '../../daemon/with-store.ts'
 import { identityInWords, type Lease, sameHolder, subnetsInWords } from '../../model/lease/lease.ts'
+import { canonicalNodeWord } from '../../model/lease/node-word.ts'
+import { REPLACE_FIRST_HOST } from '../../model/status/setup-remedies.ts'
 import { noteLimitation } from '../health/read-health.ts'
 import { setupError } from '../record.ts'
 import { refuseReplacedHost } from '../replaced-host.ts'
 import type { Report } from '../report.ts'
 import { withCalls, withEtcd } from '../store/access.ts'
 import { deleteAccount } from '../store/accounts.ts'
+import { readCertificateAt } from '../store/first-member.ts'
 import { type Invitation, invitationKeys } from '../store/invitations.ts'
-import { readMembers } from '../store/members.ts'
+import { readKnownHosts } from '../store/known-hosts.ts'
+import { type PublishedMember, readMembers } from '../store/members.ts'
 import { removeMember, warnOfTwoMembers } from '../store/membership.ts'
 import {
   findNode,
@@ -48,25 +52,19 @@ export interface Removal {
 const RETURN_WAIT_MS = 3000
 const RETURN_POLL_MS = 200
 
-const ON_FIRST_HOST = 'run this command on the first host'
+const ON_FIRST_HOST = `run this command on the first host; ${REPLACE_FIRST_HOST}`
 
 /** @throws FlanneletteError `usage`, `setup-failed`, `lease-conflict`, and those of the store */
-export async function removeOtherNode({ network, word, agrees, report }: RemovalRequest): Promise<Removal> {
+export async function removeOtherNode(request: RemovalRequest): Promise<Removal> {
+  const { network, word, agrees, report } = request
   if (network.directory !== null) await refuseReplacedHost(network.directory)
   const nodes = await readNodes(network)
   const node = findNode(word, nodes)
-  if (node === null) return { outcome: 'nothing-to-do', node }
+  if (node === null) return { outcome: await removeLostMember(request), node }
   refuseRemoval(node, network)
   const member = await findMember(node, nodes, network)
   if (!(await agrees(question(node, member !== null)))) return { outcome: 'declined', node }
-  if (member !== null) {
-    const staying = await removeMember(network.options.etcd, member.id)
-    report.changed(`removed the member ${member.address} of the store`)
-    warnOfTwoMembers(staying, report)
-    report.warn(
-      'that host has a copy of the store and the key of a member: if you do not trust it, create a new network',
-    )
-  }
+  if (member !== null) await endMember(member, request)
   const { directory } = network
   const { invitation } = node
   if (invitation !== null && directory !== null) {
@@ -98,16 +96,48 @@ function refuseRemoval(node: ListedNode, { options, directory }: NetworkHandle):
   }
 }
 
-/** A node writes its own address, so a member is taken for that node's only if no other lease has the address. */
+async function endMember({ id, address }: PublishedMember, { network, report }: RemovalRequest): Promise<void> {
+  const staying = await removeMember(network.options.etcd, id)
+  report.changed(`removed the member ${address} of the store`)
+  warnOfTwoMembers(staying, report)
+  report.warn('that host has a copy of the store and the key of a member: if you do not trust it, create a new network')
+}
+
+/** Removes a lost member whose lease has expired, or has gone to a replacement at another address. */
+async function removeLostMember(request: RemovalRequest): Promise<Removal['outcome']> {
+  const { network, word, agrees } = request
+  if (network.directory === null) return 'nothing-to-do'
+  const former = (await readKnownHosts(network)).find(
+    ({ name, lease }) => lease === null && name?.toLowerCase() === word.toLowerCase(),
+  )
+  const member = await readMemberAt(former?.address ?? canonicalNodeWord(word), network)
+  if (member === undefined || !(await isLost(member, network))) return 'nothing-to-do'
+  if (!(await agrees(`This will remove the member ${member.address} of the store, which does not answer. Go on?`)))
+    return 'declined'
+  await endMember(member, request)
+  return 'removed'
+}
+
 async function findMember(node: ListedNode, nodes: readonly ListedNode[], network: NetworkHandle) {
   const address = nodeAddress(node)
-  if (!network.isMadeByInit || nodes.some((other) => other !== node && nodeAddress(other) === address)) return null
-  const members = await withEtcd(network.options.etcd, readMembers)
-  const member = members.find((candidate) => candidate.address === address)
+  const member = network.isMadeByInit ? await readMemberAt(address, network) : undefined
   if (member === undefined) return null
-  if (member.isFirst) throw setupError(`${nodeInWords(node)} is the first host`, 'run flannelette leave there')
+  // A node writes its own address, so of several nodes with that address none may take a working member along.
+  const isShared = nodes.some((other) => other !== node && nodeAddress(other) === address)
+  if (isShared && !(await isLost(member, network))) return null
+  if (member.isFirst)
+    throw setupError(`${nodeInWords(node)} is the first host`, `run flannelette leave there; ${REPLACE_FIRST_HOST}`)
   if (network.directory === null) throw setupError(`${nodeInWords(node)} is a member of the store`, ON_FIRST_HOST)
   return member
+}
+
+async function readMemberAt(address: string | null, { options }: NetworkHandle): Promise<PublishedMember | undefined> {
+  return (await withEtcd(options.etcd, readMembers)).find((member) => member.address === address)
+}
+
+/** Only the first host can tell. */
+async function isLost({ url, isFirst }: PublishedMember, { directory }: NetworkHandle): Promise<boolean> {
+  return directory !== null && !isFirst && (await readCertificateAt(url, directory)) === null
 }
 
 function question(node: ListedNode, isMember: boolean): string {

@@ -1,37 +1,189 @@
-// `--same-host`: the operator confirms that an invited host runs on other hardware. Its daemon cannot tell that from a clone,
-// and refuses the lease. It takes the lease once the reservation is vacant.
-
-import { usageError } from '../../base/errors.ts'
+// Gives a host the subnet of its predecessor. Hosts from one image share a name, and DHCP passes addresses on, so a
+// replacement needs `--same-host`. Without that flag it becomes a new node, and is told the command.
+import { hostname, networkInterfaces } from 'node:os'
+import { formatAddress, formatPrefix, samePrefix } from '../../../dataplane/index.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { namedFew } from '../../base/text.ts'
+import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import { withStore } from '../../daemon/with-store.ts'
-import { findStatus } from '../../model/instances/status-source.ts'
-import { identityInWords, subnetsInWords } from '../../model/lease/lease.ts'
-import type { LeaseStore } from '../../model/lease/lease-store.ts'
-import { isVacant } from '../../model/lease/vacant-lease.ts'
-import type { HostSetup } from '../host-setup.ts'
+import { answersPing } from '../../host/address-in-use.ts'
+import { readMachineId } from '../../host/machine-id.ts'
+import { identifyHost } from '../../model/lease/host-identity.ts'
+import { identityOf, leaseKey } from '../../model/lease/lease.ts'
+import { ANSWER_LIMIT_MS } from '../../model/lease/lease-store.ts'
+import { inviteAgain, repeatedSetup } from '../../model/status/setup-remedies.ts'
+import type { HostSetup, ReadyNode } from '../host-setup.ts'
 import { setupError } from '../record.ts'
-import { nodeEtcd } from '../store-services.ts'
+import { withEtcd } from '../store/access.ts'
+import { isFurtherMember } from '../store/further-member.ts'
+import { readKnownHosts } from '../store/known-hosts.ts'
+import { STORE_DIRECTORY } from '../store/layout.ts'
+import { readMembers } from '../store/members.ts'
+import { type NetworkHandle, readOwnLease } from '../store/node-list.ts'
+import { startWithSubnets } from './next-subnet.ts'
+import { findPredecessors, knownHostInWords, type Predecessor, type ThisHost } from './predecessor.ts'
 
-/** @throws FlanneletteError `usage`, `setup-failed` while the holder of the lease runs, and those of the store */
-export async function reclaimLease({ options: { run }, request }: HostSetup): Promise<void> {
-  const { report, signal, timeoutMs } = request
-  if (parseInvitedUser(run.etcd.username) === null) {
-    throw usageError('--same-host is for a host with an invitation, and this one has the shared login', 'leave it out')
+/** Most hosts of one name that are asked whether they run. */
+const MAX_ASKED = 16
+
+export interface Succession {
+  readonly predecessor: Predecessor
+  /** True if the next start of the daemon asks for its subnets. */
+  readonly isTaken: boolean
+  /** True if it had a further member of the store. */
+  readonly wasMember: boolean
+}
+
+/**
+ * Call it before the node starts. Resolves with `null` if this host has no predecessor.
+ * @param login that of root on the first host, else that of the node
+ * @throws FlanneletteError `setup-failed` if `--same-host` cannot be followed, and those of the store
+ */
+export async function succeedPredecessor(setup: HostSetup, login: EtcdOptions): Promise<Succession | null> {
+  const { isSameHost = false, isAfterRestore = false } = setup.request
+  if (setup.isRepeated && !isSameHost) return null
+  const isMadeByInit = setup.record.kind.role !== 'external'
+  const network = { options: { ...setup.options.run, etcd: login }, isMadeByInit, directory: null }
+  const candidates = await readCandidates(setup, network)
+  const predecessor = await chooseStopped(candidates, setup, network)
+  if (predecessor === null) return null
+
+  const { evidence, lease } = predecessor
+  const obstacle = loginObstacle(predecessor, setup)
+  if (isSameHost && obstacle !== null) {
+    throw setupError(`this login may not have the subnet of ${knownHostInWords(predecessor)}`, obstacle)
   }
-  // A daemon that has refused the lease has ended.
-  const daemon = await findStatus({ stateDirectory: run.stateDirectory }).catch(() => null)
-  const ownAddress = daemon?.isLive ? daemon.status.lease?.publicIp : undefined
-  const vacate = async (store: LeaseStore): Promise<void> => {
-    const reserved = await store.readReservation?.()
-    if (!reserved || isVacant(reserved)) return
-    const holder = identityInWords(reserved.attributes)
-    if (holder === ownAddress) return
-    if ((await store.askHolder?.(reserved, signal)) === 'running') {
-      const remedy = 'switch that host off; a copy that runs beside it needs its own invitation'
-      throw setupError(`the host at ${holder} still runs with the lease ${subnetsInWords(reserved)}`, remedy)
-    }
-    await store.release(reserved)
-    report.changed(`took the lease ${subnetsInWords(reserved)} over from ${holder}`)
+  const isRestoredInPlace = isAfterRestore && evidence.hasAddress && evidence.hasName === true
+  const hasReturned = lease === null && identifyHost(evidence) === 'same'
+  const isTaken = obstacle === null && (isSameHost || isRestoredInPlace || hasReturned)
+  if (isTaken) await startWithSubnets(predecessor, setup, network.options)
+  const members = isMadeByInit ? await readFurtherMembers(login) : []
+  return { predecessor, isTaken, wasMember: members.some((address) => address === predecessor.address) }
+}
+
+/** Says what the node that runs now has got of its predecessor, and how it gets the rest. */
+export function reportSuccession(succession: Succession | null, { status }: ReadyNode, setup: HostSetup): void {
+  if (succession === null || status.lease === null) return
+  const { predecessor, isTaken, wasMember } = succession
+  const { report } = setup.request
+  const { subnet, publicIp } = status.lease
+  const host = knownHostInWords(predecessor)
+  if (subnet !== formatPrefix(predecessor.subnets[0])) {
+    const remedy = loginObstacle(predecessor, setup) ?? `run: ${repeatedSetup(setup.record.kind.role, '--same-host')}`
+    if (isTaken) report.warn(`this node has the new subnet ${subnet}, because that of ${host} is no longer available`)
+    else report.warn(`this node has the new subnet ${subnet}; if it replaces ${host} and needs that subnet, ${remedy}`)
+    return
   }
-  await withStore({ ...run, etcd: nodeEtcd(run) }, vacate, timeoutMs)
+  if (isTaken) report.changed(`took over the subnet of ${host}`)
+  if (!wasMember || isFurtherMember(STORE_DIRECTORY)) return
+  const commands = [shellCommand('flannelette', 'add-member', publicIp, 'member')]
+  if (predecessor.address !== publicIp)
+    commands.unshift(shellCommand('flannelette', 'remove-node', predecessor.address!))
+  report.warn(
+    `the member of the store at ${predecessor.address} is lost; run on the first host: ${commands.join(' && ')}`,
+  )
+}
+
+async function readCandidates(setup: HostSetup, network: NetworkHandle): Promise<Predecessor[]> {
+  const own = describeThisHost(setup)
+  const known = await readKnownHosts(network)
+  const invitee = parseInvitedUser(setup.options.run.etcd.username)
+  const invited = invitee && known.find(({ subnets }) => samePrefix(subnets[0], invitee.subnet))
+  if (!invited) return findPredecessors(own, known)
+  if (invited.address === null) return setup.request.isSameHost ? [] : findPredecessors(own, known)
+  // An invitation names its host, whatever name and address that host has had.
+  const hasAddress = own.addresses.includes(invited.address)
+  const isHeld = hasAddress && own.subnets !== null
+  // Only the first host can change to another invitation by itself.
+  if (isHeld) return setup.record.kind.role === 'first' ? findPredecessors(own, known) : []
+  return [
+    { ...invited, evidence: { hasState: true, hasAddress, holderMachine: invited.machine, ownMachine: own.machine } },
+  ]
+}
+
+function describeThisHost({ options }: HostSetup): ThisHost {
+  const { hostName, publicIp, stateDirectory } = options.run
+  const addresses = Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address))
+  if (publicIp !== undefined) addresses.push(formatAddress(publicIp))
+  const lease = readOwnLease(stateDirectory)
+  return { name: hostName ?? hostname(), machine: readMachineId(), addresses, subnets: lease && leaseKey(lease) }
+}
+
+/** Resolves with the only candidate that does not run. @throws FlanneletteError `setup-failed` if `--same-host` needs one */
+async function chooseStopped(
+  candidates: readonly Predecessor[],
+  setup: HostSetup,
+  network: NetworkHandle,
+): Promise<Predecessor | null> {
+  const { isSameHost = false, isAfterRestore = false, report } = setup.request
+  const [first] = candidates
+  // This host has the address, so the holder is hardly running, and nothing is taken from it.
+  if (!isSameHost && !isAfterRestore && first?.evidence.hasAddress) return first
+  const isStopped = async (candidate: Predecessor): Promise<boolean> => {
+    const isHolderRunning = candidates.length <= MAX_ASKED && (await isRunning(candidate, setup, network))
+    const relation = identifyHost({ ...candidate.evidence, isHolderRunning, isConfirmed: isSameHost })
+    return relation === 'same' || relation === 'replacement'
+  }
+  const results = await Promise.all(candidates.map(isStopped))
+  const stopped = candidates.filter((_, index) => results[index])
+  if (stopped.length === 1) return stopped[0]!
+  if (stopped.length > 1) {
+    const message = `several hosts have had the name of this one: ${namedFew(stopped.map(knownHostInWords))}`
+    const remedy =
+      'to get the subnet of one, join with the token of flannelette invite NAME --subnet CIDR, and --same-host'
+    if (isSameHost) throw setupError(message, remedy)
+    report.note(`${message}; ${remedy}`)
+  }
+  if (!isSameHost) return null
+  const hasSubnet = setup.isRepeated || parseInvitedUser(setup.options.run.etcd.username) !== null
+  if (first === undefined) {
+    if (!hasSubnet)
+      report.warn('--same-host has no effect: no earlier host has had the name or the address of this one')
+    return null
+  }
+  const refusal = stillRunning(first)
+  // A namesake that runs must not make a repetition fail.
+  if (!hasSubnet || first.evidence.hasState) throw refusal
+  report.note(`this node keeps its subnet: ${refusal.message}`)
+  return null
+}
+
+function stillRunning({ address, subnets, invitation }: Predecessor): Error {
+  const subnet = formatPrefix(subnets[0])
+  const remedy =
+    invitation === null
+      ? `switch that host off; if another device has its address, run first on the first host: ${shellCommand('flannelette', 'remove-node', subnet)}`
+      : 'switch that host off; a copy that runs beside it needs its own invitation'
+  return setupError(`the host at ${address} still runs with the lease ${subnet}`, remedy)
+}
+
+async function isRunning(candidate: Predecessor, { request }: HostSetup, { options }: NetworkHandle): Promise<boolean> {
+  const { lease, evidence } = candidate
+  if (lease === null) return false
+  // A node that is cut off from the store still forwards. The holder of an invitation is known without this guess.
+  const isInvitee = evidence.hasState && candidate.invitation !== null
+  if (!evidence.hasAddress && !isInvitee && (await answersPing(identityOf(lease.attributes)))) return true
+  // The question is a write, which an invited host may make only to its own keys.
+  const mayAsk = isInvitee || parseInvitedUser(options.etcd.username) === null
+  if (!mayAsk || !(request.isSameHost || request.isAfterRestore)) return false
+  const limitMs = ANSWER_LIMIT_MS + request.timeoutMs
+  return (await withStore(options, async (store) => store.askHolder?.(lease, request.signal), limitMs)) === 'running'
+}
+
+/** Returns what the operator must do if the node's login is not for these subnets; else `null`. */
+function loginObstacle({ subnets, invitation, name }: Predecessor, { record, options }: HostSetup): string | null {
+  if (record.kind.role === 'first') return null
+  const invitee = parseInvitedUser(options.run.etcd.username)
+  const isAllowed = invitee === null ? invitation === null : samePrefix(invitee.subnet, subnets[0])
+  if (isAllowed) return null
+  const commands = [inviteAgain(invitation ?? name ?? 'NAME', subnets.map(formatPrefix))]
+  if (invitee !== null) commands.unshift(shellCommand('flannelette', 'remove-node', invitee.name))
+  return `run flannelette leave, and join with --same-host and the token that this prints on the first host: ${commands.join(' && ')}`
+}
+
+async function readFurtherMembers(login: EtcdOptions): Promise<string[]> {
+  // A first host with version 0.3.0 publishes no members, which costs only a hint.
+  const members = await withEtcd(login, readMembers).catch(() => [])
+  return members.filter(({ isFirst }) => !isFirst).map(({ address }) => address)
 }

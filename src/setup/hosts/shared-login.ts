@@ -23,6 +23,7 @@ import {
   readOwnLease,
 } from '../store/node-list.ts'
 import { asRoot, type JoinLine, rootOptions } from '../store/provision.ts'
+import type { KnownHost } from './predecessor.ts'
 import { endOpenWatches } from './store-restart.ts'
 
 const MAX_NAMED_NODES = 3
@@ -89,17 +90,20 @@ export async function sharedTokenOf(
   )
 }
 
-/** Resolves with the login of the first host's node; `null` while that is the shared one. */
-export async function firstNodeInvitation(directory: string, options: RunOptions): Promise<Login | null> {
-  const isInvited = parseInvitedUser(options.etcd.username) !== null
+/** Resolves with the login of the first host's node; `null` while that is the shared one. It inherits that of `predecessor`. */
+export async function firstNodeInvitation(
+  directory: string,
+  options: RunOptions,
+  predecessor: KnownHost | null = null,
+): Promise<Login | null> {
+  const isInvited = parseInvitedUser(options.etcd.username) !== null || Boolean(predecessor?.invitation)
   if (!isInvited && (await asRoot(rootOptions(directory), hasSharedLogin))) return null
-  return inviteOwnNode(directory, options)
+  return inviteOwnNode(directory, options, predecessor?.subnets)
 }
 
 /** Resolves with the invitation of the first host's node, which is made unless it exists. The node keeps its subnet. */
-async function inviteOwnNode(directory: string, options: RunOptions): Promise<Login> {
+async function inviteOwnNode(directory: string, options: RunOptions, subnets = ownSubnets(options)): Promise<Login> {
   const nodes = await listAdmittedNodes(rootOptions(directory))
-  const subnets = ownSubnets(options)
   const node = subnets[0] === undefined ? null : nodeWithSubnet(subnets[0], nodes)
   // After `leave` this host has no subnet, and the unused invitation with its name is its own.
   const isOwn = (other: ListedNode) =>

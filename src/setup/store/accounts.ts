@@ -17,6 +17,7 @@ export const STORE_USERS = { root: 'root', join: 'join', node: 'node' } as const
 /** The role with which each invited host reads. */
 export const INVITED_ROLE = 'invited'
 export const INVITATIONS_PREFIX = '/flannelette/hosts/'
+export const LAST_HOLDERS_PREFIX = '/flannelette/last-holders/'
 
 const NODE_PASSWORD_KEY = '/flannelette/node-password'
 
@@ -28,6 +29,7 @@ const NETWORK_READS: readonly Grant[] = [
   ['Read', keysUnder(keyUnder(NETWORK_PREFIX, 'subnets'))],
   ['Read', MEMBER_KEYS],
   ['Read', keysUnder(INVITATIONS_PREFIX)],
+  ['Read', keysUnder(LAST_HOLDERS_PREFIX)],
 ]
 const NAME_KEYS = keysUnder(keyUnder(NETWORK_PREFIX, 'names/'))
 

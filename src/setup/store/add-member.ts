@@ -1,9 +1,14 @@
 // Adds a member to the store of `init`, and writes the files with which another host runs it.
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import type { Etcd3, IMember } from 'etcd3'
+import { systemClock } from '../../base/clock.ts'
 import { usageError } from '../../base/errors.ts'
+import { silentLog } from '../../base/log.ts'
 import { kindAt } from '../../base/own-file.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import { openEtcdStore } from '../../daemon/store/etcd/etcd-store.ts'
+import { identityInWords } from '../../model/lease/lease.ts'
+import { hostIn } from '../../model/state/store-members.ts'
 import { retrying } from './access.ts'
 import { certifyMember, LOOPBACK_NAMES } from './certificates.ts'
 import { clientIdentity } from './client-identity.ts'
@@ -13,6 +18,7 @@ import { clientUrlFor, memberConfig, peerUrl, readMemberConfig } from './member-
 import { createMemberUser, keyIdOf, readMemberCertificate } from './member-login.ts'
 import { deleteMemberUser, hexId, publishMembers } from './members.ts'
 import { SETTLE_MS } from './membership.ts'
+import { readSnapshot } from './node-list.ts'
 import { asRoot, rootOptions } from './provision.ts'
 import { upgradeStore } from './upgrade.ts'
 
@@ -95,8 +101,11 @@ async function addLearner({ cluster }: Etcd3, url: string, directory: string): P
   const { members } = await cluster.memberList({})
   const known = members.find(({ peerURLs }) => peerURLs.includes(url))
   if (known?.name === '') return members
-  if (known?.isLearner === false) {
-    throw usageError(`${url} is a member already`, `if its data are lost: ${removal(known)}`)
+  if (known?.isLearner === false && !(await hasLostMember(url, directory))) {
+    throw usageError(
+      `${url} is a member already`,
+      `if its host has a new disk, join it with --same-host first; if that host is gone: ${removal(known)}`,
+    )
   }
   const learner = members.find(({ isLearner }) => isLearner)
   if (learner !== undefined && learner !== known) {
@@ -107,13 +116,29 @@ async function addLearner({ cluster }: Etcd3, url: string, directory: string): P
     if ((await readCertificateAt(clientUrlFor(url), directory)) !== null) {
       throw usageError(`${url} is a member already, which does not vote yet`, PROMOTION)
     }
-    // A learner that has started cannot start again without its data, which a failed `join` has deleted.
+    // A member that has started cannot start again without its data, which a failed `join` or a new disk has cost it.
     await cluster.memberRemove({ ID: known.ID })
   }
   return (await cluster.memberAdd({ peerURLs: [url], isLearner: true })).members
 }
 
-function removal({ ID }: IMember): string {
+/** Resolves with whether a node runs at the address of a member, and no etcd does. A host that is just off keeps its member. */
+async function hasLostMember(url: string, directory: string): Promise<boolean> {
+  if ((await readCertificateAt(clientUrlFor(url), directory)) !== null) return false
+  const store = openEtcdStore(rootOptions(directory), { clock: systemClock(), log: silentLog, random: Math.random })
+  try {
+    const { leases } = await readSnapshot(store)
+    const atAddress = leases.filter(({ attributes }) => identityInWords(attributes) === hostIn(url))
+    const [latest] = atAddress.toSorted((a, b) => b.revision - a.revision)
+    return latest !== undefined && (await store.askHolder?.(latest, new AbortController().signal)) === 'running'
+  } finally {
+    await store.close()
+  }
+}
+
+function removal({ ID, isLearner, peerURLs: [url = ''] }: IMember): string {
+  if (!isLearner) return shellCommand('flannelette', 'remove-node', hostIn(url))
+  // `remove-node` would also remove the node of a learner's host.
   const variables = storePaths(STORE_DIRECTORY).etcdctlVariables
   return `${shellCommand('.', variables)} && ${shellCommand('etcdctl', 'member', 'remove', hexId(ID))}`
 }

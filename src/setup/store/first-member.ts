@@ -1,19 +1,15 @@
 // What the first host does for the members, because it alone has the key of the CA: it gives each its login.
 import type { X509Certificate } from 'node:crypto'
-import { once } from 'node:events'
-import { connect } from 'node:tls'
 import type { Etcd3 } from 'etcd3'
 import { readOwnFile } from '../../base/own-file.ts'
-import { tlsTrust } from '../../daemon/store/tls-trust.ts'
-import { hostIn, type MemberEntry } from '../../model/state/store-members.ts'
+import type { MemberEntry } from '../../model/state/store-members.ts'
 import { clientIdentity } from './client-identity.ts'
+import { shakeHands } from './handshake.ts'
 import { readStoreRecord, storePaths } from './layout.ts'
 import { peerUrl } from './member-config.ts'
 import { createMemberUser, keyIdOf, readMemberCertificate } from './member-login.ts'
 import { deleteMemberUser, publishMembers } from './members.ts'
 import { answeringId, updatePeerUrl } from './membership.ts'
-
-const HANDSHAKE_MS = 3000
 
 /**
  * Publishes this host's member as the first, at its present address, and creates the users of members that version 0.3.0
@@ -41,18 +37,7 @@ export async function actAsFirstMember(etcd: Etcd3, directory: string): Promise<
 
 /** Returns the verified certificate of a member; `null` while it does not run. */
 export async function readCertificateAt(url: string, directory: string): Promise<X509Certificate | null> {
-  const host = hostIn(url)
   const { certPem: cert, keyPem: key } = clientIdentity(readStoreRecord(directory).clientSeed)
-  const trust = tlsTrust(host, readOwnFile(storePaths(directory).ca, 'certificate'))
-  const socket = connect({ host, port: Number(new URL(url).port), cert, key, ...trust, rejectUnauthorized: true })
-  socket.on('error', () => {}) // an error after the handshake does not change the certificate
-  try {
-    await once(socket, 'secureConnect', { signal: AbortSignal.timeout(HANDSHAKE_MS) })
-    return socket.getPeerX509Certificate() ?? null
-  } catch {
-    // The cause makes no difference to a caller, and the keeper asks again at its next round.
-    return null
-  } finally {
-    socket.destroy()
-  }
+  const ca = readOwnFile(storePaths(directory).ca, 'certificate')
+  return (await shakeHands(url, { ca, cert, key }))?.certificate ?? null
 }

@@ -10,9 +10,11 @@ import { withEtcd } from './access.ts'
 import { requestCertificate, signRequests } from './certificate-requests.ts'
 import { certifyMember, hasName } from './certificates.ts'
 import { actAsFirstMember } from './first-member.ts'
+import { noteLastHolders } from './last-holders.ts'
 import { hasStore, httpsUrl, readStoreRecord, storePaths, writePrivateFile, writeStoreRecord } from './layout.ts'
 import { repairLoginsAt } from './login-repair.ts'
 import { memberConfig, peerUrl, readMemberConfig, takesCertificateAsLogin } from './member-config.ts'
+import { recordMemberHost, refuseClone } from './member-host.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from './member-login.ts'
 import { publishMembers, readMembers } from './members.ts'
 import { answers, listedMember, updatePeerUrl } from './membership.ts'
@@ -81,6 +83,7 @@ class Keeper {
     const { directory, wantedAddress } = this.#host
     const present = readMemberConfig(directory).address
     const address = await wantedAddress(present)
+    if (address !== present) await refuseClone(directory)
     if (address !== present || takesCertificateAsLogin(directory)) await this.#configure(address)
     if (address !== present) this.#host.log(`gave the store the address ${address} in place of ${present}`)
     if (this.#announced !== address) await this.#announce(address)
@@ -95,6 +98,7 @@ class Keeper {
       for (; !signal.aborted; await delay(systemClock(), MEMBER_CHECK_MS, signal)) {
         await actAsFirstMember(etcd, directory)
         for (const address of await signRequests(etcd, directory)) log(`signed a member's certificate for ${address}`)
+        await noteLastHolders(etcd)
         await this.#checkLogins(etcd)
       }
     })
@@ -137,6 +141,8 @@ class Keeper {
     const listed = await withEtcd(this.#login(), async (etcd) => {
       const own = (await readMembers(etcd)).find((member) => member.keyId === keyId)
       if (own === undefined) return undefined
+      await refuseClone(directory, { listedAddress: own.address })
+      recordMemberHost(directory)
       await updatePeerUrl(etcd, own.id, peerUrl({ address, port }))
       await publishMembers(etcd)
       return listedMember(etcd, own.id)

@@ -6,6 +6,7 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { fileProblem, readOwnFile } from '../../base/own-file.ts'
 import { jsonText, withPort } from '../../base/text.ts'
+import { REPLACE_FIRST_HOST } from '../../model/status/setup-remedies.ts'
 
 export const STORE_DIRECTORY = '/var/lib/flannelette-etcd'
 /** Not etcd's 2379: Debian's package starts a server there. */
@@ -45,6 +46,7 @@ export function storePaths(directory: string) {
     ca: `${directory}/ca.pem`,
     clientKey: `${directory}/client.key`,
     etcdctlVariables: `${directory}/etcdctl.env`,
+    host: `${directory}/host.json`,
     member,
     config: `${member}/etcd.yaml`,
     aloneConfig: `${member}/etcd-alone.yaml`,
@@ -117,7 +119,7 @@ function recordText(path: string): string {
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException
     if (code === 'ENOENT') {
-      const remedy = 'run this command on the host on which `flannelette init` created the network'
+      const remedy = `run this command on the first host; ${REPLACE_FIRST_HOST}`
       throw new FlanneletteError('usage', `this host has no store: ${path} does not exist`, { remedy })
     }
     if (code === 'EACCES') throw new FlanneletteError('not-permitted', `cannot read ${path}`, { remedy: 'run as root' })

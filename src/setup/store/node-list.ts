@@ -16,6 +16,7 @@ import { makeLease } from '../../model/lease/flannel-json.ts'
 import { hostNameOf, parseHolder } from '../../model/lease/holder.ts'
 import { hasKey, identityInWords, type Lease, leaseKey, nameOf, sameSubnet } from '../../model/lease/lease.ts'
 import type { LeaseStore, UnreadableEntry } from '../../model/lease/lease-store.ts'
+import { canonicalNodeWord } from '../../model/lease/node-word.ts'
 import { isVacant, VACANT_ATTRIBUTES } from '../../model/lease/vacant-lease.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { type Invitation, readInvitations } from './invitations.ts'
@@ -141,11 +142,12 @@ export function nodeInWords(node: ListedNode): string {
  * @throws FlanneletteError `usage` if the word fits several nodes
  */
 export function findNode(word: string, nodes: readonly ListedNode[]): ListedNode | null {
-  const wanted = word.toLowerCase()
+  const wanted = canonicalNodeWord(word)
   const invited = nodes.find(({ invitation }) => invitation?.name.toLowerCase() === wanted)
   if (invited !== undefined) return invited
   const found = nodes.filter((node) => {
-    const words = [node.name?.toLowerCase(), nodeAddress(node), ...leaseKey(node.lease).map(formatPrefix)]
+    const subnets = leaseKey(node.lease).map(formatPrefix)
+    const words = [node.name?.toLowerCase(), nodeAddress(node), ...subnets, subnets.join()]
     return words.includes(wanted)
   })
   if (found.length <= 1) return found[0] ?? null

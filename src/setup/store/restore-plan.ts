@@ -50,7 +50,10 @@ export async function refuseWorkingStore({ backup, knownEndpoints }: RestorePlan
   const working = others.find((_, index) => answered[index])
   if (working === undefined) return
   const message = `the store still works at ${working}, and this host is not one of its working members`
-  throw setupError(message, 'run this command on a member, or stop all members first')
+  throw setupError(
+    message,
+    'run this command on a member, then join this host to it with --same-host; or stop all members first',
+  )
 }
 
 /** @throws FlanneletteError `interrupted` if the operator declines */

@@ -17,6 +17,7 @@ import { currentLabHost } from '../lab/lab-state.ts'
 import { selectDaemon } from '../model/instances/registry.ts'
 import { readSetupRole } from '../model/state/setup-record.ts'
 import type { StartFacts } from '../model/status/start-facts.ts'
+import { readMovedStoreAddress } from '../setup/health/moved-store.ts'
 import { readHealthAsNode } from '../setup/health/read-health.ts'
 import { storePorts } from '../setup/store/layout.ts'
 import { readMemberPort } from '../setup/store-ports.ts'
@@ -185,7 +186,11 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
     readUnitStart: process.geteuid?.() === 0 ? readUnitStart : undefined,
   })
   const asksMembers = !preflight && !flanneld && !hostFacts.inOtherNamespace
-  const facts: Facts = { ...hostFacts, storeHealth: asksMembers ? await readHealthAsNode(stateDirectory) : null }
+  const facts: Facts = {
+    ...hostFacts,
+    storeHealth: asksMembers ? await readHealthAsNode(stateDirectory) : null,
+    movedStoreAddress: readMovedStoreAddress(stateDirectory),
+  }
   const report: DoctorReport = {
     at: new Date(facts.now).toISOString(),
     findings: examine(facts, { preflight }).filter(({ check }) => !(flags.hostOnly && check === 'start')),

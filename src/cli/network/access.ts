@@ -8,6 +8,7 @@ import type { RunOptions } from '../../config/options.ts'
 import { checkStart } from '../../daemon/check-start.ts'
 import { openStore } from '../../daemon/daemon.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
+import { ON_FIRST_HOST } from '../../model/status/setup-remedies.ts'
 import { explainLostQuorum } from '../../setup/health/read-health.ts'
 import type { ChangeRequest } from '../../setup/network/change.ts'
 import { readPortFacts } from '../../setup/ports/closed-ports.ts'
@@ -39,8 +40,9 @@ export async function withNetwork<Result>(
   }
   const role = namesEtcd ? null : readSetupRole(options.stateDirectory)
   if (purpose === 'write' && role === 'joined') {
-    const remedy = 'run this command on the first host'
-    throw new FlanneletteError('store-refused', 'a host that has joined may not change the network config', { remedy })
+    throw new FlanneletteError('store-refused', 'a host that has joined may not change the network config', {
+      remedy: ON_FIRST_HOST,
+    })
   }
   if (purpose === 'write' && role === 'first') await refuseReplacedHost()
   const etcd = namesEtcd ? options.etcd : storeAccess(options).etcd

@@ -44,8 +44,9 @@ export class StoreContact {
     const { name, isReachable, why: cause } = this.report()
     const data = { cause, remedy: this.#error?.remedy || null }
     if (!hasLease) return cause === '' ? [] : [condition('store-waiting', name, data)]
-    const { restoredConfig } = this.#store
-    const restored = restoredConfig ? [condition('config-restored', 'network config', restoredConfig)] : []
+    const { restoredConfig, hasGoneBack } = this.#store
+    const restored: Condition[] = restoredConfig ? [condition('config-restored', 'network config', restoredConfig)] : []
+    if (hasGoneBack) restored.push(condition('store-went-back', name, {}))
     if (isReachable) return restored
     if (this.#error instanceof InvitationEndedError)
       return [condition('node-removed', this.#error.hostName, { subnets })]

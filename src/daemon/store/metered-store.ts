@@ -57,6 +57,10 @@ export class MeteredStore implements LeaseStore {
     return this.#store.host
   }
 
+  get hasGoneBack(): boolean | undefined {
+    return this.#store.hasGoneBack
+  }
+
   get restoredConfig(): LeaseStore['restoredConfig'] {
     return this.#store.restoredConfig
   }

@@ -113,6 +113,8 @@ export interface LeaseStore {
   readonly learnedEndpoint?: string | undefined
   /** What this store publishes about this host. Absent where leases have names. */
   readonly host?: Pick<Holder, 'name' | 'machine'> | undefined
+  /** True once a watch has found the store of `init` in an earlier state than this node knew. */
+  readonly hasGoneBack?: boolean | undefined
   /** Set if the last `readNetworkConfig` has resolved with the node's own config. */
   readonly restoredConfig?: RestoredConfig | undefined
   /**

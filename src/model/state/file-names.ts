@@ -11,3 +11,5 @@ export const CLOUD_ROUTE_FILE = 'cloud-route'
 export const STORE_MEMBERS_FILE = 'store-members.json'
 /** Holds the last write of the network config that a node with encryption has seen in etcd. */
 export const SEEN_CONFIG_FILE = 'seen-config.json'
+/** Holds which leases a node has last seen in the store of `init`. */
+export const SEEN_LEASES_FILE = 'seen-leases.json'

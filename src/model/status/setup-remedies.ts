@@ -15,6 +15,8 @@ const FULL =
 export const REPLACE_FIRST_HOST =
   'if the first host is lost, run flannelette init --restore BACKUP, on a member of the store if one is left'
 
+export const ON_FIRST_HOST = `run this command on the first host; ${REPLACE_FIRST_HOST}`
+
 export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record<StoreFault, string>>>> = {
   first: {
     unreachable: `check the store of this host: ${STORE_STATUS}; flannelette doctor shows its members and its quorum`,

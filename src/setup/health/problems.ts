@@ -1,6 +1,6 @@
 // Derives the quorum and the problems of the store from the states and versions of its members.
 import { sanitize } from '../../base/text.ts'
-import { STORE_REMEDIES } from '../../model/status/setup-remedies.ts'
+import { REPLACE_FIRST_HOST, STORE_REMEDIES } from '../../model/status/setup-remedies.ts'
 import {
   countInWords,
   isServing,
@@ -43,7 +43,7 @@ function memberProblem(members: readonly MemberHealth[], hasQuorum: boolean | nu
   if (hasQuorum === null || failed.length === 0) return null
   const state = `${countInWords(members)}: ${membersInWords(failed)}`
   if (hasQuorum) {
-    const remedy = `on that host: systemctl status ${STORE_SERVICE}; if it is lost, on the first host: flannelette remove-node NAME`
+    const remedy = `on that host: systemctl status ${STORE_SERVICE}; if it is lost, on the first host: flannelette remove-node ADDRESS; ${REPLACE_FIRST_HOST}`
     return { about: 'members', severity: 'warning', message: `in the store, ${state}`, remedy }
   }
   const remedy =

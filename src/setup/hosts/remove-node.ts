@@ -9,7 +9,7 @@ import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
 import { withStore } from '../../daemon/with-store.ts'
 import { identityInWords, type Lease, sameHolder, subnetsInWords } from '../../model/lease/lease.ts'
 import { canonicalNodeWord } from '../../model/lease/node-word.ts'
-import { REPLACE_FIRST_HOST } from '../../model/status/setup-remedies.ts'
+import { ON_FIRST_HOST, REPLACE_FIRST_HOST } from '../../model/status/setup-remedies.ts'
 import { noteLimitation } from '../health/read-health.ts'
 import { setupError } from '../record.ts'
 import { refuseReplacedHost } from '../replaced-host.ts'
@@ -51,8 +51,6 @@ export interface Removal {
 /** A daemon that reaches the store writes a deleted lease again at once; one that reads a directory, within a second. */
 const RETURN_WAIT_MS = 3000
 const RETURN_POLL_MS = 200
-
-const ON_FIRST_HOST = `run this command on the first host; ${REPLACE_FIRST_HOST}`
 
 /** @throws FlanneletteError `usage`, `setup-failed`, `lease-conflict`, and those of the store */
 export async function removeOtherNode(request: RemovalRequest): Promise<Removal> {

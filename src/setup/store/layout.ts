@@ -6,7 +6,7 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { fileProblem, readOwnFile } from '../../base/own-file.ts'
 import { jsonText, withPort } from '../../base/text.ts'
-import { REPLACE_FIRST_HOST } from '../../model/status/setup-remedies.ts'
+import { ON_FIRST_HOST } from '../../model/status/setup-remedies.ts'
 
 export const STORE_DIRECTORY = '/var/lib/flannelette-etcd'
 /** Not etcd's 2379: Debian's package starts a server there. */
@@ -119,8 +119,7 @@ function recordText(path: string): string {
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException
     if (code === 'ENOENT') {
-      const remedy = `run this command on the first host; ${REPLACE_FIRST_HOST}`
-      throw new FlanneletteError('usage', `this host has no store: ${path} does not exist`, { remedy })
+      throw new FlanneletteError('usage', `this host has no store: ${path} does not exist`, { remedy: ON_FIRST_HOST })
     }
     if (code === 'EACCES') throw new FlanneletteError('not-permitted', `cannot read ${path}`, { remedy: 'run as root' })
     throw new FlanneletteError('store-unreadable', `cannot read ${path}: ${fileProblem(cause)}`, { cause })

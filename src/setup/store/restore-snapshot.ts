@@ -6,13 +6,13 @@ import { makeDirectory } from '../../base/directories.ts'
 import { orNull } from '../../base/or-null.ts'
 import { fileProblem } from '../../base/own-file.ts'
 import { keyUnder } from '../../config/etcd-options.ts'
-import { isInstalled, MissingProgramError, run } from '../../host/command.ts'
+import { run } from '../../host/command.ts'
 import { setupError } from '../record.ts'
 import { retrying, withEtcd } from './access.ts'
 import { deleteNodePassword, deleteSharedUsers, hasSharedLogin, STORE_USERS } from './accounts.ts'
 import { readBackup } from './backup-file.ts'
 import type { Backup } from './backup-format.ts'
-import { startEtcd } from './etcd-process.ts'
+import { EtcdEndedError, startEtcd } from './etcd-process.ts'
 import { readEtcdVersion, refuseOtherVersion } from './etcd-version.ts'
 import {
   parseStoreRecord,
@@ -26,6 +26,7 @@ import { etcdArguments, firstStartConfig, memberConfig, peerUrl } from './member
 import { ETCD_START_MS, prepareStore } from './prepare.ts'
 import { restoreEffects } from './restore-effects.ts'
 import { askToRestore, type RestorePlan, refuseWorkingStore, rootLoginIn, type UnpackedBackup } from './restore-plan.ts'
+import { findRestoreTool, INSTALL_RESTORE_TOOL } from './restore-tool.ts'
 import { newPassword } from './token.ts'
 
 const RESTORE_TOOL_MS = 300_000
@@ -56,9 +57,9 @@ export async function withBackup(
 /** Data that the store's directory has are set aside. */
 export async function restoreSnapshot(plan: RestorePlan): Promise<void> {
   const { directory, backup, etcd, report } = plan
-  const tool = ['etcdutl', 'etcdctl'].find((program) => isInstalled(program))
-  if (tool === undefined) throw new MissingProgramError('etcdctl', 'is missing', 'apt-get install etcd-client')
-  refuseOtherVersion(await readEtcdVersion(etcd), [backup.etcdVersion])
+  const etcdVersion = await readEtcdVersion(etcd)
+  refuseOtherVersion(etcdVersion, [backup.etcdVersion])
+  const tool = await findRestoreTool(etcdVersion)
   await refuseWorkingStore(plan)
 
   const ofBackup = parseStoreRecord(backup.record, 'the backup')
@@ -72,12 +73,20 @@ export async function restoreSnapshot(plan: RestorePlan): Promise<void> {
   await askToRestore(plan, 'This will take the store back to the backup.', readmitsHosts ? 'required' : 'optional')
 
   const built = `${plan.work}/store`
-  await createData(tool, `${plan.work}/snapshot`, built, record)
+  await createData(tool.program, `${plan.work}/snapshot`, built, record)
   writeSecrets(built, backup, record)
   if (existsSync(directory)) await plan.service.stop()
   const hasNewerToken = record.joinPassword !== ofBackup.joinPassword
-  if (hasNewerToken || record.isTokenDisabled || keptConfig !== null)
-    await keepProtection(plan, built, record, keptConfig)
+  // This start also shows whether etcd opens what another version has written.
+  if (hasNewerToken || record.isTokenDisabled || keptConfig !== null || !tool.matchesEtcd) {
+    await keepProtection(plan, built, record, keptConfig).catch((error: unknown) => {
+      if (tool.matchesEtcd || !(error instanceof EtcdEndedError)) throw error
+      throw setupError(
+        `etcd ${etcdVersion} cannot open what ${tool.program} has restored: ${error.message}`,
+        INSTALL_RESTORE_TOOL,
+      )
+    })
+  }
   install(plan, built, record)
   report.changed(`restored the store in ${directory}, as it was at the backup`)
   if (record.isTokenDisabled) report.note('the shared token stays disabled')

@@ -127,6 +127,8 @@ export interface Facts extends PartlyReadHost {
   readonly start?: StartFacts | undefined
   /** Absent or `null` unless the node uses the store of `init`. */
   readonly storeHealth?: StoreHealth | null
+  /** On a first host whose address has changed: the argument of `join` that leads to it now. */
+  readonly movedStoreAddress?: string | undefined
   /** The TCP ports of the store's member on this host; absent without one. */
   readonly storePorts?: readonly [client: number, peer: number]
   /** The environment file of the unit; absent or `null` if there is none that doctor may read. */

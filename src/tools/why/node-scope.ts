@@ -167,7 +167,8 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
   }
   // Peers accept this node's packets by its lease.
   const conditions = peer === undefined ? [] : (stack.view?.status?.conditions ?? [])
-  for (const { message, remedy } of conditions.filter(({ about }) => about === 'lease' || about === 'store')) {
+  for (const { code, message, remedy } of conditions.filter(({ about }) => about === 'lease' || about === 'store')) {
+    if (code === 'store-went-back') continue // the node has written its lease again
     path.at(stack.name, 'lease').mayDrop(message, remedy === null ? {} : { remedy })
   }
   return record.outOfSight(`${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}${nodeNote('to', peer)}`)

@@ -10,8 +10,8 @@ import { ROOT } from '../../support/rules/source-tree.ts'
 
 const OPERATIONS = 9
 const LOG_CHARACTERS = 4000
-// The default seeds have a restore after encryption, a late link, members with both etcds, and a restore after a move.
-const { FLANNELETTE_TEST_SEEDS = '4 5 11 13', FLANNELETTE_TEST_BUILD = ROOT } = process.env
+// The default seeds have a restore after encryption and after a move, members with both etcds, and each kind of disk.
+const { FLANNELETTE_TEST_SEEDS = '1 13 20 22', FLANNELETTE_TEST_BUILD = ROOT } = process.env
 const SEEDS = FLANNELETTE_TEST_SEEDS.trim().split(/\s+/).map(Number)
 if (!SEEDS.every(Number.isInteger))
   throw new Error('FLANNELETTE_TEST_SEEDS must have whole numbers, separated by blanks')
@@ -20,7 +20,8 @@ test.each(SEEDS)('the network survives the operations of seed %i', async (seed) 
   const network = await OwnedNetwork.create(programOf(FLANNELETTE_TEST_BUILD))
   const begun: string[] = []
   onTestFailed(() => {
-    for (const { number, log } of network.hosts) console.error(`host ${number}:\n${log.slice(-LOG_CHARACTERS)}`)
+    for (const { number, log } of [...network.hosts, network.spare])
+      console.error(`host ${number}:\n${log.slice(-LOG_CHARACTERS)}`)
     console.error(`seed ${seed}:\n${begun.join('\n')}`)
   })
   await initNetwork(network)

@@ -3,6 +3,13 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { expect } from 'vitest'
 import { STORE_DIRECTORY, storePaths } from '../../../src/setup/store/layout.ts'
 import { parseToken } from '../../../src/setup/store/token.ts'
+import {
+  bootClone,
+  bootOlderImage,
+  bootWhileStoreStops,
+  confirmReplacement,
+  joinWithFreshDisk,
+} from './disk-operations.ts'
 import { type OwnedHost, VPN } from './owned-host.ts'
 import type { OwnedNetwork } from './owned-network.ts'
 import type { Operation } from './plan.ts'
@@ -47,6 +54,14 @@ export async function perform(operation: Operation, network: OwnedNetwork): Prom
       await sendToPeers(host, network)
       await host.setLink('down')
       return bringLinkBack(host, network)
+    case 'fresh-disk':
+      return replaceDisk(host, network)
+    case 'clone':
+      return bootClone(host, network)
+    case 'older-image':
+      return bootOlderImage(host, network)
+    case 'store-stops':
+      return bootWhileStoreStops(host, operation.after, network)
     case 'reload':
       return host.reload()
     case 'replace-token':
@@ -83,6 +98,7 @@ async function remove(host: OwnedHost, network: OwnedNetwork): Promise<void> {
   host.isNode = false
   host.isMember = false
   host.invitation = null
+  host.subnet = null
   await host.switchOff()
   await host.installSystem()
 }
@@ -94,6 +110,13 @@ async function addMember(host: OwnedHost, network: OwnedNetwork): Promise<void> 
   await host.switchOff()
   await host.boot(`join --member ${folder}`)
   host.isMember = true
+}
+
+async function replaceDisk(host: OwnedHost, network: OwnedNetwork): Promise<void> {
+  const printed = await joinWithFreshDisk(host, network)
+  if (!host.isMember) return
+  expect(printed).toContain(`flannelette add-member ${host.address} `)
+  await addMember(host, network)
 }
 
 async function reboot(host: OwnedHost, network: OwnedNetwork): Promise<void> {
@@ -165,13 +188,15 @@ async function restore(
   else await first.machine.sh(`truncate -s 9000 ${storePaths(STORE_DIRECTORY).data}/member/snap/db`)
 
   const printed = await first.boot(`init --restore ${network.backups[backup]} --yes`)
+  await confirmReplacement(first, printed)
   for (const host of network.nodes.slice(1)) {
     if (host.invitation !== null && !(await network.admits(host.invitation.token))) await invite(host, first, network)
     else if (!host.isOn) await host.boot(`join ${first.address}`)
   }
   await network.awaitConfig(network.nodes)
   await revokeAgain(printed, network)
-  await freeLostSubnets(network)
+  const subnets = network.nodes.map(({ subnet }) => subnet)
+  expect(subnets, 'no lease is left over').toEqual(expect.arrayContaining(await network.leasedSubnets()))
   if ((await first.status())?.lease?.backendType !== network.backend) {
     await setConfig(`Backend.Type=${network.backend}`, network)
   }
@@ -190,14 +215,5 @@ async function revokeAgain(printed: string, network: OwnedNetwork): Promise<void
       expect(words, 'the restore warns of a replaced token').toContain('token --replace')
       await replaceToken(network)
     }
-  }
-}
-
-/** Frees the leases of first hosts that have lost their disk. */
-async function freeLostSubnets(network: OwnedNetwork): Promise<void> {
-  const { first, nodes } = network
-  const used = await Promise.all(nodes.map(async (host) => (await host.status())?.lease?.subnet))
-  for (const subnet of await network.leasedSubnets()) {
-    if (!used.includes(subnet)) await first.command(`remove-node ${subnet} --yes`)
   }
 }

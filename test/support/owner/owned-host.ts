@@ -16,6 +16,8 @@ export const VPN = '10.8.0.'
 export const OUTSIDE = '198.51.100.'
 
 const STATE_DIRECTORY = '/var/lib/flannelette'
+/** The files of flannelette, relative to the root. */
+const DISK = 'var/lib/* etc/flannelette etc/default/flannelette etc/sysctl.d/*flannelette*'
 const START = { timeout: 120_000, interval: 100 }
 const COUNT_LEAKS = `nft 'add table ip leaks; add chain ip leaks out { type filter hook postrouting priority 0; };
 add rule ip leaks out oifname "eth0" meta l4proto udp counter'`
@@ -72,13 +74,22 @@ export class OwnedHost {
     return [`PATH=${etcdFolder(this.etcdVersion)}:${process.env.PATH}`, 'COLUMNS=500']
   }
 
-  /** Gives the host an empty disk. Its daemon reads the config every second, which shortens the test. */
-  async installSystem(): Promise<void> {
-    await this.machine.sh(`rm -rf /var/lib/* /etc/flannelette /etc/sysctl.d/*flannelette* /etc/machine-id
+  /** Gives the host a new machine ID, and an empty disk or an image. Its daemon reads the config every second, which shortens the test. */
+  async installSystem(image?: string): Promise<void> {
+    await this.machine.sh(`cd /; rm -rf ${DISK} etc/machine-id
       echo ${randomBytes(16).toString('hex')} >/etc/machine-id
-      echo FLANNELETTE_IPTABLES_RESYNC=1 >${OPTIONS_FILE}`)
-    this.subnet = null
+      echo FLANNELETTE_IPTABLES_RESYNC=1 >${OPTIONS_FILE}
+      echo FLANNELETTE_HOST_NAME=host${this.number} >>${OPTIONS_FILE}`)
+    if (image !== undefined) await this.writeDisk(image)
     this.mustEncrypt = false
+  }
+
+  async copyDisk(image: string): Promise<void> {
+    await this.machine.sh(`cd /; tar --sparse --ignore-failed-read -cf ${image} ${DISK}`)
+  }
+
+  async writeDisk(image: string): Promise<void> {
+    await this.machine.sh(`cd /; rm -rf ${DISK}; tar -xf ${image}`)
   }
 
   /** Resolves with the standard output of a command that must succeed. */
@@ -90,9 +101,15 @@ export class OwnedHost {
 
   /** Resolves with the standard error of the command when its node runs. */
   async boot(line = this.number === 0 ? 'init' : 'join'): Promise<string> {
+    const printed = await this.tryToBoot(line)
+    expect(/^flannelette: .*/ms.exec(printed)?.[0], `host ${this.number}`).toBeUndefined()
+    return printed
+  }
+
+  /** Also resolves when the command fails. */
+  async tryToBoot(line: string): Promise<string> {
     const { output } = this.#start(line, [])
     await expect.poll(() => output.stderr, START).toMatch(/running in the foreground|^flannelette: /m)
-    expect(/^flannelette: .*/ms.exec(output.stderr)?.[0], `host ${this.number}`).toBeUndefined()
     return output.stderr
   }
 

@@ -17,6 +17,8 @@ const PATHS = storePaths(STORE_DIRECTORY)
 
 export class OwnedNetwork {
   readonly hosts: readonly OwnedHost[]
+  /** A further machine, for the copy of a disk. */
+  readonly spare: OwnedHost
   readonly files = temporaryDirectory()
   readonly backups: string[] = []
   /** The tokens of removed hosts, and shared tokens that were replaced. */
@@ -26,14 +28,16 @@ export class OwnedNetwork {
   backend = 'vxlan'
   #serial = 0
 
-  private constructor(hosts: readonly OwnedHost[]) {
+  private constructor(hosts: readonly OwnedHost[], spare: OwnedHost) {
     this.hosts = hosts
+    this.spare = spare
   }
 
   static async create(program: string): Promise<OwnedNetwork> {
     const switches = ownNamespace()
     for (const name of ['eth0', 'vpn0']) ip('-n', switches, 'link', 'add', name, 'up', 'type', 'bridge')
-    return new OwnedNetwork(await Promise.all(HOSTS.map((number) => OwnedHost.create(number, switches, program))))
+    const create = (number: number) => OwnedHost.create(number, switches, program)
+    return new OwnedNetwork(await Promise.all(HOSTS.map(create)), await create(HOSTS.length))
   }
 
   get first(): OwnedHost {
@@ -85,6 +89,7 @@ export class OwnedNetwork {
   /** Waits until every node is ready with the stored config, and reaches all others. */
   async checkAll(): Promise<void> {
     await this.awaitConfig(this.nodes)
+    await this.#until(() => this.#whyOtherMembers())
     await this.#until(() => this.#whyNotForwarding())
     for (const host of this.nodes) {
       host.subnet ??= (await host.status())!.lease!.subnet
@@ -113,6 +118,13 @@ export class OwnedNetwork {
   /** Waits until the nodes that are on reach each other. They need no store for that. */
   checkPaths(): Promise<void> {
     return this.#until(() => this.#brokenPath())
+  }
+
+  async #whyOtherMembers(): Promise<string | null> {
+    const list = await this.#etcdctl('member list')
+    const listed = [...list.matchAll(/\/\/([\d.]+):2480/g)].map(([, address]) => address).sort()
+    const wanted = this.members.map(({ address }) => address).sort()
+    return listed.join() === wanted.join() ? null : `the store should have the members ${wanted}, and has: ${list}`
   }
 
   async #whyNotForwarding(): Promise<string | null> {

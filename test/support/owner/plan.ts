@@ -5,6 +5,9 @@ import { seededRandom } from '../wire/seeded-random.ts'
 export const HOSTS = [0, 1, 2] as const
 type HostNumber = (typeof HOSTS)[number]
 
+/** The log events of a start after which the store may stop. The empty one stands for the first. */
+const START_EVENTS = ['', 'underlay-chosen', 'lease-acquired'] as const
+
 export type Operation =
   | { readonly kind: 'backup' | 'replace-token' }
   | { readonly kind: 'set'; readonly assignment: string }
@@ -13,6 +16,8 @@ export type Operation =
       readonly kind: 'remove' | 'add-member' | 'member-down' | 'upgrade' | 'late-link' | 'link-gone' | 'reload'
       readonly host: HostNumber
     }
+  | { readonly kind: 'fresh-disk' | 'clone' | 'older-image'; readonly host: HostNumber }
+  | { readonly kind: 'store-stops'; readonly host: HostNumber; readonly after: (typeof START_EVENTS)[number] }
   | { readonly kind: 'move'; readonly host: HostNumber; readonly reboots: boolean }
   | {
       readonly kind: 'restore'
@@ -89,6 +94,11 @@ function choicesIn(model: Model, pick: Picker): Choice[] {
     [2, nodes.filter((host) => host !== 0).map((host) => ({ kind: 'late-link', host }))],
     [1, nodes.map((host) => ({ kind: 'link-gone', host }))],
     [1, nodes.map((host) => ({ kind: 'reload', host }))],
+    [3, movable.filter((host) => host !== 0).map((host) => ({ kind: 'fresh-disk', host }))],
+    [members.length > 1 ? 6 : 2, nodes.map((host) => ({ kind: 'clone', host }))],
+    // Raft does not allow that one of several members forgets what it has confirmed.
+    [3, (members.length === 1 ? nodes : plainNodes).map((host) => ({ kind: 'older-image', host }))],
+    [3, nodes.filter((host) => host !== 0).map((host) => ({ kind: 'store-stops', host, after: pick(START_EVENTS) }))],
     [1, [{ kind: 'replace-token' }]],
     [2, [{ kind: 'backup' }]],
     [1, [drawRestore(model, pick)]],

@@ -40,6 +40,7 @@ import { missingConfigError } from './missing-config.ts'
 import { NameKeys } from './name-keys.ts'
 import { findReservation, vacated } from './reservation.ts'
 import { type GuardedNode, RestoreGuard } from './restore-guard.ts'
+import { StoreHistory } from './store-history.ts'
 import { WatchSession } from './watch-session.ts'
 
 /** Number of lost races after which acquiring fails, as with flannel. */
@@ -98,6 +99,7 @@ export class EtcdStore implements LeaseStore {
   readonly #keys: LeaseKeys
   readonly #names: NameKeys
   readonly #guard: RestoreGuard | undefined
+  readonly #history: StoreHistory | undefined
   /** `null` unless the user is that of an invited host. */
   readonly #invitee: Invitee | null
   /** The etcd lease of the last write of this process: it outlives a key that another program deletes. */
@@ -117,6 +119,11 @@ export class EtcdStore implements LeaseStore {
     this.#invitee = parseInvitedUser(etcd.username)
     this.#names = new NameKeys(prefix, calls, options, this.#invitee !== null)
     this.#guard = options.node && new RestoreGuard(options.node, this.locations, options.log)
+    if (members && options.node?.isDaemon) this.#history = new StoreHistory(options.node.stateDirectory, options.log)
+  }
+
+  get hasGoneBack(): boolean | undefined {
+    return this.#history?.hasGoneBack
   }
 
   get restoredConfig(): LeaseStore['restoredConfig'] {
@@ -223,7 +230,9 @@ export class EtcdStore implements LeaseStore {
 
   watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews> {
     const { clock, random, hostName } = this.#options
-    const leases = new LeaseWatch({ calls: this.#calls, keys: this.#keys, clock, random }).run(signal)
+    // Only the node's own watch counts: a second one may lag behind it.
+    const history = own && this.#history
+    const leases = new LeaseWatch({ calls: this.#calls, keys: this.#keys, clock, random, history }).run(signal)
     const news = this.#members ? learningMembers(leases, this.#calls, this.#members, this.#options) : leases
     return hostName === undefined ? news : this.#names.following(news, own)
   }

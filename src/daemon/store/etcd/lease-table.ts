@@ -18,6 +18,7 @@ import {
   type RangeAnswer,
   type WatchMessage,
 } from './calls.ts'
+import type { HistoryPoint } from './store-history.ts'
 
 /** Number of keys per page of a listing. */
 const PAGE_KEYS = 1000
@@ -110,6 +111,11 @@ export class LeaseTable {
   /** Revision of the last listing or event, 0 before the first; all changes up to it are included. */
   get revision(): number {
     return this.#revision
+  }
+
+  get historyPoint(): HistoryPoint {
+    const created = [...this.#known.values()].map(({ createRevision }) => createRevision).sort((a, b) => a - b)
+    return { clusterId: this.#clusterId, revision: this.#revision, created }
   }
 
   /** A copy, in address order. */

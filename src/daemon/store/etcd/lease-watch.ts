@@ -13,6 +13,7 @@ import { FlanneletteError } from '../../../base/errors.ts'
 import type { LeaseNews } from '../../../model/lease/lease-store.ts'
 import type { EtcdCalls } from './calls.ts'
 import { type LeaseKeys, LeaseTable } from './lease-table.ts'
+import type { StoreHistory } from './store-history.ts'
 import { WatchSession, watchError } from './watch-session.ts'
 
 const FIRST_BACKOFF_MS = 100
@@ -27,6 +28,8 @@ export interface LeaseWatchOptions {
   readonly clock: Clock
   /** Numbers in [0, 1). */
   readonly random: () => number
+  /** Gets each snapshot. Default: none. */
+  readonly history?: StoreHistory | undefined
 }
 
 export class LeaseWatch {
@@ -116,6 +119,7 @@ export class LeaseWatch {
   #snapshot(): Extract<LeaseNews, { type: 'snapshot' }> {
     const { revision, leases, unreadable } = this.#table
     const restored = this.#restored
+    this.#options.history?.observe(this.#table.historyPoint, restored !== null)
     this.#reported = null
     this.#restored = null
     this.#isUnreported = false

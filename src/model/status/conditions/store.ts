@@ -22,6 +22,10 @@ function restoredConfigRemedy({ loss, backend }: RestoredConfig): string {
   return `on the first host run flannelette network set Backend.Type=wireguard, or to give up encryption: ${consent}`
 }
 
+const AFTER_GOING_BACK =
+  'on the first host check flannelette nodes and flannelette network show, and repeat any later remove-node, token --replace or --disable; ' +
+  'then end this notice here: systemctl reload flannelette'
+
 export const STORE_CONDITIONS = {
   'store-waiting': kind<Failed>({
     severity: 'not-ready',
@@ -83,6 +87,18 @@ export const STORE_CONDITIONS = {
     log: (data, _, message) => ({
       begins: ['config-restored', withRemedy(message, restoredConfigRemedy(data))],
       ends: ['config-restored-ended', 'this node no longer refuses a restored network config'],
+    }),
+  }),
+  'store-went-back': kind<NoData>({
+    severity: 'notice',
+    about: 'store',
+    example: ['etcd', {}],
+    message: () =>
+      'the store has gone back to an earlier state, as from an older disk image: removed hosts and replaced tokens may be valid again',
+    remedy: () => AFTER_GOING_BACK,
+    log: (_data, _store, message) => ({
+      begins: ['store-went-back', withRemedy(message, AFTER_GOING_BACK)],
+      ends: null,
     }),
   }),
   'config-deleted': kind({

@@ -1,4 +1,5 @@
 // Checks whether this node or a silent peer has published an address that does not lead to it.
+import { shellCommand } from '../../../base/shell-command.ts'
 import { hasAnsweredProbe, silentPeers } from '../answering-peers.ts'
 import type { Facts } from '../facts.ts'
 import { error, type Finding, ok, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
@@ -23,6 +24,13 @@ export function peerAddresses(facts: Facts): Finding[] {
     }
     const ofNode = compared && peerAddressFinding(lease, compared)
     if (ofNode !== null) return [{ key: peer, peer, finding: ofNode }]
+    if (facts.movedStoreAddress !== undefined) {
+      const join = shellCommand('flannelette', 'join', facts.movedStoreAddress)
+      // If some peers answer, the move may be long past.
+      const finding = isCutOff ? error : warning
+      const message = `the peer at ${peer} is silent, and may not know the new address of this first host`
+      return [{ key: join, peer, finding: finding(message, `run on each node that does not reach the store: ${join}`) }]
+    }
     // The check `store` has the advice for a store that does not answer.
     const doubt = status.store.reachable ? firstHostDoubt(peer, status) : null
     if (doubt === null) return []

@@ -18,6 +18,7 @@ test.each([
   ['/coreos.com/network/subnets/10.244.1.0-24', ['node', 'invited'], ['node']],
   ['/coreos.com/network/names/192.0.2.1', ['node', 'invited'], ['node']],
   ['/flannelette/hosts/db1', ['node', 'invited'], []],
+  ['/flannelette/last-holders/10.244.1.0-24', ['node', 'invited'], []],
   ['/flannelette/members/1f', ['node', 'invited'], []],
   ['/flannelette/certificate-requests/1f', [], []],
   ['/flannelette/node-password', ['join'], []],

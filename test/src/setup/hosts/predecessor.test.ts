@@ -1,0 +1,34 @@
+// Which of the hosts in a store a new host may be replacing.
+import { expect, test } from 'vitest'
+import { parsePrefix } from '../../../../dataplane/index.ts'
+import { findPredecessors, type KnownHost, type ThisHost } from '../../../../src/setup/hosts/predecessor.ts'
+
+const OWN: ThisHost = { name: 'Pi', machine: 'new', addresses: ['192.0.2.1'], subnets: null }
+
+function known(number: number, name: string, address: string, machine = 'old'): KnownHost {
+  return { subnets: [parsePrefix(`10.244.${number}.0/24`)!], name, address, machine, lease: null, invitation: null }
+}
+
+const byAddress = known(1, 'db', '192.0.2.1')
+const byName = known(2, 'pi', '192.0.2.2')
+const namesake = known(3, 'pi', '192.0.2.3')
+const byBoth = known(4, 'pi', '192.0.2.1')
+const stranger = known(5, 'web', '192.0.2.5')
+
+test('name and address count before the name, and the name before the address', () => {
+  expect(findPredecessors(OWN, [byAddress, byName, byBoth])).toMatchObject([byBoth])
+  expect(findPredecessors(OWN, [byAddress, byName, namesake])).toMatchObject([byName, namesake])
+  expect(findPredecessors(OWN, [stranger, byAddress])).toMatchObject([byAddress])
+  expect(findPredecessors(OWN, [stranger])).toEqual([])
+})
+
+test('a host returns to its own earlier subnet only while it has none', () => {
+  const present = known(6, 'pi', '192.0.2.1', 'new')
+  const earlier = known(7, 'pi', '192.0.2.1', 'new')
+  expect(findPredecessors(OWN, [earlier])).toMatchObject([earlier])
+  expect(findPredecessors({ ...OWN, subnets: present.subnets }, [present, earlier])).toEqual([])
+})
+
+test('a disk on other hardware follows the host whose lease it has', () => {
+  expect(findPredecessors({ ...OWN, subnets: namesake.subnets }, [byBoth, namesake])).toMatchObject([namesake])
+})

@@ -19,8 +19,9 @@ const STATE_DIRECTORY = '/var/lib/flannelette'
 /** The files of flannelette, relative to the root. */
 const DISK = 'var/lib/* etc/flannelette etc/default/flannelette etc/sysctl.d/*flannelette*'
 const START = { timeout: 120_000, interval: 100 }
+/** etcd looks up the name of a peer whose certificate lacks its address, so DNS does not count. */
 const COUNT_LEAKS = `nft 'add table ip leaks; add chain ip leaks out { type filter hook postrouting priority 0; };
-add rule ip leaks out oifname "eth0" meta l4proto udp counter'`
+add rule ip leaks out oifname "eth0" udp dport != 53 counter'`
 
 export class OwnedHost {
   readonly machine: PrivateHost

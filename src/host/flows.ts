@@ -13,6 +13,9 @@ import type { IpFamily } from '../base/ip-family.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { ENCAPSULATIONS, type Encapsulation } from '../config/encapsulations.ts'
 import { DEFAULT_BRIDGE, podAddress } from '../config/subnet-addresses.ts'
+import { duplicateAddressFault } from './faults/devices.ts'
+import type { HostFault } from './faults/fault.ts'
+import { misroutingRemedy } from './faults/routes.ts'
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
 import { routingMark } from './firewall/verdict/verdict.ts'
 import type { LinkInfo } from './ip.ts'
@@ -373,6 +376,8 @@ export function misroutingOf(flow: Flow): Misrouting | null {
     const remedy = `try the marks of ${shellCommand(...ip, 'rule', 'show')}: ${shellCommand(...query, 'mark', 'MARK')}`
     return { effect: 'unknown', rule: null, cause, remedy }
   }
+  const duplicate = duplicateAddressOf(flow, routing)
+  if (duplicate !== null) return { effect: 'lost', rule: null, cause: duplicate.cause, remedy: duplicate.remedy }
   if (hops.length === 0 && packet.hasReversePath === false && packet.family === 'ipv4' && reverse !== null) {
     const cause = `rp_filter discards ${what} on ${packet.inputDevice}: the reply ${describeDecision(reverse)}`
     const setting = deviceSysctl('ipv4', packet.inputDevice ?? 'all', 'rp_filter')
@@ -396,12 +401,14 @@ export function misroutingOf(flow: Flow): Misrouting | null {
   const isExpected = (leavesHost && flow.usesAnyUplink) || leadsTo(routing, expected)
   if (isExpected && !(leavesHost && rule !== null)) return null
   const cause = `${what} ${describeDecision(routing)}${isExpected || hops.length === 0 ? '' : `, not to ${describeHop(expected)}`}`
-  const remedy =
-    rule === null ? `correct the route; check it with: ${ask}` : exemption(ip, rule, flow.network ?? packet.destination)
+  const remedy = misroutingRemedy(routing, { ...routing.query, packet: shown }, flow.network)
   return { effect: leavesHost ? 'detour' : 'lost', rule, cause, remedy }
 }
 
-function exemption(ip: readonly string[], { priority }: PolicyRule, destination = ''): string {
-  const rule = ['to', destination, 'lookup', 'main', 'priority', Math.max(0, priority - 1)]
-  return `delete the rule, or put an exception before it: ${shellCommand(...ip, 'rule', 'add', ...rule)}`
+/** Returns the fault if the kernel discards a packet because its source is an address of this host. */
+function duplicateAddressOf({ kind, packet }: Flow, routing: Routing): HostFault | null {
+  if (routing.hops.length > 0) return null
+  const entry = routing.reverse?.entry
+  if (entry?.type !== 'local') return null
+  return duplicateAddressFault(packet.source!, kind === 'tunnel' ? 'a peer' : 'a pod', entry.dev)
 }

@@ -122,6 +122,7 @@ export interface FdbInfo {
   readonly port?: number
   /** Present if it differs from the VNI of the device. */
   readonly vni?: number
+  readonly vlan?: number
   /** The interface that the entry's datagrams must leave by. */
   readonly viaIf?: string
   readonly state?: string

@@ -41,7 +41,7 @@ export interface BridgedPod {
   readonly isAbsent?: boolean
 }
 
-type BridgeRange = Omit<BridgedPod, 'pod'> & { readonly range: Prefix }
+type PodRange = Omit<BridgedPod, 'pod'> & { readonly range: Prefix }
 
 /** Returns a pod for each bridge in the subnet. A container engine may have a bridge with a part of the subnet. */
 export function bridgedPods(
@@ -60,17 +60,13 @@ export function bridgedPods(
   })
 }
 
-function bridgeRanges(
-  subnet: Prefix,
-  links: readonly LinkInfo[],
-  configured: readonly ConfiguredBridge[],
-): BridgeRange[] {
-  const planned = configured.flatMap(({ name, subnet: text, nameServer }): BridgeRange[] => {
+function bridgeRanges(subnet: Prefix, links: readonly LinkInfo[], configured: readonly ConfiguredBridge[]): PodRange[] {
+  const planned = configured.flatMap(({ name, subnet: text, nameServer }): PodRange[] => {
     const range = text === undefined ? subnet : parseIpPrefix(text)
     if (range === null || !containsAddress(subnet, range.address)) return []
     return [{ bridge: name, range, nameServer, isAbsent: true }]
   })
-  const ranges = bridgesIn([subnet], links).map((link): BridgeRange => {
+  const ranges = bridgesIn([subnet], links).map((link): PodRange => {
     const nameServer = planned.find(({ bridge }) => bridge === link.ifname)?.nameServer
     return { bridge: link.ifname, range: rangeOf(link, subnet), nameServer }
   })

@@ -3,7 +3,9 @@
 import { basename, dirname } from 'node:path'
 import { linkSetCommand, shellCommand } from '../base/shell-command.ts'
 import type { InNamespace } from './command.ts'
+import type { HostFault } from './faults/fault.ts'
 import type { AddressInfo, LinkInfo } from './ip.ts'
+import { globalAddresses } from './links.ts'
 import { isBridge } from './pod-bridge.ts'
 import { isPodName, type PodNames, readPodNames } from './pod-names.ts'
 import { NAMED_NAMESPACES, readPodEnds } from './pod-namespaces.ts'
@@ -20,11 +22,6 @@ export interface PodPort {
   readonly addresses: readonly AddressInfo[]
   /** `NAMESPACE/NAME` in Kubernetes, else the name of the container or of its network namespace. */
   readonly name: string | undefined
-}
-
-export interface PortFault {
-  readonly cause: string
-  readonly remedy: string
 }
 
 /** containerd, CRI-O and Podman name a namespace with a UUID. */
@@ -61,10 +58,6 @@ function nameOf({ ifname }: LinkInfo, netns: string | undefined, names: PodNames
   return name.endsWith(`-${ifname}`) ? ifname : name
 }
 
-function globalAddresses(link: LinkInfo | undefined): AddressInfo[] {
-  return link?.addr_info?.filter(({ scope }) => scope === 'global') ?? []
-}
-
 /** Returns the pod's address within a prefix. A pod with a host address, as Calico gives it, needs no bridge and is left out. */
 export function podAddressIn(prefix: string, { addresses }: PodPort): AddressInfo | undefined {
   return addresses.find(
@@ -77,7 +70,7 @@ export function portFault(
   port: LinkInfo,
   address: AddressInfo | undefined,
   links: readonly LinkInfo[],
-): PortFault | null {
+): HostFault | null {
   const { ifname, master, flags, linkinfo } = port
   const subject = `${ifname}, the veth of ${address === undefined ? 'a pod' : `the pod ${address.local}`},`
   const bridges = links.filter((link) => address !== undefined && isBridgeFor(address, link))

@@ -72,7 +72,7 @@ class LabScope implements Scope {
       (chain) => !LAB_TABLES.some((start) => chain.name.table.startsWith(start)),
     )
     const cloudTables = name === SWITCH ? new Set(lab.report().cloud?.linkTables).size : 0
-    const stack = { ...read, cloudTables, ruleset: { ...read.ruleset, chains } }
+    const stack = { ...read, isInLab: true, cloudTables, ruleset: { ...read.ruleset, chains } }
     this.#stacks.set(name, stack)
     return stack
   }

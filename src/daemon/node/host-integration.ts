@@ -7,12 +7,12 @@ import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { RunOptions } from '../../config/options.ts'
+import type { ReadSetting } from '../../host/faults/forwarding.ts'
 import { ContainerRules } from '../../host/firewall/container-rules.ts'
 import { FirewallRules, usableMode } from '../../host/firewall/firewall-rules.ts'
 import { bridgeNetfilterProblem, droppingRules } from '../../host/firewall/host-problems.ts'
 import type { FamilyNetworks, FirewallMode } from '../../host/firewall/rules.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
-import type { ReadSetting } from '../../host/forwarding.ts'
 import { syncBlackholeRoutes } from '../../host/routes/blackhole-route.ts'
 import { liesWithin } from '../../host/routes/network-overlap.ts'
 import {

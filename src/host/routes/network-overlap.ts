@@ -48,8 +48,16 @@ export function findNetworkOverlap(routed: RoutedNetwork, routes: readonly Route
   return null
 }
 
+/** The host needs the route of a link to reach its neighbours, so only another route may be deleted. */
+export function overlapRemedy(routed: RoutedNetwork, routes: readonly RouteInfo[]): string {
+  const key = typeof routed.network.address === 'number' ? 'Network' : 'IPv6Network'
+  const choose = `choose another ${key} that this host does not use yet`
+  const isLink = findNetworkOverlap(routed, routes.filter(isConnected)) !== null
+  return isLink ? choose : `${choose}, or delete that route if nothing needs it`
+}
+
 /** Returns whether a route is the prefix of a link, which contains all neighbours: from an address, a router or DHCP. */
-function isConnected({ protocol = '', gateway }: RouteInfo): boolean {
+export function isConnected({ protocol = '', gateway }: RouteInfo): boolean {
   return gateway === undefined && ['kernel', 'ra', 'dhcp'].includes(protocol)
 }
 
@@ -78,9 +86,7 @@ export async function refuseNetworkOverlap({ networks, ...device }: RoutedNetwor
     const routes = hasDevice ? shown : shown.filter(isConnected)
     const overlap = findNetworkOverlap({ ...device, network }, routes)
     if (overlap === null) continue
-    const choose = `choose another ${isIpv4 ? 'Network' : 'IPv6Network'} that this host does not use yet`
-    const isLink = findNetworkOverlap({ ...device, network }, shown.filter(isConnected)) !== null
-    const remedy = isLink ? choose : `${choose}, or delete that route if nothing needs it`
+    const remedy = overlapRemedy({ ...device, network }, shown)
     throw new FlanneletteError('network-overlap', `the pod network ${formatPrefix(network)} ${overlap}`, { remedy })
   }
 }

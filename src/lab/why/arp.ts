@@ -1,10 +1,9 @@
 // What may keep a sender from learning the MAC of its next hop, by ARP or by neighbour discovery.
 import { familyOf } from '../../base/ip-family.ts'
-import { linkOperand, shellCommand } from '../../base/shell-command.ts'
+import { arpOffFault, arpSettingFault } from '../../host/faults/neighbours.ts'
 import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import { effectiveSetting } from '../../host/network-settings.ts'
-import { deviceSysctl } from '../../host/sysctl.ts'
 import type { PacketPath } from '../../tools/why/path.ts'
 import type { Departure } from '../../tools/why/position.ts'
 import type { Stack } from '../../tools/why/stack.ts'
@@ -32,10 +31,7 @@ export async function checkArp(
 ): Promise<void> {
   const { nextHop: target, link } = departure
   for (const end of [departure, receiver]) {
-    if (!end?.link.flags.includes('NOARP')) continue
-    // Such a device answers no request, and gives its frames its own MAC as their destination.
-    const remedy = shellCommand('ip', 'link', 'set', ...linkOperand(end.link.ifname), 'arp', 'on')
-    path.at(end.stack.name, 'neighbour').mayDrop(`ARP is off on ${end.link.ifname}`, { remedy })
+    if (end !== undefined) path.at(end.stack.name, 'neighbour').fault('mayDrop', arpOffFault(end.link))
   }
   if (receiver === undefined) return checkProxies(path, read, segment, target)
   // Without a carrier the request is lost for certain, which the caller finds.
@@ -67,13 +63,11 @@ async function checkAnswer(path: PacketPath, { receiver, source, target }: Reque
   const { stack, link } = receiver
   const record = path.at(stack.name, 'neighbour')
   const text = `${link.ifname} may not answer the ARP request for ${target}`
-  const report = (setting: string, value: number) => {
-    const assignments = ['all', link.ifname].map((scope) => `${deviceSysctl('ipv4', scope, setting)}=0`)
-    record.mayDrop(`${text}: ${setting} is ${value}`, { remedy: shellCommand('sysctl', '-w', ...assignments) })
-  }
+  const report = (setting: 'arp_ignore' | 'arp_filter') =>
+    record.fault('mayDrop', arpSettingFault(stack, link.ifname, setting))
   // 1 only asks that the address is on the device which gets the request.
   const ignoring = settingOn(receiver, target, 'arp_ignore')
-  if (ignoring > 1 || (ignoring === 1 && linkWithAddress(stack, target) !== link)) report('arp_ignore', ignoring)
+  if (ignoring > 1 || (ignoring === 1 && linkWithAddress(stack, target) !== link)) report('arp_ignore')
 
   if (source === undefined) return
   const probe = { family: 'ipv4', protocol: 'icmp', state: 'new' } as const
@@ -83,7 +77,7 @@ async function checkAnswer(path: PacketPath, { receiver, source, target }: Reque
   }
   if (settingOn(receiver, target, 'arp_filter') === 0) return
   const back = await stack.kernel.routeDetails({ packet: { ...probe, direction: 'output', destination: source } })
-  if (back?.dev !== link.ifname) report('arp_filter', 1)
+  if (back?.dev !== link.ifname) report('arp_filter')
 }
 
 /** The verdict of a firewall is known for IP packets only. */

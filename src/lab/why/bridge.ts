@@ -11,12 +11,10 @@ import { passFirewall } from '../../tools/why/firewall.ts'
 import { switchFrame } from '../../tools/why/hops/forwarding.ts'
 import { type ImaginedPacket, IP_HEADER_BYTES } from '../../tools/why/packet.ts'
 import type { PacketPath } from '../../tools/why/path.ts'
-import { checkPodPort } from '../../tools/why/pods.ts'
+import { checkPodPort, VLAN_TAG_BYTES } from '../../tools/why/pods.ts'
 import type { Stack } from '../../tools/why/stack.ts'
 import type { Crossing } from './segment.ts'
 
-/** A veth or a bridge passes frames that exceed the MTU by a VLAN tag (is_skb_forwardable). */
-const VLAN_TAG_BYTES = 4
 const SAME_MTU = 'give all devices of the link the same MTU'
 
 /** Returns the packet, or its largest fragment: br_netfilter fragments IPv4 for a port, and drops what it may not fragment. */

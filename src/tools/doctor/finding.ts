@@ -1,5 +1,6 @@
 // The output of `flannelette doctor`: findings, each with a severity, one sentence and a remedy.
 import { namedFew } from '../../base/text.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
 import type { HopPlace } from '../why/hops/hop.ts'
 
 /**
@@ -47,6 +48,7 @@ export const unreadable = (message: string, remedy: string | null = null): Findi
 })
 export const warning = (message: string, remedy: string): Finding => ({ severity: 'warning', message, remedy })
 export const error = (message: string, remedy: string): Finding => ({ severity: 'error', message, remedy })
+export const faultFinding = ({ cause, remedy }: HostFault): Finding => error(cause, remedy)
 
 /** A finding about one peer. */
 export interface PeerFinding {

@@ -1,5 +1,7 @@
 // Whether a device passes a packet.
-import { linkSetCommand, shellCommand } from '../../base/shell-command.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { linkFault } from '../../host/faults/devices.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
 import type { LinkInfo } from '../../host/ip.ts'
@@ -13,21 +15,28 @@ import { deviceIn } from './rows.ts'
 import type { Stack } from './stack.ts'
 
 /** Checks that a device passes packets. A TUN without its daemon has no carrier, which tunnel.ts explains. */
-export function checkDevice(path: PacketPath, stack: Stack, { ifname, flags, xdp, linkinfo }: LinkInfo): void {
+export function checkDevice(path: PacketPath, stack: Stack, link: LinkInfo): void {
   const record = path.at(stack.name, 'device', 'link-down')
-  if (!flags.includes('UP')) record.drop(`${ifname} is down`, { remedy: linkSetCommand(ifname, 'up') })
-  if (!flags.includes('LOWER_UP') && linkinfo?.info_kind !== 'tun') {
-    record.drop(`${ifname} has no carrier`, { remedy: 'bring up the other end of its link' })
+  record.fault('drop', linkFault(link))
+  for (const fault of lossyHooks(stack, link)) record.fault('mayDrop', fault)
+}
+
+/** Returns the XDP program and the qdiscs of a device that may drop a packet. */
+export function lossyHooks(stack: Stack, { ifname, xdp }: LinkInfo): HostFault[] {
+  const faults: HostFault[] = []
+  if (xdp !== undefined) {
+    const remedy = `find the program: ${shellCommand('ip', '-details', 'link', 'show', 'dev', ifname)}`
+    faults.push({ device: ifname, cause: `an XDP program on ${ifname} may drop the packet`, remedy })
   }
-  if (xdp !== undefined) record.mayDrop(`an XDP program on ${ifname} may drop the packet`)
   for (const { kind, options = {} } of stack.qdiscs.filter(({ dev }) => dev === ifname)) {
     const loses = Object.entries(options).some(
       ([key, value]) => /^(loss|corrupt)/.test(key) || (key === 'limit' && !value),
     )
     if (!loses && !['ingress', 'clsact', 'blackhole'].includes(kind)) continue
     const remedy = `read its counters: ${shellCommand('tc', '-s', 'qdisc', 'show', 'dev', ifname)}`
-    record.mayDrop(`the ${kind} qdisc of ${ifname} may drop the packet`, { remedy })
+    faults.push({ device: ifname, cause: `the ${kind} qdisc of ${ifname} may drop the packet`, remedy })
   }
+  return faults
 }
 
 /** Returns whether br_netfilter shows the frames of a bridge to the firewall for IP. */

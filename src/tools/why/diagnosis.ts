@@ -1,24 +1,24 @@
-// The answer of `why` in one plain sentence. The drop's own words, with its rule or route, are a detail below it.
+// The answer of `why` in one plain sentence. The text of a firewall rule is a detail below it.
 
 import type { Diagnosis } from '../../base/diagnosis.ts'
 import { endpointsWith } from './endpoints.ts'
 import { FLANNELD_STEP } from './flanneld.ts'
 import type { DropCause } from './hops/hop.ts'
 import type { Decision } from './path.ts'
+import { SERVICE_STEP } from './services.ts'
 import type { WhyAnswer } from './walk.ts'
 import { affectedLeg, WHY_WORDS } from './wording.ts'
 
 /** `packet` is `the request` or `the reply`. */
 type Phrase = (where: string, packet: string) => string
 
+/** The steps whose text is a clause that names a device, a route or an entry. */
+const QUOTED_STEPS = ['address', 'bridge', 'device', 'fdb', 'neighbour', 'route']
+
 /** By step, for a decision that drops the packet. */
 const DROPS_BY_STEP: Readonly<Record<string, Phrase>> = {
   firewall: (where, packet) => `a firewall rule on ${where} drops ${packet}`,
-  route: (where, packet) => `the routes of ${where} do not let ${packet} through`,
-  neighbour: (where, packet) => `${where} does not have the right MAC address for the next hop of ${packet}`,
-  fdb: (where, packet) => `${where} does not know to which host it must send ${packet}`,
   daemon: (where, packet) => `the daemon on ${where} does not forward, so ${packet} ends there`,
-  device: (where, packet) => `a network device of ${where} cannot pass ${packet}`,
   size: (where, packet) => `${packet} is too large for ${where}`,
   fault: (_where, packet) => `a fault of the lab drops ${packet} between the hosts`,
   deliver: (where, packet) => `${packet} reaches ${where}, which does not accept it`,
@@ -68,17 +68,19 @@ export function diagnoseWhy({ verdict, obstacle, legs, endpoints }: WhyAnswer, f
       next,
     }
   }
-  const doubt = DOUBTS[obstacle.step]?.(where, packet) ?? `${packet} may be lost at ${where}`
-  return { sign: '?', sentence: `Not sure: ${doubt}.`, next }
+  return { sign: '?', sentence: `Not sure: ${doubtPhrase(obstacle)(where, packet)}.`, next }
+}
+
+function doubtPhrase({ step, text }: Decision): Phrase {
+  if (step === SERVICE_STEP) return () => text
+  const reason = QUOTED_STEPS.includes(step) ? `, because ${text}` : ''
+  return DOUBTS[step] ?? ((where, packet) => `${packet} may be lost at ${where}${reason}`)
 }
 
 function dropPhrase({ step, reason, cause, text }: Decision): Phrase {
-  if (step === FLANNELD_STEP) return () => text
-  const isPlainText = cause === 'no-neighbour' || (step === 'bridge' && cause === 'link-down')
-  if (isPlainText) return (where, packet) => `${packet} is lost at ${where}, because ${text}`
-  return (
-    DROPS_BY_CAUSE[cause ?? (reason as DropCause)] ??
-    DROPS_BY_STEP[step] ??
-    ((where, packet) => `${packet} is dropped at ${where}`)
-  )
+  if (step === FLANNELD_STEP || step === SERVICE_STEP) return () => text
+  const known = DROPS_BY_CAUSE[cause ?? (reason as DropCause)] ?? DROPS_BY_STEP[step]
+  if (known !== undefined) return known
+  if (QUOTED_STEPS.includes(step)) return (where, packet) => `${packet} is lost at ${where}, because ${text}`
+  return (where, packet) => `${packet} is dropped at ${where}`
 }

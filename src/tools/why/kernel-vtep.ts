@@ -1,9 +1,13 @@
 // Finds the peer as a tunnel device of the kernel does: VXLAN by its neighbour and FDB entries, ipip by the route's gateway.
 import { parseMac, type RemoteVtep } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
+import { commandsOf } from '../../model/status/launch.ts'
+import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { checkFlanneld } from './flanneld.ts'
 import { enterVtep, wrapByFdb, wrapInIp } from './hops/tunnels.ts'
+import { peerHolding } from './leases.ts'
 import { addressValue } from './packet.ts'
 import type { PacketPath } from './path.ts'
 import type { Departure } from './position.ts'
@@ -25,14 +29,24 @@ export function kernelEntries(path: PacketPath, departure: Departure, own: Engin
     wrapInIp(hopList, end, nextHop)
     return { underlayAddress: addressValue(nextHop), mac: 0, port: 0, vni: 0 }
   }
-  const details = { remedy: 'a running daemon restores the entries of its peers; check it with flannelette status' }
+  const remedy = stack.view?.flanneld
+    ? commandsOf(stack.view.status?.launch).restart
+    : 'a running daemon restores the entries of its peers; check it with flannelette status'
+  const details = { remedy, device: link.ifname }
   const row = neighbourRow(departure)
   const neighbour = path.at(stack.name, 'neighbour', 'no-neighbour')
   hopList.reach({ place: 'arp', host: end.host })
   checkFlanneld(path, stack, nextHop, ['neighbour'])
   if (row === undefined) return neighbour.drop(`${link.ifname} has no neighbour entry for ${nextHop}`, details)
   const { mac } = row
-  neighbour.pass(`${nextHop} has the VTEP MAC ${mac}`)
+  const peer = peerHolding(stack, nextHop)
+  const leasedMac = familyOf(nextHop) === 'ipv4' ? peer?.vtepMac : null
+  if (leasedMac && leasedMac !== mac)
+    neighbour.suspect(
+      `the neighbour entry of ${link.ifname} for ${nextHop} has ${mac}, the lease ${leasedMac}`,
+      details,
+    )
+  else neighbour.pass(`${nextHop} has the VTEP MAC ${mac}`)
   enterVtep(hopList, end, row)
   const entries = stack.fdb.filter(({ ifname }) => ifname === link.ifname)
   const entryFor = (wanted: string) => entries.find((entry) => entry.mac === wanted)
@@ -41,7 +55,11 @@ export function kernelEntries(path: PacketPath, departure: Departure, own: Engin
   checkFlanneld(path, stack, nextHop, ['fdb'])
   if (entry?.dst === undefined) return fdb.drop(`${link.ifname} has no FDB entry for ${mac}`, details)
   const { dst, port = own.port, vni = own.settings.vni } = entry
-  fdb.pass(`${mac} is behind ${dst}, port ${port}, VNI ${vni}`)
+  const target = `${dst}, port ${port}, VNI ${vni}`
+  const isAsLeased =
+    peer === undefined || (hasPublicAddress(peer, dst) && port === own.port && vni === (peer.vni ?? own.settings.vni))
+  if (isAsLeased) fdb.pass(`${mac} is behind ${target}`)
+  else fdb.suspect(`the FDB entry of ${link.ifname} sends ${mac} to ${target}, which differs from the lease`, details)
   const match = { holder: 'kernel', device: link.ifname, mac: entry.mac, destination: dst } as const
   wrapByFdb(hopList, { ...end, tunnel: { ...end.tunnel, port, vni } }, match, path.goal?.peer?.port)
   const copies = entries.filter((other) => other.mac === entry.mac)

@@ -1,26 +1,29 @@
 // What the kernel of one stack does with a packet: route, firewall, NAT and MTU.
 
-import { FAMILY_NAMES } from '../../base/ip-family.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { duplicateAddressFault } from '../../host/faults/devices.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
+import { closedSettings, forwardingFault } from '../../host/faults/forwarding.ts'
 import { firewallVerdict, routingMark, verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
 import { misroutingOf } from '../../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import type { IpsecPolicy } from '../../host/ipsec-policies.ts'
 import { linkNamed, linkWithAddress } from '../../host/links.ts'
-import { settingValue } from '../../host/network-settings.ts'
+import { effectiveSetting, settingValue } from '../../host/network-settings.ts'
 import { covers, type RouteQuery } from '../../host/routes/policy-rules.ts'
-import { describeDecision, type Hop, queryWords, type RouteDecision } from '../../host/routes/route-lookup.ts'
+import { describeDecision, type Hop, type RouteDecision } from '../../host/routes/route-lookup.ts'
 import { passFirewall, recordVerdict, sourceChangeIn, withSourceKept } from './firewall.ts'
 import { checkFlanneld } from './flanneld.ts'
 import { enterKernel, route } from './hops/forwarding.ts'
 import { FIRST_TTL, withFieldsOf, withTtlChanged } from './hops/headers.ts'
 import type { RouteRow } from './hops/tables.ts'
-import { bridgeFaultFor, isInOwnSubnet, isInPodNetwork, missingLease, peerHolding } from './leases.ts'
+import { isInPodNetwork, missingLease, peerHolding } from './leases.ts'
 import { changeSource, checkSameBridge, restoreSource, translateDestination } from './nat.ts'
 import { forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './packet.ts'
 import type { PacketPath } from './path.ts'
 import type { Departure, Position } from './position.ts'
+import { checkDetour, checkPeerPath, checkPodRoute, routingFault, takesWholeNetwork } from './routing.ts'
 import { deviceIn, routeRow } from './rows.ts'
+import { checkUntranslated } from './services.ts'
 import type { Stack } from './stack.ts'
 
 /** Returns a position for a packet that the stack accepts for itself, `null` if the path has ended. */
@@ -39,14 +42,19 @@ export async function passKernel(path: PacketPath, arrival: Position): Promise<D
   const isSent = direction !== 'output' || hops.length > 0
   if (verdict.kind === 'redirected' && isSent) return recordVerdict(path, stack, routed, verdict)
   if (!isOrdinaryRoute(stack, routing, isLocal)) {
-    const text = `${packet.destination} ${describeDecision(routing)}, which is not followed`
-    return path.at(stack.name, 'route').cannotFollow(text)
+    const { cause, remedy } = routingFault(stack, packet.destination, routing, query)
+    return path.at(stack.name, 'route').cannotFollow(`${cause}; the packet is not followed`, { remedy })
   }
   if (direction === 'forward') checkForwarding(path, arrival)
   if (!isLocal) checkPodRoute(path, stack, packet.destination, routing)
+  const keepsDestination =
+    packet.state === 'new' && !packet.isOuter && path.translations.length === 0 && nat.original === undefined
+  if (!isLocal && keepsDestination && verdict.kind !== 'dropped') checkUntranslated(path, stack, routed, routing)
+  if (!isLocal) await checkPeerPath(path, stack, packet.destination)
   checkFlanneld(path, stack, packet.destination, ['device', 'route'])
   const hop = checkRoute(path, stack, routing)
   if (hop === null) return null
+  checkDetour(path, stack, packet.destination, routing)
   const link = linkNamed(stack, hop.device)!
   const metrics = isLocal ? undefined : (await stack.kernel.routeDetails(query))?.metrics?.[0]
   const hopsAtStart = direction === 'output' ? setFirstTtl(path, { stack, packet }, link, metrics) : 0
@@ -70,7 +78,7 @@ export async function passKernel(path: PacketPath, arrival: Position): Promise<D
   const fitted = fitMtu(path, { ...arrival, packet }, link, metrics?.mtu ?? link.mtu)
   const counted = direction === 'forward' ? forwarded(fitted) : { ...fitted, hops: hopsAtStart }
   const leaving = restoreSource(path, stack, { nat, packet: counted })
-  const departure = { stack, packet: leaving, link, nextHop: hop.gateway ?? packet.destination }
+  const departure = { stack, packet: leaving, link, nextHop: hop.gateway ?? packet.destination, route: routing }
   const sent = await changeSource(path, departure, change)
   if (sent === null) return null
   const isTurnedBack = packet.state === 'new' && nat.original !== undefined && link.ifname === inputDevice
@@ -174,29 +182,12 @@ function conclude<Next extends Position>(
   return path.hasEnded ? null : next
 }
 
-/** Such a device gets all packets for the pod network, and finds the peer itself. */
-function takesWholeNetwork(link: LinkInfo | undefined): boolean {
-  return ['tun', 'wireguard'].includes(link?.linkinfo?.info_kind ?? '')
-}
-
 function checkLease(path: PacketPath, stack: Stack, address: string, link: LinkInfo, decision: RouteDecision): void {
   const missing = missingLease(stack, address)
   // Another program may route a part of the pod network that has no lease.
   const isRouted = isInPodNetwork(stack, decision.entry?.dst.split('/')[0] ?? '')
   if (missing === undefined || takesWholeNetwork(link) || isRouted) return
   path.at(stack.name, 'lease').warn(`no lease covers ${address}`, missing)
-}
-
-/** Ends the path if the address lies in this node's subnet, and no route leads to the pods there. */
-export function checkPodRoute(path: PacketPath, stack: Stack, address: string, { hops }: RouteDecision): void {
-  const [hop] = hops
-  const isOverlay = takesWholeNetwork(linkNamed(stack, hop?.device)) && hop?.gateway === null
-  if (!isInOwnSubnet(stack, address) || (hop !== undefined && hop.gateway === null && !isOverlay)) return
-  const fault = bridgeFaultFor(stack, address)
-  const record = path.at(stack.name, 'route', 'unroutable')
-  const text = `${address} lies in the subnet of this node, but no route leads to its pods`
-  if (fault !== undefined) record.drop(`${text}: ${fault.cause}`, { remedy: fault.remedy })
-  else if (isOverlay) record.drop(text, { remedy: 'start a pod: the CNI plugin creates the bridge with the first one' })
 }
 
 /** Returns the route from this stack to the source of a packet. */
@@ -225,14 +216,9 @@ function routeOf(stack: Stack, packet: RouteQuery['packet']): Promise<RouteDecis
 
 /** `ip route get` ignores this setting for IPv6. */
 function checkForwarding(path: PacketPath, { stack, packet, inputDevice }: Position): void {
-  const ofIpv6 = ['net/ipv6/conf/all/forwarding', `net/ipv6/conf/${inputDevice}/force_forwarding`]
-  const paths = packet.family === 'ipv4' ? [`net/ipv4/conf/${inputDevice}/forwarding`] : ofIpv6
-  if (paths.some((setting) => settingValue(stack, setting) !== 0)) return
-  const isOffForAll = packet.family === 'ipv4' && settingValue(stack, 'net/ipv4/ip_forward') === 0
-  const remedy = shellCommand('sysctl', '-w', `${isOffForAll ? 'net.ipv4.ip_forward' : paths[0]}=1`)
-  path
-    .at(stack.name, 'route', 'not-forwarding')
-    .drop(`${FAMILY_NAMES[packet.family]} forwarding is off for ${inputDevice}`, { remedy })
+  const ingress = { fromPeers: [], bridges: [inputDevice!] }
+  const [closed] = closedSettings(packet.family, ingress, (setting) => stack.settings.get(setting)) ?? []
+  path.at(stack.name, 'route', 'not-forwarding').fault('drop', closed && forwardingFault(stack, packet.family, closed))
 }
 
 type Routing = RouteDecision & { readonly query: RouteQuery; readonly reverse: RouteDecision | null }
@@ -242,7 +228,9 @@ function checkRoute(path: PacketPath, stack: Stack, routing: Routing): Hop | nul
   const { packet } = query
   const text = `${packet.destination} ${describeDecision(routing)}`
   const isMarkUnknown = query.mark === undefined
-  const isFiltered = packet.family === 'ipv4' && packet.hasReversePath === false && route === null && rule === null
+  const hasFilter =
+    packet.family === 'ipv4' && effectiveSetting(stack, 'ipv4', packet.inputDevice ?? 'all', 'rp_filter') !== 0
+  const isFiltered = hasFilter && packet.hasReversePath === false && route === null && rule === null
   const record = path.at(stack.name, 'route', isFiltered ? 'reverse-path' : 'unroutable')
   if (isMarkUnknown || (hops.length === 0 && isFiltered)) {
     const expected = { device: 'lo', gateway: null }
@@ -252,13 +240,22 @@ function checkRoute(path: PacketPath, stack: Stack, routing: Routing): Hop | nul
   if (hops.length === 0) {
     const missing = missingLease(stack, packet.destination)
     if (missing !== undefined) return record.drop(`${text}: no lease covers it`, missing)
-    return record.drop(text, {
-      remedy: `correct the route; check it with: ${shellCommand('ip', 'route', 'get', ...queryWords(query))}`,
-    })
+    return record.fault(
+      'drop',
+      refusedSourceFault(stack, routing) ?? routingFault(stack, packet.destination, routing, query),
+    )
   }
   if (hops.length > 1) record.mayDivert(`${text}; only the first of these paths is followed`)
   else if (packet.direction !== 'input') record.pass(text)
   return hops[0]!
+}
+
+/** The kernel refuses an arriving packet whose source is an address of this host. */
+function refusedSourceFault(stack: Stack, { query, route, rule }: Routing): HostFault | null {
+  const { source = '', direction } = query.packet
+  const holder = linkWithAddress(stack, source)
+  if (route !== null || rule !== null || holder === undefined || direction === 'output') return null
+  return duplicateAddressFault(source, isInPodNetwork(stack, source) ? 'a pod' : 'a peer', holder.ifname)
 }
 
 /** Returns the packet, or its largest fragment. IPv6 routers never fragment (RFC 8200 §5). */

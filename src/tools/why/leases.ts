@@ -1,6 +1,7 @@
 // What a node's leases say about an address: its peer, or the nearest subnets and what happened to its own.
-import { containsAddress, formatPrefix } from '../../../dataplane/index.ts'
-import { type BridgeFault, bridgeFaults } from '../../host/bridge-faults.ts'
+import { formatPrefix } from '../../../dataplane/index.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
+import { podBridgeFaults, podsWithin } from '../../host/faults/pod-links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { historyOfAddress } from '../../model/api/history.ts'
 import type { LeaseStatus } from '../../model/status/lease-status.ts'
@@ -25,16 +26,22 @@ export function isInOwnSubnet({ view }: Stack, address: string): boolean {
   return lease != null && holds(lease, address)
 }
 
-export function isInPodNetwork({ view }: Stack, address: string): boolean {
+/** Returns the pod network in which the address lies. */
+export function podNetworkOf({ view }: Stack, address: string): string | undefined {
   const node = view?.status?.node
-  return [node?.network, node?.ipv6Network].some((network) => network && covers(network, address))
+  return [node?.network, node?.ipv6Network].find((network) => network && covers(network, address)) ?? undefined
 }
 
-/** Returns the fault of the pods' bridge, if there is one and the address lies in this node's subnet. */
-export function bridgeFaultFor(stack: Stack, address: string): BridgeFault | undefined {
-  const subnets = stack.view?.status?.lease == null ? [] : leaseSubnets(stack.view.status.lease)
-  const subnet = subnets.find((candidate) => containsAddress(candidate, addressValue(address)))
-  return subnet && bridgeFaults([{ subnet }], stack.links)[0]
+export function isInPodNetwork(stack: Stack, address: string): boolean {
+  return podNetworkOf(stack, address) !== undefined
+}
+
+/** Returns the fault of the bridge behind which an address of this node's subnet lies. */
+export function bridgeFaultFor(stack: Stack, address: string): HostFault | undefined {
+  if (!isInOwnSubnet(stack, address)) return undefined
+  const subnets = leaseSubnets(stack.view!.status!.lease!).map((subnet) => ({ subnet }))
+  const bridge = podsWithin(stack, address)[0]?.port.master
+  return podBridgeFaults(stack, subnets).find(({ device }) => bridge === undefined || device === bridge)
 }
 
 /** Returns `undefined` unless the address lies in the pod network and in no lease that the node uses. */

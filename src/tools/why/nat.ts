@@ -3,13 +3,13 @@
 
 import { shellCommand } from '../../base/shell-command.ts'
 import { withPort } from '../../base/text.ts'
+import { bridgeNetfilterFault } from '../../host/faults/forwarding.ts'
 import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { filtersBridge } from './devices.ts'
 import { listEndpoints, MAX_FOLLOWED } from './endpoints.ts'
 import type { SourceChange } from './firewall.ts'
@@ -18,6 +18,8 @@ import type { ImaginedPacket } from './packet.ts'
 import type { PacketPath, RequestTranslation } from './path.ts'
 import type { Departure, Position } from './position.ts'
 import type { Stack } from './stack.ts'
+
+const SPARE_PODS = 'change that rule so that it spares the packets of pods'
 
 /** A packet as it is routed, and what the firewall must know about its translation. */
 interface Translated {
@@ -42,10 +44,7 @@ export async function translateDestination(
   const targets = destinationTargets(stack.ruleset, described)
   const isFirstChoice = targets.length > 1 && path.endpoints.length === 0
   const target = targets[isFirstChoice ? path.endpointIndex : 0]
-  if (target === undefined) {
-    checkOtherPorts(path, stack, described)
-    return unchanged
-  }
+  if (target === undefined) return unchanged
   // The kernel has routed its own packet already.
   if (target.isStateless && position.inputDevice === undefined) return unchanged
   recordTargets(path, position, target, targets)
@@ -84,7 +83,8 @@ function recordTargets(
   const text = `${withPort(packet.destination, packet.destinationPort)} becomes ${followed} by ${describeRule(target.rule)}`
   const choice = others.length === 0 ? '' : `; chance or session affinity may choose ${listEndpoints(others)} instead`
   const record = path.at(stack.name, 'nat')
-  record.pass(text + choice)
+  if (isInPodNetwork(stack, packet.destination)) record.suspect(text + choice, { remedy: SPARE_PODS })
+  else record.pass(text + choice)
   if (others.length === 0) return
   path.doubt(text + choice)
   const remedy = 'ask again with the address of each'
@@ -96,28 +96,6 @@ function recordTargets(
   if (endpoints.length > MAX_FOLLOWED && path.endpointIndex === MAX_FOLLOWED - 1) {
     record.warn(`further endpoints were not followed: ${listEndpoints(endpoints.slice(MAX_FOLLOWED))}`, { remedy })
   }
-}
-
-/** Documentation addresses (RFC 5737, RFC 3849), which stand for any other destination. */
-const ANY_ADDRESS = { ipv4: '203.0.113.255', ipv6: '2001:db8:ffff::ffff' } as const
-
-/** A Service has an address for its ports only. Any other packet follows the default route, and is lost on the path. */
-function checkOtherPorts(path: PacketPath, stack: Stack, packet: DescribedPacket): void {
-  const address = packet.destination!
-  const isOfNode = stack.view?.peers.some((node) => hasPublicAddress(node, address))
-  if (isOfNode || isInPodNetwork(stack, address) || linkWithAddress(stack, address) !== undefined) return
-  const countFor = (destination: string, protocol: 'tcp' | 'udp') => {
-    const toAnyPort = { ...packet, destination, protocol, destinationPort: undefined }
-    return destinationTargets(stack.ruleset, toAnyPort, 'possible').length
-  }
-  const flags = (['tcp', 'udp'] as const)
-    .filter((protocol) => countFor(address, protocol) > countFor(ANY_ADDRESS[packet.family], protocol))
-    .map((protocol) => `--${protocol} PORT`)
-  if (flags.length === 0) return
-  const another = flags.includes(`--${packet.protocol} PORT`) ? ' and another port' : ''
-  path.at(stack.name, 'nat').warn(`rules translate ${address}, as for a Service, but not for this packet`, {
-    remedy: `ask with ${flags.join(' or ')}${another}; kubectl get services --all-namespaces lists the ports`,
-  })
 }
 
 /** Returns the packet with the source that it gets; `null` if the path has ended. */
@@ -132,7 +110,12 @@ export async function changeSource(
   const record = path.at(stack.name, 'nat')
   const source = to?.address ?? (await masqueradeAddress(departure))
   if (source === undefined) return record.cannotFollow(`found no address to which ${describeRule(rule)} masquerades`)
-  if (source !== packet.source) record.pass(`the source ${packet.source} becomes ${source} by ${describeRule(rule)}`)
+  const text = `the source ${packet.source} becomes ${source} by ${describeRule(rule)}`
+  if (source !== packet.source) {
+    // The reply to an address of another host may not return.
+    if (linkWithAddress(stack, source) === undefined) record.suspect(text, { remedy: SPARE_PODS })
+    else record.pass(text)
+  }
   if (missingLease(stack, source) !== undefined) {
     path.sourceRemedy = `remove the rule on ${stack.name} that sets the source ${source}: ${describeRule(rule)}`
   }
@@ -220,13 +203,11 @@ export function restoreBridged(
   if (request === undefined) return packet
   if (filtersBridge(stack, bridge, packet)) return restoreSource(path, stack, restoreDestination(path, stack, packet))
 
-  const setting = `net.bridge.bridge-nf-call-${packet.family === 'ipv4' ? 'iptables' : 'ip6tables'}`
-  const enable = shellCommand('sysctl', '-w', `${setting}=1`)
-  const isLoaded = stack.settings.has('net/bridge/bridge-nf-call-iptables')
+  const { cause, remedy } = bridgeNetfilterFault(stack, packet.family)!
   const actual = withPort(packet.source, packet.sourcePort)
   const expected = withPort(request.destination, request.destinationPort)
-  const text = `br_netfilter is ${isLoaded ? 'off' : 'not loaded'}, so the reply crosses ${bridge.ifname} with the source ${actual} instead of ${expected}`
-  const details = { remedy: isLoaded ? enable : `modprobe br_netfilter; ${enable}` }
+  const text = `br_netfilter does not run (${cause}), so the reply crosses ${bridge.ifname} with the source ${actual} instead of ${expected}`
+  const details = { remedy }
   const record = path.at(stack.name, 'bridge', 'unasked')
   // The bridge passes the frame, so the hops must not show a drop here.
   path.doubt(text)

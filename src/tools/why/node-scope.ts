@@ -4,31 +4,30 @@ import { formatAddress } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
-import { linkNamed, linkWithAddress, neighbourEntry } from '../../host/links.ts'
+import { linkNamed, linkWithAddress } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { addressAndName, nameOfNode } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
 import type { PeerView } from '../doctor/node-view.ts'
 import { leaseSubnets } from '../doctor/path.ts'
 import { checkCloudRoutes, leavesForCloud } from './cloud.ts'
-import { checkDevice, filtersBridge, receiveOn } from './devices.ts'
-import { recordVerdict } from './firewall.ts'
+import { checkDevice, receiveOn } from './devices.ts'
 import { checkFlanneld } from './flanneld.ts'
-import { askNeighbour, crossUnderlay, enterKernel, send, switchFrame } from './hops/forwarding.ts'
+import { askNeighbour, crossUnderlay, enterKernel, send } from './hops/forwarding.ts'
 import { ethernetHeader } from './hops/headers.ts'
-import { checkPodRoute, passKernel, routeBack } from './kernel.ts'
+import { passKernel, routeBack } from './kernel.ts'
 import { isInOwnSubnet, missingLease, peerHolding } from './leases.ts'
-import { restoreBridged } from './nat.ts'
+import { checkNextHop } from './neighbours.ts'
 import { arriveByOverlay } from './overlay.ts'
 import { forwarded, type ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
-import { checkEndpointExists, checkPodPort } from './pods.ts'
+import { checkEndpointExists, checkPodAddress, checkPodGateway, passPodPort } from './pods.ts'
 import { type Departure, isDeparture, type Position } from './position.ts'
+import { checkPeerPath, checkPodRoute, routingFault } from './routing.ts'
 import { deviceIn, neighbourRow } from './rows.ts'
 import type { Stack } from './stack.ts'
+import { commonBridge, switchBetweenPods } from './switching.ts'
 import { isOverlayDevice } from './tunnel.ts'
 import type { Scope } from './walk.ts'
 
@@ -51,24 +50,26 @@ async function arrive(
   isOuter = false,
 ): Promise<Position | null> {
   const { source } = packet
+  for (const end of [source, packet.destination]) checkPodAddress(path, stack, end)
   if (linkWithAddress(stack, source) !== undefined) return { stack, packet }
   const { hopList } = path
   enterKernel(hopList, stack.pathNode)
+  const bridge = commonBridge(stack, packet)
+  if (bridge?.flags.includes('UP')) return receiveFrom(path, { stack, packet, link: bridge, nextHop: source })
   const behind = (isOuter ? undefined : vtepOfSender(stack, packet)) ?? source
+  await checkPeerPath(path, stack, behind)
   checkFlanneld(path, stack, behind)
   const back = await routeBack(stack, { ...packet, source: behind })
   checkPodRoute(path, stack, source, back)
   const [hop] = back.hops
   if (hop === undefined) {
-    const text = `a reply to ${source} ${describeDecision(back)}`
-    return path.at(stack.name, 'route', 'unroutable').drop(text, { ...missingLease(stack, source), affects: 'reply' })
+    const { cause, ...advice } = routingFault(stack, behind, back)
+    return path
+      .at(stack.name, 'route', 'unroutable')
+      .drop(cause, { ...advice, ...missingLease(stack, source), affects: 'reply' })
   }
   const link = linkNamed(stack, hop.device)!
   if (isOuter || !isOverlayDevice(stack, link)) {
-    const from = nodeNote('from', peerAt(stack, source))
-    path.at(stack.name, 'arrive').outOfSight(`assumed: the packet from ${source} arrives on ${hop.device}${from}`)
-    checkPodPort(path, stack, source)
-    checkDevice(path, stack, link)
     return receiveFrom(path, { stack, packet, link, nextHop: hop.gateway ?? source })
   }
   // Any source but the peer's own address is taken to be a pod, whose node has forwarded the packet.
@@ -86,7 +87,14 @@ async function arrive(
 function receiveFrom(path: PacketPath, from: Departure): Position | null {
   const { stack, packet, link } = from
   const { hopList } = path
+  const sender = nodeNote('from', peerAt(stack, packet.source))
+  path
+    .at(stack.name, 'arrive')
+    .outOfSight(`assumed: the packet from ${packet.source} arrives on ${link.ifname}${sender}`)
+  passPodPort(path, stack, packet, 'source')
+  checkDevice(path, stack, link)
   const device = deviceIn(stack, link)
+  checkPodGateway(path, stack, packet.source)
   const isFromPod = device.role === 'bridge'
   const isToPod =
     device.addresses.some((own) => covers(own, packet.destination)) &&
@@ -94,25 +102,12 @@ function receiveFrom(path: PacketPath, from: Departure): Position | null {
   const macOf = (nextHop: string) => neighbourRow({ ...from, nextHop })?.mac ?? null
   // On the underlay, a frame may come from another router than the one that leads back.
   const source = isFromPod ? macOf(from.nextHop) : null
-  const isSwitched = isFromPod && isToPod
+  const isSwitched = (isFromPod && isToPod) || commonBridge(stack, packet) !== undefined
+
   if (device.mac !== null)
     hopList.link = ethernetHeader('link', source, isSwitched ? macOf(packet.destination) : device.mac)
   if (peerHolding(stack, packet.source) !== undefined) hopList.countHop()
-  if (isSwitched) {
-    switchFrame(hopList, stack.pathNode.host, device.name)
-    hopList.leaveSight()
-    if (!filtersBridge(stack, link, packet)) return switchUnfiltered(path, from)
-  }
-  return receiveOn(path, stack, link, packet)
-}
-
-/** Without br_netfilter, a frame between two pods meets neither the routes of the host nor its rules for IP. */
-function switchUnfiltered(path: PacketPath, { stack, packet, link }: Departure): null {
-  const frame = { ...packet, direction: 'forward' } as const
-  recordVerdict(path, stack, frame, bridgeVerdict(stack.ruleset, frame))
-  restoreBridged(path, stack, link, packet)
-  checkPodPort(path, stack, packet.destination)
-  return path.at(stack.name, 'leave').outOfSight(`${link.ifname} switches the frame to ${packet.destination}`)
+  return isSwitched ? switchBetweenPods(path, from) : receiveOn(path, stack, link, packet)
 }
 
 /**
@@ -143,12 +138,9 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
   const { destination } = packet
   const record = path.at(stack.name, 'leave')
   askNeighbour(path.hopList, stack.pathNode, deviceIn(stack, link))
-  checkPodPort(path, stack, nextHop)
+  passPodPort(path, stack, { ...packet, destination: nextHop }, 'destination')
   checkEndpointExists(path, departure)
-  if (neighbourEntry(stack, link.ifname, nextHop)?.state?.some((state) => ['FAILED', 'INCOMPLETE'].includes(state))) {
-    const text = `${nextHop} did not answer the last ${packet.family === 'ipv4' ? 'ARP request' : 'solicitation'}`
-    path.at(stack.name, 'neighbour').mayDrop(`${text} on ${link.ifname}`, { remedy: 'check that it exists and is up' })
-  }
+  checkNextHop(path, departure)
   const row = neighbourRow(departure)
   send(path.hopList, stack.pathNode, deviceIn(stack, link), { nextHop, mac: row?.mac ?? null, row })
   if (link.ifname === stack.view?.status?.node?.underlayInterface) crossUnderlay(path.hopList, '', nextHop)
@@ -157,19 +149,21 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
     checkCloudRoutes(path, departure, holder)
   } else if (holder !== undefined && !hasPublicAddress(holder, nextHop)) {
     const text = `${destination} belongs to ${addressAndName(holder)}, but leaves for ${nextHop} without a tunnel`
-    record.mayDrop(text, { remedy: 'look for a conflicting route with flannelette doctor' })
+    const { cause, remedy } = routingFault(stack, destination, departure.route!)
+    record.mayDrop(`${text}: ${cause}`, { remedy })
   }
   const peer = peerAt(stack, destination)
   if (peer !== undefined && isSilent(peer)) {
     record.mayDrop(`the peer ${addressAndName(peer)} has the state ${peer.state}`, {
       remedy: shellCommand('flannelette', 'ping', peer.publicIp),
+      isSymptom: true,
     })
   }
   // Peers accept this node's packets by its lease.
   const conditions = peer === undefined ? [] : (stack.view?.status?.conditions ?? [])
   for (const { code, message, remedy } of conditions.filter(({ about }) => about === 'lease' || about === 'store')) {
     if (code === 'store-went-back') continue // the node has written its lease again
-    path.at(stack.name, 'lease').mayDrop(message, remedy === null ? {} : { remedy })
+    path.at(stack.name, 'lease').mayDrop(message, { isSymptom: true, ...(remedy !== null && { remedy }) })
   }
   return record.outOfSight(`${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}${nodeNote('to', peer)}`)
 }

@@ -1,6 +1,7 @@
 // What an imagined packet meets in one direction: the hops of its path, and the decisions about it in words.
 
 import type { TunnelName } from '../../../dataplane/index.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
 import type { DropCause } from './hops/hop.ts'
 import { HopList } from './hops/hop-list.ts'
 import type { EnginePass } from './hops/recording.ts'
@@ -29,11 +30,17 @@ export interface Decision {
   readonly cause?: DropCause
   /** Set on a decision of the request's leg that drops its reply. */
   readonly affects?: 'reply'
+  /** The device that has the fault, where one is known. */
+  readonly device?: string
+  /** Set on a passed step that is unusual, and may be the cause if a real packet is lost. */
+  readonly isSuspect?: true
+  /** Set on a doubt that shows a loss, but not its cause. */
+  readonly isSymptom?: true
   readonly notes?: readonly string[]
   readonly remedy?: string
 }
 
-type Details = Pick<Decision, 'reason' | 'cause' | 'affects' | 'notes' | 'remedy'>
+type Details = Omit<Decision, 'where' | 'step' | 'result' | 'text'>
 
 /** The drop causes to which a source without a lease leads, for the packet itself or for its reply. */
 const CAUSES_BY_SOURCE: readonly DropCause[] = [
@@ -116,8 +123,10 @@ export class PacketPath {
       this.dropCause = dropCause
       this.hasEnded = true
     })
-    return {
-      pass: recorder('passed'),
+    const pass = recorder('passed')
+    const recorders = {
+      pass,
+      suspect: (text: string, details?: Details) => pass(text, { ...details, isSuspect: true }),
       /** For a likely cause of a loss further on, which leaves the path of the packet certain. */
       warn: recorder('unknown'),
       mayDrop: recorder('unknown', (detail) => this.doubt(detail)),
@@ -131,6 +140,13 @@ export class PacketPath {
       },
       cannotFollow,
     }
+    /** Records a fault of the host, if there is one. */
+    const fault = (effect: keyof typeof recorders, found: HostFault | null | undefined): null => {
+      if (!found) return null
+      const { cause, remedy, device } = found
+      return recorders[effect](cause, { remedy, ...(device !== undefined && { device }) })
+    }
+    return { ...recorders, fault }
   }
 
   /** Ends the hops, unless the packet is known to get further. */

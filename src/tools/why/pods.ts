@@ -1,17 +1,116 @@
-import { podAddressIn, portFault } from '../../host/pod-ports.ts'
-import { isInOwnSubnet } from './leases.ts'
+// What a host can tell about a pod behind one of its bridges.
+import { linkSetCommand, shellCommand } from '../../base/shell-command.ts'
+import { duplicateAddressFault } from '../../host/faults/devices.ts'
+import { missingOwnMacFault, wrongPortFault } from '../../host/faults/neighbours.ts'
+import { type AddressedPod, podsWithin, usualGatewayFault } from '../../host/faults/pod-links.ts'
+import { linkNamed, linkWithAddress } from '../../host/links.ts'
+import { portFault } from '../../host/pod-ports.ts'
+import { lossyHooks } from './devices.ts'
+import { passFirewall } from './firewall.ts'
+import { bridgeFaultFor, isInOwnSubnet, peerHolding } from './leases.ts'
+import type { ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
 import type { Departure } from './position.ts'
 import type { Stack } from './stack.ts'
 
+/** Returns `undefined` unless a pod of this host is known to have the address. */
+export function podWith(stack: Stack, address: string): AddressedPod | undefined {
+  return isInOwnSubnet(stack, address) ? podsWithin(stack, address)[0] : undefined
+}
+
 /** Checks the veth pair of the pod with this address, if it is a pod of this host. */
 export function checkPodPort(path: PacketPath, stack: Stack, address: string): void {
-  if (!isInOwnSubnet(stack, address)) return
-  for (const pod of stack.podPorts) {
-    const podAddress = podAddressIn(address, pod)
-    const fault = podAddress && portFault(pod.port, podAddress, stack.links)
-    if (fault) path.at(stack.name, 'bridge', 'link-down').drop(fault.cause, { remedy: fault.remedy })
+  const pod = podWith(stack, address)
+  const fault = pod && portFault(pod.port, pod.address, stack.links)
+  if (!fault) return
+  const ofBridge = pod.port.master === undefined ? bridgeFaultFor(stack, address) : undefined
+  path.at(stack.name, 'bridge', 'link-down').fault('drop', ofBridge ?? { ...fault, device: pod.port.ifname })
+}
+
+/** Follows a frame through the bridge port of its source or its destination, if that is a pod of this host. */
+export function passPodPort(
+  path: PacketPath,
+  stack: Stack,
+  packet: ImaginedPacket,
+  end: 'source' | 'destination',
+): void {
+  const pod = podWith(stack, packet[end])
+  if (pod === undefined) return
+  checkPodPort(path, stack, packet[end])
+  const { ifname: device, linkinfo, master } = pod.port
+  const record = path.at(stack.name, 'bridge', 'link-down')
+  const { state = 'forwarding', locked } = linkinfo?.info_slave_data ?? {}
+  if (state !== 'forwarding') {
+    record.mayDrop(`the port ${device} of ${master} is ${state}`, {
+      device,
+      remedy: 'wait until STP has opened the port',
+    })
   }
+  if (locked)
+    record.suspect(`the port ${device} of ${master} is locked`, {
+      device,
+      remedy: portCommand(device, 'locked', 'off'),
+    })
+  if (linkNamed(stack, master)?.linkinfo?.info_data?.vlan_filtering) {
+    record.suspect(`${master} filters VLANs, which are not read`, {
+      device,
+      remedy: 'compare its ports: bridge vlan show',
+    })
+  }
+  // The bandwidth plugin and network policies attach such hooks to healthy pods.
+  for (const fault of lossyHooks(stack, pod.port)) record.fault('suspect', fault)
+  if (end === 'destination') record.fault('mayDrop', wrongPortFault(stack, pod))
+  checkPortMtu(path, stack, pod, packet)
+  const hook = end === 'source' ? 'ingress' : 'egress'
+  const chains = stack.ruleset.chains.filter((chain) => chain.hook === hook && chain.devices?.includes(device))
+  if (chains.length === 0) return
+  const ofPort = { ...stack, ruleset: { ...stack.ruleset, chains } }
+  passFirewall(path, ofPort, { ...packet, direction: 'forward', inputDevice: device, outputDevice: device })
+}
+
+function portCommand(device: string, ...settings: readonly string[]): string {
+  return shellCommand('bridge', 'link', 'set', 'dev', device, ...settings)
+}
+
+/** A veth or a bridge passes frames that exceed the MTU by a VLAN tag (is_skb_forwardable). */
+export const VLAN_TAG_BYTES = 4
+
+/** A pod sends no packet that exceeds its own MTU, and br_netfilter may fragment a packet for the port. */
+function checkPortMtu(path: PacketPath, stack: Stack, { port, podLink }: AddressedPod, packet: ImaginedPacket): void {
+  const { ifname: device, mtu } = port
+  if (podLink === undefined || podLink.mtu <= mtu || packet.sizeBytes <= mtu + VLAN_TAG_BYTES) return
+  const text = `the veth ${device} has MTU ${mtu} and its pod ${podLink.mtu}`
+  path.at(stack.name, 'bridge').mayDrop(text, { device, remedy: linkSetCommand(device, 'mtu', podLink.mtu) })
+}
+
+/** A bridge passes no frame between two isolated ports. */
+export function checkIsolation(path: PacketPath, stack: Stack, { source, destination }: ImaginedPacket): void {
+  const [from, to] = [source, destination].map((address) => podWith(stack, address)?.port)
+  if (from === to || !from?.linkinfo?.info_slave_data?.isolated || !to?.linkinfo?.info_slave_data?.isolated) return
+  const remedy = `${portCommand(from.ifname, 'isolated', 'off')} # unless the pods are isolated on purpose`
+  path
+    .at(stack.name, 'bridge', 'link-down')
+    .drop(`the ports ${from.ifname} and ${to.ifname} are isolated`, { device: from.ifname, remedy })
+}
+
+/** Checks that the frames of a pod to its gateway reach this host. */
+export function checkPodGateway(path: PacketPath, stack: Stack, address: string): void {
+  const pod = podWith(stack, address)
+  const bridge = linkNamed(stack, pod?.port.master)
+  if (pod === undefined || bridge === undefined) return
+  const record = path.at(stack.name, 'bridge')
+  record.fault('suspect', usualGatewayFault(stack, pod, bridge.ifname))
+  record.fault('suspect', missingOwnMacFault(stack, bridge))
+}
+
+/** Checks that the host does not have the address of a pod. The question may also mean the host, so no drop is certain. */
+export function checkPodAddress(path: PacketPath, stack: Stack, address: string): void {
+  const device = linkWithAddress(stack, address)?.ifname
+  if (device === undefined) return
+  const record = path.at(stack.name, 'address')
+  if (podWith(stack, address) !== undefined) record.fault('mayDivert', duplicateAddressFault(address, 'a pod', device))
+  else if (peerHolding(stack, address) !== undefined)
+    record.fault('warn', duplicateAddressFault(address, 'a peer', device))
 }
 
 /** Checks that a pod has the address to which NAT sends a request. That is known only if all ports of the bridge can be read. */

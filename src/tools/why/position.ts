@@ -1,5 +1,6 @@
 // Where a packet is on its path.
 import type { LinkInfo } from '../../host/ip.ts'
+import type { RouteDecision } from '../../host/routes/route-lookup.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
@@ -20,6 +21,8 @@ export interface Departure {
   readonly link: LinkInfo
   /** The gateway, or the destination on the link itself. */
   readonly nextHop: string
+  /** The route that has chosen the link. */
+  readonly route?: RouteDecision
 }
 
 /** A packet that an overlay device has encapsulated. */

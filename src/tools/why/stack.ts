@@ -16,6 +16,8 @@ export interface Stack extends HostSnapshot {
   readonly pathNode: PathNode
   /** Of the router of a cloud: the number of tables whose routes the daemons write. */
   readonly cloudTables?: number
+  /** Set if the other stacks of the path can be read too. */
+  readonly isInLab?: boolean
   readonly kernel: KernelQueries
   /** `null` for a pod or a router. */
   readonly view: NodeView | null

@@ -15,3 +15,15 @@ export function verdictOf(legs: readonly { readonly decisions: readonly Decision
   if (obstacle !== null) return { verdict: obstacle.result === 'stopped' ? 'no' : 'unknown', obstacle }
   return { verdict: first('out-of-sight') === undefined ? 'yes' : 'not-here', obstacle }
 }
+
+/** Returns the likeliest cause for a path on which a real connection got no response, not even a refusal. */
+export function causeOfFailure({ legs }: { readonly legs: Parameters<typeof verdictOf>[0] }): Decision | null {
+  const decisions = legs.flatMap((leg) => leg.decisions).filter(({ cause }) => cause !== 'refused')
+  return (
+    decisions.find(({ result }) => result === 'stopped') ??
+    decisions.find(({ result, isSymptom }) => result === 'unknown' && !isSymptom) ??
+    decisions.find(({ isSuspect }) => isSuspect) ??
+    decisions.find(({ result }) => result === 'unknown') ??
+    null
+  )
+}

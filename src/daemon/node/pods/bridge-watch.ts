@@ -1,11 +1,21 @@
 // Watches the bridge of this node's pods. It belongs to the CNI plugin or the container engine: faults are reported, not repaired.
 import type { Prefix } from '../../../../dataplane/index.ts'
 import type { Clock } from '../../../base/clock.ts'
+import { familyOf } from '../../../base/ip-family.ts'
 import type { Log } from '../../../base/log.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS, type Watch } from '../../../base/reconciler.ts'
-import { bridgeFaults, type PodSubnet } from '../../../host/bridge-faults.ts'
 import { hostFailureOf } from '../../../host/command.ts'
+import { readConfiguredBridges } from '../../../host/configured-bridges.ts'
+import { isPodmanBridge } from '../../../host/engine-bridges.ts'
+import {
+  type BridgeRange,
+  bridgeFaults,
+  configuredRanges,
+  type PodSubnet,
+  presentRanges,
+} from '../../../host/faults/bridges.ts'
 import { type LinkInfo, showJson } from '../../../host/ip.ts'
+import { linkNamed } from '../../../host/links.ts'
 import { bridgesIn } from '../../../host/pod-bridge.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
@@ -32,6 +42,8 @@ export class BridgeWatch {
   /** What the last check found; `null` before the first one. */
   #suspected: readonly Condition[] | null = null
   #bridges: readonly string[] = []
+  /** The prefixes that the bridges have, or last had. */
+  #ranges: readonly BridgeRange[] = []
 
   constructor(options: BridgeWatchOptions) {
     const { clock, log, watch } = options
@@ -76,11 +88,25 @@ export class BridgeWatch {
     const remaining = this.#bridges.filter((name) => links.some(({ ifname }) => ifname === name))
     this.#bridges = current.length > 0 ? current : remaining
     const known = this.#bridges
-    if (bridgeFaults(subnets, links, { known }).length === 0) return []
-    const faults = bridgeFaults(subnets, links, { known, foreign: await foreignNetworks() })
-    return faults.map(({ kind, bridge, cause, remedy }) =>
-      condition(kind === 'stale' ? 'pod-bridge-stale' : 'pod-bridge-unusable', bridge, { cause, remedy }),
+    const ranges = this.#updateRanges(links)
+    if (bridgeFaults(subnets, links, { known, ranges }).length === 0) return []
+    const faults = bridgeFaults(subnets, links, { known, ranges, foreign: await foreignNetworks() })
+    return faults.map(({ kind, device, cause, remedy }) =>
+      condition(kind === 'stale' ? 'pod-bridge-stale' : 'pod-bridge-unusable', device, { cause, remedy }),
     )
+  }
+
+  /** Podman's config has the prefix of a bridge that lost its address before the daemon started. */
+  #updateRanges(links: readonly LinkInfo[]): BridgeRange[] {
+    const present = presentRanges(links)
+    const isReplaced = ({ bridge, range }: BridgeRange) =>
+      present.some((other) => other.bridge === bridge && familyOf(other.range.address) === familyOf(range.address))
+    const lost = this.#ranges.filter(
+      (earlier) => linkNamed({ links }, earlier.bridge) !== undefined && !isReplaced(earlier),
+    )
+    this.#ranges = [...present, ...lost]
+    const hasPodman = links.some(({ ifname }) => isPodmanBridge(ifname))
+    return [...this.#ranges, ...(hasPodman ? configuredRanges(readConfiguredBridges()) : [])]
   }
 
   /** The backend reports a host on which `ip` cannot be started at all; what was found before stands then. */

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { FAMILY_NAMES, type IpFamily } from '../../../base/ip-family.ts'
 import { BACKENDS } from '../../../config/backend-rows.ts'
 import { hostFailureOf } from '../../../host/command.ts'
-import { closedSettings, type ReadSetting } from '../../../host/forwarding.ts'
+import { closedSettings, type ReadSetting } from '../../../host/faults/forwarding.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
 import { type LocalNode, localNetworks } from '../../backend/node.ts'
 

@@ -1,18 +1,17 @@
 // Checks of this host's forwarding of pod packets: forwarding settings, filters, programs that manage its devices.
 
 import type { IpFamily } from '../../../base/ip-family.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { bridgeNetfilterFault, closedSettings, forwardingFault } from '../../../host/faults/forwarding.ts'
 import { zoneConflict } from '../../../host/firewall/remedy/docker-zone.ts'
-import { closedSettings } from '../../../host/forwarding.ts'
-import { featureRemedy, KERNEL_FEATURES } from '../../../host/kernel-features.ts'
+import { KERNEL_FEATURES } from '../../../host/kernel-features.ts'
 import { type Check, type Facts, overlayNames } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
-import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../finding.ts'
 import { hasTunnel } from '../known-backend.ts'
 import { forwardPolicy } from './flows.ts'
 import { managedDevice } from './managed-devices.ts'
 import { podBridges } from './pod-bridges.ts'
-import { routerAdvertisements, settingsBeforeForwarding } from './router-advertisements.ts'
+import { routerAdvertisements } from './router-advertisements.ts'
 
 export const HOST_CHECKS: readonly Check[] = [
   { id: 'ip-forward', preflight: true, judge: ipForward },
@@ -35,14 +34,7 @@ function judgeForwarding(family: IpFamily, facts: Facts): Finding[] {
   const closed = closedSettings(family, ingress, (path) => facts.settings.get(path))
   if (closed === null) return [unreadable(`${forwarding} is not readable`)]
   if (closed.length === 0) return [ok(forwardingIsOn)]
-  return closed.map(({ setting, device }) => {
-    const change = `${setting}=1`
-    if (device !== null)
-      return error(`${device} does not forward although ip_forward is 1`, shellCommand('sysctl', '-w', change))
-    const changes = [...(family === 'ipv6' ? settingsBeforeForwarding(facts) : []), change]
-    const remedy = `${shellCommand('sysctl', '-w', ...changes)} # and in /etc/sysctl.d for the next boot`
-    return error(`${setting} is 0: packets of pods are not forwarded`, remedy)
-  })
+  return closed.map((setting) => faultFinding(forwardingFault(facts, family, setting)))
 }
 
 /** Packets of peers that are reached without a tunnel enter by the underlay interface. */
@@ -59,14 +51,13 @@ function dockerZone(facts: Facts): Finding[] {
   return conflict === null ? [] : [error(conflict.message, conflict.remedy)]
 }
 
-function bridgeNetfilter({ view, settings, cniConfigs, inOtherNamespace }: Facts): Finding[] {
-  const value = settings.get('net/bridge/bridge-nf-call-iptables')
+function bridgeNetfilter(facts: Facts): Finding[] {
+  const { view, cniConfigs, inOtherNamespace } = facts
   if (inOtherNamespace) return [unreadable('bridge-nf-call-iptables: the daemon runs in another network namespace')]
-  if (value === '1') return [ok('bridged packets pass iptables (br_netfilter)')]
-  const what = value === undefined ? 'the module br_netfilter is not loaded' : 'net.bridge.bridge-nf-call-iptables is 0'
-  const message = `${what}: ${KERNEL_FEATURES['bridge-netfilter'].lost}`
-  const enable = 'sysctl -w net.bridge.bridge-nf-call-iptables=1'
-  const remedy = value === undefined ? `${featureRemedy('bridge-netfilter')}; then ${enable}` : enable
+  const fault = bridgeNetfilterFault(facts, 'ipv4')
+  if (fault === null) return [ok('bridged packets pass iptables (br_netfilter)')]
+  const { cause, remedy } = fault
+  const message = `${cause}: ${KERNEL_FEATURES['bridge-netfilter'].lost}`
   const hasRuntime = (cniConfigs ?? []).length > 0 && view.status?.launch?.by !== 'lab'
   return [hasRuntime ? warning(message, remedy) : note(message, remedy)]
 }

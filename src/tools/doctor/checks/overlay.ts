@@ -9,18 +9,26 @@ import {
   samePrefix,
 } from '../../../../dataplane/index.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
-import { linkOperand, linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
+import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
+import { overlayFault } from '../../../host/faults/devices.ts'
+import { routeRemoval } from '../../../host/faults/routes.ts'
 import type { LinkInfo, RouteInfo } from '../../../host/ip.ts'
 import { judgeOverlayDevice } from '../../../host/overlay-link.ts'
-import { findNetworkOverlap, parseDestination } from '../../../host/routes/network-overlap.ts'
+import {
+  findNetworkOverlap,
+  isConnected,
+  overlapRemedy,
+  parseDestination,
+} from '../../../host/routes/network-overlap.ts'
 import { isOurPeerRoute } from '../../../host/routes/route-entry.ts'
 import { deviceSysctl } from '../../../host/sysctl.ts'
+import { hasCarrier } from '../../../host/underlay/topology.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
 import { isWarned, type PendingGroup, pendingGroups, pendingSentences } from '../../../model/status/peer-paths.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import { type Check, type Facts, overlayNames, tunnelPort } from '../facts.ts'
 import { type CarriedNetwork, carriedNetworks, FAMILY_TOOLS } from '../family.ts'
-import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../finding.ts'
 import { hasTunnel, hasUdpEngine } from '../known-backend.ts'
 import type { NodeView } from '../node-view.ts'
 import { leaseSubnets } from '../path.ts'
@@ -56,16 +64,14 @@ function overlayDevice(facts: Facts): Finding[] {
 
 function judgeDevice(name: string, links: readonly LinkInfo[], { alive, status }: NodeView): Finding {
   const link = links.find(({ ifname }) => ifname === name)
-  if (link === undefined) {
-    if (!alive) return note(`${name} does not exist: the daemon creates it at its start`)
-    return error(`the overlay device ${name} is gone`, 'the daemon creates it again within seconds; else restart it')
-  }
-  if (!link.flags.includes('UP')) return error(`${name} is down`, linkSetCommand(name, 'up'))
-  if (!link.flags.includes('LOWER_UP') && status?.dataplane === 'userspace') {
+  if (link === undefined && !alive) return note(`${name} does not exist: the daemon creates it at its start`)
+  const fault = overlayFault(links, name)
+  if (fault !== null) return faultFinding(fault)
+  if (!hasCarrier(link!) && status?.dataplane === 'userspace') {
     const message = `no process holds ${name}: packets of pods are lost (IPv4) or refused (IPv6)`
     return error(message, commandsOf(status.launch).start)
   }
-  if (!link.flags.includes('LOWER_UP') && status?.driver === 'program') {
+  if (!hasCarrier(link!) && status?.driver === 'program') {
     const remedy = alive ? 'the daemon restarts it within seconds' : commandsOf(status.launch).start
     return error(`the program of ${name} has ended: packets of pods are lost`, remedy)
   }
@@ -112,13 +118,11 @@ function judgeNetworkRoute(carried: CarriedNetwork, facts: Facts): Finding[] {
   const routes = all[family]
   if (facts.unread.routes) return [unreadable(`routes of ${FAMILY_NAMES[family]}: ${facts.unread.routes}`)]
   const underlayInterface = view.status?.node?.underlayInterface ?? ''
-  const overlap = findNetworkOverlap({ network, deviceName, underlayInterface, underlayAddress }, routes)
+  const routed = { network, deviceName, underlayInterface, underlayAddress }
+  const overlap = findNetworkOverlap(routed, routes)
   const text = formatPrefix(network)
   const found: Finding[] = []
-  if (overlap !== null) {
-    const { networkKey } = FAMILY_TOOLS[family]
-    found.push(error(`the pod network ${text} ${overlap}`, `choose another ${networkKey}, or delete that route`))
-  }
+  if (overlap !== null) found.push(error(`the pod network ${text} ${overlap}`, overlapRemedy(routed, routes)))
   if (view.alive && needsNetworkRoute(view) && !hasNetworkRoute(routes, network, deviceName)) {
     const message = `the route of ${text} into ${deviceName} is missing`
     found.push(
@@ -160,13 +164,25 @@ function partialRoutes(
     const via = gateway === undefined ? '' : ` via ${gateway}`
     const nextHop = dev === undefined ? `nowhere (${type ?? 'no device'})` : `${via} to ${dev}`.trim()
     const message = `${formatPrefix(prefix)} of the pod network leads ${nextHop}, not into ${device}`
-    const remedy = `give another range to the program that added the route, such as a container engine: see ${shellCommand(...FAMILY_TOOLS[family].showRoutes, dst)}`
-    const hit = peers.filter((peer) => leaseSubnets(peer).some((subnet) => overlaps(subnet, prefix)))
+    const advice = `give another range to the program that added the route, such as a container engine: see ${shellCommand(...FAMILY_TOOLS[family].showRoutes, dst)}`
+    const hit = peers.filter((peer) => leaseSubnets(peer).some((subnet) => takesPacketsOf(subnet, route, routes)))
+    // The overlap with the underlay has its own finding.
+    if (hit.length === 0 && dev === status?.node?.underlayInterface && isConnected(route)) return []
     const causes = bridges.includes(dev ?? '') ? ['bridge-address'] : []
-    if (hit.length === 0) return [{ ...warning(message, remedy), causes }]
+    if (hit.length === 0) return [{ ...warning(message, advice), causes }]
+    const remedy = routeRemoval(route, formatPrefix(network)) ?? advice
     const cutOff = hit.map(({ publicIp }) => publicIp).join(', ')
     return [{ ...error(`${message}: pods of ${cutOff} are unreachable`, remedy), causes }]
   })
+}
+
+/** The kernel prefers the longer prefix, and of two equal ones the first, so the subnet's own route may win. */
+function takesPacketsOf(subnet: Prefix, route: RouteInfo, routes: readonly RouteInfo[]): boolean {
+  const prefix = parseDestination(route.dst)!
+  if (!overlaps(subnet, prefix)) return false
+  const text = formatPrefix(subnet)
+  const own = routes.find(({ dst }) => dst === text)
+  return prefix.length > subnet.length || own === undefined || own === route
 }
 
 /** Peers that should be reached by routes, without a tunnel. */

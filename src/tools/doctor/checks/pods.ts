@@ -9,13 +9,16 @@ import {
   parsePrefix,
   samePrefix,
 } from '../../../../dataplane/index.ts'
+import { familyOf } from '../../../base/ip-family.ts'
 import { sanitize } from '../../../base/text.ts'
-import { bridgeFaults } from '../../../host/bridge-faults.ts'
 import { isFlannelPlugin } from '../../../host/cni-config.ts'
+import { podBridgeFaults } from '../../../host/faults/pod-links.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
+import { linkNamed } from '../../../host/links.ts'
+import { isBridge } from '../../../host/pod-bridge.ts'
 import { type Check, type CniConfig, type Facts, overlayNames } from '../facts.ts'
-import { carriedNetworks } from '../family.ts'
-import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
+import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../finding.ts'
 import { bridgePorts } from './bridge-ports.ts'
 import { podsDns, podsMasqueraded, podsOutside } from './flows.ts'
 import { ownSubnets } from './pod-bridges.ts'
@@ -59,18 +62,18 @@ function wrongAddresses(bridges: readonly LinkInfo[], subnet: Prefix): Interface
 }
 
 function bridgeAddress(facts: Facts): Finding[] {
-  const { links } = facts
   const subnets = ownSubnets(facts)
   if (subnets.length === 0) return []
-  if (facts.unread.links) return [unreadable(`bridges: ${facts.unread.links}`)]
+  const whyUnread = facts.unread.links ?? facts.unread.routes
+  if (whyUnread) return [unreadable(`bridges: ${whyUnread}`)]
   const carried = carriedNetworks(facts)
   const networkOf = (subnet: Prefix) => carried.find(({ network }) => overlaps(network, subnet))?.network
   // The daemon remembers a bridge of any name that has lost its address.
   const conditions = facts.view.alive ? (facts.view.status?.conditions ?? []) : []
   const known = conditions.filter(({ code }) => code.startsWith('pod-bridge-')).map(({ subject }) => subject)
   const own = subnets.map((subnet) => ({ subnet, network: networkOf(subnet) }))
-  const faults = bridgeFaults(own, links, { known, foreign: facts.foreignNetworks ?? [] })
-  if (faults.length > 0) return faults.map(({ cause, remedy }) => error(cause, remedy))
+  const faults = podBridgeFaults(facts, own, { known, foreign: facts.foreignNetworks ?? [] })
+  if (faults.length > 0) return faults.map(faultFinding)
   return [ok("the bridge of the pods is in this node's subnet, or not created yet")]
 }
 
@@ -91,7 +94,11 @@ function subnetTwice(facts: Facts): Finding[] {
     )
     if (new Set(covering.map(({ ifname }) => ifname)).size < 2) return []
     const what = covering.map(({ ifname, text }) => `${ifname} (${text})`).join(' and ')
-    const remedy = 'delete the one without pods; this lists the ports of each: bridge link show'
+    const underlay = facts.view.status?.node?.underlayInterface
+    const areBridges = covering.every(({ ifname }) => ifname !== underlay && isBridge(linkNamed(facts, ifname)!))
+    const remedy = areBridges
+      ? 'delete the one without pods; this lists the ports of each: bridge link show'
+      : `choose another ${FAMILY_TOOLS[familyOf(subnet.address)].networkKey}, or give the interface without pods an address outside it`
     return [error(`two interfaces cover this node's subnet ${formatPrefix(subnet)}: ${what}`, remedy)]
   })
   return found.length > 0 ? found : [ok("this node's subnet is on one interface at most")]

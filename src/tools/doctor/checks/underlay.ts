@@ -8,16 +8,13 @@ import { configAdvice, withNetworkSet } from '../../../config/network-set-advice
 import { engineNetworkRemedy } from '../../../host/engine-bridges.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
-import { isLoopback, isPort } from '../../../host/underlay/topology.ts'
-import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
-import { repeatedSetup } from '../../../model/status/setup-remedies.ts'
-import type { SetupRole } from '../../../model/status/setup-role.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import { type Check, type Facts, overlayNames, type PortSocket, tunnelPort } from '../facts.ts'
-import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
+import { error, type Finding, faultFinding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
 import { hasTunnel, hasUdpEngine, knownBackend } from '../known-backend.ts'
+import { nodeUnderlayFault, underlayAddressesOf } from '../node-underlay.ts'
 import { isBlackHole, type LargePacketProbe } from '../ping/large-packets.ts'
 import { DIRECTION_ADVICE, icmpAdvice, mtuSetting } from '../ping/sizes.ts'
 import { firewallPort } from './flows.ts'
@@ -36,12 +33,14 @@ export const UNDERLAY_CHECKS: readonly Check[] = [
   { id: 'firewall-port', preflight: true, appliesTo: hasTunnel, judge: firewallPort },
 ]
 
-type Node = NonNullable<DaemonStatus['node']>
-
 function underlayInterface({ view, links, routes, start, unread }: Facts): Finding[] {
   if (unread.links) return [unreadable(`interfaces: ${unread.links}`)]
-  const node = view.status?.node ?? null
-  if (node !== null) return [judgeUnderlayInterface(node, links, view.status?.setupRole)]
+  const { status } = view
+  if (status?.node) {
+    const fault = nodeUnderlayFault(status, links)
+    if (fault !== null) return [faultFinding(fault)]
+    return [ok(`${status.node.underlayInterface} is up with ${underlayAddressesOf(status).join(' and ')}`)]
+  }
   const chosen = start?.underlay
   if (chosen)
     return [ok(`the underlay would be ${chosen.interface} (${chosen.addresses.join(', ')}, by ${chosen.how})`)]
@@ -60,29 +59,6 @@ function likelyUnderlay(links: readonly LinkInfo[], routes: Facts['routes']['ipv
   } catch (problem) {
     return warning((problem as Error).message, 'choose the interface with --iface')
   }
-}
-
-function judgeUnderlayInterface(node: Node, links: readonly LinkInfo[], role: SetupRole | undefined): Finding {
-  const { underlayInterface: name, underlayAddress, ipv6Device } = node
-  const link = links.find(({ ifname }) => ifname === name)
-  if (link === undefined) {
-    const another =
-      role === undefined ? 'restart with another --iface' : `choose another: ${repeatedSetup(role, '--iface NAME')}`
-    return error(`the underlay interface ${name} is gone`, `restore it, or ${another}`)
-  }
-  if (!link.flags.includes('UP')) return error(`the underlay interface ${name} is down`, linkSetCommand(name, 'up'))
-  if (!link.flags.includes('LOWER_UP')) {
-    return error(`the underlay interface ${name} has no carrier`, 'check cable or hypervisor')
-  }
-  if (isPort(link)) {
-    return error(`${name} is a port of ${link.master}, which takes its packets`, `move its addresses to ${link.master}`)
-  }
-  const held = [link, ...links.filter(isLoopback)].flatMap(({ addr_info = [] }) => addr_info)
-  const ours = [underlayAddress, ...(ipv6Device ? [ipv6Device.underlayAddress] : [])]
-  const lost = ours.find((one) => held.every(({ local }) => local !== one))
-  if (lost === undefined) return ok(`${name} is up with ${ours.join(' and ')}`)
-  const message = `${name} no longer has the address ${lost} that peers send to`
-  return error(message, 'add the address again, or restart the daemon')
 }
 
 function mtu(facts: Facts): Finding[] {

@@ -1,6 +1,7 @@
 // Signs that a peer is silent because the address in its lease is wrong, which no route or firewall rule would mend.
 import { isIP } from 'node:net'
 import { parseIpAddress } from '../../../../dataplane/index.ts'
+import { duplicateAddressFault } from '../../../host/faults/devices.ts'
 import { readHost } from '../../../host/snapshot.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { hasPublicAddress } from '../../../model/status/lease-status.ts'
@@ -46,10 +47,8 @@ export function sharedAddressFault(
     setupRole === undefined
       ? `start ${launch?.program ?? 'its daemon'} with ${launch?.program === 'k3s' ? '--flannel-iface' : '--iface'} NAME`
       : 'run there flannelette init --iface NAME, or join --iface NAME if it has joined'
-  return {
-    cause: `a peer publishes the wrong address: this host has ${publicIp} too`,
-    remedy: `choose that peer's interface towards this host: ${command}`,
-  }
+  const { cause, remedy } = duplicateAddressFault(publicIp, 'a peer')
+  return { cause, remedy: `${remedy}; otherwise that peer publishes the wrong address, so ${command}` }
 }
 
 /** A lease does not say whether it is the first host's, so this compares the peers with the addresses of the store. */

@@ -1,8 +1,8 @@
 // The faults of a bridge of pods, and their remedies.
 import { expect, test } from 'vitest'
-import { parseIpPrefix } from '../../../dataplane/index.ts'
-import { bridgeFaults } from '../../../src/host/bridge-faults.ts'
-import type { LinkInfo } from '../../../src/host/ip.ts'
+import { parseIpPrefix } from '../../../../dataplane/index.ts'
+import { bridgeFaults } from '../../../../src/host/faults/bridges.ts'
+import type { LinkInfo } from '../../../../src/host/ip.ts'
 
 const SUBNETS = [{ subnet: parseIpPrefix('10.244.1.0/24')!, network: parseIpPrefix('10.244.0.0/16')! }]
 

@@ -1,0 +1,160 @@
+// Faults of the bridge of this node's pods, each with the command that cures it.
+import {
+  containsAddress,
+  containsPrefix,
+  formatPrefix,
+  type Prefix,
+  parseIpAddress,
+  parseIpPrefix,
+} from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
+import { linkOperand, linkSetCommand, shellCommand } from '../../base/shell-command.ts'
+import { bridgeCidr } from '../../config/subnet-addresses.ts'
+import { engineNetworkRemedy, isEngineBridge } from '../engine-bridges.ts'
+import type { LinkInfo } from '../ip.ts'
+import { globalAddresses } from '../links.ts'
+import { bridgesIn, type ConfiguredBridge, isBridge } from '../pod-bridge.ts'
+import { deviceSysctl } from '../sysctl.ts'
+import type { HostFault } from './fault.ts'
+
+/** A subnet of this node. */
+export interface PodSubnet {
+  readonly subnet: Prefix
+  /** The pod network; absent if only subnet.env is known. */
+  readonly network?: Prefix | undefined
+}
+
+interface BridgeFault extends HostFault {
+  readonly device: string
+  /** `stale`: it has another subnet, so its pods are not reached, and the CNI plugin refuses new ones. `unusable`: its pods are cut off. */
+  readonly kind: 'stale' | 'unusable'
+}
+
+/** What an observer knows besides the present links. */
+export interface BridgeHints {
+  /** Bridges that had an address in this node's subnets earlier. */
+  readonly known?: readonly string[]
+  /** The pod networks of other daemons on this host, whose bridges are left alone. */
+  readonly foreign?: readonly Prefix[]
+  readonly ranges?: readonly BridgeRange[]
+  /** By path below /proc/sys. */
+  readonly settings?: ReadonlyMap<string, string>
+}
+
+/** The prefix of the pods on a bridge. A container engine may have only a part of the node's subnet. */
+export interface BridgeRange {
+  readonly bridge: string
+  readonly range: Prefix
+}
+
+export function configuredRanges(configured: readonly ConfiguredBridge[]): BridgeRange[] {
+  return configured.flatMap(({ name: bridge, subnet = '' }) => {
+    const range = parseIpPrefix(subnet)
+    return range === null ? [] : [{ bridge, range }]
+  })
+}
+
+/** Returns the prefixes of the bridges that belong to the CNI plugin or to a container engine. */
+export function presentRanges(links: readonly LinkInfo[]): BridgeRange[] {
+  const bridges = links.filter(({ ifname }) => isCniBridgeName(ifname) || isEngineBridge(ifname))
+  return bridges.flatMap((link) =>
+    globalAddresses(link).map(({ local, prefixlen }) => ({
+      bridge: link.ifname,
+      range: parseIpPrefix(`${local}/${prefixlen}`)!,
+    })),
+  )
+}
+
+/** Returns whether the name is one that CNI's bridge plugin gets by default. */
+function isCniBridgeName(name: string): boolean {
+  return /^cni\d/.test(name)
+}
+
+/** Returns at most one fault for each bridge. A host on which no pod has run has no bridge, and no fault. */
+export function bridgeFaults(
+  subnets: readonly PodSubnet[],
+  links: readonly LinkInfo[],
+  { known = [], foreign = [], ranges = [], settings }: BridgeHints = {},
+): BridgeFault[] {
+  const holdersOf = (subnet: Prefix) => bridgesIn([subnet], links)
+  const current = subnets.flatMap(({ subnet }) => holdersOf(subnet))
+  const networks = subnets.flatMap(({ network }) => network ?? [])
+  const inNetwork = bridgesIn(networks, links)
+  const ofOtherDaemons = bridgesIn(foreign, links)
+  return links.filter(isBridge).flatMap((link) => {
+    const isNamed = known.includes(link.ifname) || isCniBridgeName(link.ifname)
+    const isLikely = current.length === 0 ? isNamed || inNetwork.includes(link) : isNamed && inNetwork.includes(link)
+    const isOurs = current.includes(link) || (isLikely && !ofOtherDaemons.includes(link))
+    const missing = subnets.flatMap(({ subnet }) => {
+      const isUnheld = isOurs && holdersOf(subnet).length === 0
+      return lostRange(link, subnet, links, ranges) ?? (isUnheld ? subnet : [])
+    })
+    if (!isOurs && missing.length === 0) return []
+    const hasPods = links.some(({ master }) => master === link.ifname)
+    return staleFault(link, subnets) ?? (hasPods ? unusableFault(link, missing, settings) : null) ?? []
+  })
+}
+
+/** Returns the part of the subnet whose pods have lost their gateway on this bridge. */
+function lostRange(
+  link: LinkInfo,
+  subnet: Prefix,
+  links: readonly LinkInfo[],
+  ranges: readonly BridgeRange[],
+): Prefix | undefined {
+  const range = ranges.find((known) => known.bridge === link.ifname && containsPrefix(subnet, known.range))?.range
+  if (range === undefined || bridgesIn([subnet], [link]).length > 0) return undefined
+  // If another bridge has the gateway, the pod is on the wrong one.
+  const hasGateway = (other: LinkInfo) =>
+    globalAddresses(other).some(({ local, prefixlen }) => `${local}/${prefixlen}` === bridgeCidr(range))
+  return links.some(hasGateway) ? undefined : range
+}
+
+/** A container engine may take a part of the subnet, and the operator may add an address of another network. */
+function staleFault({ ifname, addr_info = [] }: LinkInfo, subnets: readonly PodSubnet[]): BridgeFault | null {
+  for (const { subnet, network } of subnets) {
+    const held = addr_info.flatMap(({ local, prefixlen, scope }) => {
+      const address = parseIpAddress(local)
+      if (address === null || scope === 'link' || typeof address !== typeof subnet.address) return []
+      const isRight = containsAddress(subnet, address) && prefixlen >= subnet.length
+      return [{ text: `${local}/${prefixlen}`, address, isRight }]
+    })
+    const suspects = held.some(({ isRight }) => isRight)
+      ? held.filter(({ address }) => containsAddress(network ?? subnet, address))
+      : held
+    const wrong = suspects.find(({ isRight }) => !isRight)
+    if (wrong === undefined) continue
+    const deletion = shellCommand('ip', 'link', 'delete', ...linkOperand(ifname))
+    return {
+      device: ifname,
+      kind: 'stale',
+      cause: `${ifname} has ${wrong.text}, but the subnet of this node is ${formatPrefix(subnet)}: other nodes do not reach its pods, and new pods cannot be created`,
+      remedy:
+        engineNetworkRemedy(ifname) ??
+        `drain the node, then: ${deletion} (the CNI plugin or container engine creates it again)`,
+    }
+  }
+  return null
+}
+
+/** `missing`: the prefixes in which the bridge needs an address. A link that goes down loses its IPv6 addresses. */
+function unusableFault(
+  { ifname, flags }: LinkInfo,
+  missing: readonly Prefix[],
+  settings: BridgeHints['settings'],
+): BridgeFault | null {
+  const isDown = !flags.includes('UP')
+  if (!isDown && missing.length === 0) return null
+  const lacksIpv6 = missing.some(({ address }) => familyOf(address) === 'ipv6')
+  const isIpv6Off = lacksIpv6 && settings?.get(`net/ipv6/conf/${ifname}/disable_ipv6`) === '1'
+  const ipv6Switch = deviceSysctl('ipv6', ifname, 'disable_ipv6')
+  const commands = [
+    ...(isIpv6Off ? [shellCommand('sysctl', '-w', `${ipv6Switch}=0`)] : []),
+    ...(isDown ? [linkSetCommand(ifname, 'up')] : []),
+    ...missing.map((subnet) => shellCommand('ip', 'address', 'add', bridgeCidr(subnet), 'dev', ifname)),
+  ]
+  const state = isDown ? 'is down' : `has no address in ${missing.map(formatPrefix).join(' and ')}`
+  const reason = isIpv6Off ? `, and ${ipv6Switch} is 1` : ''
+  const cause = `${ifname}, the bridge of the pods, ${state}${reason}: its pods are cut off`
+  return { device: ifname, kind: 'unusable', cause, remedy: commands.join('; ') }
+}

@@ -1,0 +1,77 @@
+// Faults of the interfaces that carry the packets between nodes, and of their addresses.
+import { linkSetCommand, shellCommand } from '../../base/shell-command.ts'
+import type { LinkInfo } from '../ip.ts'
+import { linkNamed, linkWithAddress } from '../links.ts'
+import { hasCarrier, isLoopback, isPort } from '../underlay/topology.ts'
+import type { HostFault } from './fault.ts'
+
+/** A TUN has no carrier without its daemon, which is a fault of the daemon. */
+export function linkFault(link: LinkInfo, subject = link.ifname): HostFault | null {
+  const { ifname: device, flags, linkinfo } = link
+  if (!flags.includes('UP')) return { device, cause: `${subject} is down`, remedy: linkSetCommand(device, 'up') }
+  if (hasCarrier(link) || linkinfo?.info_kind === 'tun') return null
+  return {
+    device,
+    cause: `${subject} has no carrier`,
+    remedy: 'check its cable, or bring up the other end of its link',
+  }
+}
+
+interface Underlay {
+  readonly device: string
+  /** The addresses that peers send to. */
+  readonly addresses: readonly string[]
+  /** How the operator chooses another interface. */
+  readonly chooseAnother: string
+}
+
+export function underlayFault(
+  links: readonly LinkInfo[],
+  { device, addresses, chooseAnother }: Underlay,
+): HostFault | null {
+  const subject = `the underlay interface ${device}`
+  const link = linkNamed({ links }, device)
+  if (link === undefined) return { device, cause: `${subject} is gone`, remedy: `restore it, or ${chooseAnother}` }
+  const fault = linkFault(link, subject)
+  if (fault !== null) return fault
+  if (isPort(link))
+    return {
+      device,
+      cause: enslavement(link),
+      remedy: `take it off ${link.master}, or move its addresses to ${link.master}`,
+    }
+  const holders = { links: [link, ...links.filter(isLoopback)] }
+  const lost = addresses.find((address) => linkWithAddress(holders, address) === undefined)
+  if (lost === undefined) return null
+  const cause = `${device} no longer has the address ${lost} that peers send to`
+  return { device, cause, remedy: 'add the address again, or restart the daemon' }
+}
+
+/** For the overlay device of a running daemon. Its carrier depends on the dataplane, and is not checked. */
+export function overlayFault(links: readonly LinkInfo[], device: string): HostFault | null {
+  const link = linkNamed({ links }, device)
+  if (link === undefined) {
+    const remedy = 'the daemon creates it again within seconds; else restart it'
+    return { device, cause: `the overlay device ${device} is gone`, remedy }
+  }
+  if (!link.flags.includes('UP')) return linkFault(link)
+  return isPort(link) ? { device, cause: enslavement(link), remedy: linkSetCommand(device, 'nomaster') } : null
+}
+
+function enslavement({ ifname, master }: LinkInfo): string {
+  return `${ifname} is a port of ${master}, which takes its packets`
+}
+
+/**
+ * For an address of a peer or a pod that this host has too. The kernel keeps the packets to that address, and discards those
+ * from it whatever rp_filter says. The host may be reached by that address, so the remedy does not delete it.
+ */
+export function duplicateAddressFault(address: string, owner: 'a peer' | 'a pod', device?: string): HostFault {
+  const place = device === undefined ? '' : ` on ${device}`
+  const listing = shellCommand('ip', 'address', 'show', 'to', address)
+  return {
+    ...(device !== undefined && { device }),
+    cause: `${address} is a duplicate address: it belongs to ${owner}, but this host has it too${place}`,
+    remedy: `remove it from this host if it is not needed here (${listing})`,
+  }
+}

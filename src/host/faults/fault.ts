@@ -1,0 +1,20 @@
+// A fault of a host. Each one is worded once, in this folder, so that doctor, `why` and the daemon give the same advice.
+import { shellCommand } from '../../base/shell-command.ts'
+
+export interface HostFault {
+  /** A clause that names the device, address, route or setting. */
+  readonly cause: string
+  readonly remedy: string
+  /** The device that has the fault, or to which the faulty entry belongs. */
+  readonly device?: string
+}
+
+/** sysctl(8) applies the assignments in their order. */
+export function sysctlRemedy(...assignments: readonly string[]): string {
+  return `${shellCommand('sysctl', '-w', ...assignments)} # and in /etc/sysctl.d for the next boot`
+}
+
+/** Returns the remedy that removes what the operator or another program has added. */
+export function removalRemedy(...words: readonly (string | number)[]): string {
+  return `${shellCommand(...words)} # unless it is there on purpose`
+}

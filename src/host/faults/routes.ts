@@ -1,0 +1,92 @@
+// Faults of routes and policy rules. A remedy never deletes a route that other traffic than that of the overlay may need.
+import { formatPrefix, parseIpPrefix } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import type { LinkInfo, RouteInfo } from '../ip.ts'
+import { globalAddresses } from '../links.ts'
+import { isConnected } from '../routes/network-overlap.ts'
+import { covers, type PolicyRule, type RouteQuery } from '../routes/policy-rules.ts'
+import { isOurRoute } from '../routes/route-entry.ts'
+import { queryWords, type RouteDecision } from '../routes/route-lookup.ts'
+import { type HostFault, removalRemedy } from './fault.ts'
+
+/** The priorities of the rules with which the kernel starts (ip-rule(8)). */
+const STANDARD_RULES = { local: 0, main: 32766 } as const
+
+function ipFor(address: string): string[] {
+  return familyOf(address) === 'ipv6' ? ['ip', '-6'] : ['ip']
+}
+
+/** A kernel without policy routing lists no rule. */
+export function missingRuleFault(
+  rules: readonly PolicyRule[],
+  address: string,
+  table: keyof typeof STANDARD_RULES,
+): HostFault | null {
+  const ofFamily = rules.filter(({ family }) => family === familyOf(address))
+  if (ofFamily.length === 0 || ofFamily.some((rule) => rule.table === table)) return null
+  const priority = STANDARD_RULES[table]
+  return {
+    cause: `the policy rule "${priority}: from all lookup ${table}" is missing`,
+    remedy: shellCommand(...ipFor(address), 'rule', 'add', 'priority', priority, 'lookup', table),
+  }
+}
+
+/** Checks the route that the kernel adds with an address of the link. `routes` is the main table of the neighbour's family. */
+export function missingLinkRouteFault(
+  link: LinkInfo,
+  routes: readonly RouteInfo[],
+  neighbour: string,
+): HostFault | null {
+  const { ifname: device, flags, master } = link
+  const own = globalAddresses(link).find(
+    ({ local, prefixlen }) => local !== neighbour && covers(`${local}/${prefixlen}`, neighbour),
+  )
+  // A device in a VRF has its routes in another table.
+  if (own === undefined || !flags.includes('UP') || master !== undefined) return null
+  const prefix = formatPrefix(parseIpPrefix(`${own.local}/${own.prefixlen}`)!)
+  const same = routes.filter(({ dst }) => dst === prefix)
+  if (same.some(({ dev, gateway }) => dev === device && gateway === undefined)) return null
+  return {
+    device,
+    cause: `the route to ${prefix} on ${device} is missing`,
+    remedy: shellCommand('ip', 'route', 'replace', prefix, 'dev', device, 'proto', 'kernel', 'src', own.local),
+  }
+}
+
+/** For an address of the device that the kernel does not route to this host. */
+export function missingLocalRouteFault(address: string, device: string): HostFault {
+  return {
+    device,
+    cause: `the route "local ${address} dev ${device}" is missing in the table local`,
+    remedy: shellCommand('ip', 'route', 'replace', 'local', address, 'dev', device, 'table', 'local'),
+  }
+}
+
+/**
+ * Returns the remedy for a packet that the kernel discards or sends to the wrong hop.
+ * @param podNetwork present if the destination lies in it
+ */
+export function misroutingRemedy({ rule, entry }: RouteDecision, query: RouteQuery, podNetwork?: string): string {
+  const { destination } = query.packet
+  const ip = ipFor(destination)
+  if (rule !== null) {
+    const exception = ['to', podNetwork ?? destination, 'lookup', 'main', 'priority', Math.max(0, rule.priority - 1)]
+    return `delete the rule, or put an exception before it: ${shellCommand(...ip, 'rule', 'add', ...exception)}`
+  }
+  const removal = entry && routeRemoval(entry, podNetwork ?? destination)
+  return removal ?? `correct the route; check it with: ${shellCommand(...ip, 'route', 'get', ...queryWords(query))}`
+}
+
+/** Returns `null` unless another program has added the route, and it leads to a single address or a part of `range`. */
+export function routeRemoval(route: RouteInfo, range: string): string | null {
+  const { type = 'unicast', dst, gateway, dev, metric, table = 'main' } = route
+  const isPart = covers(range, dst) && (dst !== range || !dst.includes('/'))
+  if (!isPart || isConnected(route) || isOurRoute(route.protocol)) return null
+  const words: (string | number)[] = type === 'unicast' ? [dst] : [type, dst]
+  if (gateway !== undefined) words.push('via', gateway)
+  if (dev !== undefined) words.push('dev', dev)
+  if (metric !== undefined) words.push('metric', metric)
+  if (table !== 'main') words.push('table', table)
+  return removalRemedy('ip', 'route', 'delete', ...words)
+}

@@ -1,0 +1,131 @@
+// Finds the cause where the kernel has no route for a packet, or a wrong one.
+import { familyOf } from '../../base/ip-family.ts'
+import { duplicateAddressFault, linkFault, overlayFault } from '../../host/faults/devices.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
+import {
+  misroutingRemedy,
+  missingLinkRouteFault,
+  missingLocalRouteFault,
+  missingRuleFault,
+} from '../../host/faults/routes.ts'
+import type { LinkInfo } from '../../host/ip.ts'
+import { globalAddresses, linkNamed, linkWithAddress } from '../../host/links.ts'
+import { covers, type RouteQuery } from '../../host/routes/policy-rules.ts'
+import { describeDecision, type RouteDecision } from '../../host/routes/route-lookup.ts'
+import { hasPublicAddress } from '../../model/status/lease-status.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
+import { carriedNetworks } from '../doctor/family.ts'
+import { nodeUnderlayFault } from '../doctor/node-underlay.ts'
+import { bridgeFaultFor, isInOwnSubnet, peerHolding, podNetworkOf } from './leases.ts'
+import type { PacketPath } from './path.ts'
+import { checkPodPort, podWith } from './pods.ts'
+import type { Stack } from './stack.ts'
+
+function ownPingTo(destination: string): RouteQuery {
+  return { packet: { family: familyOf(destination), protocol: 'icmp', state: 'new', direction: 'output', destination } }
+}
+
+/** Returns the interface on whose link the address lies. */
+function linkAround({ links }: Stack, address: string): LinkInfo | undefined {
+  return links.find((link) =>
+    globalAddresses(link).some(({ local, prefixlen }) => covers(`${local}/${prefixlen}`, address)),
+  )
+}
+
+/** Names the route or rule that is missing, or else the one that has decided. */
+export function routingFault(
+  stack: Stack,
+  address: string,
+  decision: RouteDecision,
+  query = ownPingTo(address),
+): HostFault {
+  const missing = decision.rule === null ? missingEntry(stack, address) : null
+  if (missing !== null) return missing
+  const remedy = misroutingRemedy(decision, query, podNetworkOf(stack, address))
+  return { cause: `${address} ${describeDecision(decision)}`, remedy }
+}
+
+function missingEntry(stack: Stack, address: string): HostFault | null {
+  const holder = linkWithAddress(stack, address)
+  const ofRule = missingRuleFault(stack.rules, address, holder === undefined ? 'main' : 'local')
+  if (ofRule !== null) return ofRule
+  if (holder !== undefined) return linkFault(holder) ?? missingLocalRouteFault(address, holder.ifname)
+  const link = linkAround(stack, address)
+  if (link === undefined) return null
+  return link.flags.includes('UP')
+    ? missingLinkRouteFault(link, stack.routes[familyOf(address)], address)
+    : linkFault(link)
+}
+
+/** Such a device gets all packets for the pod network, and finds the peer itself. */
+export function takesWholeNetwork(link: LinkInfo | undefined): boolean {
+  return ['tun', 'wireguard'].includes(link?.linkinfo?.info_kind ?? '')
+}
+
+/** Ends the path if the address lies in this node's subnet, and no route leads to the pods there. */
+export function checkPodRoute(path: PacketPath, stack: Stack, address: string, decision: RouteDecision): void {
+  if (!isInOwnSubnet(stack, address)) return
+  const [hop] = decision.hops
+  const bridge = podWith(stack, address)?.port.master
+  const isOverlay = takesWholeNetwork(linkNamed(stack, hop?.device)) && hop?.gateway === null
+  const isDirect = hop?.gateway === null && !isOverlay
+  if (isDirect && (bridge === undefined || hop.device === bridge)) return
+  const record = path.at(stack.name, 'route', 'unroutable')
+  record.fault('drop', bridgeFaultFor(stack, address))
+  if (bridge === undefined && isOverlay) {
+    const remedy = 'start a pod: the CNI plugin creates the bridge with the first one'
+    record.drop(`${address} lies in the subnet of this node, but no route leads to its pods`, { remedy })
+  }
+  // A lab follows the packet along the wrong route.
+  if (bridge === undefined || hop === undefined || stack.isInLab) return
+  checkPodPort(path, stack, address)
+  record.fault(hop.device === bridge ? 'mayDivert' : 'drop', routingFault(stack, address, decision))
+}
+
+/**
+ * Checks what the packets to and from the pod of a peer need on this node. The kernel deletes routes and entries with a device
+ * or an address, so the first drop on the path would only be a consequence.
+ */
+export async function checkPeerPath(path: PacketPath, stack: Stack, address: string): Promise<void> {
+  if (stack.isInLab || path.isReal) return
+  const fault = await peerPathFault(stack, address)
+  if (fault === null) return
+  // The packet may get further than this hop before it is lost.
+  path.doubt(fault.cause)
+  path.at(stack.name, 'device', 'link-down').fault('drop', fault)
+}
+
+async function peerPathFault(stack: Stack, address: string): Promise<HostFault | null> {
+  const { view, links } = stack
+  const peer = peerHolding(stack, address)
+  if (peer === undefined || !view?.status) return null
+  const carried = carriedNetworks({ view }).find(({ family }) => family === familyOf(address))
+  if (carried === undefined) return null
+  const publicIp = (familyOf(carried.underlayAddress) === 'ipv6' && peer.publicIpv6) || peer.publicIp
+  // WireGuard learns the address of a peer from its packets.
+  const needsAddresses = backendOf(view.status).nextHop !== 'key'
+  const holder = linkWithAddress(stack, publicIp)
+  if (holder !== undefined && needsAddresses) return duplicateAddressFault(publicIp, 'a peer', holder.ifname)
+  const ofUnderlay = nodeUnderlayFault(view.status, links, familyOf(publicIp))
+  if (ofUnderlay !== null) {
+    // Another interface may lead to the peer.
+    const { hops } = await stack.kernel.route(ownPingTo(publicIp))
+    if (hops.every(({ device }) => device === ofUnderlay.device && needsAddresses)) return ofUnderlay
+  }
+  const isDirect = peer.ways?.some(({ way }) => way === 'direct')
+  if (carried.device === '' || isDirect || !view.alive) return null
+  // flanneld does not repair its device, so its findings have other remedies.
+  return view.flanneld?.findings.some(({ blocks }) => blocks?.at === 'device')
+    ? null
+    : overlayFault(links, carried.device)
+}
+
+/** Notes a route that takes the packets for a peer's host off the usual path. The operator may intend that. */
+export function checkDetour(path: PacketPath, stack: Stack, address: string, decision: RouteDecision): void {
+  const [hop] = decision.hops
+  if (hop === undefined || !stack.view?.peers.some((peer) => hasPublicAddress(peer, address))) return
+  const isNeighbour = linkAround(stack, address) !== undefined
+  const isOnUnderlay = hop.device === stack.view.status?.node?.underlayInterface
+  if (isOnUnderlay && (hop.gateway === null || !isNeighbour)) return
+  path.at(stack.name, 'route').fault('suspect', routingFault(stack, address, decision))
+}

@@ -1,0 +1,138 @@
+// A packet that no rule translates, although its destination may be a Service. It follows the default route, and is lost.
+// A node does not know the range of Services, so the address and the rules have to show it.
+import { formatAddress, prefixAround } from '../../../dataplane/index.ts'
+import { withPort } from '../../base/text.ts'
+import { offsetAddress } from '../../config/subnet-addresses.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
+import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
+import { describeRule, type HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
+import { judgePacket } from '../../host/firewall/verdict/verdict.ts'
+import { isConnected } from '../../host/routes/network-overlap.ts'
+import { covers, type RouteQuery } from '../../host/routes/policy-rules.ts'
+import type { RouteDecision } from '../../host/routes/route-lookup.ts'
+import { hasPublicAddress } from '../../model/status/lease-status.ts'
+import { isInPodNetwork } from './leases.ts'
+import { addressValue } from './packet.ts'
+import type { PacketPath } from './path.ts'
+import type { Stack } from './stack.ts'
+
+type Request = RouteQuery['packet']
+
+/** The step of a decision whose text is the whole cause. */
+export const SERVICE_STEP = 'service'
+
+/** The defaults of kubeadm, k3s and Kubespray. */
+const USUAL_RANGES = ['10.96.0.0/12', '10.43.0.0/16', '10.233.0.0/18']
+/** RFC 1918, RFC 6598, RFC 4193. */
+const PRIVATE_RANGES = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10', 'fc00::/7']
+const USUAL_LENGTHS = { ipv4: [24, 20, 16], ipv6: [112, 108] } as const
+/** Documentation addresses (RFC 5737, RFC 3849), which stand for any other destination. */
+const ANY_ADDRESS = { ipv4: '203.0.113.255', ipv6: '2001:db8:ffff::ffff' } as const
+/** Most rules that are left out on trial. Each trial evaluates the whole firewall. */
+const MAX_TRIED_RULES = 32
+
+/** For the first packet of a connection to another host, which has kept its destination. */
+export function checkUntranslated(path: PacketPath, stack: Stack, packet: Request, route: RouteDecision): void {
+  const { destination } = packet
+  const { ruleset, view } = stack
+  if (isInPodNetwork(stack, destination) || view?.peers.some((node) => hasPublicAddress(node, destination))) return
+  const record = path.at(stack.name, SERVICE_STEP, 'unroutable')
+  const isUnroutable = route.route === null && route.rule === null
+  const bypass = bypassFault(ruleset, packet)
+  if (bypass !== null) {
+    record.fault(isUnroutable ? 'drop' : 'warn', bypass)
+    return
+  }
+  const otherPorts = otherPortsFault(ruleset, packet)
+  path.at(stack.name, 'nat').fault('warn', otherPorts)
+  const isNeighbour = route.entry !== undefined && isConnected(route.entry)
+  if (otherPorts !== null || view === null || isNeighbour || ruleset.unread.length > 0) return
+  const isUsual = USUAL_RANGES.some((range) => covers(range, destination))
+  const hasProxy = hasKubeProxy(ruleset, packet)
+  const hasOwnRoute = route.entry !== undefined && route.entry.dst !== 'default'
+  const isPrivate = PRIVATE_RANGES.some((range) => covers(range, destination))
+  const isLikely = hasProxy
+    ? isUsual || isNearApiService(ruleset, packet)
+    : isInCluster(stack) && (isUsual || (isPrivate && !hasOwnRoute))
+  const fault = missingRulesFault(packet, hasProxy)
+  if (isLikely) record.fault(isUnroutable ? 'drop' : 'warn', fault)
+  else if (isUsual) record.fault(isUnroutable ? 'drop' : 'suspect', fault)
+}
+
+function missingRulesFault({ destination, destinationPort }: Request, hasProxy: boolean): HostFault {
+  const cause = `no rule translates ${withPort(destination, destinationPort)}, which looks like the address of a Service`
+  const checkProxy = 'check that kube-proxy (in k3s, k3s itself) runs on this node, and read its log'
+  if (!hasProxy) return { cause: `${cause}: the rules of kube-proxy are absent`, remedy: checkProxy }
+  return { cause, remedy: `look for it in kubectl get services --all-namespaces; if it is there, ${checkProxy}` }
+}
+
+function isInCluster({ view, ruleset }: Stack): boolean {
+  const { launch, store } = view?.status ?? {}
+  const hasKubelet = ruleset.chains.some(({ rules }) => rules.some(({ name }) => name.text.includes('-j KUBE-')))
+  return (
+    hasKubelet ||
+    launch?.by === 'kubernetes' ||
+    launch?.program === 'k3s' ||
+    store?.name.startsWith('kubernetes') === true
+  )
+}
+
+function chainsBeforeRouting({ chains }: HostRuleset, { direction, family }: Request): HostRuleset['chains'] {
+  const wanted = direction === 'output' ? 'output' : 'prerouting'
+  return chains.filter(({ hook, families }) => hook === wanted && families.includes(family))
+}
+
+function hasKubeProxy(ruleset: HostRuleset, packet: Request): boolean {
+  return chainsBeforeRouting(ruleset, packet)
+    .filter(({ type }) => type === 'nat')
+    .some(({ rules }) =>
+      rules.some(({ name }) => name.table.endsWith(' kube-proxy') || name.text.endsWith('KUBE-SERVICES')),
+    )
+}
+
+/** Returns whether rules translate more packets to this destination than to any address, as a transparent proxy does. */
+function hasOwnRules(ruleset: HostRuleset, packet: Request): boolean {
+  const countFor = (destination: string) => destinationTargets(ruleset, { ...packet, destination }, 'possible').length
+  return countFor(packet.destination) > countFor(ANY_ADDRESS[packet.family])
+}
+
+/** The Service of the API server has the first address of the range. */
+function isNearApiService(ruleset: HostRuleset, packet: Request): boolean {
+  return USUAL_LENGTHS[packet.family].some((length) => {
+    const range = prefixAround(addressValue(packet.destination), length)
+    const destination = formatAddress(offsetAddress(range.address, 1))
+    return hasOwnRules(ruleset, { ...packet, destination, protocol: 'tcp', destinationPort: 443 })
+  })
+}
+
+/** A Service has its address for its ports only. */
+function otherPortsFault(ruleset: HostRuleset, packet: Request): HostFault | null {
+  const flags = (['tcp', 'udp'] as const)
+    .filter((protocol) => hasOwnRules(ruleset, { ...packet, protocol, destinationPort: undefined }))
+    .map((protocol) => `--${protocol} PORT`)
+  if (flags.length === 0) return null
+  const another = flags.includes(`--${packet.protocol} PORT`) ? ' and another port' : ''
+  return {
+    cause: `rules translate ${packet.destination}, as for a Service, but not for this packet`,
+    remedy: `ask with ${flags.join(' or ')}${another}; kubectl get services --all-namespaces lists the ports`,
+  }
+}
+
+/** Finds a rule, such as ACCEPT or NOTRACK, without which the packet would be translated. */
+function bypassFault(ruleset: HostRuleset, packet: Request): HostFault | null {
+  const early = { ...ruleset, chains: chainsBeforeRouting(ruleset, packet) }
+  const { verdict } = judgePacket(early, packet)
+  if (verdict.kind !== 'accepted') return null
+  const ofBaseChains = early.chains.flatMap(({ rules }) => rules.map(({ name }) => name))
+  const candidates = verdict.rule === null ? ofBaseChains : [verdict.rule, ...ofBaseChains]
+  const rule = candidates.slice(0, MAX_TRIED_RULES).find((candidate) => {
+    const isTranslated = (destination: string) =>
+      judgePacket(early, { ...packet, destination }, new Set([candidate])).verdict.kind === 'redirected'
+    return isTranslated(packet.destination) && !isTranslated(ANY_ADDRESS[packet.family])
+  })
+  if (rule === undefined) return null
+  return {
+    cause: `${describeRule(rule)} keeps the packet from the rule that translates ${packet.destination}`,
+    remedy: 'change that rule so that it spares the addresses of Services',
+  }
+}

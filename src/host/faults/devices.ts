@@ -37,7 +37,7 @@ export function underlayFault(
   if (isPort(link))
     return {
       device,
-      cause: enslavement(link),
+      cause: `${device} is a port of ${link.master}, which takes its packets`,
       remedy: `take it off ${link.master}, or move its addresses to ${link.master}`,
     }
   const holders = { links: [link, ...links.filter(isLoopback)] }
@@ -54,12 +54,7 @@ export function overlayFault(links: readonly LinkInfo[], device: string): HostFa
     const remedy = 'the daemon creates it again within seconds; else restart it'
     return { device, cause: `the overlay device ${device} is gone`, remedy }
   }
-  if (!link.flags.includes('UP')) return linkFault(link)
-  return isPort(link) ? { device, cause: enslavement(link), remedy: linkSetCommand(device, 'nomaster') } : null
-}
-
-function enslavement({ ifname, master }: LinkInfo): string {
-  return `${ifname} is a port of ${master}, which takes its packets`
+  return link.flags.includes('UP') ? null : linkFault(link)
 }
 
 /**

@@ -11,6 +11,7 @@ import { peerHolding } from './leases.ts'
 import { addressValue } from './packet.ts'
 import type { PacketPath } from './path.ts'
 import type { Departure } from './position.ts'
+import { routingFault } from './routing.ts'
 import { neighbourRow, tunnelEndIn } from './rows.ts'
 
 /** The FDB entry that takes the frames for all VTEPs without one. */
@@ -37,6 +38,10 @@ export function kernelEntries(path: PacketPath, departure: Departure, own: Engin
   const neighbour = path.at(stack.name, 'neighbour', 'no-neighbour')
   hopList.reach({ place: 'arp', host: end.host })
   checkFlanneld(path, stack, nextHop, ['neighbour'])
+  const { route } = departure
+  // The daemons route to a peer through its VTEP, so a route without that gateway is the cause.
+  if (row === undefined && route?.hops[0]?.gateway === null)
+    return neighbour.fault('drop', routingFault(stack, nextHop, route))
   if (row === undefined) return neighbour.drop(`${link.ifname} has no neighbour entry for ${nextHop}`, details)
   const { mac } = row
   const peer = peerHolding(stack, nextHop)

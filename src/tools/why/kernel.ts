@@ -20,6 +20,7 @@ import { isInPodNetwork, missingLease, peerHolding } from './leases.ts'
 import { changeSource, checkSameBridge, restoreSource, translateDestination } from './nat.ts'
 import { forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './packet.ts'
 import type { PacketPath } from './path.ts'
+import { podWith } from './pods.ts'
 import type { Departure, Position } from './position.ts'
 import { checkDetour, checkPeerPath, checkPodRoute, routingFault, takesWholeNetwork } from './routing.ts'
 import { deviceIn, routeRow } from './rows.ts'
@@ -232,6 +233,12 @@ function checkRoute(path: PacketPath, stack: Stack, routing: Routing): Hop | nul
     packet.family === 'ipv4' && effectiveSetting(stack, 'ipv4', packet.inputDevice ?? 'all', 'rp_filter') !== 0
   const isFiltered = hasFilter && packet.hasReversePath === false && route === null && rule === null
   const record = path.at(stack.name, 'route', isFiltered ? 'reverse-path' : 'unroutable')
+  // rp_filter is right to drop the packet of a pod if the route back to that pod is wrong.
+  if (hops.length === 0 && isFiltered && !stack.isInLab && podWith(stack, packet.source!) !== undefined) {
+    return path
+      .at(stack.name, 'route', 'unroutable')
+      .fault('drop', routingFault(stack, packet.source!, routing.reverse!))
+  }
   if (isMarkUnknown || (hops.length === 0 && isFiltered)) {
     const expected = { device: 'lo', gateway: null }
     const { cause, remedy } = misroutingOf({ kind: 'pods', packet, expected, routing: { ...routing, isMarkUnknown } })!

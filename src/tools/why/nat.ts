@@ -161,23 +161,26 @@ function translationFor(path: PacketPath, where: string, reply: ImaginedPacket):
   )
 }
 
-/** The kernel restores the destination of a reply before it routes the reply, and the source afterwards. */
-function restoreDestination(path: PacketPath, stack: Stack, reply: ImaginedPacket): Translated {
+/** Returns what connection tracking changes in a reply; nothing for any other packet. */
+export function replyTranslation(path: PacketPath, stack: Stack, reply: ImaginedPacket): Translated['nat'] {
   const request = translationFor(path, stack.name, reply)?.before
-  if (request === undefined) return { packet: reply, nat: {} }
+  if (request === undefined) return {}
   const { destination, destinationPort } = reply
   const isMasqueraded = request.source !== destination
   const isRedirected = request.destination !== reply.source || request.destinationPort !== reply.sourcePort
-  if (isMasqueraded) {
-    path.at(stack.name, 'nat').pass(`connection tracking restores the destination ${request.source}`)
-  }
   return {
-    packet: { ...reply, destination: request.source },
-    nat: {
-      original: isMasqueraded ? { destination, destinationPort, isLocal: true } : undefined,
-      restored: isRedirected ? { source: request.destination, sourcePort: request.destinationPort } : undefined,
-    },
+    original: isMasqueraded ? { destination, destinationPort, isLocal: true } : undefined,
+    restored: isRedirected ? { source: request.destination, sourcePort: request.destinationPort } : undefined,
   }
+}
+
+/** The kernel restores the destination of a reply before it routes the reply, and the source afterwards. */
+function restoreDestination(path: PacketPath, stack: Stack, reply: ImaginedPacket): Translated {
+  const nat = replyTranslation(path, stack, reply)
+  if (nat.original === undefined) return { packet: reply, nat }
+  const destination = translationFor(path, stack.name, reply)!.before.source
+  path.at(stack.name, 'nat').pass(`connection tracking restores the destination ${destination}`)
+  return { packet: { ...reply, destination }, nat }
 }
 
 /** Returns a reply as it leaves the stack that has translated its request. */

@@ -17,12 +17,12 @@ import { checkFlanneld } from './flanneld.ts'
 import { askNeighbour, crossUnderlay, enterKernel, send } from './hops/forwarding.ts'
 import { ethernetHeader } from './hops/headers.ts'
 import { passKernel, routeBack } from './kernel.ts'
-import { isInOwnSubnet, missingLease, peerHolding } from './leases.ts'
+import { bridgeFaultFor, isInOwnSubnet, missingLease, peerHolding } from './leases.ts'
 import { checkNextHop } from './neighbours.ts'
 import { arriveByOverlay } from './overlay.ts'
 import { forwarded, type ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
-import { checkEndpointExists, checkPodAddress, checkPodGateway, passPodPort } from './pods.ts'
+import { checkEndpointExists, checkPodAddress, checkPodGateway, passPodPort, podWith } from './pods.ts'
 import { type Departure, isDeparture, type Position } from './position.ts'
 import { checkPeerPath, checkPodRoute, routingFault } from './routing.ts'
 import { deviceIn, neighbourRow } from './rows.ts'
@@ -54,8 +54,12 @@ async function arrive(
   if (linkWithAddress(stack, source) !== undefined) return { stack, packet }
   const { hopList } = path
   enterKernel(hopList, stack.pathNode)
-  const bridge = commonBridge(stack, packet)
-  if (bridge?.flags.includes('UP')) return receiveFrom(path, { stack, packet, link: bridge, nextHop: source })
+  // The frame of a known pod arrives on its bridge, wherever the routes of the node lead its address.
+  const bridge = linkNamed(stack, podWith(stack, source)?.port.master)
+  const hasGateway = bridgeFaultFor(stack, source) === undefined
+  if (bridge?.flags.includes('UP') && (hasGateway || commonBridge(stack, packet) !== undefined)) {
+    return receiveFrom(path, { stack, packet, link: bridge, nextHop: source })
+  }
   const behind = (isOuter ? undefined : vtepOfSender(stack, packet)) ?? source
   await checkPeerPath(path, stack, behind)
   checkFlanneld(path, stack, behind)
@@ -75,7 +79,11 @@ async function arrive(
   // Any source but the peer's own address is taken to be a pod, whose node has forwarded the packet.
   const inner = behind === source ? forwarded(packet) : packet
   if (behind === source) hopList.countHop()
-  const sent = await arriveByOverlay(path, { stack, packet: inner, link, nextHop: hop.gateway ?? behind }, behind)
+  const sent = await arriveByOverlay(
+    path,
+    { stack, packet: inner, link, nextHop: hop.gateway ?? behind, route: back },
+    behind,
+  )
   const outer = sent && (await arrive(path, stack, sent.outer, true))
   if (sent === null || outer === null) return null
   const passed = await passKernel(path, outer)

@@ -120,7 +120,7 @@ export function checkEndpointExists(path: PacketPath, { stack, link, packet, nex
   const pods = stack.podPorts
   const podLinks = stack.links
     .filter(({ master }) => master === link.ifname)
-    .map((port) => pods.find((pod) => pod.port === port)?.podLink)
+    .map((port) => pods.find((pod) => pod.port.ifname === port.ifname)?.podLink)
   // A pod with a virtual machine passes its frames on to a bridge inside.
   if (podLinks.some((podLink) => podLink === undefined || podLink.master !== undefined)) return
   if (podLinks.some((podLink) => podLink?.addr_info?.some(({ local }) => local === nextHop))) return

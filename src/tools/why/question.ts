@@ -88,9 +88,10 @@ export function nodeStack(view: NodeView, host: HostSnapshot, name = THIS_NODE):
   return stackOf({ name: THIS_NODE, pathNode: { kind: 'host', name, host: name }, view }, host)
 }
 
-/** Follows a packet and its reply through one node. */
+/** Follows a probe through one node. A refusal is a reply too, so the probe needs no socket that listens. */
 export function askStack(stack: Stack, packet: ImaginedPacket): Promise<WhyAnswer> {
-  return answerWhy(nodeScope(stack), packet)
+  const kernel = { ...stack.kernel, listeners: async (_protocol: string, port: number) => [`*:${port}`] }
+  return answerWhy(nodeScope({ ...stack, kernel }), packet)
 }
 
 /** `from` and `to` are addresses, or names of nodes and local pods. `name` is that of this node in the hops. @throws FlanneletteError */
@@ -119,7 +120,7 @@ export async function askNode(
     const remedy = `run the command on the node of one of them; this node has ${view.status?.lease?.subnet}`
     throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
   }
-  return askStack(stack, packet)
+  return answerWhy(nodeScope(stack), packet)
 }
 
 /** Follows a packet that the engine of this node has recorded under that name. @throws FlanneletteError */

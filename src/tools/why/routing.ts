@@ -115,9 +115,7 @@ async function peerPathFault(stack: Stack, address: string): Promise<HostFault |
   const isDirect = peer.ways?.some(({ way }) => way === 'direct')
   if (carried.device === '' || isDirect || !view.alive) return null
   // flanneld does not repair its device, so its findings have other remedies.
-  return view.flanneld?.findings.some(({ blocks }) => blocks?.at === 'device')
-    ? null
-    : overlayFault(links, carried.device)
+  return view.flanneld ? null : overlayFault(links, carried.device)
 }
 
 /** Notes a route that takes the packets for a peer's host off the usual path. The operator may intend that. */

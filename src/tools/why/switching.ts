@@ -5,7 +5,7 @@ import { linkNamed } from '../../host/links.ts'
 import { filtersBridge, receiveOn } from './devices.ts'
 import { recordVerdict } from './firewall.ts'
 import { switchFrame } from './hops/forwarding.ts'
-import { restoreBridged } from './nat.ts'
+import { replyTranslation, restoreBridged } from './nat.ts'
 import { checkArpRules } from './neighbours.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
@@ -33,10 +33,11 @@ export function switchBetweenPods(path: PacketPath, { stack, packet, link }: Dep
   recordVerdict(path, stack, frame, bridgeVerdict(ruleset, frame))
   if (filtersBridge(stack, link, packet)) {
     const chains = ruleset.chains.filter(({ hook }) => BRIDGED_HOOKS.includes(hook))
-    const bridged = { ...frame, inputDevice: link.ifname, outputDevice: link.ifname, hasReversePath: true }
+    const nat = replyTranslation(path, stack, packet)
+    const bridged = { ...frame, ...nat, inputDevice: link.ifname, outputDevice: link.ifname, hasReversePath: true }
     const verdict = firewallVerdict({ ...ruleset, chains }, bridged)
     const isUnchanged = verdict.kind === 'dropped' || (verdict.kind === 'accepted' && verdict.source.kind === 'kept')
-    if (!isUnchanged || path.translations.length > 0) return receiveOn(path, stack, link, packet)
+    if (!isUnchanged || nat.original !== undefined) return receiveOn(path, stack, link, packet)
     recordVerdict(path, stack, bridged, verdict)
   }
   restoreBridged(path, stack, link, packet)

@@ -102,3 +102,9 @@ test('a strict reverse-path filter is named with the rule that routes the reply'
     /^lost: rp_filter discards UDP .* on eth0: the reply goes to cni0 by rule "100/,
   )
 })
+
+test('an address that this host shares with its peer is named, and not rp_filter', async () => {
+  const { ip, under, peer } = await hostOf('ipv4')
+  await ip(`address add ${peer}/32 dev wg0`)
+  expect(await under('lookup 99')).toContain(`lost: ${peer} is a duplicate address: it belongs to a peer`)
+})

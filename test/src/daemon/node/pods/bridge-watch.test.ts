@@ -82,3 +82,12 @@ test('links that cannot be listed are not taken as right', async () => {
   const { watch } = await watching(new Error('exit code 139'))
   expect(watch.conditions).toMatchObject([{ code: 'check-failed', data: { cause: 'exit code 139' } }])
 })
+
+test.each(['podman1', 'docker-flannel'])('%s beside another bridge gets its own gateway back', async (name) => {
+  const ofEngine = bridge(name, '10.244.1.129/25')
+  const { host, watch, found } = await watching([RIGHT, ...withPod(ofEngine)])
+  host.links = [RIGHT, ...withPod({ ...ofEngine, addr_info: [] })]
+  await watch.run()
+  await watch.run()
+  expect(found()).toEqual([['pod-bridge-unusable', `ip address add 10.244.1.129/25 dev ${name}`]])
+})

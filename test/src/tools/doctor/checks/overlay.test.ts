@@ -1,9 +1,10 @@
 // What doctor finds about the overlay device and its routes, each on a host where one thing is wrong.
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import type { RouteInfo } from '../../../../../src/host/ip.ts'
 import { type Condition, condition } from '../../../../../src/model/status/conditions.ts'
 import { reasonStatus } from '../../../../../src/model/status/peer-paths.ts'
 import {
+  address,
   findingsOf,
   healthy,
   IPV6_DEVICE,
@@ -148,4 +149,30 @@ test('of many routes that take parts of a subnet one is named, the others are co
 test('the remedy for strict rp_filter names the device as sysctl accepts it', () => {
   const [found] = findingsOf('rp-filter', healthy(NO_ROUTE))
   expect(found?.remedy).toContain('sysctl -w net.ipv4.conf.flannel/1.rp_filter=2')
+})
+
+describe('a LAN that covers the subnet of a peer', () => {
+  const lan = { dst: '10.244.2.0/23', dev: 'eth0', protocol: 'kernel' }
+  const findingsWith = (...routes: RouteInfo[]) =>
+    findingsOf('network-route', withStatus({ dataplane: 'kernel', peers: [peer(2)] }, routesOf('ipv4', routes)))
+
+  test('is an overlap, and cuts off no peer that has a longer route', () => {
+    expect(findingsWith({ dst: '10.244.2.0/24', gateway: '10.244.2.0', dev: 'flannel.1' }, lan)).toMatchObject([
+      {
+        message: expect.stringContaining('covers the underlay'),
+        remedy: 'choose another Network that this host does not use yet',
+      },
+    ])
+  })
+
+  test('cuts off any other peer, and still keeps its route', () => {
+    const findings = JSON.stringify(findingsWith(lan))
+    expect(findings).toContain('pods of 192.0.2.2 are unreachable')
+    expect(findings).not.toContain('delete')
+  })
+
+  test('keeps its interface on the node that has the subnet', () => {
+    const facts = withStatus({}, links(link('eth0', { addr_info: [address('10.244.0.11/23')] })))
+    expect(findingsOf('subnet-twice', facts)[0]?.remedy).toMatch(/^choose another Network/)
+  })
 })

@@ -1,0 +1,112 @@
+// `why` on recorded nodes. Real connections have shown which paths of each one fail.
+import { describe, expect, test } from 'vitest'
+import type { RouteInfo } from '../../../../src/host/ip.ts'
+import { diagnoseWhy } from '../../../../src/tools/why/diagnosis.ts'
+import { askStack, packetOf } from '../../../../src/tools/why/question.ts'
+import type { Stack } from '../../../../src/tools/why/stack.ts'
+import { causeOfFailure } from '../../../../src/tools/why/verdict.ts'
+import { findingsOf, healthy, withIpv6 } from '../../../support/commands/doctor-facts.ts'
+import { savedRules } from '../../../support/firewall/described-host.ts'
+import { DAMAGES, NODE_PATHS, type NodePath, POD } from '../../../support/why/damages.ts'
+import { expectExplained, loadRecordedHosts, recordedStack } from '../../../support/why/recorded-host.ts'
+
+const HOSTS = loadRecordedHosts()
+
+function stackAfter(damage: string): Promise<Stack> {
+  return recordedStack(HOSTS.get(damage)!.tables)
+}
+
+async function diagnose(stack: Stack, from: string, to: string) {
+  return diagnoseWhy(await askStack(stack, packetOf(from, to, { tcp: 9 })), from, to)
+}
+
+/** Returns the healthy node with a kernel that routes all but the pod by its default route. */
+async function withDefaultRoute(pod: string, changes: Partial<Stack>): Promise<Stack> {
+  const kernel: Stack['kernel'] = {
+    async route({ packet }) {
+      const entry: RouteInfo = packet.destination === pod ? { dst: pod, dev: 'cni0' } : { dst: 'default', dev: 'eth0' }
+      return { hops: [{ device: entry.dev!, gateway: null }], route: entry.dst, entry, rule: null }
+    },
+    routeDetails: async () => undefined,
+    listeners: async () => [],
+  }
+  return { ...(await stackAfter('')), kernel, ...changes }
+}
+
+test.each(Object.entries(NODE_PATHS))(
+  'a healthy node has no obstacle and no suspect on the path %s',
+  async (_, [from, to]) => {
+    expect(causeOfFailure(await askStack(await stackAfter(''), packetOf(from, to, { tcp: 9 })))).toBeNull()
+  },
+)
+
+test.for(DAMAGES)('names the cause after: %s', async ([damage, cause]) => {
+  await expectExplained(HOSTS.get(damage)!, cause)
+})
+
+test.each<[string, NodePath, string]>([
+  ['ip link set eth0 down', 'outward', 'underlay-interface'],
+  ['ip address flush dev eth0', 'inward', 'underlay-interface'],
+  ['ip address flush dev podman1', 'container', 'bridge-address'],
+  ['ip link delete cni0', 'gateway', 'bridge-address'],
+  ['ip route delete 10.244.1.0/25', 'inward', 'bridge-address'],
+  ['ip link set veth2 down', 'local', 'bridge-ports'],
+  ['sysctl net.ipv4.ip_forward=0', 'service', 'ip-forward'],
+  ['sysctl net.ipv4.conf.flannel/1.forwarding=0', 'inward', 'ip-forward'],
+])('doctor has the same cause and remedy after: %s', async (damage, path, check) => {
+  const stack = await stackAfter(damage)
+  const [from, to] = NODE_PATHS[path]
+  const { text, remedy } = (await askStack(stack, packetOf(from, to, { tcp: 9 }))).obstacle!
+  const { links, routes, settings, podPorts, view } = stack
+  const facts = healthy({ links, routes, settings, podPorts, view: view! })
+  expect(findingsOf(check, facts)).toMatchObject([{ severity: 'error', message: text, remedy }])
+})
+
+test('the first sentence names the route', async () => {
+  const { sentence } = await diagnose(await stackAfter('ip route delete 10.244.1.0/25'), ...NODE_PATHS.inward)
+  expect(sentence).toBe('No: the request is lost at this node, because the route to 10.244.1.0/25 on cni0 is missing.')
+})
+
+test('the remedy for IPv6 forwarding keeps the routes of router advertisements, as that of doctor does', async () => {
+  const host = {
+    routes: { ipv4: [], ipv6: [{ dst: 'default', gateway: 'fe80::1', dev: 'eth0', protocol: 'ra' }] },
+    settings: new Map([
+      ['net/ipv6/conf/all/forwarding', '0'],
+      ['net/ipv6/conf/eth0/accept_ra', '1'],
+    ]),
+  }
+  const pod = 'fd00:10:244:1::2'
+  const { next } = await diagnose(await withDefaultRoute(pod, host), pod, '2001:db8:9::1')
+  expect(next).toMatch(/^sysctl -w net.ipv6.conf.eth0.accept_ra=2 net.ipv6.conf.all.forwarding=1 /)
+  expect(findingsOf('ip-forward', withIpv6(host)).at(-1)?.remedy).toBe(next)
+})
+
+describe('an address that no rule translates', () => {
+  const proxy = (...first: string[]) => [
+    'COMMIT',
+    '*nat',
+    ':PREROUTING ACCEPT',
+    ':KUBE-SERVICES -',
+    ...first,
+    '-A PREROUTING -j KUBE-SERVICES',
+    '-A KUBE-SERVICES -d 172.20.0.1/32 -p tcp -m tcp --dport 443 -j DNAT --to-destination 192.0.2.2:6443',
+    '-A KUBE-SERVICES -d 172.20.0.9/32 -p tcp -m tcp --dport 9 -j DNAT --to-destination 10.244.2.2:9',
+  ]
+
+  test.each<[string, string, string[], RegExp]>([
+    ['without kube-proxy', '10.96.0.10', [], /^Not sure: no rule translates 10.96.0.10:9, .*kube-proxy are absent/],
+    ['in an unusual range', '172.20.3.4', [], /^Not sure: no rule translates .*kube-proxy are absent/],
+    ["beside the API server's Service", '172.20.3.4', proxy(), /^Not sure: no rule translates .* a Service\.$/],
+    ['behind an earlier rule', '172.20.0.9', proxy('-A PREROUTING -p tcp -j RETURN'), /PREROUTING rule 1 .* keeps/],
+    ['in another private network', '192.168.7.7', proxy(), /^Not here/],
+    ['on the internet', '198.51.100.7', [], /^Not here/],
+  ])('%s', async (_, address, rules, sentence) => {
+    const stack = await withDefaultRoute(POD, { ruleset: savedRules('ipv4', ...rules) })
+    expect((await diagnose(stack, POD, address)).sentence).toMatch(sentence)
+  })
+
+  test('is no Service outside Kubernetes', async () => {
+    const stack = await withDefaultRoute(POD, { ruleset: savedRules('ipv4'), view: healthy().view })
+    expect((await diagnose(stack, POD, '10.96.0.10')).sentence).toMatch(/^Not here/)
+  })
+})

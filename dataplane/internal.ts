@@ -4,6 +4,7 @@ import type { DatagramSender } from './io/linux/datagram-sender.ts'
 import type { EchoSocket } from './io/linux/echo-socket.ts'
 import type { TapSet } from './io/linux/tap-set.ts'
 
+export type { ProbeResponse, ProbeTarget } from './io/linux/connection-probe.ts'
 export type { BlastResult } from './io/linux/load/blast.ts'
 export type { RequestsResult } from './io/linux/load/requests.ts'
 export type { UnixStream } from './io/linux/unix-stream.ts'
@@ -31,6 +32,12 @@ export async function unixSockets() {
 export async function openEchoSocket(family: 'ipv4' | 'ipv6'): Promise<EchoSocket | number> {
   const { openEcho } = await import('./io/linux/echo-socket.ts')
   return openEcho(family)
+}
+
+/** Loads the probes that start in the namespace of a pod; see io/linux/connection-probe.ts. */
+export async function connectionProbes() {
+  const { ConnectionProbe, sourceAddress } = await import('./io/linux/connection-probe.ts')
+  return { ConnectionProbe, sourceAddress }
 }
 
 /** Sends a probe of IP in IP to learn whether a peer refuses the protocol; see io/linux/ipip-open.ts. */

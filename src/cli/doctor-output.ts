@@ -7,14 +7,18 @@ import { mark, markColumn, paint, type Terminal } from '../base/terminal.ts'
 import { escapeControls, pluralize } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import type { BundledFile } from '../tools/doctor/bundle.ts'
+import type { ConnectionRow } from '../tools/doctor/connection.ts'
 import { type DoctorDiagnosis, diagnoseHost } from '../tools/doctor/diagnosis.ts'
 import type { ReportedFinding, Severity } from '../tools/doctor/finding.ts'
 import type { MatrixRow, TunnelRow } from '../tools/doctor/ping/peer-matrix.ts'
+import { connectionsText } from './doctor-connections.ts'
 
 export interface DoctorReport {
   /** ISO 8601. */
   readonly at: string
   readonly findings: readonly ReportedFinding[]
+  /** Empty if the node does not run. */
+  readonly connections?: readonly ConnectionRow[]
   /** `null` without --peers. */
   readonly peers: readonly MatrixRow[] | null
   /** The names of the peers that have not answered a probe. */
@@ -42,11 +46,11 @@ export function summaryOf({ findings, strict }: DoctorReport) {
 
 /** The fields of `-o json`. */
 export function doctorData(report: DoctorReport) {
-  const { at, findings, peers, peersNotProbed } = report
+  const { at, findings, connections = [], peers, peersNotProbed } = report
   const { sign, sentence, next, lead } = diagnosisOf(report)
   // `finding` is the index of the finding that the verdict rests on.
   const verdict = { sign, sentence, next, finding: lead && findings.indexOf(lead) }
-  return { at, ...summaryOf(report), verdict, findings, peers, peersNotProbed }
+  return { at, ...summaryOf(report), verdict, findings, connections, peers, peersNotProbed }
 }
 
 /** In the order of the output. */
@@ -65,7 +69,8 @@ export function doctorText(report: DoctorReport, terminal: Terminal, verbose: bo
   })
   const opening = diagnosisText(diagnosis, terminal) + (verbose ? '' : leadText(diagnosis, terminal))
   const closing = problems.length === 0 ? '' : paragraph(closingLine(report), terminal)
-  return [opening, lines.join(''), peersText(report, terminal), closing].filter(Boolean).join('\n')
+  const connections = connectionsText(report.connections ?? [], terminal)
+  return [opening, connections, lines.join(''), peersText(report, terminal), closing].filter(Boolean).join('\n')
 }
 
 function diagnosisOf(report: DoctorReport): DoctorDiagnosis {

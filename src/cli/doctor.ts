@@ -21,6 +21,7 @@ import { readMovedStoreAddress } from '../setup/health/moved-store.ts'
 import { readHealthAsNode } from '../setup/health/read-health.ts'
 import { storePorts } from '../setup/store/layout.ts'
 import { readMemberPort } from '../setup/store-ports.ts'
+import { tryConnections } from '../tools/connections/try-connections.ts'
 import { writeBundle } from '../tools/doctor/bundle.ts'
 import { examine } from '../tools/doctor/checks/all.ts'
 import { isStoreAway, silentHosts } from '../tools/doctor/diagnosis.ts'
@@ -180,6 +181,7 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
       flags.subnetFile ?? flanneld?.subnetFile ?? labHost?.subnetFile ?? selected?.subnetFile ?? DEFAULT_SUBNET_FILE,
     cniDirectory,
     askEveryPeer: flags.peers,
+    tryConnections,
     preflight,
     readNextStart: (daemon) => readNextStart(flags, given, daemon),
     // Another user may not read the keys that the flags name.
@@ -194,6 +196,7 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
   const report: DoctorReport = {
     at: new Date(facts.now).toISOString(),
     findings: examine(facts, { preflight }).filter(({ check }) => !(flags.hostOnly && check === 'start')),
+    connections: facts.connections ?? [],
     peers: flags.peers ? (facts.peerMatrix?.rows ?? []) : null,
     // On a node of flanneld, each silent peer has a finding, which follows that of its cause.
     silentHosts: flanneld ? [] : silentHosts(facts),

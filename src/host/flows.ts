@@ -6,19 +6,21 @@ import {
   formatPrefix,
   type Prefix,
   parseIpPrefix,
+  parseIpAddress,
   parseIpv6,
   prefixBehind,
 } from '../../dataplane/index.ts'
 import type { IpFamily } from '../base/ip-family.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { ENCAPSULATIONS, type Encapsulation } from '../config/encapsulations.ts'
-import { DEFAULT_BRIDGE, podAddress } from '../config/subnet-addresses.ts'
 import { duplicateAddressFault } from './faults/devices.ts'
 import type { HostFault } from './faults/fault.ts'
 import { misroutingRemedy } from './faults/routes.ts'
+import { DEFAULT_BRIDGE, offsetAddress, podAddress } from '../config/subnet-addresses.ts'
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
 import { routingMark } from './firewall/verdict/verdict.ts'
 import type { LinkInfo } from './ip.ts'
+import { linkNamed } from './links.ts'
 import { type DescribedPacket, describePacket, type NeededPacket } from './packet.ts'
 import { type BridgedPod, bridgedPods, type ConfiguredBridge } from './pod-bridge.ts'
 import type { PolicyRule, RouteQuery } from './routes/policy-rules.ts'
@@ -30,6 +32,7 @@ import {
   queryWords,
   type RouteDecision,
 } from './routes/route-lookup.ts'
+import type { HostSnapshot } from './snapshot.ts'
 import { deviceSysctl } from './sysctl.ts'
 import { tunnelTransport } from './tunnel-transport.ts'
 
@@ -60,9 +63,9 @@ export interface HostFlows {
 }
 
 /** The ends of the kernel's default ip_local_port_range, from which VTEPs and pods take their source ports. */
-const LOCAL_PORTS = [32768, 60999] as const
+export const LOCAL_PORTS = [32768, 60999] as const
 /** A port of pods that rules have no reason to single out. */
-const POD_PORT = 7777
+export const POD_PORT = 7777
 
 export interface TunnelEnds {
   readonly family: IpFamily
@@ -171,6 +174,34 @@ export function podFlows(
   return [...flows, { ...flow, packet: ofHost, expected: hop }]
 }
 
+type BridgeSettings = Pick<HostSnapshot, 'links' | 'settings'>
+
+/** Returns whether br_netfilter shows the frames of a bridge to the firewall for IP. */
+export function filtersBridged(host: BridgeSettings, bridge: string | undefined, family: IpFamily): boolean {
+  const tables = family === 'ipv4' ? 'iptables' : 'ip6tables'
+  if (linkNamed(host, bridge)?.linkinfo?.info_data?.[`nf_call_${tables}`]) return true
+  return (host.settings.get(`net/bridge/bridge-nf-call-${tables}`) ?? '0') !== '0'
+}
+
+/** Returns the packets between two pods of this node that pass its firewall, for each pair of bridges. */
+export function localFlows(bridges: readonly LocalPods[], host: BridgeSettings): Flow[] {
+  return bridges.flatMap((from) =>
+    bridges.flatMap((to): Flow[] => {
+      if (from.pod === undefined || to.pod === undefined || from.family !== to.family) return []
+      if (from === to && !filtersBridged(host, from.bridge, from.family)) return []
+      const packet = fromPod(from, from === to ? secondPod(to.pod) : to.pod, to.bridge)
+      return variantsOf(packet).map((variant) => ({ kind: 'local', ...scopeOf(from), packet: variant }))
+    }),
+  )
+}
+
+/** The sample pod has the first or the last usable address of its range. Its neighbour lies towards the middle. */
+function secondPod(pod: string): string {
+  const address = parseIpAddress(pod)!
+  const isFirst = BigInt(address) % 8n === 2n
+  return formatAddress(offsetAddress(address, isFirst ? 1 : -1))
+}
+
 /** Returns the messages by which an IPv6 pod and its bridge find each other. Unlike ARP, they pass the firewall. */
 export function neighbourFlows({ family, subnet, bridge, pod }: LocalPods): Flow[] {
   if (family !== 'ipv6' || subnet === undefined || bridge === undefined) return []
@@ -192,11 +223,11 @@ export function neighbourFlows({ family, subnet, bridge, pod }: LocalPods): Flow
 }
 
 /** Addresses for documentation (RFC 5737, RFC 3849) stand for the internet. */
-const OUTSIDE = { ipv4: '203.0.113.77', ipv6: '2001:db8:ffff::77' } as const
+export const OUTSIDE_ADDRESSES = { ipv4: '203.0.113.77', ipv6: '2001:db8:ffff::77' } as const
 
 /** Returns a connection of a pod to the internet, which leaves by `device`. */
 export function outsideFlow(pods: LocalPods, device: string): Flow {
-  const packet = { ...fromPod(pods, OUTSIDE[pods.family], device), destinationPort: 443 }
+  const packet = { ...fromPod(pods, OUTSIDE_ADDRESSES[pods.family], device), destinationPort: 443 }
   return { kind: 'outside', ...scopeOf(pods), packet }
 }
 
@@ -254,7 +285,8 @@ export function flowsBetween(packet: DescribedPacket, network: string): Flow[] {
     hasSamplePorts: true,
   } as const
   const variants = [packet, ...variantsOf(first), ...variantsOf(reversed(first))]
-  return variants.map((variant) => ({ kind: 'pods', network, packet: variant }))
+  const kind = packet.inputDevice === packet.outputDevice ? 'local' : 'pods'
+  return variants.map((variant) => ({ kind, network, packet: variant }))
 }
 
 /** Returns a first packet and a reply of each protocol, all in the direction of the packet. */
@@ -271,7 +303,7 @@ function variantsOf(packet: DescribedPacket): DescribedPacket[] {
 }
 
 /** Returns the packet that the receiver would send in the opposite direction, to the same port. */
-function reversed(packet: DescribedPacket): DescribedPacket {
+export function reversed(packet: DescribedPacket): DescribedPacket {
   const { source, destination, inputDevice, outputDevice } = packet
   const direction = ({ input: 'output', forward: 'forward', output: 'input' } as const)[packet.direction]
   return {

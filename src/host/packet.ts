@@ -47,8 +47,10 @@ export interface NeededPacket {
   /**
    * `outside`: from a pod to an address outside the pod network. `neighbours`: between a pod and its bridge.
    * `store`: from another host to the etcd of this one. `dns`: from a pod to the name server on its bridge.
+   * `local`: between two pods of this node. `service`: between a pod and an endpoint of a Service. `published`: between
+   * another machine and a pod, through a port of this host.
    */
-  readonly kind: 'tunnel' | 'pods' | 'outside' | 'neighbours' | 'store' | 'dns'
+  readonly kind: 'tunnel' | 'pods' | 'outside' | 'neighbours' | 'store' | 'dns' | 'local' | 'service' | 'published'
   /** True if the pods have no bridge yet, so that the packet has the usual name of one, which no remedy may print. */
   readonly isBridgeAssumed?: boolean
   /** Public address of the peer; absent where the flow stands for any peer. */

@@ -17,6 +17,7 @@ const ROWS: readonly (readonly [debianPackage: string, neededBy: string, names: 
   ['iputils-ping', 'the probes of peers in doctor, ping and join', 'ping'],
   ['iptables', 'firewall rules', 'iptables iptables-restore iptables-save ip6tables ip6tables-restore ip6tables-save'],
   ['iptables', 'the image', 'iptables-legacy-save'],
+  ['iptables', 'the check of filters in a pod, without nft', 'iptables-nft-save ip6tables-nft-save'],
   ['nftables', 'firewall rules without iptables, and podman-network', 'nft'],
   ['ethtool', 'the check of offloads, and the lab', 'ethtool'],
   ['conntrack', 'trace through NAT', 'conntrack'],

@@ -1,10 +1,9 @@
 // Probes many flows to a host with TCP connection attempts. All pings between two addresses are one flow, whereas each
 // connection has its own source port. The host refuses each with a reset, whose rate Linux does not limit.
-import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 import { familyOf, type IpFamily } from '../base/ip-family.ts'
-import { orNull } from '../base/or-null.ts'
+import { readKernelCounters } from './kernel-counters.ts'
 
 export interface TcpProbeOptions {
   readonly count: number
@@ -13,7 +12,7 @@ export interface TcpProbeOptions {
 }
 
 /** The discard service (RFC 863), which is closed on nearly all hosts. No data is sent. */
-const PORT = 9
+export const DISCARD_PORT = 9
 /** The kernel repeats a SYN after one second, which would hide its loss. */
 const WAIT_MS = 900
 /** Keeps the probes in order although they take different queues. */
@@ -42,7 +41,7 @@ export async function probeTcp(address: string, { count, source }: TcpProbeOptio
 type Attempt = 'response' | 'timeout' | 'error'
 
 async function attemptConnection(host: string, source: string | undefined): Promise<Attempt> {
-  const socket = connect({ host, port: PORT, ...(source !== undefined && { localAddress: source }) })
+  const socket = connect({ host, port: DISCARD_PORT, ...(source !== undefined && { localAddress: source }) })
   const result = await new Promise<Attempt>((resolve) => {
     socket.on('connect', () => resolve('response'))
     socket.on('error', ({ code }: NodeJS.ErrnoException) => resolve(code === 'ECONNREFUSED' ? 'response' : 'error'))
@@ -58,9 +57,5 @@ async function attemptConnection(host: string, source: string | undefined): Prom
 
 /** Returns how many "destination unreachable" messages this host has received; 0 if the counter cannot be read. */
 function receivedUnreachables(family: IpFamily): number {
-  const text = orNull(() => readFileSync(family === 'ipv4' ? '/proc/net/snmp' : '/proc/net/snmp6', 'latin1')) ?? ''
-  if (family === 'ipv6') return Number(/^Icmp6InDestUnreachs\s+(\d+)/m.exec(text)?.[1] ?? 0)
-  const lines = text.split('\n').filter((line) => line.startsWith('Icmp: '))
-  const [names = [], values = []] = lines.map((line) => line.split(' '))
-  return Number(values[names.indexOf('InDestUnreachs')] ?? 0)
+  return readKernelCounters().get(family === 'ipv4' ? 'IcmpInDestUnreachs' : 'Icmp6InDestUnreachs') ?? 0
 }

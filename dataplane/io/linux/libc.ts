@@ -59,6 +59,7 @@ const calls = {
   recvmmsg: declare('int syscall(long, long, uintptr_t, long, long, uintptr_t)'),
   sendto: declare('long sendto(int, void *, size_t, int, void *, unsigned int)'),
   recvfrom: declare('long recvfrom(int, void *, size_t, int, void *, void *)'),
+  setns: declare('int setns(int, int)'),
   prctl: declare('int prctl(int, const char *)'),
   schedSetscheduler: declare('int syscall(long, long, long, void *)'),
   schedYield: declare('int sched_yield()'),
@@ -129,6 +130,11 @@ export function setThreadName(name: string): number {
 export function schedSetscheduler(policy: number, priority: number): number {
   const parameters = new Uint8Array(Int32Array.of(priority).buffer)
   return orErrno(calls.schedSetscheduler(SYS.schedSetscheduler, 0, policy, parameters))
+}
+
+/** Moves the calling thread into a namespace. */
+export function setns(fd: number, type: number): number {
+  return orErrno(calls.setns(fd, type))
 }
 
 export function schedYield(): number {

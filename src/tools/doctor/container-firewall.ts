@@ -1,9 +1,7 @@
 // The part of doctor that `attach`, `podman-network` and `docker-network` run: only then is the bridge of their containers known.
-import { readConfiguredBridges } from '../../host/configured-bridges.ts'
 import { readMisplacedBridges, zoneConflict } from '../../host/firewall/remedy/docker-zone.ts'
-import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
-import { dnsFlows, outsideFlow } from '../../host/flows.ts'
-import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
+import { dnsFlows, localFlows, outsideFlow } from '../../host/flows.ts'
+import { readHost } from '../../host/snapshot.ts'
 import { carriedNetworks } from './family.ts'
 import { error, type Finding } from './finding.ts'
 import { defaultDeviceIn, flowsAlong, flowsOfAnyPeer, judgedPaths, localPods } from './node-flows.ts'
@@ -22,18 +20,18 @@ export async function findContainerObstacles(stateDirectory: string, ipMasq: boo
   const view = await askNodeView(stateDirectory)
   const node = view.status?.node
   if (!view.alive || node == null) return []
-  const [ruleset, links] = await Promise.all([readRuleset(), showJson<LinkInfo>('ip', ['address', 'show'])])
-  const configured = readConfiguredBridges()
+  const host = await readHost(['ruleset', 'links', 'routes', 'settings', 'configuredBridges'])
+  const { ruleset, links, routes, configuredBridges: configured } = host
+  const bridges = localPods(view, links, configured)
   const paths = judgedPaths(view).slice(0, MAX_PATHS)
   const flows = [
     ...flowsOfAnyPeer(view, links, configured),
     ...flowsAlong(paths, view, links, configured).filter(({ kind }) => kind === 'pods'),
+    ...localFlows(bridges, host),
   ]
-  for (const pods of localPods(view, links, configured)) {
+  for (const pods of bridges) {
     flows.push(...dnsFlows(pods))
-    if (!ipMasq) continue
-    const routes = await showJson<RouteInfo>('ip', [pods.family === 'ipv4' ? '-4' : '-6', 'route', 'show', 'default'])
-    flows.push(outsideFlow(pods, defaultDeviceIn(routes) ?? node.underlayInterface))
+    if (ipMasq) flows.push(outsideFlow(pods, defaultDeviceIn(routes[pods.family]) ?? node.underlayInterface))
   }
   // The remedies cover the whole pod network, so the findings count no peers.
   const forAnyPeer = flows.map((flow) => ({ ...flow, peer: undefined }))

@@ -21,12 +21,11 @@ export function isStoreAway({ view }: Facts): boolean {
   return view.status?.store.reachable === false
 }
 
-/** By check, for errors whose message quotes a rule or a route, and is therefore no first sentence. */
+/** By check, for errors whose message is too technical for a first sentence. */
 const PLAIN_ERRORS: Readonly<Record<string, string>> = {
-  'firewall-port': 'A firewall rule on this host drops the packets of the tunnel.',
-  'forward-policy': 'A firewall rule on this host drops packets of pods.',
-  'route-lookup': 'The routes of this host send packets of the overlay the wrong way.',
-  'large-packets': 'Small packets reach the other hosts, but large ones are lost.',
+  'firewall-port': 'A firewall rule on this host drops the packets of the tunnel',
+  'forward-policy': 'A firewall rule on this host drops packets of pods',
+  'large-packets': 'Small packets reach the other hosts, but large ones are lost',
 }
 
 /** Checks that report the silence of a peer, and not its cause. */
@@ -55,9 +54,12 @@ export function diagnoseHost(
 }
 
 function diagnoseFinding(lead: ReportedFinding): DoctorDiagnosis {
-  const { severity, check, message, remedy: next } = lead
+  const { severity, check, message, rule, remedy: next } = lead
   const plain = severity === 'error' ? PLAIN_ERRORS[check] : undefined
-  if (plain !== undefined) return { sign: 'bad', sentence: plain, next, lead, quotesLead: false }
+  if (plain !== undefined) {
+    const sentence = rule === undefined ? `${plain}.` : `${plain}: ${rule}.`
+    return { sign: 'bad', sentence, next, lead, quotesLead: false }
+  }
   const quoted = { next, lead, quotesLead: true }
   if (severity === 'error') return { sign: 'bad', sentence: `Something is wrong: ${message}`, ...quoted }
   if (severity === 'unseen') return { sign: '?', sentence: `Not checked: ${message}`, ...quoted }
@@ -74,5 +76,5 @@ function diagnoseSilence(problems: readonly ReportedFinding[], silent: readonly 
     return { sign: 'bad', sentence: effect, next, lead: null, quotesLead: false }
   }
   const found = diagnoseFinding(cause)
-  return { ...found, sentence: `${effect} ${found.sentence}` }
+  return { ...found, sentence: `${found.sentence.replace(/\.$/, '')}. ${effect}` }
 }

@@ -23,15 +23,15 @@ const BLINDING_CHECK = 'network-namespace'
 
 /**
  * Sets `explainedBy` where one of a finding's `causes` has found an error. An explained warning becomes a note. An
- * explained error stays one: it may outlast its cause.
+ * explained error stays one, because it may outlast its cause, unless it is marked as a mere effect.
  */
 export function explain(findings: readonly ReportedFinding[]): ReportedFinding[] {
   const failed = new Set(findings.filter(({ severity }) => severity === 'error').map(({ check }) => check))
-  return findings.map(({ causes = [], ...finding }) => {
+  return findings.map(({ causes = [], isEffect, ...finding }) => {
     const { severity } = finding
     if (severity === 'ok' || severity === 'note') return finding
     const explainedBy = (severity === 'unseen' ? [BLINDING_CHECK] : causes).find((check) => failed.has(check))
     if (explainedBy === undefined) return finding
-    return { ...finding, severity: severity === 'warning' ? 'note' : severity, explainedBy }
+    return { ...finding, severity: severity === 'warning' || isEffect ? 'note' : severity, explainedBy }
   })
 }

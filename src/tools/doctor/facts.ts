@@ -11,6 +11,7 @@ import type { ProgramFault } from '../../host/program-faults.ts'
 import type { PartlyReadHost } from '../../host/snapshot.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
 import type { StoreHealth } from '../../model/status/store-health.ts'
+import type { ConnectionRow } from './connection.ts'
 import type { Finding } from './finding.ts'
 import { tunnelPorts } from './known-backend.ts'
 import type { NodeView } from './node-view.ts'
@@ -119,6 +120,8 @@ export interface Facts extends PartlyReadHost {
   readonly largePackets: Reading<readonly LargePacketProbe[]> | null
   /** The probes from a pod's address along direct routes to the same peers; absent if none were sent. */
   readonly podSources?: readonly PodSourceProbe[]
+  /** The usual paths of pods; absent or `null` if they were not tried. */
+  readonly connections?: readonly ConnectionRow[] | null
   /** The answers of all peers; `null` when they were not probed. */
   readonly peerMatrix: { readonly rows: readonly MatrixRow[]; readonly local: PathOrigin } | null
   /** The steps of `ping` that did not pass; absent when the peers were not probed. */

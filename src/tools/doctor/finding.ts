@@ -27,6 +27,10 @@ export interface Finding {
   readonly place?: HopPlace | undefined
   /** Checks whose errors explain this finding; explain.ts replaces them by `explainedBy`. */
   readonly causes?: readonly string[]
+  /** Present if the error of one of those checks says it all, so that this finding becomes a note. */
+  readonly isEffect?: true
+  /** The firewall rule at fault, as the message names it. */
+  readonly rule?: string
 }
 
 /** A finding with the name of its check. */

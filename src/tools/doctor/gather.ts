@@ -26,6 +26,7 @@ import { readSubnetText } from '../../model/state/subnet-file.ts'
 import { droppedPackets } from '../../model/status/drop-counts.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
 import { silentPeers } from './answering-peers.ts'
+import type { ConnectionRow } from './connection.ts'
 import type { CniConfig, Facts, ManagedDevice, ModuleSupport, PortSocket, Reading } from './facts.ts'
 import { pingNodeAddresses } from './node-addresses.ts'
 import { FLOW_PARTS, routeHostFlows } from './node-flows.ts'
@@ -51,6 +52,8 @@ interface GatherOptions {
   readonly askEveryPeer: boolean
   /** True if the host is judged for the next start: no packet is sent, and the status of an ended daemon is ignored. */
   readonly preflight?: boolean
+  /** Tries the usual paths of a running node. The caller passes it, because it uses `why`, which builds on this folder. */
+  readonly tryConnections?: (view: NodeView, host: PartlyReadHost) => Promise<ConnectionRow[]>
   readonly storePorts?: Facts['storePorts']
   /** The environment file of the unit; absent where no unit starts the daemon. */
   readonly optionsFile?: string | undefined
@@ -101,6 +104,8 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   const readFor = readerFor(failures)
   const probesAll = options.askEveryPeer && !inOtherNamespace
   // After the counters were read: otherwise these packets would count as traffic of pods.
+  const tryConnections = view.alive && !options.preflight && !host.unread.links ? options.tryConnections : undefined
+  const connections = readFor('connections', 'connections', async () => tryConnections?.(view, host) ?? null)
   const largePackets = probesSomePeers ? await readHere(() => askForLargePackets(view)) : null
   const start = (await readFor('start', 'the next start', async () => options.readNextStart?.(pid))) ?? undefined
   const facts: Facts = {
@@ -141,6 +146,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     reservations: await attemptRead(async () => readReservations(options.cniDirectory)),
     ...(options.storePorts && { storePorts: options.storePorts }),
     optionsFile: await readUnitOptions(options, view, pid),
+    connections: await connections,
     failures,
   }
   const pingSilent = () => pingNodeAddresses(silentPeers(facts))

@@ -3,7 +3,7 @@
 import { shellCommand } from '../../base/shell-command.ts'
 import { pluralize } from '../../base/text.ts'
 import { findObstacles, type Obstacle } from '../../host/firewall/remedy/obstacles.ts'
-import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
+import { describeRule, type HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
 import { type Flow, misroutingOf } from '../../host/flows.ts'
 import { error, type Finding, note, unreadable, warning } from './finding.ts'
 
@@ -19,8 +19,8 @@ export function firewallObstacles(flows: readonly Flow[], ruleset: HostRuleset):
   )
 }
 
-function findingOf({ kind, cause, command, advice, flows: [flow] }: Obstacle): Finding {
-  if (kind === 'fault') return error(cause, command ?? advice)
+function findingOf({ kind, cause, command, advice, rule, flows: [flow] }: Obstacle): Finding {
+  if (kind === 'fault') return { ...error(cause, command ?? advice), ...(rule && { rule: describeRule(rule) }) }
   if (kind === 'intended') return note(cause, advice)
   if (kind === 'unread') return unreadable(`firewall: ${cause}`)
   const client = flow!.kind === 'store' ? 'another host' : 'a pod'
@@ -65,11 +65,11 @@ export function onePerCause(
     if (key === undefined || finding === undefined) continue
     const first = causes.get(key) ?? { finding, family: flow.packet.family, peers: new Set() }
     // A peer has an address in each family, and counts once.
-    if (first.family === flow.packet.family) first.peers.add(flow.peer)
+    if (first.family === flow.packet.family && flow.kind !== 'local') first.peers.add(flow.peer)
     causes.set(key, first)
   }
   const findings = [...causes.values()].map(({ finding, peers }) => {
-    if (peers.size === 1 || finding.remedy === null) return finding
+    if (peers.size <= 1 || finding.remedy === null) return finding
     return { ...finding, message: `${finding.message}; the same for ${pluralize(peers.size - 1, 'other peer')}` }
   })
   return findings.sort((a, b) => Number(b.severity === 'error') - Number(a.severity === 'error'))

@@ -39,6 +39,10 @@ test('the table of firewalld gets a rich rule for the peer, and a zone with a po
     [`firewall-cmd ${rule}`, `firewall-cmd --permanent ${rule}`],
     [
       'firewall-cmd --permanent --quiet --new-zone=flannel || true',
+      ...['service', 'port', 'source-port', 'protocol'].map(
+        (kind) => `firewall-cmd --list-${kind}s | xargs -rn1 firewall-cmd --permanent --zone=flannel --add-${kind}`,
+      ),
+      "firewall-cmd --list-rich-rules | grep . | xargs -rn1 -d '\\n' firewall-cmd --permanent --zone=flannel --add-rich-rule",
       'firewall-cmd --permanent --zone=flannel --add-interface=flannel+ --add-interface=cni0',
       'firewall-cmd --permanent --quiet --new-policy=flannel-pods || true',
       'firewall-cmd --permanent --policy=flannel-pods --add-ingress-zone=flannel',

@@ -68,6 +68,9 @@ describe('doctor', () => {
     const { exitCode, report, failed } = await askDoctor(lab(), 'host1', '--peers', '--strict')
     expect(failed).toEqual([])
     expect(report).toMatchObject({ version: 1, healthy: true })
+    expect(report.connections).toMatchObject(
+      ['gateway', 'peer', 'peer', 'host', 'peer', 'peer'].map((path) => ({ path, result: 'works' })),
+    )
     expect(report.peers).toHaveLength(2)
     for (const row of report.peers) expect(row).toMatchObject({ refused: false, whole: true, fragmented: true })
     expect(exitCode).toBe(0)
@@ -91,7 +94,8 @@ describe('doctor', () => {
       nft 'add chain inet test in { type filter hook input priority 0; }; add rule inet test in udp dport 8472 counter drop'`)
     // The overlay follows the MTU, the bridge of the pods does not.
     await eventually(() => expect(statusOf(lab(), 'host1').node?.mtu).toBe(1350))
-    const state = () => shell('ip address; ip route; ip neigh | wc -l; nft -s list ruleset; sysctl net.ipv4.conf')
+    const state = () =>
+      shell('ip address; ip route; ip neigh show nud permanent; nft -s list ruleset; sysctl net.ipv4.conf')
     const before = await state()
     const { exitCode, failed } = await askDoctor(lab(), 'host1')
     expect(failed).toEqual(['mtu', 'firewall-port', 'network-route', 'ip-forward', 'forward-policy'])

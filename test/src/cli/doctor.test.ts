@@ -98,7 +98,7 @@ describe("doctor's report", () => {
         .split('\n')
         .slice(0, 5),
     ).toEqual([
-      "✗ a, b and 3 other hosts do not answer this host's probes. A firewall rule on this host drops the packets of the tunnel.",
+      "✗ A firewall rule on this host drops the packets of the tunnel. a, b and 3 other hosts do not answer this host's probes.",
       'next: nft insert rule',
       'found: UDP 8472 is dropped by nft inet t c',
       'docs/troubleshooting/doctor.md#doctor-firewall-port',
@@ -150,6 +150,7 @@ describe("doctor's report", () => {
     expect(JSON.parse(resultText('json', doctorData(report([GOOD, BAD]))))).toEqual({
       version: 1,
       at: '2026-03-01T12:00:00.000Z',
+      connections: [],
       healthy: false,
       errors: 1,
       warnings: 0,

@@ -218,6 +218,8 @@ export async function tryManager(
   await onBoth(async (host, peer) => {
     await host.machine.run(`systemctl is-active ${name}`)
     if (manager.isFirewall) await expectClosedService(host, peer)
-    await expect.poll(() => host.machine.run('flannelette doctor --strict'), HOST_POLL).toContain('nothing wrong found')
+    await expect
+      .poll(() => host.machine.run('flannelette doctor --strict'), HOST_POLL)
+      .toMatch(/nothing wrong found.*\npod on \S+ +gateway\b[^\n]* works/s)
   })
 }

@@ -47,7 +47,7 @@ export function isNftLiteral({ table, chain }: ChainName): boolean {
 
 function isDistinct({ kind, protocol, sources }: Passage, hook: string): boolean {
   if (protocol !== undefined || kind === 'neighbours' || hook === 'forward') return true
-  return kind === 'pods' && sources.length > 0 && !WITHOUT_INPUT_DEVICE.includes(hook)
+  return (kind === 'pods' || kind === 'local') && sources.length > 0 && !WITHOUT_INPUT_DEVICE.includes(hook)
 }
 
 /** The kernel allows names that the firewall programs read as a wildcard or as the end of a string. */
@@ -79,6 +79,7 @@ function iptablesRule(passage: Passage, { name, hook, rules, index }: RulePositi
     ...option('-d', destinations.join()),
     ...(protocolMatch(passage)?.iptables ?? []),
     ...(isReply ? ['-m', 'conntrack', '--ctstate', 'RELATED,ESTABLISHED'] : []),
+    ...(passage.isTranslated ? ['-m', 'conntrack', '--ctstate', 'DNAT'] : []),
     ...matches,
     ...['-j', 'ACCEPT'],
   ]
@@ -110,6 +111,7 @@ function nftCommand(passage: Passage, { name, hook, rules, index }: RulePosition
     ...(match === null ? [] : [match.nft]),
     ...(passage.kind === 'neighbours' ? [`icmpv6 type { ${Object.keys(NEIGHBOUR_TYPES).join(', ')} }`] : []),
     ...(isReply ? ['ct state established,related'] : []),
+    ...(passage.isTranslated ? ['ct status dnat'] : []),
     'accept',
   ]
   const command = words.join(' ')

@@ -18,14 +18,26 @@ export function firewalldCommands(
   hasPodmanRules = false,
 ): string[] | null {
   if (passages.some(({ direction }) => direction === 'output')) return null
-  if (passages.every(({ kind }) => kind === 'tunnel' || kind === 'store')) return portCommands(passages, rule)
+  if (passages.every(({ kind, direction }) => direction === 'input' && kind !== 'dns'))
+    return portCommands(passages, rule)
   const requests = passages.filter(({ isReply }) => !isReply)
   if (requests.some(({ sources }) => sources.length === 0)) return null
   const bridges = [...new Set(requests.flatMap(bridgesOf))].sort()
-  const commands = podZoneCommands(bridges, sourcesOf(requests), sourcesOf(requests.filter(isRouted)))
+  const [creation, ...settings] = podZoneCommands(bridges, sourcesOf(requests), sourcesOf(requests.filter(isRouted)))
+  const commands = [creation!, ...copyDefaultZone(), ...settings]
   // The reload of firewalld 1 also removes the rules of published ports, and only Docker restores its own.
   if (hasPodmanRules || bridges.some(isPodmanBridge)) commands.push('podman network reload --all')
   return commands
+}
+
+/** The devices leave the default zone, whose open ports pods may use, such as those of the kubelet and the API server. */
+function copyDefaultZone(): string[] {
+  return ['service', 'port', 'source-port', 'protocol', 'rich-rule'].map((setting) => {
+    // A rich rule takes a whole line. An empty list is an empty line.
+    const split = setting === 'rich-rule' ? "grep . | xargs -rn1 -d '\\n'" : 'xargs -rn1'
+    const list = shellCommand('firewall-cmd', `--list-${setting}s`)
+    return [list, '|', split, permanent(`--zone=${POD_ZONE}`, `--add-${setting}`)].join(' ')
+  })
 }
 
 function portCommands(passages: readonly Passage[], rule: RuleName): string[] {
@@ -54,8 +66,8 @@ function zoneOption({ chain, text }: RuleName): string[] {
 }
 
 /**
- * Allows all that pods need, whichever passage is closed. A bridge loses what its previous zone allowed, and the reload
- * ends the exception that Podman has made for its running containers.
+ * Allows all that pods need, whichever passage is closed. The first command creates the zone. The reload ends the
+ * exception that Podman has made for its running containers.
  * @param routedNetworks those of the pod networks that have direct routes
  */
 export function podZoneCommands(

@@ -28,8 +28,8 @@ export function openingCommands(owner: Owner | undefined, blockage: Blockage): s
   if (owner?.name === 'Docker') return dockerCommands(blockage)
   const commandsOf = MANAGERS[owner?.name ?? '']
   if (commandsOf === undefined) return acceptCommands(passages, position)
-  // The settings of a manager would open more than two types of ICMPv6, or differ between its versions.
-  if (passages.some(({ kind }) => kind === 'neighbours')) return null
+  // The settings of a manager would open more than these packets, or differ between its versions.
+  if (passages.some(({ kind }) => kind === 'neighbours' || kind === 'published')) return null
   const isFilter = position.type === 'filter' && passages.every(({ direction }) => direction === position.hook)
   return isFilter && passages.every(hasLiteralDevices) ? commandsOf(blockage) : null
 }
@@ -90,7 +90,7 @@ function dockerCommands({ passages, rule, position, packet }: Blockage): string[
 export function settingOf(owner: Owner | undefined, blockage: Blockage): string | null {
   const { passages, rule, packet } = blockage
   if (owner?.name === 'firewalld' && packet.direction === 'forward' && firewalldCommands(passages, rule) !== null) {
-    return 'in a separate zone, pods reach only those services of this host that the zone allows'
+    return 'the remedy gives pods a separate zone with the open ports of the default zone, and reloads firewalld'
   }
   if (owner?.name !== 'Docker') return null
   if (guardedContainer(rule) !== null) {

@@ -27,6 +27,8 @@ export interface Obstacle {
   readonly kind: (typeof KINDS)[number]
   /** What happens to the first of the flows, as a clause. */
   readonly cause: string
+  /** Absent if the rules could not be read. */
+  readonly rule?: RuleName
   /** A line for a shell that lets these flows pass, and nothing else; `null` if there is none. */
   readonly command: string | null
   /** What to do without a command; empty if the cause says it. */
@@ -68,7 +70,7 @@ function toGuardedContainers(flows: readonly NeededPacket[], { chains }: HostRul
   return flows.flatMap((flow) => {
     const { family, outputDevice } = flow.packet
     const container = containers.find(({ address, bridge }) => bridge === outputDevice && familyOf(address) === family)
-    return flow.kind === 'pods' && container
+    return (flow.kind === 'pods' || flow.kind === 'local') && container
       ? { ...flow, packet: { ...flow.packet, destination: container.address } }
       : []
   })
@@ -92,6 +94,11 @@ interface Opening {
 /** Returns whether the flow is one between hosts. The node needs exactly its addresses and its port. */
 function isBetweenHosts({ kind }: NeededPacket): boolean {
   return kind === 'tunnel' || kind === 'store'
+}
+
+/** Returns whether the flow is needed for one translated port, so that similar packets say nothing about it. */
+function isToOnePort({ kind }: NeededPacket): boolean {
+  return kind === 'service' || kind === 'published'
 }
 
 /** The rule for a tunnel names the peers; the rule for pods covers the whole network. */
@@ -149,6 +156,7 @@ class Search {
     const owner = ownerOf(rule, chain)
     const isSelective = () =>
       !isBetweenHosts(flow) &&
+      !isToOnePort(flow) &&
       rule.position !== null &&
       guardedContainer(rule) === null &&
       similarPackets(flow.packet).every((packet) => !mayStop(rule, ruleset, packet, skipped))
@@ -156,11 +164,10 @@ class Search {
     if (explanation === null && chain !== undefined)
       return this.#open(flow, { chain, owner, verdict, rule, index: place!.index })
     const cause = causeOf(flow, verdict, owner)
-    this.#explain(
-      describeRule(rule),
-      flow,
-      explanation ?? { kind: kindOf(verdict), cause, advice: adviceOf(owner, flow) },
-    )
+    this.#explain(describeRule(rule), flow, {
+      rule,
+      ...(explanation ?? { kind: kindOf(verdict), cause, advice: adviceOf(owner, flow) }),
+    })
     this.#skipped.set(flow, skipped.add(rule))
     return rule.position !== null
   }
@@ -206,7 +213,7 @@ function mayStop(
   return true
 }
 
-type Explanation = Pick<Obstacle, 'kind' | 'cause' | 'advice'>
+type Explanation = Pick<Obstacle, 'kind' | 'cause' | 'advice' | 'rule'>
 
 /** Returns `null` unless the rule drops on purpose, so that no remedy may accept its packets. */
 function explanationOf(
@@ -263,6 +270,9 @@ function adviceOf(owner: Owner | undefined, flow: NeededPacket): string {
     tunnel: `${tunnelTransport(packet, packet.destinationPort).name} between the nodes`,
     store: `TCP port ${packet.destinationPort} from the other hosts`,
     pods: `packets within ${network} between ${packet.inputDevice} and ${packet.outputDevice}`,
+    local: `packets within ${network} from ${packet.inputDevice} to ${packet.outputDevice}`,
+    service: `connections from ${network} to the endpoints of Services`,
+    published: 'connections to published ports',
     neighbours: `the ICMPv6 types 135 and 136 on ${packet.inputDevice ?? packet.outputDevice}`,
     dns: `UDP and TCP port ${packet.destinationPort} from ${packet.inputDevice} to ${packet.destination}`,
     outside: `connections from ${network} on ${packet.inputDevice} to ${packet.outputDevice}`,
@@ -280,6 +290,7 @@ function obstacleOf({ chain, owner, verdict, rule, index, flows: stopped }: Open
     kind: kindOf(verdict),
     cause: causeOf(first, verdict, owner),
     advice: adviceOf(owner, first),
+    rule,
     flows,
   }
   if (known.length === 0) return { ...obstacle, command: null }

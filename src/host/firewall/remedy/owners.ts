@@ -93,6 +93,16 @@ const OWNERS: readonly Owner[] = [
       'set "ipMasq": false in the CNI config and create the pods again; the daemon masquerades with --ip-masq',
   },
   {
+    name: 'Docker (icc=false)',
+    pattern:
+      /^filter (DOCKER-)?FORWARD -i (docker\S+|br-[\da-f]{12}) -o \2 -j DROP$|^ip6? docker-bridges .* drop comment "ICC"/,
+    purpose: {
+      meaning: 'keeps the containers of a network apart',
+      advice: 'if these packets should pass, create that network with com.docker.network.bridge.enable_icc=true',
+      isPolicy: true,
+    },
+  },
+  {
     name: 'Docker',
     // DOCKER-USER holds the rules of the operator.
     pattern:

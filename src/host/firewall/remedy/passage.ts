@@ -2,6 +2,7 @@
 import type { IpFamily } from '../../../base/ip-family.ts'
 import type { NeededPacket } from '../../packet.ts'
 import { admittedHosts } from './admitted-hosts.ts'
+import { covers } from '../../routes/policy-rules.ts'
 
 /** Packets in one direction. A field that is absent or empty allows every value. */
 export interface Passage {
@@ -13,19 +14,22 @@ export interface Passage {
   /** Addresses or prefixes, text form. */
   readonly sources: readonly string[]
   readonly destinations: readonly string[]
-  /** Present for a tunnel, the store and DNS. */
+  /** Present for a tunnel, the store, DNS and a Service. */
   readonly protocol?: NeededPacket['packet']['protocol']
   /** The destination port of that protocol, if it has ports. */
   readonly port?: number | undefined
   /** True for only the packets of connections that exist. */
   readonly isReply?: true
+  /** True for only the connections whose destination this host has translated. */
+  readonly isTranslated?: true
 }
 
 /** Returns a text that is equal for flows that take the same passage. */
 export function passageKey({ kind, packet }: NeededPacket): string {
   const { family, direction, inputDevice, outputDevice, protocol } = packet
   const devices = [direction !== 'output' && inputDevice, direction !== 'input' && outputDevice]
-  return [kind, family, direction, ...devices, kind === 'dns' && protocol].join(' ')
+  const isForOnePort = kind === 'dns' || kind === 'service'
+  return [kind, family, direction, ...devices, isForOnePort && `${protocol} ${packet.state}`].join(' ')
 }
 
 export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
@@ -46,7 +50,19 @@ export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
     }
     if (kind === 'neighbours') return [{ ...path, sources: [], destinations: [] }]
     const pods = network === undefined ? [] : [network]
-    if (kind === 'pods') return [{ ...path, sources: pods, destinations: pods }]
+    if (kind === 'pods' || kind === 'local') return [{ ...path, sources: pods, destinations: pods }]
+    const isReply = packet.state === 'established'
+    if (kind === 'published') {
+      const ends = isReply ? { sources: pods, destinations: [] } : { sources: [], destinations: pods }
+      return [{ ...path, ...ends, isTranslated: true }]
+    }
+    if (kind === 'service') {
+      if (isReply) return [{ ...path, sources: [], destinations: pods, isReply }]
+      // An endpoint that is a pod gets another address when it is replaced.
+      const endpoints = same.map((flow) => flow.packet.destination!)
+      const destinations = [...new Set(endpoints.map((address) => pods.find((all) => covers(all, address)) ?? address))]
+      return [{ ...path, sources: pods, destinations, protocol: packet.protocol, port: packet.destinationPort }]
+    }
     if (kind === 'dns') {
       const { destination, protocol, destinationPort: port } = packet
       return [{ ...path, sources: pods, destinations: [destination!], protocol, port }]

@@ -152,6 +152,9 @@ const protocol: ParseTest = (name = '') => {
   return (fields) => fields.protocol === wanted
 }
 
+/** A described packet leaves by the device on which it has arrived only between two pods of one bridge. */
+const isBridged: Test = ({ inputDevice, outputDevice }) => Boolean(inputDevice) && inputDevice === outputDevice
+
 /** By flag, or by module and flag. */
 const TESTS: Readonly<Record<string, ParseTest>> = {
   '-s': prefix('source'),
@@ -186,7 +189,7 @@ const TESTS: Readonly<Record<string, ParseTest>> = {
   'addrtype --src-type': addressType('sourceType'),
   'addrtype --dst-type': addressType('destinationType'),
   'pkttype --pkt-type': (type) => () => type === 'unicast',
-  'physdev --physdev-is-bridged': () => () => false,
+  'physdev --physdev-is-bridged': () => isBridged,
 }
 
 // Targets.

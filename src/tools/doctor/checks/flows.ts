@@ -8,6 +8,7 @@ import {
   dnsFlows,
   type Flow,
   type LocalPods,
+  localFlows,
   MOST_JUDGED_PEERS,
   neighbourFlows,
   networkOfAddress,
@@ -73,7 +74,8 @@ export function forwardPolicy(facts: Facts): Finding[] {
     return [note('the firewall is checked for pods once they have a bridge')]
   return judgeFirewall(facts, 'the firewall forwards TCP, UDP and ICMP between pods', (present) => {
     const ruleset = withRulesToCome(present, facts)
-    return [...firewallObstacles(flows, ruleset), ...neighbourObstacles(facts, ruleset)]
+    const local = localFlows(podsOf(facts), facts)
+    return [...firewallObstacles([...flows, ...local], ruleset), ...neighbourObstacles(facts, ruleset)]
   })
 }
 

@@ -20,6 +20,7 @@ import { type Check, type CniConfig, type Facts, overlayNames } from '../facts.t
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../finding.ts'
 import { bridgePorts } from './bridge-ports.ts'
+import { connectionFindings } from './connections.ts'
 import { podsDns, podsMasqueraded, podsOutside } from './flows.ts'
 import { ownSubnets } from './pod-bridges.ts'
 import { podReservations } from './reservations.ts'
@@ -35,6 +36,7 @@ export const POD_CHECKS: readonly Check[] = [
   { id: 'pods-masqueraded', judge: podsMasqueraded },
   { id: 'pods-outside', judge: podsOutside },
   { id: 'pods-dns', judge: podsDns },
+  { id: 'connections', judge: connectionFindings },
 ]
 
 interface InterfaceAddress {

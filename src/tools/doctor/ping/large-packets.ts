@@ -38,7 +38,7 @@ export function probeLargePackets(view: NodeView, local: PathOrigin, probes: Pro
 /** Peers from which packets were received recently first, silent ones last: they may answer again. */
 const ORDER = ['active', 'receiving', 'sending', null, 'idle', 'no-answer', 'never-answered'] as const
 
-function peersToAsk(peers: readonly PeerView[]): PeerView[] {
+export function peersToAsk(peers: readonly PeerView[]): PeerView[] {
   const inOrder = ORDER.flatMap((state) => peers.filter((peer) => (peer.state ?? null) === state))
   return inOrder.slice(0, PEERS_ASKED)
 }

@@ -37,6 +37,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
     'docker-zone',
     'pods-outside',
     'pods-dns',
+    'connections',
     'peer-matrix',
     'peer-steps',
   ])

@@ -1,0 +1,93 @@
+// Tries the usual paths of a node's pods, all at the same time, and returns the rows of doctor's table.
+import { inOneLine } from '../../base/errors.ts'
+import { deviceColumns } from '../../host/interface.ts'
+import { countersSince, type KernelCounters, readKernelCounters } from '../../host/kernel-counters.ts'
+import type { HostSnapshot } from '../../host/snapshot.ts'
+import type { ConnectionRow, ConnectionVerdict } from '../doctor/connection.ts'
+import type { NodeView } from '../doctor/node-view.ts'
+import { readFailureEvidence } from './evidence.ts'
+import { type PlannedConnection, planConnections, podsByBridge, type TestedNode } from './plan.ts'
+import { probeConnection } from './probe.ts'
+import { checkPublishedPorts } from './published-ports.ts'
+import { findServices } from './services.ts'
+import { failureVerdict, probedVerdict, type TriedConnection, untranslatedVerdict } from './verdict.ts'
+
+interface ProbedConnection {
+  readonly tried: TriedConnection
+  /** `null` for a failure that has no explanation yet. */
+  readonly verdict: ConnectionVerdict | null
+}
+
+/** One failing pod is a fault. One pod that connects proves the path, whatever a policy denies to the others. */
+const PRECEDENCE: readonly ConnectionRow['result'][] = ['fails', 'works', 'unknown', 'denied', 'not-checked']
+/** Failures of one row that are explained. Each takes several programs. */
+const MAX_EXPLAINED = 2
+const NEEDS_ROOT = 'it needs root on the host itself'
+
+export async function tryConnections(view: NodeView, host: HostSnapshot): Promise<ConnectionRow[]> {
+  const node: TestedNode = { ...host, view }
+  const bridges = podsByBridge(node)
+  const namespaces = bridges.flat().map(({ netns }) => netns)
+  const plan = planConnections(node, bridges, findServices(node.ruleset, namespaces))
+  const before = readKernelCounters()
+  const rows = plan.map(async (row) => {
+    const probed = await Promise.all(row.map((planned) => tryOne(node, planned)))
+    return summarize(node, probed, before)
+  })
+  return [
+    ...(bridges.length === 0 ? [withoutPods(node)] : []),
+    ...(await Promise.all(rows)),
+    ...checkPublishedPorts(node),
+  ]
+}
+
+async function tryOne(node: TestedNode, planned: PlannedConnection): Promise<ProbedConnection> {
+  const unsent = { ...planned, source: planned.client?.address ?? null, tcp: null }
+  const untranslated = untranslatedVerdict(node, planned)
+  if (untranslated !== null) return { tried: unsent, verdict: untranslated }
+  try {
+    const tried = { ...planned, ...(await probeConnection(planned)) }
+    const verdict = probedVerdict(node, tried)
+    if (verdict?.result === 'works' || !hasEnded(planned)) return { tried, verdict }
+    return { tried, verdict: { result: 'not-checked', reason: 'the pod has ended' } }
+  } catch (error) {
+    const isRefused = ['EPERM', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')
+    return { tried: unsent, verdict: { result: 'not-checked', reason: isRefused ? NEEDS_ROOT : inOneLine(error) } }
+  }
+}
+
+function hasEnded({ client, server }: PlannedConnection): boolean {
+  return [client, server].some((pod) => pod !== undefined && deviceColumns(pod.veth) === null)
+}
+
+async function summarize(node: TestedNode, probed: ProbedConnection[], before: KernelCounters): Promise<ConnectionRow> {
+  const decided = probed.flatMap(({ tried, verdict }) => (verdict === null ? [] : rowOf(tried, verdict)))
+  const failures = probed.filter(({ verdict }) => verdict === null).slice(0, MAX_EXPLAINED)
+  const explained = failures.map(async ({ tried }) => {
+    const counters = countersSince(before)
+    const evidence = await readFailureEvidence(node, tried)
+    return rowOf(tried, failureVerdict(node, tried, { ...evidence, counters }))
+  })
+  const rows = [...decided, ...(await Promise.all(explained))]
+  return rows.toSorted((a, b) => PRECEDENCE.indexOf(a.result) - PRECEDENCE.indexOf(b.result))[0]!
+}
+
+function rowOf(tried: TriedConnection, verdict: ConnectionVerdict): ConnectionRow {
+  const { path, bridge, client, to, source, destination } = tried
+  return {
+    path,
+    bridge,
+    from: client?.label ?? 'this host',
+    to,
+    source: client?.address ?? source,
+    destination,
+    ...verdict,
+  }
+}
+
+function withoutPods({ podPorts }: TestedNode): ConnectionRow {
+  const isHidden = podPorts.some(({ port, netns }) => port.master !== undefined && netns === undefined)
+  const reason = isHidden ? NEEDS_ROOT : "no pod on a bridge has an address in this node's subnet"
+  const ends = { from: 'pods', to: 'any destination', source: null, destination: null }
+  return { path: 'pod', bridge: null, ...ends, result: 'not-checked', reason }
+}

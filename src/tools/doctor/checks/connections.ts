@@ -1,0 +1,46 @@
+// Reports the usual paths that fail, unless another check has reported their fault.
+import { covers } from '../../../host/routes/policy-rules.ts'
+import { answersBy } from '../answering-peers.ts'
+import type { ConnectionRow } from '../connection.ts'
+import { PATH_CHECKS } from '../explain.ts'
+import type { Facts } from '../facts.ts'
+import { type Finding, note, ok } from '../finding.ts'
+
+/** Checks whose errors name a fault that stops connections. */
+const CAUSES: readonly string[] = [
+  ...PATH_CHECKS.filter((check) => check !== 'peer-steps'),
+  ...['bridge-address', 'bridge-ports', 'subnet-twice', 'ip-forward', 'forward-policy', 'peer-routes', 'lease'],
+]
+
+/** Checks whose errors say more than that a connection fails. */
+const SYMPTOMS: readonly string[] = ['daemon', 'packet-loss', 'source-filter', 'peer-matrix', 'peer-steps']
+
+export function connectionFindings(facts: Facts): Finding[] {
+  const connections = facts.connections ?? []
+  const failed = connections.filter(({ result }) => result === 'fails')
+  if (failed.length === 0) {
+    return connections.some(({ result }) => result === 'works') ? [ok('no usual path fails')] : []
+  }
+  const explained = failed.filter(({ fault }) => fault?.isCauseKnown)
+  const reported = [...explained, ...failed.filter((connection) => !explained.includes(connection))]
+  const findings = reported.map((connection) => findingFor(connection, facts))
+  // Paths with the same remedy have the same fault.
+  return findings.filter(({ remedy }, index) => findings.findIndex((other) => other.remedy === remedy) === index)
+}
+
+function findingFor(connection: ConnectionRow, facts: Facts): Finding {
+  const { path, from, to, reason } = connection
+  const { severity, isCauseKnown, remedy, device } = connection.fault!
+  const message = `${from} cannot reach ${to}: ${reason}`
+  if (!isCauseKnown && isToSilentPeer(connection, facts)) return note(message, remedy)
+  // The remedy for packets between pods opens no translated connection.
+  const isTranslated = path === 'published' || path === 'api'
+  const causes = CAUSES.filter((check) => !(isTranslated && check === 'forward-policy'))
+  const finding: Finding = { severity, message, remedy, isEffect: true, ...(device !== undefined && { device }) }
+  return { ...finding, causes: isCauseKnown ? causes : [...CAUSES, ...SYMPTOMS] }
+}
+
+/** The checks of peers report a peer that does not answer the host either. */
+function isToSilentPeer({ destination }: ConnectionRow, facts: Facts): boolean {
+  return [...answersBy('subnet', facts)].some(([subnet, answers]) => !answers && covers(subnet, destination ?? ''))
+}

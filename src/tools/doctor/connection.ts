@@ -1,0 +1,36 @@
+// A row of doctor's table of connections, and of the field `connections` in its JSON. tools/connections/ makes the rows.
+
+/** `pod`: between two pods of this node. `host`: from this host to a pod. `peer`: to another node. */
+export type UsualPath = 'gateway' | 'pod' | 'host' | 'peer' | 'dns' | 'api' | 'published'
+
+export interface ConnectionVerdict {
+  /** `denied`: a rule stops it on purpose. `unknown`: it got no response, which has an innocent explanation. */
+  readonly result: 'works' | 'fails' | 'denied' | 'unknown' | 'not-checked'
+  /** The cause or the explanation, as a clause; `null` if the result says it all. */
+  readonly reason: string | null
+  /** Present if the path fails. */
+  readonly fault?: ConnectionFault
+}
+
+export interface ConnectionFault {
+  /** `warning` if the operator may have closed the path on purpose, or if the cause may be elsewhere. */
+  readonly severity: 'error' | 'warning'
+  /** False if the reason is only the symptom. */
+  readonly isCauseKnown: boolean
+  readonly remedy: string
+  /** The device at fault, if it is known. */
+  readonly device?: string | undefined
+}
+
+/** Of several pods that take the same path, the row has the one with the worst result. */
+export interface ConnectionRow extends ConnectionVerdict {
+  readonly path: UsualPath
+  /** `null` if no pod takes part. */
+  readonly bridge: string | null
+  /** The two ends in words. */
+  readonly from: string
+  readonly to: string
+  /** The addresses of the two ends; `null` where none is known. */
+  readonly source: string | null
+  readonly destination: string | null
+}

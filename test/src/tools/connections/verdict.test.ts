@@ -1,0 +1,131 @@
+// The plan and the verdicts for a node that exists only as data. test/long/host/connections.long.test.ts sends the packets.
+import { readFileSync } from 'node:fs'
+import { describe, expect, test } from 'vitest'
+import { parseIpAddress } from '../../../../dataplane/index.ts'
+import type { PodPort } from '../../../../src/host/pod-ports.ts'
+import { planConnections, podsByBridge, type TestedNode } from '../../../../src/tools/connections/plan.ts'
+import type { ProbeResults } from '../../../../src/tools/connections/probe.ts'
+import { checkPublishedPorts } from '../../../../src/tools/connections/published-ports.ts'
+import { findServices } from '../../../../src/tools/connections/services.ts'
+import {
+  type FailureEvidence,
+  failureVerdict,
+  probedVerdict,
+  untranslatedVerdict,
+} from '../../../../src/tools/connections/verdict.ts'
+import type { UsualPath } from '../../../../src/tools/doctor/connection.ts'
+import { address, healthy, link } from '../../../support/commands/doctor-facts.ts'
+import { savedRules } from '../../../support/firewall/described-host.ts'
+
+const SERVICES = [
+  { path: 'dns', to: 'DNS', destination: '10.96.0.10', port: 53 },
+  { path: 'api', to: 'API', destination: '10.96.0.1', port: 443 },
+] as const
+const NAT = [
+  '*nat',
+  ':PREROUTING ACCEPT',
+  '-A PREROUTING -d 10.96.0.10/32 -j DNAT --to-destination 10.244.2.2',
+  '-A PREROUTING -d 10.96.0.1/32 -j DNAT --to-destination 192.0.2.1:6443',
+  '-A PREROUTING -p tcp -m tcp --dport 8080 -j DNAT --to-destination 10.244.1.2:80',
+]
+const RESET = { tcp: { kind: 'reset' } } as const
+const errorFrom = (sender: string) => ({ tcp: { kind: 'rejected', by: parseIpAddress(sender)! } }) as const
+
+function pod(last: number): PodPort {
+  const port = link(`veth${last}`, { master: 'cni0' })
+  const addresses = [address(`10.244.1.${last}/24`)]
+  return { port, podLink: link('eth0'), netns: `/nonexistent/${last}`, addresses, name: undefined }
+}
+
+function nodeWith(...rules: string[]): TestedNode {
+  return healthy({ podPorts: [pod(2), pod(3)], ruleset: savedRules('ipv4', ...rules) })
+}
+
+function planned(node: TestedNode, wanted: UsualPath) {
+  const plan = planConnections(node, podsByBridge(node), SERVICES)
+  return plan.flat().find(({ path }) => path === wanted)!
+}
+
+function verdict(
+  path: UsualPath,
+  results: Partial<ProbeResults>,
+  rules: string[] = [],
+  more: Partial<FailureEvidence> = {},
+) {
+  const node = nodeWith(...rules, ...NAT)
+  const tried = { ...planned(node, path), source: '10.244.1.2', tcp: null, ...results }
+  const evidence = { obstacle: null, counters: new Map(), hasPodFilter: false, ...more }
+  return probedVerdict(node, tried) ?? failureVerdict(node, tried, evidence)
+}
+
+describe('the plan', () => {
+  test('does not grow beyond 32 pods', () => {
+    const node = healthy({ podPorts: Array.from({ length: 250 }, (_, index) => pod(index + 2)) })
+    expect(podsByBridge(node).flat()).toHaveLength(32)
+  })
+
+  test('leaves out the containers of other networks', () => {
+    expect(podsByBridge(healthy({ podPorts: [{ ...pod(2), addresses: [address('172.17.0.2/16')] }] }))).toEqual([])
+  })
+
+  test('finds the API Service in the rules of kube-proxy', () => {
+    const ruleset = savedRules('ipv4', readFileSync('test/golden/firewall/kube-proxy.v4', 'utf8'))
+    expect(findServices(ruleset, [pod(2).netns!])).toMatchObject([{ path: 'api', destination: '10.96.0.1' }])
+  })
+
+  test('sends nothing to a Service that no rule translates, because it would leave the cluster', () => {
+    const verdictFor = (node: TestedNode, path: UsualPath) => untranslatedVerdict(node, planned(node, path))
+    expect(verdictFor(nodeWith(), 'api')).toMatchObject({ result: 'fails', reason: 'no rule translates this Service' })
+    expect(verdictFor(nodeWith(), 'dns')).toMatchObject({ result: 'not-checked' })
+    expect(verdictFor(nodeWith(...NAT), 'api')).toBeNull()
+  })
+})
+
+const policy = (rule: string) => [':KUBE-POD-FW-A -', '-A FORWARD -j KUBE-POD-FW-A', `-A KUBE-POD-FW-A ${rule}`]
+
+test.each<[string, string, UsualPath, Partial<ProbeResults>, string[]]>([
+  ['a reset of the destination', 'works', 'pod', RESET, []],
+  ['a reset of the firewall', 'fails', 'pod', RESET, ['-A FORWARD -p tcp -j REJECT --reject-with tcp-reset']],
+  ['a reset that the model does not expect', 'works', 'pod', RESET, ['-A FORWARD -j DROP']],
+  ['an ICMP error of this host', 'fails', 'peer', errorFrom('10.244.1.1'), []],
+  ["an ICMP error of the peer's firewall", 'unknown', 'peer', { ...errorFrom('10.244.2.0'), reachesPeer: 'tcp' }, []],
+  ['silence without a cause', 'fails', 'pod', {}, []],
+  ['silence of a peer that TCP reaches', 'unknown', 'peer', { answersPing: true, reachesPeer: 'tcp' }, []],
+  ['silence of a peer that only pings reach', 'fails', 'peer', { answersPing: true, reachesPeer: 'ping' }, []],
+  ['silence under a policy', 'denied', 'pod', {}, policy('-j REJECT')],
+  ['silence under a policy with a set', 'unknown', 'pod', {}, policy('-m set --match-set a src -j REJECT')],
+  ["silence under a rule for the probe's port", 'unknown', 'pod', {}, ['-A FORWARD -p tcp -m tcp --dport 9 -j DROP']],
+  ["silence under the host's own firewall", 'denied', 'gateway', {}, ['-A INPUT -m conntrack --ctstate NEW -j DROP']],
+  ['a connection that a proxy may have accepted', 'unknown', 'peer', { tcp: { kind: 'connected' } }, []],
+  ['DNS by TCP while UDP is dropped', 'fails', 'dns', RESET, ['-A FORWARD -p udp -m udp --dport 53 -j DROP']],
+])('%s gives "%s"', (_, result, path, results, rules) => {
+  expect(verdict(path, results, rules)).toMatchObject({ result })
+})
+
+test('rising checksum errors name the offload, and a stray one does not', () => {
+  const withErrors = (count: number) =>
+    verdict('peer', { answersPing: true, reachesPeer: 'tcp' }, [], { counters: new Map([['UdpInCsumErrors', count]]) })
+  expect(withErrors(10).fault?.remedy).toContain('ethtool -K flannel.1 tx-checksum-ip-generic off')
+  expect(withErrors(1).result).toBe('unknown')
+})
+
+test('the remedy for an API server on this host opens only its port, and only to pods', () => {
+  expect(verdict('api', {}, ['-A INPUT -j DROP']).fault?.remedy).toBe(
+    'iptables -I INPUT -i cni0 -s 10.244.0.0/16 -d 192.0.2.1 -p tcp --dport 6443 -j ACCEPT',
+  )
+})
+
+describe('a published port', () => {
+  test('is opened only for translated connections', () => {
+    const [row] = checkPublishedPorts(nodeWith('-A FORWARD -j REJECT', ...NAT))
+    expect(row?.fault?.remedy.split('; ')).toEqual([
+      'iptables -I FORWARD -i eth0 -o cni0 -d 10.244.0.0/16 -m conntrack --ctstate DNAT -j ACCEPT',
+      'iptables -I FORWARD -i cni0 -o eth0 -s 10.244.0.0/16 -m conntrack --ctstate DNAT -j ACCEPT',
+    ])
+  })
+
+  test('stays closed where the operator has restricted it', () => {
+    const node = nodeWith(':DOCKER-USER -', '-A FORWARD -j DOCKER-USER', '-A DOCKER-USER -i eth0 -j DROP', ...NAT)
+    expect(checkPublishedPorts(node)).toMatchObject([{ result: 'denied' }])
+  })
+})

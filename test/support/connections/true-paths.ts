@@ -1,0 +1,89 @@
+// The truth about the usual paths of a node: transfers from real servers, made without any code of doctor.
+import { createServer } from 'node:net'
+import { onTestFinished } from 'vitest'
+import { orNull } from '../../../src/base/or-null.ts'
+import type { ConnectionRow } from '../../../src/tools/doctor/connection.ts'
+import { connectFrom, inNetwork } from '../host/namespace-socket.ts'
+import type { ClusterNode } from './cluster-node.ts'
+
+interface TruePath {
+  readonly client: string
+  readonly server: string
+  readonly address: string
+  readonly port: number
+}
+
+/** Allows for two retransmissions of the SYN. */
+const WAIT_MS = 3500
+const POD_ADDRESSES = ['10.244.1.2', '10.244.1.3'] as const
+
+export class TruePaths {
+  /** Bytes that the servers have received. The clients of this class send none. */
+  receivedBytes = 0
+  readonly #paths = new Map<string, TruePath>()
+
+  constructor({ own, peer, pods }: ClusterNode) {
+    const add = (name: string, client: string, server: string, address: string, port = 80) =>
+      this.#paths.set(name, { client, server, address, port })
+    for (const [index, pod] of pods.entries()) {
+      const address = POD_ADDRESSES[index]!
+      add(`gateway ${address}`, pod, own.host.namespace, '10.244.1.1')
+      add(`pod ${address}`, pod, pods[1 - index]!, POD_ADDRESSES[1 - index]!)
+      add(`peer ${address}`, pod, peer.pod.namespace, '10.244.2.2')
+      add(`dns ${address}`, pod, peer.pod.namespace, '10.96.0.10', 53)
+      add(`api ${address}`, pod, peer.host.namespace, '10.96.0.1', 443)
+      add(`host ${address}`, own.host.namespace, pod, address)
+      add(`inbound ${address}`, peer.pod.namespace, pod, address)
+    }
+    add('peer of the host', own.host.namespace, peer.pod.namespace, '10.244.2.2')
+    add('published', peer.host.namespace, pods[0], '192.0.2.1', 8080)
+    for (const namespace of [own.host.namespace, peer.pod.namespace, ...pods]) this.#serve(namespace, 80)
+    this.#serve(peer.pod.namespace, 53)
+    this.#serve(peer.host.namespace, 6443)
+  }
+
+  get names(): string[] {
+    return [...this.#paths.keys()]
+  }
+
+  /** Resolves with those of the paths that fail. */
+  async failing(names = this.names): Promise<string[]> {
+    const results = await Promise.all(names.map((name) => works(this.#paths.get(name)!)))
+    return names.filter((_, index) => !results[index])
+  }
+
+  /** A server sends the name of its namespace, so that a redirected connection does not count. */
+  #serve(namespace: string, port: number): void {
+    const server = createServer((socket) => {
+      socket.on('error', () => socket.destroy())
+      socket.on('data', (data) => {
+        this.receivedBytes += data.length
+      })
+      socket.unref().end(namespace)
+    })
+    inNetwork(namespace, () => server.listen(port))
+    onTestFinished(() => void server.close())
+  }
+}
+
+/** Returns the name of the path that a row of doctor is about. */
+export function pathName({ path, bridge, source, destination }: ConnectionRow): string {
+  if (path === 'published') return path
+  if (bridge === null) return `${path} of the host`
+  return `${path} ${path === 'host' ? destination : source}`
+}
+
+async function works({ client, server, address, port }: TruePath): Promise<boolean> {
+  // connect(2) fails at once without a route.
+  const socket = orNull(() => connectFrom(client, [address, port]))
+  if (socket === null) return false
+  const result = await new Promise<boolean>((resolve) => {
+    socket.on('data', (data) => resolve(String(data) === server))
+    socket.on('error', () => resolve(false))
+    socket.on('end', () => resolve(false))
+    // After a stall of this process, its servers need a moment to answer the connections that have arrived.
+    socket.setTimeout(WAIT_MS, () => setTimeout(resolve, 200, false))
+  })
+  socket.destroy()
+  return result
+}

@@ -12,7 +12,7 @@ import { isEngineBridge } from '../host/engine-bridges.ts'
 import { SECRET_MODE } from './files.ts'
 import { explainLostQuorum } from './health/read-health.ts'
 import { HostSetup, type ReadyNode, type SetupRequest } from './host-setup.ts'
-import { reportSuccession, type Succession, succeedPredecessor } from './hosts/same-host.ts'
+import { type HostSuccession, reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
 import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
 import { selectNodeUnderlay } from './member-address.ts'
 import { keysOverIpv4 } from './network/edit-config.ts'
@@ -61,7 +61,7 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
       const wanted = await newConfig(setup, request, isNew)
       if (isNew) await setup.check(wanted, false)
       await startStore(setup, request, { etcd, addresses, port }, isNew)
-      let succession: Succession | null = null
+      let succession: HostSuccession | null = null
       const invitedLogin = async () => {
         // The login depends on the subnet.
         if (!isNew) succession = await succeedPredecessor(setup, rootOptions(STORE_DIRECTORY))

@@ -55,7 +55,9 @@ export async function prepareClaim(plan: StartPlan, options: AgentOptions, signa
   if (!mayBeOwn) return claim
   const why = await whyNotOwn(stored, persisted, inquiry)
   if (why !== null) {
-    log.warn('clone-detected', `this host has the state of another node, and becomes a new node: ${why}`)
+    log.warn('clone-detected', `this host has the state of another node, and becomes a new node: ${why}`, {
+      remedy: 'if init or join has set up that node, and this host replaces it, repeat that command with --same-host',
+    })
     return claim
   }
   log.info('lease-moved', `taking the lease ${subnetsInWords(stored)} along from ${identityInWords(stored.attributes)}`)

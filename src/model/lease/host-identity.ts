@@ -13,7 +13,7 @@ export type HostRelation = 'same' | 'replacement' | 'clone' | 'other'
 /** See `readMachineId`. An unknown machine differs from no other. */
 type Machine = string | null | undefined
 
-export interface HostEvidence {
+export interface IdentityEvidence {
   /** True if this host has the holder's files, or its invitation. */
   readonly hasState: boolean
   readonly hasAddress: boolean
@@ -27,7 +27,7 @@ export interface HostEvidence {
   readonly isConfirmed?: boolean
 }
 
-export function identifyHost(evidence: HostEvidence): HostRelation {
+export function identifyHost(evidence: IdentityEvidence): HostRelation {
   const { hasState, hasAddress, hasName, isHolderRunning, isConfirmed } = evidence
   if (isHolderRunning) return hasState ? 'clone' : 'other'
   const isOtherMachine = areOtherMachines(evidence.holderMachine, evidence.ownMachine)

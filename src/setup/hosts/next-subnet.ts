@@ -13,13 +13,17 @@ import { formatSubnetFile } from '../../model/state/subnet-file-text.ts'
 import type { HostSetup } from '../host-setup.ts'
 import { endSuccessor, releaseLease } from '../node-removal.ts'
 import { NODE_SERVICE } from '../services/service.ts'
-import type { Predecessor } from './predecessor.ts'
+import type { PredecessorHost } from './predecessor.ts'
 
 /** The least of IPv6. The daemon writes the real MTU before it is ready. */
 const PROVISIONAL_MTU_BYTES = 1280
 
 /** @param options those of the node, with a login that may release the lease */
-export async function startWithSubnets(predecessor: Predecessor, setup: HostSetup, options: RunOptions): Promise<void> {
+export async function startWithSubnets(
+  predecessor: PredecessorHost,
+  setup: HostSetup,
+  options: RunOptions,
+): Promise<void> {
   const { subnets, lease, invitation, evidence } = predecessor
   // The daemon takes a reservation of its address as it is.
   const isReservedForAddress = lease?.expiresAtMs === null && invitation === null && evidence.hasAddress

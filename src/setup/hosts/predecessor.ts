@@ -1,8 +1,11 @@
 // Chooses, among the hosts that a store knows, the one whose place this host may be taking.
 import { formatPrefix, samePrefix } from '../../../dataplane/index.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { sanitize } from '../../base/text.ts'
-import { type HostEvidence, identifyHost } from '../../model/lease/host-identity.ts'
+import { parseInvitedUser } from '../../config/invited-user.ts'
+import { type IdentityEvidence, identifyHost } from '../../model/lease/host-identity.ts'
 import type { Lease, LeaseKey } from '../../model/lease/lease.ts'
+import { inviteAgain } from '../../model/status/setup-remedies.ts'
 
 export interface KnownHost {
   readonly subnets: LeaseKey
@@ -24,15 +27,15 @@ export interface ThisHost {
   readonly subnets: LeaseKey | null
 }
 
-export interface Predecessor extends KnownHost {
-  readonly evidence: HostEvidence
+export interface PredecessorHost extends KnownHost {
+  readonly evidence: IdentityEvidence
 }
 
 /**
  * Returns the hosts that fit best. There are several only if they share nothing but the name with this one.
  * @param known of hosts that fit equally by their address, the first counts
  */
-export function findPredecessors(own: ThisHost, known: readonly KnownHost[]): Predecessor[] {
+export function findPredecessors(own: ThisHost, known: readonly KnownHost[]): PredecessorHost[] {
   const hosts = known.map((host) => ({ ...host, evidence: compare(own, host) }))
   const original = hosts.find(({ evidence }) => identifyHost(evidence) === 'clone' && evidence.hasName)
   if (original !== undefined) return [original]
@@ -49,7 +52,7 @@ export function findPredecessors(own: ThisHost, known: readonly KnownHost[]): Pr
   return byName.length > 0 ? byName : fitting.slice(0, 1)
 }
 
-function compare(own: ThisHost, host: KnownHost): HostEvidence {
+function compare(own: ThisHost, host: KnownHost): IdentityEvidence {
   const ownName = own.name?.toLowerCase()
   return {
     hasState: own.subnets !== null && samePrefix(own.subnets[0], host.subnets[0]),
@@ -64,4 +67,14 @@ function compare(own: ThisHost, host: KnownHost): HostEvidence {
 export function knownHostInWords({ name, invitation, address, subnets }: KnownHost): string {
   const place = [address, ...subnets.map(formatPrefix)].filter((part) => part !== null).join(', ')
   return `${invitation ?? name ?? 'the node'} (${sanitize(place, 200)})`
+}
+
+/** Returns what the operator must do if this user of etcd may not have the host's subnets; else `null`. */
+export function otherLoginRemedy({ subnets, invitation, name }: KnownHost, username: string | null): string | null {
+  const invitee = parseInvitedUser(username)
+  const isAllowed = invitee === null ? invitation === null : samePrefix(invitee.subnet, subnets[0])
+  if (isAllowed) return null
+  const commands = [inviteAgain(invitation ?? name ?? 'NAME', subnets.map(formatPrefix))]
+  if (invitee !== null) commands.unshift(shellCommand('flannelette', 'remove-node', invitee.name))
+  return `run flannelette leave, and join with --same-host and the token that this prints on the first host: ${commands.join(' && ')}`
 }

@@ -18,7 +18,6 @@ import { withCalls, withEtcd } from '../store/access.ts'
 import { deleteAccount } from '../store/accounts.ts'
 import { readCertificateAt } from '../store/first-member.ts'
 import { type Invitation, invitationKeys } from '../store/invitations.ts'
-import { readKnownHosts } from '../store/known-hosts.ts'
 import { type PublishedMember, readMembers } from '../store/members.ts'
 import { removeMember, warnOfTwoMembers } from '../store/membership.ts'
 import {
@@ -32,6 +31,7 @@ import {
   readOwnLease,
 } from '../store/node-list.ts'
 import { asRoot, withAccountsLock } from '../store/provision.ts'
+import { readKnownHosts } from './known-hosts.ts'
 import { endOpenWatches } from './store-restart.ts'
 
 export interface RemovalRequest {

@@ -12,23 +12,29 @@ import { readMachineId } from '../../host/machine-id.ts'
 import { identifyHost } from '../../model/lease/host-identity.ts'
 import { identityOf, leaseKey } from '../../model/lease/lease.ts'
 import { ANSWER_LIMIT_MS } from '../../model/lease/lease-store.ts'
-import { inviteAgain, repeatedSetup } from '../../model/status/setup-remedies.ts'
+import { repeatedSetup } from '../../model/status/setup-remedies.ts'
 import type { HostSetup, ReadyNode } from '../host-setup.ts'
 import { setupError } from '../record.ts'
 import { withEtcd } from '../store/access.ts'
 import { isFurtherMember } from '../store/further-member.ts'
-import { readKnownHosts } from '../store/known-hosts.ts'
 import { STORE_DIRECTORY } from '../store/layout.ts'
 import { readMembers } from '../store/members.ts'
 import { type NetworkHandle, readOwnLease } from '../store/node-list.ts'
+import { readKnownHosts } from './known-hosts.ts'
 import { startWithSubnets } from './next-subnet.ts'
-import { findPredecessors, knownHostInWords, type Predecessor, type ThisHost } from './predecessor.ts'
+import {
+  findPredecessors,
+  knownHostInWords,
+  otherLoginRemedy,
+  type PredecessorHost,
+  type ThisHost,
+} from './predecessor.ts'
 
 /** Most hosts of one name that are asked whether they run. */
 const MAX_ASKED = 16
 
-export interface Succession {
-  readonly predecessor: Predecessor
+export interface HostSuccession {
+  readonly predecessor: PredecessorHost
   /** True if the next start of the daemon asks for its subnets. */
   readonly isTaken: boolean
   /** True if it had a further member of the store. */
@@ -40,7 +46,7 @@ export interface Succession {
  * @param login that of root on the first host, else that of the node
  * @throws FlanneletteError `setup-failed` if `--same-host` cannot be followed, and those of the store
  */
-export async function succeedPredecessor(setup: HostSetup, login: EtcdOptions): Promise<Succession | null> {
+export async function succeedPredecessor(setup: HostSetup, login: EtcdOptions): Promise<HostSuccession | null> {
   const { isSameHost = false, isAfterRestore = false } = setup.request
   if (setup.isRepeated && !isSameHost) return null
   const isMadeByInit = setup.record.kind.role !== 'external'
@@ -63,7 +69,7 @@ export async function succeedPredecessor(setup: HostSetup, login: EtcdOptions): 
 }
 
 /** Says what the node that runs now has got of its predecessor, and how it gets the rest. */
-export function reportSuccession(succession: Succession | null, { status }: ReadyNode, setup: HostSetup): void {
+export function reportSuccession(succession: HostSuccession | null, { status }: ReadyNode, setup: HostSetup): void {
   if (succession === null || status.lease === null) return
   const { predecessor, isTaken, wasMember } = succession
   const { report } = setup.request
@@ -85,7 +91,7 @@ export function reportSuccession(succession: Succession | null, { status }: Read
   )
 }
 
-async function readCandidates(setup: HostSetup, network: NetworkHandle): Promise<Predecessor[]> {
+async function readCandidates(setup: HostSetup, network: NetworkHandle): Promise<PredecessorHost[]> {
   const own = describeThisHost(setup)
   const known = await readKnownHosts(network)
   const invitee = parseInvitedUser(setup.options.run.etcd.username)
@@ -112,15 +118,15 @@ function describeThisHost({ options }: HostSetup): ThisHost {
 
 /** Resolves with the only candidate that does not run. @throws FlanneletteError `setup-failed` if `--same-host` needs one */
 async function chooseStopped(
-  candidates: readonly Predecessor[],
+  candidates: readonly PredecessorHost[],
   setup: HostSetup,
   network: NetworkHandle,
-): Promise<Predecessor | null> {
+): Promise<PredecessorHost | null> {
   const { isSameHost = false, isAfterRestore = false, report } = setup.request
   const [first] = candidates
   // This host has the address, so the holder is hardly running, and nothing is taken from it.
   if (!isSameHost && !isAfterRestore && first?.evidence.hasAddress) return first
-  const isStopped = async (candidate: Predecessor): Promise<boolean> => {
+  const isStopped = async (candidate: PredecessorHost): Promise<boolean> => {
     const isHolderRunning = candidates.length <= MAX_ASKED && (await isRunning(candidate, setup, network))
     const relation = identifyHost({ ...candidate.evidence, isHolderRunning, isConfirmed: isSameHost })
     return relation === 'same' || relation === 'replacement'
@@ -149,7 +155,7 @@ async function chooseStopped(
   return null
 }
 
-function stillRunning({ address, subnets, invitation }: Predecessor): Error {
+function stillRunning({ address, subnets, invitation }: PredecessorHost): Error {
   const subnet = formatPrefix(subnets[0])
   const remedy =
     invitation === null
@@ -158,7 +164,11 @@ function stillRunning({ address, subnets, invitation }: Predecessor): Error {
   return setupError(`the host at ${address} still runs with the lease ${subnet}`, remedy)
 }
 
-async function isRunning(candidate: Predecessor, { request }: HostSetup, { options }: NetworkHandle): Promise<boolean> {
+async function isRunning(
+  candidate: PredecessorHost,
+  { request }: HostSetup,
+  { options }: NetworkHandle,
+): Promise<boolean> {
   const { lease, evidence } = candidate
   if (lease === null) return false
   // A node that is cut off from the store still forwards. The holder of an invitation is known without this guess.
@@ -171,15 +181,9 @@ async function isRunning(candidate: Predecessor, { request }: HostSetup, { optio
   return (await withStore(options, async (store) => store.askHolder?.(lease, request.signal), limitMs)) === 'running'
 }
 
-/** Returns what the operator must do if the node's login is not for these subnets; else `null`. */
-function loginObstacle({ subnets, invitation, name }: Predecessor, { record, options }: HostSetup): string | null {
-  if (record.kind.role === 'first') return null
-  const invitee = parseInvitedUser(options.run.etcd.username)
-  const isAllowed = invitee === null ? invitation === null : samePrefix(invitee.subnet, subnets[0])
-  if (isAllowed) return null
-  const commands = [inviteAgain(invitation ?? name ?? 'NAME', subnets.map(formatPrefix))]
-  if (invitee !== null) commands.unshift(shellCommand('flannelette', 'remove-node', invitee.name))
-  return `run flannelette leave, and join with --same-host and the token that this prints on the first host: ${commands.join(' && ')}`
+/** The first host makes the login that it needs. */
+function loginObstacle(predecessor: PredecessorHost, { record, options }: HostSetup): string | null {
+  return record.kind.role === 'first' ? null : otherLoginRemedy(predecessor, options.run.etcd.username)
 }
 
 async function readFurtherMembers(login: EtcdOptions): Promise<string[]> {

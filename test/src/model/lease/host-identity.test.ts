@@ -1,10 +1,10 @@
 // What a host is to the holder of a lease or of a membership.
 import { expect, test } from 'vitest'
-import { type HostEvidence, type HostRelation, identifyHost } from '../../../../src/model/lease/host-identity.ts'
+import { type HostRelation, type IdentityEvidence, identifyHost } from '../../../../src/model/lease/host-identity.ts'
 
-const STRANGER: HostEvidence = { hasState: false, hasAddress: false, holderMachine: 'a', ownMachine: 'b' }
+const STRANGER: IdentityEvidence = { hasState: false, hasAddress: false, holderMachine: 'a', ownMachine: 'b' }
 
-test.each<[string, HostRelation, Partial<HostEvidence>]>([
+test.each<[string, HostRelation, Partial<IdentityEvidence>]>([
   ['a host at a new address', 'same', { hasState: true, ownMachine: 'a' }],
   ['a host whose earlier machine is unknown', 'same', { hasState: true, holderMachine: null }],
   ['a host that has lost its state directory', 'same', { hasAddress: true, hasName: true, ownMachine: 'a' }],

@@ -1,7 +1,13 @@
 // Which of the hosts in a store a new host may be replacing.
 import { expect, test } from 'vitest'
 import { parsePrefix } from '../../../../dataplane/index.ts'
-import { findPredecessors, type KnownHost, type ThisHost } from '../../../../src/setup/hosts/predecessor.ts'
+import { invitedUser } from '../../../../src/config/invited-user.ts'
+import {
+  findPredecessors,
+  type KnownHost,
+  otherLoginRemedy,
+  type ThisHost,
+} from '../../../../src/setup/hosts/predecessor.ts'
 
 const OWN: ThisHost = { name: 'Pi', machine: 'new', addresses: ['192.0.2.1'], subnets: null }
 
@@ -31,4 +37,13 @@ test('a host returns to its own earlier subnet only while it has none', () => {
 
 test('a disk on other hardware follows the host whose lease it has', () => {
   expect(findPredecessors({ ...OWN, subnets: namesake.subnets }, [byBoth, namesake])).toMatchObject([namesake])
+})
+
+test('the subnet of an invitation needs its login, which gets no other subnet', () => {
+  const invited = { ...byName, invitation: 'pi' }
+  const user = invitedUser({ name: 'pi', subnet: parsePrefix('10.244.2.0/24')! })
+  expect(otherLoginRemedy(byName, 'node')).toBeNull()
+  expect(otherLoginRemedy(invited, user)).toBeNull()
+  expect(otherLoginRemedy(invited, 'node')).toContain('invite pi --subnet 10.244.2.0/24')
+  expect(otherLoginRemedy(namesake, user)).toContain('invite pi --subnet 10.244.3.0/24')
 })

@@ -2,11 +2,11 @@
 import { keyUnder } from '../../config/etcd-options.ts'
 import { collide } from '../../model/lease/diff.ts'
 import { hasKey, leaseKey } from '../../model/lease/lease.ts'
-import type { KnownHost } from '../hosts/predecessor.ts'
-import { isPermissionDenied, withEtcd } from './access.ts'
-import { LAST_HOLDERS_PREFIX } from './accounts.ts'
-import { type HolderRecord, readHolders } from './last-holders.ts'
-import { type NetworkHandle, nodeAddress, readNodes } from './node-list.ts'
+import { isPermissionDenied, withEtcd } from '../store/access.ts'
+import { LAST_HOLDERS_PREFIX } from '../store/accounts.ts'
+import { type HolderRecord, readHolders } from '../store/last-holders.ts'
+import { type NetworkHandle, nodeAddress, readNodes } from '../store/node-list.ts'
+import type { KnownHost } from './predecessor.ts'
 
 /** Resolves with the holders of leases first, and within both groups with the latest first. */
 export async function readKnownHosts(network: NetworkHandle): Promise<KnownHost[]> {

@@ -63,8 +63,10 @@ test('a subnet returns after leave and after the end of its lease, but is taken 
 
   await first.command('invite host1')
   await host.switchOff()
+  await host.setLink('down')
   expect(await outputOf(spare, `${join} --same-host`)).toContain('this login may not have the subnet of host1')
 
+  await host.setLink('up')
   await host.boot()
   await readdress(first, 41)
   await expect.poll(() => outputOf(first, 'doctor'), PATIENCE).toContain(`flannelette join ${first.address}`)

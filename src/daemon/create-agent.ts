@@ -46,8 +46,6 @@ export interface ProcessContext {
   readonly liveness: Liveness
   /** Signals the log's events, and the changes of the node's report that are not logged. */
   readonly changes: ChangeSignal
-  /** Starts a watch over the host's links, addresses, routes, rules and settings of forwarding. */
-  readonly watchHost: ReturnType<typeof sharedMonitor>
   /** `null` without `--supervise`. */
   readonly supervisor: SupervisorLink | null
 }
@@ -55,6 +53,8 @@ export interface ProcessContext {
 /** What the parts of a daemon share. */
 export interface Context extends ProcessContext {
   readonly store: MeteredStore
+  /** Starts a watch over the host's links, addresses, routes, rules and settings of forwarding. */
+  readonly watchHost: ReturnType<typeof sharedMonitor>
   readonly state: StateDirectory
   readonly instance: OwnInstance
   readonly descriptors: SharedDescriptors

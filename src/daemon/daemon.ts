@@ -11,7 +11,6 @@ import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import { packageVersion } from '../base/version.ts'
 import type { RunOptions } from '../config/options.ts'
 import { readMachineId } from '../host/machine-id.ts'
-import { sharedMonitor } from '../host/route-monitor.ts'
 import { OwnInstance } from '../model/instances/own-instance.ts'
 import { REGISTRY_DIRECTORY, sweepRegistry } from '../model/instances/registry.ts'
 import { type LeaseStore, withDeadline } from '../model/lease/lease-store.ts'
@@ -51,9 +50,8 @@ export async function runDaemon(given: RunOptions, servePage: ServePage): Promis
   for (const notice of options.notices) log.warn('option-without-effect', notice)
   const liveness = new Liveness()
   const supervisor = linkToSupervisor(liveness)
-  const watchHost = sharedMonitor(['link', 'address', 'route', 'rule', 'netconf'])
   try {
-    return await runNode({ options, clock, log, liveness, changes, watchHost, supervisor }, servePage)
+    return await runNode({ options, clock, log, liveness, changes, supervisor }, servePage)
   } catch (error) {
     if (supervisor === null || !(error instanceof RestartNeededError)) throw error
     supervisor.send({ type: 'restart-needed' })

@@ -2,6 +2,7 @@
 import { setTimeout } from 'node:timers/promises'
 import { pausable } from '../base/clock.ts'
 import { EXIT, FlanneletteError } from '../base/errors.ts'
+import { sharedMonitor } from '../host/route-monitor.ts'
 import { STATE_LOCK } from '../model/state/state-directory.ts'
 import { isReady } from '../model/status/node-state.ts'
 import { outlivesDaemon } from './backend/node.ts'
@@ -23,7 +24,7 @@ import type { Predecessor, Successor } from './takeover/predecessor.ts'
 const STOP_LIMIT_MS = { keep: 1500, remove: 8000, restart: 8000 } as const
 
 /** What stays the same when a process starts its node again, for a change or after its failure. */
-export interface Setting extends Omit<Context, 'store'> {
+export interface Setting extends Omit<Context, 'store' | 'watchHost'> {
   readonly own: Successor
   readonly servePage: ServePage
   /** Resolves with the name of the signal that stops the node. */
@@ -44,9 +45,10 @@ type Ending = number | 'config-changed'
 /** Makes the parts that serve one start of the node. */
 export function assemble(setting: Setting, store: MeteredStore): Daemon {
   const { options, clock, log, descriptors, own, supervisor } = setting
-  const context = { ...setting, store }
+  const watchHost = sharedMonitor(['link', 'address', 'route', 'rule', 'netconf'], () => agent.routeScope)
+  const context = { ...setting, store, watchHost }
   const agentClock = pausable(clock)
-  const agent = createAgent({ ...context, clock: agentClock })
+  const agent: NodeAgent = createAgent({ ...context, clock: agentClock })
   const handover = new Handover({ agent, clock: agentClock, descriptors, log, daemon: own })
   const operations = new Operations({
     ...context,

@@ -16,6 +16,8 @@ export interface CommandOptions {
   readonly input?: string | undefined
   /** Milliseconds until the program is killed; default 20 000. */
   readonly timeoutMs?: number | undefined
+  /** The program gets SIGTERM once it has printed more characters than this. Default: no limit. */
+  readonly maxOutput?: number | undefined
   /** Kills the program when it fires. */
   readonly signal?: AbortSignal | undefined
 }
@@ -83,6 +85,7 @@ export function attempt(argv: readonly string[], options: CommandOptions = {}): 
     let stderr = ''
     child.stdout?.setEncoding('utf8').on('data', (text: string) => {
       stdout += text
+      if (stdout.length > (options.maxOutput ?? Number.POSITIVE_INFINITY)) child.kill('SIGTERM')
     })
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
       stderr += text

@@ -14,7 +14,7 @@ import { FlanneletteError } from '../base/errors.ts'
 import { familyOf, IP_FAMILIES, type IpFamily } from '../base/ip-family.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import type { InNamespace } from './command.ts'
-import { batch, type LinkInfo, type RouteInfo, readLink, showFamilies } from './ip.ts'
+import { batch, type LinkInfo, type RouteInfo, readLink } from './ip.ts'
 import { isOurDevice, routeOwner } from './ownership.ts'
 import {
   DEVICE_ALIAS,
@@ -26,6 +26,7 @@ import {
   ROUTE_PROTOCOL,
   verbFor,
 } from './routes/route-entry.ts'
+import { listOverlayRoutes } from './routes/route-listing.ts'
 import { kernelHasIpv6, writeSetting } from './sysctl.ts'
 
 export interface OverlayLink {
@@ -107,7 +108,11 @@ export function judgeOverlayDevice(name: string, link: LinkInfo | null): Overlay
 export async function configureOverlayLink(overlay: OverlayLink, where: InNamespace = {}): Promise<string[]> {
   const [link, routes] = await Promise.all([
     readLink(overlay.name, where),
-    showFamilies<RouteInfo>(['route', 'show'], where),
+    listOverlayRoutes(
+      overlay.name,
+      overlay.networks.map(({ network }) => network),
+      where,
+    ),
   ])
   if (overlay.networks.some(({ address }) => familyOf(address) === 'ipv6')) {
     if (link !== null && lacksIpv6(link.mtu))

@@ -5,6 +5,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { Backoff } from '../base/backoff.ts'
 import type { Watch } from '../base/reconciler.ts'
 import { endingWithParent } from './command.ts'
+import { isInScope, type RouteScope } from './routes/route-scope.ts'
 
 /** Pauses before a program that ended is started again. */
 const RESTARTS = { firstMs: 250, maxMs: 4000 }
@@ -14,24 +15,35 @@ const RESTARTS = { firstMs: 250, maxMs: 4000 }
  */
 const STARTUP_MS = 2000
 
-/** Receives whole lines and parts of lines; `null` when lines may have been missed. */
+/** Receives whole lines; `null` when lines may have been missed. */
 type OnLines = (lines: readonly string[] | null) => void
+
+type LineTest = (line: string) => boolean
 
 /**
  * Monitors objects, as ip-monitor(8) names them. The returned function starts a watch that calls `onChange` for the lines
  * that `concerns` selects. All watches share one program, which runs while a watch is left and ends with this process.
+ * Routes outside the scope are offered only to `concernsForeign`; while the scope is `null`, no route is outside it.
  */
-export function sharedMonitor(objects: readonly string[]) {
-  const listeners = new Set<OnLines>()
-  let program: Watch | null = null
-  return (onChange: () => void, concerns: (line: string) => boolean = () => true): Watch => {
-    const listener: OnLines = (lines) => {
-      if (lines === null || lines.some(concerns)) onChange()
+export function sharedMonitor(objects: readonly string[], readScope: () => RouteScope | null = () => null) {
+  const listeners = new Set<{ onChange: () => void; concerns: LineTest; concernsForeign: LineTest }>()
+  const onLines: OnLines = (lines) => {
+    const scope = readScope()
+    const own: string[] = []
+    const foreign: string[] = []
+    for (const line of lines ?? []) {
+      if (scope === null || isInScope(line, scope)) own.push(line)
+      else foreign.push(line)
     }
+    for (const { onChange, concerns, concernsForeign } of listeners) {
+      if (lines === null || own.some(concerns) || foreign.some(concernsForeign)) onChange()
+    }
+  }
+  let program: Watch | null = null
+  return (onChange: () => void, concerns: LineTest = () => true, concernsForeign: LineTest = () => false): Watch => {
+    const listener = { onChange, concerns, concernsForeign }
     listeners.add(listener)
-    program ??= monitor(objects, (lines) => {
-      for (const one of listeners) one(lines)
-    })
+    program ??= monitor(objects, onLines)
     return {
       stop: () => {
         listeners.delete(listener)
@@ -71,8 +83,12 @@ function monitor(objects: readonly string[], onLines: OnLines): Watch {
       return again() // as without memory for another process
     }
     child.stderr?.on('data', () => onLines(null))
-    // A part of a line may count though the whole line does not: a needless check is better than a missed one.
-    child.stdout?.on('data', (text: Buffer) => onLines(String(text).split('\n').filter(Boolean)))
+    let unfinished = ''
+    child.stdout?.on('data', (text: Buffer) => {
+      const lines = `${unfinished}${text}`.split('\n')
+      unfinished = lines.pop() ?? ''
+      onLines(lines.filter(Boolean))
+    })
     let ended = false
     const end = () => {
       if (!ended) again()

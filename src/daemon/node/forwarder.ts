@@ -1,8 +1,10 @@
 // A backend that has started, with the node that it serves and the peers that it is given.
+import { memoizeLast } from '../../base/memoize.ts'
+import type { RouteScope } from '../../host/routes/route-scope.ts'
 import { identityOf, type Lease } from '../../model/lease/lease.ts'
 import type { SelectionConfig } from '../../model/lease/peer-selection.ts'
 import type { Backend } from '../backend/backend.ts'
-import type { LocalNode } from '../backend/node.ts'
+import { type LocalNode, leasedNetworks } from '../backend/node.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { invariantsOf, refuseChanges } from './inherited-node.ts'
 import { podNetworks } from './node-plan.ts'
@@ -27,7 +29,9 @@ export class Forwarder {
   readonly backend: Backend
   readonly peers: PeerUpdates
   readonly #selection: SelectionConfig
+  readonly #scopeOf = memoizeLast(scopeOf)
   #node: LocalNode
+  #leases: readonly Lease[] = []
 
   private constructor(backend: Backend, node: LocalNode, { config }: StartPlan, { clock, log }: AgentOptions) {
     this.backend = backend
@@ -46,8 +50,13 @@ export class Forwarder {
     return this.#node
   }
 
+  get routeScope(): RouteScope {
+    return this.#scopeOf(this.#node, this.#leases)
+  }
+
   /** Takes the whole set of leases, own one included. Resolves when the backend forwards by it, or by a later one. */
   offer(leases: readonly Lease[], own: Lease, why: string): Promise<void> {
+    this.#leases = leases
     return this.peers.offer(leases, own, this.#selection, why)
   }
 
@@ -55,5 +64,14 @@ export class Forwarder {
   async update(node: LocalNode): Promise<void> {
     await this.backend.update(node)
     this.#node = node
+  }
+}
+
+function scopeOf(node: LocalNode, leases: readonly Lease[]): RouteScope {
+  const own = node.tunnels.map(({ underlayAddress }) => underlayAddress)
+  const ofPeers = leases.flatMap(({ attributes }) => [attributes.publicIp, attributes.publicIpv6])
+  return {
+    networks: leasedNetworks(node).map(({ network }) => network),
+    addresses: [...own, ...ofPeers].filter((address) => address !== null),
   }
 }

@@ -23,6 +23,7 @@
 import { formatMac } from '../../../dataplane/index.ts'
 import { type FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import type { RouteScope } from '../../host/routes/route-scope.ts'
 import { identityInWords, type Lease, nameOf, subnetsInWords, subnetTexts } from '../../model/lease/lease.ts'
 import { LeaseManager } from '../../model/lease/lease-manager.ts'
 import { type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
@@ -180,6 +181,11 @@ export class NodeAgent {
 
   get state(): AgentState {
     return stateOf(this.#stage, this.report().conditions)
+  }
+
+  /** `null` until the backend has started. */
+  get routeScope(): RouteScope | null {
+    return (this.#joined?.forwarder ?? this.#early.forwarder)?.routeScope ?? null
   }
 
   report(): NodeReport {

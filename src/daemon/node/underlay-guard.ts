@@ -14,6 +14,7 @@ import { BACKENDS } from '../../config/backend-rows.ts'
 import { attempt, hostFailureOf, run } from '../../host/command.ts'
 import { batch, type RouteInfo, readLink, showJson } from '../../host/ip.ts'
 import { readPolicyRules } from '../../host/routes/policy-rules.ts'
+import { LONG_LISTING, listFirstRoutes } from '../../host/routes/route-listing.ts'
 import { isVpn } from '../../host/underlay/attachment.ts'
 import { type Guard, planGuards, prefixesOf } from '../../host/underlay/guard-routes.ts'
 import {
@@ -106,7 +107,7 @@ export class UnderlayGuard {
       planned.push(...(await this.#plan(node.underlayInterface, address, prefixesOf(present))))
     const isInVpn = planned.length > 0 && (await this.#isInVpn(node))
     // WireGuard encrypts its packets, so they may take any route.
-    const wanted = isInVpn || backend.dataplane !== 'wireguard' ? planned : []
+    const wanted = isInVpn || BACKENDS[node.backend].nextHop !== 'key' ? planned : []
     const sources = [...addresses].map(formatAddress)
     // New connections to the store must stay in a VPN too. The socket of the raw driver is not bound.
     if (isInVpn || backend.driver === 'raw') sources.push(UNBOUND_SOURCE)
@@ -120,13 +121,13 @@ export class UnderlayGuard {
 
   async #plan(name: string, address: UnderlayAddress, present: readonly Prefix[]): Promise<Guard[]> {
     const family = typeof address === 'number' ? '-4' : '-6'
-    const showRoutes = (...selector: string[]) => showJson<RouteInfo>('ip', [family, 'route', 'show', ...selector])
+    const defaults = await showJson<RouteInfo>('ip', [family, 'route', 'show', 'default'])
     const guards = present.filter((prefix) => typeof prefix.address === typeof address)
-    const hops = (await showRoutes('default')).flatMap((route) => route.nexthops ?? [route])
+    const hops = defaults.flatMap((route) => route.nexthops ?? [route])
     if (guards.length === 0 && hops.every(({ dev = name }) => dev === name)) return []
     this.#checkedNode = this.#describeNode()
     const link = await readLink(name)
-    const routes = link === null ? [] : await showRoutes('table', 'all', 'dev', name)
+    const routes = link === null ? [] : await readRoutesOf(name, address)
     // The selection by device leaves out a route with several next hops.
     if (hops.some(({ dev }) => dev === name)) routes.push({ dst: 'default' })
     return planGuards({ address, link, routes, guards, peers: this.#peerAddresses() })
@@ -180,4 +181,11 @@ export class UnderlayGuard {
     const addresses = node?.tunnels.map(({ underlayAddress }) => underlayAddress)
     return `${node?.underlayInterface} ${addresses} ${peers.generation}`
   }
+}
+
+/** Returns the routes of an interface in all tables; of very many, only those that cover the address. */
+async function readRoutesOf(name: string, address: UnderlayAddress): Promise<RouteInfo[]> {
+  const args = [typeof address === 'number' ? '-4' : '-6', 'route', 'show', 'table', 'all', 'dev', name]
+  const { routes, isComplete } = await listFirstRoutes(args, {}, LONG_LISTING)
+  return isComplete ? routes : showJson<RouteInfo>('ip', [...args, 'match', formatAddress(address)])
 }

@@ -3,6 +3,7 @@
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import { batch, type RouteInfo, showSelectedRoutes } from '../ip.ts'
 import { isOurRoute, ROUTE_PROTOCOL } from './route-entry.ts'
+import { listFirstRoutes } from './route-listing.ts'
 
 /**
  * Larger than the metrics of other programs: the bridge's route to the same subnet must win, whichever of the two was
@@ -38,9 +39,17 @@ export async function syncBlackholeRoutes(
   isMine: (dst: string) => boolean,
 ): Promise<string[]> {
   const subnets = wanted.map(formatPrefix)
-  const routes = await showSelectedRoutes(['type', 'blackhole'])
+  const routes = await readBlackholes()
   const present = routes.filter(({ dst }) => subnets.includes(dst) || isMine(dst))
   const commands = planBlackholeRoutes(wanted, present)
   await batch('ip', commands)
   return commands
+}
+
+/** On a host with a block list of many blackhole routes, returns only those with our metric. */
+async function readBlackholes(): Promise<RouteInfo[]> {
+  const { routes, isComplete } = await listFirstRoutes(['route', 'show', 'table', 'all', 'type', 'blackhole'])
+  if (isComplete) return routes.filter(({ table = 'main' }) => table === 'main')
+  const selected = await showSelectedRoutes(['type', 'blackhole', 'metric', `${METRIC}`])
+  return selected.map((route) => ({ ...route, metric: METRIC }))
 }

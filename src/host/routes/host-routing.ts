@@ -1,11 +1,11 @@
 // The routes of all tables and the policy rules that select the tables: what decides which packets enter an overlay device,
 // and for which next hop.
-import { readFileSync } from 'node:fs'
 import { namedFew } from '../../base/text.ts'
 import type { InNamespace } from '../command.ts'
 import { ipFamilies, type RouteInfo, showJson } from '../ip.ts'
 import { type PolicyRule, readPolicyRules } from './policy-rules.ts'
 import { isOurRoute } from './route-entry.ts'
+import { LONG_LISTING, listFirstRoutes } from './route-listing.ts'
 
 type NextHop = Pick<RouteInfo, 'dev' | 'gateway' | 'via' | 'flags'>
 
@@ -24,8 +24,6 @@ export interface HostRouting {
   readonly rules: readonly PolicyRule[]
 }
 
-/** Bytes of a list in /proc/net from which a host counts as a router with routes of the internet: some 30,000 routes. */
-const LARGE_LIST_BYTES = 4 * 1024 * 1024
 /** Routes that one warning names; the rest is counted. */
 const NAMED_ROUTES = 20
 
@@ -41,11 +39,11 @@ export async function readHostRouting(device: string, where: InNamespace = {}): 
 
 async function readRoutes(device: string, where: InNamespace): Promise<TableRoute[]> {
   const lists = ipFamilies().map(async (family) => {
-    const list = `/proc/thread-self/net/${family === '-4' ? 'route' : 'ipv6_route'}`
-    const isLarge = where.namespace === undefined && readFileSync(list).length > LARGE_LIST_BYTES
+    const args = [family, 'route', 'show', 'table', 'all']
+    const first = await listFirstRoutes(args, where, LONG_LISTING)
+    const isLarge = !first.isComplete
     // With this filter `ip` omits the name of the device, and older versions omit multipath routes.
-    const filter = isLarge ? ['dev', device] : []
-    const routes = await showJson<TableRoute>('ip', [family, 'route', 'show', 'table', 'all', ...filter], where)
+    const routes = isLarge ? await showJson<TableRoute>('ip', [...args, 'dev', device], where) : first.routes
     const everything = family === '-4' ? '0.0.0.0/0' : '::/0'
     return routes.map((route) => ({
       ...route,

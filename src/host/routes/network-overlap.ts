@@ -13,8 +13,9 @@ import {
 } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import type { InNamespace } from '../command.ts'
-import { type RouteInfo, showJson } from '../ip.ts'
+import type { RouteInfo } from '../ip.ts'
 import { isOurRoute } from './route-entry.ts'
+import { listOverlappingRoutes } from './route-listing.ts'
 
 /** Device of a network's route, and addresses that must stay reachable. */
 export interface RoutedNetwork {
@@ -82,7 +83,7 @@ export async function refuseNetworkOverlap({ networks, ...device }: RoutedNetwor
   const hasDevice = device.deviceName !== ''
   for (const { network } of networks) {
     const isIpv4 = typeof network.address === 'number'
-    const shown = await showJson<RouteInfo>('ip', [isIpv4 ? '-4' : '-6', 'route', 'show'], where)
+    const shown = await listOverlappingRoutes(network, where)
     const routes = hasDevice ? shown : shown.filter(isConnected)
     const overlap = findNetworkOverlap({ ...device, network }, routes)
     if (overlap === null) continue

@@ -1,7 +1,29 @@
 // Reads the kernel's routes and IPv6 addresses from /proc/net (proc(5), net/ipv6/route.c, net/ipv6/addrconf.c of
 // Linux): a check starts no program, so it can be frequent. Only the main table is listed, without the protocol of its
 // routes.
+import { openSync, readSync } from 'node:fs'
 import { formatAddress, type Prefix, samePrefix } from '../../../dataplane/index.ts'
+import type { IpFamily } from '../../base/ip-family.ts'
+import { closing } from '../../base/own-file.ts'
+
+/** Some 1,000 routes. The read blocks the thread, and the kernel needs quadratic time for a list of IPv6. */
+const MAX_LIST_BYTES = 128 * 1024
+const PAGE_BYTES = 4096
+
+/** Returns the text of `route` or `ipv6_route`; `null` on a host with many routes. @throws Error of open(2) */
+export function readRouteList(family: IpFamily): string | null {
+  const path = `/proc/thread-self/net/${family === 'ipv4' ? 'route' : 'ipv6_route'}`
+  return closing(openSync(path, 'r'), (fd) => {
+    const page = Buffer.allocUnsafe(PAGE_BYTES)
+    let list = ''
+    while (list.length <= MAX_LIST_BYTES) {
+      const bytes = readSync(fd, page)
+      if (bytes === 0) return list
+      list += page.toString('latin1', 0, bytes)
+    }
+    return null
+  })
+}
 
 export interface ListedRoute {
   readonly prefix: Prefix

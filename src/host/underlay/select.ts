@@ -6,6 +6,7 @@ import { shellCommand } from '../../base/shell-command.ts'
 import type { UnderlayFamilies } from '../../config/backend-config.ts'
 import type { UnderlayOptions } from '../../config/options.ts'
 import { type LinkInfo, type NexthopInfo, type RouteInfo, showJson } from '../ip.ts'
+import { listFirstRoutes } from '../routes/route-listing.ts'
 import { addressOf, usableAddresses } from './addresses.ts'
 import { chooseUnderlay, type UnderlayInterface, type UnderlayRequest } from './choice.ts'
 import { isLoopback, type UnderlayFacts } from './topology.ts'
@@ -25,7 +26,7 @@ const TENTATIVE_POLL_MS = 200
 export async function selectUnderlay(
   options: UnderlayOptions,
   request: UnderlayRequest,
-  show: ShowIp = (...args) => showJson('ip', args),
+  show: ShowIp = showOnHost,
 ): Promise<UnderlayInterface> {
   const deadline = performance.now() + TENTATIVE_LIMIT_MS
   for (; ; await pause(TENTATIVE_POLL_MS)) {
@@ -42,6 +43,12 @@ export async function selectUnderlay(
       if (awaited.length === 0) throw error
     }
   }
+}
+
+/** The first two thousand routes of a table show by which interfaces packets leave. */
+async function showOnHost<T>(...args: string[]): Promise<T[]> {
+  if (!args.join(' ').endsWith('route show')) return showJson<T>('ip', args)
+  return (await listFirstRoutes(args)).routes as T[]
 }
 
 /** Bytes of a name that are not UTF-8 are read as U+FFFD, so no program can be given that name. */

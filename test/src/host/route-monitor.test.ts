@@ -3,6 +3,7 @@
 import { EventEmitter } from 'node:events'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { isElsewhere, isRoute, sharedMonitor } from '../../../src/host/route-monitor.ts'
+import { prefixes } from '../../support/host/peer-lease.ts'
 
 class Program extends EventEmitter {
   readonly stdout = new EventEmitter()
@@ -74,7 +75,7 @@ test('a program that the kernel refuses is started again later, and nothing is t
   expect(programs).toHaveLength(0)
   kernel.hasMemory = true
   vi.advanceTimersByTime(5000)
-  programs[0]?.stdout.emit('data', 'x')
+  programs[0]?.stdout.emit('data', 'x\n')
   expect([programs.length, times() > 0]).toEqual([1, true])
   monitor.stop()
   expect(vi.getTimerCount()).toBe(0)
@@ -90,7 +91,7 @@ test.each(['error', 'close'])('after %s the program is restarted once, and a cha
     vi.advanceTimersToNextTimer()
     expect([programs.length, times()]).toEqual([round + 1, round])
   }
-  programs.at(-1)?.stdout.emit('data', 'x')
+  programs.at(-1)?.stdout.emit('data', 'x\n')
   expect(times()).toBe(4)
 })
 
@@ -121,13 +122,16 @@ test('after a stop nothing is started and nothing is reported', () => {
   expect(programs.at(-1)?.killed).toBe(true)
 })
 
-test('lines that do not count are not reported, unless another one counts, or only a part of them has come', () => {
+test('lines that do not count are not reported, unless another one counts; a line in parts is joined', () => {
   const { times } = monitored((line) => !line.startsWith('no '))
   programs[0]?.stdout.emit('data', Buffer.from('no 1\nno 2\n'))
   expect(times()).toBe(0)
   programs[0]?.stdout.emit('data', Buffer.from('no 3\nyes 4\nno 5\n'))
   expect(times()).toBe(1)
   programs[0]?.stdout.emit('data', Buffer.from('no 6\nn'))
+  programs[0]?.stdout.emit('data', Buffer.from('o 7\nye'))
+  expect(times()).toBe(1)
+  programs[0]?.stdout.emit('data', Buffer.from('s 8\n'))
   expect(times()).toBe(2)
 })
 
@@ -178,4 +182,33 @@ test.each([
   ['our address that is gone', 'Deleted 3: flannel.1    inet 10.244.1.0/32 scope global flannel.1', false],
 ])('a line of %s', (_, line, elsewhere) => {
   expect(isElsewhere(line, 'flannel.1')).toBe(elsewhere)
+})
+
+test.each([
+  ['198.51.100.0/24 via 192.0.2.2 dev eth0 proto bgp ', false],
+  ['Deleted 2001:db8:7::/48 dev eth0 table 7 metric 1024 ', false],
+  ['blackhole 198.51.100.7 ', false],
+  ['10.244.2.128/25 dev eth0 ', true],
+  ['Deleted 10.0.0.0/8 dev eth0 table 7 ', true],
+  ['unreachable fd00:2::/64 dev lo metric 1024 ', true],
+  ['192.0.2.2 dev wg0 ', true],
+  ['default via 192.0.2.9 dev eth0 ', true],
+  ['throw 198.51.100.0/24 table 7 ', true],
+  ['198.51.100.0/24 via 10.244.2.0 dev flannel.1 onlink ', true],
+  ['Deleted unreachable 10.8.0.0/24 table 4000001 proto 142 metric 4000001 ', true],
+  ['2: eth0: <UP> mtu 1500 ', true],
+])('the line "%s" is in the scope of a node: %s', (line, isInScope) => {
+  const networks = [...prefixes('10.244.0.0/16'), ...prefixes('fd00::/16')]
+  const watch = sharedMonitor(['route'], () => ({ networks, addresses: [prefixes('192.0.2.2/32')[0].address] }))
+  const onOwn = vi.fn()
+  const onForeign = vi.fn()
+  watch(onOwn)
+  watch(
+    onForeign,
+    () => false,
+    () => true,
+  )
+  programs[0]?.stdout.emit('data', `${line}\n`)
+  expect(onOwn).toHaveBeenCalledTimes(isInScope ? 1 : 0)
+  expect(onForeign).toHaveBeenCalledTimes(isInScope ? 0 : 1)
 })

@@ -18,6 +18,7 @@ import {
   showJson,
 } from '../../../host/ip.ts'
 import { isOurPeerRoute, ROUTE_PROTOCOL } from '../../../host/routes/route-entry.ts'
+import { listOverlayRoutes } from '../../../host/routes/route-listing.ts'
 import type { LocalVtep } from '../node.ts'
 import type { PresentRows } from './vtep-plan.ts'
 
@@ -48,7 +49,11 @@ export function kernelTables(local: LocalVtep, where: InNamespace = {}): KernelT
       const [neighbors, fdb, routes] = await Promise.all([
         hasMacs ? showFamilies<NeighborInfo>(['neigh', 'show', 'dev', device], where) : [],
         hasMacs ? showJson<FdbInfo>('bridge', ['fdb', 'show', 'dev', device], where) : [],
-        showFamilies<RouteInfo>(['route', 'show'], where),
+        listOverlayRoutes(
+          device,
+          networks.map(({ network }) => network),
+          where,
+        ),
       ])
       const present = { neighbors, fdb, routes: routes.filter(isOfNetworks) }
       return isKernelAtLeast(release(), TAGS_NEIGHBORS_FROM) ? present : withTagsOfRoutes(present, device)

@@ -46,9 +46,10 @@ export interface KernelVtepOptions {
 const RESYNC_MS = 30_000
 const REST_MS = 1000
 
-/** Watches the device and all routes, which other processes may change. */
-function watchDevice(device: string) {
-  const watch = sharedMonitor(['link', 'address', 'route', 'neigh'])
+/** Watches the device and the routes of its networks, which other processes may change. */
+function watchDevice({ deviceName: device, networks }: LocalVtep) {
+  const scope = { networks: networks.map(({ network }) => network), addresses: [] }
+  const watch = sharedMonitor(['link', 'address', 'route', 'neigh'], () => scope)
   return (kick: () => void) => watch(kick, (line) => !isElsewhere(line, device))
 }
 
@@ -98,7 +99,7 @@ export class KernelVtep extends ReconciledBackend<LocalVtep, Running> implements
     await this.#ensureDevice(node)
     const tables = kernelTables(node, { namespace })
     const entries = new VtepEntries({ log: this.#log, tables, device: node.deviceName })
-    const watched = this.#readsDevice ? { idleMs: SAFETY_CHECK_MS, watch: watchDevice(node.deviceName) } : {}
+    const watched = this.#readsDevice ? { idleMs: SAFETY_CHECK_MS, watch: watchDevice(node) } : {}
     this.startChecks({ entries, node }, { clock, intervalMs: RESYNC_MS, restMs: REST_MS, ...watched })
   }
 

@@ -1,11 +1,10 @@
 // Watches for routes that conflict with the userspace dataplane, which has one route for the whole network: any more specific
 // route takes packets of peers. Each check reads the lists of /proc/net, without starting a program; only when these have a
-// new route does it run `ip`, which shows the routing protocol. Conflicting routes are left alone and reported.
-import { readFileSync } from 'node:fs'
+// new route, or are too long, does it run `ip`, which shows the routing protocol. Conflicting routes are only reported.
 import { formatPrefix } from '../../../../dataplane/index.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
 import type { Log } from '../../../base/log.ts'
-import { listedRoutes } from '../../../host/routes/proc-route.ts'
+import { listedRoutes, readRouteList } from '../../../host/routes/proc-route.ts'
 import type { RouteTable } from '../../../host/routes/route-table.ts'
 import type { Lease } from '../../../model/lease/lease.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
@@ -28,7 +27,7 @@ export interface ConflictingRouteWatchOptions {
   readonly table: Pick<RouteTable, 'read'>
   readonly log: Log
   /** Replaces /proc/net in tests. */
-  readonly readList?: (family: IpFamily) => string
+  readonly readList?: (family: IpFamily) => string | null
 }
 
 export class ConflictingRouteWatch {
@@ -42,6 +41,7 @@ export class ConflictingRouteWatch {
   #peers: readonly Lease[] = []
   #conflicts: readonly Condition[] = []
   #paths = NO_PATHS
+  #hasManyRoutes = false
   #unreadable: Condition | null = null
 
   constructor(options: ConflictingRouteWatchOptions) {
@@ -52,6 +52,11 @@ export class ConflictingRouteWatch {
   /** The paths to subnets that conflicting routes affect. The same map until a check has read the routes again. */
   get paths(): PeerPaths {
     return this.#paths
+  }
+
+  /** True if the host had so many routes at the last check that each check runs `ip`. */
+  get hasManyRoutes(): boolean {
+    return this.#hasManyRoutes
   }
 
   /** Why the last check could not read the routes; `null` when it could. */
@@ -77,9 +82,14 @@ export class ConflictingRouteWatch {
   }
 
   async #checkNow(local: LocalVtep, peers: readonly Lease[]): Promise<boolean> {
-    const { readList = readProcList } = this.#options
-    const read = () => local.networks.map(({ family }) => readList(family)).join('\n')
-    const lists = read()
+    const lists = this.#readLists(local)
+    this.#hasManyRoutes = lists === null
+    if (lists === null) {
+      this.#lists = null
+      this.#suspected = null
+      await this.#findConflicts(null, local, peers)
+      return true
+    }
     if (lists === this.#lists && peers === this.#peers) return true
     const suspects = suspectsIn(lists, local)
     const suspected = textOf(suspects)
@@ -87,17 +97,28 @@ export class ConflictingRouteWatch {
       this.#lists = null
       this.#suspected = null
       await this.#findConflicts(suspects, local, peers)
-      if (textOf(suspectsIn(read(), local)) !== suspected) return false
+      if (textOf(suspectsIn(this.#readLists(local) ?? '', local)) !== suspected) return false
     }
     this.#suspected = suspected
     this.#lists = lists
     return true
   }
 
-  /** Runs `ip` only if a suspect conflicts: its routing protocol may show that it is a route of the daemon. */
-  async #findConflicts(suspects: readonly ParsedRoute[], local: LocalVtep, peers: readonly Lease[]): Promise<void> {
-    const subnets = suspects.length === 0 ? [] : peers.flatMap((peer) => subnetsOf(peer, local))
-    const mayConflict = partialConflicts(subnets, suspects).size + wholeConflicts(subnets, suspects).size > 0
+  #readLists({ networks }: LocalVtep): string | null {
+    const { readList = readRouteList } = this.#options
+    const lists = networks.map(({ family }) => readList(family))
+    return lists.includes(null) ? null : lists.join('\n')
+  }
+
+  /** Runs `ip` if the suspects are unknown, or one conflicts: its protocol may show that it is a route of the daemon. */
+  async #findConflicts(
+    suspects: readonly ParsedRoute[] | null,
+    local: LocalVtep,
+    peers: readonly Lease[],
+  ): Promise<void> {
+    const subnets = suspects?.length === 0 ? [] : peers.flatMap((peer) => subnetsOf(peer, local))
+    const mayConflict =
+      suspects === null || partialConflicts(subnets, suspects).size + wholeConflicts(subnets, suspects).size > 0
     const shown = mayConflict ? await this.#options.table.read(local.networks.map(({ network }) => network)) : []
     const routes = parsedRoutes(shown, local.deviceName).filter(({ prefix }) => isPartForPeers(prefix, local.networks))
     const partial = partialConflicts(subnets, routes)
@@ -120,10 +141,6 @@ function suspectsIn(lists: string, local: LocalVtep): ParsedRoute[] {
   return routes.map(({ prefix, device, ...via }) => {
     return { prefix, isOurs: device === local.deviceName, info: { dst: formatPrefix(prefix), dev: device, ...via } }
   })
-}
-
-function readProcList(family: IpFamily): string {
-  return readFileSync(`/proc/thread-self/net/${family === 'ipv4' ? 'route' : 'ipv6_route'}`, 'latin1')
 }
 
 function subnetsOf(peer: Lease, local: LocalVtep): PeerSubnet[] {

@@ -53,6 +53,14 @@ export function followRoutes(routing: HostRouting, overlay: Overlay): FollowedRo
   return new RouteFollower(routing, overlay).follow(added)
 }
 
+/** Returns the prefixes at which the choice of a route into the device may change. */
+export function followedDestinations({ routes, rules }: HostRouting, device: string): Prefix[] {
+  const added = routes.filter((route) => isAddedInto(device, route))
+  const ofRoutes = [...added, ...routes.filter(({ type }) => type === 'throw')].map(({ dst }) => parseDestination(dst))
+  const all = [...ofRoutes, ...rules.map(destinationOfRule)].filter((prefix) => prefix !== null)
+  return [...new Map(all.map((prefix) => [formatPrefix(prefix), prefix])).values()]
+}
+
 /** A route, and the peer that it sends packets to. */
 interface Candidate extends PossibleRoute {
   readonly vtep: RemoteVtep
@@ -84,7 +92,7 @@ class RouteFollower {
     // A default route through a peer takes no packets of the pod network.
     const unrouted = [...this.#overlay.networks]
     const sources = added.flatMap((route) => this.#sourcesOf(route))
-    for (const prefix of this.#destinations(added)) {
+    for (const prefix of followedDestinations(this.#routing, this.#overlay.deviceName)) {
       const holder = this.#holderOf(prefix)
       const vtep = this.#peerFor(prefix, holder)
       if (vtep === null) unrouted.push(...(holder === undefined ? [prefix] : []))
@@ -93,16 +101,6 @@ class RouteFollower {
       if (holder !== undefined && vtep !== holder.vtep) sources.push({ prefix, peer: holder.vtep.underlayAddress })
     }
     return { routes, unrouted, sources, conditions: [...this.#conditions.values()] }
-  }
-
-  /** Returns the prefixes at which the choice of a route into the device may change. */
-  #destinations(added: readonly TableRoute[]): Prefix[] {
-    const { routes, rules } = this.#routing
-    const ofRoutes = [...added, ...routes.filter(({ type }) => type === 'throw')].map(({ dst }) =>
-      parseDestination(dst),
-    )
-    const all = [...ofRoutes, ...rules.map(destinationOfRule)].filter((prefix) => prefix !== null)
-    return [...new Map(all.map((prefix) => [formatPrefix(prefix), prefix])).values()]
   }
 
   /** Returns the entry of the lease that contains the prefix. */

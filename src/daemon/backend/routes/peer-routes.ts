@@ -22,7 +22,11 @@ export interface RouteTools {
   readonly clock: Clock
   readonly table: RouteTable
   /** Calls `kick` when links, addresses or routes may have changed; `concerns` selects lines of `ip monitor`. */
-  readonly watch: (kick: () => void, concerns?: (line: string) => boolean) => Watch
+  readonly watch: (
+    kick: () => void,
+    concerns?: (line: string) => boolean,
+    concernsForeign?: (line: string) => boolean,
+  ) => Watch
 }
 
 /** Times of the checks of routes to peers, milliseconds; the interval, that of flannel, bounds the back-off. */

@@ -4,7 +4,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import type { OperatorSettings } from '../../../../dataplane/index.ts'
+import { formatPrefix, type OperatorSettings } from '../../../../dataplane/index.ts'
 import { errno, readDeviceMtu, type TunFailure } from '../../../../dataplane/linux.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
@@ -23,8 +23,8 @@ import {
 import { isOurDevice } from '../../../host/ownership.ts'
 import { networkAdminMissing } from '../../../host/process.ts'
 import { lostRoutesClause } from '../../../host/routes/host-routing.ts'
-import { hasIpv6Address, hasRoute } from '../../../host/routes/proc-route.ts'
-import type { LocalVtep, VtepPlan } from '../node.ts'
+import { hasIpv6Address, hasRoute, readRouteList } from '../../../host/routes/proc-route.ts'
+import type { LocalNetwork, LocalVtep, VtepPlan } from '../node.ts'
 import { warnOfRemovedAddresses } from '../removed-addresses.ts'
 import { adoptQueues, type DeviceQueues, openQueues } from './device-queues.ts'
 import type { QueueMemory } from './queue-memory.ts'
@@ -79,20 +79,29 @@ export async function configureDevice(local: LocalVtep, queuePackets: number, lo
 
 /** Whether the device is configured, by a check that is cheap enough to run often. */
 export async function isConfigured(local: LocalVtep): Promise<boolean> {
-  return isRouted(local) && (await readDeviceMtu(local.deviceName)) === local.mtuBytes
+  return (await isRouted(local)) && (await readDeviceMtu(local.deviceName)) === local.mtuBytes
 }
 
 /**
  * Whether the kernel sends the networks' packets into the device: not when it is down or has lost its IPv4 address. An IPv6
  * route remains without its address, so the address is checked too.
  */
-function isRouted({ networks, deviceName }: LocalVtep): boolean {
-  const list = (name: string) => readFileSync(`/proc/thread-self/net/${name}`, 'latin1')
-  return networks.every((one) => {
-    if (one.family === 'ipv4') return hasRoute(list('route'), one.network, deviceName)
-    if (!hasRoute(list('ipv6_route'), one.network, deviceName)) return false
-    return hasIpv6Address(list('if_inet6'), one.subnet.address, deviceName)
-  })
+async function isRouted({ networks, deviceName }: LocalVtep): Promise<boolean> {
+  for (const local of networks) {
+    if (!(await hasNetworkRoute(local, deviceName))) return false
+    if (local.family === 'ipv4') continue
+    const addresses = readFileSync('/proc/thread-self/net/if_inet6', 'latin1')
+    if (!hasIpv6Address(addresses, local.subnet.address, deviceName)) return false
+  }
+  return true
+}
+
+async function hasNetworkRoute({ family, network }: LocalNetwork, deviceName: string): Promise<boolean> {
+  const list = readRouteList(family)
+  if (list !== null) return hasRoute(list, network, deviceName)
+  if (deviceColumns(deviceName) === null) return false
+  const selector = ['exact', formatPrefix(network), 'dev', deviceName]
+  return (await showJson('ip', [family === 'ipv4' ? '-4' : '-6', 'route', 'show', ...selector])).length > 0
 }
 
 /** Packets that the device's full queues lost before the engine could read them, as the kernel counts them (proc(5)). */

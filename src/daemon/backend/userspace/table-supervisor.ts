@@ -1,15 +1,18 @@
 // The content of the forwarding table: it follows the leases of peers, and the routes and policy rules of the host, which are
 // read again whenever they change. table-additions.ts computes the table; the dataplane hands it to its workers.
 import { isDeepStrictEqual } from 'node:util'
+import { containsPrefix, type Prefix } from '../../../../dataplane/index.ts'
 import { inOneLine } from '../../../base/errors.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../../../base/reconciler.ts'
 import type { SerialQueue } from '../../../base/serial-queue.ts'
 import { pluralize } from '../../../base/text.ts'
 import { isLocalRoute, isRouting } from '../../../host/route-monitor.ts'
+import { destinationIn } from '../../../host/routes/route-scope.ts'
 import type { Lease } from '../../../model/lease/lease.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
 import type { Condition } from '../../../model/status/conditions.ts'
 import { hostUnreadable } from '../host-conditions.ts'
+import { followedDestinations } from '../routes/followed-routes.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import {
   NO_ROUTING,
@@ -27,6 +30,7 @@ export class TableSupervisor {
   readonly #policy: TablePolicy
   readonly #conditionLog: ConditionLog
   #routing = NO_ROUTING
+  #followed: readonly Prefix[] = []
   /** `null` until the first peers are known. */
   #last: { readonly peers: readonly Lease[]; readonly local: TableOwner; readonly table: PlannedTable } | null = null
   #unreadable: Condition | null = null
@@ -52,6 +56,10 @@ export class TableSupervisor {
   async read(device: string): Promise<void> {
     try {
       this.#routing = await this.#tools.table.readAll(device)
+      const followed = followedDestinations(this.#routing, device)
+      // A route that has replaced or hidden a new one during the read was not watched yet.
+      if (!isDeepStrictEqual(followed, this.#followed)) this.#loop?.kick()
+      this.#followed = followed
       this.#unreadable = null
     } catch (error) {
       this.#unreadable = hostUnreadable('routes', `the routes into ${device}`, error)
@@ -79,12 +87,24 @@ export class TableSupervisor {
     // The kernel deletes IPv4 routes without a message when their device goes down or loses its address.
     const concerns = (line: string) => isRouting(line) || isLocalRoute(line) || line.includes(` ${device}`)
     const check = () => this.#check(device, replaceTable)
-    this.#loop = new Reconciler({ ...CHECKS, clock, queue, check, watch: (kick) => watch(kick, concerns) })
+    this.#loop = new Reconciler({
+      ...CHECKS,
+      clock,
+      queue,
+      check,
+      watch: (kick) => watch(kick, concerns, (line) => this.#coversFollowed(line)),
+    })
     if (this.#unreadable !== null) this.#loop.kick()
   }
 
   async stop(): Promise<void> {
     await this.#loop?.stop()
+  }
+
+  /** Returns whether the line is about a route that may replace or hide a followed one. */
+  #coversFollowed(line: string): boolean {
+    const prefix = this.#followed.length === 0 ? null : destinationIn(line)
+    return prefix !== null && this.#followed.some((followed) => containsPrefix(prefix, followed))
   }
 
   async #check(device: string, replaceTable: () => Promise<unknown>): Promise<CheckResult> {

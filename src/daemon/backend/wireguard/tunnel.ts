@@ -2,7 +2,7 @@
 // what differs, so a device of an earlier daemon keeps its sessions.
 import { FlanneletteError } from '../../../base/errors.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
-import type { CheckResult } from '../../../base/reconciler.ts'
+import { type CheckResult, SAFETY_CHECK_MS, type Watch } from '../../../base/reconciler.ts'
 import type { WireguardConfig } from '../../../config/backend-config.ts'
 import { hostFailureOf } from '../../../host/command.ts'
 import { readLink } from '../../../host/ip.ts'
@@ -63,6 +63,9 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
   /** True until each peer was sent a message from the present underlay address. */
   #contactsAll = true
   #restarts = 0
+  /** Boot-clock time at which a host with many routes has them read again. A change of the host resets it. */
+  #routesDueMs = 0
+  #routedPeers: readonly Lease[] | null = null
 
   constructor(options: WireguardTunnelOptions) {
     super()
@@ -94,9 +97,30 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
       // The program was that of an earlier run. The one that the flags name may be another.
       return this.start(node)
     }
-    // A repair that fails changes the link itself, and must not cut its back-off short.
-    const watch = (kick: () => void) => tools.watch(kick, (line) => this.#fault === null && line.includes(name))
+    const watch = (kick: () => void) => this.#watchHost(kick)
     this.startChecks({ node }, { ...CHECKS, clock: tools.clock, intervalMs: device.readIntervalMs, watch })
+  }
+
+  #watchHost(kick: () => void): Watch {
+    const { name, tools } = this.#options
+    const ofRoutes = tools.watch(() => {
+      this.#routesDueMs = 0
+    })
+    // A repair that fails changes the link itself, and must not cut its back-off short.
+    const ofDevice = tools.watch(kick, (line) => this.#fault === null && line.includes(name))
+    return {
+      stop: () => {
+        ofRoutes.stop()
+        ofDevice.stop()
+      },
+    }
+  }
+
+  /** The sessions are read every few seconds, which is too often for a large routing table. */
+  #areRoutesDue(): boolean {
+    const { hasManyRoutes, unreadable } = this.#routeWatch
+    if (!hasManyRoutes || unreadable !== null || this.#fault !== null) return true
+    return this.peers !== this.#routedPeers || this.#options.tools.clock.bootMs() >= this.#routesDueMs
   }
 
   /**
@@ -138,10 +162,14 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
   }
 
   protected async check({ node }: Running): Promise<CheckResult> {
-    const { name, device } = this.#options
+    const { name, device, tools } = this.#options
+    const readsRoutes = this.#areRoutesDue()
+    if (readsRoutes) this.#routesDueMs = tools.clock.bootMs() + SAFETY_CHECK_MS
+    this.#routedPeers = this.peers
     let hasChanged = false
     try {
-      const state = await this.#readOrRepair(node)
+      const isSetUp = !readsRoutes || (await isConfigured(node))
+      const state = await this.#readOrRepair(node, isSetUp)
       const peers = await this.#setKeyAndPort(node, state)
       hasChanged = await this.#setPeers(node, peers)
       this.#fault = null
@@ -152,19 +180,19 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
     const isPeer = (subnet: string) => leases.some((lease) => subnetTexts(lease).includes(subnet))
     this.#conditionLog.replace([this.#fault, ...this.#table.pending], isPeer)
     if (this.#fault !== null) return 'retry'
-    await this.#routeWatch.check(node, leases)
+    if (readsRoutes) await this.#routeWatch.check(node, leases)
     const intervalMs = leases.length * INTERVAL_PER_PEER_MS
     if (intervalMs > device.readIntervalMs) return { retryInMs: intervalMs }
     return hasChanged ? { retryInMs: AFTER_CHANGE_MS } : 'in-sync'
   }
 
   /** Reads the device, after a repair if it needs one. Only a repair starts `ip`. */
-  async #readOrRepair(node: LocalVtep): Promise<DeviceState> {
+  async #readOrRepair(node: LocalVtep, isSetUp: boolean): Promise<DeviceState> {
     const { name, device, program, tools } = this.#options
-    if (device.implementation === 'kernel' && (await isConfigured(node))) {
+    if (device.implementation === 'kernel' && isSetUp) {
       return device.read().catch((cause: unknown) => Promise.reject(new UnreadableError('unreadable', { cause })))
     }
-    const isIntact = this.#fault === null && (await isConfigured(node))
+    const isIntact = this.#fault === null && isSetUp
     const state = isIntact ? await device.read().catch(() => null) : null
     if (state !== null) return state
     if (await this.#repair(node)) {

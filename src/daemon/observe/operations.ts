@@ -6,11 +6,13 @@ import { writeFileAtomically } from '../../base/atomic-file.ts'
 import type { ChangeSignal } from '../../base/change-signal.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
+import { orNull } from '../../base/or-null.ts'
 import { fileProblem, removeOwnFile } from '../../base/own-file.ts'
 import type { Watch } from '../../base/reconciler.ts'
 import type { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import type { ListenAddress, RunOptions } from '../../config/options.ts'
 import { enginesToJson } from '../../model/api/daemon-tables.ts'
+import { readStatusFile } from '../../model/instances/status-source.ts'
 import { API_SOCKET, WEB_URL_FILE } from '../../model/state/file-names.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
@@ -89,6 +91,7 @@ export class Operations {
   readonly #watch: PeerWatch
   readonly #launch = ownLaunch()
   readonly #setupRole: SetupRole | null
+  readonly #lastRun: string | null
   readonly #file: StatusFile
   readonly #api: ApiServer
   readonly #probes: ProbeServer
@@ -105,6 +108,7 @@ export class Operations {
     const { report, clock, log, run, changes } = options
     this.#options = options
     this.#setupRole = readSetupRole(run.stateDirectory)
+    this.#lastRun = orNull(() => readStatusFile(run.stateDirectory).since)
     this.#lag = new LoopLag({ isIdle: () => this.isIdle, onLate: () => changes?.notify() })
     this.#throttling = new ThrottleWatch(clock, this.#launch.by)
     this.#health = new HealthWatch(
@@ -232,6 +236,7 @@ export class Operations {
         watch: this.#watch,
         health: this.#health,
         setupRole: this.#setupRole,
+        lastRun: this.#lastRun,
       }),
       launch: this.#launch,
     }

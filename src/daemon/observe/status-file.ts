@@ -16,7 +16,7 @@ import { conditionStatuses } from '../../model/status/condition-status.ts'
 import type { DaemonStatus, DataplaneName, PeerStatus } from '../../model/status/daemon-status.ts'
 import { isoOrNull, leaseStatus, nameField } from '../../model/status/lease-status.ts'
 import { stateOf } from '../../model/status/node-state.ts'
-import { noticesOf } from '../../model/status/notices.ts'
+import { clockNotices, noticesOf } from '../../model/status/notices.ts'
 import { peerConditions } from '../../model/status/peer-paths.ts'
 import { PeerWatch } from '../../model/status/peer-watch.ts'
 import type { SetupRole } from '../../model/status/setup-role.ts'
@@ -53,11 +53,13 @@ export interface StatusTools {
   readonly watch?: PeerWatch
   readonly health?: HealthWatch
   readonly setupRole?: SetupRole | null
+  /** The time of the previous daemon's last status, ISO 8601. */
+  readonly lastRun?: string | null
 }
 
 export function statusOf(
   report: NodeReport,
-  { clock, watch = new PeerWatch(), health, setupRole }: StatusTools,
+  { clock, watch = new PeerWatch(), health, setupRole, lastRun = null }: StatusTools,
 ): DaemonStatus {
   const { backend, node, peers, store, conditions } = report
   const counters = node === null ? {} : backend.counters()
@@ -108,7 +110,7 @@ export function statusOf(
     }),
     counters,
   }
-  const all = [...conditions, ...peerConditions(backend.paths), ...noticesOf(status)]
+  const all = [...conditions, ...peerConditions(backend.paths), ...clockNotices(status, lastRun), ...noticesOf(status)]
   return { ...status, ...(setupRole && { setupRole }), ...conditionStatuses(all, setupRole ?? undefined) }
 }
 

@@ -30,6 +30,17 @@ export function noticesOf(status: DaemonStatus): Condition[] {
   ]
 }
 
+/**
+ * A WireGuard peer takes a handshake with an earlier time than the last one for a replay (its paper, section 5.1).
+ * @param lastRun the time of the previous daemon's last status, ISO 8601
+ */
+export function clockNotices({ wireguard, since, peers }: DaemonStatus, lastRun: string | null): Condition[] {
+  if (wireguard === undefined || lastRun === null || !peers.some(isSilent)) return []
+  const lastRunMs = Date.parse(lastRun)
+  const isBehind = Date.parse(since) < lastRunMs
+  return isBehind ? [condition('clock-behind', 'clock', { lastRun: new Date(lastRunMs).toISOString() })] : []
+}
+
 /** Returns `null` unless the lease of the peer has another VNI than this node. */
 export function vniNotice(
   { subnet, publicIp, vni }: Pick<PeerStatus, 'subnet' | 'publicIp' | 'vni'>,

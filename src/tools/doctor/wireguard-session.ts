@@ -53,6 +53,7 @@ export function silenceCauses(port: number, natEndpoint?: string): string[] {
     `a firewall: flannelette doctor on the peer finds a rule there; with one on the path, ${shellCommand('tcpdump', '-ni', 'any', 'udp', 'port', port)} on the peer shows nothing`,
     'one node does not have the present key of the other: both must reach the store; compare flannelette status -o json',
     'the nodes have started with different values of Backend.PSK: restart the daemon that reports config-changed',
+    'the clock of one node went back, as at a reboot, and the other refuses its handshakes: compare date on both',
   ]
   if (natEndpoint !== undefined) return [natCause(natEndpoint), ...causes]
   return [...causes, `the peer is behind NAT and has not sent first: ${KEEPALIVE_ADVICE}`]

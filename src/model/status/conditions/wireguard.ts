@@ -32,6 +32,14 @@ export const WIREGUARD_CONDITIONS = {
     remedy: () =>
       "once is normal after the previous pod has ended or you have ended the program; otherwise check the kernel's log for lack of memory",
   }),
+  'clock-behind': kind({
+    severity: 'notice',
+    about: 'driver',
+    example: ['clock', { lastRun: '2026-03-01T12:00:00.000Z' }],
+    message: ({ lastRun }) =>
+      `the clock is behind the last run (${lastRun}), so WireGuard peers refuse this node's handshakes`,
+    remedy: () => 'set the clock: timedatectl set-ntp true',
+  }),
   'wireguard-key-duplicate': kind({
     severity: 'notice',
     about: 'peer',

@@ -127,6 +127,8 @@ function handshakes({ view: { status, peers, alive } }: Facts): Finding[] {
   if (status?.wireguard === undefined || !alive || peers.length === 0) return []
   const { keepaliveSeconds } = status.wireguard
   const found = oneForAllPeers(peers.flatMap((peer) => judgeSessions(peer, keepaliveSeconds)))
+  const clock = status.conditions?.find(({ code }) => code === 'clock-behind')
+  if (clock !== undefined) return [warning(clock.message, clock.remedy ?? ''), ...found]
   if (found.length > 0) return found
   const shaken = peers.filter(({ sessions = [] }) => sessions.some(({ lastHandshake }) => lastHandshake !== null))
   return [ok(`a handshake has succeeded with ${shaken.length} of ${pluralize(peers.length, 'peer')}`)]

@@ -1,6 +1,8 @@
 // The checks of a node with the backend `wireguard`, and the paths that `ping` takes to its peers.
 import { expect, test } from 'vitest'
+import { conditionStatuses } from '../../../../../src/model/status/condition-status.ts'
 import type { DaemonStatus, PeerStatus } from '../../../../../src/model/status/daemon-status.ts'
+import { clockNotices } from '../../../../../src/model/status/notices.ts'
 import type { StartFacts } from '../../../../../src/model/status/start-facts.ts'
 import type { SessionStatus } from '../../../../../src/model/status/wireguard-status.ts'
 import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
@@ -149,4 +151,16 @@ test.each<[Facts['wireguardModule'] & string, Flags, RegExp]>([
     'error: UDP port 51820 is held by nc (pid 7): a daemon cannot start',
     'ok: UDP port 51821 is free',
   ])
+})
+
+test.each([
+  ['2026-01-01T13:00:00.000Z', 'never-answered', /^warning: the clock is behind/],
+  ['2026-01-01T11:00:00.000Z', 'never-answered', /^warning: .* does not answer/],
+  ['no time', 'never-answered', /^warning: .* does not answer/],
+  ['2026-01-01T13:00:00.000Z', 'active', /^ok: /],
+] as const)('the first finding at noon, with a last run at %s and a peer that is %s', (lastRun, state, line) => {
+  const now = { since: '2026-01-01T12:00:00.000Z', peers: [wireguardPeer(2, {}, { state })] }
+  const notices = clockNotices(wireguardHost(now).view.status!, lastRun)
+  for (const notice of notices) expect(notice).toMatchObject({ code: 'clock-behind', data: { lastRun } })
+  expect(linesOf('wireguard-handshakes', wireguardHost({ ...now, ...conditionStatuses(notices) }))[0]).toMatch(line)
 })

@@ -10,6 +10,7 @@ import { isBridge } from './pod-bridge.ts'
 import { isPodName, type PodNames, readPodNames } from './pod-names.ts'
 import { NAMED_NAMESPACES, readPodEnds } from './pod-namespaces.ts'
 import { covers } from './routes/policy-rules.ts'
+import { hasCarrier } from './underlay/topology.ts'
 
 export interface PodPort {
   /** The host's end of the pair. Its `master` is the bridge. */
@@ -81,7 +82,7 @@ export function portFault(
   }
   if (master === undefined) return { cause: `${subject} is on no bridge`, remedy: RECREATE_POD }
   if (!flags.includes('UP')) return { cause: `${subject} is down`, remedy: linkSetCommand(ifname, 'up') }
-  if (!flags.includes('LOWER_UP')) {
+  if (!hasCarrier(port)) {
     // The pod has lost its routes with the link, so bringing the link up is not enough.
     return { cause: `${subject} has no carrier, because the pod's interface is down`, remedy: RECREATE_POD }
   }

@@ -91,7 +91,9 @@ export function bridgeFaults(
     })
     if (!isOurs && missing.length === 0) return []
     const hasPods = links.some(({ master }) => master === link.ifname)
-    return staleFault(link, subnets) ?? (hasPods ? unusableFault(link, missing, settings) : null) ?? []
+    // The remedy for a stale bridge deletes it, which the address of one container does not justify.
+    const stale = isOurs ? staleFault(link, subnets) : null
+    return stale ?? (hasPods ? unusableFault(link, missing, settings) : null) ?? []
   })
 }
 

@@ -6,7 +6,7 @@ import type { LinkInfo, RouteInfo } from '../ip.ts'
 import { globalAddresses } from '../links.ts'
 import { isConnected } from '../routes/network-overlap.ts'
 import { covers, type PolicyRule, type RouteQuery } from '../routes/policy-rules.ts'
-import { isOurRoute } from '../routes/route-entry.ts'
+import { describeRoute, hasDefaultMetric, isOurRoute } from '../routes/route-entry.ts'
 import { queryWords, type RouteDecision } from '../routes/route-lookup.ts'
 import { type HostFault, removalRemedy } from './fault.ts'
 
@@ -47,9 +47,13 @@ export function missingLinkRouteFault(
   const prefix = formatPrefix(parseIpPrefix(`${own.local}/${own.prefixlen}`)!)
   const same = routes.filter(({ dst }) => dst === prefix)
   if (same.some(({ dev, gateway }) => dev === device && gateway === undefined)) return null
+  // Another interface is on a link with that prefix, and needs its route.
+  if (same.some(isConnected)) return null
+  const replacement = same.find(hasDefaultMetric)
+  const state = replacement === undefined ? 'is missing' : `is replaced by "${describeRoute(replacement)}"`
   return {
     device,
-    cause: `the route to ${prefix} on ${device} is missing`,
+    cause: `the route to ${prefix} on ${device} ${state}`,
     remedy: shellCommand('ip', 'route', 'replace', prefix, 'dev', device, 'proto', 'kernel', 'src', own.local),
   }
 }

@@ -4,6 +4,7 @@ import { arpOffFault, arpSettingFault } from '../../host/faults/neighbours.ts'
 import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import { effectiveSetting } from '../../host/network-settings.ts'
+import { hasCarrier } from '../../host/underlay/topology.ts'
 import type { PacketPath } from '../../tools/why/path.ts'
 import type { Departure } from '../../tools/why/position.ts'
 import type { Stack } from '../../tools/why/stack.ts'
@@ -35,7 +36,7 @@ export async function checkArp(
   }
   if (receiver === undefined) return checkProxies(path, read, segment, target)
   // Without a carrier the request is lost for certain, which the caller finds.
-  if (!receiver.link.flags.includes('LOWER_UP')) return
+  if (!hasCarrier(receiver.link)) return
   const source = link.addr_info?.find(({ local }) => familyOf(local) === familyOf(target))?.local
   const request = { sender: departure, receiver, source, target }
   if (familyOf(target) === 'ipv6') return checkDiscovery(path, request)

@@ -1,5 +1,5 @@
-// Follows a frame over a link of a lab: by the MAC of its next hop, through the ports of a bridge, to the receiving device.
-import { shellCommand } from '../../base/shell-command.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
+import { wrongNeighbourFault } from '../../host/faults/neighbours.ts'
 import { linkNamed, neighbourEntry } from '../../host/links.ts'
 import { receiveOn } from '../../tools/why/devices.ts'
 import { askNeighbour, crossUnderlay, passPort, send } from '../../tools/why/hops/forwarding.ts'
@@ -61,11 +61,8 @@ function hasPermanentEntry({ entry }: Crossing): boolean {
   return entry?.state?.includes('PERMANENT') ?? false
 }
 
-/** Returns what is wrong with an entry that does not have the MAC of the address's owner. */
-function wrongEntry({ departure, mac }: Crossing, owner: LinkEnd): [text: string, details: { remedy: string }] {
-  const { link, nextHop } = departure
-  const remedy = shellCommand('ip', 'neighbour', 'delete', nextHop, 'dev', link.ifname)
-  return [`the entry for ${nextHop} has ${mac}, but ${owner.stack.name} has ${owner.link.address}`, { remedy }]
+function wrongEntry({ departure: { stack, link, nextHop } }: Crossing, owner: LinkEnd): HostFault | null {
+  return wrongNeighbourFault(stack, link.ifname, nextHop, owner.link.address)
 }
 
 /** Checks an entry whose MAC is not that of the address's owner, as far as that is possible before the frame has crossed. */
@@ -74,7 +71,7 @@ function checkEntry(path: PacketPath, crossing: Crossing, owner: LinkEnd | undef
   const { stack, nextHop } = departure
   const record = path.at(stack.name, 'neighbour')
   // The kernel corrects a dynamic entry after some lost packets.
-  if (owner !== undefined && !hasPermanentEntry(crossing)) record.mayDrop(...wrongEntry(crossing, owner))
+  if (owner !== undefined && !hasPermanentEntry(crossing)) record.fault('mayDrop', wrongEntry(crossing, owner))
   if (receiver?.link.address === mac) record.pass(`the entry for ${nextHop} has the MAC of ${receiver.stack.name}`)
   const isGroup = Number.parseInt(mac.slice(0, 2), 16) % 2 === 1
   if (isGroup || mac === departure.link.address) {
@@ -109,7 +106,7 @@ async function carry(path: PacketPath, read: ReadLab, crossing: Crossing): Promi
   // A bridge does not hand a frame for another MAC to its own device.
   const arrival =
     isForOther && receiver.stack === bridgeOwner ? null : receiveOn(path, receiver.stack, receiver.link, delivered)
-  if (isForOther) return path.at(stack.name, 'neighbour', 'wrong-mac').drop(...wrongEntry(crossing, receiver))
+  if (isForOther) return path.at(stack.name, 'neighbour', 'wrong-mac').fault('drop', wrongEntry(crossing, receiver))
   path.at('link', 'cross').pass(`${packet.sizeBytes} bytes to ${receiver.link.ifname} of ${receiver.stack.name}`)
   return arrival
 }

@@ -1,10 +1,12 @@
 // The verdict of a stack's firewall as a decision on the path of a packet.
-import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
+import { always, describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type FirewallVerdict, firewallVerdict, type NewSource } from '../../host/firewall/verdict/verdict.ts'
 import { type DescribedPacket, describePacket } from '../../host/packet.ts'
 import { firewallAdvice } from './firewall-advice.ts'
 import type { PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
+
+export const SPARE_PODS = 'change that rule so that it spares the packets of pods'
 
 export function passFirewall(path: PacketPath, stack: Stack, packet: DescribedPacket): null {
   return recordVerdict(path, stack, packet, firewallVerdict(stack.ruleset, packet))
@@ -17,6 +19,7 @@ export function recordVerdict(path: PacketPath, stack: Stack, packet: DescribedP
     'send a real packet, and watch the receiving node: flannelette trace if it has the userspace dataplane, else tcpdump'
   if (verdict.kind === 'unread') return record.mayDrop(`cannot read the rules: ${verdict.why}`)
   if (verdict.kind === 'accepted') {
+    checkTracking(path, stack, packet)
     const { source, rule } = verdict
     if (source.kind === 'kept') return rule && record.pass(`accepted by ${describeRule(rule)}`)
     const verb = source.kind === 'translated' ? 'gets' : 'may get'
@@ -31,6 +34,22 @@ export function recordVerdict(path: PacketPath, stack: Stack, packet: DescribedP
   // The advice is about all packets between the two ends, of which others are not translated.
   const plain = { ...packet, original: undefined, restored: undefined }
   return record.drop(`${what} is dropped by ${rule}`, firewallAdvice(stack, plain, verdict.rule))
+}
+
+/** Notes a rule of a base chain that hides a reply from connection tracking, which then does not translate it back. */
+function checkTracking(path: PacketPath, { name, ruleset }: Stack, packet: DescribedPacket): void {
+  if (packet.state === 'new' || (packet.original === undefined && packet.restored === undefined)) return
+  for (const chain of ruleset.chains) {
+    for (const rule of chain.rules.filter((candidate) => /\bnotrack$/i.test(candidate.name.text))) {
+      // The rule matches the packet if it drops the packet with that verdict in place of its last statement.
+      const dropping = { ...rule, statements: [...rule.statements.slice(0, -1), always('drop')] }
+      const chains = [{ ...chain, policy: 'accept' as const, rules: [dropping] }]
+      if (firewallVerdict({ ...ruleset, chains }, packet).kind === 'accepted') continue
+      path
+        .at(name, 'firewall')
+        .suspect(`${describeRule(rule.name)} keeps the reply from being translated back`, { remedy: SPARE_PODS })
+    }
+  }
 }
 
 /** A change of the source that can be followed: to the address that the rule names, else by masquerading. */

@@ -2,6 +2,7 @@
 
 import { duplicateAddressFault } from '../../host/faults/devices.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
+import { sysctlRemedy } from '../../host/faults/fault.ts'
 import { closedSettings, forwardingFault } from '../../host/faults/forwarding.ts'
 import { firewallVerdict, routingMark, verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
 import { misroutingOf } from '../../host/flows.ts'
@@ -134,6 +135,10 @@ function setFirstTtl(
   if (isGiven) return 0
   const setting = packet.family === 'ipv4' ? 'net/ipv4/ip_default_ttl' : `net/ipv6/conf/${link.ifname}/hop_limit`
   const ttl = metrics?.hoplimit || settingValue(stack, setting) || FIRST_TTL
+  if (ttl === 1 && !metrics?.hoplimit && peerHolding(stack, packet.destination) !== undefined) {
+    const text = `${setting} is 1, so the peer does not forward the packet to its pods`
+    path.at(stack.name, 'route').suspect(text, { remedy: sysctlRemedy(`${setting}=${FIRST_TTL}`) })
+  }
   path.hopList.headers = withTtlChanged(path.hopList.headers, ttl - FIRST_TTL)
   return FIRST_TTL - ttl
 }

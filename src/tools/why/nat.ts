@@ -4,22 +4,22 @@
 import { shellCommand } from '../../base/shell-command.ts'
 import { withPort } from '../../base/text.ts'
 import { bridgeNetfilterFault } from '../../host/faults/forwarding.ts'
+import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import type { LinkInfo } from '../../host/ip.ts'
-import { linkWithAddress } from '../../host/links.ts'
+import { globalAddresses, linkWithAddress } from '../../host/links.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { filtersBridge } from './devices.ts'
 import { listEndpoints, MAX_FOLLOWED } from './endpoints.ts'
 import type { SourceChange } from './firewall.ts'
+import { SPARE_PODS } from './firewall.ts'
 import { isInPodNetwork, missingLease } from './leases.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { PacketPath, RequestTranslation } from './path.ts'
 import type { Departure, Position } from './position.ts'
 import type { Stack } from './stack.ts'
-
-const SPARE_PODS = 'change that rule so that it spares the packets of pods'
 
 /** A packet as it is routed, and what the firewall must know about its translation. */
 interface Translated {
@@ -83,7 +83,10 @@ function recordTargets(
   const text = `${withPort(packet.destination, packet.destinationPort)} becomes ${followed} by ${describeRule(target.rule)}`
   const choice = others.length === 0 ? '' : `; chance or session affinity may choose ${listEndpoints(others)} instead`
   const record = path.at(stack.name, 'nat')
-  if (isInPodNetwork(stack, packet.destination)) record.suspect(text + choice, { remedy: SPARE_PODS })
+  const isUnusual =
+    isInPodNetwork(stack, packet.destination) ||
+    (ownerOf(target.rule) === undefined && !isInPodNetwork(stack, target.address))
+  if (isUnusual) record.suspect(text + choice, { remedy: SPARE_PODS })
   else record.pass(text + choice)
   if (others.length === 0) return
   path.doubt(text + choice)
@@ -128,8 +131,8 @@ async function masqueradeAddress({ stack, packet, link, nextHop }: Departure): P
     const own = { ...packet, source: undefined, direction: 'output' } as const
     return (await stack.kernel.routeDetails({ packet: own, boundDevice: link.ifname }))?.prefsrc
   }
-  const primaryOf = ({ addr_info = [] }: LinkInfo) =>
-    addr_info.filter(({ family, scope, secondary }) => family === 'inet' && scope === 'global' && !secondary)
+  const primaryOf = (holder: LinkInfo) =>
+    globalAddresses(holder).filter(({ family, secondary }) => family === 'inet' && !secondary)
   const onLink = primaryOf(link).filter(({ local, prefixlen }) => covers(`${local}/${prefixlen}`, nextHop))
   return [...onLink, ...primaryOf(link), ...stack.links.flatMap(primaryOf)][0]?.local
 }

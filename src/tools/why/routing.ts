@@ -1,5 +1,6 @@
 // Finds the cause where the kernel has no route for a packet, or a wrong one.
 import { familyOf } from '../../base/ip-family.ts'
+import { namedFew } from '../../base/text.ts'
 import { duplicateAddressFault, linkFault, overlayFault } from '../../host/faults/devices.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import {
@@ -42,7 +43,18 @@ export function routingFault(
   const missing = decision.rule === null ? missingEntry(stack, address) : null
   if (missing !== null) return missing
   const remedy = misroutingRemedy(decision, query, podNetworkOf(stack, address))
-  return { cause: `${address} ${describeDecision(decision)}`, remedy }
+  const hasNone = decision.route === null && decision.rule === null
+  return { cause: `${address} ${describeDecision(decision)}${hasNone ? expectedRoute(stack, address) : ''}`, remedy }
+}
+
+/** Returns a clause on what should lead to an address that has no route. */
+function expectedRoute(stack: Stack, address: string): string {
+  const underlay = linkNamed(stack, stack.view?.status?.node?.underlayInterface)
+  const network = podNetworkOf(stack, address)
+  if (network !== undefined) return `, although it lies in the pod network ${network}`
+  if (underlay === undefined || stack.routes[familyOf(address)].some(({ dst }) => dst === 'default')) return ''
+  const prefixes = globalAddresses(underlay).map(({ local, prefixlen }) => `${local}/${prefixlen}`)
+  return `: there is no default route, and ${underlay.ifname} has ${namedFew(prefixes) || 'no address'}`
 }
 
 function missingEntry(stack: Stack, address: string): HostFault | null {

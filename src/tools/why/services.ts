@@ -5,7 +5,7 @@ import { withPort } from '../../base/text.ts'
 import { offsetAddress } from '../../config/subnet-addresses.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
-import { describeRule, type HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
+import { describeRule, type HostRuleset, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { judgePacket } from '../../host/firewall/verdict/verdict.ts'
 import { isConnected } from '../../host/routes/network-overlap.ts'
 import { covers, type RouteQuery } from '../../host/routes/policy-rules.ts'
@@ -38,7 +38,11 @@ export function checkUntranslated(path: PacketPath, stack: Stack, packet: Reques
   if (isInPodNetwork(stack, destination) || view?.peers.some((node) => hasPublicAddress(node, destination))) return
   const record = path.at(stack.name, SERVICE_STEP, 'unroutable')
   const isUnroutable = route.route === null && route.rule === null
-  const bypass = bypassFault(ruleset, packet)
+  const early = { ...ruleset, chains: chainsBeforeRouting(ruleset, packet) }
+  const { verdict } = judgePacket(early, packet)
+  // The step of the firewall names a rule that cannot be decided.
+  if (verdict.kind === 'unknown') return
+  const bypass = verdict.kind === 'accepted' ? bypassFault(early, packet, verdict.rule) : null
   if (bypass !== null) {
     record.fault(isUnroutable ? 'drop' : 'warn', bypass)
     return
@@ -119,12 +123,9 @@ function otherPortsFault(ruleset: HostRuleset, packet: Request): HostFault | nul
 }
 
 /** Finds a rule, such as ACCEPT or NOTRACK, without which the packet would be translated. */
-function bypassFault(ruleset: HostRuleset, packet: Request): HostFault | null {
-  const early = { ...ruleset, chains: chainsBeforeRouting(ruleset, packet) }
-  const { verdict } = judgePacket(early, packet)
-  if (verdict.kind !== 'accepted') return null
+function bypassFault(early: HostRuleset, packet: Request, accepting: RuleName | null): HostFault | null {
   const ofBaseChains = early.chains.flatMap(({ rules }) => rules.map(({ name }) => name))
-  const candidates = verdict.rule === null ? ofBaseChains : [verdict.rule, ...ofBaseChains]
+  const candidates = accepting === null ? ofBaseChains : [accepting, ...ofBaseChains]
   const rule = candidates.slice(0, MAX_TRIED_RULES).find((candidate) => {
     const isTranslated = (destination: string) =>
       judgePacket(early, { ...packet, destination }, new Set([candidate])).verdict.kind === 'redirected'

@@ -1,5 +1,6 @@
 // Follows an imagined packet and its reply from stack to stack, until they arrive, are stopped, or leave what can be read.
 
+import { hasCarrier } from '../../host/underlay/topology.ts'
 import { checkDevice } from './devices.ts'
 import { combineEndpoints, type EndpointChoice, MAX_FOLLOWED } from './endpoints.ts'
 import { imaginedHeaders, withTtlChanged } from './hops/headers.ts'
@@ -115,7 +116,7 @@ export async function follow(
   // A bridge loses its carrier with its last working port, which is then the cause. The flag NO-CARRIER would not do:
   // it appears up to a second after LOWER_UP has gone.
   const { flags } = departure.link
-  if (flags.includes('UP') && !flags.includes('LOWER_UP')) checkPodPort(path, stack, departure.nextHop)
+  if (flags.includes('UP') && !hasCarrier(departure.link)) checkPodPort(path, stack, departure.nextHop)
   checkDevice(path, stack, departure.link)
   if (path.hasEnded) return null
   if (!isOverlayDevice(stack, departure.link)) return follow(path, scope, await scope.cross(path, departure), visited)

@@ -105,6 +105,6 @@ test('a strict reverse-path filter is named with the rule that routes the reply'
 
 test('an address that this host shares with its peer is named, and not rp_filter', async () => {
   const { ip, under, peer } = await hostOf('ipv4')
-  await ip(`address add ${peer}/32 dev wg0`)
+  await ip(`address add ${peer}/32 dev cni0`)
   expect(await under('lookup 99')).toContain(`lost: ${peer} is a duplicate address: it belongs to a peer`)
 })

@@ -2,6 +2,7 @@
 import { formatPrefix } from '../../../../dataplane/index.ts'
 import { linkSetCommand } from '../../../base/shell-command.ts'
 import { type PodPort, podAddressIn, portFault } from '../../../host/pod-ports.ts'
+import { hasCarrier } from '../../../host/underlay/topology.ts'
 import type { Facts } from '../facts.ts'
 import { error, type Finding, ok, warning } from '../finding.ts'
 import { ownSubnets, podBridges } from './pod-bridges.ts'
@@ -28,7 +29,7 @@ function checkPort(pod: PodPort, facts: Facts): Finding | null {
 
 /** CNI plugins and container engines name their ports `veth…`. Such a port may be of another network, so it gets no command. */
 function checkUnknownPort({ port, podLink }: PodPort): Finding | null {
-  const isDetached = port.master === undefined && port.flags.includes('LOWER_UP')
+  const isDetached = port.master === undefined && hasCarrier(port)
   if (podLink !== undefined || !isDetached || !port.ifname.startsWith('veth')) return null
   const message = `${port.ifname} is on no bridge: if it belongs to a pod, that pod is cut off`
   return warning(message, 'run doctor as root on the host itself, where it can read the addresses of pods')

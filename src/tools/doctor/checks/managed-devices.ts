@@ -2,6 +2,7 @@
 import { linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
 import { namedFew } from '../../../base/text.ts'
 import { DOCKER_BRIDGE } from '../../../host/engine-bridges.ts'
+import { globalAddresses } from '../../../host/links.ts'
 import { type Facts, overlayNames } from '../facts.ts'
 import { type Finding, ok, unreadable, warning } from '../finding.ts'
 import { podBridges } from './pod-bridges.ts'
@@ -44,7 +45,7 @@ function networkManagerRemedy(facts: Facts, patterns: readonly string[], owned: 
     return `NetworkManager would set ${namedFew(owned, MAX_NAMED)} down if it stopped managing them; ${MANUAL_STEPS}`
   }
   const ownedLinks = facts.links.filter(({ ifname }) => owned.includes(ifname))
-  const addressed = ownedLinks.filter(({ addr_info = [] }) => addr_info.some(({ scope }) => scope === 'global'))
+  const addressed = ownedLinks.filter((link) => globalAddresses(link).length > 0)
   if (addressed.length > 0) {
     const names = addressed.map(({ ifname }) => ifname)
     return `NetworkManager would remove the addresses of ${namedFew(names, MAX_NAMED)} if it stopped managing them; ${MANUAL_STEPS}`

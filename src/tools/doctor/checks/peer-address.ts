@@ -1,5 +1,6 @@
 // Checks whether this node or a silent peer has published an address that does not lead to it.
 import { shellCommand } from '../../../base/shell-command.ts'
+import { linkWithAddress } from '../../../host/links.ts'
 import { hasAnsweredProbe, silentPeers } from '../answering-peers.ts'
 import type { Facts } from '../facts.ts'
 import { error, type Finding, ok, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
@@ -9,7 +10,6 @@ import { firstHostDoubt, sharedAddressFault } from '../ping/published-address.ts
 export function peerAddresses(facts: Facts): Finding[] {
   const { status } = facts.view
   if (status === null) return []
-  const own = facts.links.flatMap(({ addr_info = [] }) => addr_info.map(({ local }) => local))
   const silent = silentPeers(facts)
   const answering = facts.answeringNodeAddresses ?? []
   const compared = status.lease && { links: facts.links, own: status.lease, program: status.launch?.program, answering }
@@ -18,8 +18,9 @@ export function peerAddresses(facts: Facts): Finding[] {
   if (ofThisNode !== null) return [{ ...ofThisNode, place: 'nic' }]
   const found = silent.flatMap((lease): PeerFinding[] => {
     const peer = lease.publicIp
-    if (own.includes(peer)) {
-      const { cause, remedy } = sharedAddressFault(peer, status)
+    const holder = linkWithAddress(facts, peer)
+    if (holder !== undefined) {
+      const { cause, remedy } = sharedAddressFault(peer, status, holder.ifname)
       return [{ key: peer, peer, finding: error(cause, remedy) }]
     }
     const ofNode = compared && peerAddressFinding(lease, compared)

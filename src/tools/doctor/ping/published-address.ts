@@ -42,12 +42,13 @@ async function nodeAddressDoubt(publicIp: string, { peers, lease, launch }: Daem
 export function sharedAddressFault(
   publicIp: string,
   { setupRole, launch }: DaemonStatus,
+  device?: string,
 ): { cause: string; remedy: string } {
   const command =
     setupRole === undefined
       ? `start ${launch?.program ?? 'its daemon'} with ${launch?.program === 'k3s' ? '--flannel-iface' : '--iface'} NAME`
       : 'run there flannelette init --iface NAME, or join --iface NAME if it has joined'
-  const { cause, remedy } = duplicateAddressFault(publicIp, 'a peer')
+  const { cause, remedy } = duplicateAddressFault(publicIp, 'a peer', device)
   return { cause, remedy: `${remedy}; otherwise that peer publishes the wrong address, so ${command}` }
 }
 

@@ -40,6 +40,17 @@ async function addMember(first: CleanMachine, host: CleanMachine, address: strin
   await runAfterRefusal(host, page.commands(MEMBERS, 3))
 }
 
+/** A rule of the first host stands for the firewall of a provider, which the new member cannot read. */
+async function expectNoVoteUnreached(first: CleanMachine, third: CleanMachine): Promise<void> {
+  const rule = 'OUTPUT -d 192.0.2.3 -p tcp --dport 2480 -j DROP'
+  await first.run(`iptables -I ${rule}; ${page.commands(MEMBERS, 1).replace('192.0.2.11', '192.0.2.3')}`)
+  await typeRules(third, (await third.attempt(page.commands(MEMBERS, 3))).stderr)
+  const { exitCode, stderr } = await third.attempt(`${page.commands(MEMBERS, 3)} --timeout 20s`)
+  expect(stderr).toContain('no other member has connected to TCP port 2480')
+  expect(exitCode).not.toBe(0)
+  await first.run(`iptables -D ${rule}; rm -r member`)
+}
+
 async function expectAllPeers(host: CleanMachine): Promise<void> {
   await host.run(AWAIT_HEALTH)
   await expect
@@ -51,7 +62,10 @@ async function expectAllPeers(host: CleanMachine): Promise<void> {
 async function addMembers(site: ComposeSite): Promise<void> {
   const third = await site.install(3)
   await runWithRules(third, await joinLineOf(site.host(1)))
-  for (const number of [3, 2]) await addMember(site.host(1), site.host(number), `192.0.2.${number}`)
+  await expectNoVoteUnreached(site.host(1), third)
+  await site.host(1).run(page.commands(MEMBERS, 1).replace('192.0.2.11', '192.0.2.3'))
+  await third.run(page.commands(MEMBERS, 3))
+  await addMember(site.host(1), site.host(2), '192.0.2.2')
   await expectAllPeers(third)
 }
 

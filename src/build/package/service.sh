@@ -17,6 +17,21 @@ is_older() { # version, other version
 # A start waits for the store without a time limit.
 restart() { systemctl restart --no-block flannelette; }
 
+# In a container without mount namespaces systemd ignores the mounts of the sandbox, but refuses a unit with this setting.
+no_mounts=/etc/systemd/system/flannelette.service.d/no-mounts.conf
+adapt_sandbox() {
+  restore_sandbox
+  [ -d /etc/systemd/system ] && ! unshare -m --propagation unchanged true 2>/dev/null || return 0
+  mkdir -p "${no_mounts%/*}"
+  printf '# Written by the package, because this host allows no mount namespace.\n[Service]\nTemporaryFileSystem=\n' >$no_mounts
+}
+
+restore_sandbox() {
+  [ -f $no_mounts ] || return 0
+  rm $no_mounts
+  rmdir "${no_mounts%/*}" 2>/dev/null || true
+}
+
 replace_daemon() { # previous version
   has_systemd || return 0
   systemctl daemon-reload
@@ -93,6 +108,7 @@ clean_host() {
 
 case $1 in
   installed)
+    adapt_sandbox
     replace_daemon "${2:-}"
     replace_keeper
     [ -n "${2:-}" ] || echo "flannelette: start a network with flannelette init, or see $prefix/share/doc/flannelette/docs/install.md"
@@ -107,6 +123,7 @@ case $1 in
     leave_network
     remove_engine_networks
     stop_service
+    restore_sandbox
     clean_host
     # The unit's RuntimeDirectory=.
     rmdir /run/flannel /run/flannelette /run/wireguard 2>/dev/null || true

@@ -1,8 +1,9 @@
 // The units that `init` and `join` write: those of the network's etcd and its keeper, and that of the daemon where no package has brought it.
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { FlanneletteError } from '../../base/errors.ts'
 import { readRegularFile } from '../../base/own-file.ts'
+import { missingNamespaceCapabilities } from '../../host/process.ts'
 import { NODE_SERVICE, type Service, STORE_SERVICE } from './service.ts'
 
 export const UNIT_DIRECTORY = '/etc/systemd/system'
@@ -123,7 +124,10 @@ export function nodeUnit(node: string, program: string): string {
     throw new FlanneletteError('setup-failed', `there is no ${paths[0]}`, { remedy: 'install the package again' })
   }
   const command = `${unitWord(node)} ${unitWord(program)}`
-  const unit = HEADER + readRegularFile(packaged).replaceAll('/usr/bin/env flannelette', () => command)
+  let unit = HEADER + readRegularFile(packaged).replaceAll('/usr/bin/env flannelette', () => command)
+  // In a container without mount namespaces systemd ignores the other mounts of the sandbox, but refuses this one.
+  const missing = missingNamespaceCapabilities(readFileSync('/proc/self/status', 'latin1'))
+  if (missing.includes('CAP_SYS_ADMIN')) unit = unit.replace(/^TemporaryFileSystem=/m, '#$&')
   if (![node, program].some(isHiddenFromUnit)) return unit
   // Without CAP_DAC_READ_SEARCH root cannot enter the home directory of another user.
   return unit

@@ -3,7 +3,7 @@ import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
-import type { CleanMachine } from '../../support/package/clean-machine.ts'
+import { CleanMachine } from '../../support/package/clean-machine.ts'
 import { CONTAINER_ROOTS, Switch } from '../../support/package/container-host.ts'
 import { packageObstacle, packInto } from '../../support/package/release.ts'
 import { HOST_POLL, JOIN_LINE } from '../../support/package/web-container.ts'
@@ -102,4 +102,19 @@ test('the daemon writes only its folders, and works with each kind of backend', 
     await expect.poll(() => host.run(`cat ${RIGHTS_FILE}`), HOST_POLL).toBe(RIGHTS.join('\n'))
     expect(await property(host, 'NRestarts')).toBe('0')
   })
+})
+
+test('the daemon starts in a container that allows no mount namespace', async (context) => {
+  const root = CONTAINER_ROOTS[12]
+  const obstacle = packageObstacle(root)
+  if (obstacle !== null) context.skip(obstacle)
+  const shared = temporaryDirectory()
+  await packInto(shared)
+  const host = await CleanMachine.boot(new Switch().connect(1), shared, {
+    root,
+    nspawnFlags: '--system-call-filter=~unshare',
+  })
+  await host.run('setpriv --bounding-set -sys_admin dpkg --install flannelette_*.deb; flannelette init')
+  expect(await property(host, 'ActiveState')).toBe('active')
+  await host.run('dpkg --remove flannelette; test ! -e /etc/systemd/system/flannelette.service.d')
 })

@@ -14,8 +14,9 @@ const LIMIT_MS = 300_000
 const ENVIRONMENT = ['env', '-i', 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin', 'LANG=C.UTF-8']
 
 /**
- * Arguments: root, empty directory, directory for /mnt, target of systemd. Boots once for each name of a network namespace
- * on standard input, with the same disk. systemd gets a separate cgroup. Podman's overlays cannot lie on another one.
+ * Arguments: root, empty directory, directory for /mnt, target of systemd, flags of systemd-nspawn.
+ * Boots once for each name of a network namespace on standard input, with the same disk.
+ * systemd gets a separate cgroup. Podman's overlays cannot lie on another one.
  */
 const BOOT = `
 mount -t tmpfs tmpfs "$2" && cd "$2" && mkdir upper work root cgroup containers
@@ -33,7 +34,7 @@ while read -r namespace; do
     exec unshare --cgroup --pid --fork --mount-proc sh -c 'mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"' sh \\
       systemd-nspawn --quiet --boot --register=no --keep-unit --link-journal=no --directory=root --machine="$namespace" \\
       --resolv-conf=off --capability=CAP_NET_ADMIN --network-namespace-path="/run/netns/$namespace" \\
-      --bind="$3:/mnt" $storage -- --unit="$4"
+      --bind="$3:/mnt" $storage $5 -- --unit="$4"
   ) </dev/null && code=0 || code=$?
   find "$group" -type d -delete
   [ "$code" = 0 ] || exit "$code"
@@ -57,9 +58,9 @@ export class CleanMachine {
   static async boot(
     namespace: string,
     shared: string,
-    { root = CLEAN_ROOT, target = 'basic.target' } = {},
+    { root = CLEAN_ROOT, target = 'basic.target', nspawnFlags = '' } = {},
   ): Promise<CleanMachine> {
-    const argv = ['bash', '-ec', BOOT, 'boot', root, temporaryDirectory(), shared, target]
+    const argv = ['bash', '-ec', BOOT, 'boot', root, temporaryDirectory(), shared, target, nspawnFlags]
     // As a slave, the mount namespace gets the network namespaces that are created later.
     const script = spawn('unshare', ['--mount', '--propagation=slave', '--cgroup', ...argv], {
       stdio: ['pipe', 'ignore', 'inherit'],

@@ -14,7 +14,7 @@ import { BACKENDS } from '../../config/backend-rows.ts'
 import { attempt, hostFailureOf, run } from '../../host/command.ts'
 import { batch, type RouteInfo, readLink, showJson } from '../../host/ip.ts'
 import { readPolicyRules } from '../../host/routes/policy-rules.ts'
-import { LONG_LISTING, listFirstRoutes } from '../../host/routes/route-listing.ts'
+import { LONG_LISTING, listDefaultRoutes, listFirstRoutes } from '../../host/routes/route-listing.ts'
 import { isVpn } from '../../host/underlay/attachment.ts'
 import { type Guard, planGuards, prefixesOf } from '../../host/underlay/guard-routes.ts'
 import {
@@ -121,7 +121,7 @@ export class UnderlayGuard {
 
   async #plan(name: string, address: UnderlayAddress, present: readonly Prefix[]): Promise<Guard[]> {
     const family = typeof address === 'number' ? '-4' : '-6'
-    const defaults = await showJson<RouteInfo>('ip', [family, 'route', 'show', 'default'])
+    const defaults = await listDefaultRoutes(family)
     const guards = present.filter((prefix) => typeof prefix.address === typeof address)
     const hops = defaults.flatMap((route) => route.nexthops ?? [route])
     if (guards.length === 0 && hops.every(({ dev = name }) => dev === name)) return []

@@ -82,7 +82,6 @@ export function liesWithin(networks: readonly Prefix[], dst: string): boolean {
 export async function refuseNetworkOverlap({ networks, ...device }: RoutedNetworks, where: InNamespace = {}) {
   const hasDevice = device.deviceName !== ''
   for (const { network } of networks) {
-    const isIpv4 = typeof network.address === 'number'
     const shown = await listOverlappingRoutes(network, where)
     const routes = hasDevice ? shown : shown.filter(isConnected)
     const overlap = findNetworkOverlap({ ...device, network }, routes)

@@ -60,3 +60,11 @@ export async function listOverlappingRoutes(network: Prefix, where: InNamespace 
   )
   return (await Promise.all(lists)).flat()
 }
+
+/** Returns the default routes of the main table. @throws FlanneletteError `host-command` */
+export async function listDefaultRoutes(family: '-4' | '-6'): Promise<RouteInfo[]> {
+  if (family === '-6') return showJson<RouteInfo>('ip', [family, 'route', 'show', 'default'])
+  // `ip` would read the whole table to select them. The kernel lists IPv4 routes by address, so they come first.
+  const { routes } = await listFirstRoutes([family, 'route', 'show'])
+  return routes.filter(({ dst }) => dst === 'default')
+}

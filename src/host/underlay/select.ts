@@ -6,7 +6,7 @@ import { shellCommand } from '../../base/shell-command.ts'
 import type { UnderlayFamilies } from '../../config/backend-config.ts'
 import type { UnderlayOptions } from '../../config/options.ts'
 import { type LinkInfo, type NexthopInfo, type RouteInfo, showJson } from '../ip.ts'
-import { listFirstRoutes } from '../routes/route-listing.ts'
+import { listDefaultRoutes, listFirstRoutes } from '../routes/route-listing.ts'
 import { addressOf, usableAddresses } from './addresses.ts'
 import { chooseUnderlay, type UnderlayInterface, type UnderlayRequest } from './choice.ts'
 import { isLoopback, type UnderlayFacts } from './topology.ts'
@@ -45,10 +45,12 @@ export async function selectUnderlay(
   }
 }
 
-/** The first two thousand routes of a table show by which interfaces packets leave. */
+/** Avoids a read of a large table. The first two thousand routes show by which interfaces packets leave. */
 async function showOnHost<T>(...args: string[]): Promise<T[]> {
-  if (!args.join(' ').endsWith('route show')) return showJson<T>('ip', args)
-  return (await listFirstRoutes(args)).routes as T[]
+  const command = args.join(' ')
+  if (command === '-4 route show default') return (await listDefaultRoutes('-4')) as T[]
+  if (command.endsWith('route show')) return (await listFirstRoutes(args)).routes as T[]
+  return showJson<T>('ip', args)
 }
 
 /** Bytes of a name that are not UTF-8 are read as U+FFFD, so no program can be given that name. */

@@ -47,9 +47,9 @@ export function summaryOf({ findings, strict }: DoctorReport) {
 /** The fields of `-o json`. */
 export function doctorData(report: DoctorReport) {
   const { at, findings, connections = [], peers, peersNotProbed } = report
-  const { sign, sentence, next, lead } = diagnosisOf(report)
+  const { sign, sentence, next, lead, quotesLead } = diagnosisOf(report)
   // `finding` is the index of the finding that the verdict rests on.
-  const verdict = { sign, sentence, next, finding: lead && findings.indexOf(lead) }
+  const verdict = { sign, sentence, next, finding: lead && findings.indexOf(lead), quotesFinding: quotesLead }
   return { at, ...summaryOf(report), verdict, findings, connections, peers, peersNotProbed }
 }
 

@@ -111,7 +111,7 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
     refuseContradictions(flags, given)
     const listen = flags.flanneld ? given.get('web-listen')?.at(-1) : undefined
     if (listen === undefined) exit(await doctor(flags, given))
-    else await serveUntilInterrupted(listen, flagsOfFlanneld(flags, given))
+    else await serveUntilInterrupted(listen, flagsOfFlanneld(flags, given), flags.cniDir)
   })
 }
 
@@ -229,12 +229,19 @@ function flagsOfFlanneld({ subnetFile }: Flags, given: GivenFlags): GivenFlags {
   return subnetFile === undefined ? given : new Map(given).set('subnet-file', [subnetFile])
 }
 
-async function serveUntilInterrupted(listen: string, given: GivenFlags): Promise<void> {
+async function serveUntilInterrupted(listen: string, given: GivenFlags, cniDirectory: string): Promise<void> {
   const address = parseListenAddress({ text: listen, asWritten: `--web-listen ${listen}` })
   const view = await askFlanneld(given)
   if (!view.alive) throw notSetUp(view.flanneld)
   const { serveFlanneldPage } = await import('../web/server/flanneld-page.ts')
-  const server = await serveFlanneldPage(address, () => askFlanneld(given))
+  const words = [...given].flatMap(([name, values]) =>
+    name === 'web-listen' ? [] : values.map((value) => `--${name}=${value}`),
+  )
+  const server = await serveFlanneldPage(address, () => askFlanneld(given), [
+    '--flanneld',
+    `--cni-dir=${cniDirectory}`,
+    ...words,
+  ])
   const interrupted = once(interruption(), 'abort')
   process.stdout.write(`${server.url}\n`)
   process.stderr.write('open this URL in a browser; Ctrl-C ends the server\n')

@@ -15,13 +15,13 @@ export interface ClusterSnapshot {
   readonly name: string
   /** Milliseconds since 1970; virtual in a simulation. */
   readonly timeMs: number
-  readonly hosts: readonly HostSnapshot[]
+  readonly hosts: readonly ClusterHost[]
   readonly leases: readonly LeaseRow[]
   /** Faults that were caused on purpose. That of a running exercise is not listed. */
   readonly faults: readonly ActiveFault[]
 }
 
-export interface HostSnapshot {
+export interface ClusterHost {
   readonly name: string
   /** `userspace`, `kernel`, …; empty for a host of which only the lease is known. */
   readonly dataplane: string
@@ -44,7 +44,7 @@ const TUNNEL_HOLDERS = new Map<string, 'engine' | 'kernel' | 'wireguard'>([
   ['wireguard', 'wireguard'],
 ])
 
-export function tunnelHolderOf({ dataplane }: HostSnapshot): 'engine' | 'kernel' | 'wireguard' | undefined {
+export function tunnelHolderOf({ dataplane }: ClusterHost): 'engine' | 'kernel' | 'wireguard' | undefined {
   return TUNNEL_HOLDERS.get(dataplane)
 }
 

@@ -3,6 +3,7 @@
 import type { Journey } from '../tools/trace/journey/journey.ts'
 import type { WhyAnswer } from '../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables, WhyQuestion } from './cluster.ts'
+import type { NodeVerdict } from './node-verdict.ts'
 import type { Sample } from './traffic-rates.ts'
 import type { Network } from './way/network.ts'
 import type { Trip } from './way/trip.ts'
@@ -23,6 +24,8 @@ export interface ClusterSource {
   watchJourneys(filter: string, watcher: Watcher<RecentJourneys>): () => void
   tables(host: string): Promise<HostTables>
   why(question: WhyQuestion): Promise<WhyAnswer>
+  /** Runs doctor on a node. */
+  verdict?(): Promise<NodeVerdict>
   /** The devices and tables of all hosts, as they are now. */
   network(): Promise<Network>
   /** Without `lastTrip`: the way of an imagined packet and of its reply. Needs no engine on the path, and sends nothing. */

@@ -1,5 +1,5 @@
 // Converts the counters in successive snapshots of a cluster into the series of the traffic charts.
-import type { HostSnapshot, TrafficTotals } from './cluster.ts'
+import type { ClusterHost, TrafficTotals } from './cluster.ts'
 
 /** Two minutes of a live cluster. */
 const MAX_SAMPLES = 121
@@ -13,7 +13,7 @@ export interface Sample {
 /** The part of a snapshot that a sample keeps. */
 interface Reading {
   readonly timeMs: number
-  readonly hosts: readonly Pick<HostSnapshot, 'name' | 'traffic'>[]
+  readonly hosts: readonly Pick<ClusterHost, 'name' | 'traffic'>[]
 }
 
 export type Counter = (totals: TrafficTotals) => number

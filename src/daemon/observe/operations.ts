@@ -67,6 +67,7 @@ export interface OperationsOptions {
   readonly run: Pick<
     RunOptions,
     | 'stateDirectory'
+    | 'subnetFile'
     | 'apiSocket'
     | 'healthzIp'
     | 'healthzPort'

@@ -135,7 +135,11 @@ export function stoppedVerdict(
   const kindBetweenPods = path === 'peer' ? 'pods' : 'local'
   const command = isForPods ? openingCommand(node, isService ? 'service' : kindBetweenPods, packets) : null
   const severity = command === null ? 'warning' : 'error'
-  return { result: 'fails', reason, fault: { severity, isCauseKnown: true, remedy: command ?? ruleAdvice(stop.rule) } }
+  return {
+    result: 'fails',
+    reason,
+    fault: { severity, isCauseKnown: true, place: 'firewall', remedy: command ?? ruleAdvice(stop.rule) },
+  }
 }
 
 /** Returns the line that lets the packets pass; `null` if there is none, as for a rule that singles out one pod. */

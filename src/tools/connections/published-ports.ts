@@ -2,7 +2,7 @@
 import { formatAddress, formatPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
+import { type NatTarget, targetsByRule } from '../../host/firewall/verdict/destination-nat.ts'
 import { OUTSIDE_ADDRESSES } from '../../host/flows.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { ConnectionRow, ConnectionVerdict } from '../doctor/connection.ts'
@@ -31,7 +31,7 @@ export function checkPublishedPorts(node: TestedNode): ConnectionRow[] {
     const source = peers.find((address) => familyOf(address) === family) ?? OUTSIDE_ADDRESSES[family]
     return (['tcp', 'udp'] as const).flatMap((protocol) => {
       const ends = { protocol, source, destination: formatAddress(underlayAddress), port: undefined }
-      return destinationTargets(node.ruleset, firstPacket(node, ends), 'possible')
+      return targetsByRule(node.ruleset, firstPacket(node, ends))
         .filter((target) => covers(formatPrefix(subnet), target.address) && hostPortOf(target) !== undefined)
         .slice(0, MAX_PORTS)
         .map((target) => checkPort(node, { ...ends, port: hostPortOf(target) }, target))

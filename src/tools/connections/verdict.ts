@@ -8,6 +8,7 @@ import { DISCARD_PORT } from '../../host/tcp-probe.ts'
 import type { ConnectionFault, ConnectionVerdict } from '../doctor/connection.ts'
 import type { Path } from '../doctor/path.ts'
 import type { Decision } from '../why/path.ts'
+import { locateFault } from './fault-place.ts'
 import { type ConnectionEnds, describeStop, findStop, firstPacket, policyVerdict, stoppedVerdict } from './firewall.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 import { isAnswer, type ProbeResults } from './probe.ts'
@@ -107,7 +108,7 @@ export function failureVerdict(node: TestedNode, tried: TriedConnection, evidenc
   const { peer, source, destination, port, client } = tried
   const ask = shellCommand('flannelette', 'why', source ?? 'SOURCE', destination, '--tcp', port)
   const next = peer ? shellCommand('flannelette', 'ping', peer.publicIp) : `follow the packet: ${ask}`
-  if (obstacle?.result === 'stopped') return fails(obstacle.text, obstacle.remedy || next, { device: obstacle.device })
+  if (obstacle?.result === 'stopped') return fails(obstacle.text, obstacle.remedy || next, locateFault(node, obstacle))
 
   const damaged = risen(counters, (name) => CHECKSUM_COUNTERS.includes(name))
   if (peer !== undefined && tried.answersPing && damaged !== '') {
@@ -131,7 +132,7 @@ export function failureVerdict(node: TestedNode, tried: TriedConnection, evidenc
   return fails(reason, obstacle?.remedy || next, {
     severity,
     isCauseKnown: obstacle !== null,
-    device: obstacle?.device,
+    ...locateFault(node, obstacle),
   })
 }
 
@@ -159,7 +160,10 @@ function innocentExplanation(
 function checksumFault(reason: string, { to }: TriedConnection, peer: Path): ConnectionVerdict {
   const device = peer.kind === 'tunnel' ? peer.tunnel.device : peer.local.underlayInterface
   const command = shellCommand('ethtool', '-K', device, 'tx-checksum-ip-generic', 'off')
-  return fails(reason, `here and on ${to}, and again after each boot: ${command}`, { device })
+  return fails(reason, `here and on ${to}, and again after each boot: ${command}`, {
+    device,
+    place: peer.kind === 'tunnel' ? 'tunnel' : 'nic',
+  })
 }
 
 function symptomOf({ tcp, source, destination, answersPing }: TriedConnection): string {

@@ -1,4 +1,5 @@
 // A row of doctor's table of connections, and of the field `connections` in its JSON. tools/connections/ makes the rows.
+import type { FaultPlace } from './finding.ts'
 
 /** `pod`: between two pods of this node. `host`: from this host to a pod. `peer`: to another node. */
 export type UsualPath = 'gateway' | 'pod' | 'host' | 'peer' | 'dns' | 'api' | 'published'
@@ -18,6 +19,7 @@ export interface ConnectionFault {
   /** False if the reason is only the symptom. */
   readonly isCauseKnown: boolean
   readonly remedy: string
+  readonly place?: FaultPlace | undefined
   /** The device at fault, if it is known. */
   readonly device?: string | undefined
 }

@@ -146,6 +146,8 @@ export interface Facts extends PartlyReadHost {
   /** The pod networks of the other daemons of this host. */
   readonly foreignNetworks?: readonly Prefix[]
   readonly subnetFilePath: string
+  /** True if the daemon has started this run for its page. */
+  readonly isInSandbox?: boolean
   /** Read only while no daemon runs. */
   readonly podCrash?: PodCrash | null
   /** The addresses of silent peers' Nodes that answer a ping. */

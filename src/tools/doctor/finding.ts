@@ -1,7 +1,6 @@
 // The output of `flannelette doctor`: findings, each with a severity, one sentence and a remedy.
 import { namedFew } from '../../base/text.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
-import type { HopPlace } from '../why/hops/hop.ts'
 
 /**
  * `ok`: checked and fine. `note`: worth knowing, nothing to do. `unseen`: could not be checked; the sentence says why.
@@ -12,6 +11,8 @@ export type Severity = 'error' | 'warning' | 'note' | 'unseen' | 'ok'
 /** Groups of checks, in the order of the output. */
 export const GROUPS = ['system', 'daemon', 'lease', 'underlay', 'overlay', 'host', 'pods', 'peers'] as const
 export type Group = (typeof GROUPS)[number]
+
+export type FaultPlace = 'veth' | 'bridge' | 'route' | 'firewall' | 'tunnel' | 'arp' | 'fdb' | 'nic'
 
 export interface Finding {
   readonly severity: Severity
@@ -24,7 +25,9 @@ export interface Finding {
   /** Possible causes that doctor cannot tell apart, the likeliest first, each with its test. */
   readonly guesses?: readonly string[]
   /** Where on this host packets stop, if the name of the check does not tell. */
-  readonly place?: HopPlace | undefined
+  readonly place?: FaultPlace | undefined
+  /** The device at that place. */
+  readonly device?: string | undefined
   /** Checks whose errors explain this finding; explain.ts replaces them by `explainedBy`. */
   readonly causes?: readonly string[]
   /** Present if the error of one of those checks says it all, so that this finding becomes a note. */

@@ -132,6 +132,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
       ? null
       : await readFor('kernel-features', 'trial of the kernel', () => tryKernelFor(view, start)),
     foreignNetworks: (await readFor('bridge-address', 'other daemons', () => readForeignNetworks(pid))) ?? [],
+    isInSandbox: process.ppid === pid,
     podCrash: view.alive ? null : readPodCrash(),
     subnetFilePath: options.subnetFile,
     subnetFile: await attemptRead(async () => readIfPresent(options.subnetFile)),

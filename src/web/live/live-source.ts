@@ -41,6 +41,7 @@ export function liveSource(): ClusterSource {
     },
     tables: (host) => ask('tables', { host }),
     why: askWhy,
+    verdict: () => ask('verdict', {}),
     network: () => askNetwork([]),
     async trip(question) {
       const answer = await askWhy(question)

@@ -3,7 +3,7 @@ import './page.css'
 import './views.css'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
-import type { ClusterSnapshot } from '../cluster.ts'
+import { type ClusterSnapshot, tunnelHolderOf } from '../cluster.ts'
 import type { ClusterSource, ViewProps } from '../source.ts'
 import { type Sample, withSample } from '../traffic-rates.ts'
 import { KeyHint, Problem } from './elements.tsx'
@@ -14,6 +14,7 @@ import { MapView } from './map/map-view.tsx'
 import { TablesView } from './tables.tsx'
 import { TopologyView } from './topology.tsx'
 import { TrafficView } from './traffic.tsx'
+import { WithVerdict } from './verdict.tsx'
 import { openView, type ViewName } from './view-links.tsx'
 import { WhyView } from './why.tsx'
 
@@ -61,7 +62,11 @@ export function App({ source, sidebar, task, extraViews = [], tabs: givenTabs }:
   const wanted = hash.get('view') ?? (hash.has('filter') ? 'journey' : 'map')
   const viewNamed = (name: string) => views.find((view) => view.id === name)
   const { id, View, isWide, hasOwnHeading } = viewNamed(wanted) ?? viewNamed(MAP.id)!
-  const tabs = givenTabs ?? views.map((view) => ({ id: view.id, title: frame.views[view.id].title }))
+  const tabs =
+    givenTabs ??
+    views
+      .filter((view) => hasContent(view.id, cluster))
+      .map((view) => ({ id: view.id, title: frame.views[view.id].title }))
   const hasTab = tabs.some((tab) => tab.id === id)
   const tabId = hasTab ? id : MAP.id
   return (
@@ -84,16 +89,18 @@ export function App({ source, sidebar, task, extraViews = [], tabs: givenTabs }:
         </div>
         <main class="app-main">
           <Problem text={problem} />
-          <div id="view" role="tabpanel" aria-labelledby={`tab-${tabId}`} data-shows={id} tabIndex={-1}>
-            {!hasTab && (
-              <button type="button" class="link app-back" onClick={() => openView(MAP.id)}>
-                {frame.backToMap}
-              </button>
-            )}
-            <h2 class={hasOwnHeading ? 'visually-hidden' : 'app-question'}>{frame.views[id].question}</h2>
-            {cluster && <View source={source} cluster={cluster} samples={samples} />}
-            {!cluster && !problem && <p class="dim">{frame.reading}</p>}
-          </div>
+          <WithVerdict source={source} cluster={cluster}>
+            <div id="view" role="tabpanel" aria-labelledby={`tab-${tabId}`} data-shows={id} tabIndex={-1}>
+              {!hasTab && (
+                <button type="button" class="link app-back" onClick={() => openView(MAP.id)}>
+                  {frame.backToMap}
+                </button>
+              )}
+              <h2 class={hasOwnHeading ? 'visually-hidden' : 'app-question'}>{frame.views[id].question}</h2>
+              {cluster && <View source={source} cluster={cluster} samples={samples} />}
+              {!cluster && !problem && <p class="dim">{frame.reading}</p>}
+            </div>
+          </WithVerdict>
           <TranslationNote />
         </main>
         {sidebar && (
@@ -104,6 +111,13 @@ export function App({ source, sidebar, task, extraViews = [], tabs: givenTabs }:
       </div>
     </IsExercise.Provider>
   )
+}
+
+/** Only an engine records packets, and flanneld has no counters. A link still opens such a view, which then says so. */
+function hasContent(view: ViewName, cluster: ClusterSnapshot | undefined): boolean {
+  const own = cluster?.kind === 'node' ? cluster.hosts[0] : undefined
+  if (own === undefined || tunnelHolderOf(own) === 'engine') return true
+  return view === 'traffic' ? own.traffic !== null : view !== 'journey'
 }
 
 /** Collects samples in every view, so that the charts have a past when they are opened. */

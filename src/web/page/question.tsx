@@ -1,7 +1,7 @@
 // The imagined packet of Why and of the map: read from the URL hash, and chosen with a row of controls.
 
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
-import { type ClusterSnapshot, type HostSnapshot, tunnelHolderOf, type WhyQuestion } from '../cluster.ts'
+import { type ClusterHost, type ClusterSnapshot, tunnelHolderOf, type WhyQuestion } from '../cluster.ts'
 import { DEFAULT_QUESTION_PORTS, DEFAULT_SIMULATED_PORTS } from '../question-port.ts'
 import { Choice, TextField } from './elements.tsx'
 import { setHash } from './hooks.ts'
@@ -43,7 +43,7 @@ export function QuestionFields({ question, cluster }: { question: WhyQuestion; c
 
 /** Without a question in the link, asks for a ping between the first two hosts' pods. */
 export function questionOf(hash: URLSearchParams, cluster: ClusterSnapshot): WhyQuestion {
-  const [first = '', second = ''] = cluster.hosts.flatMap((host) => endpointsOf(host, cluster).slice(0, 1))
+  const [first = '', second = ''] = cluster.hosts.flatMap((host) => endpointsOf(host, cluster)[0]?.[0] ?? [])
   return {
     from: hash.get('from') ?? first,
     to: hash.get('to') ?? second,
@@ -53,28 +53,30 @@ export function questionOf(hash: URLSearchParams, cluster: ClusterSnapshot): Why
   }
 }
 
-/** A daemon knows no pods. It offers the address of its tunnel device, and that which the first pod of a subnet gets. */
-function endpointsOf(host: HostSnapshot, { kind }: ClusterSnapshot): string[] {
-  if (kind !== 'node') return [...host.pods, host].map(({ name }) => name)
-  const hasTunnel = tunnelHolderOf(host) !== undefined
-  return host.subnets.flatMap((subnet) => {
+/** A node knows only its own pods. Of each host it offers the address of the tunnel device, or else that of the bridge. */
+function endpointsOf(host: ClusterHost, { kind, hosts }: ClusterSnapshot): (readonly [value: string, text: string])[] {
+  if (kind !== 'node') return [...host.pods, host].map(({ name }) => [name, name])
+  const offset = tunnelHolderOf(hosts[0]!) === undefined ? 1 : 0
+  const ofHost = host.subnets.map((subnet) => {
     const base = parseIpAddress(subnet.split('/')[0]!)!
-    const firstPod = formatAddress(typeof base === 'bigint' ? base + 2n : base + 2)
-    return hasTunnel ? [formatAddress(base), firstPod] : [firstPod]
+    return formatAddress(typeof base === 'bigint' ? base + BigInt(offset) : base + offset)
   })
+  return [...host.pods, { name: host.name, addresses: ofHost }].flatMap(({ name, addresses }) =>
+    addresses.map((address) => [address, name === address ? name : `${address} (${name})`] as const),
+  )
 }
 
 function Endpoint(props: { label: string; value: string; cluster: ClusterSnapshot; onChange(value: string): void }) {
   const { why, terms } = useTexts()
   const { label, value, cluster, onChange } = props
-  const names = cluster.hosts.flatMap((host) => endpointsOf(host, cluster))
-  const isMember = names.includes(value)
+  const options = cluster.hosts.flatMap((host) => endpointsOf(host, cluster))
+  const isMember = options.some(([option]) => option === value)
   return (
     <>
       <Choice
         label={label}
         value={isMember ? value : ''}
-        options={[...names.map((name) => [name, name] as const), ['', terms.anAddress]]}
+        options={[...options, ['', terms.anAddress]]}
         onChange={onChange}
       />
       {!isMember && <TextField label={why.addressOf(label)} size={15} value={value} onChange={onChange} />}

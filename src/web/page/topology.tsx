@@ -1,12 +1,14 @@
 // The Topology view: pods on their hosts, hosts on the underlay, and each fault where it acts.
 
-import { type ActiveFault, type ClusterSnapshot, type HostSnapshot, tunnelHolderOf } from '../cluster.ts'
+import { useContext } from 'preact/hooks'
+import { type ActiveFault, type ClusterHost, type ClusterSnapshot, tunnelHolderOf } from '../cluster.ts'
 import { wordFor } from '../texts/translation.ts'
 import { setHash, useHidesVni } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
 import { type Box, boxId } from './picture/box.ts'
 import { HostPicture } from './picture/host-picture.tsx'
 import { PartBox } from './picture/part-box.tsx'
+import { LatestVerdict } from './verdict.tsx'
 
 /** A daemon may have thousands of peers. */
 const MAX_HOSTS = 64
@@ -37,10 +39,13 @@ export function TopologyView({ cluster: { hosts, faults } }: { cluster: ClusterS
   )
 }
 
-function Host({ host, faults }: { host: HostSnapshot; faults: readonly ActiveFault[] }) {
-  const { topology, picture } = useTexts()
+function Host({ host, faults }: { host: ClusterHost; faults: readonly ActiveFault[] }) {
+  const { topology, picture, verdict } = useTexts()
   const { name, state, subnets, addresses, conditions } = host
-  const tone = TONES[state]
+  // A daemon can be ready on a broken node. The state of its peers is unknown.
+  const isBroken = useContext(LatestVerdict)?.sign === 'bad' && state === 'ready'
+  const tone = isBroken ? 'bad' : TONES[state]
+  const badge = isBroken ? `✗ ${verdict.titles.bad}` : topology.states[state]
   const pods = host.pods.map((pod): Box[] => [
     { id: boxId(pod.name, 'pod'), kind: 'pod', title: pod.name, values: pod.addresses },
   ])
@@ -54,7 +59,7 @@ function Host({ host, faults }: { host: HostSnapshot; faults: readonly ActiveFau
   }
   return (
     <section class="topology-host" aria-label={name} data-faulty={faults.length > 0 || tone === 'bad'}>
-      <HostPicture plan={{ name, pods, parts: [subnet] }} badge={<b class={tone}>{topology.states[state]}</b>}>
+      <HostPicture plan={{ name, pods, parts: [subnet] }} badge={<b class={tone}>{badge}</b>}>
         {host.dataplane !== '' && <Dataplane host={host} />}
         <PartBox box={{ id: boxId(name, 'nic'), kind: 'nic', title: topology.publicAddress, values: addresses }} />
       </HostPicture>
@@ -70,7 +75,7 @@ function Host({ host, faults }: { host: HostSnapshot; faults: readonly ActiveFau
   )
 }
 
-function Dataplane({ host }: { host: HostSnapshot }) {
+function Dataplane({ host }: { host: ClusterHost }) {
   const { topology } = useTexts()
   const hidesVni = useHidesVni()
   const settings = Object.entries(host.settings).filter(([label]) => !(hidesVni && label === 'VNI'))

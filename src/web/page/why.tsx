@@ -1,5 +1,5 @@
 // The Why view: the path of an imagined packet and of its reply, with every decision on it.
-import { useState } from 'preact/hooks'
+import { useContext, useState } from 'preact/hooks'
 import type { Decision } from '../../tools/why/path.ts'
 import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
 import { conclusionOf, decisionPlace, headingOf } from '../../tools/why/wording.ts'
@@ -9,6 +9,7 @@ import { Card, Problem } from './elements.tsx'
 import { revisionOf, useAnswer, useHash, useIsWhyOff } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
 import { QuestionFields, questionOf } from './question.tsx'
+import { Rechecks } from './verdict.tsx'
 
 const SIGNS = { passed: '✓', stopped: '✗', unknown: '?', 'out-of-sight': '–' } as const
 const WORST_FIRST = ['stopped', 'unknown', 'out-of-sight', 'passed'] as const
@@ -24,8 +25,9 @@ function Inquiry({ source, cluster }: ViewProps) {
   const question = questionOf(useHash(), cluster)
   const { from, to } = question
   const [repeats, setRepeats] = useState(0)
+  const round = repeats + useContext(Rechecks)
   const ask = async () => (from === '' || to === '' ? null : source.why(question))
-  const { value, problem, isLoading } = useAnswer(ask, JSON.stringify(question), revisionOf(cluster, repeats))
+  const { value, problem, isLoading } = useAnswer(ask, JSON.stringify(question), revisionOf(cluster, round))
   return (
     <div class="stack">
       <div class="controls">

@@ -6,6 +6,7 @@ import type { Recording } from '../../tools/why/hops/recording.ts'
 import type { PacketOptions } from '../../tools/why/question.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables } from '../cluster.ts'
+import type { NodeVerdict } from '../node-verdict.ts'
 import type { Network } from '../way/network.ts'
 
 export interface ClusterReader {
@@ -19,5 +20,7 @@ export interface ClusterReader {
   /** A large cluster is read in part; the part holds all that packets between the addresses of `about` meet. */
   network(about: readonly string[]): Promise<Network>
   why(from: string, to: string, packet: PacketOptions): Promise<WhyAnswer>
+  /** Only a node has one. The signal ends doctor. */
+  verdict?(signal: AbortSignal): Promise<NodeVerdict>
   way(recording: Recording): Promise<Followed>
 }

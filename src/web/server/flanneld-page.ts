@@ -4,39 +4,37 @@ import type { ListenAddress } from '../../config/options.ts'
 import type { FlanneldView } from '../../tools/flanneld/view.ts'
 import { askNode } from '../../tools/why/question.ts'
 import type { ClusterSnapshot } from '../cluster.ts'
+import { askDoctor } from './ask-doctor.ts'
+import { cached } from './cached.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { nameOnPage, nodeSnapshot, readNodeNetwork, readOwnTables } from './node-page.ts'
+import { PODS_LIFETIME_MS, type PodTables, readPodTables } from './node-pods.ts'
 import { WebServer } from './web-server.ts'
 
 /** An open page asks each second, and each reading lists all leases of the store. */
 const VIEW_LIFETIME_MS = 5000
 
-/** @throws FlanneletteError `port-busy` */
-export function serveFlanneldPage(address: ListenAddress, readView: () => Promise<FlanneldView>): Promise<WebServer> {
-  return new WebServer(flanneldReader(cached(readView))).listen(address, '--web-listen')
+/** `doctorFlags` make doctor read the same node. @throws FlanneletteError `port-busy` */
+export function serveFlanneldPage(
+  address: ListenAddress,
+  readView: () => Promise<FlanneldView>,
+  doctorFlags: readonly string[],
+): Promise<WebServer> {
+  return new WebServer(flanneldReader(cached(readView, VIEW_LIFETIME_MS), doctorFlags)).listen(address, '--web-listen')
 }
 
-function cached(readView: () => Promise<FlanneldView>): () => Promise<FlanneldView> {
-  let view: Promise<FlanneldView> | null = null
-  const forget = (): void => {
-    view = null
-  }
-  return () => {
-    view ??= readView().finally(() => setTimeout(forget, VIEW_LIFETIME_MS).unref())
-    return view
-  }
-}
-
-function flanneldReader(readView: () => Promise<FlanneldView>): ClusterReader {
+function flanneldReader(readView: () => Promise<FlanneldView>, doctorFlags: readonly string[]): ClusterReader {
+  const readPods = cached(readPodTables, PODS_LIFETIME_MS)
   const refuseRecording = async (): Promise<never> => {
     throw usageError('flanneld records no packets', 'flannelette trace prints the command that captures them')
   }
   return {
-    snapshot: async () => snapshotOf(await readView()),
+    snapshot: async () => snapshotOf(await readView(), await readPods()),
+    verdict: (signal) => askDoctor(doctorFlags, signal),
     trace: refuseRecording,
     way: refuseRecording,
     tables: async (host) => readOwnTables(host, (await readView()).status, null),
-    network: async (about) => readNodeNetwork((await readView()).status, null, about),
+    network: async (about) => readNodeNetwork((await readView()).status, null, about, await readPods()),
     async why(from, to, packet) {
       const view = await readView()
       return askNode(view, from, to, packet, nameOnPage(view.status))
@@ -44,8 +42,8 @@ function flanneldReader(readView: () => Promise<FlanneldView>): ClusterReader {
   }
 }
 
-function snapshotOf({ status, flanneld }: FlanneldView): ClusterSnapshot {
-  const snapshot = nodeSnapshot(status)
+function snapshotOf({ status, flanneld }: FlanneldView, pods: PodTables): ClusterSnapshot {
+  const snapshot = nodeSnapshot(status, pods)
   const [own, ...peers] = snapshot.hosts
   const problems = flanneld.findings.filter(({ remedy }) => remedy !== null)
   const messages = problems.map(({ severity, message }) =>

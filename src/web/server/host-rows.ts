@@ -11,7 +11,7 @@ import { type DropCount, dropCounts } from '../../model/status/drop-counts.ts'
 import type { LeaseStatus } from '../../model/status/lease-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import type { WireguardStatus } from '../../model/status/wireguard-status.ts'
-import type { HostSnapshot, HostTables, LeaseRow, TrafficTotals } from '../cluster.ts'
+import type { ClusterHost, HostTables, LeaseRow, TrafficTotals } from '../cluster.ts'
 import { readDaemonRows } from './daemon-rows.ts'
 
 type Node = NonNullable<DaemonStatus['node']>
@@ -23,7 +23,7 @@ export function distinct(...texts: (string | null | undefined)[]): string[] {
 }
 
 /** Returns a host without a status, of which only the lease may be known. */
-export function hostOfLease(name: string, lease: LeaseStatus | null): HostSnapshot {
+export function hostOfLease(name: string, lease: LeaseStatus | null): ClusterHost {
   const addresses = distinct(lease?.publicIp, lease?.publicIpv6)
   const subnets = distinct(lease?.subnet, lease?.ipv6Subnet)
   return {
@@ -39,7 +39,7 @@ export function hostOfLease(name: string, lease: LeaseStatus | null): HostSnapsh
   }
 }
 
-export function hostOfStatus(name: string, status: DaemonStatus): HostSnapshot {
+export function hostOfStatus(name: string, status: DaemonStatus): ClusterHost {
   const { lease, dataplane, health, state, conditions = [] } = status
   const isReady = health?.ready ?? state === 'ready'
   return {
@@ -52,7 +52,7 @@ export function hostOfStatus(name: string, status: DaemonStatus): HostSnapshot {
   }
 }
 
-function settingsOf(status: DaemonStatus): HostSnapshot['settings'] {
+function settingsOf(status: DaemonStatus): ClusterHost['settings'] {
   const { node, sourceCheck, wireguard } = status
   if (node === null) return {}
   const { nextHop, protocol } = backendOf(status)
@@ -65,7 +65,7 @@ function settingsOf(status: DaemonStatus): HostSnapshot['settings'] {
   }
 }
 
-function wireguardSettings({ program, mode }: WireguardStatus): HostSnapshot['settings'] {
+function wireguardSettings({ program, mode }: WireguardStatus): ClusterHost['settings'] {
   return { WireGuard: program ?? 'kernel', mode }
 }
 

@@ -15,7 +15,7 @@ import { socketOfView } from '../../tools/doctor/node-view.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
 import { followJourneys } from '../../tools/trace/journey/live.ts'
 import { selectJourneys } from '../../tools/trace/journey/selection.ts'
-import type { ClusterSnapshot, HostSnapshot, HostTables, LeaseRow } from '../cluster.ts'
+import type { ClusterHost, ClusterSnapshot, HostTables, LeaseRow } from '../cluster.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { distinct, hostOfLease, hostOfStatus, leaseRow, readTables } from './host-rows.ts'
 import { readLabNetwork } from './lab-network.ts'
@@ -69,7 +69,7 @@ async function snapshotOf(lab: Lab): Promise<ClusterSnapshot> {
 }
 
 /** Asks the daemon: the counters in its status file are up to a second old, which would distort rates. */
-async function hostSnapshot(lab: Lab, host: HostReport): Promise<HostSnapshot> {
+async function hostSnapshot(lab: Lab, host: HostReport): Promise<ClusterHost> {
   const status = await askStatus(socketOf(lab.name, host), STATUS_LIMIT_MS).catch(() => null)
   const silent = { dataplane: host.dataplane, state: host.alive ? 'unknown' : 'stopped' } as const
   const pods = lab.pods.filter((pod) => pod.host === host.name)

@@ -20,11 +20,14 @@ import { StepJoiner } from '../../tools/trace/step-joiner.ts'
 import { openTrace, type TraceStream } from '../../tools/trace/trace-stream.ts'
 import { askNode, followOnNode } from '../../tools/why/question.ts'
 import type { ClusterSnapshot, HostTables } from '../cluster.ts'
-import { isInSubnet } from '../way/lookup.ts'
+import { addressesOf, isInSubnet } from '../way/lookup.ts'
 import type { Network } from '../way/network.ts'
+import { askDoctor } from './ask-doctor.ts'
+import { cached } from './cached.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { readNetworkHost, unreadHost, withFewerRows } from './host-network.ts'
 import { hostOfLease, hostOfStatus, leaseRow, readTables } from './host-rows.ts'
+import { PODS_LIFETIME_MS, type PodTables, podsIn, readPodTables } from './node-pods.ts'
 import { WebServer } from './web-server.ts'
 
 /** Most peers in a snapshot, which is sent each second. */
@@ -53,9 +56,11 @@ function publishedToken(stateDirectory: string): string | undefined {
 
 function nodeReader({ run, status }: PageSources): ClusterReader {
   const apiSocket = apiSocketPath(run)
-  const { stateDirectory } = run
+  const { stateDirectory, subnetFile } = run
+  const readPods = cached(readPodTables, PODS_LIFETIME_MS)
   return {
-    snapshot: async () => nodeSnapshot(status()),
+    snapshot: async () => nodeSnapshot(status(), await readPods()),
+    verdict: (signal) => askDoctor([`--state-dir=${stateDirectory}`, `--subnet-file=${subnetFile}`], signal),
     async trace(expression, signal) {
       // libpcap resolves names in a blocking call, which would stall the daemon.
       const filter = expression === '' ? undefined : compileBasicExpression(expression)
@@ -64,7 +69,7 @@ function nodeReader({ run, status }: PageSources): ClusterReader {
       return journeysOf(node, await openTrace(apiSocket, { isLazy: true, ...(filter && { filter }) }), signal)
     },
     tables: (host) => readOwnTables(host, status(), apiSocket),
-    network: (about) => readNodeNetwork(status(), apiSocket, about),
+    network: async (about) => readNodeNetwork(status(), apiSocket, about, await readPods()),
     why: async (from, to, packet) => askNode(await askNodeView(stateDirectory), from, to, packet, nameOnPage(status())),
     way: (recording) => followOnNode(stateDirectory, recording, nameOnPage(status())),
   }
@@ -84,17 +89,21 @@ export function nameOnPage(status: DaemonStatus): string {
   return status.lease === null ? 'this node' : namesIn(status)(status.lease)
 }
 
-export function nodeSnapshot(status: DaemonStatus): ClusterSnapshot {
+export function nodeSnapshot(status: DaemonStatus, podTables: PodTables): ClusterSnapshot {
   const peers = status.peers.slice(0, MOST_PEERS)
   const name = namesIn(status)
   const own = hostOfStatus(nameOnPage(status), status)
+  const pods = podsIn(own.subnets, podTables).map((pod) => ({
+    name: pod.name,
+    addresses: pod.devices.flatMap(addressesOf),
+  }))
   const notes = status.peers.length > MOST_PEERS ? [`the page lists ${MOST_PEERS} of ${status.peers.length} peers`] : []
   return {
     kind: 'node',
     name: hostname(),
     timeMs: Date.parse(status.since),
     hosts: [
-      { ...own, conditions: [...own.conditions, ...notes] },
+      { ...own, pods, conditions: [...own.conditions, ...notes] },
       ...peers.map((peer) => hostOfLease(name(peer), peer)),
     ],
     leases: [status.lease, ...peers].flatMap((lease) => (lease === null ? [] : leaseRow(name(lease), lease))),
@@ -106,6 +115,7 @@ export async function readNodeNetwork(
   status: DaemonStatus,
   apiSocket: string | null,
   about: readonly string[],
+  podTables: PodTables,
 ): Promise<Network> {
   const identityOf = (name: string, lease: LeaseStatus | null) => {
     const { addresses, subnets } = hostOfLease(name, lease)
@@ -122,7 +132,10 @@ export async function readNodeNetwork(
   return {
     backend: backendOf(status).type,
     isWhole: false,
-    hosts: [withFewerRows(own, about, MOST_PEERS), ...peers.map(unreadHost)],
+    hosts: [
+      { ...withFewerRows(own, about, MOST_PEERS), pods: podsIn(own.subnets, podTables) },
+      ...peers.map(unreadHost),
+    ],
     router: null,
   }
 }

@@ -7,6 +7,7 @@
 //   GET /TOKEN/tables?host, why?from&to&protocol&port&sizeBytes   one event
 //   GET /TOKEN/network?about                            one event; `about` lists addresses, with commas
 //   GET /TOKEN/way?recording                            one event: the stops of a recorded packet
+//   GET /TOKEN/verdict                                  one event: the verdict of doctor, which sends probes; only on a node
 //   GET /TOKEN/refusals                                 JSON: refused requests by reason
 
 import { randomBytes, timingSafeEqual } from 'node:crypto'
@@ -32,6 +33,7 @@ import { packetData } from '../../tools/why/packet.ts'
 import { addressIn, type PacketOptions } from '../../tools/why/question.ts'
 import { encodeEvent } from '../events.ts'
 import { DEFAULT_QUESTION_PORTS, parseQuestionPort } from '../question-port.ts'
+import { oneAtATime } from './ask-doctor.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { Feed, journeys, type Producer, snapshots } from './feeds.ts'
 import { parseRecording } from './parse-recording.ts'
@@ -92,7 +94,10 @@ export class WebServer {
   readonly #feeds = new Map<string | null, Feed>()
   readonly #questions = new SerialQueue()
   readonly #refusals: Partial<Record<Refusal | 'slow-reader', number>> = {}
+  readonly #closing = new AbortController()
+  readonly #askVerdict = oneAtATime(() => this.#reader.verdict!(this.#closing.signal))
   #waitingQuestions = 0
+  #waitingVerdicts = 0
 
   /** @throws FlanneletteError `usage` if the page is not built */
   constructor(reader: ClusterReader, { token, allowedHosts = [], requestMs = 5000 }: WebOptions = {}) {
@@ -132,6 +137,7 @@ export class WebServer {
   }
 
   close(): Promise<void> {
+    this.#closing.abort()
     for (const feed of this.#feeds.values()) feed.end()
     return drainServer(this.#server)
   }
@@ -164,6 +170,7 @@ export class WebServer {
     if (path === 'network') return this.#ask(() => this.#network(text('about')), response)
     if (path === 'why') return this.#ask(() => this.#why(text), response)
     if (path === 'way') return this.#ask(async () => this.#reader.way(parseRecording(text('recording'))), response)
+    if (path === 'verdict' && this.#reader.verdict) return this.#verdict(response)
     const file =
       path === 'refusals' ? { type: 'application/json', body: JSON.stringify(this.#refusals) } : this.#files.get(path)
     if (file === undefined) return 'path'
@@ -209,12 +216,19 @@ export class WebServer {
     void this.#questions.run(async () => {
       this.#waitingQuestions -= 1
       if (response.destroyed) return
-      const event = await question().then(
-        (value) => ({ value }),
-        (error) => ({ problem: inOneLine(error) }),
-      )
-      response.setTimeout(HTTP_LIMITS.silenceMs).writeHead(200, EVENTS).end(encodeEvent(event))
+      await respond(question(), response)
       await pause(QUESTION_PAUSE_MS)
+    })
+    return null
+  }
+
+  /** doctor takes seconds, so the other questions do not wait for it. */
+  #verdict(response: ServerResponse): Refusal | null {
+    if (this.#waitingVerdicts >= MOST_WAITING_QUESTIONS) return 'questions'
+    this.#waitingVerdicts += 1
+    response.setTimeout(0)
+    void respond(this.#askVerdict(), response).then(() => {
+      this.#waitingVerdicts -= 1
     })
     return null
   }
@@ -231,6 +245,14 @@ export class WebServer {
   #count(reason: Refusal | 'slow-reader'): void {
     this.#refusals[reason] = (this.#refusals[reason] ?? 0) + 1
   }
+}
+
+async function respond(answer: Promise<unknown>, response: ServerResponse): Promise<void> {
+  const event = await answer.then(
+    (value) => ({ value }),
+    (error) => ({ problem: inOneLine(error) }),
+  )
+  response.setTimeout(HTTP_LIMITS.silenceMs).writeHead(200, EVENTS).end(encodeEvent(event))
 }
 
 /** Reads the files once: no request reaches the file system, and an upgrade cannot mix two versions. */

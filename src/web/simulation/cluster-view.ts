@@ -3,7 +3,7 @@ import { formatAddress, formatIpv4, formatMac, formatPrefix } from '../../../dat
 import { identityInWords, nameOf } from '../../model/lease/lease.ts'
 import { describeConflict } from '../../model/lease/peer-selection.ts'
 import type { AddressNames } from '../../tools/trace/packet-trace.ts'
-import { type ActiveFault, engineRows, type HostSnapshot, type HostTables, type LeaseRow } from '../cluster.ts'
+import { type ActiveFault, type ClusterHost, engineRows, type HostTables, type LeaseRow } from '../cluster.ts'
 import type { Texts } from '../texts/languages.ts'
 import { settingTexts } from './action-text.ts'
 import { type ClusterState, type HostState, trueLease } from './cluster-state.ts'
@@ -14,7 +14,7 @@ import { DEFAULT_ROUTE } from './simulated-network.ts'
 export function simulatedSnapshot(
   { state, selection, traffic, unreachable }: SimulatedHost,
   texts: Texts,
-): HostSnapshot {
+): ClusterHost {
   const { conditions } = texts.simulation
   const { mac, vni, port, mtuBytes } = state.settings
   const vtep = state.backend.nextHop === 'vtep-mac' ? { MAC: mac, VNI: `${vni}` } : {}

@@ -4,7 +4,7 @@ import type { Device, FdbRow, NeighbourRow, RouteRow } from '../../tools/why/hop
 export interface Network {
   /** As in flannel's network config: `vxlan`, `udp`, `host-gw`, `ipip`, `wireguard`, `aws-vpc`, `gce`, … */
   readonly backend: string
-  /** False on a single node, which sees neither its pods nor the underlay. */
+  /** False on a single node, which sees neither the tables of its pods nor the underlay. */
   readonly isWhole: boolean
   readonly hosts: readonly NetworkHost[]
   /** Between the links of the hosts, with one device on each; `null` if there is none, or if that is not known. */
@@ -28,7 +28,7 @@ export interface NetworkHost extends NetworkStack {
   /** The name of the link that it is on, and of the router's device there; empty if that is not known. */
   readonly link: string
   readonly fdb: readonly FdbRow[]
-  /** Empty on a single node; of many, some. */
+  /** Of many, some. */
   readonly pods: readonly Pod[]
 }
 

@@ -55,9 +55,10 @@ export function stepsAt(journey: Journey | null, stop: PathHop): RecordedStep[] 
   return trace.steps.filter(({ step }) => placeOf(step.kind) === stop.place)
 }
 
-/** Returns the ways of the packets that `why` has imagined. A reply is shown only behind a request that arrives. */
+/** Returns the ways of the packets that `why` has imagined. A reply is shown behind a request that arrives, or if it alone is dropped. */
 export function tripOfAnswer(network: Network, { legs }: WhyAnswer): Trip {
-  const shown = legs[0]!.end === 'delivered' ? legs : legs.slice(0, 1)
+  const isOnlyReplyDropped = legs[0]!.end !== 'dropped' && legs[1]?.end === 'dropped'
+  const shown = legs[0]!.end === 'delivered' || isOnlyReplyDropped ? legs : legs.slice(0, 1)
   const ways = shown.map((leg) => ({
     ...wayOf(network, leg.name, leg, null),
     flags: { dontFragment: !leg.packet.mayFragment, moreFragments: false },

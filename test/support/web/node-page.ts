@@ -1,22 +1,37 @@
 // A daemon whose page the test can reach: the test's namespace has a link to the daemon's.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { onTestFinished } from 'vitest'
+import { expect, onTestFinished } from 'vitest'
+import type { FlanneldHost } from '../flanneld/flanneld-host.ts'
 import { ip } from '../host/own-namespace.ts'
-import { readyDaemon, startDaemon, twoHosts } from '../lab/daemon-under-test.ts'
+import { daemonArguments, type Host, RunningDaemon, startDaemon, twoHosts } from '../lab/daemon-under-test.ts'
 
 export const WEB_FLAG = '--web-listen=198.18.7.2:9402'
 
-/** Starts the daemon and one peer. Call inside a test. */
-export async function nodeWithPage() {
-  const [host, other] = twoHosts()
+function linkTo(host: Host): void {
   ip('link', 'add', 'flannelette-web', 'up', 'type', 'veth', 'peer', 'name', 'web', 'netns', host.namespace)
   onTestFinished(() => void ip('link', 'delete', 'flannelette-web'))
   ip('address', 'add', '198.18.7.1/30', 'dev', 'flannelette-web')
   ip('-n', host.namespace, 'address', 'add', '198.18.7.2/30', 'dev', 'web')
   ip('-n', host.namespace, 'link', 'set', 'web', 'up')
+}
+
+/** Serves the page of a node of flanneld, and resolves with its URL. */
+export async function pageOfFlanneld(node: FlanneldHost, ...flags: string[]): Promise<string> {
+  linkTo(node.host)
+  const serve = node.commandLine('doctor', '--flanneld', WEB_FLAG, ...flags)
+  const server = new RunningDaemon(node.host, ['sh', '-c', 'exec "$@" >&2', 'sh', ...serve])
+  await expect.poll(() => server.output, { timeout: 60_000 }).toContain('Ctrl-C')
+  return /http:\S+/.exec(server.output)![0]
+}
+
+/** Starts the daemon through the wrapper, and one peer. Call inside a test. */
+export async function nodeWithPage(wrapper: readonly string[] = []) {
+  const [host, other] = twoHosts()
+  linkTo(host)
   const peer = startDaemon(other)
-  const daemon = await readyDaemon(host, 1, [WEB_FLAG])
+  const daemon = new RunningDaemon(host, [...wrapper, ...daemonArguments(host, [WEB_FLAG])])
+  await daemon.ready(1)
   await peer.ready(1)
   const urlFile = join(host.stateDirectory, 'web-url')
   return { host, daemon, peer, urlFile, url: readFileSync(urlFile, 'utf8').trim() }

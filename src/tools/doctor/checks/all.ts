@@ -4,7 +4,7 @@ import { inOneLine } from '../../../base/errors.ts'
 import { withProbeAnswers } from '../answering-peers.ts'
 import { explain } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
-import { type Finding, GROUPS, type Group, type ReportedFinding, unreadable } from '../finding.ts'
+import { type Finding, GROUPS, type Group, note, type ReportedFinding, unreadable } from '../finding.ts'
 import { knownBackend } from '../known-backend.ts'
 import { DAEMON_CHECKS } from './daemon.ts'
 import { checkForFlanneld } from './flanneld.ts'
@@ -43,13 +43,23 @@ export function examine(gathered: Facts, { preflight = false } = {}): ReportedFi
         findingsOf(check, facts).map((finding) => ({
           check: check.id,
           group,
-          ...finding,
+          ...(facts.isInSandbox ? inSandbox(check, finding) : finding),
           causes: [...(finding.causes ?? []), ...(check.causes ?? [])],
           docs: `docs/troubleshooting/doctor.md#doctor-${check.id}`,
         })),
       ),
   )
   return explain(findings)
+}
+
+/** These need D-Bus or the mounts of process 1, which the unit hides from the daemon. */
+const HIDDEN_BY_SANDBOX = ['managed-device', 'docker-zone', 'cpu-limit']
+
+/** A check that can never run inside the sandbox says nothing about this node, and so does not decide the verdict. */
+function inSandbox({ id }: Check, finding: Finding): Finding {
+  if (finding.severity !== 'unseen' || !HIDDEN_BY_SANDBOX.includes(id)) return finding
+  const message = `the check ${id} cannot run in the sandbox of the daemon`
+  return { ...note(message, 'run flannelette doctor as root on the host'), isAlwaysShown: true }
 }
 
 /** A check that lacks its facts, or fails on them, has not passed; the other checks still run. */

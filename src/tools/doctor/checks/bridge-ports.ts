@@ -9,7 +9,10 @@ import { ownSubnets, podBridges } from './pod-bridges.ts'
 
 export function bridgePorts(facts: Facts): Finding[] {
   if (facts.unread.links || ownSubnets(facts).length === 0) return []
-  const findings = facts.podPorts.flatMap((pod) => checkPort(pod, facts) ?? [])
+  const findings = facts.podPorts.flatMap((pod) => {
+    const finding = checkPort(pod, facts)
+    return finding === null ? [] : [{ ...finding, device: pod.port.ifname }]
+  })
   return findings.length > 0 ? findings : [ok('no veth of a pod is down or off its bridge')]
 }
 

@@ -30,13 +30,13 @@ export function connectionFindings(facts: Facts): Finding[] {
 
 function findingFor(connection: ConnectionRow, facts: Facts): Finding {
   const { path, from, to, reason } = connection
-  const { severity, isCauseKnown, remedy, device } = connection.fault!
+  const { severity, isCauseKnown, remedy, place, device } = connection.fault!
   const message = `${from} cannot reach ${to}: ${reason}`
   if (!isCauseKnown && isToSilentPeer(connection, facts)) return note(message, remedy)
   // The remedy for packets between pods opens no translated connection.
   const isTranslated = path === 'published' || path === 'api'
   const causes = CAUSES.filter((check) => !(isTranslated && check === 'forward-policy'))
-  const finding: Finding = { severity, message, remedy, isEffect: true, ...(device !== undefined && { device }) }
+  const finding: Finding = { severity, message, remedy, isEffect: true, place, device }
   return { ...finding, causes: isCauseKnown ? causes : [...CAUSES, ...SYMPTOMS] }
 }
 

@@ -52,6 +52,8 @@ export function checkForFlanneld(check: Check, report: FlanneldReport): Check | 
   const judge = (facts: Facts): readonly Finding[] => {
     const reported = reportedFor(id, report)
     if (reported.length > 0) return reported
+    // flanneld takes over the device that it has left behind, which holds the port.
+    if (id === 'port-owner' && !facts.view.alive) return []
     // Without the store, the lease of the status is only an assumption.
     if (id === 'lease' && !facts.view.status?.store.reachable) return []
     const remedy = remediesOf(facts, report)[id]

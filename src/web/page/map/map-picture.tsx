@@ -1,5 +1,5 @@
 // The picture of the map: the hosts of a plan, and a packet at one of its stops.
-import { useMemo } from 'preact/hooks'
+import { useContext, useMemo } from 'preact/hooks'
 import type { Network } from '../../way/network.ts'
 import type { Way } from '../../way/trip.ts'
 import { useHidesVni } from '../hooks.ts'
@@ -11,16 +11,20 @@ import { NetworkPicture, PacketLane } from '../picture/network-picture.tsx'
 import { BoxMarks, type PictureMarks } from '../picture/part-box.tsx'
 import { boxRowOf } from '../picture/table-rows.ts'
 import { ValueHues } from '../picture/value.tsx'
+import { LatestVerdict } from '../verdict.tsx'
+import { brokenBoxes } from './broken-boxes.ts'
 import { compareHeaders, hasNewMacs, type ShownHeader, ttlChange } from './header-changes.ts'
 import { type MapPlan, planMap } from './map-plan.ts'
 
 export function useMapPlan(network: Network, ways: readonly Way[]): MapPlan {
   const texts = useTexts()
   const hidesVni = useHidesVni()
+  const verdict = useContext(LatestVerdict)
   return useMemo(() => {
     const stops = ways.flatMap((way) => way.stops)
-    return planMap(network, stops, texts, hidesVni)
-  }, [network, ways, texts, hidesVni])
+    const brokenPorts = verdict?.broken.flatMap(({ device }) => device ?? [])
+    return planMap(network, stops, texts, hidesVni, brokenPorts)
+  }, [network, ways, texts, hidesVni, verdict])
 }
 
 interface MapPictureProps {
@@ -36,11 +40,13 @@ interface MapPictureProps {
 export function MapPicture(props: MapPictureProps) {
   const { network, plan, way, index } = props
   const { picture } = useTexts()
+  const verdict = useContext(LatestVerdict)
+  const broken = verdict === null ? undefined : brokenBoxes(plan, network.hosts[0]!, verdict.broken)
   const hosts = plan.hosts.map((host) => <HostPicture key={host.name} plan={host} />)
   return (
     <div class="map-picture">
       <ValueHues.Provider value={plan.huesFor(way?.stops ?? [])}>
-        <BoxMarks.Provider value={marksOf(props)}>
+        <BoxMarks.Provider value={{ ...marksOf(props), broken }}>
           <NetworkPicture hosts={hosts} underlay={plan.underlay}>
             {plan.folded.length > 0 && (
               <div class="picture-foot map-folded">

@@ -28,7 +28,13 @@ export interface MapPlan {
 }
 
 /** `stops` are those of a request and its reply. The hosts keep the order of the cluster. */
-export function planMap(network: Network, stops: readonly PathHop[], texts: Texts, hidesVni: boolean): MapPlan {
+export function planMap(
+  network: Network,
+  stops: readonly PathHop[],
+  texts: Texts,
+  hidesVni: boolean,
+  brokenPorts: readonly string[] = [],
+): MapPlan {
   const ends = [...new Set(podHeaders(stops).flatMap(({ source, destination }) => [source, destination]))]
   const passed = network.hosts.filter(({ name }) => stops.some(({ host }) => host === name))
   // The packet may be dropped, or out of sight, before it reaches the host that it is meant for.
@@ -36,7 +42,7 @@ export function planMap(network: Network, stops: readonly PathHop[], texts: Text
   const full = chooseItems(network.hosts, MAX_FULL_HOSTS, passed, meant)
   const bases = full.flatMap(({ subnets }) => subnets.map((subnet) => subnet.split('/')[0]!))
   const addresses = [...ends, ...bases].filter((address, _, [first]) => familyOf(address) === familyOf(first!))
-  const focus: PictureFocus = { stops, addresses, hosts: full, hidesVni }
+  const focus: PictureFocus = { stops, addresses, hosts: full, hidesVni, brokenPorts }
 
   const hosts = full.map((host) => planHost(host, focus, texts))
   const others = network.hosts.filter((host) => !full.includes(host))

@@ -1,5 +1,5 @@
 // The Map view. The playground shows the packet that was sent last; a lab or a node an imagined or a recorded one.
-import { useRef, useState } from 'preact/hooks'
+import { useContext, useRef, useState } from 'preact/hooks'
 import type { Journey } from '../../../tools/trace/journey/journey.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
 import type { ViewProps } from '../../source.ts'
@@ -10,6 +10,7 @@ import { journeyKey, PacketList } from '../journey/packet-list.tsx'
 import { namesOf, useJourneys } from '../journey/recent.ts'
 import { useTexts } from '../language.tsx'
 import { QuestionFields, questionOf } from '../question.tsx'
+import { Rechecks } from '../verdict.tsx'
 import { PacketMap } from './packet-map.tsx'
 import { END_SIGNS, useStopTitle } from './stop-card.tsx'
 
@@ -46,6 +47,7 @@ function LiveMap({ source, cluster }: ViewProps) {
   const { recent, problem: traceProblem, hasEngine } = useJourneys(source, cluster, '')
   const [choice, setChoice] = useState<{ journey: Journey; asked: string } | null>(null)
   const [repeats, setRepeats] = useState(0)
+  const rechecks = useContext(Rechecks)
   // Another question ends the choice of a recorded packet.
   const journey = choice?.asked === asked ? choice.journey : null
   const ask = async () => {
@@ -55,7 +57,7 @@ function LiveMap({ source, cluster }: ViewProps) {
   const { value, problem, isLoading } = useAnswer(
     ask,
     journey ? journeyKey(journey) : asked,
-    journey ? null : revisionOf(cluster, repeats),
+    journey ? null : revisionOf(cluster, repeats + rechecks),
   )
   // The last picture stays while the next one loads, so that the controls below it do not jump.
   const kept = useRef<{ trip: Trip; isRecorded: boolean } | null>(null)
@@ -78,7 +80,7 @@ function LiveMap({ source, cluster }: ViewProps) {
       {kept.current && <TripMap trip={kept.current.trip} cluster={cluster} autoplay={kept.current.isRecorded} />}
       {!kept.current && isLoading && <p class="dim">{why.reading}</p>}
       {!kept.current && !isLoading && <MapAtRest source={source} cluster={cluster} note={map.chooseEnds} />}
-      <div class="map-recorded">
+      <div class="map-recorded" hidden={cluster.kind === 'node' && !hasEngine}>
         <Card
           title={map.recorded.title}
           about={hasEngine ? !traceProblem && map.recorded.about : map.recorded.noEngine}

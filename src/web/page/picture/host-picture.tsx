@@ -3,7 +3,7 @@ import './boxes.css'
 import './picture.css'
 import type { ComponentChildren } from 'preact'
 import type { HostBoxes } from './box.ts'
-import { PartBox } from './part-box.tsx'
+import { BrokenMark, PartBox } from './part-box.tsx'
 
 interface HostProps {
   readonly plan: HostBoxes
@@ -23,6 +23,7 @@ export function HostPicture({ plan: { name, pods, parts }, badge, shape = 'wired
         <b>{name}</b>
         {badge}
       </p>
+      <BrokenMark id={name} />
       {pods.length > 0 && (
         <div class="picture-pods">
           {pods.map((boxes) => (

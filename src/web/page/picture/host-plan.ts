@@ -1,5 +1,5 @@
 // Turns the devices and tables of a host into boxes. A part at which a packet stops gets a box even if the tables lack
-// it, as they do the pods of a single node.
+// it.
 import { familyOf } from '../../../base/ip-family.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import type { HopPlace, Match, PathHop } from '../../../tools/why/hops/hop.ts'
@@ -23,6 +23,8 @@ export interface PictureFocus {
   readonly hosts: readonly NetworkHost[]
   /** True where an odd VNI would solve an exercise at a glance. */
   readonly hidesVni: boolean
+  /** The pods behind these veths are drawn first. */
+  readonly brokenPorts?: readonly string[]
 }
 
 export function planHost(host: NetworkHost, focus: PictureFocus, texts: Texts): HostBoxes {
@@ -67,8 +69,13 @@ class HostPlanner {
     const { pods } = this.#host
     const visited = [...new Set(this.#stops.flatMap(({ pod }) => pod ?? []))]
     const names = [...new Set([...pods.map(({ name }) => name), ...visited])]
-    return chooseItems(names, MAX_PODS, visited).map((name) => {
-      const values = this.#oneAddress(pods.find((pod) => pod.name === name)?.devices.flatMap(addressesOf) ?? [])
+    const { addresses, brokenPorts = [] } = this.#focus
+    // On a single node, the path of a packet begins at the bridge.
+    const ends = pods.filter(({ devices }) => devices.flatMap(addressesOf).some((own) => addresses.includes(own)))
+    const wanted = [...pods.filter(({ port }) => brokenPorts.includes(port)), ...ends].map(({ name }) => name)
+    return chooseItems(names, MAX_PODS, visited, wanted).map((name) => {
+      const own = pods.find((pod) => pod.name === name)?.devices.flatMap(addressesOf) ?? []
+      const values = this.#oneAddress(own).filter((address) => address !== name)
       return [
         { id: boxId(name, 'pod'), kind: 'pod', title: name, values, target: { kind: 'pod', pod: name } },
         { id: boxId(name, 'veth'), kind: 'veth', title: 'veth' },

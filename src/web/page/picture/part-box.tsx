@@ -2,6 +2,7 @@
 import { type ComponentChildren, createContext } from 'preact'
 import { useContext, useRef } from 'preact/hooks'
 import type { PathEnd } from '../../../tools/why/hops/hop.ts'
+import type { NodePart } from '../../node-verdict.ts'
 import { useTexts } from '../language.tsx'
 import type { Box, BoxRow, EditTarget } from './box.ts'
 import { isSameRow } from './table-rows.ts'
@@ -16,6 +17,8 @@ export interface PictureMarks {
   readonly last?: { readonly id: string; readonly end: PathEnd } | undefined
   /** This box has written the header field that the reader has chosen. */
   readonly origin?: string | undefined
+  /** The parts that doctor has found broken, by the id of a box or the name of a host. */
+  readonly broken?: ReadonlyMap<string, readonly NodePart[]> | undefined
   /** Returns the function that moves the packet to a box, if the packet passes it. */
   moveTo?(id: string): (() => void) | undefined
 }
@@ -78,6 +81,7 @@ export function PartBox({ box, children }: { box: Box; children?: ComponentChild
       ))}
       {note && <span class="dim">{note}</span>}
       {details && <span class="picture-details dim">{details}</span>}
+      <BrokenMark id={id} />
       {button && (
         <button type="button" onClick={button.run}>
           {button.label}
@@ -92,6 +96,13 @@ export function PartBox({ box, children }: { box: Box; children?: ComponentChild
       {children}
     </div>
   )
+}
+
+export function BrokenMark({ id }: { id: string }) {
+  const { verdict, terms } = useTexts()
+  const parts = useContext(BoxMarks).broken?.get(id)
+  if (parts === undefined) return null
+  return <strong class="picture-broken">✗ {terms.list(parts.map((part) => verdict.parts[part]))}</strong>
 }
 
 function Row({ row, isMatched }: { row: BoxRow; isMatched: boolean }) {

@@ -9,6 +9,7 @@ import { picture } from './picture.ts'
 import { playground } from './playground.ts'
 import { simulation } from './simulation.ts'
 import { tour } from './tour.ts'
+import { verdict } from './verdict.ts'
 import { journey, tables, terms, topology, traffic, why } from './views.ts'
 
 export const en = {
@@ -26,5 +27,6 @@ export const en = {
   topology,
   tour,
   traffic,
+  verdict,
   why,
 }

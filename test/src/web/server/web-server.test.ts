@@ -29,6 +29,7 @@ async function serve(requestMs = 20_000) {
     tables: vi.fn().mockRejectedValue(usageError('no such host', 'name another')),
     network: vi.fn().mockResolvedValue({ hosts: [] }),
     why: vi.fn().mockResolvedValue({ verdict: 'yes', legs: [] }),
+    verdict: vi.fn().mockResolvedValue({ sign: 'good' }),
     way: vi.fn().mockResolvedValue({ stops: [] }),
   }
   const server = new WebServer(reader, { token: 'secret', requestMs })
@@ -51,7 +52,7 @@ async function serve(requestMs = 20_000) {
 
 const request = (line: string, host = 'localhost', more = '') => `${line} HTTP/1.1\r\nHost: ${host}\r\n${more}\r\n`
 
-const PATHS = ['', 'app.js', 'cluster', 'journeys', 'tables', 'network', 'why', 'way', 'refusals']
+const PATHS = ['', 'app.js', 'cluster', 'journeys', 'tables', 'network', 'why', 'way', 'verdict', 'refusals']
 const PREFIXES = ['/', '/secreT/', '/secret2/', '/secret/../', '/secret/%2e%2e/']
 const HOSTILE = [
   [
@@ -237,4 +238,15 @@ test('a question may name its port', async () => {
     { udp: 53, size: 99 },
     { size: 99 },
   ])
+})
+
+test('other questions do not wait for doctor', async () => {
+  const { reader, url } = await serve()
+  let report = (_: object): void => {}
+  reader.verdict.mockReturnValue(new Promise((resolve) => (report = resolve)))
+  const verdict = fetch(`${url}verdict`)
+  await expect.poll(() => reader.verdict).toHaveBeenCalled()
+  expect(await (await fetch(`${url}network`)).text()).toContain('hosts')
+  report({ sign: 'bad' })
+  expect(await (await verdict).text()).toContain('"sign":"bad"')
 })

@@ -1,0 +1,122 @@
+// doctor's verdict, which stands above every view of a node.
+import './verdict.css'
+import { type ComponentChildren, createContext } from 'preact'
+import { useState } from 'preact/hooks'
+import type { ClusterSnapshot } from '../cluster.ts'
+import type { NodeVerdict } from '../node-verdict.ts'
+import type { ClusterSource } from '../source.ts'
+import { wordFor } from '../texts/translation.ts'
+import { useAnswer } from './hooks.ts'
+import { Reported, useTexts } from './language.tsx'
+import { openView } from './view-links.tsx'
+
+const SIGNS = { good: '✓', bad: '✗', '!': '!', '?': '?' } as const
+const RESULT_SIGNS = { works: '✓', fails: '✗', denied: '–', unknown: '?', 'not-checked': '–' } as const
+
+/** `null` in a lab, in the playground, and until doctor has reported. */
+export const LatestVerdict = createContext<NodeVerdict | null>(null)
+
+/** Counts the presses of "Check again", after which the views read the node again too. */
+export const Rechecks = createContext(0)
+
+interface VerdictProps {
+  readonly source: ClusterSource
+  readonly cluster: ClusterSnapshot | undefined
+  readonly children: ComponentChildren
+}
+
+/** doctor sends probes, so it runs again only on request, and when the state of the node changes. */
+export function WithVerdict({ source, cluster, children }: VerdictProps) {
+  const { verdict: texts, terms } = useTexts()
+  const [repeats, setRepeats] = useState(0)
+  const state = cluster?.kind === 'node' ? cluster.hosts[0]?.state : undefined
+  const ask = async () => (state === undefined ? null : source.verdict?.())
+  const { value, problem, isLoading } = useAnswer(ask, 'verdict', `${state} ${repeats}`)
+  const parts = [...new Set(value?.broken.map(({ part }) => texts.parts[part]))]
+  const sign = value?.sign ?? '?'
+  const title = parts.length > 0 ? terms.labelled(texts.titles[sign], terms.list(parts)) : texts.titles[sign]
+  return (
+    <LatestVerdict.Provider value={value ?? null}>
+      {state !== undefined && (
+        <section class="verdict" data-sign={sign} aria-label={texts.label} aria-busy={isLoading}>
+          <h2 aria-live="polite">{value || problem ? `${SIGNS[sign]} ${title}` : texts.checking}</h2>
+          <div class="verdict-body">{value ? <Report verdict={value} /> : <Reported text={problem ?? ''} />}</div>
+          {(value || problem) && (
+            <p class="verdict-again">
+              <span class="dim">{isLoading ? texts.checking : value && texts.checkedAt(clockTime(value.at))}</span>
+              {parts.length > 0 && (
+                <button type="button" class="link" onClick={showMark}>
+                  {texts.showOnMap}
+                </button>
+              )}
+              <button type="button" onClick={() => setRepeats(isLoading ? repeats : repeats + 1)}>
+                {texts.checkAgain}
+              </button>
+            </p>
+          )}
+        </section>
+      )}
+      <Rechecks.Provider value={repeats}>{children}</Rechecks.Provider>
+    </LatestVerdict.Provider>
+  )
+}
+
+function showMark(): void {
+  openView('map')
+  document.querySelector('.picture-broken')?.scrollIntoView({ block: 'center' })
+}
+
+function clockTime(iso: string): string {
+  return new Date(iso).toTimeString().slice(0, 8)
+}
+
+function Report({ verdict: { sentence, found, next, connections, others } }: { verdict: NodeVerdict }) {
+  const { verdict: texts, terms } = useTexts()
+  const explained = connections.filter(({ result, reason }) => result !== 'fails' && reason !== null)
+  return (
+    <>
+      <p class="verdict-sentence">
+        <Reported text={sentence} />
+      </p>
+      <Labelled label={texts.found} text={found} />
+      <Labelled label={texts.next} text={next} />
+      <ul class="verdict-paths">
+        {connections.map(({ path, result }) => (
+          <li key={path} data-result={result}>
+            <span aria-hidden="true">{RESULT_SIGNS[result]}</span>{' '}
+            {terms.labelled(texts.paths[path], texts.results[result])}
+          </li>
+        ))}
+      </ul>
+      {others.length + explained.length > 0 && (
+        <details>
+          <summary>{others.length > 0 ? texts.otherFindings(others.length) : texts.details}</summary>
+          {others.map(({ severity, message, remedy }, index) => (
+            <Labelled
+              key={index}
+              label={wordFor(texts.severities, severity)}
+              text={remedy ? `${message} → ${remedy}` : message}
+            />
+          ))}
+          {explained.map(({ path, reason }) => (
+            <Labelled key={path} label={texts.paths[path]} text={reason} />
+          ))}
+        </details>
+      )}
+    </>
+  )
+}
+
+/** A line must not break at the hyphen of a flag. */
+function Labelled({ label, text }: { label: string; text: string | null }) {
+  const { terms } = useTexts()
+  if (text === null) return null
+  return (
+    <p>
+      <b>{terms.labelled(label, '')}</b>
+      <span lang="en" class="verdict-words">
+        {text.split(/( )/).map((word, index) => (word.includes('-') ? <span key={index}>{word}</span> : word))}
+      </span>
+    </p>
+  )
+}

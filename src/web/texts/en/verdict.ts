@@ -1,0 +1,42 @@
+// The texts around doctor's verdict on the page of a node.
+import { pluralize } from '../../../base/text.ts'
+
+export const verdict = {
+  label: 'Verdict of doctor',
+  checking: 'Checking this node…',
+  checkAgain: 'Check again',
+  showOnMap: 'Show on the map',
+  checkedAt: (time: string) => `at ${time}`,
+  titles: { good: 'No fault found', bad: 'Fault', '!': 'Needs attention', '?': 'Not fully checked' },
+  found: 'Found',
+  next: 'Next',
+  details: 'Details',
+  otherFindings: (count: number) => pluralize(count, 'other finding'),
+  severities: { error: 'Error', warning: 'Warning', unseen: 'Not checked', note: 'Note' },
+  parts: {
+    veth: 'veth of a pod',
+    bridge: 'bridge',
+    route: 'routing',
+    arp: 'ARP entry',
+    fdb: 'FDB entry',
+    tunnel: 'tunnel device',
+    nic: 'network interface',
+    underlay: 'underlay or peer',
+    connection: 'a connection fails',
+    tunnelFirewall: 'firewall (tunnel packets)',
+    firewall: 'firewall rules',
+    daemon: 'daemon',
+    lease: 'lease or store',
+    cni: 'CNI set-up',
+  },
+  paths: {
+    gateway: 'gateway',
+    pod: 'pod to pod',
+    host: 'host to pod',
+    peer: 'other nodes',
+    dns: 'DNS',
+    api: 'API',
+    published: 'published ports',
+  },
+  results: { works: 'works', fails: 'fails', denied: 'denied', unknown: 'not known', 'not-checked': 'not checked' },
+}

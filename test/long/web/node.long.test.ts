@@ -1,0 +1,105 @@
+// The page of a node in Chromium: doctor's verdict, the mark on the broken part, and the node's own pods.
+// With SCREENSHOTS=FOLDER, the pages are saved there.
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import type { Page } from 'playwright-core'
+import { expect, test } from 'vitest'
+import { FlanneldHost } from '../../support/flanneld/flanneld-host.ts'
+import { imitatedNode } from '../../support/flanneld/imitated-node.ts'
+import { RunningDaemon } from '../../support/lab/daemon-under-test.ts'
+import { browserUnderTest, expectAccessible, showView } from '../../support/web/browser.ts'
+import { unmarkedEnglish } from '../../support/web/chinese-page.ts'
+import { nodeWithPage, pageOfFlanneld } from '../../support/web/node-page.ts'
+
+const open = browserUnderTest()
+const CLOSE_PORT = 'iptables -A INPUT -p udp --dport 8472 -j DROP'
+const POD = 'coredns-668d6bf9bc-7xk2p'
+const SLOW = { timeout: 90_000 }
+
+const expectText = (page: Page, selector: string) =>
+  expect.poll(async () => (await page.locator(selector).allTextContents()).join('|'), SLOW)
+const expectMark = (page: Page, place: string) => expectText(page, `[data-box$=" ${place}"] > .picture-broken`)
+
+async function checkAgain(page: Page): Promise<void> {
+  await page.locator('.verdict[aria-busy=false] button:not(.link)').click(SLOW)
+}
+
+async function expectAccessibleAtBothWidths(page: Page, name: string): Promise<void> {
+  const folder = process.env.SCREENSHOTS
+  for (const width of [390, 1280]) {
+    await page.setViewportSize({ width, height: 800 })
+    if (folder !== undefined) await page.screenshot({ path: `${folder}/${name}-${width}.png`, fullPage: true })
+    await expectAccessible(page)
+  }
+}
+
+/** The node does not see the name of the pod's namespace, and finds it by a process. */
+function runPod({ files, host, pod }: FlanneldHost): void {
+  new RunningDaemon({ ...host, namespace: pod.namespace }, ['sleep', '900'])
+  const cniArgs = Object.entries({ K8S_POD_NAMESPACE: 'kube-system', K8S_POD_NAME: POD })
+  const record = { cniArgs, result: { interfaces: [{ name: 'veth1' }] } }
+  mkdirSync(`${files}/lib/cni/results`)
+  writeFileSync(`${files}/lib/cni/results/cbr0-1-eth0`, JSON.stringify(record))
+}
+
+test('the page of flanneld opens with the verdict, marks each fault, and offers only what exists', async () => {
+  const { node, repair } = await imitatedNode()
+  runPod(node)
+  node.shell(CLOSE_PORT)
+  const page = await open(await pageOfFlanneld(node, '--iface=eth0'), { reducedMotion: 'reduce' })
+  await expectMark(page, 'nic').toBe('✗ firewall (tunnel packets)')
+  await expectAccessibleAtBothWidths(page, 'flanneld-port')
+  await expectText(page, '.verdict-sentence').toBe((await node.run('doctor --flanneld')).verdict)
+  await expectText(page, '.verdict-paths [data-result=fails]').toContain('other nodes')
+  await expectText(page, '.map-legs').toContain('dropped')
+  await expectText(page, '[role=tab]').toBe('Map 1|Why 2|Tables 3|Topology 4')
+  const offered = await page.locator('select').first().locator('option').allTextContents()
+  expect(offered.slice(0, -1)).toEqual([
+    `10.244.1.2 (kube-system/${POD})`,
+    '10.244.1.0 (192.0.2.1)',
+    '10.244.2.0 (192.0.2.2)',
+  ])
+  expect((await node.run(`why --flanneld ${POD} 10.244.2.2`)).verdict).toContain('drops the reply')
+
+  await page.getByRole('button', { name: '中文' }).click()
+  await expectMark(page, 'nic').toContain('防火墙')
+  await expectAccessibleAtBothWidths(page, 'flanneld-port-zh')
+  expect(await unmarkedEnglish(page)).toEqual([])
+  await page.getByRole('button', { name: 'English' }).click()
+  await showView(page, 'Topology')
+  await expectText(page, '.topology-host[data-faulty=true] .picture-host-name').toBe('192.0.2.1✗ Fault')
+  await page.getByRole('button', { name: 'Show on the map' }).click()
+
+  const subnetText = readFileSync(node.subnetFile, 'utf8')
+  writeFileSync(node.subnetFile, `\ufeff${subnetText}`)
+  node.shell('iptables -F INPUT; bridge fdb delete 02:00:00:00:00:02 dev flannel.1; ip link set veth1 nomaster')
+  await checkAgain(page)
+  await expectMark(page, 'fdb').toBe('✗ FDB entry')
+  await expectAccessibleAtBothWidths(page, 'flanneld-three-faults')
+  await expectMark(page, 'veth').toBe('✗ veth of a pod')
+  await expectText(page, '.verdict').toContain('no pod can start: it is saved as UTF-8 with a byte order mark')
+
+  writeFileSync(node.subnetFile, subnetText)
+  node.shell('ip link set veth1 master cni0')
+  repair()
+  await checkAgain(page)
+  await expectText(page, '.verdict').toContain('✓ No fault found')
+  await expectText(page, '.picture-broken').toBe('')
+})
+
+test('a daemon with only the capabilities of its unit shows its pod and the verdict', async () => {
+  const { host, daemon, url } = await nodeWithPage(['setpriv', '--bounding-set=-all,+net_admin,+net_raw'])
+  const node = new FlanneldHost(host)
+  const number = Number(daemon.overlayAddress.split('.')[2])
+  node.writeSubnetFile(number)
+  node.addPod(number)
+  node.shell(`ping -c1 10.244.${number}.2`)
+  const page = await open(url, { reducedMotion: 'reduce' })
+  await expectText(page, '[data-kind=pod]').toContain(`10.244.${number}.2`)
+  await page.locator('.verdict-sentence').waitFor(SLOW)
+  await expectAccessibleAtBothWidths(page, 'daemon-healthy')
+  expect(await page.locator('.verdict').textContent()).toContain('✓ No fault found')
+
+  node.shell(CLOSE_PORT)
+  await checkAgain(page)
+  await expectMark(page, 'nic').toBe('✗ firewall (tunnel packets)')
+})

@@ -1,16 +1,12 @@
-// The veth pairs that connect pods to their bridge, and the faults that cut off a single pod. A veth that has left its
-// bridge does not show where it belongs, so the address of its other end is read in the pod's namespace.
+// The veth pairs that connect pods to their bridge. A veth that has left its bridge does not show where it belongs,
+// so the address of its other end is read in the pod's namespace.
 import { basename, dirname } from 'node:path'
-import { linkSetCommand, shellCommand } from '../base/shell-command.ts'
 import type { InNamespace } from './command.ts'
-import type { HostFault } from './faults/fault.ts'
 import type { AddressInfo, LinkInfo } from './ip.ts'
 import { globalAddresses } from './links.ts'
-import { isBridge } from './pod-bridge.ts'
 import { isPodName, type PodNames, readPodNames } from './pod-names.ts'
 import { NAMED_NAMESPACES, readPodEnds } from './pod-namespaces.ts'
 import { covers } from './routes/policy-rules.ts'
-import { hasCarrier } from './underlay/topology.ts'
 
 export interface PodPort {
   /** The host's end of the pair. Its `master` is the bridge. */
@@ -27,7 +23,6 @@ export interface PodPort {
 
 /** containerd, CRI-O and Podman name a namespace with a UUID. */
 const GENERATED_NAME = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
-const RECREATE_POD = 'delete the pod or container, and create it again'
 
 /** Lists the pods and containers: the veths among `links` that lead into another namespace and are not routed. Never rejects. */
 export async function readPodPorts(links: readonly LinkInfo[], where: InNamespace = {}): Promise<PodPort[]> {
@@ -64,48 +59,4 @@ export function podAddressIn(prefix: string, { addresses }: PodPort): AddressInf
   return addresses.find(
     ({ family, local, prefixlen }) => covers(prefix, local) && prefixlen < (family === 'inet' ? 32 : 128),
   )
-}
-
-/** Returns what cuts the pod off; `null` if nothing does. `address`: that of the pod, if it is known. */
-export function portFault(
-  port: LinkInfo,
-  address: AddressInfo | undefined,
-  links: readonly LinkInfo[],
-): HostFault | null {
-  const { ifname, master, flags, linkinfo } = port
-  const subject = `${ifname}, the veth of ${address === undefined ? 'a pod' : `the pod ${address.local}`},`
-  const bridges = links.filter((link) => address !== undefined && isBridgeFor(address, link))
-  const [bridge] = bridges
-  const isOnOtherBridge = linkinfo?.info_slave_kind === 'bridge' && !bridges.some((link) => link.ifname === master)
-  if (bridge?.linkinfo?.info_kind === 'bridge' && (master === undefined || isOnOtherBridge)) {
-    return { cause: `${subject} is not on the bridge ${bridge.ifname}`, remedy: attachCommand(port, bridge, links) }
-  }
-  if (master === undefined) return { cause: `${subject} is on no bridge`, remedy: RECREATE_POD }
-  if (!flags.includes('UP')) return { cause: `${subject} is down`, remedy: linkSetCommand(ifname, 'up') }
-  if (!hasCarrier(port)) {
-    // The pod has lost its routes with the link, so bringing the link up is not enough.
-    return { cause: `${subject} has no carrier, because the pod's interface is down`, remedy: RECREATE_POD }
-  }
-  // A bridge that is down disables all its ports, which is a fault of the bridge.
-  const isBridgeUp = links.some((link) => link.ifname === master && link.flags.includes('UP'))
-  if (isBridgeUp && linkinfo?.info_slave_data?.state === 'disabled') {
-    const remedy = shellCommand('bridge', 'link', 'set', 'dev', ifname, 'state', 'forwarding')
-    return { cause: `${subject} is a disabled port of ${master}`, remedy }
-  }
-  return null
-}
-
-function isBridgeFor(pod: AddressInfo, link: LinkInfo): boolean {
-  const isSameSubnet = ({ local, prefixlen }: AddressInfo) =>
-    prefixlen === pod.prefixlen && covers(`${local}/${prefixlen}`, pod.local)
-  return isBridge(link) && globalAddresses(link).some(isSameSubnet)
-}
-
-/** A port loses its hairpin mode with its bridge, so it gets that of the other ports. */
-function attachCommand({ ifname }: LinkInfo, bridge: LinkInfo, links: readonly LinkInfo[]): string {
-  const attach = linkSetCommand(ifname, 'master', bridge.ifname, 'up')
-  const needsHairpin = links.some(
-    ({ master, linkinfo }) => master === bridge.ifname && linkinfo?.info_slave_data?.hairpin,
-  )
-  return needsHairpin ? `${attach}; ${shellCommand('bridge', 'link', 'set', 'dev', ifname, 'hairpin', 'on')}` : attach
 }

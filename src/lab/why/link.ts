@@ -1,3 +1,5 @@
+// Follows a frame over a link of a lab: by the MAC of its next hop, through the ports of a bridge, to the receiving device.
+
 import type { HostFault } from '../../host/faults/fault.ts'
 import { wrongNeighbourFault } from '../../host/faults/neighbours.ts'
 import { linkNamed, neighbourEntry } from '../../host/links.ts'

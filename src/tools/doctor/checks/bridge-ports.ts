@@ -1,7 +1,8 @@
 // Checks the veth pair of each pod of this node.
 import { formatPrefix } from '../../../../dataplane/index.ts'
 import { linkSetCommand } from '../../../base/shell-command.ts'
-import { type PodPort, podAddressIn, portFault } from '../../../host/pod-ports.ts'
+import { portFault } from '../../../host/faults/ports.ts'
+import { type PodPort, podAddressIn } from '../../../host/pod-ports.ts'
 import { hasCarrier } from '../../../host/underlay/topology.ts'
 import type { Facts } from '../facts.ts'
 import { error, type Finding, ok, warning } from '../finding.ts'

@@ -14,7 +14,7 @@ import { sanitize } from '../../../base/text.ts'
 import { isFlannelPlugin } from '../../../host/cni-config.ts'
 import { podBridgeFaults } from '../../../host/faults/pod-links.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
-import { linkNamed } from '../../../host/links.ts'
+import { globalAddresses, linkNamed } from '../../../host/links.ts'
 import { isBridge } from '../../../host/pod-bridge.ts'
 import { type Check, type CniConfig, type Facts, overlayNames } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
@@ -76,6 +76,12 @@ function bridgeAddress(facts: Facts): Finding[] {
   const own = subnets.map((subnet) => ({ subnet, network: networkOf(subnet) }))
   const faults = podBridgeFaults(facts, own, { known, foreign: facts.foreignNetworks ?? [] })
   if (faults.length > 0) return faults.map(faultFinding)
+  // If the pods cannot be read, only the daemon knows the address that a second bridge has lost.
+  const lost = conditions.filter(({ code, subject }) => {
+    const link = code === 'pod-bridge-unusable' ? linkNamed(facts, subject) : undefined
+    return link !== undefined && globalAddresses(link).length === 0
+  })
+  if (lost.length > 0) return lost.map(({ message, remedy }) => error(message, remedy ?? ''))
   return [ok("the bridge of the pods is in this node's subnet, or not created yet")]
 }
 

@@ -10,6 +10,7 @@ import {
   sysctl,
   testCheck,
   withoutLink,
+  withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
 
 const BRIDGE = { file: '05-other.conf', types: ['bridge'] }
@@ -83,3 +84,30 @@ describe('a bridge of pods with another name', () => {
     ['managed', { ...own, managed: readable([{ device: 'pods', by: 'NetworkManager' }]) }, 'warning', 'manages pods'],
   ])
 })
+
+const flushed = (name: string) =>
+  links({ ...bridge(name, '10.244.1.129/25'), addr_info: [] }, link('veth1', { master: name }))
+const LOST_ADDRESS = {
+  code: 'pod-bridge-unusable',
+  subject: 'docker-flannel',
+  severity: 'degraded',
+  about: 'host',
+  data: {},
+  message: 'has no address',
+  remedy: 'add it',
+} as const
+
+testCheck('bridge-address', [
+  [
+    'of Podman, known from its config',
+    { ...flushed('podman1'), configuredBridges: [{ name: 'podman1', subnet: '10.244.1.128/25' }] },
+    'error',
+    'podman1, the bridge of the pods, has no address in 10.244.1.128/25',
+  ],
+  [
+    'of Docker, known to the daemon',
+    withStatus({ conditions: [LOST_ADDRESS] }, flushed('docker-flannel')),
+    'error',
+    'has no address',
+  ],
+])

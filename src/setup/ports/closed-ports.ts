@@ -47,7 +47,7 @@ export function closedPortsOf(facts: PortFacts, memberPort: number | null): Clos
   return [...closedTunnelPorts(facts), ...(memberPort === null ? [] : closedStorePorts(facts, memberPort))]
 }
 
-export function closedTunnelPorts({ view, links, ruleset }: PortFacts): ClosedPort[] {
+function closedTunnelPorts({ view, links, ruleset }: PortFacts): ClosedPort[] {
   const tunnels = judgedPaths(view).filter(({ kind }) => kind === 'tunnel')
   const flows = tunnels.flatMap(({ publicIp }) => tunnelFlowsOf(view, publicIp, links))
   return closedTo(flows, ruleset)

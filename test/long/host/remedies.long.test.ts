@@ -108,5 +108,10 @@ test.for([
 })
 
 // This test comes last, because it removes the bridge.
-test('the remedy of bridge-address removes a bridge of another subnet', () =>
-  expectCure('bridge-address', 'ip address flush dev cni0; ip address add 10.244.8.1/24 dev cni0'))
+test('the remedy of bridge-address removes a bridge of another subnet', async () => {
+  await shell('ip address flush dev cni0; ip address add 10.244.8.1/24 dev cni0')
+  const remedies = await remediesOf('bridge-address')
+  expect(remedies).toEqual([expect.stringMatching(/^drain the node/)])
+  await shell(`ip link delete pod1.1; ${commandIn(remedies[0]!)}`)
+  expect(await remediesOf('bridge-address')).toEqual([])
+})

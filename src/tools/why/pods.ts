@@ -23,6 +23,9 @@ export function checkPodPort(path: PacketPath, stack: Stack, address: string): v
   const pod = podWith(stack, address)
   const fault = pod && portFault(pod.port, pod.address, stack.links)
   if (!fault) return
+  // On a single node the path begins at the routes, which have no part in this fault.
+  const { hopList } = path
+  if (hopList.followed.stops.length === 0) hopList.reach({ place: 'bridge', host: stack.pathNode.host })
   const ofBridge = pod.port.master === undefined ? bridgeFaultFor(stack, address) : undefined
   path.at(stack.name, 'bridge', 'link-down').fault('drop', ofBridge ?? { ...fault, device: pod.port.ifname })
 }

@@ -286,6 +286,7 @@ describe('over a lab', () => {
 
 test('the map of a daemon draws its peer as not known', async () => {
   const page = await open((await nodeWithPage()).url, STILL)
+  await page.locator('.verdict-sentence').waitFor({ timeout: 90_000 })
   await poll(() => page.locator('.picture').textContent()).toContain('Only the lease of this host is known')
   expect((await atEachStop(page, () => shown(page))).at(-1)!.text).toContain('cannot be seen from here')
   await expectAccessible(page)

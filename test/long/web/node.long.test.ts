@@ -74,6 +74,7 @@ test('the page of flanneld opens with the verdict, marks each fault, and offers 
   node.shell('iptables -F INPUT; bridge fdb delete 02:00:00:00:00:02 dev flannel.1; ip link set veth1 nomaster')
   await checkAgain(page)
   await expectMark(page, 'fdb').toBe('✗ FDB entry')
+  await expectText(page, '.picture-box[data-end=dropped] > b').toBe('cni0')
   await expectAccessibleAtBothWidths(page, 'flanneld-three-faults')
   await expectMark(page, 'veth').toBe('✗ veth of a pod')
   await expectText(page, '.verdict').toContain('no pod can start: it is saved as UTF-8 with a byte order mark')

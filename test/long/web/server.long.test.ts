@@ -118,11 +118,12 @@ test('a daemon shows its node to the holder of its URL, which survives a takeove
 
 test('a healthy daemon without pods opens Why without an obstacle, and counts inner bytes in both directions', async () => {
   const { host, peer, url } = await nodeWithPage()
+  const { values } = await watch<ClusterSnapshot>(`${url}cluster`)
+  await attempt(['ping', '-c1', peer.overlayAddress], { namespace: host.namespace })
+  await expect.poll(() => values.at(-1)?.hosts[0]?.traffic, SOON).toMatchObject({ sentBytes: 84, receivedBytes: 84 })
+  // The page comes second, because the counters include the probes of its doctor.
   const page = await open(`${url}#view=why`)
   await expect.poll(() => page.getByRole('status').textContent(), SOON).toMatch(/^NOT HERE/)
   await showView(page, 'Topology')
   await expectAccessible(page)
-  const { values } = await watch<ClusterSnapshot>(`${url}cluster`)
-  await attempt(['ping', '-c1', peer.overlayAddress], { namespace: host.namespace })
-  await expect.poll(() => values.at(-1)?.hosts[0]?.traffic, SOON).toMatchObject({ sentBytes: 84, receivedBytes: 84 })
 })

@@ -6,13 +6,18 @@ import type { FlanneldHost } from '../flanneld/flanneld-host.ts'
 import { ip } from '../host/own-namespace.ts'
 import { daemonArguments, type Host, RunningDaemon, startDaemon, twoHosts } from '../lab/daemon-under-test.ts'
 
-export const WEB_FLAG = '--web-listen=198.18.7.2:9402'
+/** Files that run at the same time share a namespace, so each worker has its link and its network. */
+const WORKER = process.env.VITEST_POOL_ID
+const LINK = `flx-web${WORKER}`
+const NETWORK = `198.19.${WORKER}`
+
+export const WEB_FLAG = `--web-listen=${NETWORK}.2:9402`
 
 function linkTo(host: Host): void {
-  ip('link', 'add', 'flannelette-web', 'up', 'type', 'veth', 'peer', 'name', 'web', 'netns', host.namespace)
-  onTestFinished(() => void ip('link', 'delete', 'flannelette-web'))
-  ip('address', 'add', '198.18.7.1/30', 'dev', 'flannelette-web')
-  ip('-n', host.namespace, 'address', 'add', '198.18.7.2/30', 'dev', 'web')
+  ip('link', 'add', LINK, 'up', 'type', 'veth', 'peer', 'name', 'web', 'netns', host.namespace)
+  onTestFinished(() => void ip('link', 'delete', LINK))
+  ip('address', 'add', `${NETWORK}.1/30`, 'dev', LINK)
+  ip('-n', host.namespace, 'address', 'add', `${NETWORK}.2/30`, 'dev', 'web')
   ip('-n', host.namespace, 'link', 'set', 'web', 'up')
 }
 

@@ -13,6 +13,12 @@ interface PodEnd {
   readonly link: LinkInfo
 }
 
+/** An entry of `ip netns list`. */
+interface NamespaceId {
+  readonly name: string
+  readonly id?: number
+}
+
 export const NAMED_NAMESPACES = '/run/netns'
 /** Docker keeps its namespaces where `ip netns` does not list them. */
 const DOCKER_NAMESPACES = '/run/docker/netns'
@@ -22,6 +28,8 @@ const PARALLEL_READS = 4
  * `ip -n`, does not copy the mount table, which grows with the pods.
  */
 const LIST_LINKS = `for path; do nsenter --net="$path" ip -json -details address show; printf '\\0'; done`
+/** `ip` shows the ID only of a namespace with a name, so the input names them in a private /run. */
+const LIST_IDS = `mount -n -t tmpfs tmpfs /run || exit; ip -force -batch -; ip -json netns list`
 
 /** Returns the command line that runs `argv` in the network namespace with this path. */
 export function inPodNamespace(netns: string, argv: readonly string[]): string[] {
@@ -33,21 +41,19 @@ export async function readPodEnds(
   ports: readonly LinkInfo[],
   where: InNamespace,
 ): Promise<Map<LinkInfo, Partial<PodEnd>>> {
-  const named = await showJson<{ name: string; id?: number }>('ip', ['netns', 'list'], where).catch(() => [])
+  const named = await showJson<NamespaceId>('ip', ['netns', 'list'], where).catch(() => [])
   const paths = new Map(named.map(({ id, name }) => [id, join(NAMED_NAMESPACES, name)]))
-  const [ofNamed, ofUnnamed] = await Promise.all([
+  const unnamed = ports.every((port) => paths.has(port.link_netnsid)) ? [] : unnamedNamespaces()
+  for (const { id, name } of await idsOfProcesses(unnamed, where)) paths.set(id, `/proc/${name}/ns/net`)
+  const [identified, ofDocker] = await Promise.all([
     readLinks([...new Set(ports.flatMap((port) => paths.get(port.link_netnsid) ?? []))]),
-    readLinks(ports.every((port) => paths.has(port.link_netnsid)) ? [] : unnamedNamespaces()),
+    readLinks(unnamed.filter((path) => path.startsWith(DOCKER_NAMESPACES))),
   ])
   const ends = new Map<LinkInfo, Partial<PodEnd>>()
   for (const port of ports) {
     const path = paths.get(port.link_netnsid)
-    const candidates = path === undefined ? ofUnnamed : ofNamed.filter(({ netns }) => netns === path)
-    const matches = candidates.filter(
-      ({ link }) => link.ifindex === port.link_index && link.link_index === port.ifindex,
-    )
-    // A pod of a nested node may have the same two indexes, but it is not a container of this host's Docker.
-    const end = matches.length === 1 ? matches[0] : matches.find(({ netns }) => netns.startsWith(DOCKER_NAMESPACES))
+    const candidates = path === undefined ? ofDocker : identified.filter(({ netns }) => netns === path)
+    const end = candidates.find(({ link }) => link.ifindex === port.link_index && link.link_index === port.ifindex)
     if (end !== undefined) ends.set(port, end)
     else if (path !== undefined) ends.set(port, { netns: path })
   }
@@ -67,6 +73,16 @@ function unnamedNamespaces(): string[] {
     seen.add(inode)
   }
   return paths
+}
+
+/** Each name is a pid. The indexes of a veth pair would not do, because the pod of a nested node may have the same. */
+async function idsOfProcesses(paths: readonly string[], { namespace }: InNamespace): Promise<NamespaceId[]> {
+  const pids = paths.flatMap((path) => /^\/proc\/(\d+)\//.exec(path)?.[1] ?? [])
+  if (pids.length === 0) return []
+  const input = pids.map((pid) => `netns attach ${pid} ${pid}\n`).join('')
+  // A process that may not mount cannot enter these namespaces either.
+  const result = await attempt(['unshare', '--mount', 'sh', '-c', LIST_IDS], { namespace, input }).catch(() => null)
+  return orNull(() => parseIpJson<NamespaceId>(result?.stdout ?? '')) ?? []
 }
 
 async function readLinks(paths: readonly string[]): Promise<PodEnd[]> {

@@ -44,6 +44,8 @@ function runPod({ files, host, pod }: FlanneldHost): void {
 test('the page of flanneld opens with the verdict, marks each fault, and offers only what exists', async () => {
   const { node, repair } = await imitatedNode()
   runPod(node)
+  // The veth pair of another node's pod has the same indexes.
+  runPod((await imitatedNode()).node)
   node.shell(CLOSE_PORT)
   const page = await open(await pageOfFlanneld(node, '--iface=eth0'), { reducedMotion: 'reduce' })
   await expectMark(page, 'nic').toBe('✗ firewall (tunnel packets)')

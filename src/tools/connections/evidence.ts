@@ -1,5 +1,4 @@
 // Reads what may explain a failed connection: the answer of `why`, and the filters inside its pods.
-import { setTimeout as pause } from 'node:timers/promises'
 import { memoizeByObject } from '../../base/memoize.ts'
 import { attempt } from '../../host/command.ts'
 import { globalAddresses, linkNamed } from '../../host/links.ts'
@@ -10,9 +9,6 @@ import { causeOfFailure } from '../why/verdict.ts'
 import type { TestedNode, TestedPod } from './plan.ts'
 import type { FailureEvidence, TriedConnection } from './verdict.ts'
 
-/** With the 4 s of the probes, this keeps doctor within 10 s. */
-const TIME_LIMIT_MS = 4000
-
 /** Listing legacy tables that do not exist would load their module. */
 const LIST_FILTERS = `nft list ruleset || { iptables-nft-save; ip6tables-nft-save; }; tc qdisc show
 for ip in ip ip6; do grep -qs . /proc/net/"$ip"_tables_names && "$ip"tables-legacy-save; done`
@@ -22,7 +18,7 @@ const FILTER = /\b(drop|reject|redirect|tproxy|queue|nfqueue)\b|^qdisc (ingress|
 const stackFor = memoizeByObject((node: TestedNode) => nodeStack(node.view, node))
 
 const hasFilter = memoizeByObject(async ({ netns }: TestedPod): Promise<boolean> => {
-  const { stdout } = await attempt(inPodNamespace(netns, ['sh', '-c', LIST_FILTERS]), { timeoutMs: TIME_LIMIT_MS })
+  const { stdout } = await attempt(inPodNamespace(netns, ['sh', '-c', LIST_FILTERS]))
   return FILTER.test(stdout)
 })
 
@@ -31,11 +27,10 @@ export async function readFailureEvidence(
   node: TestedNode,
   tried: TriedConnection,
 ): Promise<Omit<FailureEvidence, 'counters'>> {
+  const obstacle = await findObstacle(node, tried).catch(() => null)
+  if (obstacle?.result === 'stopped') return { obstacle, hasPodFilter: false }
   const pods = [tried.client, tried.server].filter((pod) => pod !== undefined)
-  const [obstacle, ...filters] = await Promise.all([
-    Promise.race([findObstacle(node, tried).catch(() => null), pause(TIME_LIMIT_MS, null, { ref: false })]),
-    ...pods.map((pod) => hasFilter(pod).catch(() => false)),
-  ])
+  const filters = await Promise.all(pods.map((pod) => hasFilter(pod).catch(() => false)))
   return { obstacle, hasPodFilter: filters.includes(true) }
 }
 

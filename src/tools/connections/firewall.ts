@@ -4,6 +4,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { findObstacles } from '../../host/firewall/remedy/obstacles.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
+import { ruleMatches, reachableRules } from '../../host/firewall/verdict/reachable-rules.ts'
 import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { judgePacket } from '../../host/firewall/verdict/verdict.ts'
 import { filtersBridged, LOCAL_PORTS, POD_PORT, reversed } from '../../host/flows.ts'
@@ -85,7 +86,7 @@ export function stopOf({ ruleset }: TestedNode, packets: readonly DescribedPacke
 }
 
 /** Returns one round trip for each endpoint of a Service, and a single one for any other destination. */
-function roundTrips(node: TestedNode, ends: ConnectionEnds): DescribedPacket[][] {
+export function roundTrips(node: TestedNode, ends: ConnectionEnds): DescribedPacket[][] {
   const targets = ends.port === DISCARD_PORT ? [] : destinationTargets(node.ruleset, firstPacket(node, ends))
   if (targets.length === 0) return [roundTrip(node, ends)]
   return targets.slice(0, MAX_ENDPOINTS).map((target) => roundTrip(node, ends, target))
@@ -96,6 +97,21 @@ export function findStop(node: TestedNode, ends: ConnectionEnds): FirewallStop |
   const stops = roundTrips(node, ends).map((packets) => stopOf(node, packets))
   if (stops.includes(undefined)) return undefined
   return stops.find((stop) => stop?.kind === 'unknown') ?? stops[0]
+}
+
+/** `TABLE CHAIN RULE` of a rule that turns off connection tracking, or ends a chain for NAT early. */
+const NAT_BYPASS = /notrack|^nat .*-j ACCEPT$/i
+
+/** Returns the verdict for a rule that keeps a packet from the translation that it needs; `null` if there is none. */
+export function bypassVerdict({ ruleset }: TestedNode, packets: readonly DescribedPacket[]): ConnectionVerdict | null {
+  const rule = reachableRules(ruleset).find((candidate) => {
+    const { table, chain, text } = candidate.name
+    if (/INPUT|OUTPUT|POST/i.test(chain) || !NAT_BYPASS.test(`${table} ${chain} ${text}`)) return false
+    return packets.some((packet) => ruleMatches(candidate, packet))
+  })?.name
+  if (rule === undefined) return null
+  const fault = { severity: 'warning', isCauseKnown: true, remedy: ruleAdvice(rule) } as const
+  return { result: 'fails', reason: `${describeRule(rule)} exempts its packets from NAT`, fault }
 }
 
 export function describeStop({ rule, kind, isReply }: FirewallStop, protocol: string): string {

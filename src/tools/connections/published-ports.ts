@@ -2,12 +2,17 @@
 import { formatAddress, formatPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { type NatTarget, targetsByRule } from '../../host/firewall/verdict/destination-nat.ts'
+import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
+import { addressText, fieldsOf } from '../../host/firewall/verdict/fields.ts'
+import { ruleMatches, reachableRules } from '../../host/firewall/verdict/reachable-rules.ts'
+import type { DescribedPacket } from '../../host/packet.ts'
 import { OUTSIDE_ADDRESSES } from '../../host/flows.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { ConnectionRow, ConnectionVerdict } from '../doctor/connection.ts'
 import { carriedNetworks } from '../doctor/family.ts'
 import {
+  bypassVerdict,
+  type FirewallStop,
   type ConnectionEnds,
   describeStop,
   firstPacket,
@@ -31,25 +36,51 @@ export function checkPublishedPorts(node: TestedNode): ConnectionRow[] {
     const source = peers.find((address) => familyOf(address) === family) ?? OUTSIDE_ADDRESSES[family]
     return (['tcp', 'udp'] as const).flatMap((protocol) => {
       const ends = { protocol, source, destination: formatAddress(underlayAddress), port: undefined }
-      return targetsByRule(node.ruleset, firstPacket(node, ends))
-        .filter((target) => covers(formatPrefix(subnet), target.address) && hostPortOf(target) !== undefined)
-        .slice(0, MAX_PORTS)
-        .map((target) => checkPort(node, { ...ends, port: hostPortOf(target) }, target))
+      return findPorts(node, ends, formatPrefix(subnet)).flatMap(({ port, target }) => checkPort(node, { ...ends, port }, target))
     })
   })
 }
 
-function hostPortOf({ rule }: NatTarget): number | undefined {
-  const digits = /dports? (\d+)/.exec(rule.text)?.[1]
-  return digits === undefined ? undefined : Number(digits)
+/** Reads the rules one by one, because a packet may be stopped before it reaches them. */
+function findPorts(node: TestedNode, ends: ConnectionEnds, subnet: string): { port: number; target: NatTarget }[] {
+  const packet = firstPacket(node, ends)
+  const ports = reachableRules(node.ruleset).flatMap((rule) => {
+    const digits = /dports? (\d+).*dnat/i.exec(rule.name.text)?.[1]
+    if (digits === undefined || ruleMatches(rule, packet) === false) return []
+    const [effect] = rule.statements.at(-1)!(fieldsOf(packet))
+    if (effect?.kind !== 'dnat') return []
+    const target = { address: addressText(effect.address, packet.family), port: Number(effect.port ?? digits), rule: rule.name }
+    return covers(subnet, target.address) ? { port: Number(digits), target } : []
+  })
+  return ports.slice(0, MAX_PORTS)
 }
 
-function checkPort(node: TestedNode, ends: ConnectionEnds, target: NatTarget): ConnectionRow {
+/** Returns no row for a port that is published only on another address, or only to certain clients. */
+function checkPort(node: TestedNode, ends: ConnectionEnds, target: NatTarget): ConnectionRow[] {
   const { source, destination, protocol, port } = ends
-  const translated = { ...target, port: target.port ?? port }
-  const bridge = roundTrip(node, ends, translated)[0]?.outputDevice ?? null
+  const packet = firstPacket(node, ends)
+  const isReached = destinationTargets(node.ruleset, packet, 'possible').some(({ address }) => address === target.address)
+  const verdict = isReached ? portVerdict(node, ends, target) : unreachedVerdict(node, packet)
+  if (verdict === null) return []
+  const bridge = roundTrip(node, ends, target)[0]?.outputDevice ?? null
   const names = { from: 'other machines', to: `the published port ${port}/${protocol}` }
-  return { path: 'published', bridge, ...names, source, destination, ...portVerdict(node, ends, translated) }
+  return [{ path: 'published', bridge, ...names, source, destination, ...verdict }]
+}
+
+function unreachedVerdict(node: TestedNode, packet: DescribedPacket): ConnectionVerdict | null {
+  const chains = node.ruleset.chains.filter(({ hook }) => hook !== 'input')
+  const stop = stopOf({ ...node, ruleset: { ...node.ruleset, chains } }, [packet])
+  if (stop === undefined) return bypassVerdict(node, [packet])
+  return intendedVerdict(stop, packet.protocol) ?? closed(describeStop(stop, packet.protocol), ruleAdvice(stop.rule))
+}
+
+/** Returns `null` for a rule that is certain to stop the port, and does not seem to be meant for it. */
+function intendedVerdict(stop: FirewallStop, protocol: string): ConnectionVerdict | null {
+  const ofPolicy = policyVerdict(stop)
+  if (ofPolicy !== null) return ofPolicy
+  const reason = describeStop(stop, protocol)
+  if (stop.kind === 'unknown') return { result: 'unknown', reason }
+  return !stop.isReply && RESTRICTION.test(`${stop.rule.chain} ${stop.rule.text}`) ? { result: 'denied', reason } : null
 }
 
 function portVerdict(node: TestedNode, ends: ConnectionEnds, target: NatTarget): ConnectionVerdict {
@@ -61,12 +92,9 @@ function portVerdict(node: TestedNode, ends: ConnectionEnds, target: NatTarget):
   }
   const stop = stopOf(node, packets)
   if (stop === undefined) return { result: 'works', reason: 'according to the rules' }
-  const ofPolicy = policyVerdict(stop)
-  if (ofPolicy !== null) return ofPolicy
-  const reason = describeStop(stop, ends.protocol)
-  if (stop.kind === 'unknown') return { result: 'unknown', reason }
-  if (!stop.isReply && RESTRICTION.test(`${stop.rule.chain} ${stop.rule.text}`)) return { result: 'denied', reason }
-  return closed(reason, openingCommand(node, 'published', packets) ?? ruleAdvice(stop.rule))
+  const intended = intendedVerdict(stop, ends.protocol)
+  if (intended !== null) return intended
+  return closed(describeStop(stop, ends.protocol), openingCommand(node, 'published', packets) ?? ruleAdvice(stop.rule))
 }
 
 /** The operator may have closed the host to other machines on purpose. */

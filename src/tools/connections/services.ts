@@ -26,7 +26,7 @@ type ServiceAddresses = Partial<Record<ClusterService['path'], string | undefine
 /** Returns none outside a cluster. `namespaces` has the paths of the pods' network namespaces. */
 export function findServices(ruleset: HostRuleset, namespaces: readonly string[]): ClusterService[] {
   if (namespaces.length === 0) return []
-  const rules = reachableRules(ruleset)
+  const rules = reachableRules(ruleset).map(({ name }) => name)
   const inRules = SERVICES.map(({ name }) => clusterIpIn(rules, name))
   // With IPVS, or without kube-proxy, no rule names them.
   const inPods = inRules.includes(undefined) ? readFromPods(namespaces) : {}

@@ -61,14 +61,14 @@ function hasEnded({ client, server }: PlannedConnection): boolean {
 }
 
 async function summarize(node: TestedNode, probed: ProbedConnection[], before: KernelCounters): Promise<ConnectionRow> {
-  const decided = probed.flatMap(({ tried, verdict }) => (verdict === null ? [] : rowOf(tried, verdict)))
+  const rows = probed.flatMap(({ tried, verdict }) => (verdict === null ? [] : rowOf(tried, verdict)))
   const failures = probed.filter(({ verdict }) => verdict === null).slice(0, MAX_EXPLAINED)
-  const explained = failures.map(async ({ tried }) => {
+  for (const { tried } of failures) {
+    if (rows.some(({ result }) => result === 'fails')) break
     const counters = countersSince(before)
     const evidence = await readFailureEvidence(node, tried)
-    return rowOf(tried, failureVerdict(node, tried, { ...evidence, counters }))
-  })
-  const rows = [...decided, ...(await Promise.all(explained))]
+    rows.push(rowOf(tried, failureVerdict(node, tried, { ...evidence, counters })))
+  }
   return rows.toSorted((a, b) => PRECEDENCE.indexOf(a.result) - PRECEDENCE.indexOf(b.result))[0]!
 }
 

@@ -9,7 +9,7 @@ import type { ConnectionFault, ConnectionVerdict } from '../doctor/connection.ts
 import type { Path } from '../doctor/path.ts'
 import type { Decision } from '../why/path.ts'
 import { locateFault } from './fault-place.ts'
-import { type ConnectionEnds, describeStop, findStop, firstPacket, policyVerdict, stoppedVerdict } from './firewall.ts'
+import { bypassVerdict, roundTrips, type ConnectionEnds, describeStop, findStop, firstPacket, policyVerdict, stoppedVerdict } from './firewall.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 import { isAnswer, type ProbeResults } from './probe.ts'
 
@@ -57,7 +57,13 @@ export function untranslatedVerdict(node: TestedNode, planned: PlannedConnection
   const ends = endsOf(planned, client!.address)
   if (destinationTargets(node.ruleset, firstPacket(node, ends)).length > 0) return null
   const stop = findStop(node, ends)
-  if (stop !== undefined && stop.kind !== 'unknown') return stoppedVerdict(node, planned, ends, stop)
+  const isOfPolicy = stop !== undefined && policyVerdict(stop) !== null
+  if (stop !== undefined && !isOfPolicy) {
+    if (stop.kind !== 'unknown') return stoppedVerdict(node, planned, ends, stop)
+    return { result: 'not-checked', reason: describeStop(stop, 'tcp') }
+  }
+  const bypass = bypassVerdict(node, [firstPacket(node, ends)])
+  if (bypass !== null) return bypass
   const reason = 'no rule translates this Service'
   // A cluster need not have DNS.
   if (path === 'dns' || hasCilium(node) || node.ruleset.unread.length > 0) return { result: 'not-checked', reason }
@@ -123,6 +129,9 @@ export function failureVerdict(node: TestedNode, tried: TriedConnection, evidenc
     return checksumFault(reason, tried, peer)
   }
 
+  const translated = port === DISCARD_PORT ? [] : roundTrips(node, endsOf(tried, client!.address)).flat()
+  const bypass = obstacle === null ? bypassVerdict(node, translated) : null
+  if (bypass !== null) return bypass
   const drops = risen(counters, (name) => DROP_COUNTERS.test(name) || CHECKSUM_COUNTERS.includes(name))
   const cause = obstacle === null ? 'no cause was found on this host' : `a likely cause: ${obstacle.text}`
   const reason = `${symptomOf(tried)}; ${cause}${drops === '' ? '' : `; meanwhile ${drops}`}`

@@ -50,7 +50,14 @@ export function diagnoseHost(
     const sentence = `This host is in order: nothing wrong found in ${checks} checks.`
     return { sign: 'good', sentence, next: null, lead: null, quotesLead: false }
   }
-  return diagnoseFinding(first)
+  const isVague = first.severity !== 'error' || SILENCE_CHECKS.includes(first.check)
+  const diagnosis = diagnoseFinding((isVague && problems.find(isFailedConnection)) || first)
+  return first.severity === 'error' ? { ...diagnosis, sign: 'bad' } : diagnosis
+}
+
+/** Beside a silent peer, such a finding is a problem only if it has a cause on this host. */
+function isFailedConnection({ check, severity }: ReportedFinding): boolean {
+  return check === 'connections' && severity !== 'unseen'
 }
 
 function diagnoseFinding(lead: ReportedFinding): DoctorDiagnosis {
@@ -70,11 +77,11 @@ function diagnoseFinding(lead: ReportedFinding): DoctorDiagnosis {
 function diagnoseSilence(problems: readonly ReportedFinding[], silent: readonly string[]): DoctorDiagnosis {
   const effect = `${notAnswering(silent)} this host's probes.`
   const errors = problems.filter(({ severity, check }) => severity === 'error' && !SILENCE_CHECKS.includes(check))
-  const cause = errors.find(({ check }) => PATH_CHECKS.includes(check)) ?? errors[0]
+  const cause = errors.find(({ check }) => PATH_CHECKS.includes(check)) ?? errors[0] ?? problems.find(isFailedConnection)
   if (cause === undefined) {
     const next = shellCommand('flannelette', 'ping', ...nameOperand(silent[0]!))
     return { sign: 'bad', sentence: effect, next, lead: null, quotesLead: false }
   }
   const found = diagnoseFinding(cause)
-  return { ...found, sentence: `${found.sentence.replace(/\.$/, '')}. ${effect}` }
+  return { ...found, sign: 'bad', sentence: `${found.sentence.replace(/\.$/, '')}. ${effect}` }
 }

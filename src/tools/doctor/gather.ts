@@ -96,7 +96,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   const host = inOtherNamespace ? unreadableHost(OTHER_NAMESPACE) : await tryReadHost(parts)
   const { network, system, apiAnswers, laterCounters } = await awaitAll({
     network: readNetwork(view, host, readHere, options.askEveryPeer),
-    system: readSystem(pid),
+    system: readSystem(pid, view),
     apiAnswers: attemptRead(() => socketAnswers(apiSocket)),
     laterCounters: sampleAgain(view),
   })
@@ -234,14 +234,14 @@ async function sampleAgain({ status, alive, stateDirectory }: NodeView): Promise
 // The kernel, Node and permissions.
 
 /** `daemon`: its process; `null` if no daemon runs, then the rights of doctor itself are read. */
-async function readSystem(daemon: number | null) {
+async function readSystem(daemon: number | null, view: NodeView) {
   const readProcess = <T>(file: string, parse: (text: string) => T) =>
     attemptRead(async () => parse(readFileSync(`/proc/${daemon ?? 'self'}/${file}`, 'latin1')))
   return {
     root: process.geteuid?.() === 0,
     kernelRelease: release(),
     nodeVersion: process.versions.node,
-    koffiProblem: await koffiProblem(),
+    koffiProblem: view.flanneld ? '' : await koffiProblem(),
     installed: { ip: isInstalled('ip'), iptables: isInstalled('iptables'), nft: isInstalled('nft') },
     programFaults: await readProgramFaults(),
     tunProblem: tunProblem(),

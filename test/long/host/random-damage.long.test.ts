@@ -29,7 +29,8 @@ async function runCase(node: ClusterNode, paths: TruePaths, seed: number): Promi
     node,
     seededRandom(createHash('sha256').update(`${seed}`).digest().readUInt32BE()),
   )
-  // Our daemon repairs some changes, and ARP entries expire. So only what holds before and after doctor is certain.
+  await node.expireNeighbours()
+  // Our daemon repairs some changes, so only what holds before and after doctor is certain.
   const before = await paths.failing()
   const report = await node.doctor()
   const after = await paths.failing()

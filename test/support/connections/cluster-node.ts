@@ -165,6 +165,12 @@ export class ClusterNode {
     this.#healthy.tunnel = await this.shell(TUNNEL_STATE)
   }
 
+  /** Removes the ARP entries that would hide a change for up to a minute. */
+  async expireNeighbours(): Promise<void> {
+    const namespaces = [this.own.host.namespace, this.peer.host.namespace, ...this.pods]
+    await this.shell(namespaces.map((namespace) => `ip -n ${namespace} neighbour flush all`).join('; '))
+  }
+
   /** Adds pods from 10.244.1.4 on, whose veths are in the group 7. */
   async addPods(count: number): Promise<void> {
     for (let last = 4; last < 4 + count; last++) await this.shell(connectPod(ownNamespace(), last, 'group 7'))

@@ -27,24 +27,12 @@ export function destinationTargets(
 ): NatTarget[] {
   const branches = branchesBeforeRouting(ruleset, packet)
   if (wanted === 'certain' && branches.some(({ at }) => at === 'next')) return []
-  const targets = targetsOf(branches, packet)
-  return [...new Map(targets.map((target) => [`${target.address} ${target.port}`, target])).values()]
-}
-
-/** Returns the possible destinations once for each rule: a NodePort and several host ports may lead to the same one. */
-export function targetsByRule(ruleset: HostRuleset, packet: DescribedPacket): NatTarget[] {
-  const targets = targetsOf(branchesBeforeRouting(ruleset, packet), packet)
-  return [
-    ...new Map(targets.map((target) => [`${target.address} ${target.port} ${target.rule.text}`, target])).values(),
-  ]
-}
-
-function targetsOf(branches: ReturnType<typeof branchesBeforeRouting>, packet: DescribedPacket): NatTarget[] {
-  return branches
+  const targets = branches
     .flatMap((branch) => branch.targets)
     .map(({ address, port, ...target }) => ({
       ...target,
       address: addressText(address, packet.family),
       port: port === undefined ? undefined : Number(port),
     }))
+  return [...new Map(targets.map((target) => [`${target.address} ${target.port}`, target])).values()]
 }

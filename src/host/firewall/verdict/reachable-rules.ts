@@ -1,9 +1,11 @@
 // Lists the rules of a firewall, whose model has only the base chains and the jumps out of them.
-import { fieldsOf } from './fields.ts'
-import type { HostRuleset, ParsedRule, RuleName } from './ruleset.ts'
+import { memoizeByObject } from '../../../base/memoize.ts'
+import type { DescribedPacket } from '../../packet.ts'
+import { allOf, CT_STATES, fieldsOf, type Truth } from './fields.ts'
+import type { HostRuleset, ParsedRule } from './ruleset.ts'
 
 /** Returns each rule once. A verdict map is followed as far as a new TCP connection can take it. */
-export function reachableRules({ chains }: HostRuleset): RuleName[] {
+export const reachableRules = memoizeByObject(({ chains }: HostRuleset): ParsedRule[] => {
   const visited = new Set<readonly ParsedRule[]>()
   for (const { families, rules } of chains) {
     const packets = families.map((family) => fieldsOf({ family, direction: 'forward', protocol: 'tcp', state: 'new' }))
@@ -15,5 +17,15 @@ export function reachableRules({ chains }: HostRuleset): RuleName[] {
     }
     visit(rules)
   }
-  return [...visited].flatMap((rules) => rules.map(({ name }) => name))
+  return [...visited].flat()
+})
+
+/** Returns whether the packet passes all matches of the rule, wherever that rule stands. */
+export function ruleMatches({ statements }: ParsedRule, packet: DescribedPacket): Truth {
+  const fields = { ...fieldsOf(packet), ctState: CT_STATES[packet.state] }
+  const truths = statements.map((statement): Truth => {
+    const passes = statement(fields).map(({ kind }) => kind !== 'break')
+    return passes.includes(true) && passes.includes(false) ? undefined : passes.includes(true)
+  })
+  return allOf(truths)
 }

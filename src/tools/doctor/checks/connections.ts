@@ -40,7 +40,8 @@ function findingFor(connection: ConnectionRow, facts: Facts): Finding {
   return { ...finding, causes: isCauseKnown ? causes : [...CAUSES, ...SYMPTOMS] }
 }
 
-/** The checks of peers report a peer that does not answer the host either. */
-function isToSilentPeer({ destination }: ConnectionRow, facts: Facts): boolean {
-  return [...answersBy('subnet', facts)].some(([subnet, answers]) => !answers && covers(subnet, destination ?? ''))
+/** The checks of peers report a peer that does not answer the host either. The endpoint of a Service may be on it. */
+function isToSilentPeer({ path, destination }: ConnectionRow, facts: Facts): boolean {
+  const isService = path === 'dns' || path === 'api'
+  return [...answersBy('subnet', facts)].some(([subnet, answers]) => !answers && (isService || covers(subnet, destination ?? '')))
 }

@@ -55,10 +55,19 @@ export async function askSilentPeers(
   view: NodeView,
   asked: readonly LargePacketProbe[],
 ): Promise<{ rows: MatrixRow[]; local: PathOrigin } | null> {
-  const silent = asked.filter(({ smallPasses }) => !smallPasses).map(({ subnet }) => subnet)
+  const silent = asked.filter(({ smallPasses, loss }) => !smallPasses && loss === undefined).map(({ subnet }) => subnet)
   const peers = view.peers.filter(({ subnet }) => silent.includes(subnet))
   const local = view.flanneld && peers.length > 0 ? await readPathOrigin(view.status) : null
-  return local && { rows: await askPeers({ ...view, peers }, local, networkProbes(view)), local }
+  if (local === null) return null
+  const paths = peers.map((peer) => probedPaths(peer, local)[0]!)
+  return { rows: await Promise.all(paths.map((path) => askSilentHost(path, networkProbes(view)))), local }
+}
+
+/** Pings and connections have already tried the tunnel. */
+async function askSilentHost(path: Path, probes: Probes): Promise<TunnelRow> {
+  const { echoes, udp } = await askUnderlay(path, (address) => probes.echo(address, SERIES), probes)
+  const host = { publicIp: path.publicIp, refused: udp === 'refused', underlayMs: echoes.averageMs }
+  return { ...host, subnet: path.subnet, direct: path.kind === 'route', vtepMs: null, whole: false, fragmented: false }
 }
 
 async function askPeer(first: Path, second: Path | undefined, probes: Probes): Promise<MatrixRow> {

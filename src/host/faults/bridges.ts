@@ -92,7 +92,7 @@ export function bridgeFaults(
     if (!isOurs && missing.length === 0) return []
     const hasPods = links.some(({ master }) => master === link.ifname)
     // The remedy for a stale bridge deletes it, which the address of one container does not justify.
-    const stale = isOurs ? staleFault(link, subnets) : null
+    const stale = isOurs ? staleFault(link, subnets, ranges) : null
     return stale ?? (hasPods ? unusableFault(link, missing, settings) : null) ?? []
   })
 }
@@ -113,7 +113,7 @@ function lostRange(
 }
 
 /** A container engine may take a part of the subnet, and the operator may add an address of another network. */
-function staleFault({ ifname, addr_info = [] }: LinkInfo, subnets: readonly PodSubnet[]): BridgeFault | null {
+function staleFault({ ifname, addr_info = [] }: LinkInfo, subnets: readonly PodSubnet[], ranges: readonly BridgeRange[]): BridgeFault | null {
   for (const { subnet, network } of subnets) {
     const held = addr_info.flatMap(({ local, prefixlen, scope }) => {
       const address = parseIpAddress(local)
@@ -133,10 +133,21 @@ function staleFault({ ifname, addr_info = [] }: LinkInfo, subnets: readonly PodS
       cause: `${ifname} has ${wrong.text}, but the subnet of this node is ${formatPrefix(subnet)}: other nodes do not reach its pods, and new pods cannot be created`,
       remedy:
         engineNetworkRemedy(ifname) ??
+        addressCorrection(ifname, wrong.text, subnet, ranges) ??
         `drain the node, then: ${deletion} (the CNI plugin or container engine creates it again)`,
     }
   }
   return null
+}
+
+/** Returns `null` unless the pods on the bridge have the right subnet, so that the bridge can stay. */
+function addressCorrection(bridge: string, wrong: string, subnet: Prefix, ranges: readonly BridgeRange[]): string | null {
+  const ofPods = ranges.filter((known) => known.bridge === bridge && familyOf(known.range.address) === familyOf(subnet.address))
+  if (ofPods.length === 0 || !ofPods.every(({ range }) => containsPrefix(subnet, range))) return null
+  return [
+    shellCommand('ip', 'address', 'replace', bridgeCidr(ofPods[0]!.range), 'dev', bridge),
+    shellCommand('ip', 'address', 'delete', wrong, 'dev', bridge),
+  ].join('; ')
 }
 
 /** `missing`: the prefixes in which the bridge needs an address. A link that goes down loses its IPv6 addresses. */

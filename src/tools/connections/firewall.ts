@@ -139,8 +139,8 @@ export function stoppedVerdict(
   const ofPolicy = policyVerdict(stop)
   if (ofPolicy !== null) return ofPolicy
   const reason = describeStop(stop, ends.protocol)
-  // Pods need no port of their host, and the host needs none of a peer's. The path `host` tests the link to a pod.
-  const isOptional = path === 'gateway' || (path === 'peer' && client === undefined)
+  // Pods need no port of their host. The path `host` tests the link to a pod.
+  const isOptional = path === 'gateway'
   if (isOptional && !stop.isReply) return { result: 'denied', reason }
   const isService = ends.port !== DISCARD_PORT
   const packets = isService ? roundTrips(node, ends).flat() : roundTrip(node, { ...ends, port: POD_PORT })

@@ -35,7 +35,7 @@ export async function probeConnection(planned: PlannedConnection): Promise<Probe
   const { sourceAddress } = await connectionProbes()
   const chosen = sourceAddress(target)
   const source = chosen === null ? null : formatAddress(chosen)
-  if (source === null || (client !== undefined && source !== client.address)) return { source, tcp: null }
+  if (client !== undefined && source !== client.address) return { source, tcp: null }
 
   const first = await probe(target, FIRST_ROUND)
   if (isAnswer(first)) return { source, tcp: first }

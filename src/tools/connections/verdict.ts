@@ -74,8 +74,9 @@ export function untranslatedVerdict(node: TestedNode, planned: PlannedConnection
 /** Returns the verdict as far as the probes and the firewall give it; `null` if it needs {@link failureVerdict}. */
 export function probedVerdict(node: TestedNode, tried: TriedConnection): ConnectionVerdict | null {
   const { client, source, tcp } = tried
+  if (tried.peer && linkWithAddress(node, tried.destination)) return unknown(`this host has ${tried.destination} too`)
   if (source === null) {
-    if (client === undefined) return null
+    if (client === undefined) return isAnswer(tcp) ? WORKS : null
     const remedy = 'unless the pod has removed that route itself, delete the pod and create it again'
     return fails(`the pod has no route to ${tried.destination}`, remedy, { severity: 'warning' })
   }
@@ -150,14 +151,14 @@ function innocentExplanation(
   tried: TriedConnection,
   evidence: FailureEvidence,
 ): ConnectionVerdict | null {
-  const { path, peer, source, reachesPeer, answersPing, client } = tried
+  const { path, peer, source, reachesPeer, answersPing } = tried
   if (source === null) return null
   const stop = findStop(node, endsOf(tried, source))
   const ofPolicy = stop && policyVerdict(stop)
   if (ofPolicy) return ofPolicy
   if (evidence.hasPodFilter) return unknown('a filter inside the pod may stop the probe')
   if (hasCilium(node) && tried.bridge !== null) return unknown('a network policy of Cilium may deny it')
-  if (stop !== undefined && (path === 'gateway' || (peer && !client))) return unknown(describeStop(stop, 'tcp'))
+  if (stop !== undefined && path === 'gateway') return unknown(describeStop(stop, 'tcp'))
   if (peer === undefined || reachesPeer === 'ping') return null
   if (reachesPeer === 'tcp') return unknown('TCP reaches the peer, whose firewall may drop the probe')
   if (answersPing) return unknown("pings pass, and the peer's firewall may drop TCP")

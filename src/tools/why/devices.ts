@@ -4,9 +4,9 @@ import { linkFault } from '../../host/faults/devices.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
+import { filtersBridged } from '../../host/flows.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { linkWithAddress } from '../../host/links.ts'
-import { settingValue } from '../../host/network-settings.ts'
 import { arrive } from './hops/forwarding.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
@@ -40,10 +40,8 @@ export function lossyHooks(stack: Stack, { ifname, xdp }: LinkInfo): HostFault[]
 }
 
 /** Returns whether br_netfilter shows the frames of a bridge to the firewall for IP. */
-export function filtersBridge(stack: Stack, { linkinfo }: LinkInfo, { family }: ImaginedPacket): boolean {
-  const tables = family === 'ipv4' ? 'iptables' : 'ip6tables'
-  if (linkinfo?.info_data?.[`nf_call_${tables}`]) return true
-  return settingValue(stack, `net/bridge/bridge-nf-call-${tables}`) !== 0
+export function filtersBridge(stack: Stack, { ifname }: LinkInfo, { family }: ImaginedPacket): boolean {
+  return filtersBridged(stack, ifname, family)
 }
 
 /** Lets a device that is no tunnel receive the packet. */

@@ -30,12 +30,12 @@ async function runCase(node: ClusterNode, paths: TruePaths, seed: number): Promi
     seededRandom(createHash('sha256').update(`${seed}`).digest().readUInt32BE()),
   )
   await node.expireNeighbours()
-  // Our daemon repairs some changes, so only what holds before and after doctor is certain.
+  // Our daemon repairs some changes, so only what holds all the time is certain.
   const before = await paths.failing()
-  const report = await node.doctor()
+  const [report, meanwhile] = await paths.failingDuring(node.doctor(), paths.names.filter((name) => !before.includes(name)))
   const after = await paths.failing()
   const broken = before.filter((name) => after.includes(name) && !isClosedOnPurpose(name, after, report))
-  let working = paths.names.filter((name) => !before.includes(name) && !after.includes(name))
+  let working = paths.names.filter((name) => ![...before, ...meanwhile, ...after].includes(name))
 
   const wrong: string[] = []
   if (broken.length > 0 && report.problems.length === 0) wrong.push('in order')

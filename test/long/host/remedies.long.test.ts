@@ -107,9 +107,13 @@ test.for([
   await expectPodsToAnswer()
 })
 
+test('the remedy of bridge-address gives a bridge the subnet of its pods again', () =>
+  expectCure('bridge-address', 'ip address flush dev cni0; ip address add 10.244.8.1/24 dev cni0'))
+
 // This test comes last, because it removes the bridge.
 test('the remedy of bridge-address removes a bridge of another subnet', async () => {
   await shell('ip address flush dev cni0; ip address add 10.244.8.1/24 dev cni0')
+  await shell('ip address flush dev eth0; ip address add 10.244.8.2/24 dev eth0', 'pod1.1')
   const remedies = await remediesOf('bridge-address')
   expect(remedies).toEqual([expect.stringMatching(/^drain the node/)])
   await shell(`ip link delete pod1.1; ${commandIn(remedies[0]!)}`)

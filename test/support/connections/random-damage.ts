@@ -83,8 +83,8 @@ async function changeRoute({ pick, pickLine }: Site): Promise<Damage> {
   return pick([
     { command: `ip route delete ${present}`, names: [/route/, word(present)] },
     { command: `ip route delete local ${local} table local`, names: [/local (route|table)|table local/, word(local)] },
-    { command: `ip route replace ${route}`, names: [/route/, word(prefix)] },
-    { command: `ip route replace ${route}`, names: [/route/, word(prefix)] },
+    { command: `ip route replace ${route}`, names: [/route|leads to/, word(prefix)] },
+    { command: `ip route replace ${route}`, names: [/route|leads to/, word(prefix)] },
     { command: `ip rule add priority 77 ${selector} ${pick(['blackhole', 'prohibit'])}`, names: [/rule/, word('77')] },
   ])
 }

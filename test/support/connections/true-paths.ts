@@ -15,6 +15,7 @@ interface TruePath {
 
 /** Allows for two retransmissions of the SYN. */
 const WAIT_MS = 3500
+const SAMPLE_MS = 2000
 const POD_ADDRESSES = ['10.244.1.2', '10.244.1.3'] as const
 
 export class TruePaths {
@@ -50,6 +51,14 @@ export class TruePaths {
   async failing(names = this.names): Promise<string[]> {
     const results = await Promise.all(names.map((name) => works(this.#paths.get(name)!)))
     return names.filter((_, index) => !results[index])
+  }
+
+  /** Resolves with the result of `work`, and with those of the paths that have failed at any time while it ran. */
+  async failingDuring<T>(work: Promise<T>, names: string[]): Promise<[T, string[]]> {
+    const rounds: Promise<string[]>[] = []
+    const timer = setInterval(() => rounds.push(this.failing(names)), SAMPLE_MS)
+    const result = await work.finally(() => clearInterval(timer))
+    return [result, (await Promise.all(rounds)).flat()]
   }
 
   /** A server sends the name of its namespace, so that a redirected connection does not count. */

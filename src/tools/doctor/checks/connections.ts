@@ -1,10 +1,12 @@
 // Reports the usual paths that fail, unless another check has reported their fault.
+import { duplicateAddressFault } from '../../../host/faults/devices.ts'
+import { linkWithAddress } from '../../../host/links.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { answersBy } from '../answering-peers.ts'
 import type { ConnectionRow } from '../connection.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import type { Facts } from '../facts.ts'
-import { type Finding, note, ok } from '../finding.ts'
+import { type Finding, note, ok, warning } from '../finding.ts'
 
 /** Checks whose errors name a fault that stops connections. */
 const CAUSES: readonly string[] = [
@@ -19,6 +21,8 @@ export function connectionFindings(facts: Facts): Finding[] {
   const connections = facts.connections ?? []
   const failed = connections.filter(({ result }) => result === 'fails')
   if (failed.length === 0) {
+    const [duplicate] = connections.flatMap((connection) => duplicateAddress(connection, facts))
+    if (duplicate !== undefined) return [duplicate]
     return connections.some(({ result }) => result === 'works') ? [ok('no usual path fails')] : []
   }
   const explained = failed.filter(({ fault }) => fault?.isCauseKnown)
@@ -26,6 +30,14 @@ export function connectionFindings(facts: Facts): Finding[] {
   const findings = reported.map((connection) => findingFor(connection, facts))
   // Paths with the same remedy have the same fault.
   return findings.filter(({ remedy }, index) => findings.findIndex((other) => other.remedy === remedy) === index)
+}
+
+/** This host answers the probes for such a peer itself, so they prove nothing. */
+function duplicateAddress({ path, destination }: ConnectionRow, facts: Facts): Finding[] {
+  const holder = path === 'peer' ? linkWithAddress(facts, destination!) : undefined
+  if (holder === undefined) return []
+  const { cause, remedy } = duplicateAddressFault(destination!, 'a peer', holder.ifname)
+  return [{ ...warning(cause, remedy), causes: CAUSES }]
 }
 
 function findingFor(connection: ConnectionRow, facts: Facts): Finding {

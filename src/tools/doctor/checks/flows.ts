@@ -1,6 +1,8 @@
 // Checks of what the firewall and the routing of this host do to the packets of the tunnel and of pods. The tables of the
 // other files list them, each in its group.
 import { familyOf } from '../../../base/ip-family.ts'
+import { missingLocalRouteFault, missingRuleFault } from '../../../host/faults/routes.ts'
+import { linkWithAddress } from '../../../host/links.ts'
 import { findMasquerading } from '../../../host/firewall/remedy/masquerading.ts'
 import { type BaseChain, describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
@@ -22,7 +24,7 @@ import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { answersBy } from '../answering-peers.ts'
 import { type Facts, overlayName, tunnelPort } from '../facts.ts'
 import { FAMILY_TOOLS } from '../family.ts'
-import { type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { knownBackend, tunnelPorts } from '../known-backend.ts'
 import { defaultDeviceIn, flowsOfAnyPeer, localPods, tunnelFlowsOf } from '../node-flows.ts'
 import { firewallObstacles, onePerCause, routeObstacles } from '../obstacles.ts'
@@ -154,6 +156,8 @@ export function routeLookup(facts: Facts): Finding[] {
     return direction !== 'forward' || settings.get(FAMILY_TOOLS[family].forwarding.replaceAll('.', '/')) !== '0'
   })
   if (flows.length === 0) return []
+  const [lostRoute] = flows.flatMap((flow) => missingLocalRoute(flow, facts))
+  if (lostRoute !== undefined) return [lostRoute]
   const found = routeObstacles(flows, answersBy('publicIp', facts))
   const rest = view.peers.length - MOST_JUDGED_PEERS
   if (rest > 0 && facts.peerMatrix === null)
@@ -161,6 +165,15 @@ export function routeLookup(facts: Facts): Finding[] {
       note(`routes and firewall for ${rest} more peers are not checked: flannelette ping NODE checks any peer`),
     )
   return found.length > 0 ? found : [ok('the kernel routes packets from and to peers as the daemon intends')]
+}
+
+/** Returns an error if the kernel would forward a packet to an address of this host. */
+function missingLocalRoute({ packet: { direction, destination = '' }, routing }: Flow, facts: Facts): Finding[] {
+  const isForwarded = direction === 'input' && routing?.rule === null && routing.hops.some(({ device }) => device !== 'lo')
+  const holder = isForwarded ? linkWithAddress(facts, destination) : undefined
+  if (holder === undefined) return []
+  const fault = missingRuleFault(facts.rules, destination, 'local') ?? missingLocalRouteFault(destination, holder.ifname)
+  return [error(fault.cause, fault.remedy)]
 }
 
 /** Without a running daemon no packet is lost yet, and its rules may still be missing. */

@@ -5,18 +5,18 @@ import {
   formatAddress,
   formatPrefix,
   type Prefix,
-  parseIpPrefix,
   parseIpAddress,
+  parseIpPrefix,
   parseIpv6,
   prefixBehind,
 } from '../../dataplane/index.ts'
 import type { IpFamily } from '../base/ip-family.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { ENCAPSULATIONS, type Encapsulation } from '../config/encapsulations.ts'
+import { DEFAULT_BRIDGE, offsetAddress, podAddress } from '../config/subnet-addresses.ts'
 import { duplicateAddressFault } from './faults/devices.ts'
 import type { HostFault } from './faults/fault.ts'
 import { misroutingRemedy } from './faults/routes.ts'
-import { DEFAULT_BRIDGE, offsetAddress, podAddress } from '../config/subnet-addresses.ts'
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
 import { routingMark } from './firewall/verdict/verdict.ts'
 import type { LinkInfo } from './ip.ts'

@@ -113,7 +113,11 @@ function lostRange(
 }
 
 /** A container engine may take a part of the subnet, and the operator may add an address of another network. */
-function staleFault({ ifname, addr_info = [] }: LinkInfo, subnets: readonly PodSubnet[], ranges: readonly BridgeRange[]): BridgeFault | null {
+function staleFault(
+  { ifname, addr_info = [] }: LinkInfo,
+  subnets: readonly PodSubnet[],
+  ranges: readonly BridgeRange[],
+): BridgeFault | null {
   for (const { subnet, network } of subnets) {
     const held = addr_info.flatMap(({ local, prefixlen, scope }) => {
       const address = parseIpAddress(local)
@@ -141,8 +145,15 @@ function staleFault({ ifname, addr_info = [] }: LinkInfo, subnets: readonly PodS
 }
 
 /** Returns `null` unless the pods on the bridge have the right subnet, so that the bridge can stay. */
-function addressCorrection(bridge: string, wrong: string, subnet: Prefix, ranges: readonly BridgeRange[]): string | null {
-  const ofPods = ranges.filter((known) => known.bridge === bridge && familyOf(known.range.address) === familyOf(subnet.address))
+function addressCorrection(
+  bridge: string,
+  wrong: string,
+  subnet: Prefix,
+  ranges: readonly BridgeRange[],
+): string | null {
+  const ofPods = ranges.filter(
+    (known) => known.bridge === bridge && familyOf(known.range.address) === familyOf(subnet.address),
+  )
   if (ofPods.length === 0 || !ofPods.every(({ range }) => containsPrefix(subnet, range))) return null
   return [
     shellCommand('ip', 'address', 'replace', bridgeCidr(ofPods[0]!.range), 'dev', bridge),

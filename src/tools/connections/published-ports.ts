@@ -4,17 +4,17 @@ import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
 import { addressText, fieldsOf } from '../../host/firewall/verdict/fields.ts'
-import { ruleMatches, reachableRules } from '../../host/firewall/verdict/reachable-rules.ts'
-import type { DescribedPacket } from '../../host/packet.ts'
+import { reachableRules, ruleMatches } from '../../host/firewall/verdict/reachable-rules.ts'
 import { OUTSIDE_ADDRESSES } from '../../host/flows.ts'
+import type { DescribedPacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { ConnectionRow, ConnectionVerdict } from '../doctor/connection.ts'
 import { carriedNetworks } from '../doctor/family.ts'
 import {
   bypassVerdict,
-  type FirewallStop,
   type ConnectionEnds,
   describeStop,
+  type FirewallStop,
   firstPacket,
   openingCommand,
   policyVerdict,
@@ -36,7 +36,9 @@ export function checkPublishedPorts(node: TestedNode): ConnectionRow[] {
     const source = peers.find((address) => familyOf(address) === family) ?? OUTSIDE_ADDRESSES[family]
     return (['tcp', 'udp'] as const).flatMap((protocol) => {
       const ends = { protocol, source, destination: formatAddress(underlayAddress), port: undefined }
-      return findPorts(node, ends, formatPrefix(subnet)).flatMap(({ port, target }) => checkPort(node, { ...ends, port }, target))
+      return findPorts(node, ends, formatPrefix(subnet)).flatMap(({ port, target }) =>
+        checkPort(node, { ...ends, port }, target),
+      )
     })
   })
 }
@@ -49,7 +51,11 @@ function findPorts(node: TestedNode, ends: ConnectionEnds, subnet: string): { po
     if (digits === undefined || ruleMatches(rule, packet) === false) return []
     const [effect] = rule.statements.at(-1)!(fieldsOf(packet))
     if (effect?.kind !== 'dnat') return []
-    const target = { address: addressText(effect.address, packet.family), port: Number(effect.port ?? digits), rule: rule.name }
+    const target = {
+      address: addressText(effect.address, packet.family),
+      port: Number(effect.port ?? digits),
+      rule: rule.name,
+    }
     return covers(subnet, target.address) ? { port: Number(digits), target } : []
   })
   return ports.slice(0, MAX_PORTS)
@@ -59,7 +65,9 @@ function findPorts(node: TestedNode, ends: ConnectionEnds, subnet: string): { po
 function checkPort(node: TestedNode, ends: ConnectionEnds, target: NatTarget): ConnectionRow[] {
   const { source, destination, protocol, port } = ends
   const packet = firstPacket(node, ends)
-  const isReached = destinationTargets(node.ruleset, packet, 'possible').some(({ address }) => address === target.address)
+  const isReached = destinationTargets(node.ruleset, packet, 'possible').some(
+    ({ address }) => address === target.address,
+  )
   const verdict = isReached ? portVerdict(node, ends, target) : unreachedVerdict(node, packet)
   if (verdict === null) return []
   const bridge = roundTrip(node, ends, target)[0]?.outputDevice ?? null

@@ -9,7 +9,16 @@ import type { ConnectionFault, ConnectionVerdict } from '../doctor/connection.ts
 import type { Path } from '../doctor/path.ts'
 import type { Decision } from '../why/path.ts'
 import { locateFault } from './fault-place.ts'
-import { bypassVerdict, roundTrips, type ConnectionEnds, describeStop, findStop, firstPacket, policyVerdict, stoppedVerdict } from './firewall.ts'
+import {
+  bypassVerdict,
+  type ConnectionEnds,
+  describeStop,
+  findStop,
+  firstPacket,
+  policyVerdict,
+  roundTrips,
+  stoppedVerdict,
+} from './firewall.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 import { isAnswer, type ProbeResults } from './probe.ts'
 

@@ -77,7 +77,8 @@ function diagnoseFinding(lead: ReportedFinding): DoctorDiagnosis {
 function diagnoseSilence(problems: readonly ReportedFinding[], silent: readonly string[]): DoctorDiagnosis {
   const effect = `${notAnswering(silent)} this host's probes.`
   const errors = problems.filter(({ severity, check }) => severity === 'error' && !SILENCE_CHECKS.includes(check))
-  const cause = errors.find(({ check }) => PATH_CHECKS.includes(check)) ?? errors[0] ?? problems.find(isFailedConnection)
+  const cause =
+    errors.find(({ check }) => PATH_CHECKS.includes(check)) ?? errors[0] ?? problems.find(isFailedConnection)
   if (cause === undefined) {
     const next = shellCommand('flannelette', 'ping', ...nameOperand(silent[0]!))
     return { sign: 'bad', sentence: effect, next, lead: null, quotesLead: false }

@@ -84,6 +84,7 @@ describe('on a host with pods of both families', () => {
 
   test('a bridge with an earlier subnet is a condition until it is deleted', async () => {
     await shell('ip -4 address flush dev cni0; ip address add 10.244.77.1/24 dev cni0')
+    await lab().exec('pod1.1', ['sh', '-c', 'ip -4 address flush dev eth0; ip address add 10.244.77.2/24 dev eth0'])
     await expectFault('pod-bridge-stale')
     const { errors } = await askDoctor(lab(), 'host1')
     expect(errors).toContainEqual(expect.objectContaining({ remedy: expect.stringContaining('ip link delete cni0') }))

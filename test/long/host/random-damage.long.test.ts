@@ -32,7 +32,10 @@ async function runCase(node: ClusterNode, paths: TruePaths, seed: number): Promi
   await node.expireNeighbours()
   // Our daemon repairs some changes, so only what holds all the time is certain.
   const before = await paths.failing()
-  const [report, meanwhile] = await paths.failingDuring(node.doctor(), paths.names.filter((name) => !before.includes(name)))
+  const [report, meanwhile] = await paths.failingDuring(
+    node.doctor(),
+    paths.names.filter((name) => !before.includes(name)),
+  )
   const after = await paths.failing()
   const broken = before.filter((name) => after.includes(name) && !isClosedOnPurpose(name, after, report))
   let working = paths.names.filter((name) => ![...before, ...meanwhile, ...after].includes(name))

@@ -75,7 +75,7 @@ export class FlanneldHost {
   async startStandIn(path: string, words: readonly string[], wrapper: readonly string[] = []): Promise<void> {
     await this.stop()
     this.shell(`install -D /bin/sh ${path}`)
-    const daemon = new RunningDaemon(this.host, [...wrapper, path, '-c', 'echo started >&2; while kill -STOP $$; do :; done', ...words])
+    const daemon = new RunningDaemon(this.host, [...wrapper, path, '-c', 'echo started >&2; kill -STOP $$', ...words])
     this.daemon = daemon
     await expect.poll(() => daemon.output).toContain('started')
   }

@@ -1,8 +1,8 @@
 // The packets that a remedy lets through: those of the stopped flows, bound to their devices, and no others.
 import type { IpFamily } from '../../../base/ip-family.ts'
 import type { NeededPacket } from '../../packet.ts'
-import { admittedHosts } from './admitted-hosts.ts'
 import { covers } from '../../routes/policy-rules.ts'
+import { admittedHosts } from './admitted-hosts.ts'
 
 /** Packets in one direction. A field that is absent or empty allows every value. */
 export interface Passage {

@@ -55,5 +55,7 @@ function findingFor(connection: ConnectionRow, facts: Facts): Finding {
 /** The checks of peers report a peer that does not answer the host either. The endpoint of a Service may be on it. */
 function isToSilentPeer({ path, destination }: ConnectionRow, facts: Facts): boolean {
   const isService = path === 'dns' || path === 'api'
-  return [...answersBy('subnet', facts)].some(([subnet, answers]) => !answers && (isService || covers(subnet, destination ?? '')))
+  return [...answersBy('subnet', facts)].some(
+    ([subnet, answers]) => !answers && (isService || covers(subnet, destination ?? '')),
+  )
 }

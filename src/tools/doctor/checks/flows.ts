@@ -2,7 +2,6 @@
 // other files list them, each in its group.
 import { familyOf } from '../../../base/ip-family.ts'
 import { missingLocalRouteFault, missingRuleFault } from '../../../host/faults/routes.ts'
-import { linkWithAddress } from '../../../host/links.ts'
 import { findMasquerading } from '../../../host/firewall/remedy/masquerading.ts'
 import { type BaseChain, describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
@@ -19,6 +18,7 @@ import {
   storeFlows,
   tunnelFlows,
 } from '../../../host/flows.ts'
+import { linkWithAddress } from '../../../host/links.ts'
 import { describePacket } from '../../../host/packet.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { answersBy } from '../answering-peers.ts'
@@ -169,10 +169,12 @@ export function routeLookup(facts: Facts): Finding[] {
 
 /** Returns an error if the kernel would forward a packet to an address of this host. */
 function missingLocalRoute({ packet: { direction, destination = '' }, routing }: Flow, facts: Facts): Finding[] {
-  const isForwarded = direction === 'input' && routing?.rule === null && routing.hops.some(({ device }) => device !== 'lo')
+  const isForwarded =
+    direction === 'input' && routing?.rule === null && routing.hops.some(({ device }) => device !== 'lo')
   const holder = isForwarded ? linkWithAddress(facts, destination) : undefined
   if (holder === undefined) return []
-  const fault = missingRuleFault(facts.rules, destination, 'local') ?? missingLocalRouteFault(destination, holder.ifname)
+  const fault =
+    missingRuleFault(facts.rules, destination, 'local') ?? missingLocalRouteFault(destination, holder.ifname)
   return [error(fault.cause, fault.remedy)]
 }
 

@@ -33,3 +33,10 @@ test('the remedy turns IPv6 on before it adds an address of that family', () => 
   const remedy = 'sysctl -w net.ipv6.conf.cni0.disable_ipv6=0; ip address add fd00:1::1/64 dev cni0'
   expect(bridgeFaults(subnets, links, { settings })).toMatchObject([{ remedy }])
 })
+
+test('a bridge whose pods have the right subnet only gets its address back', () => {
+  const ranges = [{ bridge: 'cni0', range: SUBNETS[0]!.subnet }]
+  expect(bridgeFaults(SUBNETS, [bridge('cni0', '10.244.7.1/24')], { ranges })).toMatchObject([
+    { remedy: 'ip address replace 10.244.1.1/24 dev cni0; ip address delete 10.244.7.1/24 dev cni0' },
+  ])
+})

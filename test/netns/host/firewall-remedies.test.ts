@@ -33,6 +33,7 @@ async function commandsUnder(files: readonly RuleFile[]): Promise<string[][]> {
 
 test('the table of firewalld gets a rich rule for the peer, and a zone with a policy for pods', async () => {
   const text = readFileSync('test/golden/firewall/firewalld.nft', 'utf8')
+  const list = 'firewall-cmd --zone="$(firewall-cmd --get-default-zone)" --list'
   const rule =
     "--zone=public '--add-rich-rule=rule priority=-1 family=ipv4 source address=192.0.2.2 port port=8472 protocol=udp accept'"
   expect(await commandsUnder([{ program: 'nft', text }])).toEqual([
@@ -40,9 +41,9 @@ test('the table of firewalld gets a rich rule for the peer, and a zone with a po
     [
       'firewall-cmd --permanent --quiet --new-zone=flannel || true',
       ...['service', 'port', 'source-port', 'protocol'].map(
-        (kind) => `firewall-cmd --list-${kind}s | xargs -rn1 firewall-cmd --permanent --zone=flannel --add-${kind}`,
+        (kind) => `${list}-${kind}s | xargs -rn1 firewall-cmd --permanent --zone=flannel --add-${kind}`,
       ),
-      "firewall-cmd --list-rich-rules | grep . | xargs -rn1 -d '\\n' firewall-cmd --permanent --zone=flannel --add-rich-rule",
+      `${list}-rich-rules | grep . | xargs -rn1 -d '\\n' firewall-cmd --permanent --zone=flannel --add-rich-rule`,
       'firewall-cmd --permanent --zone=flannel --add-interface=flannel+ --add-interface=cni0',
       'firewall-cmd --permanent --quiet --new-policy=flannel-pods || true',
       'firewall-cmd --permanent --policy=flannel-pods --add-ingress-zone=flannel',

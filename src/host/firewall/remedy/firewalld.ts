@@ -10,6 +10,8 @@ import type { Passage } from './passage.ts'
 export const POD_ZONE = 'flannel'
 /** The devices of all backends, so that the zone outlasts a change of the backend. */
 const OVERLAY_DEVICES = 'flannel+'
+/** Without this option, firewalld 1 may print a hint before a list. */
+const DEFAULT_ZONE = '--zone="$(firewall-cmd --get-default-zone)"'
 
 /** Returns `null` if firewalld cannot tell the passages from other packets. The commands can be repeated. */
 export function firewalldCommands(
@@ -35,7 +37,7 @@ function copyDefaultZone(): string[] {
   return ['service', 'port', 'source-port', 'protocol', 'rich-rule'].map((setting) => {
     // A rich rule takes a whole line. An empty list is an empty line.
     const split = setting === 'rich-rule' ? "grep . | xargs -rn1 -d '\\n'" : 'xargs -rn1'
-    const list = shellCommand('firewall-cmd', `--list-${setting}s`)
+    const list = ['firewall-cmd', DEFAULT_ZONE, shellCommand(`--list-${setting}s`)].join(' ')
     return [list, '|', split, permanent(`--zone=${POD_ZONE}`, `--add-${setting}`)].join(' ')
   })
 }

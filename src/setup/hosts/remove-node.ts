@@ -122,7 +122,8 @@ async function findMember(node: ListedNode, nodes: readonly ListedNode[], networ
   if (member === undefined) return null
   // A node writes its own address, so of several nodes with that address none may take a working member along.
   const isShared = nodes.some((other) => other !== node && nodeAddress(other) === address)
-  if (isShared && !(await isLost(member, network))) return null
+  // A learner that is silent may only not have been started yet.
+  if (isShared && (member.isLearner || !(await isLost(member, network)))) return null
   if (member.isFirst)
     throw setupError(`${nodeInWords(node)} is the first host`, `run flannelette leave there; ${REPLACE_FIRST_HOST}`)
   if (network.directory === null) throw setupError(`${nodeInWords(node)} is a member of the store`, ON_FIRST_HOST)

@@ -1,5 +1,6 @@
 // The sink of one reader in one worker: selects packets, stamps their steps and writes them into the reader's ring.
-// While the ring is nearly full it skips whole packets and counts each as one lost record.
+// While the ring is three quarters full it skips whole packets and counts each as one lost record. The last quarter is for the
+// remaining steps of packets whose recording has begun.
 import type { PacketMemory } from '../memory/packet-memory.ts'
 import { isTraced, type Selection, SKIP_FLOW, SKIP_PACKET, type Step, type StepSink } from '../step.ts'
 import type { BpfProgram } from '../wire/bpf.ts'

@@ -1,6 +1,9 @@
 // Traffic of each peer and the time of its last packet: cells in shared memory, for the peers of one forwarding table.
 // One writer (the engine that forwards by that table), readable by any thread. Written once a message or GRO batch, not
 // once a packet. Cells are 64-bit floats, as counters are.
+//
+// Each forwarding table has its own counters for its peers. A worker finds them by the peer's index in the table, so it needs no
+// map and never frees anything.
 
 import type { ForwardingTable } from '../../forwarding/forwarding-table.ts'
 import type { UnderlayAddress } from '../../forwarding/remote-vtep.ts'

@@ -1,6 +1,9 @@
 // The underlay socket of the dgram driver: Node's UDP sockets (node:dgram), one datagram a call, on the event loop of the
 // thread that opened them. Node allocates for every datagram, completes a send only later, and exposes no control data:
 // congestion marks are neither read nor written.
+//
+// A packet is counted and traced only when its send completes. While 512 datagrams wait for their
+// result, the worker stops reading the TUN. Further packets then wait in the kernel's queue, where drops are counted.
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import { EINPROGRESS, EIO, EMSGSIZE } from '../../driver/errno.ts'
 import type { ReceiveSlots } from '../../driver/receive-slots.ts'

@@ -1,6 +1,9 @@
 // The underlay socket of the raw driver: builds outer IP (outer-header.ts) and UDP headers and sends them through the npm
 // package raw-socket (raw(7), IPPROTO_RAW). An ordinary UDP socket on the service port receives, and sends datagrams that
 // need outer fragments. Slower than the other drivers: a call, a copy and a callback for each packet.
+//
+// `raw` takes its source ports from the whole local port range, or with `--source-ports 1` uses the tunnel's own port. It receives
+// on an ordinary UDP socket, because without one the kernel would answer "port unreachable".
 import {
   EACCES,
   EAGAIN,

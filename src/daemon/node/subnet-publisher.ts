@@ -1,5 +1,9 @@
 // Keeps subnet.env and the Docker options of a running node as they were published: without them no pod starts, and with
 // other values pods get wrong addresses. Each report compares the files, and each resync restores them.
+//
+// The daemon writes the file of Docker's options itself, before it writes `subnet.env` and reports that it is ready. If a second
+// program derived one file from the other, they would disagree for a moment, and Docker could start with the addresses of another
+// node.
 
 import { inOneLine } from '../../base/errors.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'

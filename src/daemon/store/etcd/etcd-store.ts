@@ -4,6 +4,9 @@
 //
 // Every write is a transaction whose conditions are the values read before. A write that loses a race revokes its etcd
 // lease and reads again. A write that succeeds revokes the etcd lease that the key had before.
+//
+// A transaction whose response is lost is repeated at the next endpoint. If no endpoint responds, the daemon does not revoke its
+// etcd lease, because that could delete the key.
 import { delay } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { nameOperand } from '../../../base/shell-command.ts'

@@ -1,6 +1,8 @@
 // All leases of the store at one revision: listed page by page, then updated by events. A key that cannot be read does
 // not affect other keys: snapshots list it, and the last good content of that key stays valid until the key is
 // deleted.
+//
+// The TTL of other nodes' leases is not requested, which would cost a request per node. They end when their key is deleted.
 import type { Prefix } from '../../../../dataplane/index.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'

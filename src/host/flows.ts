@@ -233,6 +233,11 @@ export function outsideFlow(pods: LocalPods, device: string): Flow {
 
 const DNS_PORT = 53
 
+/** Returns the query to a name server on the path of an {@link outsideFlow}. */
+export function outsideDnsFlow(flow: Flow): Flow {
+  return { ...flow, packet: { ...flow.packet, protocol: 'udp', destinationPort: DNS_PORT, hasSamplePorts: false } }
+}
+
 /** Returns the queries of a pod to the name server on its bridge. A client repeats a query over TCP for a long response. */
 export function dnsFlows(pods: LocalPods): Flow[] {
   if (pods.nameServer === undefined) return []

@@ -39,6 +39,7 @@ export interface HostSnapshot {
 interface QdiscInfo {
   readonly kind: string
   readonly dev: string
+  readonly root?: boolean
   readonly options?: object
 }
 

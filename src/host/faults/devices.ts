@@ -2,8 +2,9 @@
 import { linkSetCommand, shellCommand } from '../../base/shell-command.ts'
 import type { LinkInfo } from '../ip.ts'
 import { linkNamed, linkWithAddress } from '../links.ts'
+import type { HostSnapshot } from '../snapshot.ts'
 import { hasCarrier, isLoopback, isPort } from '../underlay/topology.ts'
-import type { HostFault } from './fault.ts'
+import { type HostFault, removalRemedy } from './fault.ts'
 
 /** A TUN has no carrier without its daemon, which is a fault of the daemon. */
 export function linkFault(link: LinkInfo, subject = link.ifname): HostFault | null {
@@ -68,5 +69,27 @@ export function duplicateAddressFault(address: string, owner: 'a peer' | 'a pod'
     ...(device !== undefined && { device }),
     cause: `${address} is a duplicate address: it belongs to ${owner}, but this host has it too${place}`,
     remedy: `remove it from this host if it is not needed here (${listing})`,
+  }
+}
+
+/** For an address in the subnet of a peer. With a shorter prefix it may connect this host to a network, and is not deleted. */
+export function peerPodAddressFault(address: string, { ifname, addr_info = [] }: LinkInfo): HostFault {
+  const fault = duplicateAddressFault(address, 'a peer', ifname)
+  const held = addr_info.find(({ local }) => local === address)
+  if (held === undefined || held.prefixlen !== (held.family === 'inet' ? 32 : 128)) return fault
+  return { ...fault, remedy: removalRemedy('ip', 'address', 'delete', `${address}/${held.prefixlen}`, 'dev', ifname) }
+}
+
+/** For a root qdisc that lets no packet leave the device. */
+export function blockingQdiscFault({ qdiscs }: HostSnapshot, device: string): HostFault | null {
+  const qdisc = qdiscs.find(({ dev, root }) => dev === device && root)
+  if (qdisc === undefined) return null
+  const { kind, options = {} } = qdisc
+  const hasNoRoom = ['pfifo', 'bfifo'].includes(kind) && 'limit' in options && options.limit === 0
+  if (!hasNoRoom && kind !== 'blackhole') return null
+  return {
+    device,
+    cause: `the ${kind} qdisc of ${device} ${hasNoRoom ? 'has the limit 0, and ' : ''}drops all outgoing packets`,
+    remedy: removalRemedy('tc', 'qdisc', 'delete', 'dev', device, 'root'),
   }
 }

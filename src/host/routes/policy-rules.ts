@@ -74,6 +74,12 @@ export function rulesFor(query: RouteQuery, rules: readonly PolicyRule[]): Polic
   return found
 }
 
+/** Returns the rule that discards a packet to another network before any table that may have a route for it. */
+export function discardingRule(query: RouteQuery, rules: readonly PolicyRule[]): PolicyRule | undefined {
+  const first = rulesFor(query, rules).find(({ table = '' }) => table !== 'local' && !isGuardTable(table))
+  return ['blackhole', 'unreachable', 'prohibit'].includes(first?.action ?? '') ? first : undefined
+}
+
 function selects(rule: PolicyRule, { packet, mark = 0, boundDevice }: RouteQuery): boolean {
   const isOwn = packet.direction === 'output'
   const inRange = (name: Range, value = 0) => {

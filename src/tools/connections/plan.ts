@@ -119,7 +119,9 @@ function toPeers(view: NodeView): PlannedConnection[] {
       .filter(({ isPending }) => !isPending)
       .map((peer): PlannedConnection => {
         const destination = peer.kind === 'tunnel' ? peer.answeringIp : peer.bridgeIp
-        return { path: 'peer', bridge: null, peer, to: nameOf(lease), destination, port: DISCARD_PORT }
+        const isAmbiguous = view.peers.filter((other) => nameOf(other) === nameOf(lease)).length > 1
+        const to = isAmbiguous ? `${nameOf(lease)} (${lease.subnet})` : nameOf(lease)
+        return { path: 'peer', bridge: null, peer, to, destination, port: DISCARD_PORT }
       }),
   )
 }

@@ -1,6 +1,8 @@
 // The verdict on one connection. Its probes decide whether it works; the model and the kernel's counters say why not. Pure.
 import { formatAddress } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import { blockingQdiscFault } from '../../host/faults/devices.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
 import type { KernelCounters } from '../../host/kernel-counters.ts'
 import { linkNamed, linkWithAddress } from '../../host/links.ts'
@@ -121,10 +123,12 @@ function answeredVerdict(node: TestedNode, tried: TriedConnection, ends: Connect
 /** Returns the verdict on a connection without a response from its destination. */
 export function failureVerdict(node: TestedNode, tried: TriedConnection, evidence: FailureEvidence): ConnectionVerdict {
   const { obstacle, counters } = evidence
-  const { peer, source, destination, port, client } = tried
-  const ask = shellCommand('flannelette', 'why', source ?? 'SOURCE', destination, '--tcp', port)
-  const next = peer ? shellCommand('flannelette', 'ping', peer.publicIp) : `follow the packet: ${ask}`
+  const { peer, port, client } = tried
+  const next = nextStep(tried)
   if (obstacle?.result === 'stopped') return fails(obstacle.text, obstacle.remedy || next, locateFault(node, obstacle))
+  // A qdisc stops only one direction, so `why` leaves a doubt, which the failed connection removes.
+  const blocking = obstacle?.device === undefined ? null : blockingQdiscFault(node, obstacle.device)
+  if (blocking !== null) return fails(blocking.cause, blocking.remedy, locateFault(node, obstacle))
 
   const damaged = risen(counters, (name) => CHECKSUM_COUNTERS.includes(name))
   if (peer !== undefined && tried.answersPing && damaged !== '') {
@@ -153,6 +157,22 @@ export function failureVerdict(node: TestedNode, tried: TriedConnection, evidenc
     isCauseKnown: obstacle !== null,
     ...locateFault(node, obstacle),
   })
+}
+
+/** `why` has been asked already. It does not read the inside of a pod, but it lists the endpoints of a Service. */
+function nextStep({ peer, client, server, source, destination, port }: TriedConnection): string {
+  if (peer !== undefined) return shellCommand('flannelette', 'ping', peer.publicIp)
+  const pods = [client, server].filter((pod) => pod !== undefined)
+  const [first] = pods
+  if (port !== DISCARD_PORT || first === undefined) {
+    return `follow the packet: ${shellCommand('flannelette', 'why', source ?? 'SOURCE', destination, '--tcp', port)}`
+  }
+  const ip = familyOf(destination) === 'ipv6' ? ['ip', '-6'] : ['ip']
+  const listings = pods.flatMap(({ netns }) =>
+    ['route', 'neighbour'].map((table) => shellCommand('nsenter', `--net=${netns}`, ...ip, table)),
+  )
+  const capture = shellCommand('tcpdump', '-eni', first.veth)
+  return `look for a wrong route or a PERMANENT neighbour inside the pod: ${listings.join('; ')} # or capture while doctor runs: ${capture}`
 }
 
 function innocentExplanation(

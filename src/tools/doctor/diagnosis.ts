@@ -22,10 +22,10 @@ export function isStoreAway({ view }: Facts): boolean {
 }
 
 /** By check, for errors whose message is too technical for a first sentence. */
-const PLAIN_ERRORS: Readonly<Record<string, string>> = {
-  'firewall-port': 'A firewall rule on this host drops the packets of the tunnel',
-  'forward-policy': 'A firewall rule on this host drops packets of pods',
-  'large-packets': 'Small packets reach the other hosts, but large ones are lost',
+const PLAIN_ERRORS: Readonly<Record<string, (verb: string) => string>> = {
+  'firewall-port': (verb) => `A firewall rule on this host ${verb} the packets of the tunnel`,
+  'forward-policy': (verb) => `A firewall rule on this host ${verb} packets of pods`,
+  'large-packets': () => 'Small packets reach the other hosts, but large ones are lost',
 }
 
 /** Checks that report the silence of a peer, and not its cause. */
@@ -62,7 +62,7 @@ function isFailedConnection({ check, severity }: ReportedFinding): boolean {
 
 function diagnoseFinding(lead: ReportedFinding): DoctorDiagnosis {
   const { severity, check, message, rule, remedy: next } = lead
-  const plain = severity === 'error' ? PLAIN_ERRORS[check] : undefined
+  const plain = severity === 'error' ? PLAIN_ERRORS[check]?.(lead.isRedirection ? 'redirects' : 'drops') : undefined
   if (plain !== undefined) {
     const sentence = rule === undefined ? `${plain}.` : `${plain}: ${rule}.`
     return { sign: 'bad', sentence, next, lead, quotesLead: false }

@@ -34,6 +34,8 @@ export interface Finding {
   readonly isEffect?: true
   /** The firewall rule at fault, as the message names it. */
   readonly rule?: string
+  /** Present if that rule redirects the packets instead of dropping them. */
+  readonly isRedirection?: true
 }
 
 /** A finding with the name of its check. */

@@ -19,8 +19,11 @@ export function firewallObstacles(flows: readonly Flow[], ruleset: HostRuleset):
   )
 }
 
-function findingOf({ kind, cause, command, advice, rule, flows: [flow] }: Obstacle): Finding {
-  if (kind === 'fault') return { ...error(cause, command ?? advice), ...(rule && { rule: describeRule(rule) }) }
+function findingOf({ kind, cause, command, advice, rule, isRedirection, flows: [flow] }: Obstacle): Finding {
+  if (kind === 'fault') {
+    const ofRule = rule && { rule: describeRule(rule), ...(isRedirection && { isRedirection }) }
+    return { ...error(cause, command ?? advice), ...ofRule }
+  }
   if (kind === 'intended') return note(cause, advice)
   if (kind === 'unread') return unreadable(`firewall: ${cause}`)
   const client = flow!.kind === 'store' ? 'another host' : 'a pod'

@@ -1,6 +1,6 @@
 // Whether a device passes a packet.
 import { shellCommand } from '../../base/shell-command.ts'
-import { linkFault } from '../../host/faults/devices.ts'
+import { blockingQdiscFault, linkFault } from '../../host/faults/devices.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
@@ -23,6 +23,8 @@ export function checkDevice(path: PacketPath, stack: Stack, link: LinkInfo): voi
 
 /** Returns the XDP program and the qdiscs of a device that may drop a packet. */
 export function lossyHooks(stack: Stack, { ifname, xdp }: LinkInfo): HostFault[] {
+  const blocking = blockingQdiscFault(stack, ifname)
+  if (blocking !== null) return [blocking]
   const faults: HostFault[] = []
   if (xdp !== undefined) {
     const remedy = `find the program: ${shellCommand('ip', '-details', 'link', 'show', 'dev', ifname)}`

@@ -1,6 +1,6 @@
 // What a host can tell about a pod behind one of its bridges.
 import { linkSetCommand, shellCommand } from '../../base/shell-command.ts'
-import { duplicateAddressFault } from '../../host/faults/devices.ts'
+import { duplicateAddressFault, peerPodAddressFault } from '../../host/faults/devices.ts'
 import { missingOwnMacFault, wrongPortFault } from '../../host/faults/neighbours.ts'
 import { type AddressedPod, podsWithin, usualGatewayFault } from '../../host/faults/pod-links.ts'
 import { portFault } from '../../host/faults/ports.ts'
@@ -108,12 +108,12 @@ export function checkPodGateway(path: PacketPath, stack: Stack, address: string)
 
 /** Checks that the host does not have the address of a pod. The question may also mean the host, so no drop is certain. */
 export function checkPodAddress(path: PacketPath, stack: Stack, address: string): void {
-  const device = linkWithAddress(stack, address)?.ifname
-  if (device === undefined) return
+  const holder = linkWithAddress(stack, address)
+  if (holder === undefined) return
   const record = path.at(stack.name, 'address')
-  if (podWith(stack, address) !== undefined) record.fault('mayDivert', duplicateAddressFault(address, 'a pod', device))
-  else if (peerHolding(stack, address) !== undefined)
-    record.fault('warn', duplicateAddressFault(address, 'a peer', device))
+  if (podWith(stack, address) !== undefined)
+    record.fault('mayDivert', duplicateAddressFault(address, 'a pod', holder.ifname))
+  else if (peerHolding(stack, address) !== undefined) record.fault('warn', peerPodAddressFault(address, holder))
 }
 
 /** Checks that a pod has the address to which NAT sends a request. That is known only if all ports of the bridge can be read. */

@@ -1,7 +1,9 @@
 // Whether the destination takes a packet that has arrived.
 import { shellCommand } from '../../base/shell-command.ts'
+import { peerPodAddressFault } from '../../host/faults/devices.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import { settingValue } from '../../host/network-settings.ts'
+import { peerHolding } from './leases.ts'
 import type { PacketPath } from './path.ts'
 import type { Position } from './position.ts'
 
@@ -15,7 +17,8 @@ export async function checkReceiver(path: PacketPath, { stack, packet }: Positio
   }
   // A real packet may belong to a connected socket.
   if (packet.state === 'established' || (path.isReal && protocol !== 'icmp')) return accept('the reply arrives')
-  if (linkWithAddress(stack, destination)?.ifname === 'kube-ipvs0') {
+  const holder = linkWithAddress(stack, destination)
+  if (holder?.ifname === 'kube-ipvs0') {
     const remedy = 'ask for one of the endpoints that ipvsadm -Ln lists'
     return record.cannotFollow(`${destination} is a Service of kube-proxy in IPVS mode, which is not read`, { remedy })
   }
@@ -29,6 +32,9 @@ export async function checkReceiver(path: PacketPath, { stack, packet }: Positio
     family === 'ipv4' ? ['*', '0.0.0.0', destination, `[::ffff:${destination}]`] : ['*', '[::]', `[${destination}]`]
   const socket = bound.find((local) => accepting.includes(local.replace(/(%.*)?:\d+$/, '')))
   if (socket !== undefined) return accept(`a socket listens on ${socket}`)
+  if (holder !== undefined && peerHolding(stack, destination) !== undefined) {
+    return path.at(stack.name, 'address', 'refused').fault('drop', peerPodAddressFault(destination, holder))
+  }
   return record.drop(`no socket listens on ${protocol.toUpperCase()} port ${port}`, {
     notes: bound.map((local) => `a socket listens on ${local} only`),
     remedy: `start the server, and let it listen on ${destination}`,

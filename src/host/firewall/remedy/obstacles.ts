@@ -29,6 +29,8 @@ export interface Obstacle {
   readonly cause: string
   /** Absent if the rules could not be read. */
   readonly rule?: RuleName
+  /** Present if that rule redirects the first of the flows. */
+  readonly isRedirection?: true
   /** A line for a shell that lets these flows pass, and nothing else; `null` if there is none. */
   readonly command: string | null
   /** What to do without a command; empty if the cause says it. */
@@ -166,6 +168,7 @@ class Search {
     const cause = causeOf(flow, verdict, owner)
     this.#explain(describeRule(rule), flow, {
       rule,
+      ...redirectionIn(verdict),
       ...(explanation ?? { kind: kindOf(verdict), cause, advice: adviceOf(owner, flow) }),
     })
     this.#skipped.set(flow, skipped.add(rule))
@@ -213,7 +216,7 @@ function mayStop(
   return true
 }
 
-type Explanation = Pick<Obstacle, 'kind' | 'cause' | 'advice' | 'rule'>
+type Explanation = Pick<Obstacle, 'kind' | 'cause' | 'advice' | 'rule' | 'isRedirection'>
 
 /** Returns `null` unless the rule drops on purpose, so that no remedy may accept its packets. */
 function explanationOf(
@@ -242,6 +245,10 @@ function explanationOf(
   return isSelective()
     ? { kind: 'intended', cause: `${what}${whose}, which hits only single pods or ports`, advice }
     : null
+}
+
+function redirectionIn({ kind }: Stopping): Pick<Obstacle, 'isRedirection'> {
+  return kind === 'redirected' ? { isRedirection: true } : {}
 }
 
 function kindOf({ kind }: Stopping): 'fault' | 'doubt' {
@@ -291,6 +298,7 @@ function obstacleOf({ chain, owner, verdict, rule, index, flows: stopped }: Open
     cause: causeOf(first, verdict, owner),
     advice: adviceOf(owner, first),
     rule,
+    ...redirectionIn(verdict),
     flows,
   }
   if (known.length === 0) return { ...obstacle, command: null }

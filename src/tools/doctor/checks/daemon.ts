@@ -13,7 +13,7 @@ import { commandsOf } from '../../../model/status/launch.ts'
 import { localStoreNote } from '../../../model/status/local-store.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
-import { PEER_PUBLIC_IP, REMOVE_NODE } from '../../../model/status/setup-remedies.ts'
+import { PEER_PUBLIC_IP, REMOVE_NODE, repeatedSetup } from '../../../model/status/setup-remedies.ts'
 import type { SetupRole } from '../../../model/status/setup-role.ts'
 import { sourceAdvice } from '../../../model/status/source-advice.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
@@ -293,6 +293,15 @@ function warningOf(one: Condition, role?: SetupRole): Finding {
 
 const OLD_CONFIG_REMEDY = 'this node does not use the network config of the store yet: follow that finding first'
 
+/** The old lease may have the name of this host too, so only its subnet identifies it. */
+function ownAddressRemedy(subnet: string, role: SetupRole): string {
+  return [
+    `if this host had ${subnet} before a new disk, take it back here: ${repeatedSetup(role, '--same-host')}`,
+    `if no host needs it, free it on the first host: ${shellCommand('flannelette', 'remove-node', subnet)}`,
+    'if another host has it, start that host with an address of its own',
+  ].join('; ')
+}
+
 function peers({ view }: Facts): Finding[] {
   const { status } = view
   if (status === null || !view.alive) return []
@@ -303,6 +312,8 @@ function peers({ view }: Facts): Finding[] {
     const message = `peer ${holderName(peer)} (${subnet}) is not used: ${reason}: ${detail}`
     if (reason === 'own-key') return warning(message, SHARED_KEY_REMEDY)
     if (reason === 'incompatible-backend' && hasOldConfig) return warning(message, OLD_CONFIG_REMEDY)
+    if (reason === 'own-address' && status.setupRole !== undefined)
+      return warning(message, ownAddressRemedy(subnet, status.setupRole))
     if (status.setupRole !== undefined)
       return warning(message, `correct it ${owner}, where doctor names the cause; ${REMOVE_NODE}`)
     return warning(message, `correct it ${owner}, or delete its ${storeTermsOf(peer).entry}`)
@@ -338,6 +349,12 @@ function rejectedSources({ view }: Facts): Finding[] {
   })
 }
 
+const SHARED_ADDRESS_REMEDY = [
+  'a host with a new disk gets its old subnet back with flannelette join --same-host there',
+  'or free the subnet that it does not use, on the first host: flannelette remove-node SUBNET',
+  `a second node behind one NAT needs another address: ${PEER_PUBLIC_IP}`,
+].join('; ')
+
 function duplicateIdentity(facts: Facts): Finding[] {
   const { status } = facts.view
   if (status === null) return []
@@ -357,7 +374,7 @@ function duplicateIdentity(facts: Facts): Finding[] {
     const remedy =
       status.setupRole === undefined
         ? `delete the one that ${address} does not use; two nodes behind one address need --public-ip each`
-        : `${REMOVE_NODE}; a second node behind one NAT needs another address: ${PEER_PUBLIC_IP}`
+        : SHARED_ADDRESS_REMEDY
     return error(
       `the public address ${address} has the leases ${subnets.join(' and ')}`,
       `${ifMoved}; otherwise ${remedy}`,

@@ -1,10 +1,13 @@
 // Checks of what the firewall and the routing of this host do to the packets of the tunnel and of pods. The tables of the
 // other files list them, each in its group.
 import { familyOf } from '../../../base/ip-family.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
+import { peerPodAddressFault } from '../../../host/faults/devices.ts'
+import { podsWithin } from '../../../host/faults/pod-links.ts'
 import { missingLocalRouteFault, missingRuleFault } from '../../../host/faults/routes.ts'
 import { findMasquerading } from '../../../host/firewall/remedy/masquerading.ts'
 import { type BaseChain, describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
-import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
+import { firewallVerdict, routingMark } from '../../../host/firewall/verdict/verdict.ts'
 import {
   dnsFlows,
   type Flow,
@@ -13,6 +16,7 @@ import {
   MOST_JUDGED_PEERS,
   neighbourFlows,
   networkOfAddress,
+  outsideDnsFlow,
   outsideFlow,
   podFlows,
   storeFlows,
@@ -20,11 +24,12 @@ import {
 } from '../../../host/flows.ts'
 import { linkWithAddress } from '../../../host/links.ts'
 import { describePacket } from '../../../host/packet.ts'
+import { describePolicyRule, discardingRule } from '../../../host/routes/policy-rules.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { answersBy } from '../answering-peers.ts'
 import { type Facts, overlayName, tunnelPort } from '../facts.ts'
 import { FAMILY_TOOLS } from '../family.ts'
-import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../finding.ts'
 import { knownBackend, tunnelPorts } from '../known-backend.ts'
 import { defaultDeviceIn, flowsOfAnyPeer, localPods, tunnelFlowsOf } from '../node-flows.ts'
 import { firewallObstacles, onePerCause, routeObstacles } from '../obstacles.ts'
@@ -121,13 +126,46 @@ export function podsOutside(facts: Facts): Finding[] {
   )
   if (flows.length === 0) return []
   const lacksRules = view.status?.conditions?.some(({ code }) => code === 'masquerade-missing') ?? false
-  return judgeFirewall(facts, 'packets of pods to other networks are forwarded and masqueraded', (ruleset) => {
+  const found = judgeFirewall(facts, 'packets of pods to other networks are forwarded and masqueraded', (ruleset) => {
     // The operator may have closed the outside on purpose.
-    const obstacles = firewallObstacles(flows, ruleset).map(atMostWarning)
+    const withDns = [...flows, ...flows.map(outsideDnsFlow)]
+    const obstacles = [...outsideObstacles(withDns, ruleset), ...discardedByRule(withDns, facts, ruleset)]
     const exempted = flows.flatMap((flow) => unmasqueraded(flow, ruleset))
     if (!lacksRules || exempted.length === 0) return [...obstacles, ...exempted]
     return [...obstacles, note('masquerading is checked once the daemon can write its rules: see daemon')]
   })
+  return found.map(explainOutsideAddress)
+}
+
+/** A rule for a single pod or port is only a note, which is shown if packets are certain to be dropped. */
+function outsideObstacles(flows: readonly Flow[], ruleset: HostRuleset): Finding[] {
+  const isDropped = flows.some(({ packet }) => firewallVerdict(ruleset, packet).kind === 'dropped')
+  return firewallObstacles(flows, ruleset).map((found) =>
+    found.severity === 'note' && isDropped ? { ...found, isAlwaysShown: true } : atMostWarning(found),
+  )
+}
+
+/** A policy rule may single out any pod. */
+function discardedByRule(flows: readonly Flow[], facts: Facts, ruleset: HostRuleset): Finding[] {
+  const ofEachPod = flows.flatMap((flow) =>
+    podsWithin(facts, flow.network ?? 'all')
+      .filter(({ port }) => port.master === flow.packet.inputDevice)
+      .map(({ address }) => ({ ...flow, packet: { ...flow.packet, source: address.local } })),
+  )
+  const readsMark = facts.rules.some(({ fwmark }) => fwmark !== undefined)
+  return onePerCause([...ofEachPod, ...flows], ({ packet }) => {
+    const rule = discardingRule({ packet: { ...packet, destination: packet.destination! } }, facts.rules)
+    if (rule === undefined || (readsMark && routingMark(ruleset, packet) !== 0)) return null
+    const name = describePolicyRule(rule)
+    const listing = shellCommand('ip', packet.family === 'ipv6' ? '-6' : '-4', 'rule', 'show')
+    const message = `${describePacket(packet)} is discarded by rule "${name}"`
+    return [`${packet.family} ${name}`, warning(message, `unless that is intended, delete that rule; see: ${listing}`)]
+  })
+}
+
+function explainOutsideAddress(finding: Finding): Finding {
+  if (finding.severity === 'unseen' || finding.remedy === null) return finding
+  return { ...finding, message: `${finding.message}; the destination stands for the internet, and nothing was sent` }
 }
 
 function unmasqueraded({ packet }: Flow, ruleset: HostRuleset): Finding[] {
@@ -158,6 +196,8 @@ export function routeLookup(facts: Facts): Finding[] {
   if (flows.length === 0) return []
   const [lostRoute] = flows.flatMap((flow) => missingLocalRoute(flow, facts))
   if (lostRoute !== undefined) return [lostRoute]
+  const [duplicate] = flows.flatMap((flow) => heldPodAddress(flow, facts))
+  if (duplicate !== undefined) return [duplicate]
   const found = routeObstacles(flows, answersBy('publicIp', facts))
   const rest = view.peers.length - MOST_JUDGED_PEERS
   if (rest > 0 && facts.peerMatrix === null)
@@ -176,6 +216,13 @@ function missingLocalRoute({ packet: { direction, destination = '' }, routing }:
   const fault =
     missingRuleFault(facts.rules, destination, 'local') ?? missingLocalRouteFault(destination, holder.ifname)
   return [error(fault.cause, fault.remedy)]
+}
+
+/** Returns an error if the kernel keeps the packets for the pod of a peer, because this host has its address. */
+function heldPodAddress({ kind, packet: { direction, destination = '' }, routing }: Flow, facts: Facts): Finding[] {
+  const isKept = kind === 'pods' && direction === 'output' && routing?.entry?.type === 'local'
+  const holder = isKept ? linkWithAddress(facts, destination) : undefined
+  return holder === undefined ? [] : [faultFinding(peerPodAddressFault(destination, holder))]
 }
 
 /** Without a running daemon no packet is lost yet, and its rules may still be missing. */

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { parseIpAddress } from '../../../../dataplane/index.ts'
+import { blockingQdiscFault } from '../../../../src/host/faults/devices.ts'
 import type { PodPort } from '../../../../src/host/pod-ports.ts'
 import { planConnections, podsByBridge, type TestedNode } from '../../../../src/tools/connections/plan.ts'
 import type { ProbeResults } from '../../../../src/tools/connections/probe.ts'
@@ -14,7 +15,7 @@ import {
   untranslatedVerdict,
 } from '../../../../src/tools/connections/verdict.ts'
 import type { UsualPath } from '../../../../src/tools/doctor/connection.ts'
-import { address, healthy, link } from '../../../support/commands/doctor-facts.ts'
+import { address, healthy, link, peer, withPeers } from '../../../support/commands/doctor-facts.ts'
 import { savedRules } from '../../../support/firewall/described-host.ts'
 
 const SERVICES = [
@@ -127,5 +128,32 @@ describe('a published port', () => {
   test('stays closed where the operator has restricted it', () => {
     const node = nodeWith(':DOCKER-USER -', '-A FORWARD -j DOCKER-USER', '-A DOCKER-USER -i eth0 -j DROP', ...NAT)
     expect(checkPublishedPorts(node)).toMatchObject([{ result: 'denied' }])
+  })
+})
+
+test('two leases of one address are told apart by their subnets', () => {
+  const node = healthy(withPeers(peer(2), peer(3, { publicIp: '192.0.2.2' })))
+  const names = planConnections(node, [], []).map(([first]) => first?.to)
+  expect(names.sort()).toEqual(['192.0.2.2 (10.244.2.0/24)', '192.0.2.2 (10.244.3.0/24)'])
+})
+
+test('without a cause on the host, the next step looks into the pod', () => {
+  expect(verdict('gateway', {}).fault?.remedy).toMatch(/nonexistent\/2 ip neighbour .*tcpdump -eni veth2$/)
+})
+
+test('a qdisc without room is an error, and its remedy deletes it', () => {
+  const withLimit = (limit: number) => ({
+    ...nodeWith(),
+    qdiscs: [{ kind: 'pfifo', dev: 'flannel.1', root: true, options: { limit } }],
+  })
+  expect(blockingQdiscFault(withLimit(1), 'flannel.1')).toBeNull()
+  const node = withLimit(0)
+  const { cause: text, ...rest } = blockingQdiscFault(node, 'flannel.1')!
+  const obstacle = { where: 'this node', step: 'device', result: 'unknown', text, ...rest } as const
+  const tried = { ...planned(node, 'peer'), source: '10.244.1.2', tcp: null }
+  const { fault } = failureVerdict(node, tried, { obstacle, counters: new Map(), hasPodFilter: false })
+  expect(fault).toMatchObject({
+    severity: 'error',
+    remedy: expect.stringMatching(/^tc qdisc delete dev flannel.1 root/),
   })
 })

@@ -2,10 +2,12 @@
 import { describe, expect, test } from 'vitest'
 import type { RouteInfo } from '../../../../src/host/ip.ts'
 import { diagnoseWhy } from '../../../../src/tools/why/diagnosis.ts'
+import { PacketPath } from '../../../../src/tools/why/path.ts'
 import { askStack, packetOf } from '../../../../src/tools/why/question.ts'
+import { checkReceiver } from '../../../../src/tools/why/receiver.ts'
 import type { Stack } from '../../../../src/tools/why/stack.ts'
 import { causeOfFailure } from '../../../../src/tools/why/verdict.ts'
-import { findingsOf, healthy, withIpv6 } from '../../../support/commands/doctor-facts.ts'
+import { address as addressInfo, findingsOf, healthy, link, withIpv6 } from '../../../support/commands/doctor-facts.ts'
 import { savedRules } from '../../../support/firewall/described-host.ts'
 import { DAMAGES, NODE_PATHS, type NodePath, POD } from '../../../support/why/damages.ts'
 import { expectExplained, loadRecordedHosts, recordedStack } from '../../../support/why/recorded-host.ts'
@@ -109,4 +111,11 @@ describe('an address that no rule translates', () => {
     const stack = await withDefaultRoute(POD, { ruleset: savedRules('ipv4'), view: healthy().view })
     expect((await diagnose(stack, POD, '10.96.0.10')).sentence).toMatch(/^Not here/)
   })
+})
+
+test("a host that has the address of a peer's pod is not told to start a server", async () => {
+  const stack = await withDefaultRoute(POD, { links: [link('lo', { addr_info: [addressInfo('10.244.2.2/32')] })] })
+  const path = new PacketPath()
+  await checkReceiver(path, { stack, packet: packetOf(POD, '10.244.2.2', { tcp: 80 }) })
+  expect(path.decisions.at(-1)?.remedy).toContain('ip address delete 10.244.2.2/32 dev lo')
 })

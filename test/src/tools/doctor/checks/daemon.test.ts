@@ -258,3 +258,10 @@ test('a node that has gone back is told how to end that, and does not blame the 
   expect(findingsOf('daemon', facts)[0]?.remedy).toMatch(/^undo the change .*flannelette network undo/)
   expect(findingsOf('peers', facts)[0]?.remedy).toMatch(/^this node does not use the network config of the store/)
 })
+
+test('a host with a new disk and its peers are told how it gets its old subnet back', () => {
+  const leftOut = [{ subnet: '10.244.5.0/24', publicIp: '192.0.2.1', reason: 'own-address', detail: '' }]
+  const facts = withStatus({ setupRole: 'joined', leftOut, peers: [peer(2), peer(3, { publicIp: '192.0.2.2' })] })
+  expect(findingsOf('peers', facts)[0]?.remedy).toMatch(/here: flannelette join --same-host.*remove-node 10.244.5.0/)
+  expect(findingsOf('duplicate-identity', facts)[0]?.remedy).toMatch(/join --same-host there.*remove-node SUBNET/)
+})

@@ -1,15 +1,19 @@
 // What doctor says about the firewall and the routes that packets of the tunnel and of pods meet.
 import { expect, test } from 'vitest'
 import type { Flow } from '../../../../../src/host/flows.ts'
+import type { PolicyRule } from '../../../../../src/host/routes/policy-rules.ts'
 import type { RouteDecision } from '../../../../../src/host/routes/route-lookup.ts'
+import { diagnoseHost } from '../../../../../src/tools/doctor/diagnosis.ts'
 import { flowsAlong, judgedPaths } from '../../../../../src/tools/doctor/node-flows.ts'
 import { into } from '../../../../support/commands/described-network.ts'
 import {
+  address,
   bridge,
   findingsOf,
   healthy,
   iptables,
   largeProbe,
+  link,
   neverRun,
   readable,
   SUBNET_FILE,
@@ -152,7 +156,41 @@ testCheck('pods-outside', [
     /not masqueraded .*-o eth0 -j ACCEPT/,
   ],
   ['dropped', { ...IP_MASQ, ...iptables('-A FORWARD -o eth0 -j DROP') }, 'warning', 'is dropped'],
+  [
+    'UDP dropped',
+    { ...IP_MASQ, ...iptables('-A FORWARD -p udp -j DROP') },
+    'warning',
+    /port 53 is dropped.* stands for the internet/,
+  ],
 ])
+
+test('a rule against outside DNS alone is a note that is shown', () => {
+  const facts = healthy({ ...IP_MASQ, ...iptables('-A FORWARD -p udp -m udp --dport 53 -j DROP') })
+  expect(findingsOf('pods-outside', facts)[0]).toMatchObject({ severity: 'note', isAlwaysShown: true })
+})
+
+test.each([
+  ['the pod network', { dst: '10.244.0.0', dstlen: 16 }, 'warning'],
+  ['all destinations', {}, 'ok'],
+])('a policy rule prohibits one pod, behind an exception for %s', (_, selector, severity) => {
+  const rules: PolicyRule[] = [
+    { family: 'ipv4', priority: 0, src: 'all', table: 'local' },
+    { family: 'ipv4', priority: 49, src: 'all', table: 'main', ...selector },
+    { family: 'ipv4', priority: 50, src: '10.244.1.7', action: 'prohibit' },
+  ]
+  const port = link('veth7', { master: 'cni0' })
+  const pod = { port, podLink: link('eth0'), netns: undefined, addresses: [address('10.244.1.7/24')], name: undefined }
+  const facts = healthy({ ...IP_MASQ, ...nat('-j MASQUERADE'), rules, podPorts: [pod] })
+  expect(findingsOf('pods-outside', facts)).toMatchObject([{ severity }])
+})
+
+test('the first sentence does not call a redirection a drop', () => {
+  const facts = healthy(
+    iptables('*nat', ':PREROUTING ACCEPT', '-A PREROUTING -i cni0 -p tcp -j REDIRECT --to-ports 15001'),
+  )
+  const lead = { ...findingsOf('forward-policy', facts)[0]!, check: 'forward-policy', group: 'host', docs: '' } as const
+  expect(diagnoseHost([lead], [], 1).sentence).toContain('on this host redirects packets of pods')
+})
 
 test('no exempting rule is suspected while the daemon cannot write its masquerade rules', () => {
   const condition = { code: 'masquerade-missing', severity: 'degraded', about: 'host', subject: 'iptables' } as const
@@ -263,4 +301,13 @@ test.each([
   expect(findingsOf('pods-dns', { ...healthy(), links: [], configuredBridges, hostFlows })).toMatchObject([
     { severity: 'error', remedy: `${command}; ${command.replace('udp', 'tcp')}` },
   ])
+})
+
+test.each([
+  ['10.244.2.2/32', 'ip address delete 10.244.2.2/32 dev dummy0'],
+  ['10.244.2.2/24', 'ip address show to 10.244.2.2'],
+])("this host has %s, the address of a peer's pod", (held, remedy) => {
+  const kept = routing('pods', { hops: [into('lo')], entry: { type: 'local', dst: '10.244.2.2' } })
+  const links = [...healthy().links, link('dummy0', { addr_info: [address(held)] })]
+  expect(findingsOf('route-lookup', healthy({ ...kept, links }))[0]?.remedy).toContain(remedy)
 })

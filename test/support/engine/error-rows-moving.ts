@@ -10,6 +10,7 @@ import { Counters } from '../../../dataplane/engine/accounting/counters.ts'
 import { countSent } from '../../../dataplane/engine/accounting/sent-counts.ts'
 import { TunGsoSupport } from '../../../dataplane/engine/offload/tun-gso-support.ts'
 import { TunWriter } from '../../../dataplane/engine/offload/tun-writer.ts'
+import { sourceAddress } from '../../../dataplane/io/linux/connection-probe.ts'
 import { PathProbe } from '../../../dataplane/io/linux/path-probe.ts'
 import { Tun } from '../../../dataplane/io/linux/tun.ts'
 import { openPathSockets } from '../../../dataplane/io/linux/udp-open.ts'
@@ -222,6 +223,12 @@ const LOOPBACK = 0x7f000001
 const ask = () => new PathProbe(GRANTED_FD, null).payloadTo(PEER, 8472)
 
 export const PATH_ROWS: readonly ErrorRow[] = [
+  ...rowsOf('setns', 'a probe from a pod', { EPERM }, 'it opens no socket in the wrong namespace', (errno) => {
+    scripted.otherwise((name) => (name === 'setns' ? -errno : 0))
+    const target = { netns: '/proc/self/ns/net', address: 1, port: 9, ttl: undefined }
+    expect(() => sourceAddress(target)).toThrow('setns failed with EPERM')
+    expect(scripted.made).toEqual(['setns'])
+  }),
   ...rowsOf('connect', 'the MTU of a path', { ENETUNREACH, EACCES, EPERM, EINVAL }, 'is returned', (errno) => {
     scripted.give('connect', -errno)
     expect(ask()).toBe(-errno)

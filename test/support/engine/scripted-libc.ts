@@ -92,6 +92,7 @@ export const libcModule = {
   write: given('write'),
   setThreadName: given('setThreadName'),
   schedSetscheduler: given('schedSetscheduler'),
+  setns: given('setns'),
   schedYield: given('schedYield'),
   clockGettime: given('clockGettime'),
   datagramPair: () => scripted.call('datagramPair') || [GRANTED_FD, GRANTED_FD],

@@ -2,6 +2,7 @@
 import { existsSync, rmSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { silentLog } from '../../../../../src/base/log.ts'
+import { StoreContact } from '../../../../../src/daemon/node/store-contact.ts'
 import { type HistoryPoint, StoreHistory } from '../../../../../src/daemon/store/etcd/store-history.ts'
 import { SEEN_LEASES_FILE } from '../../../../../src/model/state/file-names.ts'
 import { temporaryDirectory } from '../../../../support/host/temporary-directory.ts'
@@ -18,7 +19,8 @@ test.each<[string, boolean, Partial<HistoryPoint>]>([
   const start = (point: HistoryPoint): boolean => {
     const history = new StoreHistory(directory, silentLog)
     history.observe(point, false)
-    return history.hasGoneBack
+    const contact = new StoreContact({ name: 'etcd', hasGoneBack: history.hasGoneBack }, silentLog)
+    return contact.conditions(true).some(({ code }) => code === 'store-went-back')
   }
   start({ clusterId: '1', revision: 10, created: [3, 5, 7] })
   expect(start(AFTER_REMOVAL)).toBe(false)

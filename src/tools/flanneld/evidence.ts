@@ -6,9 +6,9 @@ import type { NetworkConfig } from '../../config/network-config.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { globalAddresses } from '../../host/links.ts'
 import { type HostSnapshot, readHost } from '../../host/snapshot.ts'
+import { type PodCrash, readPodCrash } from '../../model/instances/pod-log.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import type { UnreadableEntry } from '../../model/lease/lease-store.ts'
-import { type PodCrash, readPodCrash } from '../doctor/pod-log.ts'
 import type { FlanneldSettings } from './settings.ts'
 
 export interface StoreContent {

@@ -25,7 +25,7 @@ import { type Check, type Facts, tunnelPort } from '../facts.ts'
 import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
 import { hasEngine, knownBackend } from '../known-backend.ts'
 import type { PeerView } from '../node-view.ts'
-import { crashFinding } from '../pod-log.ts'
+import { crashFinding } from '../pod-crash.ts'
 import { silentTunnel } from './peers.ts'
 
 export const DAEMON_CHECKS: readonly Check[] = [

@@ -24,6 +24,8 @@ mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" root
 # The root has a copy of this machine's file, whose name server no test may ask.
 rm -f root/etc/resolv.conf
 echo nameserver 127.0.0.1 >root/etc/resolv.conf
+# Debian's daily jobs would write files into a test that runs at their hour.
+rm -rf root/etc/systemd/system/timers.target.wants
 mount -t cgroup2 cgroup2 cgroup
 [ ! -e root/usr/bin/podman ] || storage=--bind=$2/containers:/var/lib/containers
 while read -r namespace; do
@@ -31,7 +33,9 @@ while read -r namespace; do
   (
     echo 0 >"$group/cgroup.procs"
     export SYSTEMD_NSPAWN_API_VFS_WRITABLE=network
-    exec unshare --cgroup --pid --fork --mount-proc sh -c 'mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"' sh \\
+    exec unshare --cgroup --pid --fork --mount-proc sh -c '# Debian's daily jobs would write files into a test that runs at their hour.
+rm -rf root/etc/systemd/system/timers.target.wants
+mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"' sh \\
       systemd-nspawn --quiet --boot --register=no --keep-unit --link-journal=no --directory=root --machine="$namespace" \\
       --resolv-conf=off --capability=CAP_NET_ADMIN --network-namespace-path="/run/netns/$namespace" \\
       --bind="$3:/mnt" $storage $5 -- --unit="$4"

@@ -5,7 +5,7 @@ import { attempt, run } from '../../../src/host/command.ts'
 import type { ConnectionRow } from '../../../src/tools/doctor/connection.ts'
 import type { ReportedFinding } from '../../../src/tools/doctor/finding.ts'
 import { flannelValue, PREFIX, plainPeerOf, startOnEtcd, Underlay } from '../etcd/etcd-network.ts'
-import type { EtcdServer } from '../etcd/etcd-server.ts'
+import { type EtcdServer, freePort } from '../etcd/etcd-server.ts'
 import { FlanneldHost } from '../flanneld/flanneld-host.ts'
 import { ownNamespace } from '../host/own-namespace.ts'
 import { flannelette, type RunningDaemon } from '../lab/daemon-under-test.ts'
@@ -86,7 +86,8 @@ export class ClusterNode {
 
   async #start(): Promise<void> {
     const { own, peer } = this
-    const etcd = await this.underlay.etcd()
+    // Nodes have the same address, and a machine refuses a second daemon with it in a store of the same URL.
+    const etcd = await this.underlay.etcd(await freePort())
     this.#etcd = etcd
     makePlainVtep(vtepOf(peer, 2))
     peer.writeSubnetFile(2)

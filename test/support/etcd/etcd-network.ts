@@ -52,8 +52,8 @@ export class Underlay {
   }
 
   /** One member at 192.0.2.101, with the network config. */
-  async etcd(): Promise<EtcdServer> {
-    const server = await EtcdServer.launch({ ...this.place(101), clientPort: CLIENT_PORT, peerPort: 2380 })
+  async etcd(clientPort = CLIENT_PORT): Promise<EtcdServer> {
+    const server = await EtcdServer.launch({ ...this.place(101), clientPort, peerPort: 2380 })
     onTestFinished(() => server.stop())
     await server.ready()
     server.ctl('put', `${PREFIX}/config`, CONFIG)

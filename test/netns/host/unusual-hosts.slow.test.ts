@@ -128,7 +128,7 @@ test('the preflight tries the dataplane that a start would use', async () => {
     const { errors } = findingsIn(JSON.parse(stdout))
     return errors.filter(({ check }) => check === 'start' || check === 'tun-device').map(({ message }) => message)
   }
-  expect(await errorsOf(withoutBridge, 'kernel')).toEqual([expect.stringContaining('the program bridge is missing')])
+  expect(await errorsOf(withoutBridge, 'kernel')).toEqual([expect.stringContaining('the program `bridge` is missing')])
   expect(await errorsOf(withoutTun, 'auto')).toEqual([])
   expect(await errorsOf(withoutTun, 'userspace')).toEqual([expect.stringContaining('/dev/net/tun cannot be opened')])
 })

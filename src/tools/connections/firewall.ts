@@ -102,15 +102,22 @@ export function findStop(node: TestedNode, ends: ConnectionEnds): FirewallStop |
 /** `TABLE CHAIN RULE` of a rule that turns off connection tracking, or ends a chain for NAT early. */
 const NAT_BYPASS = /notrack|^nat .*-j ACCEPT$/i
 
-/** Returns the verdict for a rule that keeps a packet from the translation that it needs; `null` if there is none. */
-export function bypassVerdict({ ruleset }: TestedNode, packets: readonly DescribedPacket[]): ConnectionVerdict | null {
+/** Returns the verdict for a rule that keeps, or may keep, a packet from the translation that it needs; else `null`. */
+export function bypassVerdict(
+  { ruleset }: TestedNode,
+  packets: readonly DescribedPacket[],
+  certainty: 'certain' | 'possible' = 'certain',
+): ConnectionVerdict | null {
   const rule = reachableRules(ruleset).find((candidate) => {
     const { table, chain, text } = candidate.name
     if (/INPUT|OUTPUT|POST/i.test(chain) || !NAT_BYPASS.test(`${table} ${chain} ${text}`)) return false
-    return packets.some((packet) => ruleMatches(candidate, packet))
+    return packets.some((packet) => ruleMatches(candidate, packet) ?? certainty === 'possible')
   })?.name
   if (rule === undefined) return null
   const fault = { severity: 'warning', isCauseKnown: true, remedy: ruleAdvice(rule) } as const
+  if (certainty === 'possible') {
+    return { result: 'unknown', reason: `${describeRule(rule)} may exempt its packets from NAT`, fault }
+  }
   return { result: 'fails', reason: `${describeRule(rule)} exempts its packets from NAT`, fault }
 }
 

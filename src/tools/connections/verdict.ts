@@ -71,7 +71,8 @@ export function untranslatedVerdict(node: TestedNode, planned: PlannedConnection
   const isOfPolicy = stop !== undefined && policyVerdict(stop) !== null
   if (stop !== undefined && !isOfPolicy) {
     if (stop.kind !== 'unknown') return stoppedVerdict(node, planned, ends, stop)
-    return { result: 'not-checked', reason: describeStop(stop, 'tcp') }
+    const doubt = bypassVerdict(node, [firstPacket(node, ends)], 'possible')
+    return doubt ?? { result: 'not-checked', reason: describeStop(stop, 'tcp') }
   }
   const bypass = bypassVerdict(node, [firstPacket(node, ends)])
   if (bypass !== null) return bypass

@@ -9,7 +9,7 @@ export interface ConnectionVerdict {
   readonly result: 'works' | 'fails' | 'denied' | 'unknown' | 'not-checked'
   /** The cause or the explanation, as a clause; `null` if the result says it all. */
   readonly reason: string | null
-  /** Present if the path fails. */
+  /** Present if the path fails, or if a rule that may break it forbids a probe. */
   readonly fault?: ConnectionFault
 }
 

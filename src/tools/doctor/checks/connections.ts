@@ -19,7 +19,7 @@ const SYMPTOMS: readonly string[] = ['daemon', 'packet-loss', 'source-filter', '
 
 export function connectionFindings(facts: Facts): Finding[] {
   const connections = facts.connections ?? []
-  const failed = connections.filter(({ result }) => result === 'fails')
+  const failed = connections.filter(({ fault }) => fault !== undefined)
   if (failed.length === 0) {
     const [duplicate] = connections.flatMap((connection) => duplicateAddress(connection, facts))
     if (duplicate !== undefined) return [duplicate]
@@ -41,9 +41,9 @@ function duplicateAddress({ path, destination }: ConnectionRow, facts: Facts): F
 }
 
 function findingFor(connection: ConnectionRow, facts: Facts): Finding {
-  const { path, from, to, reason } = connection
+  const { path, from, to, reason, result } = connection
   const { severity, isCauseKnown, remedy, place, device } = connection.fault!
-  const message = `${from} cannot reach ${to}: ${reason}`
+  const message = `${from} ${result === 'fails' ? 'cannot' : 'may not'} reach ${to}: ${reason}`
   if (!isCauseKnown && isToSilentPeer(connection, facts)) return note(message, remedy)
   // The remedy for packets between pods opens no translated connection.
   const isTranslated = path === 'published' || path === 'api'

@@ -82,6 +82,15 @@ describe('the plan', () => {
   })
 })
 
+test('a rule that may keep a Service from its translation is a warning', () => {
+  const node = nodeWith('*raw', ':PREROUTING ACCEPT', '-A PREROUTING -m ttl --ttl-gt 10 -j NOTRACK', ...NAT)
+  expect(untranslatedVerdict(node, planned(node, 'api'))).toMatchObject({
+    result: 'unknown',
+    reason: expect.stringContaining('NOTRACK'),
+    fault: { severity: 'warning' },
+  })
+})
+
 const policy = (rule: string) => [':KUBE-POD-FW-A -', '-A FORWARD -j KUBE-POD-FW-A', `-A KUBE-POD-FW-A ${rule}`]
 
 test.each<[string, string, UsualPath, Partial<ProbeResults>, string[]]>([

@@ -111,7 +111,7 @@ test('a takeover keeps the length of the queue, until that overflows', async () 
   const successor = await replace(near.daemon, startDaemon(near.host, ['--take-over']))
   expect(await queueLength()).toBe(173)
   await whileStopped(successor, () => new NumberedFlows(near, far).send(200))
-  // Any change of the routes makes the daemon check its device.
-  ip('-n', near.namespace, 'route', 'add', 'blackhole', '203.0.113.0/24')
+  // A new route into its device makes the daemon check that device.
+  ip('-n', near.namespace, 'route', 'add', '203.0.113.0/24', 'dev', 'flannel.1')
   await expect.poll(queueLength).toBe(chosen)
 })

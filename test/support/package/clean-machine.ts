@@ -17,6 +17,7 @@ const ENVIRONMENT = ['env', '-i', 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin
  * Arguments: root, empty directory, directory for /mnt, target of systemd, flags of systemd-nspawn.
  * Boots once for each name of a network namespace on standard input, with the same disk.
  * systemd gets a separate cgroup. Podman's overlays cannot lie on another one.
+ * The script stands in single quotes, so it must contain none.
  */
 const BOOT = `
 mount -t tmpfs tmpfs "$2" && cd "$2" && mkdir upper work root cgroup containers
@@ -24,7 +25,7 @@ mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" root
 # The root has a copy of this machine's file, whose name server no test may ask.
 rm -f root/etc/resolv.conf
 echo nameserver 127.0.0.1 >root/etc/resolv.conf
-# Debian's daily jobs would write files into a test that runs at their hour.
+# The daily jobs of Debian would write files into a test that runs at their hour.
 rm -rf root/etc/systemd/system/timers.target.wants
 mount -t cgroup2 cgroup2 cgroup
 [ ! -e root/usr/bin/podman ] || storage=--bind=$2/containers:/var/lib/containers

@@ -17,7 +17,6 @@ const ENVIRONMENT = ['env', '-i', 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin
  * Arguments: root, empty directory, directory for /mnt, target of systemd, flags of systemd-nspawn.
  * Boots once for each name of a network namespace on standard input, with the same disk.
  * systemd gets a separate cgroup. Podman's overlays cannot lie on another one.
- * The script stands in single quotes, so it must contain none.
  */
 const BOOT = `
 mount -t tmpfs tmpfs "$2" && cd "$2" && mkdir upper work root cgroup containers
@@ -34,9 +33,7 @@ while read -r namespace; do
   (
     echo 0 >"$group/cgroup.procs"
     export SYSTEMD_NSPAWN_API_VFS_WRITABLE=network
-    exec unshare --cgroup --pid --fork --mount-proc sh -c '# Debian's daily jobs would write files into a test that runs at their hour.
-rm -rf root/etc/systemd/system/timers.target.wants
-mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"' sh \\
+    exec unshare --cgroup --pid --fork --mount-proc sh -c 'mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"' sh \\
       systemd-nspawn --quiet --boot --register=no --keep-unit --link-journal=no --directory=root --machine="$namespace" \\
       --resolv-conf=off --capability=CAP_NET_ADMIN --network-namespace-path="/run/netns/$namespace" \\
       --bind="$3:/mnt" $storage $5 -- --unit="$4"

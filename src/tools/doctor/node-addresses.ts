@@ -1,6 +1,7 @@
 // Compares the addresses that nodes publish for the tunnel with those of their Kubernetes Nodes. A difference is no fault,
 // because a cluster may have a separate network for the overlay. It only explains why a tunnel is silent.
 import { familyOf } from '../../base/ip-family.ts'
+import { PRIVATE_RANGES } from '../../base/private-ranges.ts'
 import { nameOperand, shellCommand } from '../../base/shell-command.ts'
 import { echo } from '../../host/echo.ts'
 import { globalAddresses, linkWithAddress } from '../../host/links.ts'
@@ -19,7 +20,6 @@ export interface AddressFacts extends Pick<HostSnapshot, 'links'> {
   readonly answering: readonly string[]
 }
 
-const PRIVATE_NETWORKS = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10', 'fc00::/7']
 const MAX_PINGED_PEERS = 4
 
 /** Resolves with the addresses that answer, of those silent peers whose Node has another address than the published one. */
@@ -91,7 +91,7 @@ function publishesNodeAddress(node: NodeLease): boolean {
 }
 
 function isPrivate(address: string): boolean {
-  return PRIVATE_NETWORKS.some((network) => covers(network, address))
+  return PRIVATE_RANGES.some((network) => covers(network, address))
 }
 
 function isOnLink({ links }: Pick<HostSnapshot, 'links'>, address: string): boolean {

@@ -1,6 +1,7 @@
 // A packet that no rule translates, although its destination may be a Service. It follows the default route, and is lost.
 // A node does not know the range of Services, so the address and the rules have to show it.
 import { formatAddress, prefixAround } from '../../../dataplane/index.ts'
+import { PRIVATE_RANGES } from '../../base/private-ranges.ts'
 import { withPort } from '../../base/text.ts'
 import { offsetAddress } from '../../config/subnet-addresses.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
@@ -23,8 +24,6 @@ export const SERVICE_STEP = 'service'
 
 /** The defaults of kubeadm, k3s and Kubespray. */
 const USUAL_RANGES = ['10.96.0.0/12', '10.43.0.0/16', '10.233.0.0/18']
-/** RFC 1918, RFC 6598, RFC 4193. */
-const PRIVATE_RANGES = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10', 'fc00::/7']
 const USUAL_LENGTHS = { ipv4: [24, 20, 16], ipv6: [112, 108] } as const
 /** Documentation addresses (RFC 5737, RFC 3849), which stand for any other destination. */
 const ANY_ADDRESS = { ipv4: '203.0.113.255', ipv6: '2001:db8:ffff::ffff' } as const

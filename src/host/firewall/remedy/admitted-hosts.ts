@@ -1,11 +1,12 @@
 // The hosts for which a remedy opens a port of the tunnel or the store. The rule should still be right when a peer joins or
 // gets another address, but a tunnel without authentication must stay closed to the internet.
 import { containsAddress, formatPrefix, parseIpAddress, parseIpPrefix } from '../../../../dataplane/index.ts'
+import { PRIVATE_RANGES } from '../../../base/private-ranges.ts'
 import type { NeededPacket } from '../../packet.ts'
 
 /** Ranges that the internet does not route (RFC 6890). On a link with other addresses, a provider may have other customers. */
 const UNROUTED_PREFIXES = [
-  ...['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10', 'fc00::/7'],
+  ...PRIVATE_RANGES,
   ...['192.0.2.0/24', '198.51.100.0/24', '203.0.113.0/24', '2001:db8::/32'],
 ].map((text) => parseIpPrefix(text)!)
 

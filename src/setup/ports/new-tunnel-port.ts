@@ -26,7 +26,9 @@ export async function checkNewTunnelPort(
     const remedies = closed.map(({ remedy }) => remedy).join('; ')
     throw setupError(closed[0].cause, `first open the firewall of each host; on this one: ${remedies}`)
   }
-  const sent = flows.map(({ packet }) => packet).filter((one) => one.direction === 'output' && one.protocol === 'udp')
+  const sent = flows
+    .map(({ packet }) => packet)
+    .filter((packet) => packet.direction === 'output' && packet.protocol === 'udp')
   const byHost = new Map(sent.map((packet) => [packet.destination!, packet]))
   // No program listens yet, so a host reports the port as unreachable unless a firewall drops or prohibits the probe.
   const probes = [...byHost].map(async ([host, { source, destinationPort }]) => {

@@ -31,7 +31,7 @@ import { PODS_LIFETIME_MS, type PodTables, podsIn, readPodTables } from './node-
 import { WebServer } from './web-server.ts'
 
 /** Most peers in a snapshot, which is sent each second. */
-const MOST_PEERS = 250
+const MAX_PEERS = 250
 
 /**
  * The token lasts as long as the listener. While no daemon holds the port, another user may bind it and receive the token
@@ -90,14 +90,14 @@ export function nameOnPage(status: DaemonStatus): string {
 }
 
 export function nodeSnapshot(status: DaemonStatus, podTables: PodTables): ClusterSnapshot {
-  const peers = status.peers.slice(0, MOST_PEERS)
+  const peers = status.peers.slice(0, MAX_PEERS)
   const name = namesIn(status)
   const own = hostOfStatus(nameOnPage(status), status)
   const pods = podsIn(own.subnets, podTables).map((pod) => ({
     name: pod.name,
     addresses: pod.devices.flatMap(addressesOf),
   }))
-  const notes = status.peers.length > MOST_PEERS ? [`the page lists ${MOST_PEERS} of ${status.peers.length} peers`] : []
+  const notes = status.peers.length > MAX_PEERS ? [`the page lists ${MAX_PEERS} of ${status.peers.length} peers`] : []
   return {
     kind: 'node',
     name: hostname(),
@@ -125,7 +125,7 @@ export async function readNodeNetwork(
   const peers = status.peers
     .map((peer) => identityOf(name(peer), peer))
     .filter(
-      ({ subnets }, index) => index < MOST_PEERS || subnets.some((own) => about.some((one) => isInSubnet(own, one))),
+      ({ subnets }, index) => index < MAX_PEERS || subnets.some((own) => about.some((one) => isInSubnet(own, one))),
     )
   const sources = { status, apiSocket, where: {}, underlayInterface: status.node?.underlayInterface ?? '', ports: [] }
   const own = await readNetworkHost(identityOf(nameOnPage(status), status.lease), sources)
@@ -133,7 +133,7 @@ export async function readNodeNetwork(
     backend: backendOf(status).type,
     isWhole: false,
     hosts: [
-      { ...withFewerRows(own, about, MOST_PEERS), pods: podsIn(own.subnets, podTables) },
+      { ...withFewerRows(own, about, MAX_PEERS), pods: podsIn(own.subnets, podTables) },
       ...peers.map(unreadHost),
     ],
     router: null,

@@ -41,7 +41,7 @@ import { parseRecording } from './parse-recording.ts'
 /** Half of the traces that a daemon allows. */
 const MOST_TRACES = 4
 const MOST_FILTER_LENGTH = 256
-const MOST_WAITING_QUESTIONS = 64
+const MAX_WAITING_QUESTIONS = 64
 /** Both ends of a packet and of its tunnel. */
 const MAX_ADDRESSES = 4
 const QUESTION_PAUSE_MS = 50
@@ -210,7 +210,7 @@ export class WebServer {
 
   /** Questions run programs, so they are answered one at a time. */
   #ask(question: () => Promise<unknown>, response: ServerResponse): Refusal | null {
-    if (this.#waitingQuestions >= MOST_WAITING_QUESTIONS) return 'questions'
+    if (this.#waitingQuestions >= MAX_WAITING_QUESTIONS) return 'questions'
     this.#waitingQuestions += 1
     response.setTimeout(0)
     void this.#questions.run(async () => {
@@ -224,7 +224,7 @@ export class WebServer {
 
   /** doctor takes seconds, so the other questions do not wait for it. */
   #verdict(response: ServerResponse): Refusal | null {
-    if (this.#waitingVerdicts >= MOST_WAITING_QUESTIONS) return 'questions'
+    if (this.#waitingVerdicts >= MAX_WAITING_QUESTIONS) return 'questions'
     this.#waitingVerdicts += 1
     response.setTimeout(0)
     void respond(this.#askVerdict(), response).then(() => {

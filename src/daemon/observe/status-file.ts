@@ -2,11 +2,13 @@
 // a second after a change, less often where that takes long, and rewritten as status-writes.ts allows. On an idle node the
 // checks wait for a signal. Fields are added, never renamed; `version` is incremented by incompatible changes.
 
+import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { formatAddress, formatMac, formatPrefix } from '../../../dataplane/index.ts'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import type { ChangeSignal } from '../../base/change-signal.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
+import { ReadWatch } from '../../base/read-watch.ts'
 import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
 import type { LeaseReport } from '../../model/lease/lease-manager.ts'
@@ -25,7 +27,7 @@ import { type LocalNode, type LocalTunnel, localNetworks, networkFor } from '../
 import type { NodeReport, StoreReport } from '../node/node-report.ts'
 import type { HealthWatch } from './health.ts'
 import { peerStatuses } from './peer-status.ts'
-import { isAwaited, isInMemory, StatusWrites } from './status-writes.ts'
+import { isInMemory, StatusWrites } from './status-writes.ts'
 
 const PERIOD_MS = 1000
 /** Interval at which an idle node with an unwritten status looks for a reader of the file, milliseconds. */
@@ -147,6 +149,7 @@ export class StatusFile {
   #isSlow = false
   #signals: Watch | undefined
   readonly #writes = new StatusWrites()
+  readonly #reads: ReadWatch
   #last = ''
   #isUnwritten = false
   #readerPoll: Timer | undefined
@@ -157,6 +160,7 @@ export class StatusFile {
   /** Without `changes` the status is polled. */
   constructor(directory: string, clock: Clock, status: () => DaemonStatus, changes?: ChangeSignal) {
     this.#path = `${directory}/${STATUS_FILE}`
+    this.#reads = new ReadWatch(this.#path)
     this.#clock = clock
     this.#status = status
     this.#changes = changes
@@ -196,15 +200,23 @@ export class StatusFile {
     this.#readerPoll?.cancel()
     if (!this.isIdle || !this.#isUnwritten) return
     this.#readerPoll = this.#clock.after(READER_POLL_MS, () => {
-      if (isAwaited(this.#path)) this.write()
+      if (this.#isAwaited()) this.write()
       this.#awaitReader()
     })
   }
 
-  /** A lab shows the counters of the file, and so may a script that polls it. */
   #isDue(status: DaemonStatus): boolean {
-    if (status.launch?.by === 'lab' || isInMemory(dirname(this.#path)) || isAwaited(this.#path)) return true
-    return this.#writes.isDue(status, this.#clock.bootMs())
+    return !this.#limitsWrites(status) || this.#isAwaited() || this.#writes.isDue(status, this.#clock.bootMs())
+  }
+
+  /** A lab shows the counters of the file. */
+  #limitsWrites(status: DaemonStatus): boolean {
+    return status.launch?.by !== 'lab' && !isInMemory(dirname(this.#path))
+  }
+
+  /** A script that polls the file gets new counters after each read. */
+  #isAwaited(): boolean {
+    return this.#reads.wasRead() || !existsSync(this.#path)
   }
 
   /** Writes the file if anything but the time differs. */
@@ -227,6 +239,7 @@ export class StatusFile {
       if (!this.#isUnwritten || !isDue(status)) return
       // Serialized once: with ten thousand peers it is megabytes.
       const content = `{\n  "since": ${JSON.stringify(since)},${text.slice(1)}\n`
+      if (this.#limitsWrites(status)) this.#reads.reset()
       writeFileAtomically(this.#path, content, { mode: 0o644, durable: false })
       this.#isUnwritten = false
       this.#writes.record(status, content.length, this.#clock.bootMs())
@@ -240,13 +253,14 @@ export class StatusFile {
   release(): void {
     this.#signals?.stop()
     this.#readerPoll?.cancel()
+    this.#reads.close()
     this.#isSlow = false
     void this.#loop?.stop()
   }
 
   stop(): void {
-    this.release()
     this.write()
+    this.release()
   }
 }
 

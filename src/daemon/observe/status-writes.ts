@@ -1,7 +1,7 @@
 // When a changed status is worth a write to a disk. With its journal, each write costs a file system tens of kilobytes, and
 // traffic changes the status every second, which would wear an SD card out. The file cannot be a link into /run, because
 // released programs refuse a link, and because the last status must survive a reboot.
-import { statfsSync, statSync } from 'node:fs'
+import { statfsSync } from 'node:fs'
 import { orNull } from '../../base/or-null.ts'
 import type { DaemonStatus, PeerStatus } from '../../model/status/daemon-status.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
@@ -57,10 +57,4 @@ function eventsOfPeer({ traffic, sessions, state, expiresAt, revision, ...rest }
 
 export function isInMemory(directory: string): boolean {
   return MEMORY_TYPES.includes(orNull(() => statfsSync(directory).type) ?? 0)
-}
-
-/** Returns whether the file has been read or removed since it was written. A mount with `noatime` records no read. */
-export function isAwaited(path: string): boolean {
-  const stats = orNull(() => statSync(path))
-  return stats === null || stats.atimeMs > stats.mtimeMs
 }

@@ -58,9 +58,8 @@ test('counters reach the disk after a read of the file, also on an idle node, an
   expect(file.isIdle).toBe(true)
   expect(readPackets()).toBe(0)
 
-  // The kernel's clock may not have moved since the write.
-  const { mtime } = statSync(path)
-  utimesSync(path, new Date(mtime.getTime() + 1000), mtime)
+  // As with `noatime`, the read leaves no access time.
+  utimesSync(path, 0, statSync(path).mtime)
   await clock.advance(4000)
   expect(readPackets()).toBe(1)
 

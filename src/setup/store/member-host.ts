@@ -80,7 +80,7 @@ export function recordMemberHost(directory: string): void {
   writeMemberHost(directory, { machine: readMachineId(), address: local })
 }
 
-function readMemberHost(directory: string): MemberHost {
+export function readMemberHost(directory: string): MemberHost {
   const { version, machine, address } = orNull(() => parseJsonObject(readOwnFile(storePaths(directory).host))) ?? {}
   if (version === VERSION) {
     return {

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { readMachineId } from '../../../../src/host/machine-id.ts'
 import { storePaths, writePrivateFile } from '../../../../src/setup/store/layout.ts'
 import { memberConfig } from '../../../../src/setup/store/member-config.ts'
-import { detectClone } from '../../../../src/setup/store/member-host.ts'
+import { detectClone, readMemberHost } from '../../../../src/setup/store/member-host.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
 function memberOf(machine: string | null): string {
@@ -19,4 +19,11 @@ test('a member at a new address is a copy on another machine, unless the operato
   expect(await detectClone(memberOf(readMachineId()))).toBeNull()
   expect((await detectClone(memberOf('other')))?.message).toContain('a copy of that on 198.18.77.1')
   expect(await detectClone(memberOf('other'), { isConfirmed: true })).toBeNull()
+})
+
+test('a record with further fields is read', () => {
+  const directory = temporaryDirectory()
+  const host = { machine: 'one', address: '198.18.77.1' }
+  writePrivateFile(storePaths(directory).host, JSON.stringify({ version: 1, ...host, later: true }))
+  expect(readMemberHost(directory)).toEqual(host)
 })

@@ -25,7 +25,7 @@ import { podWith } from './pods.ts'
 import type { Departure, Position } from './position.ts'
 import { checkDetour, checkPeerPath, checkPodRoute, routingFault, takesWholeNetwork } from './routing.ts'
 import { deviceIn, routeRow } from './rows.ts'
-import { checkUntranslated } from './services.ts'
+import { checkOtherPorts, checkUntranslated } from './services.ts'
 import type { Stack } from './stack.ts'
 
 /** Returns a position for a packet that the stack accepts for itself, `null` if the path has ended. */
@@ -51,7 +51,10 @@ export async function passKernel(path: PacketPath, arrival: Position): Promise<D
   if (!isLocal) checkPodRoute(path, stack, packet.destination, routing)
   const keepsDestination =
     packet.state === 'new' && !packet.isOuter && path.translations.length === 0 && nat.original === undefined
-  if (!isLocal && keepsDestination && verdict.kind !== 'dropped') checkUntranslated(path, stack, routed, routing)
+  if (!isLocal && keepsDestination) {
+    if (verdict.kind === 'dropped') checkOtherPorts(path, stack, routed)
+    else checkUntranslated(path, stack, routed, routing)
+  }
   if (!isLocal) await checkPeerPath(path, stack, packet.destination)
   checkFlanneld(path, stack, packet.destination, ['device', 'route'])
   const hop = checkRoute(path, stack, routing)

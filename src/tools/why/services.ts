@@ -34,7 +34,7 @@ const MAX_TRIED_RULES = 32
 export function checkUntranslated(path: PacketPath, stack: Stack, packet: Request, route: RouteDecision): void {
   const { destination } = packet
   const { ruleset, view } = stack
-  if (isInPodNetwork(stack, destination) || view?.peers.some((node) => hasPublicAddress(node, destination))) return
+  if (isPodOrNode(stack, destination)) return
   const record = path.at(stack.name, SERVICE_STEP, 'unroutable')
   const isUnroutable = route.route === null && route.rule === null
   const early = { ...ruleset, chains: chainsBeforeRouting(ruleset, packet) }
@@ -60,6 +60,16 @@ export function checkUntranslated(path: PacketPath, stack: Stack, packet: Reques
   const fault = missingRulesFault(packet, hasProxy)
   if (isLikely) record.fault(isUnroutable ? 'drop' : 'warn', fault)
   else if (isUsual) record.fault(isUnroutable ? 'drop' : 'suspect', fault)
+}
+
+/** For such a packet that the firewall drops. In nftables mode, kube-proxy refuses the ports that a Service does not have. */
+export function checkOtherPorts(path: PacketPath, stack: Stack, packet: Request): void {
+  if (isPodOrNode(stack, packet.destination)) return
+  path.at(stack.name, 'nat').fault('warn', otherPortsFault(stack.ruleset, packet))
+}
+
+function isPodOrNode(stack: Stack, address: string): boolean {
+  return isInPodNetwork(stack, address) || (stack.view?.peers ?? []).some((node) => hasPublicAddress(node, address))
 }
 
 function missingRulesFault({ destination, destinationPort }: Request, hasProxy: boolean): HostFault {

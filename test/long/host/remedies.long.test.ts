@@ -14,7 +14,7 @@ const shell = (line: string, member = 'host1') => outputOn(lab(), member, 'sh', 
 
 /** Returns the command at the end of a remedy, without an explanation in brackets. */
 function commandIn(remedy: string): string {
-  const command = /\b(ip (link|route)|sysctl -w|ethtool -K|iptables -t) [^("\n]*/.exec(remedy)?.[0]
+  const command = /\b(ip (address|link|route)|sysctl -w|ethtool -K|iptables -t) [^("\n]*/.exec(remedy)?.[0]
   expect(command, remedy).toBeDefined()
   return command!
 }

@@ -53,6 +53,9 @@ export const FLAG_URG = 0x20
 export const FLAG_ECE = 0x40
 export const FLAG_CWR = 0x80
 
+/** The destination port by which the engine knows the connection attempts of `flannelette ping` and `doctor`. */
+export const PROBE_PORT = 9
+
 const SOURCE_PORT = offsetOf(FIELDS, 'sourcePort')
 const DESTINATION_PORT = offsetOf(FIELDS, 'destinationPort')
 const SEQUENCE = offsetOf(FIELDS, 'sequence')

@@ -2,6 +2,7 @@
 // connection has its own source port. The host refuses each with a reset, whose rate Linux does not limit.
 import { connect } from 'node:net'
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
+import { tcp } from '../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../base/ip-family.ts'
 import { readKernelCounters } from './kernel-counters.ts'
 
@@ -12,7 +13,7 @@ export interface TcpProbeOptions {
 }
 
 /** The discard service (RFC 863), which is closed on nearly all hosts. No data is sent. */
-export const DISCARD_PORT = 9
+export const DISCARD_PORT = tcp.PROBE_PORT
 /** The kernel repeats a SYN after one second, which would hide its loss. */
 const WAIT_MS = 900
 /** Keeps the probes in order although they take different queues. */

@@ -59,6 +59,7 @@ export class FlowPorts {
     const pauseMs = nowMs - this.#lastPacketMs[flow]!
     const isTcp = packet.protocol === ipv4.PROTOCOL_TCP
     const isRequest = this.#isRequest(packet)
+    if (isRequest && isTcp && this.#isToProbePort(packet)) return this.#chooseForProbe(hash)
     if (isRequest) ports.checkSilence(this.#activity.responsesOf(peer))
     const mustMove = ports.isBlocked(previous)
     const wasBulk = nowMs < this.#bulkUntilMs[flow]! && !mustMove
@@ -87,6 +88,17 @@ export class FlowPorts {
     this.hasMoved = port !== previous && pauseMs < BULK_MS
     this.isSettled = isTcp || isBulk
     return port
+  }
+
+  /** Probes sample all ports, also those that only bulk uses or that seem blocked. A lost probe moves no other flow. */
+  #chooseForProbe(hash: number): number {
+    this.hasMoved = false
+    this.isSettled = false
+    return choiceOf(hash, this.#count)
+  }
+
+  #isToProbePort(packet: InnerPacket): boolean {
+    return tcp.getDestinationPort(this.#view, packet.at + packet.ipBytes) === tcp.PROBE_PORT
   }
 
   #portsTo(peer: number): PeerPorts {

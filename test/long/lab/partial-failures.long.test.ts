@@ -10,6 +10,7 @@ const ODD_TUNNEL_PORTS = 'udp dport 8472 udp sport & 1 == 1 drop'
 
 describe.each<[string, Partial<LabOptions>, string]>([
   ['the userspace dataplane', { kernel: ['host2'] }, ODD_TUNNEL_PORTS],
+  ['the userspace dataplane on both hosts', {}, ODD_TUNNEL_PORTS],
   ["the kernel's VTEP over IPv6", { kernel: ['host1', 'host2'], family: 'ipv6' }, ODD_TUNNEL_PORTS],
   ['host-gw', { backend: 'host-gw' }, 'tcp sport & 2 == 2 drop'],
 ])('with %s', (_, options, someFlows) => {

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { BULK_PACKETS } from '../../../../dataplane/engine/source-ports/flow-ports.ts'
 import { BULK_MS } from '../../../../dataplane/engine/source-ports/peer-ports.ts'
-import { FLAG_ACK, FLAG_PSH, FLAG_SYN } from '../../../../dataplane/wire/tcp.ts'
+import { FLAG_ACK, FLAG_PSH, FLAG_SYN, PROBE_PORT } from '../../../../dataplane/wire/tcp.ts'
 import { enginePair, entriesFor, NODE_B } from '../../../support/engine/engine-pair.ts'
 import {
   countingBytes,
@@ -66,6 +66,17 @@ test.for([
 })
 
 describe.for(Object.keys(MACS))('towards a %s peer', (peer) => {
+  test('the probes of doctor use all ports, also while other flows avoid some', () => {
+    const { clock, portsOf, respond } = sender(peer)
+    portsOf(PING)
+    clock.nowMs += 1000
+    portsOf(PING)
+    respond()
+    const probe = (sourcePort) => fromTun(tcpPacket({ sourcePort, destinationPort: PROBE_PORT, flags: FLAG_SYN }))
+    expect(portsOf(...flows(200, probe))).toHaveLength(PORTS)
+    expect(portsOf(...flows(200, syn))).toHaveLength(1)
+  })
+
   test.for(Object.keys(BULK))('each flow of %s has its own port, and light flows avoid these', (kind) => {
     const { portsOf } = sender(peer)
     for (const count of [8, 40]) {

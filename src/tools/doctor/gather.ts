@@ -97,7 +97,8 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   const { network, system, apiAnswers, laterCounters } = await awaitAll({
     network: readNetwork(view, host, readHere, options.askEveryPeer),
     system: readSystem(pid, view),
-    apiAnswers: attemptRead(() => socketAnswers(apiSocket)),
+    // On a small board, a second request would wait for the CPU behind the programs that these readers start.
+    apiAnswers: attemptRead(async () => view.answers === true || socketAnswers(apiSocket)),
     laterCounters: sampleAgain(view),
   })
   const failures = new Map<string, string>()

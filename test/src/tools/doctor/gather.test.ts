@@ -1,6 +1,7 @@
 // What programs of the host print, as doctor reads it.
 import { expect, test } from 'vitest'
-import { parseManaged, parsePorts } from '../../../../src/tools/doctor/gather.ts'
+import { gatherFacts, parseManaged, parsePorts } from '../../../../src/tools/doctor/gather.ts'
+import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
 test('ss: who holds which UDP port, also the kernel', () => {
   const text = [
@@ -31,4 +32,12 @@ test('nmcli and networkctl: who manages what', () => {
     { device: 'cni0', by: 'NetworkManager', isOwned: false },
     { device: 'flannel.1', by: 'systemd-networkd' },
   ])
+})
+
+test('a daemon that has just sent its status is not asked again', async () => {
+  const stateDirectory = temporaryDirectory()
+  const paths = { stateDirectory, cniDirectory: stateDirectory, subnetFile: `${stateDirectory}/subnet.env` }
+  const view = { stateDirectory, status: null, statusProblem: null, alive: true, answers: true, peers: [] }
+  const { apiAnswers } = await gatherFacts({ ...paths, view, askEveryPeer: false, preflight: true })
+  expect(apiAnswers).toEqual({ readable: true, value: true })
 })

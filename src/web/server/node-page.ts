@@ -122,11 +122,10 @@ export async function readNodeNetwork(
     return { name, addresses, subnets, link: '' }
   }
   const name = namesIn(status)
+  const isAskedAbout = (subnet: string): boolean => about.some((address) => isInSubnet(subnet, address))
   const peers = status.peers
     .map((peer) => identityOf(name(peer), peer))
-    .filter(
-      ({ subnets }, index) => index < MAX_PEERS || subnets.some((own) => about.some((one) => isInSubnet(own, one))),
-    )
+    .filter(({ subnets }, index) => index < MAX_PEERS || subnets.some(isAskedAbout))
   const sources = { status, apiSocket, where: {}, underlayInterface: status.node?.underlayInterface ?? '', ports: [] }
   const own = await readNetworkHost(identityOf(nameOnPage(status), status.lease), sources)
   return {

@@ -2,26 +2,18 @@
 // for whatever reason. It works across network and pid namespaces, and two opens in one process exclude each other as
 // well.
 import { closeSync, existsSync, fstatSync, statSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { constants } from 'node:os'
 import { dirname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { getSystemErrorName } from 'node:util'
 import { makeDirectory } from './directories.ts'
 import { FlanneletteError } from './errors.ts'
-import { memoizeLast } from './memoize.ts'
+import { loadLibc } from './libc.ts'
 import { openOwnFile } from './own-file.ts'
 
 const LOCK_SH = 1
 const LOCK_EX = 2
 const LOCK_NB = 4
-
-/** The call returns 0 or an errno. Loaded at the first use: `doctor` must start without koffi to report its absence. */
-const loadFlock = memoizeLast((): ((fd: number, operation: number) => number) => {
-  const koffi: typeof import('koffi') = createRequire(import.meta.url)('koffi')
-  const flock = koffi.load('libc.so.6').func('int flock(int fd, int operation)')
-  return (fd, operation) => (flock(fd, operation) === 0 ? 0 : koffi.errno())
-})
 
 /** flock(2) failed for another reason than a holder, as with ENOLCK on NFS without its lock service. */
 export class LockError extends FlanneletteError {
@@ -51,7 +43,7 @@ export async function holdFileLock(path: string, timeoutMs: number, mode = OWNER
  */
 export function holdSharedLock(path: string): () => void {
   const fd = openOwnFile(path, 'append', OWNER_ONLY)
-  const errno = loadFlock()(fd, LOCK_SH)
+  const errno = loadLibc().flock(fd, LOCK_SH)
   if (errno === 0) return () => closeSync(fd)
   closeSync(fd)
   throw new LockError(path, errno)
@@ -67,7 +59,7 @@ export async function isLocked(path: string): Promise<boolean> {
 
 /** As {@link holdFileLock}, with the descriptor: the lock is held until every process that has it has closed it. */
 export async function openLocked(path: string, timeoutMs: number, mode = OWNER_ONLY): Promise<number | null> {
-  const flock = loadFlock()
+  const { flock } = loadLibc()
   const giveUpAt = performance.now() + timeoutMs
   for (;;) {
     const fd = openOwnFile(path, 'append', mode)

@@ -1,27 +1,12 @@
 // Notices that a process has read a file, by inotify(7). `fs.watch` reports no reads, and a file system with `noatime`, as
 // on most SD cards, does not record them.
 import { closeSync, constants, readSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { basename, dirname } from 'node:path'
-import { memoizeLast } from './memoize.ts'
+import { loadLibc } from './libc.ts'
 import { orNull } from './or-null.ts'
 
 const IN_CLOEXEC = 0o2000000
 const IN_CLOSE_NOWRITE = 0x10
-
-interface Inotify {
-  open(flags: number): number
-  addWatch(fd: number, path: string, mask: number): number
-}
-
-const loadInotify = memoizeLast((): Inotify => {
-  const koffi: typeof import('koffi') = createRequire(import.meta.url)('koffi')
-  const libc = koffi.load('libc.so.6')
-  return {
-    open: libc.func('int inotify_init1(int flags)'),
-    addWatch: libc.func('int inotify_add_watch(int fd, const char *path, uint32_t mask)'),
-  }
-})
 
 export class ReadWatch {
   readonly #path: string
@@ -35,10 +20,10 @@ export class ReadWatch {
 
   /** Forgets all reads so far. The watch is on the directory, so it outlasts a file that is replaced. */
   reset(): void {
-    const inotify = loadInotify()
-    if (this.#fd < 0) this.#fd = inotify.open(constants.O_NONBLOCK | IN_CLOEXEC)
+    const libc = loadLibc()
+    if (this.#fd < 0) this.#fd = libc.inotifyInit(constants.O_NONBLOCK | IN_CLOEXEC)
     this.#takeEvents()
-    this.#wasRead = inotify.addWatch(this.#fd, dirname(this.#path), IN_CLOSE_NOWRITE) < 0
+    this.#wasRead = libc.inotifyAddWatch(this.#fd, dirname(this.#path), IN_CLOSE_NOWRITE) < 0
   }
 
   /** Returns whether the file has been read since `reset`. Also true if that is not known, as at the limits of inotify. */

@@ -1,0 +1,24 @@
+// The C library, for the few calls outside the dataplane that Node lacks.
+import { createRequire } from 'node:module'
+import { memoizeLast } from './memoize.ts'
+
+interface Libc {
+  /** Returns 0 or an errno. */
+  flock(fd: number, operation: number): number
+  waitpid(pid: number, status: null, options: number): number
+  inotifyInit(flags: number): number
+  inotifyAddWatch(fd: number, path: string, mask: number): number
+}
+
+/** Loads it at the first use: `doctor` must start without koffi to report its absence. */
+export const loadLibc = memoizeLast((): Libc => {
+  const koffi: typeof import('koffi') = createRequire(import.meta.url)('koffi')
+  const libc = koffi.load('libc.so.6')
+  const flock = libc.func('int flock(int fd, int operation)')
+  return {
+    flock: (fd, operation) => (flock(fd, operation) === 0 ? 0 : koffi.errno()),
+    waitpid: libc.func('int waitpid(int pid, int *status, int options)'),
+    inotifyInit: libc.func('int inotify_init1(int flags)'),
+    inotifyAddWatch: libc.func('int inotify_add_watch(int fd, const char *path, uint32_t mask)'),
+  }
+})

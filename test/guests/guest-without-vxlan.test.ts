@@ -30,10 +30,10 @@ const FEWER_MEBIBYTES = 4
 
 const SMALL_PACKETS_PORT = 5555
 const SMALL_PACKETS_SECONDS = 3
+/** Packets per second. A flood from outside would leave an emulated guest no time to forward it. */
+const SMALL_PACKETS_RATE = 100
 /** Runs a program whose input ends with the process whose ID is the first line of the output. */
 const WITH_HELD_INPUT = ['bash', '-c', 'exec 3>&1; { echo $BASHPID >&3; exec sleep 120; } | "$@"', 'held-input']
-/** Packets per second that even a guest forwards. */
-const LEAST_SMALL_PACKETS = 200
 
 /** Of 11 500 frames 1 % are hit. */
 const LEAST_HITS = 50
@@ -178,18 +178,16 @@ describe('without vxlan and without a userspace daemon', () => {
 })
 
 describe('with another daemon on the same device', () => {
-  test('the plain driver forwards too, with one packet a call, at a speed that is printed', async (context) => {
+  test('the plain driver forwards transfers too, and neither driver loses a small datagram', async (context) => {
     const { guest, daemon, overlay } = bootedHost(host, context)
-    const offloadSmall = await smallPacketSpeeds(guest, overlay)
+    await expectSmallPacketsBothWays(guest, overlay)
     await end(daemon)
     const plainDaemon = await startDaemonIn(guest, 'eth0', ['--driver', 'plain'])
     onTestFinished(() => end(plainDaemon))
     expect(await statusIn(guest)).toMatchObject({ driver: 'plain', features: { 'udp-gso': { on: false } } })
     await expectIntact(guest, guest.outside, OUTSIDE_OVERLAY, FEWER_MEBIBYTES)
     await expectIntact(guest.outside, guest, overlay, FEWER_MEBIBYTES)
-    const plainSmall = await smallPacketSpeeds(guest, overlay)
-    console.log(`64-byte UDP packets a second, out and in: ${offloadSmall} with offloads, ${plainSmall} without`)
-    expect(Math.min(...offloadSmall, ...plainSmall)).toBeGreaterThan(LEAST_SMALL_PACKETS)
+    await expectSmallPacketsBothWays(guest, overlay)
   })
 
   test('an underlay without checksum offload loses no packet: sends that old kernels refuse are repeated', async (context) => {
@@ -208,12 +206,13 @@ describe('with another daemon on the same device', () => {
   })
 })
 
-/** 64-byte UDP packets that arrive in a second, out and in. */
-async function smallPacketSpeeds(guest: LinkedGuest, overlay: string): Promise<number[]> {
-  const out = await smallPackets(guest, guest.outside, OUTSIDE_OVERLAY)
-  return [out, await smallPackets(guest.outside, guest, overlay)]
+async function expectSmallPacketsBothWays(guest: LinkedGuest, overlay: string): Promise<void> {
+  const sent = SMALL_PACKETS_SECONDS * SMALL_PACKETS_RATE
+  expect(await smallPackets(guest, guest.outside, OUTSIDE_OVERLAY)).toBe(sent)
+  expect(await smallPackets(guest.outside, guest, overlay)).toBe(sent)
 }
 
+/** Sends datagrams of 64 bytes, and returns how many arrive. */
 async function smallPackets(from: Place, to: Place, address: string): Promise<number> {
   const blast = [process.execPath, loadProgram('blast')]
   const port = String(SMALL_PACKETS_PORT)
@@ -221,11 +220,21 @@ async function smallPackets(from: Place, to: Place, address: string): Promise<nu
   const receiver = to.start([...WITH_HELD_INPUT, ...blast, 'receive', address, port])
   const isReady = () => receiver.output.stderr !== '' && receiver.output.stdout !== ''
   await vi.waitUntil(isReady, { timeout: LIMIT_MS, interval: 20 })
-  await mustRunIn(from, [...blast, 'send', address, port, '64', String(SMALL_PACKETS_SECONDS)])
+  await mustRunIn(from, [
+    ...blast,
+    'send',
+    address,
+    port,
+    '64',
+    String(SMALL_PACKETS_SECONDS),
+    String(SMALL_PACKETS_RATE),
+  ])
+  // The round trip gives the last datagrams time to leave the daemon's queues.
+  await mustRunIn(from, ['ping', '-c', '1', '-w', '60', address])
   await mustRunIn(to, ['bash', '-c', `kill ${Number(receiver.output.stdout)}`])
   const { stdout, stderr } = await receiver.ended
   expect(stderr).toBe('ready\n')
-  return (JSON.parse(stdout.split('\n')[1]!) as BlastResult).packetsPerSecond
+  return (JSON.parse(stdout.split('\n')[1]!) as BlastResult).packets
 }
 
 async function end(daemon: RunningProgram): Promise<void> {

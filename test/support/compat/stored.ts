@@ -28,12 +28,14 @@ import {
   type Release,
   recordOnce,
   SECOND_RELEASE,
+  SIXTH_RELEASE,
   THIRD_RELEASE,
 } from './releases.ts'
 import { NETWORK_CHECKS } from './stored-by-network.ts'
 import { NODE_CHECKS } from './stored-by-node.ts'
 import { SETUP_CHECKS } from './stored-by-setup.ts'
 import { DECISION_CHECKS } from './stored-decisions.ts'
+import { IDENTITY_CHECKS } from './stored-identities.ts'
 
 /** In the order of the releases with which the formats began. */
 const CHECKS = {
@@ -95,6 +97,7 @@ const CHECKS = {
   ...SETUP_CHECKS,
   ...NETWORK_CHECKS,
   ...DECISION_CHECKS,
+  ...IDENTITY_CHECKS,
 } satisfies Record<string, FormatCheck>
 
 function expectLinkOpens(hash: string, scenario: Scenario): void {
@@ -137,6 +140,7 @@ export function formatsOf(release: Release): StoredFormat[] {
   if (release === SECOND_RELEASE) return before('WireGuard key')
   if (release === THIRD_RELEASE) return before('change on trial')
   if (release === FOURTH_RELEASE || release === FIFTH_RELEASE) return before('last config seen')
+  if (release === SIXTH_RELEASE) return before('last leases seen')
   return STORED_FORMATS
 }
 

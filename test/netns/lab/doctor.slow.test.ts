@@ -76,6 +76,14 @@ describe('doctor', () => {
     expect(exitCode).toBe(0)
   })
 
+  test('makes no statement about the network from another network namespace than the daemon’s', async () => {
+    const { stateDirectory, subnetFile } = hostFiles('doctor', 'host1')
+    const files = ['--state-dir', stateDirectory, '--subnet-file', subnetFile]
+    const { stdout } = await attempt(flannelette('doctor', ...files, '-o', 'json'))
+    expect(findingsIn(JSON.parse(stdout)).failed).toEqual(['network-namespace'])
+  })
+
+  // With the port closed, probes get no answer, so host1 reports silent peers from here on.
   test('finds faults of forwarding, policy, port, MTU and route, and changes nothing', async () => {
     const where = { namespace: lab().namespace('host1') }
     const shell = (line: string) => run(['bash', '-c', line], where)
@@ -83,11 +91,7 @@ describe('doctor', () => {
       await shell(
         'sysctl -qw net.ipv4.ip_forward=1; ip link set eth0 mtu 1500; nft delete table inet test; ip route del 10.244.77.0/24',
       )
-      // The next test compares the daemon's status with its subnet.env, which follow the MTU one after the other.
-      await eventually(() => {
-        expect(statusOf(lab(), 'host1').node?.mtu).toBe(1450)
-        expect(readFileSync(hostFiles('doctor', 'host1').subnetFile, 'utf8')).toContain('FLANNEL_MTU=1450')
-      })
+      await eventually(() => expect(statusOf(lab(), 'host1').node?.mtu).toBe(1450))
     })
     await shell(`sysctl -qw net.ipv4.ip_forward=0; ip link set eth0 mtu 1400; ip route add 10.244.77.0/24 dev eth0
       nft 'add table inet test; add chain inet test forward { type filter hook forward priority 0; policy drop; }'
@@ -101,13 +105,6 @@ describe('doctor', () => {
     expect(failed).toEqual(['mtu', 'firewall-port', 'network-route', 'ip-forward', 'forward-policy'])
     expect(exitCode).toBe(1)
     expect(await state()).toBe(before)
-  })
-
-  test('makes no statement about the network from another network namespace than the daemon’s', async () => {
-    const { stateDirectory, subnetFile } = hostFiles('doctor', 'host1')
-    const files = ['--state-dir', stateDirectory, '--subnet-file', subnetFile]
-    const { stdout } = await attempt(flannelette('doctor', ...files, '-o', 'json'))
-    expect(findingsIn(JSON.parse(stdout)).failed).toEqual(['network-namespace'])
   })
 
   test('reports and bundles the traces of a dead daemon, which `lab heal` starts again', async () => {

@@ -91,7 +91,10 @@ describe('doctor', () => {
       await shell(
         'sysctl -qw net.ipv4.ip_forward=1; ip link set eth0 mtu 1500; nft delete table inet test; ip route del 10.244.77.0/24',
       )
-      await eventually(() => expect(statusOf(lab(), 'host1').node?.mtu).toBe(1450))
+      await eventually(() => {
+        expect(statusOf(lab(), 'host1').node?.mtu).toBe(1450)
+        expect(readFileSync(hostFiles('doctor', 'host1').subnetFile, 'utf8')).toContain('FLANNEL_MTU=1450')
+      })
     })
     await shell(`sysctl -qw net.ipv4.ip_forward=0; ip link set eth0 mtu 1400; ip route add 10.244.77.0/24 dev eth0
       nft 'add table inet test; add chain inet test forward { type filter hook forward priority 0; policy drop; }'

@@ -9,8 +9,8 @@ import type { Direction } from '../step.ts'
 import type { Counters } from './accounting/counters.ts'
 import type { PeerActivity } from './accounting/peer-activity.ts'
 import type { DropRecorder } from './flight-recorder/drop-recorder.ts'
+import type { PeerAddresses } from './peer-addresses.ts'
 import type { Backlog } from './scheduler/backlog.ts'
-import type { PeerAddresses } from './source-check/peer-addresses.ts'
 
 export interface EngineOptions {
   /** At least ENGINE_MEMORY_BYTES (engine.ts) of it must be free. */

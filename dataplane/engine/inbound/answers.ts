@@ -1,0 +1,56 @@
+// Recognises the packets of a peer which prove that it receives the packets of this node. Requests, retransmissions and
+// datagrams of UDP prove nothing: they also arrive while the peer's firewall drops everything from here.
+import * as icmpv4 from '../../wire/icmpv4.ts'
+import * as icmpv6 from '../../wire/icmpv6.ts'
+import * as ipv4 from '../../wire/ipv4.ts'
+import * as tcp from '../../wire/tcp.ts'
+import type { InnerPacket } from '../inner/inner-packet.ts'
+import { icmpTypeOf } from '../inner/probe.ts'
+
+/** Connections that are remembered, as a power of two. A collision only delays the proof by one segment. */
+const SLOT_BITS = 10
+/** 2^32 divided by the golden ratio, which spreads keys over the slots. */
+const HASH_FACTOR = 0x9e3779b1 | 0
+
+export class Answers {
+  readonly #view: DataView
+  readonly #keys = new Int32Array(1 << SLOT_BITS)
+  /** The highest sequence number of each connection. */
+  readonly #sequences = new Int32Array(1 << SLOT_BITS)
+  /** The highest acknowledgment number of each connection. */
+  readonly #acknowledgments = new Int32Array(1 << SLOT_BITS)
+
+  constructor(view: DataView) {
+    this.#view = view
+  }
+
+  /** Returns whether a packet from the peer with that signed ID is an answer. Allocates nothing. */
+  isAnswer(packet: InnerPacket, peer: number): boolean {
+    if (packet.protocol === ipv4.PROTOCOL_TCP) return packet.headerBytes > 0 && this.#advances(packet, peer)
+    const type = icmpTypeOf(this.#view, packet)
+    if (type < 0) return false
+    if (packet.version === 4) return type === icmpv4.TYPE_ECHO_REPLY || icmpv4.isError(type)
+    return type === icmpv6.TYPE_ECHO_REPLY || icmpv6.isError(type)
+  }
+
+  /** A connection advances for longer than one window only while both directions pass. */
+  #advances(packet: InnerPacket, peer: number): boolean {
+    const view = this.#view
+    const at = packet.at + packet.ipBytes
+    const flags = tcp.getFlags(view, at)
+    if ((flags & tcp.FLAG_ACK) === 0) return false
+    const key = tcp.getPorts(view, at) ^ peer
+    const slot = Math.imul(key, HASH_FACTOR) >>> (32 - SLOT_BITS)
+    const sequence = tcp.getSequence(view, at) | 0
+    const acknowledgment = tcp.getAcknowledgment(view, at) | 0
+    const isKnown = this.#keys[slot] === key && (flags & tcp.FLAG_SYN) === 0
+    // The numbers wrap, so the sign of the difference orders them (RFC 9293 §3.4).
+    const hasNewData = ((sequence - this.#sequences[slot]!) | 0) > 0
+    const acknowledgesMore = ((acknowledgment - this.#acknowledgments[slot]!) | 0) > 0
+    this.#keys[slot] = key
+    if (hasNewData || !isKnown) this.#sequences[slot] = sequence
+    if (acknowledgesMore || !isKnown) this.#acknowledgments[slot] = acknowledgment
+    // The first segment of a connection is an answer only if it accepts or refuses a SYN.
+    return isKnown ? hasNewData || acknowledgesMore : (flags & (tcp.FLAG_SYN | tcp.FLAG_RST)) !== 0
+  }
+}

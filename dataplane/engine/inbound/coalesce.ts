@@ -1,0 +1,311 @@
+// Coalesces consecutive packets of a flow into one TUN write: TCP segments that follow each other, UDP datagrams of equal
+// size. The reverse of segment.ts, and the reason why bulk receive costs few system calls. Several flows may be open
+// within a batch; the order within a flow never changes. Payloads are gathered from where they arrived, not copied.
+//
+// Every packet offered here has a verified (or partial) checksum, so that the coalesced packet may carry a partial one
+// (NEEDS_CSUM) without hiding damage. The rules are those of the kernel's GRO (net/ipv4/tcp_offload.c), except for PSH:
+// see EngineSettings.mergePastPush.
+import { isRefusedShape } from '../../driver/errno.ts'
+import type { PacketMemory } from '../../memory/packet-memory.ts'
+import type { StepSink } from '../../step.ts'
+import * as ipv4 from '../../wire/ipv4.ts'
+import * as ipv6 from '../../wire/ipv6.ts'
+import * as tcp from '../../wire/tcp.ts'
+import * as udp from '../../wire/udp.ts'
+import * as virtioNet from '../../wire/virtio-net.ts'
+import { InnerPacket, sameHosts } from '../inner/inner-packet.ts'
+import { packetId } from '../inner/packet-id.ts'
+import {
+  CHECKSUM_PARTIAL,
+  checksumOffsetOf,
+  pseudoHeaderSum,
+  setHeaderChecksum,
+  verifyTransport,
+} from '../inner/transport-checksum.ts'
+import { continuesTcp, hasSameIpHeader } from '../offload/same-headers.ts'
+import { MAX_PACKETS, type Run, RunTable } from './run-table.ts'
+import type { TunGsoSupport } from './tun-gso-support.ts'
+import type { TunWriter } from './tun-writer.ts'
+
+const MAX_IP_BYTES = 65535
+/** TCP flags of packets that are coalesced; a packet with another flag passes alone. */
+const MERGEABLE_FLAGS = tcp.FLAG_ACK | tcp.FLAG_PSH | tcp.FLAG_ECE
+
+export class Coalescer {
+  sink: StepSink | null = null
+  readonly #memory: PacketMemory
+  readonly #view: DataView
+  readonly #writer: TunWriter
+  readonly #support: TunGsoSupport
+  readonly #mergesPastPush: boolean
+  readonly #member = new InnerPacket()
+  readonly #table: RunTable
+  /** The run of the latest packet, while it is open, and the offset of that packet. */
+  #tail: Run | null = null
+  #tailAt = 0
+
+  constructor(memory: PacketMemory, writer: TunWriter, support: TunGsoSupport, mergesPastPush: boolean) {
+    this.#memory = memory
+    this.#view = memory.view
+    this.#writer = writer
+    this.#support = support
+    this.#mergesPastPush = mergesPastPush
+    this.#table = new RunTable(memory.view, () => writer.reserveIovecs(MAX_PACKETS))
+  }
+
+  /** Takes a whole, unfragmented TCP or UDP packet, received as `frameBytes` of datagram. */
+  offer(id: number, packet: InnerPacket, frameBytes: number, partial: boolean): void {
+    const isTcp = packet.protocol === ipv4.PROTOCOL_TCP
+    const transport = packet.at + packet.ipBytes
+    const mayMerge = this.#mayMerge(packet)
+    const pushed = isTcp && (tcp.getFlags(this.#view, transport) & tcp.FLAG_PSH) !== 0
+    const run = this.#table.find(packet)
+    if (run !== null && run.packets > 0) {
+      const isShort = packet.length - packet.headerBytes < run.payloadBytes
+      if (mayMerge && this.#continues(run, packet) && (!isShort || this.#support.takesShortTail)) {
+        this.#append(run, id, packet, frameBytes)
+        const isLast = isShort || (pushed && !this.#mergesPastPush)
+        if (isLast || run.packets === MAX_PACKETS) this.#flush(run)
+        else this.#remember(run, packet.at)
+        return
+      }
+      this.#flush(run)
+    }
+    if (mayMerge && !pushed) this.#begin(run ?? this.#addFlow(packet), id, packet, frameBytes, partial)
+    else this.#writeAlone(id, packet, frameBytes, partial)
+  }
+
+  /**
+   * Takes frames of a GRO batch without checking each: of the `most` frames behind the packet at `at`, the latest that
+   * was offered, those whose headers are identical to its headers (see countIdenticalHeaders), one every `stride`
+   * bytes. They join the run of that packet. Returns how many; 0 when that packet is in no run, or the run is full.
+   */
+  extend(at: number, encapBytes: number, stride: number, most: number): number {
+    const run = this.#tail
+    if (run === null || this.#tailAt !== at) return 0
+    const { head, payloadBytes } = run
+    const { headerBytes } = head
+    const room = ((MAX_IP_BYTES - headerBytes - run.payloadTotal) / payloadBytes) | 0
+    const limit = Math.min(most, MAX_PACKETS - run.packets, room)
+    const length = headerBytes + payloadBytes
+    const count = this.#memory.countIdenticalHeaders(
+      at - encapBytes,
+      stride,
+      limit,
+      encapBytes,
+      head.ipBytes,
+      headerBytes,
+      length,
+    )
+    if (run.id !== 0) this.sink?.repeatInbound?.(at + stride, stride - encapBytes, stride, count)
+    for (let index = 1; index <= count; index++) {
+      run.frameBytesOf[run.packets] = stride
+      run.packets += 1
+      this.#memory.setIovec(run.iovecs, run.packets, at + index * stride + headerBytes, payloadBytes)
+    }
+    run.payloadTotal += count * payloadBytes
+    run.frameBytes += count * stride
+    if (head.protocol === ipv4.PROTOCOL_TCP) run.nextSequence = (run.nextSequence + count * payloadBytes) | 0
+    if (run.packets === MAX_PACKETS) this.#flush(run)
+    else this.#tailAt = at + count * stride
+    return count
+  }
+
+  #remember(run: Run, at: number): void {
+    this.#tail = run
+    this.#tailAt = at
+  }
+
+  /**
+   * Returns whether the packet may be part of a super-packet at all: it has payload, no IP options or extensions, and
+   * only the usual TCP flags.
+   */
+  #mayMerge(packet: InnerPacket): boolean {
+    if (packet.length === packet.headerBytes) return false
+    if (packet.ipBytes !== (packet.version === 4 ? ipv4.HEADER_LEN : ipv6.HEADER_LEN)) return false
+    const isTcp = packet.protocol === ipv4.PROTOCOL_TCP
+    if (!this.#support.mayCoalesce(isTcp, packet.version)) return false
+    return !isTcp || isPlainData(this.#view, packet.at + packet.ipBytes)
+  }
+
+  /**
+   * Writes the open runs between the packet's hosts for its protocol: the packet, which has no ports, comes next. An IPv6
+   * fragment may be of any protocol.
+   */
+  flushHosts(packet: InnerPacket): void {
+    const isAny = packet.version === 6 && packet.isFragment
+    for (let index = 0; index < this.#table.count; index++) {
+      const run = this.#table.runs[index]!
+      const { head } = run
+      if ((isAny || head.protocol === packet.protocol) && sameHosts(this.#view, head, packet)) this.#flush(run)
+    }
+  }
+
+  /** Writes the open run of the packet's flow: the packet, which cannot be coalesced, comes next. */
+  flushFlow(packet: InnerPacket): void {
+    const run = this.#table.find(packet)
+    if (run !== null) this.#flush(run)
+  }
+
+  /** Writes all runs at the end of a batch: no packet waits for the next one. */
+  flushAll(): void {
+    for (let index = 0; index < this.#table.count; index++) this.#flush(this.#table.runs[index]!)
+    this.#table.clear()
+  }
+
+  #addFlow(packet: InnerPacket): Run {
+    if (this.#table.isFull) this.flushAll()
+    return this.#table.add(packet)
+  }
+
+  /** Returns whether the packet continues the run: all fields that a super-packet has only once are the same. */
+  #continues(run: Run, packet: InnerPacket): boolean {
+    const { head } = run
+    const payload = packet.length - packet.headerBytes
+    if (payload > run.payloadBytes || head.headerBytes + run.payloadTotal + payload > MAX_IP_BYTES) return false
+    if (!hasSameIpHeader(this.#view, head, packet, run.packets)) return false
+    return packet.protocol === ipv4.PROTOCOL_UDP || continuesTcp(this.#view, head, packet, run.nextSequence)
+  }
+
+  #begin(run: Run, id: number, packet: InnerPacket, frameBytes: number, partial: boolean): void {
+    const transport = packet.at + packet.ipBytes
+    run.id = id
+    run.head.copy(packet)
+    run.ports = tcp.getPorts(this.#view, transport)
+    run.payloadBytes = packet.length - packet.headerBytes
+    run.payloadTotal = run.payloadBytes
+    run.packets = 1
+    run.frameBytes = frameBytes
+    run.frameBytesOf[0] = frameBytes
+    run.partial = partial
+    run.nextSequence = 0
+    if (packet.protocol === ipv4.PROTOCOL_TCP) {
+      run.nextSequence = (tcp.getSequence(this.#view, transport) + run.payloadBytes) | 0
+    }
+    this.#memory.setIovec(run.iovecs, 1, packet.at, packet.length)
+    this.#remember(run, packet.at)
+    if (id !== 0) this.sink?.step({ kind: 'merge', id, into: id, index: 0 })
+  }
+
+  #append(run: Run, id: number, packet: InnerPacket, frameBytes: number): void {
+    if (id !== 0) this.#traceAppend(run, id)
+    const payload = packet.length - packet.headerBytes
+    run.frameBytesOf[run.packets] = frameBytes
+    run.packets += 1
+    this.#memory.setIovec(run.iovecs, run.packets, packet.at + packet.headerBytes, payload)
+    run.payloadTotal += payload
+    run.frameBytes += frameBytes
+    if (packet.protocol !== ipv4.PROTOCOL_TCP) return
+    run.nextSequence = (run.nextSequence + payload) | 0
+    const head = run.head.at + run.head.ipBytes
+    const pushed = tcp.getFlags(this.#view, packet.at + packet.ipBytes) & tcp.FLAG_PSH
+    tcp.setFlags(this.#view, head, tcp.getFlags(this.#view, head) | pushed)
+  }
+
+  #traceAppend(run: Run, id: number): void {
+    run.id ||= id
+    this.sink?.step({ kind: 'merge', id, into: run.id, index: run.packets })
+  }
+
+  /** Writes the packets of a run, if it has any. */
+  #flush(run: Run): void {
+    if (run.packets === 0) return
+    if (run.packets === 1) this.#writeAlone(run.id, run.head, run.frameBytes, run.partial)
+    else this.#writeCoalesced(run)
+    run.packets = 0
+    this.#tail = null
+  }
+
+  #writeCoalesced(run: Run): void {
+    const { head } = run
+    this.#patchHeader(run)
+    const isTcp = head.protocol === ipv4.PROTOCOL_TCP
+    const gsoTcp = head.version === 4 ? virtioNet.GSO_TCPV4 : virtioNet.GSO_TCPV6
+    const gsoType = isTcp ? gsoTcp : virtioNet.GSO_UDP_L4
+    const checksumOffset = checksumOffsetOf(head.protocol)
+    this.#writer.setOffloaded(gsoType, run.payloadBytes, head.headerBytes, head.ipBytes, checksumOffset)
+    const length = head.headerBytes + run.payloadTotal
+    const result = this.#writer.write(run.id, run.iovecs, run.packets, run.packets, length, run.frameBytes)
+    if (result < 0 && isRefusedShape(-result)) this.#writeSeparately(run, gsoType)
+  }
+
+  /** The kernel refused the super-packet: the head gets its own header back, and the packets are written one by one. */
+  #writeSeparately(run: Run, gsoType: number): void {
+    const { head } = run
+    const member = this.#member
+    this.#restoreHeader(run)
+    let anyPassed = false
+    let length = 0
+    for (let index = 0; index < run.packets; index++) {
+      const payloadAt = this.#memory.iovecAt(run.iovecs, index + 1)
+      const at = index === 0 ? head.at : payloadAt - head.headerBytes
+      length = head.headerBytes + (index === 0 ? run.payloadBytes : this.#memory.iovecLength(run.iovecs, index + 1))
+      member.read(this.#view, at, length)
+      const partial = verifyTransport(this.#memory, member) === CHECKSUM_PARTIAL
+      const id = run.id === 0 ? 0 : packetId(this.#view, at, length)
+      if (this.#writeAlone(id, member, run.frameBytesOf[index]!, partial) >= 0) anyPassed = true
+    }
+    if (anyPassed) this.#support.onRefused(gsoType, length < head.headerBytes + run.payloadBytes)
+  }
+
+  /** Undoes {@link #patchHeader}, and the PSH flag copied from a later packet. */
+  #restoreHeader(run: Run): void {
+    const { head } = run
+    const view = this.#view
+    const length = head.headerBytes + run.payloadBytes
+    const transport = head.at + head.ipBytes
+    if (head.version === 4) {
+      ipv4.setTotalLength(view, head.at, length)
+      ipv4.setChecksum(view, head.at, run.headerChecksum)
+    } else {
+      ipv6.setPayloadLength(view, head.at, length - head.ipBytes)
+    }
+    if (head.protocol === ipv4.PROTOCOL_TCP) {
+      tcp.setFlags(view, transport, tcp.getFlags(view, transport) & ~tcp.FLAG_PSH)
+      tcp.setChecksum(view, transport, run.transportChecksum)
+    } else {
+      udp.setLength(view, transport, length - head.ipBytes)
+      udp.setChecksum(view, transport, run.transportChecksum)
+    }
+  }
+
+  /** Makes the first packet's header that of the super-packet: lengths, header checksum, pseudo-header sum. */
+  #patchHeader(run: Run): void {
+    const { head, payloadTotal } = run
+    const view = this.#view
+    const transport = head.at + head.ipBytes
+    run.transportChecksum = view.getUint16(transport + checksumOffsetOf(head.protocol))
+    if (head.version === 4) run.headerChecksum = ipv4.getChecksum(view, head.at)
+    const total = head.headerBytes + payloadTotal
+    const transportBytes = total - head.ipBytes
+    if (head.version === 4) {
+      ipv4.setTotalLength(view, head.at, total)
+      setHeaderChecksum(this.#memory, head.at, head.ipBytes)
+    } else {
+      ipv6.setPayloadLength(view, head.at, total - ipv6.HEADER_LEN)
+    }
+    const pseudo = pseudoHeaderSum(this.#memory, head, transportBytes)
+    if (head.protocol === ipv4.PROTOCOL_TCP) {
+      tcp.setChecksum(view, transport, pseudo)
+    } else {
+      udp.setLength(view, transport, transportBytes)
+      udp.setChecksum(view, transport, pseudo)
+    }
+  }
+
+  #writeAlone(id: number, packet: InnerPacket, frameBytes: number, partial: boolean): number {
+    if (!partial) return this.#writer.writePlain(id, packet.at, packet.length, frameBytes)
+    const checksumOffset = checksumOffsetOf(packet.protocol)
+    this.#writer.setOffloaded(virtioNet.GSO_NONE, 0, packet.headerBytes, packet.ipBytes, checksumOffset)
+    return this.#writer.writeOffloaded(id, packet.at, packet.length, frameBytes)
+  }
+}
+
+/**
+ * Data with ACK and at most PSH or ECE. Accurate ECN (RFC 9768) counts in AE, CWR and ECE. A kernel that segments the result again
+ * copies AE and ECE to each segment, but not CWR.
+ */
+function isPlainData(view: DataView, transport: number): boolean {
+  const flags = tcp.getFlags(view, transport)
+  return (flags & ~MERGEABLE_FLAGS) === 0 && (flags & tcp.FLAG_ACK) !== 0
+}

@@ -1,0 +1,55 @@
+// Tells the sender of a packet from a standing queue to slow down: by a congestion mark (RFC 3168), or else by a drop.
+import type { PacketMemory } from '../../memory/packet-memory.ts'
+import type { Direction } from '../../step.ts'
+import * as ipv4 from '../../wire/ipv4.ts'
+import { type Counters, cellOf } from '../accounting/counters.ts'
+import { CE, ECN_MASK, setEcn } from '../inner/ecn.ts'
+import type { InnerPacket } from '../inner/inner-packet.ts'
+import type { Backlog } from './backlog.ts'
+import { HeavyFlows } from './heavy-flows.ts'
+
+/** Smaller packets are requests and ACKs, which build no queue, and whose loss may cost a timeout. */
+const MIN_BULK_BYTES = 1000
+
+export class CongestionSignal {
+  /** How many of the next packets of bulk are to be marked or dropped, whatever their flow. */
+  due = 0
+  readonly #memory: PacketMemory
+  readonly #counters: Counters
+  readonly #markedCell: number
+  readonly #heavyFlows: HeavyFlows | null
+
+  constructor(memory: PacketMemory, counters: Counters, direction: Direction, backlog?: Backlog) {
+    this.#heavyFlows = backlog === undefined ? null : new HeavyFlows(memory.view, backlog)
+    this.#memory = memory
+    this.#counters = counters
+    this.#markedCell = cellOf(`${direction}.congestion-marks`)
+  }
+
+  /** True while {@link give} must see every packet. */
+  get isActive(): boolean {
+    return this.due > 0 || this.#heavyFlows?.backlog.isCrowded === true
+  }
+
+  /**
+   * Gives a signal that is due, if `packet` can carry it. Returns the reason if the packet is to be dropped. Of the packets
+   * without ECN only TCP gets a signal: other senders may neither slow down nor send again.
+   */
+  give(packet: InnerPacket): 'standing-queue' | 'backlog-full' | null {
+    if (!this.isActive) return null
+    const hasEcn = (packet.tos & ECN_MASK) !== 0
+    const isBulk = packet.length >= MIN_BULK_BYTES && packet.headerBytes > 0
+    const canCarrySignal = isBulk && (hasEcn || packet.protocol === ipv4.PROTOCOL_TCP)
+    if (this.due > 0) {
+      if (!canCarrySignal) return null
+      this.due -= 1
+    } else {
+      const verdict = this.#heavyFlows?.evaluate(packet, canCarrySignal)
+      if (verdict !== 'signal') return verdict === 'shed' ? 'backlog-full' : null
+    }
+    if (!hasEcn) return 'standing-queue'
+    setEcn(this.#memory, packet, CE)
+    this.#counters.add(this.#markedCell, 1)
+    return null
+  }
+}

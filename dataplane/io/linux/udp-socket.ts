@@ -15,17 +15,16 @@ import type { SendErrors } from './send-errors.ts'
 import { SenderOrder } from './sender-order.ts'
 import { SingleSends } from './single-sends.ts'
 import { MSG_DONTWAIT, MSG_TRUNC } from './socket-constants.ts'
-import { SpareSenders } from './spare-senders.ts'
 import type { PathFds } from './udp-open.ts'
 
 const MSG_CTRUNC = 0x8
 
 /** How long a send may wait for room, milliseconds. */
 const SEND_WAIT_MS = 10
+/** After a wait that has timed out, a full socket drops at once for so long, because all other flows wait too; milliseconds. */
+const NO_WAIT_MS = 3000
 /** Messages of one sendmmsg(2), as many as a SendBatch holds. */
 const MESSAGES = 64
-/** Segmented sends refused with EINVAL before they are disabled. */
-const REFUSALS = 3
 
 interface UdpSocketOptions {
   readonly fd: number
@@ -53,7 +52,7 @@ export class UdpSocket implements UnderlaySocket {
   /** The socket that receives. */
   #fd: number
   readonly #senderFds: readonly number[]
-  readonly #spares: SpareSenders
+  #mayWaitFromMs = 0
   /** -1 where outer DF is clear. */
   readonly #fragmentingFd: number
   readonly #order = new SenderOrder(MESSAGES)
@@ -64,9 +63,8 @@ export class UdpSocket implements UnderlaySocket {
   readonly #control: ReceivedControl = { segmentSize: 0, tos: 0 }
   readonly #messagesPerCall: number
   #receiveHeaders: MessageHeaders | null = null
-  /** True if segmented sends are tried: until the kernel has refused them in use. */
-  #segments = true
-  #refusals = 0
+  /** The signed IDs of the peers whose route takes no segmented sends. */
+  readonly #unsegmentedPeers = new Set<number>()
   readonly #singles: SingleSends
   readonly #errors: SendErrors | null
   #hasSent = false
@@ -81,7 +79,6 @@ export class UdpSocket implements UnderlaySocket {
     // Without sending sockets, everything leaves from the service port.
     this.#senderFds = options.senderFds?.length ? options.senderFds : [options.fd]
     this.senders = this.#senderFds.length
-    this.#spares = new SpareSenders(this.senders)
     this.tunnelGso = options.tunnelGso?.(this.#senderFds.map(localPort))
     this.#memory = memory
     this.#writable = new PollSet(memory, [options.fd], POLLOUT)
@@ -142,7 +139,6 @@ export class UdpSocket implements UnderlaySocket {
 
   send(batch: SendBatch): void {
     if (!this.#hasSent) this.#beginSending()
-    this.#spares.expire()
     const headers = this.#sendHeaders
     const order = this.#order.of(batch)
     for (let place = 0; place < batch.count; place++) {
@@ -160,10 +156,8 @@ export class UdpSocket implements UnderlaySocket {
     return this.#ports[fd]
   }
 
-  /** Older kernels refuse segments larger than the interface's MTU with EINVAL too. */
   forgetRefusals(): void {
-    this.#segments = true
-    this.#refusals = 0
+    this.#unsegmentedPeers.clear()
   }
 
   /** Not before the first send: until then the sockets may belong to a predecessor that does not expect the option. */
@@ -178,12 +172,12 @@ export class UdpSocket implements UnderlaySocket {
    */
   #sendNext(batch: SendBatch, order: Uint8Array, place: number): number {
     const message = order[place]!
-    if (!this.#segments && batch.packets[message]! > 1) {
+    if (this.#leavesInFrames(batch, message)) {
       this.#sendFrames(batch, message)
       return place + 1
     }
     const count = this.#endOfSends(batch, order, place) - place
-    const sent = this.#sendWhereRoom(batch, message, this.#sendHeaders, place, count)
+    const sent = this.#sendSome(this.#fdFor(batch, message), this.#sendHeaders, place, count)
     if (sent > 0) return place + sent
     this.#handleFailure(batch, message, -sent)
     return place + 1
@@ -192,31 +186,19 @@ export class UdpSocket implements UnderlaySocket {
   #fdFor(batch: SendBatch, message: number): number {
     const sender = batch.sender[message]!
     if (sender === this.paths?.fragmentingSender) return this.#fragmentingFd
-    return this.#senderFds[this.#spares.socketOf(sender % this.senders)]!
+    return this.#senderFds[sender % this.senders]!
   }
 
-  /** As {@link #sendSome} on the socket of that message. If it stays full, the other sockets are tried. */
-  #sendWhereRoom(batch: SendBatch, message: number, headers: MessageHeaders, first: number, count: number): number {
-    for (let tried = 1; ; tried++) {
-      const fd = this.#fdFor(batch, message)
-      const sent = this.#sendSome(fd, headers, first, count)
-      if (sent !== -EAGAIN || tried === this.senders || fd === this.#fragmentingFd) return sent
-      this.#spares.replace(batch.sender[message]! % this.senders)
-    }
+  #leavesInFrames(batch: SendBatch, message: number): boolean {
+    return batch.packets[message]! > 1 && this.#unsegmentedPeers.has(batch.peer[message]! | 0)
   }
 
-  /**
-   * The place before which one call ends: at the next port, and without segmented sends at the next message that would
-   * need one.
-   */
+  /** The place before which one call ends: at the next port, or at the next message that leaves frame by frame. */
   #endOfSends(batch: SendBatch, order: Uint8Array, from: number): number {
-    const most = Math.min(batch.count, from + this.#messagesPerCall)
+    const limit = Math.min(batch.count, from + this.#messagesPerCall)
     const sender = batch.sender[order[from]!]!
     let end = from + 1
-    while (end < most && batch.sender[order[end]!] === sender) {
-      if (!this.#segments && batch.packets[order[end]!] !== 1) break
-      end++
-    }
+    while (end < limit && batch.sender[order[end]!] === sender && !this.#leavesInFrames(batch, order[end]!)) end++
     return end
   }
 
@@ -248,8 +230,8 @@ export class UdpSocket implements UnderlaySocket {
   }
 
   /**
-   * Handles a failed message. One refused as a segmented send is sent frame by frame, and counted: EIO means that segmented
-   * sends do not work here, EINVAL may have another cause, EMSGSIZE concerns one path only.
+   * Handles a failed message. One refused as a segmented send is sent frame by frame. EIO means that the peer's route takes no
+   * such sends. EMSGSIZE, or EINVAL before Linux 6.14, means that these segments exceed the route's MTU.
    */
   #handleFailure(batch: SendBatch, message: number, errno: number): void {
     const refused = errno === EIO || errno === EINVAL || errno === EMSGSIZE
@@ -259,11 +241,9 @@ export class UdpSocket implements UnderlaySocket {
     }
     // When no single frame was sent either, segmentation was not the cause.
     const anySent = this.#sendFrames(batch, message)
-    if (!anySent || errno === EMSGSIZE || batch.errno[message] === EMSGSIZE) return
-    this.#refusals += errno === EIO ? REFUSALS : 1
-    if (this.#refusals < REFUSALS) return
-    this.#segments = false
-    batch.gsoDisabled = 1
+    if (!anySent || errno !== EIO) return
+    if (this.#unsegmentedPeers.size === 0) batch.gsoDisabled = 1
+    this.#unsegmentedPeers.add(batch.peer[message]! | 0)
   }
 
   /** Sends a message frame by frame; a failed frame does not stop the others. Returns whether any was sent. */
@@ -274,7 +254,7 @@ export class UdpSocket implements UnderlaySocket {
     singles.begin(batch, message)
     while (singles.next(batch, message)) {
       for (let done = 0; done < singles.count; ) {
-        const sent = this.#sendWhereRoom(batch, message, singles.headers, done, singles.count - done)
+        const sent = this.#sendSome(this.#fdFor(batch, message), singles.headers, done, singles.count - done)
         if (sent <= 0) errno = -sent
         for (let frame = done; frame < done + sent; frame++) {
           batch.sentPackets[message]! += 1
@@ -292,11 +272,12 @@ export class UdpSocket implements UnderlaySocket {
    * has dropped the message on purpose, and some of its segments or fragments may have left.
    */
   #mayRetry(fd: number, errno: number, retries: number): boolean {
-    if (errno === EAGAIN && retries === 0 && !this.#spares.isActive) {
+    if (errno === EAGAIN && retries === 0 && performance.now() >= this.#mayWaitFromMs) {
       this.#errors?.discard(fd) // a queued error would end the wait at once
       this.#writable.setDescriptor(0, fd)
       // The wait ends only when half of the buffer is free, so a slow link may have made room although it has timed out.
-      this.#writable.wait(SEND_WAIT_MS)
+      const ready = this.#writable.wait(SEND_WAIT_MS)
+      if (ready === 0) this.#mayWaitFromMs = performance.now() + NO_WAIT_MS
       return true
     }
     // The error of an earlier datagram, reported once: this message has not been sent yet.

@@ -151,6 +151,11 @@ const SEND_ROWS: readonly ErrorRow[] = [
       expect(scripted.made).toEqual(['sendmmsg', 'poll', 'sendmmsg', 'sendmmsg'])
     },
   ),
+  ...rowsOf('sendmmsg', 'after a wait that has timed out', { EAGAIN }, 'tx-queue-full without a wait', (error) => {
+    scripted.give('poll', 0)
+    expect(send(3, 1, -error, -error, -error, 1).dropped('tx-queue-full')).toBe(2)
+    expect(scripted.made).toEqual(['sendmmsg', 'poll', 'sendmmsg', 'sendmmsg', 'sendmmsg'])
+  }),
   ...rowsOf('sendmmsg', 'a full queue', { ENOBUFS }, 'tx-nobufs for that message, and the next is offered', (error) => {
     const { passed, dropped } = send(2, 1, -error, 1)
     expect([passed, dropped('tx-nobufs')]).toEqual([1, 1])

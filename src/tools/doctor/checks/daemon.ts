@@ -215,6 +215,8 @@ const DROP_REMEDIES: Readonly<Partial<Record<DropReason, string>>> = {
   'no-route': 'pods send to a subnet that no node holds: flannelette status -o wide lists existing subnets',
   'too-big': 'pods have a larger MTU than the overlay: compare FLANNEL_MTU in subnet.env with ip link show in a pod',
   'tx-unreachable': 'the underlay has no route to a peer: flannelette doctor --peers shows the peer',
+  'tx-queue-full':
+    'the link is slower than the pods, or packets wait for hosts that are off; if the daemon runs in a user namespace and the sysctl net.core.wmem_max of the host is below 4194304, raise it to that and restart the daemon',
   'tx-nobufs': 'the underlay interface is slower than the pods, or drops frames: tc -s qdisc; ip -s link',
   'tx-too-big':
     'the underlay passes less than its MTU: flannelette doctor --peers shows the peer, ping NODE measures the size',

@@ -158,23 +158,24 @@ describe('when segmented sends end', () => {
     expect(counters.get('outbound.messages.resent')).toBe(1)
   })
 
-  test('EINVAL ends them at the third time', () => {
-    const given = [1, 2, 3].map(() => trySegments(EINVAL).get('downgrade.udp-gso'))
-    expect(given).toEqual([0, 0, 1])
-    scripted.made.length = 0
+  test('EIO ends them only for that peer', () => {
+    trySegments(EIO)
     message(1, 'parts')
-    scripted.give('sendmmsg', FRAMES)
-    send()
-    expect(scripted.made).toEqual(['sendmmsg'])
-  })
-
-  test('EMSGSIZE is about one path and never ends them', () => {
-    const given = Array.from({ length: 10 }, () => trySegments(EMSGSIZE).get('downgrade.udp-gso'))
-    expect(given.every((count) => count === 0)).toBe(true)
-    message(1, 'parts')
+    batch.peer[0] = PEER + 1
     scripted.give('sendmmsg', 1)
     expect(send().counters.get('outbound.messages.resent')).toBe(0)
   })
+
+  test.for(Object.entries({ EMSGSIZE, EINVAL }))(
+    '%s is about the MTU of one route and never ends them',
+    ([, errno]) => {
+      const given = Array.from({ length: 10 }, () => trySegments(errno).get('downgrade.udp-gso'))
+      expect(given.every((count) => count === 0)).toBe(true)
+      message(1, 'parts')
+      scripted.give('sendmmsg', 1)
+      expect(send().counters.get('outbound.messages.resent')).toBe(0)
+    },
+  )
 
   test('EINVAL of an older kernel that the size of single frames explains is about one path as well', () => {
     for (let round = 0; round < 4; round++) {
@@ -189,7 +190,7 @@ describe('when segmented sends end', () => {
   })
 
   test('and they are tried again once the egress interface has changed', () => {
-    for (let round = 0; round < 3; round++) trySegments(EINVAL)
+    trySegments(EIO)
     socket.forgetRefusals()
     message(1, 'parts')
     seen.length = 0

@@ -99,16 +99,13 @@ describe('sending from several ports', () => {
     expect(send(many, [2, 0, 1, 0])).toEqual([EPERM, 0, 0, 0])
   })
 
-  test.for([
-    [[11, 12], 0],
-    [[11, 12, 13], EAGAIN],
-  ])('while the sockets %j stay full, only the first message waits, and all end with errno %i', ([full, errno]) => {
+  test('a socket that stays full drops its own messages, and only the first one waits', () => {
     const fresh = new UdpSocket(new PacketMemory(1024 * 1024), { fd: 7, senderFds: [11, 12, 13], maxSegments: 63 })
     scripted.otherwise((name, [fd]) => {
       if (name === 'poll') return 0
-      return full.includes(fd) ? -EAGAIN : 1
+      return fd === 11 ? -EAGAIN : 1
     })
-    expect(send(fresh, [0, 0, 1])).toEqual([errno, errno, errno])
+    expect(send(fresh, [0, 0, 1])).toEqual([EAGAIN, EAGAIN, 0])
     expect(scripted.made.filter((name) => name === 'poll')).toHaveLength(1)
   })
 

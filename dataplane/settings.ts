@@ -50,8 +50,8 @@ export interface OperatorSettings {
   /** True if all flows to a peer with a userspace dataplane use the first of these ports, and so share sends. Default: false. */
   readonly sharesSourcePort?: boolean
   /**
-   * True if bulk flows get ports that light flows avoid, and a port is given up when the peer stays silent. `sharesSourcePort`
-   * then holds for light flows only. Default: false.
+   * True if a TCP connection gets another port when it turns into bulk or times out (engine/outbound/source-ports.ts).
+   * `sharesSourcePort` then holds for light TCP connections only. Default: false.
    */
   readonly adaptiveSourcePorts?: boolean
   readonly udpGso: UdpGsoMode

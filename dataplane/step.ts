@@ -199,7 +199,7 @@ export interface StepSink {
   step(step: Step): void
   /**
    * Replaces the steps up to `encap` of a read of `length` bytes at `at`: they repeat those of the last selected packet,
-   * which was read in the same turn. The 16 bits at `checksumOffset` in the packet were `checksumAsRead` before step 5.
+   * which was read in the same turn. The 16 bits at `checksumOffset` in the packet were `checksumAsRead` before the engine completed them.
    * Consecutive repeats in a message lie at equal distances, and stay in memory until {@link beforeSend}.
    */
   repeatOutbound?(at: number, length: number, message: number, checksumOffset: number, checksumAsRead: number): void

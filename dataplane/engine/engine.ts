@@ -87,7 +87,7 @@ export class Engine {
 
   /** Counts the outbound packets that are probably requests or answers, modulo 2^16. They must not wait long. */
   get requests(): number {
-    return this.#outbound.requests.count
+    return this.#outbound.requests?.count ?? 0
   }
 
   /** True while segments wait for the next {@link outbound}, which must come before a sleep or a change of the engine. */
@@ -95,7 +95,7 @@ export class Engine {
     return this.#outbound.isHolding
   }
 
-  /** Makes that direction mark or drop so many of its next packets of bulk; replaces the last number. See congestion/. */
+  /** Makes that direction mark or drop so many of its next packets of bulk; replaces the last number. See scheduler/. */
   signalCongestion(direction: Direction, packets: number): void {
     const { congestion } = direction === 'outbound' ? this.#outbound : this.#inbound
     congestion.due = packets

@@ -30,12 +30,14 @@ export interface EngineOptions {
   readonly peerAddresses?: PeerAddresses
   /** Memory from dropLogMemory, in which the last drops are kept for a DropLogReader. */
   readonly dropLog?: SharedArrayBuffer
+  /** False if the owner does not read Engine.requests, which costs time for each packet. Default: true. */
+  readonly countsRequests?: boolean
 }
 
 /** The options of an engine, and the shared state of its directions. */
-export interface DirectionOptions
-  extends Required<Omit<EngineOptions, 'dropLog' | 'backlogs'>>,
-    Pick<EngineOptions, 'backlogs'> {
+export interface DirectionOptions extends EngineOptions {
+  readonly receiver: Receiver
+  readonly peerAddresses: PeerAddresses
   /** Empty, until the first table is handed over. */
   readonly table: ForwardingTable
   readonly activity: PeerActivity

@@ -123,6 +123,7 @@ export class PacketLoop {
       settings,
       nowMs: () => this.#nowMs,
       dropLog: setup.dropLog,
+      countsRequests: false,
       ...(addresses === null ? {} : { peerAddresses: addresses }),
     })
     this.#turns = new Turns({

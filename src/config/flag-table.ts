@@ -282,7 +282,7 @@ const DATAPLANE = [
     'n',
     'auto',
     [1, 256],
-    'UDP source ports over which flows are hashed (1-256); auto: 16, on which one worker keeps bulk and light flows apart; 1: the service port; above 1 with --driver raw: all local ports',
+    'UDP source ports over which flows are hashed (1-256); auto: 128, and a TCP connection that times out gets another; 1: the service port; above 1 with --driver raw: all local ports',
     { acceptsAuto: true, ...USERSPACE },
   ),
   own.choice('udp-checksum', 'mode', ['on', 'off'], 'outer UDP checksum of the kernel dataplane', KERNEL),

@@ -201,7 +201,13 @@ function storeOf(values: FlagValues): string {
   )
 }
 
+/** The number that `auto` counts as in a takeover, in all releases. Adaptive source ports add to it (underlay-sockets.ts). */
 const AUTO_SOURCE_PORTS = 16
+
+/** Returns whether a worker can choose the source port of a connection. With `plain`, flows move between the workers. */
+export function tracksConnections(driver: WorkerDriver, workers: number): boolean {
+  return driver === 'offload' || (driver !== 'raw' && workers === 1)
+}
 
 /** The settings of the userspace dataplane. @throws FlanneletteError `usage` */
 function operatorSettings(values: FlagValues): UserspaceSettings {
@@ -224,7 +230,7 @@ function operatorSettings(values: FlagValues): UserspaceSettings {
     adaptivePolling: hasOwnThreads(driver) && !realtime && values.text('busy-poll') === 'auto',
     sourcePorts: sourcePorts ?? AUTO_SOURCE_PORTS,
     sharesSourcePort: driver === 'offload' && workers === 1 && sourcePorts === null,
-    adaptiveSourcePorts: driver !== 'raw' && workers === 1 && sourcePorts === null,
+    adaptiveSourcePorts: sourcePorts === null && tracksConnections(driver, workers),
     udpGso: values.choice('udp-gso'),
     tunOffload: values.text('tun-offload') === 'on',
     tunnelGso: values.text('tunnel-gso') !== 'auto' && values.boolean('tunnel-gso'),

@@ -4,7 +4,7 @@ import { availableParallelism } from 'node:os'
 import { inOneLine } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import { pluralize } from '../base/text.ts'
-import type { RunOptions } from '../config/options.ts'
+import { type RunOptions, tracksConnections } from '../config/options.ts'
 import { type CpuLimit, cpuLimitReader } from '../host/cpu-limits.ts'
 
 /** The pods that send a worker's packets need about as much CPU time as the worker. */
@@ -28,8 +28,13 @@ export function withAutoWorkers(
   const cpus = Math.min(count(), ...quotas(readLimits, log))
   const workers = Math.max(1, Math.min(Math.floor(cpus / CPUS_PER_WORKER), MAX_WORKERS))
   log.info('workers-chosen', `chose ${pluralize(workers, 'worker')} for ${pluralize(cpus, 'CPU')}`, { workers, cpus })
-  // A worker knows neither the flows nor the responses that the others see.
-  const ports = workers > 1 ? { sharesSourcePort: false, adaptiveSourcePorts: false } : {}
+  const { driver, adaptiveSourcePorts = false } = options.userspace
+  // Flows that share a source port would all reach one worker of the peer.
+  const ofSeveral = {
+    sharesSourcePort: false,
+    adaptiveSourcePorts: adaptiveSourcePorts && tracksConnections(driver, workers),
+  }
+  const ports = workers > 1 ? ofSeveral : {}
   return { ...options, userspace: { ...options.userspace, workers, ...ports } }
 }
 

@@ -30,7 +30,7 @@ export interface PeerTraffic {
   readonly receivedPackets: number
   readonly receivedBytes: number
   readonly lastReceivedMs: number
-  /** Grows with received packets that prove that the peer receives ours (inner/answers.ts); absent while there are none. */
+  /** Grows with received packets that prove that the peer receives ours (inbound/answers.ts); absent while there are none. */
   readonly answers?: number
 }
 
@@ -72,12 +72,6 @@ export class PeerActivity {
   /** Milliseconds, as of {@link readClock}. */
   get nowMs(): number {
     return this.#now
-  }
-
-  /** Returns the peer's answers under the present table, modulo 2^30. */
-  responsesOf(peer: number): number {
-    const cell = this.#cellOf(peer)
-    return cell === NONE ? 0 : this.#cells[cell + ANSWERS]! & 0x3fff_ffff
   }
 
   /** `peer` is a signed peer ID (see peer-addresses.ts). Unknown sources are not counted. */

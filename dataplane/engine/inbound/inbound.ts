@@ -1,15 +1,15 @@
 // Underlay → TUN. The steps of a packet, in their order; those with a name in step.ts can be traced:
 //
-//   1  receive    a batch of datagrams; a GRO batch is split into its frames
-//   2  decap      tunnel header: well-formed and for this node; inner IP header: lengths and IPv4 checksum
-//   3  source     the outer source must be the address of the peer behind which the inner source lies
-//   4  ecn        congestion marks of both headers are combined; then, in a tunnel that counts as a hop (plain UDP), TTL
-//                 or hop limit minus one: at zero the packet is dropped; a packet from a standing queue may be marked or
-//                 dropped (congestion/)
-//   5  checksum   TCP and UDP checksums are verified; a partial one stays partial
-//   6  merge      consecutive packets of a flow become one super-packet (offload/coalesce.ts); frames of a GRO batch
-//                 whose headers are identical to the last one's skip 2 to 5
-//   7  write      into the TUN (offload/tun-writer.ts)
+//   receive        a batch of datagrams; a GRO batch is split into its frames
+//   decap          tunnel header: well-formed and for this node; inner IP header: lengths and IPv4 checksum
+//   source-check   the outer source must be the address of the peer behind which the inner source lies (source-check.ts)
+//   ecn            congestion marks of both headers are combined
+//   hop            in plain UDP, TTL or hop limit minus one
+//   admit          a packet from a standing queue may be marked or dropped (scheduler/)
+//   deliver        TCP and UDP checksums are verified; consecutive packets of a flow are merged (coalesce.ts), and written
+//                  to the TUN (tun-writer.ts)
+//
+// Frames of a GRO batch with the same headers as the last one are merged at once.
 //
 // Over veth a peer's kernel VTEP leaves work to the receiver that its network card would do: packets whose checksum
 // field holds only the pseudo-header sum, and super-packets of up to 64 KiB in one datagram. Neither is damaged.
@@ -164,7 +164,7 @@ export class Inbound {
       this.#counters.cells[OVERFLOWED] = slots.overflowed
       const end = slots.first + received
       for (let slot = slots.first; slot < end; slot++) {
-        packets += this.#datagram(slot)
+        packets += this.#receive(slot)
         heldBytes += slots.length[slot]!
       }
       total += received
@@ -179,8 +179,8 @@ export class Inbound {
     return total > 0 ? total : error
   }
 
-  /** Step 1: one datagram, or the frames of a GRO batch. Returns the packets that it counts as in a turn. */
-  #datagram(slot: number): number {
+  /** Takes one datagram, or the frames of a GRO batch. Returns the packets that it counts as in a turn. */
+  #receive(slot: number): number {
     const slots = this.#slots
     const at = slots.borrowedAt[slot] || slots.at(slot)
     const length = slots.length[slot]!
@@ -200,10 +200,10 @@ export class Inbound {
     let passed = 0
     let frames = 1
     if (segmentSize === 0 || segmentSize >= length || this.#isOneFrame(at, length)) {
-      passed = this.#frame(slot, at, length, segmentSize)
+      passed = this.#forward(slot, at, length, segmentSize)
     } else {
       for (let done = 0; done < length; done += segmentSize) {
-        const first = this.#frame(slot, at + done, Math.min(segmentSize, length - done), 0)
+        const first = this.#forward(slot, at + done, Math.min(segmentSize, length - done), 0)
         const more = first > 0 && this.#mayExtend ? this.#extend(at + done, segmentSize, length - done) : 0
         passed += first + more
         done += segmentSize * more
@@ -236,29 +236,25 @@ export class Inbound {
   }
 
   /**
-   * One frame of `length` bytes at `at`, from step 2 on; `segmentSize` is that of inner segments, 0 for none. Returns the
-   * packets that it stands for, 0 when it was dropped.
+   * Takes the frame of `length` bytes at `at` through the steps; `segmentSize` is that of inner segments, 0 for none. Returns
+   * the packets that it stands for, 0 when it was dropped.
    */
-  #frame(slot: number, at: number, length: number, segmentSize: number): number {
-    const inner = at + this.#encapBytes
-    const sink = this.#sink
-    const id = sink === null ? 0 : this.#beginTrace(sink, slot, at, length)
-    let reason = this.#checkFrame(at, length)
-    if (reason === null) {
-      if (id !== 0) {
-        sink?.step({ kind: 'decap', id, datagram: this.#datagramSerial, at: inner, length: this.#packet.length })
-      }
-      const outerSource = this.#slots.peer[slot]! | 0
-      reason =
-        this.#sourceCheck.check(id, this.#view, this.#packet, outerSource) ??
-        this.#combineEcn(id, this.#slots.tos[slot]!) ??
-        this.#decrementTtl() ??
-        this.congestion.give(this.#packet)
-      if (reason === null && this.#answers.isAnswer(this.#packet, outerSource)) this.#answerCount += 1
+  #forward(slot: number, at: number, length: number, segmentSize: number): number {
+    const id = this.#sink === null ? 0 : this.#beginTrace(this.#sink, slot, at, length)
+    const outerSource = this.#slots.peer[slot]! | 0
+    const reason =
+      this.#decap(id, at, length) ??
+      this.#sourceCheck.check(id, this.#view, this.#packet, outerSource) ??
+      this.#combineEcn(id, this.#slots.tos[slot]!) ??
+      this.#hop() ??
+      this.congestion.markOrDrop(this.#packet)
+    if (reason !== null) {
+      const packets = this.#packetsInRejected(at + this.#encapBytes, length - this.#encapBytes, segmentSize)
+      this.#drop(reason, id, slot, at, length, packets)
+      return 0
     }
-    if (reason === null) return this.#deliver(id, length, segmentSize)
-    this.#drop(reason, id, slot, at, length, this.#packetsInRejected(inner, length - this.#encapBytes, segmentSize))
-    return 0
+    if (this.#answers.isAnswer(this.#packet, outerSource)) this.#answerCount += 1
+    return this.#deliver(id, length, segmentSize)
   }
 
   /** Packets that the `length` bytes behind a rejected frame's tunnel header would have counted as. */
@@ -273,19 +269,19 @@ export class Inbound {
     return verifyTransport(this.#memory, this.#packet, this.#unsegmented.exceedsSegment(this.#packet, segmentSize))
   }
 
-  /** Step 2: tunnel header, inner IP header, and whether the whole inner packet is there. */
-  #checkFrame(at: number, length: number): DropReason | null {
-    const reason = this.#encapsulation.check(this.#view, at, length)
-    if (reason !== null) return reason
+  #decap(id: number, frameAt: number, frameBytes: number): DropReason | null {
     const packet = this.#packet
-    const flaw = packet.read(this.#view, at + this.#encapBytes, length - this.#encapBytes)
-    if (flaw !== null || packet.version !== 4) return flaw
-    return headerChecksumIsGood(this.#memory, packet.at, ipv4.getHeaderBytes(this.#view, packet.at))
-      ? null
-      : 'bad-checksum'
+    const at = frameAt + this.#encapBytes
+    const reason =
+      this.#encapsulation.check(this.#view, frameAt, frameBytes) ??
+      packet.read(this.#view, at, frameBytes - this.#encapBytes)
+    if (reason !== null) return reason
+    if (packet.version === 4 && !headerChecksumIsGood(this.#memory, at, packet.ipBytes)) return 'bad-checksum'
+    if (id !== 0) this.#sink?.step({ kind: 'decap', id, datagram: this.#datagramSerial, at, length: packet.length })
+    return null
   }
 
-  /** Step 4: writes the combined mark (RFC 6040) into the inner header, unless the combination is illegal. */
+  /** Writes the combined mark (RFC 6040) into the inner header, unless the combination is illegal. */
   #combineEcn(id: number, outerTos: number): DropReason | null {
     const packet = this.#packet
     const before = packet.tos & ECN_MASK
@@ -300,12 +296,12 @@ export class Inbound {
     return null
   }
 
-  #decrementTtl(): DropReason | null {
+  #hop(): DropReason | null {
     if (!this.#encapsulation.countsHop) return null
     return decrementTtl(this.#memory, this.#packet) ? null : 'ttl-expired'
   }
 
-  /** Steps 5 to 7; returns the packets that it stands for. Ethernet padding behind the packet is not written. */
+  /** Returns the packets that the frame stands for. Ethernet padding behind the packet is not written. */
   #deliver(id: number, frameBytes: number, segmentSize: number): number {
     const packet = this.#packet
     if (packet.length > packet.headerBytes) this.hasMovedData = true

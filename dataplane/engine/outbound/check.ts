@@ -1,4 +1,4 @@
-// Step 2 outbound: a whole IP packet whose virtio-net header matches it, with a destination that a lease may cover.
+// The step "check": a whole IP packet whose virtio-net header matches it, with a destination that a lease may cover.
 
 import type { DropReason } from '../../drop-reason.ts'
 import type { Encapsulation } from '../../encap/encapsulation.ts'

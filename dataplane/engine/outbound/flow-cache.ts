@@ -1,8 +1,6 @@
-// Stores the header fields of the last packet on which steps 2 to 4 depend: most packets have the same fields, and
+// Stores the header fields of the last packet on which check, lookup and fit depend: most packets have the same fields, and
 // therefore the same entry and source port. Stored as words, because the last packet may no longer be in memory.
-//
-// The cache is valid for one turn or one GRO batch. It is not used for packets with IP options or extension headers, for a tunnel
-// that decrements the TTL, or while a trace filter reads fields that change within a flow.
+// The cache is valid for one turn.
 import { hasPorts } from '../../encap/flow-hash.ts'
 import * as ipv4 from '../../wire/ipv4.ts'
 import * as ipv6 from '../../wire/ipv6.ts'

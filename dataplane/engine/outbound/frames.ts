@@ -1,4 +1,4 @@
-// Steps 5 and 6 outbound: makes frames of a packet that has passed its checks, and adds them to the batch.
+// The steps "segment" and "encap": makes frames of a packet that has passed its checks, and adds them to the batch.
 //
 // Packets are read one behind the other, so that each one's tunnel header ends where the packet starts and starts where
 // the previous frame ends. Consecutive small packets are thus contiguous: nothing is copied and one iovec covers them.

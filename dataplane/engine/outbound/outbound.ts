@@ -1,20 +1,15 @@
 // TUN → underlay. The steps of a packet, in their order; those with a name in step.ts can be traced:
 //
-//   1  read       one packet, or a super-packet that stands for many, with its virtio-net header
-//   2  check      version, lengths, virtio-net header against the packet behind it; a packet of the last flow with the
-//                 same headers (flow-cache.ts) continues at 5
-//   3  lookup     longest prefix → remote VTEP; a miss is answered with ICMP
-//   4  fit        larger than the MTU or the path: answered with ICMP (DF), or sent alone for the underlay to fragment;
-//                 then, in a tunnel that counts as a hop (plain UDP), TTL or hop limit minus one: at zero the packet is
-//                 dropped and answered with ICMP; a packet from a standing queue may be marked or dropped (congestion/)
-//   5  segment    a super-packet is segmented, unless it leaves whole (outbound-tunnel-gso.ts); a partial checksum is
-//                 completed
-//   6  encap      tunnel header in front, in the headroom; outer ECN and source port (source-ports/) follow from the inner packet;
-//                 equal-sized frames to one peer share a message
-//   7  send       full messages leave at once, the rest when the TUN is empty or the memory is full; a refused size
-//                 lowers the limit of its path (paths/)
+//   read      one packet, or a super-packet that stands for many, with its virtio-net header
+//   check     version, lengths, and the virtio-net header against the packet behind it (check.ts)
+//   lookup    longest prefix → remote VTEP; a miss is answered with ICMP
+//   fit       larger than the MTU or the path: answered with ICMP (DF), or sent alone for the underlay to fragment
+//   hop       in plain UDP, TTL or hop limit minus one; zero is answered with ICMP
+//   admit     a packet from a standing queue may be marked or dropped (scheduler/)
+//   enqueue   choose the source port, then segment and encap (frames.ts)
+//   send      full messages leave at once, the rest when the TUN is empty or the memory is full (send.ts)
 //
-// Steps 5 and 6 are in outbound-frames.ts, step 7 in outbound-send.ts.
+// A packet with the same headers as the last one goes from read to enqueue (flow-cache.ts).
 import type { PacketDevice } from '../../driver/packet-device.ts'
 import type { SendBatch } from '../../driver/send-batch.ts'
 import type { UnderlaySocket } from '../../driver/underlay-socket.ts'
@@ -24,6 +19,7 @@ import { choiceOf } from '../../encap/flow-hash.ts'
 import { type ForwardingTable, NO_ENTRY } from '../../forwarding/forwarding-table.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import { holdsForFlow, isTraced, SKIP_FLOW, type StepSink, TRACE_PACKET } from '../../step.ts'
+import * as ipv4 from '../../wire/ipv4.ts'
 import * as virtioNet from '../../wire/virtio-net.ts'
 import { type Counters, cellOf } from '../accounting/counters.ts'
 import type { PeerActivity } from '../accounting/peer-activity.ts'
@@ -32,7 +28,6 @@ import { FlowHasher } from '../inner/flow-hasher.ts'
 import { InnerPacket } from '../inner/inner-packet.ts'
 import { OwnSubnets } from '../inner/own-subnets.ts'
 import { isProbe } from '../inner/probe.ts'
-import { readAddress } from '../inner/read-address.ts'
 import { decrementTtl } from '../inner/ttl.ts'
 import type { DirectionOptions } from '../options.ts'
 import { CongestionSignal } from '../scheduler/congestion-signal.ts'
@@ -44,8 +39,8 @@ import { PathLimits } from './path-limits.ts'
 import { PathRefusals } from './path-refusals.ts'
 import { RequestCounter } from './request-counter.ts'
 import { BatchSender } from './send.ts'
-import { FlowPorts } from './source-ports.ts'
-import { partialChecksumOffset, traceRead } from './trace.ts'
+import { SourcePorts } from './source-ports.ts'
+import { lookupStep, partialChecksumOffset, traceRead } from './trace.ts'
 
 const READ_PACKETS = cellOf('outbound.packets.read')
 const READ_BYTES_CELL = cellOf('outbound.bytes.read')
@@ -54,14 +49,12 @@ const FOREIGN_SOURCE = cellOf('outbound.foreign-source')
 const PROBES = cellOf('outbound.probes')
 const OVERSIZED = cellOf('outbound.oversized')
 
-type Refusal = 'no-route' | 'too-big' | 'ttl-expired'
-
 export class Outbound {
   /** Packets of the last turn, see {@link run}. */
   movedPackets = 0
   /** True if the last turn has moved more than TCP's acknowledgments. */
   hasMovedData = false
-  readonly requests = new RequestCounter()
+  readonly requests: RequestCounter | null
   readonly congestion: CongestionSignal
   readonly #device: PacketDevice
   readonly #socket: UnderlaySocket
@@ -74,25 +67,31 @@ export class Outbound {
   readonly #sharesSourcePort: boolean
   readonly #hasher: FlowHasher
   /** `null` where the hash of a flow alone decides its source port. */
-  readonly #ports: FlowPorts | null
+  readonly #ports: SourcePorts | null
   readonly #sender: BatchSender
   readonly #frames: OutboundFrames
   readonly #icmp: IcmpAnswer
   readonly #limits: PathLimits
   /** `null` where DF is clear. */
   readonly #refusals: PathRefusals | null
-  readonly #packet = new InnerPacket()
   readonly #lastFlow = new FlowCache()
-  #lastFlowEntry = NO_ENTRY
-  #isLastFlowTraced = false
   readonly #own: OwnSubnets
   readonly #activity: PeerActivity
   #table: ForwardingTable
-  /** Signed, as are the compared values: an unsigned number above 2^31 is boxed when it is stored. */
-  #lastDestination = 0
-  #lastTable: ForwardingTable | null = null
-  #lastEntry = NO_ENTRY
   #sink: StepSink | null = null
+
+  // The present packet, and what its steps have found.
+  readonly #packet = new InnerPacket()
+  /** Its ID if it is traced, else 0. */
+  #id = 0
+  /** Bytes that were read behind the virtio-net header. */
+  #length = 0
+  #gsoSize = 0
+  #entry = NO_ENTRY
+  /** Bytes of its largest segment. */
+  #size = 0
+  /** Bytes that reach its peer unfragmented. */
+  #limit = 0
 
   constructor(options: DirectionOptions) {
     const { memory, socket, encapsulation, settings, activity } = options
@@ -108,7 +107,9 @@ export class Outbound {
     this.#mtu = settings.mtuBytes
     this.#sharesSourcePort = settings.sharesSourcePort === true
     this.#hasher = new FlowHasher(memory.view)
-    this.#ports = settings.adaptiveSourcePorts ? new FlowPorts(memory.view, socket.senders ?? 1, activity) : null
+    const { senders = 1 } = socket
+    this.#ports = settings.adaptiveSourcePorts && senders > 2 ? new SourcePorts(memory.view, senders, activity) : null
+    this.requests = options.countsRequests === false ? null : new RequestCounter()
     this.#sender = new BatchSender(options, (batch) => this.#onSent(batch))
     this.#frames = new OutboundFrames(options, this.#packet, this.#sender)
     this.#icmp = new IcmpAnswer(options)
@@ -124,7 +125,6 @@ export class Outbound {
     this.#table = table
     this.#frames.table = table
     this.#limits.replaceTable(table)
-    this.#ports?.replaceTable(table)
     this.#lastFlow.clear()
   }
 
@@ -158,7 +158,7 @@ export class Outbound {
     let error = 0
     this.movedPackets = 0
     this.hasMovedData = false
-    this.#lastFlow.clear() // traces, signals and source ports depend on the turn
+    this.#lastFlow.clear() // traces and congestion signals depend on the turn
     while (this.movedPackets < maxPackets) {
       const at = this.#frames.makeRoom()
       const read = this.#device.read(at - virtioNet.HEADER_LEN, READ_BYTES)
@@ -169,9 +169,9 @@ export class Outbound {
       if (reads++ === 0) this.#activity.readClock()
       this.movedPackets += 1
       const length = read - virtioNet.HEADER_LEN
-      if (!this.#lastFlow.matches(this.#view, at, length)) this.#take(at, length)
-      else if (this.#sink !== null && this.#isLastFlowTraced) this.#repeatTraced(this.#sink, at, length)
-      else this.#repeat(at)
+      if (!this.#lastFlow.matches(this.#view, at, length)) this.#forward(at, length)
+      else if (this.#id === 0) this.#repeat(at)
+      else this.#repeatTraced(at, length)
     }
     this.#counters.add(READ_CALLS, reads)
     if (!holdsTail || reads === 0 || !this.#frames.hasTail) this.#frames.flush()
@@ -182,156 +182,163 @@ export class Outbound {
     return this.#frames.hasTail
   }
 
-  /** One packet at `at` with the headers of the last one: steps 2 to 4 give the same answers. */
-  #repeat(at: number): void {
-    const packet = this.#packet
-    packet.addressesAt += at - packet.at
-    packet.at = at
-    this.requests.add(this.#view, packet)
-    this.#frames.repeat(this.#lastFlowEntry)
-  }
-
-  #repeatTraced(sink: StepSink, at: number, length: number): void {
-    const checksumOffset = partialChecksumOffset(this.#view, at)
-    const checksumAsRead = this.#view.getUint16(at + checksumOffset)
-    this.#repeat(at)
-    sink.repeatOutbound?.(at, length, this.#sender.traceMessage(), checksumOffset, checksumAsRead)
-  }
-
-  /** One packet of `length` bytes at `at`, its virtio-net header in front of it. */
-  #take(at: number, length: number): void {
+  /** Takes the `length` bytes at `at` through the steps. A step that returns false has dropped the packet. */
+  #forward(at: number, length: number): void {
     const sink = this.#sink
-    const packet = this.#packet
-    this.#lastFlow.clear()
     const selection = sink === null ? SKIP_FLOW : (sink.select?.(at, length) ?? TRACE_PACKET)
-    const id = sink !== null && isTraced(selection) ? traceRead(sink, this.#view, at, length) : 0
-    const reason = checkOutbound(this.#view, packet, at, length)
-    if (reason !== null) {
-      const bytes = Math.max(length, 0)
-      this.#drops.malformed(reason, at, bytes, this.#drop(reason, id, at, bytes))
-      return
-    }
-    const entry = this.#lookup(id)
-    if (entry === NO_ENTRY) {
-      this.#refuse('no-route', id, length, entry, 0, 0)
-      return
-    }
-    const gsoSize = gsoSizeOf(this.#view, packet, length)
-    const size = gsoSize === 0 ? packet.length : packet.headerBytes + gsoSize
-    const limit = this.#limits.count === 0 ? this.#mtu : this.#limits.unfragmented(this.#table.peer(entry), this.#mtu)
-    const fits = size <= limit
-    if (id !== 0) sink?.step({ kind: 'fit', id, length: size, mtuBytes: limit })
-    if (!fits && !packet.routersMayFragment && size > this.#advertisedMtu(entry)) {
-      this.#refuse('too-big', id, length, entry, size, limit)
-      return
-    }
-    if (this.#encapsulation.countsHop && !decrementTtl(this.#memory, packet)) {
-      this.#refuse('ttl-expired', id, length, entry, size, limit)
-      return
-    }
-    const congested = this.congestion.give(packet)
-    if (congested !== null) {
-      this.#drops.congested(congested, at, length, this.#drop(congested, id, at, length), size, limit)
-      return
-    }
-    if (packet.length > packet.headerBytes) this.hasMovedData = true
-    this.requests.add(this.#view, packet)
-    const isOwn = this.#own.containsSource(this.#view, packet)
-    if (!isOwn) this.#counters.add(FOREIGN_SOURCE, packet.segments(gsoSize))
-    packet.sender = this.#senderFor(entry, fits, gsoSize !== 0)
-    if (!fits) this.#counters.add(OVERSIZED, packet.segments(gsoSize))
-    if (gsoSize !== 0) {
-      this.movedPackets += packet.segments(gsoSize) - 1
-      this.#frames.addSuperPacket(id, gsoSize, entry, !fits)
-      return
-    }
-    // The next frame overwrites bytes behind the packet's own length before a sink has copied them.
-    const mayRepeat = holdsForFlow(selection) && (id === 0 || length === packet.length)
-    const isSettled = !packet.isFragment && !this.congestion.isActive && this.#ports?.isSettled !== false
-    if (mayRepeat && isSettled && fits && isOwn && !this.#encapsulation.countsHop) {
-      this.#lastFlow.remember(this.#view, at, length)
-      this.#isLastFlowTraced = id !== 0
-    }
-    this.#lastFlowEntry = entry
-    this.#frames.add(id, entry, !fits)
+    this.#id = sink !== null && isTraced(selection) ? traceRead(sink, this.#view, at, length) : 0
+    this.#lastFlow.clear()
+    if (!this.#check(at, length)) return
+    if (!this.#lookup()) return
+    if (!this.#fit()) return
+    if (!this.#hop()) return
+    if (!this.#admit()) return
+    if (holdsForFlow(selection) && this.#mayRepeat()) this.#lastFlow.remember(this.#view, at, length)
+    this.#count()
+    this.#enqueue()
   }
 
-  /** The MTU that ICMP errors about the path to that entry's peer name. */
-  #advertisedMtu(entry: number): number {
-    return this.#limits.advertised(this.#table.peer(entry), this.#mtu)
+  #check(at: number, length: number): boolean {
+    const reason = checkOutbound(this.#view, this.#packet, at, length)
+    this.#length = Math.max(length, 0)
+    this.#gsoSize = gsoSizeOf(this.#view, this.#packet, length)
+    this.#size = 0
+    this.#limit = 0
+    if (reason !== null) this.#drops.malformed(reason, at, this.#length, this.#drop(reason))
+    return reason === null
+  }
+
+  #lookup(): boolean {
+    const view = this.#view
+    const packet = this.#packet
+    const table = this.#table
+    const destination = destinationOf(packet)
+    let entry = packet.version === 4 ? table.lookup(view.getInt32(destination)) : table.lookupIpv6(view, destination)
+    if (entry >= table.leased && isTunnelDatagram(view, packet, table, entry, this.#encapsulation)) entry = NO_ENTRY
+    this.#entry = entry
+    if (this.#id !== 0) this.#sink?.step(lookupStep(this.#id, view, packet, table, entry))
+    if (entry === NO_ENTRY) return this.#refuse('no-route')
+    return true
+  }
+
+  #fit(): boolean {
+    const packet = this.#packet
+    const limits = this.#limits
+    this.#size = this.#gsoSize === 0 ? packet.length : packet.headerBytes + this.#gsoSize
+    this.#limit = limits.count === 0 ? this.#mtu : limits.unfragmented(this.#table.peer(this.#entry), this.#mtu)
+    if (this.#id !== 0) this.#sink?.step({ kind: 'fit', id: this.#id, length: this.#size, mtuBytes: this.#limit })
+    if (this.#size <= this.#limit || packet.routersMayFragment || this.#size <= this.#advertisedMtu()) return true
+    return this.#refuse('too-big')
+  }
+
+  #hop(): boolean {
+    if (!this.#encapsulation.countsHop) return true
+    const isAlive = decrementTtl(this.#memory, this.#packet)
+    return isAlive ? true : this.#refuse('ttl-expired')
+  }
+
+  #admit(): boolean {
+    const reason = this.congestion.markOrDrop(this.#packet)
+    if (reason === null) return true
+    this.#drops.congested(reason, this.#packet.at, this.#length, this.#drop(reason), this.#size, this.#limit)
+    return false
+  }
+
+  #count(): void {
+    const packet = this.#packet
+    const segments = packet.segments(this.#gsoSize)
+    this.movedPackets += segments - 1
+    if (packet.length > packet.headerBytes) this.hasMovedData = true
+    this.requests?.add(this.#view, packet)
+    if (!this.#own.containsSource(this.#view, packet)) this.#counters.add(FOREIGN_SOURCE, segments)
+    if (this.#size > this.#limit) this.#counters.add(OVERSIZED, segments)
   }
 
   /** Where outer DF is set, a packet that does not fit its path leaves from a port without DF. */
-  #senderFor(entry: number, fits: boolean, isSuperPacket: boolean): number {
-    const { senders = 1, paths } = this.#socket
-    if (!fits && paths !== undefined) return paths.fragmentingSender
-    const isShared =
-      this.#sharesSourcePort && (this.#table.isUserspacePeer(entry) || this.#encapsulation.isUserspaceOnly === true)
+  #enqueue(): void {
+    const { paths } = this.#socket
+    const isOversized = this.#size > this.#limit
+    this.#packet.sender = isOversized && paths !== undefined ? paths.fragmentingSender : this.#chooseSourcePort()
+    if (this.#gsoSize === 0) this.#frames.add(this.#id, this.#entry, isOversized)
+    else this.#frames.addSuperPacket(this.#id, this.#gsoSize, this.#entry, isOversized)
+  }
+
+  #chooseSourcePort(): number {
+    const { senders = 1 } = this.#socket
+    const isUserspacePeer = this.#encapsulation.isUserspaceOnly === true || this.#table.isUserspacePeer(this.#entry)
+    const isShared = this.#sharesSourcePort && isUserspacePeer
     if (this.#ports === null && (isShared || senders <= 1)) return 0
     const hash = this.#hasher.hashOf(this.#packet)
     if (this.#ports === null) return choiceOf(hash, senders)
-    const sender = this.#ports.choose(this.#packet, isSuperPacket, hash, this.#table.peer(entry) | 0, isShared)
+    const sender = this.#ports.choose(this.#packet, hash, isShared && this.#gsoSize === 0)
     if (this.#ports.hasMoved) this.#frames.flush()
     return sender
   }
 
-  /** Step 3. */
-  #lookup(id: number): number {
+  /** Returns whether the steps would do nothing new for another packet with the present one's headers. */
+  #mayRepeat(): boolean {
     const packet = this.#packet
-    let entry = packet.version === 4 ? this.#lookupIpv4() : this.#table.lookupIpv6(this.#view, destinationOf(packet))
-    if (entry >= this.#table.leased && isTunnelDatagram(this.#view, packet, this.#table, entry, this.#encapsulation)) {
-      entry = NO_ENTRY
-    }
-    if (id === 0) return entry
-    this.#sink?.step({
-      kind: 'lookup',
-      id,
-      destination: readAddress(this.#view, this.#packet.version, destinationOf(this.#packet)),
-      generation: this.#table.generation,
-      entry: entry === NO_ENTRY ? null : this.#table.entry(entry),
-    })
-    return entry
+    if (this.#ports !== null && packet.protocol === ipv4.PROTOCOL_TCP) return false
+    if (this.#gsoSize !== 0 || packet.isFragment || this.#size > this.#limit) return false
+    if (this.#encapsulation.countsHop || this.congestion.isActive) return false
+    // The next frame overwrites bytes behind the packet's own length before a sink has copied them.
+    if (this.#id !== 0 && this.#length !== packet.length) return false
+    return this.#own.containsSource(this.#view, packet)
   }
 
-  /** The destination of the last packet is often that of this one. */
-  #lookupIpv4(): number {
-    const destination = this.#view.getInt32(destinationOf(this.#packet))
-    if (destination !== this.#lastDestination || this.#lastTable !== this.#table) {
-      this.#lastTable = this.#table
-      this.#lastDestination = destination
-      this.#lastEntry = this.#table.lookup(destination)
-    }
-    return this.#lastEntry
+  /** Enqueues the packet at `at`, which has the headers of the last one. */
+  #repeat(at: number): void {
+    const packet = this.#packet
+    packet.addressesAt += at - packet.at
+    packet.at = at
+    this.requests?.add(this.#view, packet)
+    this.#frames.repeat(this.#entry)
   }
 
-  /** A size that the kernel has refused lowers the limit of its path, and thus changes the answer of step 4. */
+  #repeatTraced(at: number, length: number): void {
+    const checksumOffset = partialChecksumOffset(this.#view, at)
+    const checksumAsRead = this.#view.getUint16(at + checksumOffset)
+    this.#repeat(at)
+    this.#sink?.repeatOutbound?.(at, length, this.#sender.traceMessage(), checksumOffset, checksumAsRead)
+  }
+
+  /** The MTU that ICMP errors about the path to the present peer name. */
+  #advertisedMtu(): number {
+    return this.#limits.advertised(this.#table.peer(this.#entry), this.#mtu)
+  }
+
+  /** A size that the kernel has refused lowers the limit of its path, and thus changes what fits. */
   #onSent(batch: SendBatch): void {
     if (this.#refusals?.handle(batch, this.#mtu)) this.#lastFlow.clear()
   }
 
-  /** Drops the present packet, a read of `length` bytes, and answers it with ICMP. `size` and `limit` are those of step 4. */
-  #refuse(reason: Refusal, id: number, length: number, entry: number, size: number, limit: number): void {
+  /** Drops the present packet, and answers it with ICMP. */
+  #refuse(reason: 'no-route' | 'too-big' | 'ttl-expired'): false {
     const packet = this.#packet
+    const icmp = this.#icmp
     const endsProbe = isProbe(this.#view, packet)
-    const packets = this.#drop(reason, id, packet.at, length, endsProbe)
-    if (reason === 'no-route') this.#icmp.networkUnreachable(id, packet)
-    else if (reason === 'too-big') this.#icmp.tooBig(id, packet, this.#advertisedMtu(entry))
-    else this.#icmp.timeExceeded(id, packet)
-    if (!endsProbe) this.#drops.refused(reason, packet.at, length, packets, size, limit, this.#icmp.last)
+    const packets = this.#drop(reason, endsProbe)
+    if (reason === 'no-route') icmp.networkUnreachable(this.#id, packet)
+    else if (reason === 'too-big') icmp.tooBig(this.#id, packet, this.#advertisedMtu())
+    else icmp.timeExceeded(this.#id, packet)
+    if (!endsProbe) this.#drops.refused(reason, packet.at, this.#length, packets, this.#size, this.#limit, icmp.last)
+    return false
   }
 
   /** A super-packet counts as the packets and bytes that its segmentation would have given. Returns these packets. */
-  #drop(reason: DropReason, id: number, at: number, length: number, endsProbe = false): number {
-    const packet = this.#packet
-    const packets = packet.segments(gsoSizeOf(this.#view, packet, length))
-    const bytes = length + (packets - 1) * packet.headerBytes
+  #drop(reason: DropReason, endsProbe = false): number {
+    const { at, headerBytes } = this.#packet
+    const id = this.#id
+    const packets = this.#packet.segments(this.#gsoSize)
+    const bytes = this.#length + (packets - 1) * headerBytes
     if (endsProbe) this.#counters.add(PROBES, packets)
     else {
       this.#counters.add(READ_PACKETS, packets)
       this.#counters.add(READ_BYTES_CELL, bytes)
       this.#counters.drop('outbound', reason, packets, bytes)
     }
-    if (id !== 0) this.#sink?.step({ kind: 'drop', id, direction: 'outbound', reason, packets, at, length })
+    if (id !== 0)
+      this.#sink?.step({ kind: 'drop', id, direction: 'outbound', reason, packets, at, length: this.#length })
     return packets
   }
 }

@@ -1,4 +1,4 @@
-// Step 7 outbound: the batch of messages that wait for their send, and what is counted and traced when they have left.
+// The step "send": the batch of messages that wait for their send, and what is counted and traced when they have left.
 import { SendBatch } from '../../driver/send-batch.ts'
 import type { CompletedSend, UnderlaySocket } from '../../driver/underlay-socket.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'

@@ -1,139 +1,76 @@
-// Chooses the source port of each flow. A bulk flow gets its own, so that a router with fair queueing can tell it from the light
-// flows. Those may share one, and so share sends. docs/design/dataplane.md has the rules and their price.
+// Chooses the source port of each flow, as Linux does: a flow keeps its port, and a TCP connection that times out gets another.
+// Unlike in Linux, connections begin on a common port, so that requests share sends. docs/design/dataplane.md has the reasons.
 import { choiceOf } from '../../encap/flow-hash.ts'
-import type { ForwardingTable } from '../../forwarding/forwarding-table.ts'
-import * as icmpv4 from '../../wire/icmpv4.ts'
-import * as icmpv6 from '../../wire/icmpv6.ts'
 import * as ipv4 from '../../wire/ipv4.ts'
+import * as ipv6 from '../../wire/ipv6.ts'
 import * as tcp from '../../wire/tcp.ts'
 import type { InnerPacket } from '../inner/inner-packet.ts'
-import { icmpTypeOf } from '../inner/probe.ts'
-import { BULK_MS, type CachedClock, PeerPorts } from '../source-ports/peer-ports.ts'
+import { type CachedClock, ConnectionTable } from './connection-table.ts'
 
-/** Flows are told apart by so many values of their hash. A power of two. */
-const FLOWS = 4096
-const LARGE_PACKET_BYTES = 512
-/** A flow of small datagrams is bulk from so many packets in one window on. */
-export const BULK_PACKETS = 32
-const WINDOW_MS = 100
-/** A light flow follows the shared port only after such a pause, in which its earlier packets have left; milliseconds. */
-const PAUSE_MS = 5
+/** The parts of the pool, in this order. Other protocols have the rest, so a flood of UDP shares no port with TCP or a ping. */
+const TCP_SHARE = 1 / 2
+const ICMP_SHARE = 1 / 16
 
-interface PeerResponses extends CachedClock {
-  /** Returns a number that changes with each response of the peer. */
-  responsesOf(peer: number): number
-}
-
-export class FlowPorts {
+export class SourcePorts {
   /** True if the flow of the last packet has changed its port. Its earlier packets must be sent first. */
   hasMoved = false
-  /** True if the flow's next packets of the same size need no {@link choose} until the clock advances. */
-  isSettled = false
   readonly #view: DataView
   readonly #count: number
-  readonly #activity: PeerResponses
-  readonly #peers = new Map<number, PeerPorts>()
-  readonly #portOf = new Uint8Array(FLOWS)
-  readonly #lastPacketMs = new Float64Array(FLOWS).fill(Number.NEGATIVE_INFINITY)
-  readonly #bulkUntilMs = new Float64Array(FLOWS)
-  readonly #windowEndMs = new Float64Array(FLOWS)
-  readonly #windowPackets = new Uint8Array(FLOWS)
+  readonly #tcpPorts: number
+  readonly #icmpPorts: number
+  readonly #connections: ConnectionTable
+  #common: number
+  #lastGiven: number
 
-  /** `count` is the number of ports, at most 256. */
-  constructor(view: DataView, count: number, activity: PeerResponses) {
+  /** `count` is the number of ports, 3 to 256. */
+  constructor(view: DataView, count: number, clock: CachedClock) {
     this.#view = view
     this.#count = count
-    this.#activity = activity
+    this.#tcpPorts = Math.floor(count * TCP_SHARE)
+    this.#icmpPorts = Math.ceil(count * ICMP_SHARE)
+    this.#connections = new ConnectionTable(view, clock)
+    // The workers of a node must not give out the same ports in the same order.
+    this.#common = Math.floor(Math.random() * this.#tcpPorts)
+    this.#lastGiven = this.#common
   }
 
-  replaceTable(table: ForwardingTable): void {
-    for (const peer of this.#peers.keys()) if (table.peers.indexOf(peer) < 0) this.#peers.delete(peer)
-  }
-
-  /** Returns the index of the port. Without `isShared`, light flows are spread over the ports that carry no bulk. */
-  choose(packet: InnerPacket, isSuperPacket: boolean, hash: number, peer: number, isShared: boolean): number {
-    const { nowMs } = this.#activity
-    const flow = hash & (FLOWS - 1)
-    const ports = this.#portsTo(peer)
-    const previous = this.#portOf[flow]!
-    const pauseMs = nowMs - this.#lastPacketMs[flow]!
-    const isTcp = packet.protocol === ipv4.PROTOCOL_TCP
-    const isRequest = this.#isRequest(packet)
-    if (isRequest && isTcp && this.#isToProbePort(packet)) return this.#chooseForProbe(hash)
-    if (isRequest) ports.checkSilence(this.#activity.responsesOf(peer))
-    const mustMove = ports.isBlocked(previous)
-    const wasBulk = nowMs < this.#bulkUntilMs[flow]! && !mustMove
-    const isBulk = isSuperPacket || (isTcp ? this.#isMidTransfer(packet) : wasBulk || this.#countDatagram(packet, flow))
-
-    let port = previous
-    if (isRequest && ports.probing !== null) {
-      port = ports.probing
-    } else if (isBulk && !wasBulk) {
-      // Only TCP restores the order of its packets. Any other flow keeps its port if it can, and the light flows leave.
-      const isTaken = !ports.isFree(previous) && (packet.length >= LARGE_PACKET_BYTES || pauseMs >= PAUSE_MS)
-      const mayMove = isTcp || mustMove || isTaken || pauseMs >= BULK_MS
-      if (mayMove || !ports.tryToVacate(previous)) port = ports.nextBulkPort()
-    } else if (!wasBulk && (isTcp || mustMove || pauseMs >= PAUSE_MS)) {
-      port = isShared || ports.hasBlockedPort ? ports.light : choiceOf(hash, this.#count)
-      if (!ports.isFree(port)) port = ports.light
-    }
-
-    if (isBulk) {
-      this.#bulkUntilMs[flow] = nowMs + BULK_MS
-      ports.noteBulk(port)
-    }
-    if (isRequest) ports.noteRequest(port)
-    this.#portOf[flow] = port
-    this.#lastPacketMs[flow] = nowMs
-    this.hasMoved = port !== previous && pauseMs < BULK_MS
-    this.isSettled = isTcp || isBulk
-    return port
-  }
-
-  /** Probes sample all ports, also those that only bulk uses or that seem blocked. A lost probe moves no other flow. */
-  #chooseForProbe(hash: number): number {
+  /** Returns the index of the port. Unless it `mayShare`, a packet takes its connection off the common port. */
+  choose(packet: InnerPacket, hash: number, mayShare: boolean): number {
+    const { protocol } = packet
     this.hasMoved = false
-    this.isSettled = false
-    return choiceOf(hash, this.#count)
+    if (protocol === ipv4.PROTOCOL_TCP && packet.headerBytes > 0) return this.#chooseForTcp(packet, hash, mayShare)
+    const isIcmp = protocol === ipv4.PROTOCOL_ICMP || protocol === ipv6.PROTOCOL_ICMPV6
+    if (isIcmp) return this.#tcpPorts + choiceOf(hash, this.#icmpPorts)
+    const first = this.#tcpPorts + this.#icmpPorts
+    return first + choiceOf(hash, this.#count - first)
   }
 
-  #isToProbePort(packet: InnerPacket): boolean {
-    return tcp.getDestinationPort(this.#view, packet.at + packet.ipBytes) === tcp.PROBE_PORT
-  }
+  #chooseForTcp(packet: InnerPacket, hash: number, mayShare: boolean): number {
+    const header = packet.at + packet.ipBytes
+    if (tcp.getDestinationPort(this.#view, header) === tcp.PROBE_PORT) return choiceOf(hash, this.#count)
+    const { port, hasOwnPort } = this.#connections
+    const event = this.#connections.track(packet, hash)
+    const { slot } = this.#connections
+    const previous = port[slot]!
+    // A segment without PSH is not the last of its write. Unlike a full size, this holds for every MTU.
+    const isBulk = packet.length > packet.headerBytes && (tcp.getFlags(this.#view, header) & tcp.FLAG_PSH) === 0
 
-  #portsTo(peer: number): PeerPorts {
-    let ports = this.#peers.get(peer)
-    if (ports === undefined) {
-      ports = new PeerPorts(this.#count, this.#activity)
-      this.#peers.set(peer, ports)
+    if (event === 'timeout' && previous === this.#common) this.#common = this.#nextPort()
+    if (event === 'new' || event === 'timeout') {
+      port[slot] = this.#common
+      hasOwnPort[slot] = 0
+    } else if (event === 'progress' && hasOwnPort[slot] === 0 && (isBulk || !mayShare)) {
+      port[slot] = this.#nextPort()
+      hasOwnPort[slot] = 1
+      this.hasMoved = true
     }
-    return ports
+    return port[slot]!
   }
 
-  /** Returns whether the packet asks for a response: a SYN or a ping, which is also what a keepalive of the daemon is. */
-  #isRequest(packet: InnerPacket): boolean {
-    if (packet.protocol === ipv4.PROTOCOL_TCP) return (this.#tcpFlags(packet) & tcp.FLAG_SYN) !== 0
-    const echoRequest = packet.version === 4 ? icmpv4.TYPE_ECHO_REQUEST : icmpv6.TYPE_ECHO_REQUEST
-    return icmpTypeOf(this.#view, packet) === echoRequest
-  }
-
-  /** A segment without PSH is not the last of its write. Unlike a full size, this holds for every MTU. */
-  #isMidTransfer(packet: InnerPacket): boolean {
-    return packet.length >= LARGE_PACKET_BYTES && (this.#tcpFlags(packet) & tcp.FLAG_PSH) === 0
-  }
-
-  #tcpFlags(packet: InnerPacket): number {
-    return packet.headerBytes === 0 ? 0 : tcp.getFlags(this.#view, packet.at + packet.ipBytes)
-  }
-
-  /** Counts a packet of a light flow other than TCP, and returns whether it makes the flow bulk. */
-  #countDatagram(packet: InnerPacket, flow: number): boolean {
-    const { nowMs } = this.#activity
-    if (nowMs >= this.#windowEndMs[flow]!) {
-      this.#windowEndMs[flow] = nowMs + WINDOW_MS
-      this.#windowPackets[flow] = 0
-    }
-    this.#windowPackets[flow]! += 1
-    return packet.length >= LARGE_PACKET_BYTES || this.#windowPackets[flow]! >= BULK_PACKETS
+  /** Returns the port of TCP that was given out longest ago. */
+  #nextPort(): number {
+    this.#lastGiven = (this.#lastGiven + 1) % this.#tcpPorts
+    if (this.#lastGiven === this.#common) this.#lastGiven = (this.#lastGiven + 1) % this.#tcpPorts
+    return this.#lastGiven
   }
 }

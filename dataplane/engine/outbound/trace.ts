@@ -2,11 +2,14 @@
 import { EINPROGRESS } from '../../driver/errno.ts'
 import type { SendBatch } from '../../driver/send-batch.ts'
 import type { UnderlaySocket } from '../../driver/underlay-socket.ts'
-import type { StepSink } from '../../step.ts'
+import { type ForwardingTable, NO_ENTRY } from '../../forwarding/forwarding-table.ts'
+import type { Step, StepSink } from '../../step.ts'
 import * as virtioNet from '../../wire/virtio-net.ts'
+import type { InnerPacket } from '../inner/inner-packet.ts'
 import { packetId } from '../inner/packet-id.ts'
+import { readAddress } from '../inner/read-address.ts'
 import type { PeerAddresses } from '../peer-addresses.ts'
-import { vnetOf } from './check.ts'
+import { destinationOf, vnetOf } from './check.ts'
 
 /** Returns the ID of the packet. */
 export function traceRead(sink: StepSink, view: DataView, at: number, length: number): number {
@@ -24,7 +27,13 @@ export function traceRead(sink: StepSink, view: DataView, at: number, length: nu
   return id
 }
 
-/** Offset, in the packet at `at`, of the checksum that step 5 completes; 0 without one. */
+export function lookupStep(id: number, view: DataView, packet: InnerPacket, table: ForwardingTable, at: number): Step {
+  const destination = readAddress(view, packet.version, destinationOf(packet))
+  const entry = at === NO_ENTRY ? null : table.entry(at)
+  return { kind: 'lookup', id, destination, generation: table.generation, entry }
+}
+
+/** Offset, in the packet at `at`, of the checksum that the engine completes; 0 without one. */
 export function partialChecksumOffset(view: DataView, at: number): number {
   const vnet = vnetOf(at)
   if ((virtioNet.getFlags(view, vnet) & virtioNet.FLAG_NEEDS_CSUM) === 0) return 0

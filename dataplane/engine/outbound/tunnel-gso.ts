@@ -1,4 +1,4 @@
-// Steps 5 to 7 outbound for a super-packet that leaves whole (driver/tunnel-gso.ts). It counts as the packets and bytes
+// The last steps of a super-packet that leaves whole (driver/tunnel-gso.ts). It counts as the packets and bytes
 // that its segmentation gives. A refused one is unchanged, and the engine segments it.
 import { MAX_DATAGRAM_BYTES } from '../../driver/send-batch.ts'
 import { type TunnelGsoDevice, TunnelSuperPacket } from '../../driver/tunnel-gso.ts'

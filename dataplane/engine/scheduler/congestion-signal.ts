@@ -26,7 +26,7 @@ export class CongestionSignal {
     this.#markedCell = cellOf(`${direction}.congestion-marks`)
   }
 
-  /** True while {@link give} must see every packet. */
+  /** True while {@link markOrDrop} must see every packet. */
   get isActive(): boolean {
     return this.due > 0 || this.#heavyFlows?.backlog.isCrowded === true
   }
@@ -35,7 +35,7 @@ export class CongestionSignal {
    * Gives a signal that is due, if `packet` can carry it. Returns the reason if the packet is to be dropped. Of the packets
    * without ECN only TCP gets a signal: other senders may neither slow down nor send again.
    */
-  give(packet: InnerPacket): 'standing-queue' | 'backlog-full' | null {
+  markOrDrop(packet: InnerPacket): 'standing-queue' | 'backlog-full' | null {
     if (!this.isActive) return null
     const hasEcn = (packet.tos & ECN_MASK) !== 0
     const isBulk = packet.length >= MIN_BULK_BYTES && packet.headerBytes > 0

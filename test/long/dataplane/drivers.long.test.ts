@@ -52,7 +52,7 @@ describe('a daemon reports its driver and offloads', () => {
 
   test('with the device’s offloads alone with the dgram driver', async () => {
     const { status, on } = await daemonWith('--driver', 'dgram')
-    expect(status).toMatchObject({ driver: 'dgram', entropy: '16 source ports' })
+    expect(status).toMatchObject({ driver: 'dgram', entropy: '128 source ports' })
     expect(on).toEqual(expect.arrayContaining(['tun-tso', 'tun-gso-tcp4']))
     expect(on.filter((name) => name.startsWith('udp-'))).toEqual([])
     expect(status.features['udp-gso']?.why).toMatch(/one datagram a call/)

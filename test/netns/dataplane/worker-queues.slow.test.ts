@@ -69,7 +69,7 @@ test('status reports the number of source ports', async () => {
   const one = startDaemon(second, ['--source-ports', '1'])
   await many.ready(1)
   await one.ready(1)
-  expect(many.status?.entropy).toBe('16 source ports')
+  expect(many.status?.entropy).toBe('128 source ports')
   expect(one.status?.entropy).toBe('none')
   expect(execIn(second.namespace, 'ss', '-Hlun').match(/192\.0\.2\.2:\d+/g)).toEqual(['192.0.2.2:8472'])
   // Sockets that only send are bound too.

@@ -1,5 +1,5 @@
-// The sockets of the userspace dataplane: one that receives for each worker, all on the service port, and a few that
-// send from other ports. The backend `ipip` has raw sockets in their place (ipip-sockets.ts).
+// The sockets of the userspace dataplane: one that receives for each worker, all on the service port, and a pool that
+// sends from other ports. The backend `ipip` has raw sockets in their place (ipip-sockets.ts).
 
 import { join } from 'node:path'
 import {
@@ -44,6 +44,8 @@ export interface UnderlaySockets {
   readonly moreReceivingFds?: readonly number[]
   /** One for each source port; empty when all is sent from the service port. */
   readonly sendingFds: readonly number[]
+  /** The rest of the pool of `--source-ports auto`. A successor with a fixed number of ports leaves them. Default: none. */
+  readonly moreSendingFds?: readonly number[]
   /** One set for each worker where DF may be set; else empty. */
   readonly paths: readonly PathFds[]
   /** Sockets that only have to be open, see IpipSockets. Default: none. */
@@ -54,18 +56,22 @@ export interface UnderlaySockets {
   readonly missingPorts: number
 }
 
-type OpenSockets = Pick<UnderlaySockets, 'receiving' | 'moreReceivingFds' | 'sendingFds' | 'paths' | 'idleFds'>
+type OpenSockets = Omit<UnderlaySockets, 'rawPorts' | 'missingPorts'>
 
 /** All descriptors, by their role. */
 const ROLES = {
   receiving: ({ receiving }: OpenSockets) => receiving.map(({ fd }) => fd),
   'more-receiving': ({ moreReceivingFds = [] }: OpenSockets) => moreReceivingFds,
   sending: ({ sendingFds }: OpenSockets) => sendingFds,
+  'more-sending': ({ moreSendingFds = [] }: OpenSockets) => moreSendingFds,
   fragmenting: ({ paths }: OpenSockets) => paths.map(({ fragmentingFd }) => fragmentingFd),
   probing: ({ paths }: OpenSockets) => paths.map(({ probeFd }) => probeFd),
   'dont-fragment': ({ paths }: OpenSockets) => paths.flatMap(({ dontFragmentFd }) => dontFragmentFd ?? []),
   idle: ({ idleFds = [] }: OpenSockets) => idleFds,
 }
+
+/** The size of the pool with adaptive source ports; docs/benchmarks.md compares others. */
+const POOL_PORTS = 128
 
 /** Bytes as the kernel counts them; with less, bursts of a fast sender are lost before they are read. */
 const LEAST_RECEIVE_BUFFER = 4 * 1024 * 1024
@@ -91,7 +97,19 @@ export async function openSockets(local: VtepPlan, settings: SocketSettings, log
     const got = `${sendingFds.length} of ${settings.sourcePorts} source ports could be opened`
     log.warn('source-ports-reduced', `${got}: flows spread less over links and cores of the underlay`)
   }
-  return withPorts({ receiving, sendingFds, paths }, local, settings)
+  const moreSendingFds = await completePool(local, settings, sendingFds.length)
+  return withPorts({ receiving, sendingFds, moreSendingFds, paths }, local, settings)
+}
+
+/** Opens the sockets that a pool of `open` ports still lacks. */
+async function completePool(local: VtepPlan, settings: OperatorSettings, open: number): Promise<number[]> {
+  if (!settings.adaptiveSourcePorts || open === 0) return []
+  return openSendingSockets(local.underlayAddress, POOL_PORTS - open, settings.outerDf)
+}
+
+/** One socket for each source port. */
+export function senderFdsOf({ sendingFds, moreSendingFds = [] }: UnderlaySockets): number[] {
+  return [...sendingFds, ...moreSendingFds]
 }
 
 /** Shrinks the receive buffers to their share of the memory. Warns if the kernel has granted less than that, and too little. */
@@ -140,7 +158,10 @@ export async function adoptSockets(
     const dontFragmentFd = dontFragmentFds[index]
     return { fragmentingFd, probeFd: probeFds[index]!, ...(dontFragmentFd === undefined ? {} : { dontFragmentFd }) }
   })
-  const others = { moreReceivingFds, sendingFds: take('sending'), idleFds: take('idle') }
+  const sendingFds = take('sending')
+  const inherited = settings.adaptiveSourcePorts ? take('more-sending') : []
+  const added = await completePool(local, settings, sendingFds.length + inherited.length)
+  const others = { moreReceivingFds, sendingFds, moreSendingFds: [...inherited, ...added], idleFds: take('idle') }
   return withPorts({ receiving, paths, ...others }, local, settings)
 }
 
@@ -195,9 +216,10 @@ export function socketsOfWorker({ receiving, moreReceivingFds = [], paths }: Und
 }
 
 /** How the underlay can distinguish flows, as text for the status. */
-export function entropyOf({ sendingFds, rawPorts }: UnderlaySockets): string {
-  if (rawPorts.ports > 1) return 'local port range'
-  return sendingFds.length < 2 ? 'none' : `${sendingFds.length} source ports`
+export function entropyOf(sockets: UnderlaySockets): string {
+  if (sockets.rawPorts.ports > 1) return 'local port range'
+  const { length } = senderFdsOf(sockets)
+  return length < 2 ? 'none' : `${length} source ports`
 }
 
 /** The package is optional: the error says what is missing. */

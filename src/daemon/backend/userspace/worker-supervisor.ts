@@ -14,7 +14,7 @@ import type { DeviceQueues } from './device-queues.ts'
 import { findFeatures } from './driver-features.ts'
 import { maxBacklogBytes, type QueueMemory } from './queue-memory.ts'
 import type { TunnelGsoSupervisor } from './tunnel-gso.ts'
-import { socketsOfWorker, type UnderlaySockets } from './underlay-sockets.ts'
+import { senderFdsOf, socketsOfWorker, type UnderlaySockets } from './underlay-sockets.ts'
 import { RecentRejections, WorkerCounters } from './worker-counters.ts'
 import { WorkerPriority } from './worker-priority.ts'
 
@@ -107,7 +107,7 @@ export class WorkerSupervisor {
         const [tunFd, ...moreTunFds] = shareOfWorker(tunFds, worker, settings.workers)
         return { tunFd: tunFd!, moreTunFds, tunWriteFd: device.writeFd, tap, ...socketsOfWorker(sockets, worker) }
       }),
-      senderFds: sockets.sendingFds,
+      senderFds: senderFdsOf(sockets),
       // New workers receive the same table, which keeps its generation.
       generation: Math.max(this.#generation - 1, 0),
       onReport: (report) => this.#onReport(node.deviceName, report),

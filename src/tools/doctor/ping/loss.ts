@@ -7,7 +7,7 @@ import type { Path } from '../path.ts'
 import type { PacketLoss } from './outcome.ts'
 import type { Ask, Probes } from './probes.ts'
 
-/** With 16 source ports of which one fails, 95 % of the rounds meet that port. */
+/** If one of 16 source ports or paths fails, 95 % of the rounds meet it. */
 const FLOWS = { count: 48 } as const
 const LONG_SERIES: EchoOptions = { count: 100, intervalMs: 5 }
 const SHORT_SERIES: EchoOptions = { count: 20, intervalMs: 10 }

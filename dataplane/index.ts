@@ -19,13 +19,13 @@ export { activityMemory, mergeTraffic, type PeerTraffic, sumTraffic } from './en
 export { ENGINE_MEMORY_BYTES, Engine } from './engine/engine.ts'
 export { DropLogReader, dropLogMemory } from './engine/flight-recorder/drop-log.ts'
 export { decodeDrops } from './engine/flight-recorder/drop-steps.ts'
+export type { EngineOptions } from './engine/options.ts'
+export { Ipv6PeerAddresses, type PeerAddresses } from './engine/source-check/peer-addresses.ts'
 export {
   MAX_REJECTED_SOURCES,
   type RejectedSource,
   type RejectedSources,
-} from './engine/inbound/rejected-sources.ts'
-export type { EngineOptions } from './engine/options.ts'
-export { Ipv6PeerAddresses, type PeerAddresses } from './engine/peer-addresses.ts'
+} from './engine/source-check/rejected-sources.ts'
 export { encodeForwardingTable, ForwardingTable, formatEntry } from './forwarding/forwarding-table.ts'
 export { PeerIds } from './forwarding/peer-ids.ts'
 export type {

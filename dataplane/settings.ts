@@ -45,6 +45,8 @@ export interface OperatorSettings {
   readonly busyPollUs?: number
   /** True if a worker with neither of these polls while that shortens round trips (worker/adaptive-pacer.ts). Default: false. */
   readonly adaptivePolling?: boolean
+  /** True if a worker with neither of these pauses briefly during a transfer (worker/moderating-pacer.ts). Default: false. */
+  readonly interruptModeration?: boolean
   /** UDP source ports that flows are spread over: 1 (the service port) to 256. */
   readonly sourcePorts: number
   /** True if all flows to a peer with a userspace dataplane use the first of these ports, and so share sends. Default: false. */

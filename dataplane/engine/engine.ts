@@ -6,10 +6,10 @@ import { activityMemory, PeerActivity } from './accounting/peer-activity.ts'
 import { dropLogMemory } from './flight-recorder/drop-log.ts'
 import { DropRecorder } from './flight-recorder/drop-recorder.ts'
 import { Inbound } from './inbound/inbound.ts'
-import type { RejectedSources } from './inbound/rejected-sources.ts'
 import { type EngineOptions, TURN_PACKETS } from './options.ts'
 import { Outbound } from './outbound/outbound.ts'
-import { IPV4_PEER_ADDRESSES, type PeerAddresses } from './peer-addresses.ts'
+import { IPV4_PEER_ADDRESSES, type PeerAddresses } from './source-check/peer-addresses.ts'
+import type { RejectedSources } from './source-check/rejected-sources.ts'
 
 /** Packet memory that an engine reserves, rounded up: slots, areas and iovecs. */
 export const ENGINE_MEMORY_BYTES = 2560 * 1024

@@ -9,8 +9,9 @@ import type { Direction } from '../step.ts'
 import type { Counters } from './accounting/counters.ts'
 import type { PeerActivity } from './accounting/peer-activity.ts'
 import type { DropRecorder } from './flight-recorder/drop-recorder.ts'
-import type { PeerAddresses } from './peer-addresses.ts'
 import type { Backlog } from './scheduler/backlog.ts'
+import type { TrafficMeter } from './scheduler/traffic-meter.ts'
+import type { PeerAddresses } from './source-check/peer-addresses.ts'
 
 export interface EngineOptions {
   /** At least ENGINE_MEMORY_BYTES (engine.ts) of it must be free. */
@@ -32,6 +33,8 @@ export interface EngineOptions {
   readonly dropLog?: SharedArrayBuffer
   /** False if the owner does not read Engine.requests, which costs time for each packet. Default: true. */
   readonly countsRequests?: boolean
+  /** Counts the data that passes, for the pacer of a worker. */
+  readonly meter?: TrafficMeter
 }
 
 /** The options of an engine, and the shared state of its directions. */

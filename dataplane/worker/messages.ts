@@ -1,6 +1,6 @@
 // Messages between the main thread and a worker. The main thread opens descriptors and passes them as numbers: all threads
 // of a process share them. Counters, tables and recorded steps are shared memory.
-import type { RejectedSource } from '../engine/inbound/rejected-sources.ts'
+import type { RejectedSource } from '../engine/source-check/rejected-sources.ts'
 import type { PathFds } from '../io/linux/udp-open.ts'
 import type { SharedTap } from '../io/tap/tunnel-tap.ts'
 import type { DataplaneSettings } from '../settings.ts'

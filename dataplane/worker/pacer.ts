@@ -2,7 +2,8 @@
 // Real-time priority and fixed polling both end when the thread has used its CPU budget, so neither can starve the host.
 import type { OperatorSettings } from '../settings.ts'
 import { AdaptivePacer } from './adaptive-pacer.ts'
-import type { Pacer, ThreadScheduler, Waits } from './waiting.ts'
+import { ModeratingPacer } from './moderating-pacer.ts'
+import type { Pacer, ThreadScheduler, Traffic, Waits } from './waiting.ts'
 
 /** The budget: this much CPU time of the thread in each window, milliseconds. */
 export const BUDGET_MS = 40
@@ -14,18 +15,17 @@ export const POLL_REST_MS = 250
 
 /** `onPriority` receives the first result of a request for real-time priority, and each different one: 0 or an errno. */
 export function pacerFor(
-  {
-    realtime = false,
-    busyPollUs = 0,
-    adaptivePolling = false,
-  }: Pick<OperatorSettings, 'realtime' | 'busyPollUs' | 'adaptivePolling'>,
+  settings: Pick<OperatorSettings, 'realtime' | 'busyPollUs' | 'adaptivePolling' | 'interruptModeration'>,
   scheduler: ThreadScheduler,
+  traffic: Traffic,
   onPriority: (errno: number) => void,
 ): Pacer {
+  const { realtime, busyPollUs = 0, adaptivePolling, interruptModeration } = settings
   if (realtime) return new RealtimePacer(scheduler, onPriority)
   if (busyPollUs > 0) return new PollingPacer(scheduler, busyPollUs / 1000)
-  if (adaptivePolling) return new AdaptivePacer(scheduler)
-  return { wait: (waits, timeoutMs) => waits.wait(timeoutMs) }
+  const sleeping: Pacer = { wait: (waits, timeoutMs) => waits.wait(timeoutMs) }
+  const pacer = adaptivePolling ? new AdaptivePacer(scheduler, traffic) : sleeping
+  return interruptModeration ? new ModeratingPacer(scheduler, traffic, pacer) : pacer
 }
 
 class CpuBudget {

@@ -7,12 +7,13 @@ import { EAGAIN, EINTR } from '../driver/errno.ts'
 import { encapsulationOf } from '../encap/choose.ts'
 import { Counters } from '../engine/accounting/counters.ts'
 import { ENGINE_MEMORY_BYTES, Engine } from '../engine/engine.ts'
+import { ScheduledReceiver } from '../engine/inbound/scheduled-receiver.ts'
 import { JoiningDevice } from '../engine/outbound/joining-device.ts'
-import { Ipv6PeerAddresses } from '../engine/peer-addresses.ts'
+import { ScheduledDevice } from '../engine/outbound/scheduled-device.ts'
 import { Backlog } from '../engine/scheduler/backlog.ts'
 import { ReadyQueues } from '../engine/scheduler/ready-queues.ts'
-import { ScheduledDevice } from '../engine/scheduler/scheduled-device.ts'
-import { ScheduledReceiver } from '../engine/scheduler/scheduled-receiver.ts'
+import { TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
+import { Ipv6PeerAddresses } from '../engine/source-check/peer-addresses.ts'
 import * as libc from '../io/linux/libc.ts'
 import { POLLERR, PollSet } from '../io/linux/poll-set.ts'
 import { PacketMemory } from '../memory/packet-memory.ts'
@@ -25,6 +26,7 @@ import type { TunDescriptors, WorkerCommand, WorkerReport, WorkerSetup, WorkerTa
 import { monotonicClock } from './monotonic-clock.ts'
 import { StallDetector } from './stall-detector.ts'
 import { Turns } from './turns.ts'
+import type { Traffic } from './waiting.ts'
 
 /** Longest sleep while work may fall due, milliseconds. */
 const SLEEP_MS = 1000
@@ -112,6 +114,7 @@ export class PacketLoop {
     this.#wakeUpBytes = memory.reserve(EVENTFD_BYTES)
     const counters = new Counters(setup.counters)
     this.#idleness = new IdleDetector(counters)
+    const meter = new TrafficMeter(memory.view)
     this.#engine = new Engine({
       memory,
       device: new JoiningDevice(memory, device, counters),
@@ -124,10 +127,12 @@ export class PacketLoop {
       nowMs: () => this.#nowMs,
       dropLog: setup.dropLog,
       countsRequests: false,
+      meter,
       ...(addresses === null ? {} : { peerAddresses: addresses }),
     })
     this.#turns = new Turns({
       engine: this.#engine,
+      meter,
       device,
       receiver,
       onDeviceFailed: (errno) => this.#loseTun(errno),
@@ -146,8 +151,8 @@ export class PacketLoop {
     return isIdle && !this.#stalls.isPaused && this.#socketRestsUntilMs === 0 ? IDLE_SLEEP_MS : this.#sleepMs
   }
 
-  get isInteractive(): boolean {
-    return this.#turns.isInteractive
+  get traffic(): Traffic {
+    return this.#turns
   }
 
   /** Handles the events of the last wait, which found `ready` descriptors. Returns false after a stop command. */

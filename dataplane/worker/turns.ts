@@ -1,8 +1,10 @@
 // What a worker moves between two waits. Each direction reads the queues that are ready, and releases a part of its backlog.
+
 import type { Engine } from '../engine/engine.ts'
+import type { ScheduledReceiver } from '../engine/inbound/scheduled-receiver.ts'
+import type { ScheduledDevice } from '../engine/outbound/scheduled-device.ts'
 import { QUANTUM_BYTES, SHORT_QUANTUM_BYTES } from '../engine/scheduler/backlog.ts'
-import type { ScheduledDevice } from '../engine/scheduler/scheduled-device.ts'
-import type { ScheduledReceiver } from '../engine/scheduler/scheduled-receiver.ts'
+import type { TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
 
 /** The backlog ends a turn, and not the engine. */
 const ALL_PACKETS = 2 ** 20
@@ -11,7 +13,8 @@ const INTERACTIVE_MS = 2
 
 interface TurnsOptions {
   readonly engine: Engine
-  /** The device and the receiver of `engine`. */
+  /** The meter, the device and the receiver of `engine`. */
+  readonly meter: TrafficMeter
   readonly device: ScheduledDevice
   readonly receiver: ScheduledReceiver
   onDeviceFailed(errno: number): void
@@ -21,6 +24,7 @@ interface TurnsOptions {
 export class Turns {
   /** When the present turn began. Set by the owner. */
   nowMs = 0
+  readonly meter: TrafficMeter
   readonly device: ScheduledDevice
   readonly receiver: ScheduledReceiver
   readonly #engine: Engine
@@ -29,6 +33,7 @@ export class Turns {
   #inboundDataMs = Number.NEGATIVE_INFINITY
 
   constructor(options: TurnsOptions) {
+    this.meter = options.meter
     this.device = options.device
     this.receiver = options.receiver
     this.#engine = options.engine

@@ -7,9 +7,15 @@ export interface ThreadScheduler {
   cpuMs(): number
   /** Returns 0 or -errno. */
   setRealtime(isRealtime: boolean): number
-  /** Returns the host's runnable threads beyond its number of CPUs. It reads a file. */
-  waitingThreads(): number
+  sleep(microseconds: number): void
   yieldCpu(): void
+}
+
+/** What a worker has moved, as of its last turn; see turns.ts. */
+export interface Traffic {
+  readonly nowMs: number
+  readonly isInteractive: boolean
+  readonly meter: { readonly transferBytes: number; readonly requestBytes: number }
 }
 
 export interface Waits {
@@ -18,6 +24,6 @@ export interface Waits {
 }
 
 export interface Pacer {
-  /** Waits as `waits` does, for at most `timeoutMs`. A loop with a backlog calls it too, with 0. See Turns.isInteractive. */
-  wait(waits: Waits, timeoutMs: number, isInteractive?: boolean): number
+  /** Waits as `waits` does, for at most `timeoutMs`. A loop with a backlog calls it too, with 0. */
+  wait(waits: Waits, timeoutMs: number): number
 }

@@ -39,10 +39,10 @@ if (setup.settings.driver === 'dgram') {
   const loop = new PacketLoop(setup, channel, setup.settings.warmUp ? await warmMemory() : undefined)
   const scheduler = new LinuxThreadScheduler()
   const onPriority = (errno: number) => report({ type: 'priority', errno, isFiltered: scheduler.isFiltered() })
-  const pacer = pacerFor(setup.settings, scheduler, onPriority)
+  const pacer = pacerFor(setup.settings, scheduler, loop.traffic, onPriority)
   // A function, because V8 does not optimize the body of a module that awaits.
   const waitAndTurn = (): boolean => {
-    const ready = pacer.wait(loop.waits, loop.sleepMs, loop.isInteractive)
+    const ready = pacer.wait(loop.waits, loop.sleepMs)
     if (ready < 0 && ready !== -EINTR) throw new Error(`poll failed (errno ${-ready})`)
     return loop.turn(ready)
   }

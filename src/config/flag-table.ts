@@ -273,7 +273,7 @@ const DATAPLANE = [
     'microseconds',
     'auto',
     [0, 1000],
-    'microseconds for which a worker polls after a packet before it sleeps (0-1000); auto: while requests follow each other closely and a CPU is free',
+    'microseconds for which a worker polls after a packet before it sleeps (0-1000); auto: while that is measured to raise the rate of requests',
     { unit: 'microseconds', acceptsAuto: true, ...USERSPACE },
   ),
   own.toggle('warm-up', false, 'compile the packet path before forwarding; the start takes a second longer', USERSPACE),

@@ -228,6 +228,7 @@ function operatorSettings(values: FlagValues): UserspaceSettings {
     realtime: realtime && hasOwnThreads(driver),
     busyPollUs: hasOwnThreads(driver) ? busyPollUs : 0,
     adaptivePolling: hasOwnThreads(driver) && !realtime && values.text('busy-poll') === 'auto',
+    interruptModeration: driver === 'offload',
     sourcePorts: sourcePorts ?? AUTO_SOURCE_PORTS,
     sharesSourcePort: driver === 'offload' && workers === 1 && sourcePorts === null,
     adaptiveSourcePorts: sourcePorts === null && tracksConnections(driver, workers),

@@ -80,6 +80,7 @@ test.for(withLastRelease(THIRD_RELEASE))(
     const last = await replace(old, successor())
     expect((await lost()).length).toBeLessThanOrEqual(release === THIRD_RELEASE ? MAX_LOST_PINGS : 0)
     expect(flowQueuesOf(last)?.on).toBe(true)
+    expect(last.status?.entropy).toBe('128 source ports')
     await new NumberedFlows(own, other).settle()
     await new NumberedFlows(other, own).settle()
   },

@@ -57,6 +57,7 @@ const DEFAULTS = {
     sharesSourcePort: true,
     adaptiveSourcePorts: true,
     adaptivePolling: true,
+    interruptModeration: true,
     udpGso: 'auto',
     tunOffload: true,
     tunnelGso: false,
@@ -88,13 +89,18 @@ test('the defaults of run are those of flannel where flannel has them', async ()
 test.for([
   ['--source-ports=16', {}],
   ['', { FLANNELETTE_SOURCE_PORTS: '16' }],
-  ['--workers=2', {}],
+  ['--workers=2 --driver=plain', {}],
 ])('flows use all source ports with %j and %j', async ([line, environment]) => {
   expect((await optionsOf(line, environment)).userspace).toMatchObject({
     sourcePorts: 16,
     sharesSourcePort: false,
     adaptiveSourcePorts: false,
   })
+})
+
+test('several workers share no source port, and give a connection that times out another', async () => {
+  const { userspace } = await optionsOf('--workers=2')
+  expect(userspace).toMatchObject({ sharesSourcePort: false, adaptiveSourcePorts: true })
 })
 
 test.for(['--busy-poll=0', '--busy-poll=200', '--worker-priority=realtime'])(
@@ -164,6 +170,7 @@ test('every flag that flannel does not have arrives', async () => {
       sharesSourcePort: false,
       adaptiveSourcePorts: false,
       adaptivePolling: true,
+      interruptModeration: false,
       udpGso: 'on',
       tunOffload: false,
       sourceCheck: 'off',

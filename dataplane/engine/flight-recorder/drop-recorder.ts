@@ -9,10 +9,10 @@ import type { PacketMemory } from '../../memory/packet-memory.ts'
 import { copyToWords, TIME_WORDS, writeTime } from '../../memory/record-words.ts'
 import type { EngineSettings } from '../../settings.ts'
 import * as virtioNet from '../../wire/virtio-net.ts'
+import type { LastAnswer } from '../icmp/icmp-answer.ts'
 import { InnerPacket } from '../inner/inner-packet.ts'
 import { signedPacketId } from '../inner/packet-id.ts'
-import type { LastAnswer } from '../outbound/icmp-answer.ts'
-import { Ipv6PeerAddresses, type PeerAddresses } from '../peer-addresses.ts'
+import { Ipv6PeerAddresses, type PeerAddresses } from '../source-check/peer-addresses.ts'
 import { DROP_SNAP_BYTES, FACT, STAGE, slotIndex } from './drop-log.ts'
 
 const REASON_INDEX = new Map(DROP_REASON_NAMES.map((reason, index) => [reason, index]))

@@ -2,7 +2,7 @@
 //
 //   receive        a batch of datagrams; a GRO batch is split into its frames
 //   decap          tunnel header: well-formed and for this node; inner IP header: lengths and IPv4 checksum
-//   source-check   the outer source must be the address of the peer behind which the inner source lies (source-check.ts)
+//   source-check   the outer source must be the address of the peer behind which the inner source lies (source-check/)
 //   ecn            congestion marks of both headers are combined
 //   hop            in plain UDP, TTL or hop limit minus one
 //   admit          a packet from a standing queue may be marked or dropped (scheduler/)
@@ -40,12 +40,13 @@ import {
 } from '../inner/transport-checksum.ts'
 import { decrementTtl } from '../inner/ttl.ts'
 import type { DirectionOptions } from '../options.ts'
-import type { PeerAddresses } from '../peer-addresses.ts'
 import { CongestionSignal } from '../scheduler/congestion-signal.ts'
+import type { TrafficMeter } from '../scheduler/traffic-meter.ts'
+import type { PeerAddresses } from '../source-check/peer-addresses.ts'
+import { RejectedSources } from '../source-check/rejected-sources.ts'
+import { SourceCheck } from '../source-check/source-check.ts'
 import { Answers } from './answers.ts'
 import { Coalescer } from './coalesce.ts'
-import { RejectedSources } from './rejected-sources.ts'
-import { SourceCheck } from './source-check.ts'
 import { TunGsoSupport } from './tun-gso-support.ts'
 import { TunWriter } from './tun-writer.ts'
 import { UnsegmentedPackets } from './unsegmented.ts'
@@ -80,6 +81,7 @@ export class Inbound {
   readonly #encapBytes: number
   readonly #counters: Counters
   readonly #drops: DropRecorder
+  readonly #meter: TrafficMeter | undefined
   readonly #slots: ReceiveSlots
   readonly #writer: TunWriter
   readonly #coalescer: Coalescer
@@ -114,6 +116,7 @@ export class Inbound {
     const support = new TunGsoSupport(counters, settings)
     this.#writer = new TunWriter(memory, options.device, counters, support)
     this.#drops = options.drops
+    this.#meter = options.meter
     this.#writer.drops = options.drops
     this.#coalescer = new Coalescer(memory, this.#writer, support, settings.mergePastPush === true)
     const own = new OwnSubnets(settings.subnet, settings.ipv6Subnet)
@@ -223,7 +226,9 @@ export class Inbound {
    */
   #extend(at: number, segmentSize: number, length: number): number {
     const whole = ((length / segmentSize) | 0) - 1
-    return whole > 0 ? this.#coalescer.extend(at + this.#encapBytes, this.#encapBytes, segmentSize, whole) : 0
+    const merged = whole > 0 ? this.#coalescer.extend(at + this.#encapBytes, this.#encapBytes, segmentSize, whole) : 0
+    this.#meter?.add(this.#packet, merged)
+    return merged
   }
 
   /**
@@ -305,6 +310,7 @@ export class Inbound {
   #deliver(id: number, frameBytes: number, segmentSize: number): number {
     const packet = this.#packet
     if (packet.length > packet.headerBytes) this.hasMovedData = true
+    this.#meter?.add(packet, 1)
     if (packet.headerBytes === 0) {
       // Fragments, other protocols and malformed transport headers are left to the pod's stack, in order.
       this.#coalescer.flushHosts(packet)

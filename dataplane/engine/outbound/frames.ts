@@ -112,13 +112,15 @@ export class OutboundFrames {
     segmenter.begin(this.#packet, gsoSize)
     this.#encapsulate(segmenter.template, entry)
     this.#counters.add(SUPER_PACKETS, 1)
-    this.#cursor = at + length
+    // A packet that the device has lent takes no room in the area.
+    const firstFrame = at === this.#cursor + this.#headroom ? at + length : this.#cursor
+    this.#cursor = firstFrame
     for (let index = 0; index < segmenter.count; index++) {
       const bytes = encapBytes + headerBytes + segmenter.payloadLength(index)
       // Tiny segments have more bytes of headers than an area holds.
       if (this.#cursor + bytes > this.#area + AREA_BYTES) {
         this.flush()
-        this.#cursor = at + length
+        this.#cursor = firstFrame
       }
       const frame = this.#cursor
       segmenter.build(index, frame + encapBytes)

@@ -19,8 +19,9 @@ import { READ_BYTES } from './frames.ts'
 export const SMALL_BYTES = 32_000
 const READ_CALLS = cellOf('outbound.calls.read')
 
-/** It reads one packet ahead, so its user must read on until the device is empty. */
+/** It reads one packet ahead, so its user must read on until the device is empty. That must lend no small packet. */
 export class JoiningDevice implements PacketDevice {
+  borrowedAt = 0
   readonly #memory: PacketMemory
   readonly #device: PacketDevice
   readonly #counters: Counters
@@ -40,8 +41,9 @@ export class JoiningDevice implements PacketDevice {
   read(at: number, capacity: number): number {
     let bytes = this.#ahead
     this.#ahead = 0
-    if (bytes > 0) this.#memory.move(at, this.#aheadAt, bytes)
     if (bytes === 0) bytes = this.#device.read(at, capacity)
+    else if (bytes > 0 && !this.#device.borrowedAt) this.#memory.move(at, this.#aheadAt, bytes)
+    this.borrowedAt = this.#device.borrowedAt ?? 0
     const gsoSize = this.#parse(this.#head, at, bytes)
     return gsoSize === 0 ? bytes : virtioNet.HEADER_LEN + this.#join(gsoSize)
   }

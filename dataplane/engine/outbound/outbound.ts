@@ -24,6 +24,7 @@ import * as virtioNet from '../../wire/virtio-net.ts'
 import { type Counters, cellOf } from '../accounting/counters.ts'
 import type { PeerActivity } from '../accounting/peer-activity.ts'
 import type { DropRecorder } from '../flight-recorder/drop-recorder.ts'
+import { IcmpAnswer } from '../icmp/icmp-answer.ts'
 import { FlowHasher } from '../inner/flow-hasher.ts'
 import { InnerPacket } from '../inner/inner-packet.ts'
 import { OwnSubnets } from '../inner/own-subnets.ts'
@@ -31,10 +32,10 @@ import { isProbe } from '../inner/probe.ts'
 import { decrementTtl } from '../inner/ttl.ts'
 import type { DirectionOptions } from '../options.ts'
 import { CongestionSignal } from '../scheduler/congestion-signal.ts'
+import type { TrafficMeter } from '../scheduler/traffic-meter.ts'
 import { checkOutbound, destinationOf, gsoSizeOf, isTunnelDatagram } from './check.ts'
 import { FlowCache } from './flow-cache.ts'
 import { OutboundFrames, READ_BYTES } from './frames.ts'
-import { IcmpAnswer } from './icmp-answer.ts'
 import { PathLimits } from './path-limits.ts'
 import { PathRefusals } from './path-refusals.ts'
 import { RequestCounter } from './request-counter.ts'
@@ -63,6 +64,7 @@ export class Outbound {
   readonly #view: DataView
   readonly #counters: Counters
   readonly #drops: DropRecorder
+  readonly #meter: TrafficMeter | undefined
   #mtu: number
   readonly #sharesSourcePort: boolean
   readonly #hasher: FlowHasher
@@ -104,6 +106,7 @@ export class Outbound {
     this.#counters = options.counters
     this.congestion = new CongestionSignal(memory, options.counters, 'outbound', options.backlogs?.outbound)
     this.#drops = options.drops
+    this.#meter = options.meter
     this.#mtu = settings.mtuBytes
     this.#sharesSourcePort = settings.sharesSourcePort === true
     this.#hasher = new FlowHasher(memory.view)
@@ -160,14 +163,15 @@ export class Outbound {
     this.hasMovedData = false
     this.#lastFlow.clear() // traces and congestion signals depend on the turn
     while (this.movedPackets < maxPackets) {
-      const at = this.#frames.makeRoom()
-      const read = this.#device.read(at - virtioNet.HEADER_LEN, READ_BYTES)
+      const readAt = this.#frames.makeRoom() - virtioNet.HEADER_LEN
+      const read = this.#device.read(readAt, READ_BYTES)
       if (read <= 0) {
         error = read
         break
       }
       if (reads++ === 0) this.#activity.readClock()
       this.movedPackets += 1
+      const at = (this.#device.borrowedAt || readAt) + virtioNet.HEADER_LEN
       const length = read - virtioNet.HEADER_LEN
       if (!this.#lastFlow.matches(this.#view, at, length)) this.#forward(at, length)
       else if (this.#id === 0) this.#repeat(at)
@@ -250,6 +254,7 @@ export class Outbound {
     this.movedPackets += segments - 1
     if (packet.length > packet.headerBytes) this.hasMovedData = true
     this.requests?.add(this.#view, packet)
+    this.#meter?.add(packet, 1)
     if (!this.#own.containsSource(this.#view, packet)) this.#counters.add(FOREIGN_SOURCE, segments)
     if (this.#size > this.#limit) this.#counters.add(OVERSIZED, segments)
   }
@@ -292,6 +297,7 @@ export class Outbound {
     packet.addressesAt += at - packet.at
     packet.at = at
     this.requests?.add(this.#view, packet)
+    this.#meter?.add(packet, 1)
     this.#frames.repeat(this.#entry)
   }
 

@@ -4,9 +4,9 @@ import { EMSGSIZE } from '../../driver/errno.ts'
 import type { SendBatch } from '../../driver/send-batch.ts'
 import type { UnderlayPaths } from '../../driver/underlay-socket.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
+import type { IcmpAnswer } from '../icmp/icmp-answer.ts'
 import { InnerPacket } from '../inner/inner-packet.ts'
 import { packetId } from '../inner/packet-id.ts'
-import type { IcmpAnswer } from './icmp-answer.ts'
 import type { PathLimits } from './path-limits.ts'
 
 export class PathRefusals {

@@ -10,7 +10,7 @@ import type { DropRecorder } from '../flight-recorder/drop-recorder.ts'
 import { InnerPacket } from '../inner/inner-packet.ts'
 import { isProbe } from '../inner/probe.ts'
 import type { DirectionOptions } from '../options.ts'
-import type { PeerAddresses } from '../peer-addresses.ts'
+import type { PeerAddresses } from '../source-check/peer-addresses.ts'
 import { sendTraced } from './trace.ts'
 
 export class BatchSender {

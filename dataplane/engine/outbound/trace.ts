@@ -8,7 +8,7 @@ import * as virtioNet from '../../wire/virtio-net.ts'
 import type { InnerPacket } from '../inner/inner-packet.ts'
 import { packetId } from '../inner/packet-id.ts'
 import { readAddress } from '../inner/read-address.ts'
-import type { PeerAddresses } from '../peer-addresses.ts'
+import type { PeerAddresses } from '../source-check/peer-addresses.ts'
 import { destinationOf, vnetOf } from './check.ts'
 
 /** Returns the ID of the packet. */

@@ -16,8 +16,8 @@ const TURN_BYTES = 1_500_000
 const TURN_READS = 1024
 /** Flows are told apart by so many values of their hash. A power of two. */
 export const FLOWS = 4096
-/** Each record begins with the number of its flow. */
-const FLOW_BYTES = 4
+/** Each record begins with the number of its flow, in room that a tunnel header needs beyond the virtio-net header. */
+const PREFIX_BYTES = 12
 /** The shares of the memory from which heavy flows are slowed down, and from which a flood is dropped. */
 const CROWDED_SHARE = 0.6
 const FLOODED_SHARE = 0.8
@@ -136,17 +136,17 @@ export class Backlog {
 
   /** Where {@link push} would put a record of that length. */
   nextAt(length: number): number {
-    return this.#records.nextAt(FLOW_BYTES + length) + FLOW_BYTES
+    return this.#records.nextAt(PREFIX_BYTES + length) + PREFIX_BYTES
   }
 
   /** Appends a record of that flow, and returns its offset for the caller to fill. */
   push(flow: number, length: number): number {
-    const at = this.#records.push(FLOW_BYTES + length)
+    const at = this.#records.push(PREFIX_BYTES + length)
     this.#view.setInt32(at, flow, true)
     this.#waitingOf[flow]! += length
     this.waitingBytes += length
     this.#addedBytes += length
-    return at + FLOW_BYTES
+    return at + PREFIX_BYTES
   }
 
   /** A turn releases one quantum, or as much as has overtaken the backlog, so that many short flows cannot starve it. */
@@ -156,11 +156,11 @@ export class Backlog {
   }
 
   get firstAt(): number {
-    return this.#records.firstAt + FLOW_BYTES
+    return this.#records.firstAt + PREFIX_BYTES
   }
 
   get firstLength(): number {
-    return this.#records.firstLength - FLOW_BYTES
+    return this.#records.firstLength - PREFIX_BYTES
   }
 
   /** Removes the first record. Its bytes stay until the next turn, because a turn reads nothing once it releases. */

@@ -63,6 +63,7 @@ const calls = {
   prctl: declare('int prctl(int, const char *)'),
   schedSetscheduler: declare('int syscall(long, long, long, void *)'),
   schedYield: declare('int sched_yield()'),
+  usleep: declare('int usleep(unsigned int)'),
   clockGettime: declare('int clock_gettime(int, uintptr_t)'),
   memcpy: declare('uintptr_t memcpy(void *, void *, size_t)'),
 }
@@ -139,6 +140,10 @@ export function setns(fd: number, type: number): number {
 
 export function schedYield(): number {
   return orErrno(calls.schedYield())
+}
+
+export function usleep(microseconds: number): number {
+  return orErrno(calls.usleep(microseconds))
 }
 
 /** `time` is the address of a `struct timespec`. */

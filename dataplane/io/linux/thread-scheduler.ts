@@ -2,7 +2,6 @@
 import { performance } from 'node:perf_hooks' // the global is a getter, which costs more than the clock
 import { EPERM } from '../../driver/errno.ts'
 import * as libc from './libc.ts'
-import { RunQueue } from './run-queue.ts'
 
 const SCHED_OTHER = 0
 const SCHED_FIFO = 1
@@ -16,7 +15,6 @@ export class LinuxThreadScheduler {
   /** `struct timespec` as four little-endian words, of which the upper two stay 0. */
   readonly #time = new Uint32Array(new SharedArrayBuffer(16))
   readonly #timeAddress = libc.addressOf(new Uint8Array(this.#time.buffer))
-  readonly #runQueue = new RunQueue()
 
   nowMs(): number {
     return performance.now()
@@ -35,8 +33,8 @@ export class LinuxThreadScheduler {
     return libc.schedSetscheduler(policy | SCHED_RESET_ON_FORK, isRealtime ? PRIORITY : 0)
   }
 
-  waitingThreads(): number {
-    return this.#runQueue.waitingThreads()
+  sleep(microseconds: number): void {
+    libc.usleep(microseconds)
   }
 
   yieldCpu(): void {

@@ -13,8 +13,13 @@ export interface LabPath {
   readonly directory: string
 }
 
-/** The burst holds two super-packets, and the queue 12 ms of traffic (tc-tbf(8)). */
-const GIGABIT_QDISC = ['tbf', 'rate', '1gbit', 'burst', '128k', 'limit', '1500k']
+/** The options of tc-tbf(8) for each limited link. Each queue holds 12 ms of traffic. */
+const LINKS = {
+  // The burst holds two super-packets.
+  gigabit: ['rate', '1gbit', 'burst', '128k', 'limit', '1500k'],
+  // Packets arrive one by one, as they do on a cable.
+  '100mbit': ['rate', '100mbit', 'burst', '4k', 'limit', '150k'],
+} as const
 
 /**
  * Sets the congestion control of both ends, by a route to the other end. The sysctl of a namespace would accept only
@@ -31,13 +36,17 @@ export async function setCongestionControl({ sender, receiver }: LabPath, algori
   await addRoute(receiver, sender)
 }
 
-/** Runs `load` while the link carries at most 1 Gbit/s in each direction. @throws FlanneletteError `host-command` */
-export async function onGigabitLink<T>({ hostNamespaces }: LabPath, load: () => Promise<T>): Promise<T> {
+/** Runs `load` while the link is limited in each direction. @throws FlanneletteError `host-command` */
+export async function onLimitedLink<T>(
+  { hostNamespaces }: LabPath,
+  link: keyof typeof LINKS,
+  load: () => Promise<T>,
+): Promise<T> {
   const root = ['dev', UNDERLAY_INTERFACE, 'root']
   const limited: string[] = []
   try {
     for (const namespace of hostNamespaces) {
-      await run(['tc', 'qdisc', 'add', ...root, ...GIGABIT_QDISC], { namespace })
+      await run(['tc', 'qdisc', 'add', ...root, 'tbf', ...LINKS[link]], { namespace })
       limited.push(namespace)
     }
     return await load()

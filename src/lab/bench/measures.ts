@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { BlastResult, RequestsResult } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { APPLICATION_MEASURES, CLIENT_MEASURES } from './applications/loads.ts'
-import { onGigabitLink } from './lab-path.ts'
+import { onLimitedLink } from './lab-path.ts'
 import { watchCpu } from './machine.ts'
 import { flowPorts, LOAD_PORTS, loadProgram } from './responders.ts'
 import { quantile, type RoundFigures } from './result.ts'
@@ -70,7 +70,13 @@ const TABLE = {
     title: 'TCP, 1 stream on 1 Gbit/s',
     figure: 'cpuPerGbit',
     needsLab: true,
-    round: (path, seconds) => onGigabitLink(path.lab!, () => streams(path, seconds, [[]])),
+    round: (path, seconds) => onLimitedLink(path.lab!, 'gigabit', () => streams(path, seconds, [[]])),
+  },
+  'tcp-100mbit': {
+    title: 'TCP, 1 stream on 100 Mbit/s',
+    figure: 'cpuPerGbit',
+    needsLab: true,
+    round: (path, seconds) => onLimitedLink(path.lab!, '100mbit', () => streams(path, seconds, [[]])),
   },
   idle: { title: 'idle daemon', figure: 'daemonCpuPercent', length: IDLE_LENGTH, round: idle },
 } satisfies Record<string, Measure>

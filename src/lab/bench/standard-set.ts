@@ -5,7 +5,15 @@ import { APPLICATION_LOADS, CLIENT_LOADS, MEASURE_NAMES, type MeasureName } from
 const BULK: readonly MeasureName[] = ['tcp', 'tcp-64', 'tcp-both']
 const SMALL: readonly MeasureName[] = ['udp-64', 'udp-flows']
 const DELAYS: readonly MeasureName[] = ['rtt-bulk', 'rtt-cubic', 'rtt-64', 'sockperf']
-const OTHERS: readonly MeasureName[] = ['tcp-busy', 'tcp-gigabit', 'udp-512', 'udp-1400', 'udp-lossless', 'connections']
+const OTHERS: readonly MeasureName[] = [
+  'tcp-busy',
+  'tcp-gigabit',
+  'tcp-100mbit',
+  'udp-512',
+  'udp-1400',
+  'udp-lossless',
+  'connections',
+]
 
 /** By contestant; `build` stands for each `--build`. */
 const STANDARD_SET: Readonly<Record<UnderlayKind, Readonly<Record<string, readonly MeasureName[]>>>> = {

@@ -1,13 +1,12 @@
 // Real-time priority and busy polling stay within their budget, on a scripted scheduler.
 import { describe, expect, test, vi } from 'vitest'
 import { EPERM } from '../../../dataplane/driver/errno.ts'
-import { MAX_REST_MS } from '../../../dataplane/worker/adaptive-pacer.ts'
 import { BUDGET_MS, DISPLACED_MS, POLL_REST_MS, pacerFor, WINDOW_MS } from '../../../dataplane/worker/pacer.ts'
 
 /** CPU time of a poll that does not block. Times are powers of two, so that their sums are exact. */
 const POLL_MS = 1 / 128
 
-function scripted(settings: Parameters<typeof pacerFor>[0], isInteractive = true) {
+function scripted(settings: Parameters<typeof pacerFor>[0]) {
   const thread = {
     nowMs: 1000,
     cpuMs: 0,
@@ -16,7 +15,6 @@ function scripted(settings: Parameters<typeof pacerFor>[0], isInteractive = true
     refusal: 0,
     yieldMs: 0,
     polls: 0,
-    waiting: 0,
   }
   const compute = (ms: number) => {
     thread.nowMs += ms
@@ -31,12 +29,11 @@ function scripted(settings: Parameters<typeof pacerFor>[0], isInteractive = true
       if (thread.refusal === 0) thread.isRealtime = isRealtime
       return -thread.refusal
     },
-    waitingThreads: () => thread.waiting,
     yieldCpu: () => {
       thread.nowMs += thread.yieldMs
     },
   }
-  const pacer = pacerFor(settings, scheduler, onPriority)
+  const pacer = pacerFor(settings, scheduler, { isInteractive: true }, onPriority)
   /** Waits for a packet that arrives after `gapMs`. Returns whether the thread has slept. */
   const awaitPacket = (gapMs: number): boolean => {
     const arrivalMs = thread.nowMs + gapMs
@@ -50,7 +47,7 @@ function scripted(settings: Parameters<typeof pacerFor>[0], isInteractive = true
       }
       return Number(thread.nowMs >= arrivalMs)
     }
-    while (pacer.wait({ wait }, 1000, isInteractive) === 0);
+    while (pacer.wait({ wait }, 1000) === 0);
     return hasSlept
   }
   /** Serves packets for a second; each takes `workMs`. */
@@ -128,52 +125,5 @@ describe('a polling worker', () => {
     awaitPacket(0.125)
     thread.yieldMs = 0
     expect([awaitPacket(0.125), awaitPacket(POLL_REST_MS), awaitPacket(0.125)]).toEqual([true, true, false])
-  })
-})
-
-describe('a worker with adaptive polling', () => {
-  const ADAPTIVE = { adaptivePolling: true }
-
-  test('stays awake between close requests, and stops polling when they become rare', () => {
-    const { thread, awaitPacket, serve } = scripted(ADAPTIVE)
-    serve(0.125, 0.125)
-    expect(awaitPacket(0.125)).toBe(false)
-    serve(100, 0)
-    thread.polls = 0
-    serve(100, 0)
-    expect(thread.polls).toBe(0)
-  })
-
-  test('does not poll while threads wait for a CPU', () => {
-    const { thread, awaitPacket, serve } = scripted(ADAPTIVE)
-    thread.waiting = 3
-    serve(0.125, 0.125)
-    expect(thread.polls).toBe(0)
-    thread.waiting = 0
-    serve(0.125, 0.125)
-    expect(awaitPacket(0.125)).toBe(false)
-  })
-
-  test('never polls for a transfer, or for rare requests with quick responses', () => {
-    const transfer = scripted(ADAPTIVE, false)
-    transfer.serve(0.125, 0.125)
-    expect(transfer.thread.polls).toBe(0)
-    const pings = scripted(ADAPTIVE)
-    for (let ping = 0; ping < 100; ping++) for (const gapMs of [100, 0.125]) pings.awaitPacket(gapMs)
-    expect(pings.thread.polls).toBe(0)
-  })
-
-  test.for([
-    ['busy processes', 4],
-    ['a CPU quota', 64],
-  ])('seldom polls beside %s, and polls again afterwards', ([, yieldMs]) => {
-    const { thread, awaitPacket, serve } = scripted(ADAPTIVE)
-    thread.yieldMs = yieldMs
-    for (let second = 0; second < 5; second++) serve(0.125, 0.125)
-    expect(thread.polls).toBeLessThanOrEqual(24)
-    thread.yieldMs = 0
-    awaitPacket(MAX_REST_MS)
-    serve(0.125, 0.125)
-    expect(awaitPacket(0.125)).toBe(false)
   })
 })

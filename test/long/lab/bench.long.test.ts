@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { attempt, inNamespace, isInstalled, run } from '../../../src/host/command.ts'
 import { postgresProgram } from '../../../src/lab/bench/applications/postgres.ts'
 import { CONTESTANTS, openInLab } from '../../../src/lab/bench/contestants.ts'
-import { onGigabitLink } from '../../../src/lab/bench/lab-path.ts'
+import { onLimitedLink } from '../../../src/lab/bench/lab-path.ts'
 import { APPLICATION_LOADS, CLIENT_LOADS, MEASURES, type MeasureName } from '../../../src/lab/bench/measures.ts'
 import type { BenchResult } from '../../../src/lab/bench/result.ts'
 import { Lab } from '../../../src/lab/lab.ts'
@@ -78,8 +78,8 @@ test('each application has a rate and a latency, over both families', async (con
 test('each load of few clients has a rate, and no database is left', async (context) => {
   const programs = ['nginx', 'wrk', 'redis-server', postgresProgram('postgres')]
   if (!programs.every(isInstalled)) context.skip('nginx, wrk, redis or PostgreSQL is not installed')
-  const result = await bench('--contestant to-kernel --measure clients,tcp-gigabit')
-  expectMeasured(result, 1, [...CLIENT_LOADS, 'tcp-gigabit'])
+  const result = await bench('--contestant to-kernel --measure clients,tcp-gigabit,tcp-100mbit')
+  expectMeasured(result, 1, [...CLIENT_LOADS, 'tcp-gigabit', 'tcp-100mbit'])
   expect(readdirSync(tmpdir()).filter((name) => name.startsWith('flannelette-postgres-'))).toEqual([])
 })
 
@@ -95,8 +95,10 @@ test('both ends use the chosen congestion control, and the limit of the link end
   expect(end).toMatchObject({ sender_tcp_congestion: 'reno', receiver_tcp_congestion: 'reno' })
   const qdiscs = () => Promise.all(path.lab!.hostNamespaces.map((namespace) => run(['tc', 'qdisc'], { namespace })))
   const before = await qdiscs()
-  expect(await onGigabitLink(path.lab!, qdiscs)).toEqual(Array(2).fill(expect.stringContaining('rate 1Gbit')))
-  await expect(onGigabitLink(path.lab!, () => Promise.reject(new Error('failed')))).rejects.toThrow('failed')
+  expect(await onLimitedLink(path.lab!, 'gigabit', qdiscs)).toEqual(
+    Array(2).fill(expect.stringContaining('rate 1Gbit')),
+  )
+  await expect(onLimitedLink(path.lab!, 'gigabit', () => Promise.reject(new Error('failed')))).rejects.toThrow('failed')
   expect(await qdiscs()).toEqual(before)
 })
 

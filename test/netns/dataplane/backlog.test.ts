@@ -2,8 +2,9 @@
 // @module-tag tun
 // @module-tag root
 import { describe, expect, test } from 'vitest'
+import { CHUNK_BYTES } from '../../../dataplane/memory/record-queue.ts'
 import { entryFor } from '../../support/engine/engine-pair.ts'
-import { udpPacket, viewOf } from '../../support/engine/packets.ts'
+import { tcpPacket, udpPacket, viewOf } from '../../support/engine/packets.ts'
 import { FAR_POD, HERE, POD, runningWorker, THERE, TUN_NAME } from '../../support/engine/running-worker.ts'
 import { ip } from '../../support/host/own-namespace.ts'
 import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
@@ -12,21 +13,31 @@ import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 const BULK = 900
 const BULK_BYTES = 1400
 const LIGHT_FLOWS = 16
+const ECT0 = 2
 
 describe.for(['outbound', 'inbound'])('%s', (direction) => {
-  /** A worker in standby. A bulk flow waits in the kernel's queue, and behind it one datagram of each light flow. */
-  async function filled() {
-    const { namespace, group, host, pod, peer } = await runningWorker()
+  /** A worker in standby, and a function that puts a packet into the kernel's queue in front of it. */
+  async function inStandby(settings = {}) {
+    const running = await runningWorker('offload', settings)
+    const { namespace, group, host, peer } = running
     ip('-n', namespace, 'link', 'set', TUN_NAME, 'txqueuelen', '4000')
     await group.replaceTable([entryFor(THERE)])
     await group.setStandby(true)
+    const macs = { destinationMac: HERE.mac, sourceMac: THERE.mac }
+    const queue = (packetOf, flow) =>
+      direction === 'outbound'
+        ? host.write(packetOf({ ...flow, source: POD, destination: FAR_POD }))
+        : peer.write(vxlanFrame(packetOf({ ...flow, source: FAR_POD, destination: POD }), macs))
+    return { ...running, queue }
+  }
+
+  /** A bulk flow waits in the kernel's queue, and behind it one datagram of each light flow. */
+  async function filled() {
+    const { group, pod, peer, queue } = await inStandby()
     for (let serial = 0; serial < BULK + LIGHT_FLOWS; serial++) {
       const payload = new Uint8Array(serial < BULK ? BULK_BYTES : 2)
       viewOf(payload).setUint16(payload.length - 2, serial)
-      const flow = { sourcePort: serial < BULK ? 1 : serial, destinationPort: 5000, payload }
-      const macs = { destinationMac: HERE.mac, sourceMac: THERE.mac }
-      if (direction === 'outbound') await host.write(udpPacket({ ...flow, source: POD, destination: FAR_POD }))
-      else await peer.write(vxlanFrame(udpPacket({ ...flow, source: FAR_POD, destination: POD }), macs))
+      await queue(udpPacket, { sourcePort: serial < BULK ? 1 : serial, destinationPort: 5000, payload })
     }
     const arrivals = async () => {
       const datagrams = await (direction === 'outbound' ? peer : pod).readMany(BULK + LIGHT_FLOWS)
@@ -41,6 +52,19 @@ describe.for(['outbound', 'inbound'])('%s', (direction) => {
     const serials = await arrivals()
     expect(serials.slice(0, BULK / 2).filter((serial) => serial >= BULK)).toHaveLength(LIGHT_FLOWS)
     expect(serials.filter((serial) => serial < BULK)).toEqual([...Array(BULK).keys()])
+  })
+
+  test.for([
+    ['a mark', ECT0, { marks: 1, drops: 0 }],
+    ['a drop', 0, { marks: 0, drops: 1 }],
+  ])('a connection that crowds the backlog gets %s', async ([, tos, expected]) => {
+    const { group, worker, queue } = await inStandby({ backlogBytes: 4 * CHUNK_BYTES })
+    const { counters } = worker
+    for (let sent = 0; sent < BULK; sent++) await queue(tcpPacket, { tos, payload: new Uint8Array(BULK_BYTES) })
+    await group.setStandby(false)
+    await expect.poll(() => counters.get(`${direction}.packets.read`), { timeout: 20_000 }).toBeGreaterThanOrEqual(BULK)
+    const marks = counters.get(`${direction}.congestion-marks`)
+    expect({ marks, drops: counters.dropped(direction, 'standing-queue').packets }).toEqual(expected)
   })
 
   test.for(['standby', 'stop'])('a %s leaves no packet in the worker', async (end) => {

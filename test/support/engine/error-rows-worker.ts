@@ -218,6 +218,12 @@ export const WORKER_ROWS: readonly ErrorRow[] = [
     const run = await runWorker(polls, failing('schedYield', errno), true, pacedSetup({ busyPollUs: 1_000_000 }))
     expect([kindsOf(run), scripted.made.includes('schedYield')]).toEqual([['stopped'], true])
   }),
+  ...rowsOf('usleep', 'a pause of a worker', { EINTR }, 'it ends early', async (errno) => {
+    const { LinuxThreadScheduler } = await import('../../../dataplane/io/linux/thread-scheduler.ts')
+    scripted.give('usleep', -errno)
+    new LinuxThreadScheduler().sleep(500)
+    expect(scripted.made).toEqual(['usleep'])
+  }),
   ...rowsOf('datagramPair', 'the warm-up', { EMFILE }, 'it is left out', (errno) => failWarmUp('datagramPair', errno)),
   ...rowsOf('write', 'the warm-up', { EAGAIN }, 'it ends without packets', (errno) => failWarmUp('write', errno)),
   ...rowsOf('eventfdWrite', 'a worker', { EBADF }, 'commands are executed after a sleep', async () => {

@@ -47,11 +47,16 @@ interface Death {
 }
 
 /** That many workers, with some source ports on request. */
-export async function runningWorkers(count: number, sourcePorts = 0, driver: WorkerDriver = 'offload') {
+export async function runningWorkers(
+  count: number,
+  sourcePorts = 0,
+  driver: WorkerDriver = 'offload',
+  settings: GroupOptions['settings'] = {},
+) {
   const namespace = ownNamespace()
   iproute('netns', 'exec', namespace, 'sysctl', '-qw', 'net.ipv6.conf.all.disable_ipv6=1')
   const tunFds = makeTuns(namespace, count)
-  return startGroup(namespace, tunFds, { underlay: ip(HERE.underlay), sourcePorts, driver })
+  return startGroup(namespace, tunFds, { underlay: ip(HERE.underlay), sourcePorts, driver, settings })
 }
 
 interface GroupOptions {
@@ -124,8 +129,8 @@ export async function startGroup(namespace: string, tunFds: readonly number[], g
 }
 
 /** One worker, the host behind its TUN, a pod on it, and the peer. */
-export async function runningWorker(driver: WorkerDriver = 'offload') {
-  const { group, ...rest } = await runningWorkers(1, 0, driver)
+export async function runningWorker(driver: WorkerDriver = 'offload', settings: GroupOptions['settings'] = {}) {
+  const { group, ...rest } = await runningWorkers(1, 0, driver, settings)
   const { namespace } = rest
   const host = NamespaceSocket.ipv4(namespace, FAR_POD)
   const pod = NamespaceSocket.udp(namespace, { from: [POD, 5000] })

@@ -93,6 +93,7 @@ export const libcModule = {
   setThreadName: given('setThreadName'),
   schedSetscheduler: given('schedSetscheduler'),
   setns: given('setns'),
+  usleep: given('usleep'),
   schedYield: given('schedYield'),
   clockGettime: given('clockGettime'),
   datagramPair: () => scripted.call('datagramPair') || [GRANTED_FD, GRANTED_FD],

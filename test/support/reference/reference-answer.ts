@@ -1,5 +1,5 @@
 // The ICMP error that node A sends to a pod for a packet that it does not forward: reference for
-// engine/outbound/icmp-answer.ts.
+// engine/icmp/icmp-answer.ts.
 import type { DropReason } from '../../../dataplane/drop-reason.ts'
 import { formatAddress } from '../../../dataplane/wire/address.ts'
 import * as icmpv4 from '../../../dataplane/wire/icmpv4.ts'

@@ -25,12 +25,9 @@ const DATAPLANE_MAY: Readonly<Record<string, readonly string[]>> = {
   ],
   'engine/source-check': ['engine/inner', 'driver', 'forwarding', 'wire', 'settings.ts', 'drop-reason.ts', 'step.ts'],
   'engine/icmp': ['engine/inner', 'engine/accounting', 'driver', 'memory', 'wire', 'settings.ts', 'step.ts'],
-  'engine/paths': [
-    ...['engine/accounting', 'engine/icmp', 'engine/inner', 'driver', 'forwarding', 'memory', 'wire', 'settings.ts'],
-  ],
   engine: [
     'engine/flight-recorder',
-    ...['engine/accounting', 'engine/icmp', 'engine/inner', 'engine/offload', 'engine/paths', 'engine/source-check'],
+    ...['engine/accounting', 'engine/icmp', 'engine/inner', 'engine/offload', 'engine/source-check'],
     ...['driver', 'encap', 'forwarding', 'memory', 'wire', 'settings.ts', 'drop-reason.ts', 'step.ts'],
   ],
   io: ['driver', 'memory', 'wire', 'settings.ts'],

@@ -1,6 +1,6 @@
 // The loads of real applications. They run in labs only, because `bench serve` must not offer a database without a password to
 // the network.
-import { onGigabitLink } from '../lab-path.ts'
+import { onLimitedLink } from '../lab-path.ts'
 import type { RoundFigures } from '../result.ts'
 import { besideBusyProcesses, type Measure } from '../round.ts'
 import { duringBulk } from '../streams.ts'
@@ -25,7 +25,7 @@ export const APPLICATION_MEASURES = {
   redis: ofRedis('redis GET, 50 clients', { command: 'get', valueBytes: 3 }),
   'http-busy': onBusyHost('HTTP 100 kB on a busy host', LARGE_FILE),
   'http-gigabit': application('HTTP 100 kB on 1 Gbit/s', HTTP_PROGRAMS, (path, seconds) =>
-    onGigabitLink(path.lab, () => http(path, seconds, LARGE_FILE)),
+    onLimitedLink(path.lab, 'gigabit', () => http(path, seconds, LARGE_FILE)),
   ),
 }
 

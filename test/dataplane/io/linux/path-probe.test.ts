@@ -1,6 +1,6 @@
 // DF settings, and the path MTU that the kernel reports for an address: sockets of both families on the loopback.
 import { afterEach, describe, expect, test } from 'vitest'
-import { Ipv6PeerAddresses } from '../../../../dataplane/engine/peer-addresses.ts'
+import { Ipv6PeerAddresses } from '../../../../dataplane/engine/source-check/peer-addresses.ts'
 import { encodeForwardingTable, ForwardingTable } from '../../../../dataplane/forwarding/forwarding-table.ts'
 import * as libc from '../../../../dataplane/io/linux/libc.ts'
 import { PathProbe } from '../../../../dataplane/io/linux/path-probe.ts'

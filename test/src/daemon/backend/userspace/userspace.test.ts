@@ -64,6 +64,7 @@ vi.mock('../../../../../src/daemon/backend/userspace/underlay-sockets.ts', () =>
     return { receiving: [{}], sendingFds: [], rawPorts: null }
   },
   closeSockets: async () => void host.steps.push('no sockets'),
+  senderFdsOf: () => [],
   socketsOfWorker: () => ({}),
   entropyOf: () => 'none',
 }))

@@ -4,7 +4,7 @@ import type { DropReason } from '../../drop-reason.ts'
 import type { UnderlayAddress } from '../../forwarding/remote-vtep.ts'
 import type { InnerPacket } from '../inner/inner-packet.ts'
 import { readAddress } from '../inner/read-address.ts'
-import type { PeerAddresses } from '../peer-addresses.ts'
+import type { PeerAddresses } from './peer-addresses.ts'
 
 /** One more replaces the one that was seen longest ago. */
 export const MAX_REJECTED_SOURCES = 32

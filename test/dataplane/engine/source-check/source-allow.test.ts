@@ -1,6 +1,6 @@
 // Sources outside the leases that a node may forward, and the list of rejected sources.
 import { describe, expect, it } from 'vitest'
-import { MAX_REJECTED_SOURCES } from '../../../../dataplane/engine/inbound/rejected-sources.ts'
+import { MAX_REJECTED_SOURCES } from '../../../../dataplane/engine/source-check/rejected-sources.ts'
 import type { EngineSettings } from '../../../../dataplane/settings.ts'
 import { parseIpv6Prefix, parsePrefix } from '../../../../dataplane/wire/prefix.ts'
 import { receiveDatagrams } from '../../../support/engine/arrival.ts'

@@ -4,8 +4,8 @@ import type { ReceiveSlots } from '../../driver/receive-slots.ts'
 import type { Receiver } from '../../driver/underlay-socket.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import { InnerPacket } from '../inner/inner-packet.ts'
-import type { Backlog } from './backlog.ts'
-import type { ReadyQueues } from './ready-queues.ts'
+import type { Backlog } from '../scheduler/backlog.ts'
+import type { ReadyQueues } from '../scheduler/ready-queues.ts'
 
 /** Offsets in a record of the backlog: what the socket has said of the frames, and then the frames. */
 const RECORD = { peer: 0, port: 4, segmentSize: 6, tos: 8, frames: 12 } as const

@@ -2,10 +2,12 @@
 import type { PacketDevice } from '../../driver/packet-device.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import * as virtioNet from '../../wire/virtio-net.ts'
-import type { Backlog } from './backlog.ts'
-import type { ReadyQueues } from './ready-queues.ts'
+import type { Backlog } from '../scheduler/backlog.ts'
+import type { ReadyQueues } from '../scheduler/ready-queues.ts'
+import { SMALL_BYTES } from './joining-device.ts'
 
 export class ScheduledDevice implements PacketDevice {
+  borrowedAt = 0
   readonly queues: ReadyQueues
   readonly backlog: Backlog
   readonly #memory: PacketMemory
@@ -20,6 +22,7 @@ export class ScheduledDevice implements PacketDevice {
 
   read(at: number, capacity: number): number {
     const { queues, backlog } = this
+    this.borrowedAt = 0
     while (!queues.isEmpty && backlog.readsLeft > 0) {
       const queue = queues.selectNext()
       // Beside a backlog most bytes will wait too, so they are read where they would wait.
@@ -31,15 +34,21 @@ export class ScheduledDevice implements PacketDevice {
       backlog.countRead(bytes)
       if (!backlog.isSorting) return bytes
       const flow = backlog.flowOf(readAt + virtioNet.HEADER_LEN, bytes - virtioNet.HEADER_LEN)
-      const passes = backlog.tryToPass(flow, bytes)
-      const to = passes ? at : backlog.push(flow, bytes)
-      if (to !== readAt) this.#memory.move(to, readAt, bytes)
-      if (passes) return bytes
+      if (backlog.tryToPass(flow, bytes)) return this.#handOver(at, readAt, bytes)
+      const recordAt = backlog.push(flow, bytes)
+      if (recordAt !== readAt) this.#memory.move(recordAt, readAt, bytes)
     }
     if (!backlog.mayRelease) return 0
-    const bytes = backlog.firstLength
-    this.#memory.move(at, backlog.firstAt, bytes)
+    const { firstAt, firstLength } = backlog
     backlog.shift()
+    return this.#handOver(at, firstAt, firstLength)
+  }
+
+  /** The engine segments a large super-packet where it lies. Others are copied, because they are joined or sent in place. */
+  #handOver(at: number, from: number, bytes: number): number {
+    const isSuperPacket = (virtioNet.getGsoType(this.#memory.view, from) & ~virtioNet.GSO_ECN) !== virtioNet.GSO_NONE
+    if (isSuperPacket && bytes >= virtioNet.HEADER_LEN + SMALL_BYTES) this.borrowedAt = from
+    else if (from !== at) this.#memory.move(at, from, bytes)
     return bytes
   }
 

@@ -1,9 +1,9 @@
 // Peer IDs as an engine uses them. An IPv4 address is its own ID. For IPv6 the table in force holds the IDs of peers
 // (forwarding/peer-ids.ts); a source that is no peer gets a negative ID, so that a rejected packet can be traced to it.
-import type { SocketAddresses } from '../driver/socket-addresses.ts'
-import { encodeForwardingTable, ForwardingTable, NO_ENTRY } from '../forwarding/forwarding-table.ts'
-import type { UnderlayAddress } from '../forwarding/remote-vtep.ts'
-import { readAddress } from './inner/read-address.ts'
+import type { SocketAddresses } from '../../driver/socket-addresses.ts'
+import { encodeForwardingTable, ForwardingTable, NO_ENTRY } from '../../forwarding/forwarding-table.ts'
+import type { UnderlayAddress } from '../../forwarding/remote-vtep.ts'
+import { readAddress } from '../inner/read-address.ts'
 
 export interface PeerAddresses {
   replaceTable(table: ForwardingTable): void

@@ -1,9 +1,9 @@
 // The source check and ECN rely on what the socket reports of a datagram, so the scheduler must keep all of it.
 import { expect, test } from 'vitest'
 import { ReceiveSlots } from '../../../../dataplane/driver/receive-slots.ts'
+import { ScheduledReceiver } from '../../../../dataplane/engine/inbound/scheduled-receiver.ts'
 import { Backlog } from '../../../../dataplane/engine/scheduler/backlog.ts'
 import { ReadyQueues } from '../../../../dataplane/engine/scheduler/ready-queues.ts'
-import { ScheduledReceiver } from '../../../../dataplane/engine/scheduler/scheduled-receiver.ts'
 import { PacketMemory } from '../../../../dataplane/memory/packet-memory.ts'
 import { CHUNK_BYTES } from '../../../../dataplane/memory/record-queue.ts'
 import { udpPacket } from '../../../support/engine/packets.ts'

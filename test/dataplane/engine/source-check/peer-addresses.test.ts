@@ -1,10 +1,10 @@
 // Peer IDs of IPv6: the same ID for the same address, and an address for every ID.
 import { describe, expect, it } from 'vitest'
-import { IPV4_PEER_ADDRESSES, Ipv6PeerAddresses } from '../../../dataplane/engine/peer-addresses.ts'
-import { encodeForwardingTable, ForwardingTable } from '../../../dataplane/forwarding/forwarding-table.ts'
-import { PeerIds } from '../../../dataplane/forwarding/peer-ids.ts'
-import { prefixAround } from '../../../dataplane/wire/prefix.ts'
-import { bytesOfIpv6, ip6 } from '../../support/engine/packets.ts'
+import { IPV4_PEER_ADDRESSES, Ipv6PeerAddresses } from '../../../../dataplane/engine/source-check/peer-addresses.ts'
+import { encodeForwardingTable, ForwardingTable } from '../../../../dataplane/forwarding/forwarding-table.ts'
+import { PeerIds } from '../../../../dataplane/forwarding/peer-ids.ts'
+import { prefixAround } from '../../../../dataplane/wire/prefix.ts'
+import { bytesOfIpv6, ip6 } from '../../../support/engine/packets.ts'
 
 const PEER = ip6('fd00::12')
 const OTHER = ip6('fd00::13')

@@ -1,27 +1,35 @@
 // Runs a situation with the kernel's VXLAN and then with daemons, and fails the test where the daemons do worse.
 import { expect, type TestContext } from 'vitest'
 import { guestObstacle } from '../guests/guest.ts'
-import { countersAt } from './daemons.ts'
 import { DatagramFlow } from './datagram-flow.ts'
 import { HOSTS, type HostTraits } from './hosts.ts'
 import { LINKS, type Link } from './links.ts'
-import { Network, type Site } from './network.ts'
-import { findDifferences, type Outcome } from './outcome.ts'
+import { findUnexplainedLosses, formatLosses } from './losses.ts'
+import { Network } from './network.ts'
+import { dependsOnPort, findDifferences, formatOutcome } from './outcome.ts'
 import { type Dataplane, startOverlay } from './overlay.ts'
+import { type RoundResult, runRound } from './round.ts'
 import { type Router, sharedSlowRouter } from './routers.ts'
 import type { Situation } from './situation.ts'
-import { sendToDeadPeer, TRAFFIC } from './traffic.ts'
+import { sendDroppedSyns, sendToDeadPeer } from './traffic.ts'
 
-const DROP_COUNTER = /\.(dropped|lost)\.|overflowed|restarts|checksum\.bad/
+/** How often a round runs while chance can explain all of its differences. */
+const MAX_TRIES = 4
+
+interface Difference {
+  readonly text: string
+  /** An unlucky source port would explain it. */
+  readonly mayBeChance: boolean
+}
 
 /** Call at the top of a file. Returns the body of a test; `command` repeats that test. */
 export function kernelComparison(): (situation: Situation, command: string, context: TestContext) => Promise<void> {
   const slowRouter = sharedSlowRouter()
   return async (situation, command, context) => {
     const link: Link = LINKS[situation.link]
-    const obstacle = link.isSlow ? guestObstacle() : null
+    const obstacle = link.needsGuest ? guestObstacle() : null
     if (obstacle !== null) context.skip(obstacle)
-    const router = link.isSlow ? await slowRouter() : undefined
+    const router = link.needsGuest ? await slowRouter() : undefined
     const report = [`situation: ${JSON.stringify(situation)}`, `repeat: ${selectedBuild()}${command}`]
     const differences = await compare(situation, router, report).catch((cause: unknown) => {
       throw new Error(`${cause}\n${report.join('\n')}`, { cause })
@@ -46,48 +54,58 @@ export async function openNetwork(
   if (link.open !== undefined) await link.open(network)
   else expect(await DatagramFlow.pings(network).probe(), `a ping crosses the ${dataplane} dataplane`).toBe(true)
   for (const node of traits.deadPeers ?? []) sendToDeadPeer(network, node)
+  if (traits.hasDroppedSyns) await sendDroppedSyns(network)
   return network
 }
 
 /** Returns the differences, and adds both outcomes and the drop counters to `report`. */
 async function compare(situation: Situation, router: Router | undefined, report: string[]): Promise<string[]> {
   const kernelNetwork = await openNetwork(situation, 'kernel', router)
-  const kernel = await runRounds(kernelNetwork, situation)
+  const kernelResults: RoundResult[] = []
+  for (const round of situation.rounds.keys()) kernelResults.push(await runRound(kernelNetwork, situation, round))
   kernelNetwork.close()
+
   const network = await openNetwork(situation, 'userspace', router)
-  const userspace = await runRounds(network, situation)
-  const differences: string[] = []
-  for (const [name, expected] of kernel) {
-    const actual = userspace.get(name)!
-    report.push(name, `  kernel:    ${formatOutcome(expected)}`, `  userspace: ${formatOutcome(actual)}`)
-    const found = findDifferences(expected, actual, LINKS[situation.link] as Link)
-    if (found.length > 0) differences.push(`${name} (${found.join(', ')})`)
+  const texts: string[] = []
+  for (const [round, kernel] of kernelResults.entries()) {
+    let differences: Difference[] = []
+    for (let tries = 0; tries < MAX_TRIES; tries++) {
+      const userspace = await runRound(network, situation, round)
+      report.push(...formatRound(round, kernel, userspace))
+      differences = compareRound(situation, round, kernel, userspace)
+      if (differences.length === 0 || differences.some(({ mayBeChance }) => !mayBeChance)) break
+    }
+    texts.push(...differences.map(({ text }) => `round ${round + 1}, ${text}`))
   }
-  report.push(
-    `client's drops: ${await formatDrops(network.client)}`,
-    `server's drops: ${await formatDrops(network.server)}`,
-  )
+  return texts
+}
+
+function compareRound(situation: Situation, round: number, kernel: RoundResult, userspace: RoundResult): Difference[] {
+  const link: Link = LINKS[situation.link]
+  const differences: Difference[] = []
+  for (const [name, expected] of kernel.outcomes) {
+    for (const kind of findDifferences(expected, userspace.outcomes.get(name)!, link))
+      differences.push({ text: `${name} (${kind})`, mayBeChance: kind === 'loss' && dependsOnPort(expected, link) })
+  }
+  // The counters do not tell the packets for dead peers from the others.
+  if (link.isClean && !situation.hosts.includes('dead peers')) {
+    const buildsQueue = situation.rounds[round]!.includes('8 TCP streams')
+    for (const text of findUnexplainedLosses(kernel.losses, userspace.losses, buildsQueue))
+      differences.push({ text, mayBeChance: false })
+  }
   return differences
 }
 
-async function runRounds(network: Network, situation: Situation): Promise<Map<string, Outcome>> {
-  const link: Link = LINKS[situation.link]
-  const outcomes = new Map<string, Outcome>()
-  for (const [round, names] of situation.rounds.entries()) {
-    const results = await Promise.all(names.map((name) => TRAFFIC[name](network, link)))
-    for (const [index, name] of names.entries()) outcomes.set(`round ${round + 1}, ${name}`, results[index]!)
-  }
-  return outcomes
-}
-
-function formatOutcome({ unit, sent, delivered, damaged, duplicated, reordered }: Outcome): string {
-  return `${delivered} of ${sent} ${unit}, ${damaged} damaged, ${duplicated} duplicated, ${reordered} reordered`
-}
-
-async function formatDrops(site: Site): Promise<string> {
-  if (site.daemon === undefined) return 'no daemon'
-  const drops = Object.entries(await countersAt(site)).filter(([name, count]) => count > 0 && DROP_COUNTER.test(name))
-  return drops.map(([name, count]) => `${name} ${count}`).join(', ') || 'none'
+function formatRound(round: number, kernel: RoundResult, userspace: RoundResult): string[] {
+  const rows = [...kernel.outcomes].map(([name, outcome]) => [
+    name,
+    formatOutcome(outcome),
+    formatOutcome(userspace.outcomes.get(name)!),
+  ])
+  rows.push(['losses', formatLosses(kernel.losses), formatLosses(userspace.losses)])
+  return rows.map(
+    ([name, expected, actual]) => `round ${round + 1}, ${name}\n  kernel:    ${expected}\n  userspace: ${actual}`,
+  )
 }
 
 function selectedBuild(): string {

@@ -2,11 +2,16 @@
 import { randomBytes } from 'node:crypto'
 import { createServer, type Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
+import { onTestFinished } from 'vitest'
 import { connectFrom, inNetwork } from '../host/namespace-socket.ts'
+import { until } from '../until.ts'
 import type { Network } from './network.ts'
 import { emptyOutcome, type Outcome } from './outcome.ts'
 
 const POLL_MS = 50
+const STEADY_CLIENTS = 4
+const STEADY_REQUEST_BYTES = 4000
+const STEADY_PAUSE_MS = 20
 
 interface Load {
   readonly connections: number
@@ -16,11 +21,11 @@ interface Load {
   /** Default: the address of the server's pod. */
   readonly target?: string
   /** The open connections fail when none has received a byte for so long. */
-  readonly stallLimitMs?: number
+  readonly stallLimitMs?: number | undefined
 }
 
 export async function runConnections(network: Network, load: Load): Promise<Outcome> {
-  const { connections, requests, requestBytes, target = network.target, stallLimitMs = 30_000 } = load
+  const { connections, requests, requestBytes, target = network.target, stallLimitMs } = load
   const outcome = { ...emptyOutcome('connections'), sent: connections }
   const port = network.unusedPort()
   const stopServer = startEchoServer(network.server.pod, port)
@@ -30,6 +35,49 @@ export async function runConnections(network: Network, load: Load): Promise<Outc
   for (const [index, client] of clients.entries())
     sendRequests(client, noise.subarray(index, index + bytes), requestBytes, outcome)
 
+  await closeWhenStalled(clients, stallLimitMs)
+  stopServer()
+  return outcome
+}
+
+/**
+ * Opens connections that keep sending requests, and resolves when each has a response. After the call of the returned function,
+ * each must complete one more request.
+ */
+export async function startSteadyClients(network: Network, stallLimitMs?: number): Promise<() => Promise<Outcome>> {
+  const outcome = { ...emptyOutcome('connections'), sent: STEADY_CLIENTS }
+  const port = network.unusedPort()
+  onTestFinished(startEchoServer(network.server.pod, port))
+  const clients = Array.from({ length: STEADY_CLIENTS }, () => connectFrom(network.client.pod, [network.target, port]))
+  const request = randomBytes(STEADY_REQUEST_BYTES)
+  let isFinishing = false
+  for (const client of clients) {
+    let isLastSent = false
+    onTestFinished(() => void client.destroy())
+    client.setNoDelay()
+    client.on('error', () => client.destroy())
+    client.resume()
+    network.repeat(STEADY_PAUSE_MS, () => {
+      if (isLastSent || client.destroyed || client.bytesRead < client.bytesWritten) return
+      isLastSent = isFinishing
+      if (isFinishing) sendRequests(client, request, request.length, outcome)
+      else client.write(request)
+    })
+  }
+  await until(() => clients.every((client) => client.bytesRead > 0), {
+    what: 'the first responses',
+    limitMs: 60_000,
+    intervalMs: POLL_MS,
+  })
+  return async () => {
+    isFinishing = true
+    await closeWhenStalled(clients, stallLimitMs)
+    return outcome
+  }
+}
+
+/** Waits until the connections have ended, and ends them if none receives a byte within the limit. */
+async function closeWhenStalled(clients: readonly Socket[], stallLimitMs = 30_000): Promise<void> {
   const receivedBytes = () => clients.reduce((sum, client) => sum + client.bytesRead, 0)
   let stalledMs = 0
   while (stalledMs < stallLimitMs && clients.some((client) => !client.destroyed)) {
@@ -38,8 +86,6 @@ export async function runConnections(network: Network, load: Load): Promise<Outc
     stalledMs = receivedBytes() === before ? stalledMs + POLL_MS : 0
   }
   for (const client of clients) client.destroy()
-  stopServer()
-  return outcome
 }
 
 /** Destroys the socket when the connection has succeeded or failed. */

@@ -1,7 +1,8 @@
-// One flow of numbered UDP datagrams or pings from the client's pod to the server's, and what arrives of it.
+// One flow of numbered UDP datagrams or pings from one pod to the other, and what arrives of it.
 import { randomBytes } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 import { NamespaceSocket } from '../host/namespace-socket.ts'
+import { POD } from './addresses.ts'
 import type { Network } from './network.ts'
 import { emptyOutcome, type Outcome } from './outcome.ts'
 
@@ -36,10 +37,10 @@ export class DatagramFlow {
     this.#icmpType = icmpType
   }
 
-  static udp(network: Network): DatagramFlow {
-    const name = [network.target, network.unusedPort()] as const
-    const receiver = NamespaceSocket.udp(network.server.pod, { from: name })
-    return new DatagramFlow('datagrams', NamespaceSocket.udp(network.client.pod, { to: name }), receiver)
+  static udp(network: Network, from = network.client, to = network.server): DatagramFlow {
+    const name = [network.family.overlay(to.number, POD), network.unusedPort()] as const
+    const receiver = NamespaceSocket.udp(to.pod, { from: name })
+    return new DatagramFlow('datagrams', NamespaceSocket.udp(from.pod, { to: name }), receiver)
   }
 
   static pings({ client, target, family }: Network): DatagramFlow {
@@ -117,6 +118,7 @@ export class DatagramFlow {
     if (sent.hasArrived) outcome.duplicated += 1
     else outcome.delivered += 1
     if (number < this.#previous) outcome.reordered += 1
+    if (number < this.#highest) outcome.late += 1
     sent.hasArrived = true
     this.#previous = number
   }

@@ -9,6 +9,8 @@ export interface HostTraits {
   readonly userWmemMax?: number
   /** Numbers of nodes on the client's link that are off. The client's pod keeps sending to them. */
   readonly deadPeers?: readonly number[]
+  /** The client's pod keeps connecting to a port that a network policy of the server drops. */
+  readonly hasDroppedSyns?: boolean
   /** The server has the kernel's VXLAN in both runs. */
   readonly hasKernelPeer?: boolean
   /** The nodes have both families, and the traffic uses IPv6. */
@@ -20,6 +22,7 @@ export const HOSTS = {
   'one core': { hasOneCore: true },
   'user namespace': { userWmemMax: 212_992 },
   'dead peers': { deadPeers: [11, 12, 13] },
+  'dropped SYNs': { hasDroppedSyns: true },
   'kernel peer': { hasKernelPeer: true },
   IPv6: { hasIpv6: true },
 } satisfies Record<string, HostTraits>

@@ -3,7 +3,6 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
-import { loadRuleset, replaceTable } from '../../../src/host/firewall/nftables.ts'
 import { loadChains, MARKS, portChain } from '../../../src/lab/faults/rules.ts'
 import { shapeOf } from '../../../src/lab/faults/shaping.ts'
 import { startInNamespace } from '../guests/place.ts'
@@ -12,9 +11,12 @@ import { flannelette } from '../lab/daemon-under-test.ts'
 import { until } from '../until.ts'
 import { PUBLIC_SITE, ROUTER, SITES } from './addresses.ts'
 import { DatagramFlow } from './datagram-flow.ts'
+import { blockUsedPorts, dropFirstPath, recordFirstPath } from './dead-ports.ts'
 import { ipBatch } from './namespaces.ts'
 import type { Network } from './network.ts'
 import type { LinkLoss } from './outcome.ts'
+import { deliverOneByOne, limitUplink } from './rate-limits.ts'
+import { loadRules } from './rules.ts'
 
 const DELAY_MS = 10
 const LOSS_PERCENT = 1
@@ -22,6 +24,10 @@ const SMALLER_MTU = 1400
 const LATE_ROUTE_MS = 3000
 
 export interface Link extends LinkLoss {
+  /** It loses no packet. */
+  readonly isClean?: boolean
+  /** Its router is a guest with fq_codel. */
+  readonly needsGuest?: boolean
   /** Super-packets and partial checksums cross it unchanged. */
   readonly isVeth?: boolean
   /** The client has a public address on the router. */
@@ -30,17 +36,23 @@ export interface Link extends LinkLoss {
   prepare?(network: Network): void | Promise<void>
   /** Resolves when the traffic may begin. Default: when a ping has crossed the tunnel. */
   open?(network: Network): Promise<void>
+  /** Runs while connections are exchanging requests. */
+  beginFault?(network: Network): Promise<void>
 }
 
 export const LINKS = {
-  fast: {},
-  veth: { isVeth: true },
-  'slow with fq_codel': { isSlow: true },
+  fast: { isClean: true },
+  veth: { isClean: true, isVeth: true },
+  'slow with fq_codel': { isSlow: true, needsGuest: true },
   delayed: { prepare: addDelay },
-  lossy: { lossRate: LOSS_PERCENT / 100, prepare: addLoss },
+  lossy: { lossRate: LOSS_PERCENT / 100, beginFault: addLoss },
   'smaller MTU': { prepare: lowerMtu },
-  NAT: { hasNat: true, prepare: addNat },
+  NAT: { isClean: true, hasNat: true, prepare: addNat },
   'NAT with a late route': { prepare: routeToUplink, open: correctRouteLate, blocksPort: true },
+  'ECMP with a dead path': { hasDeadPorts: true, prepare: recordFirstPath, beginFault: dropFirstPath },
+  'used ports blocked': { hasDeadPorts: true, open: blockUsedPorts },
+  'slow uplink': { isSlow: true, prepare: limitUplink },
+  'one by one': { isClean: true, prepare: deliverOneByOne },
 } satisfies Record<string, Link>
 
 /** Uses the lab's delay line, which needs no netem. */
@@ -68,7 +80,9 @@ async function addDelay({ router: { namespace } }: Network): Promise<void> {
 }
 
 function addLoss(network: Network): Promise<void> {
-  return loadRules(network, [`filter hook forward priority 0; numgen random mod 100 < ${LOSS_PERCENT} drop`])
+  return loadRules(network.router.namespace, [
+    `filter hook forward priority 0; numgen random mod 100 < ${LOSS_PERCENT} drop`,
+  ])
 }
 
 /** The ports drop larger frames without ICMP. Only a route tells each host the limit. */
@@ -94,7 +108,7 @@ function addNat(network: Network): Promise<void> {
       `nat hook prerouting priority -100; ${name} daddr ${outside} dnat ${name} to ${inside}`,
     ]
   })
-  return loadRules(network, rules)
+  return loadRules(network.router.namespace, rules)
 }
 
 /**
@@ -110,7 +124,7 @@ function routeToUplink(network: Network): Promise<void> {
     'link set provider up',
     `route add ${underlay(number, number)} dev uplink`,
   ])
-  return loadRules(network, [
+  return loadRules(network.router.namespace, [
     `nat hook postrouting priority 100; oifname uplink snat ${name} to ${outside}`,
     `filter hook postrouting priority 200; oifname port${number} ${name} saddr ${outside} drop`,
   ])
@@ -123,10 +137,4 @@ async function correctRouteLate(network: Network): Promise<void> {
   network.repeat(200, () => pings.send())
   await pause(LATE_ROUTE_MS)
   ipBatch(network.router.namespace, [`route delete ${network.family.underlay(number, number)} dev uplink`])
-}
-
-/** Gives the router a chain for each line, which has the type, the hook and one rule. */
-function loadRules({ router: { namespace } }: Network, lines: readonly string[]): Promise<void> {
-  const chains = lines.map((line, index) => `chain chain${index} {\ntype ${line}\n}`)
-  return loadRuleset(replaceTable('inet', 'path', chains.join('\n')), { namespace })
 }

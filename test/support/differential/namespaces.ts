@@ -10,6 +10,10 @@ export function ipBatch(namespace: string, commands: readonly string[]): void {
   inNetwork(namespace, () => execFileSync('ip', ['-batch', '-'], { input: commands.join('\n'), stdio: 'pipe' }))
 }
 
+export function tcBatch(namespace: string, commands: readonly string[]): void {
+  inNetwork(namespace, () => execFileSync('tc', ['-batch', '-'], { input: commands.join('\n'), stdio: 'pipe' }))
+}
+
 /** `features` are the words of `ethtool -K`. */
 export function setOffloads(namespace: string, device: string, features: string): void {
   inNetwork(namespace, () => execFileSync('ethtool', ['-K', device, ...features.split(' ')], { stdio: 'pipe' }))

@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto'
 import { seededRandom } from '../wire/seeded-random.ts'
 import { HOSTS } from './hosts.ts'
-import { LINKS } from './links.ts'
-import { TRAFFIC } from './traffic.ts'
+import { LINKS, type Link } from './links.ts'
+import { DRAWN_TRAFFIC, TCP_TRAFFIC, type TRAFFIC } from './traffic.ts'
 
 const HOST_ROW_CHANCE = 1 / 3
 const MAX_TRAFFIC_ROWS = 3
@@ -20,13 +20,17 @@ export function drawSituation(seed: number): Situation {
   // Without the hash, the generator begins with almost the same number for all small seeds.
   const random = seededRandom(createHash('sha256').update(String(seed)).digest().readUint32BE())
   const links = namesOf(LINKS)
-  const hosts = namesOf(HOSTS).filter(() => random() < HOST_ROW_CHANCE)
-  const traffic = namesOf(TRAFFIC)
+  const link = links.at(seed % links.length)!
+  const { isSlow, hasDeadPorts }: Link = LINKS[link]
+  let hosts = namesOf(HOSTS).filter(() => random() < HOST_ROW_CHANCE)
+  // Two dead peers fill a small send buffer if their flows happen to share a socket.
+  if (hosts.includes('user namespace')) hosts = hosts.filter((name) => name !== 'dead peers')
+  // In Linux too, any other flow than TCP stays on a dead port.
+  const traffic = hasDeadPorts ? namesOf(TCP_TRAFFIC) : namesOf(DRAWN_TRAFFIC)
   const drawn = Array.from({ length: MAX_TRAFFIC_ROWS }, () => traffic[Math.floor(random() * traffic.length)]!)
   const rows = [...new Set(drawn)]
-  const link = links.at(seed % links.length)!
   // Beside so many flows even a ping exceeds its share of the slow link, and the kernel's outcome is a matter of chance.
-  const isCrowded = link === 'slow with fq_codel' && rows.includes('200 clients')
+  const isCrowded = isSlow && (rows.includes('200 clients') || rows.includes('20 transfers'))
   return { link, hosts, rounds: isCrowded ? rows.map((row) => [row]) : [rows] }
 }
 

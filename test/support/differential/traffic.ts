@@ -1,12 +1,14 @@
 // The table of traffic of the differential test. Each row sends a fixed amount, and limits what it has in flight, so that a
 // busy machine changes only how long it takes.
 import { setTimeout as pause } from 'node:timers/promises'
-import { NamespaceSocket } from '../host/namespace-socket.ts'
+import { onTestFinished } from 'vitest'
+import { connectFrom, NamespaceSocket } from '../host/namespace-socket.ts'
 import { POD } from './addresses.ts'
 import { runConnections } from './connections.ts'
 import { DatagramFlow } from './datagram-flow.ts'
 import type { Network } from './network.ts'
-import type { LinkLoss, Outcome } from './outcome.ts'
+import { emptyOutcome, type LinkLoss, type Outcome } from './outcome.ts'
+import { loadRules } from './rules.ts'
 
 /** Pings and streams of datagrams last for so many ticks. */
 const TICKS = 120
@@ -19,18 +21,71 @@ const STREAM_IN_FLIGHT = 400
 const HEADER_BYTES = 92
 const BURSTS = 6
 const BURST_PAUSE_MS = 250
+/** The time for at least four tries of a SYN. */
+const DEAD_PORT_LIMIT_MS = 10_000
+const REQUEST_LIMIT_MS = 700
+const SYN_INTERVAL_MS = 500
+/** The time in which TCP repeats a SYN once. */
+const SYN_LIMIT_MS = 1500
 
-export const TRAFFIC = {
+type Traffic = (network: Network, link: LinkLoss) => Promise<Outcome | Outcome[]>
+
+export const TCP_TRAFFIC = {
+  'one client': (network, link) => runClients(network, link, 1, 50, 4000),
+  'large requests': (network, link) => runClients(network, link, 1, link.isSlow || link.lossRate ? 20 : 200, 30_000),
+  '200 clients': (network, link) => runClients(network, link, 200, 3, 1000),
+  '8 TCP streams': (network, link) => runClients(network, link, 8, 1, transferBytes(link)),
+  '20 transfers': (network, link) => runClients(network, link, 20, 1, 50_000),
+} satisfies Record<string, Traffic>
+
+/** The rows that seeds draw. */
+export const DRAWN_TRAFFIC = {
+  ...TCP_TRAFFIC,
   pings: sendPings,
-  'one client': (network) => runConnections(network, { connections: 1, requests: 50, requestBytes: 4000 }),
-  '200 clients': (network) => runConnections(network, { connections: 200, requests: 3, requestBytes: 1000 }),
-  '8 TCP streams': (network, link) =>
-    runConnections(network, { connections: 8, requests: 1, requestBytes: transferBytes(link) }),
-  'large datagrams': (network) => sendStream(network, 1200),
-  'small datagrams': (network) => sendStream(network, 200),
+  'large datagrams': (network) => sendStream(DatagramFlow.udp(network), 1200),
+  'small datagrams': (network) => sendStream(DatagramFlow.udp(network), 200),
+  'two-way UDP': (network) => sendBothWays(network, TICKS),
   'UDP bursts': (network) => sendBursts(network, 1000, [200]),
   fragments: (network) => sendBursts(network, 300, [1316, 3000]),
-} satisfies Record<string, (network: Network, link: LinkLoss) => Promise<Outcome>>
+} satisfies Record<string, Traffic>
+
+export const TRAFFIC = {
+  ...DRAWN_TRAFFIC,
+  'long two-way UDP': (network) => sendBothWays(network, 5 * TICKS),
+  '4 UDP streams': sendFourStreams,
+  'new requests': sendNewRequests,
+} satisfies Record<string, Traffic>
+
+export function stallLimitOn({ hasDeadPorts }: LinkLoss): number | undefined {
+  return hasDeadPorts ? DEAD_PORT_LIMIT_MS : undefined
+}
+
+function runClients(
+  network: Network,
+  link: LinkLoss,
+  connections: number,
+  requests: number,
+  requestBytes: number,
+): Promise<Outcome> {
+  return runConnections(network, { connections, requests, requestBytes, stallLimitMs: stallLimitOn(link) })
+}
+
+/** Opens a connection in each tick, after the streams beside it have had a second to fill their queues. */
+async function sendNewRequests(network: Network): Promise<Outcome> {
+  const load = { connections: 1, requests: 1, requestBytes: 3000, stallLimitMs: REQUEST_LIMIT_MS }
+  const requests: Promise<Outcome>[] = []
+  await pause(1000)
+  for (let tick = 0; tick < TICKS; tick++) {
+    requests.push(runConnections(network, load))
+    await pause(TICK_MS)
+  }
+  const outcome = { ...emptyOutcome('requests'), sent: TICKS }
+  for (const { delivered, damaged } of await Promise.all(requests)) {
+    outcome.delivered += delivered
+    outcome.damaged += damaged
+  }
+  return outcome
+}
 
 /** Returns a size for which eight transfers take at most a few seconds. */
 function transferBytes({ isSlow, lossRate }: LinkLoss): number {
@@ -47,10 +102,25 @@ async function sendPings(network: Network): Promise<Outcome> {
   return flow.finish()
 }
 
-async function sendStream(network: Network, bytes: number): Promise<Outcome> {
-  const flow = DatagramFlow.udp(network)
-  const perTick = (STREAM_BITS_PER_SECOND * TICK_MS) / 8000 / (bytes + HEADER_BYTES)
-  for (let tick = 0; tick < TICKS; tick++) {
+function sendBothWays(network: Network, ticks: number): Promise<Outcome[]> {
+  const flows = [DatagramFlow.udp(network), DatagramFlow.udp(network, network.server, network.client)]
+  return Promise.all(flows.map((flow) => sendStream(flow, 1200, ticks)))
+}
+
+/** Together they have the rate of one stream. They outlast the new requests. */
+function sendFourStreams(network: Network): Promise<Outcome[]> {
+  const flows = Array.from({ length: 4 }, () => DatagramFlow.udp(network))
+  return Promise.all(flows.map((flow) => sendStream(flow, 1200, 1.5 * TICKS, STREAM_BITS_PER_SECOND / flows.length)))
+}
+
+async function sendStream(
+  flow: DatagramFlow,
+  bytes: number,
+  ticks = TICKS,
+  bitsPerSecond = STREAM_BITS_PER_SECOND,
+): Promise<Outcome> {
+  const perTick = (bitsPerSecond * TICK_MS) / 8000 / (bytes + HEADER_BYTES)
+  for (let tick = 0; tick < ticks; tick++) {
     const nextTick = pause(TICK_MS)
     for (let count = 0; count < perTick; count++) flow.send(bytes)
     await nextTick
@@ -71,6 +141,18 @@ async function sendBursts(network: Network, datagrams: number, sizes: readonly n
     await flow.limitInFlight(0)
   }
   return flow.finish()
+}
+
+/** Keeps connecting to a port that the server's host drops, until the network is closed. */
+export async function sendDroppedSyns(network: Network): Promise<void> {
+  const port = network.unusedPort()
+  await loadRules(network.server.host, [`filter hook forward priority 0; tcp dport ${port} drop`])
+  network.repeat(SYN_INTERVAL_MS, () => {
+    const socket = connectFrom(network.client.pod, [network.target, port])
+    socket.on('error', () => socket.destroy())
+    socket.setTimeout(SYN_LIMIT_MS, () => socket.destroy())
+    onTestFinished(() => void socket.destroy())
+  })
 }
 
 /** Sends 200 datagrams a second to the pod of a node that is off, until the network is closed. */

@@ -16,6 +16,6 @@ if (!SEEDS.every(Number.isInteger))
 const compareWithKernel = kernelComparison()
 
 test.for(SEEDS)('daemons deliver what the kernel delivers in the situation of seed %i', (seed, context) => {
-  const command = `FLANNELETTE_TEST_SEEDS=${seed} npm test -- --project long test/long/dataplane/differential`
+  const command = `FLANNELETTE_TEST_SEEDS=${seed} npm test -- --project long test/long/dataplane/differential.long`
   return compareWithKernel(drawSituation(seed), command, context)
 })

@@ -3,8 +3,7 @@
 // @module-tag daemon
 // @module-tag vxlan
 // @module-tag ethtool
-import { test } from 'vitest'
-import { kernelComparison } from '../../support/differential/compare.ts'
+import { testFixedCases } from '../../support/differential/fixed-cases.ts'
 import type { Situation } from '../../support/differential/situation.ts'
 
 const CASES: Record<string, Situation> = {
@@ -47,17 +46,21 @@ const CASES: Record<string, Situation> = {
     hosts: [],
     rounds: [['fragments']],
   },
+  'TCP loses nothing on a clean link': {
+    link: 'fast',
+    hosts: [],
+    rounds: [['large requests'], ['8 TCP streams']],
+  },
+  'connections find another path when an ECMP path dies': {
+    link: 'ECMP with a dead path',
+    hosts: [],
+    rounds: [['200 clients']],
+  },
+  'a flow stays in order on a slow uplink where send buffers are small': {
+    link: 'slow uplink',
+    hosts: ['user namespace'],
+    rounds: [['large datagrams']],
+  },
 }
 
-// A pattern for the names of the cases to run.
-const SELECTED = new RegExp(process.env.FLANNELETTE_TEST_CASES ?? '')
-
-const compareWithKernel = kernelComparison()
-
-test.for(Object.entries(CASES).filter(([name]) => SELECTED.test(name)))('%s', ([name, situation], context) =>
-  compareWithKernel(
-    situation,
-    `FLANNELETTE_TEST_CASES='${name}' npm test -- --project slow test/netns/differential`,
-    context,
-  ),
-)
+testFixedCases(CASES, 'npm test -- --project slow test/netns/differential')

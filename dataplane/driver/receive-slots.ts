@@ -21,6 +21,8 @@ export class ReceiveSlots {
   readonly borrowedAt: Int32Array
   /** Datagrams lost by the socket's full queue since it was opened. Written by a socket with a queue of its own. */
   overflowed = 0
+  /** True if the last receive has emptied the socket. Written by a socket that knows it. */
+  isDrained = false
   /** Index of the first slot of the next receive: slots before it are still in use. */
   first = 0
   /** Most datagrams that the next receive is to return; at least 1. */

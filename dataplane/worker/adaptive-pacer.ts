@@ -2,8 +2,8 @@
 import { RateComparison } from './rate-comparison.ts'
 import type { Pacer, ThreadScheduler, Traffic, Waits } from './waiting.ts'
 
-/** The longest poll, milliseconds. */
-const POLL_MS = 0.3
+/** The longest poll, milliseconds. It must outlast the response of a peer that still sleeps, or neither node would begin. */
+const POLL_MS = 1
 /** A smaller gain is not worth the CPU time. */
 const MIN_GAIN = 1.2
 
@@ -15,7 +15,7 @@ export class AdaptivePacer implements Pacer {
   constructor(scheduler: ThreadScheduler, traffic: Traffic) {
     this.#scheduler = scheduler
     this.#traffic = traffic
-    this.#comparison = new RateComparison(traffic, MIN_GAIN)
+    this.#comparison = new RateComparison(traffic.meter, MIN_GAIN)
   }
 
   wait(waits: Waits, timeoutMs: number): number {

@@ -1,51 +1,48 @@
 // Interrupt moderation. A link delivers a transfer packet by packet, and a fast worker would wake for each. So it pauses before
 // it waits, and its next turn moves a batch.
 import { RateComparison } from './rate-comparison.ts'
+import { INTERACTIVE_MS } from './turns.ts'
 import type { Pacer, ThreadScheduler, Traffic, Waits } from './waiting.ts'
 
-export const PAUSE_US = 500
+/** A pause lasts until so much has arrived, but no longer than MAX_PAUSE_MS. */
+const BATCH_BYTES = 48_000
+const MAX_PAUSE_MS = 1
+/** Frequent losses mean a short queue in front of the link, which long pauses would drain. They are halved for so long after each. */
+const LOSS_MS = 200
 /** At a lower rate a pause gathers no batch, and at a higher one batches form by themselves. Bytes per millisecond. */
-const MIN_RATE = 4000
+const MIN_RATE = 3000
 const MAX_RATE = 140_000
-/** The rate is a moving average over this time, and a request prevents pauses for as long. Milliseconds. */
-const RECENT_MS = 2
-/** Pauses lengthen the round trip, which slows a transfer with a small window. It must keep this share of its rate. */
-const MIN_KEPT_RATE = 0.9
+/** The rate is a moving average over this time, which bridges the gaps between a sender's super-packets. */
+const AVERAGE_MS = 8
+/** Pauses lengthen the round trip, which slows a transfer with a small window. They end if it is so much faster without. */
+const MIN_GAIN_WITHOUT = 1.1
 
 export class ModeratingPacer implements Pacer {
   readonly #scheduler: ThreadScheduler
-  readonly #traffic: Traffic
-  readonly #next: Pacer
-  readonly #comparison: RateComparison
+  readonly #meter: Traffic['meter']
+  readonly #forRequests: Pacer
+  readonly #withoutPauses: RateComparison
   #rate = 0
-  #lastRequestMs = 0
-  /** The traffic as of the last wait. */
-  readonly #last = { nowMs: 0, transferBytes: 0, requestBytes: 0 }
+  #lastWaitMs = 0
+  #lastBytes = 0
 
-  /** `next` does the waiting. */
-  constructor(scheduler: ThreadScheduler, traffic: Traffic, next: Pacer) {
+  constructor(scheduler: ThreadScheduler, { meter }: Traffic, forRequests: Pacer) {
     this.#scheduler = scheduler
-    this.#traffic = traffic
-    this.#next = next
-    this.#comparison = new RateComparison(traffic, MIN_KEPT_RATE)
+    this.#meter = meter
+    this.#forRequests = forRequests
+    this.#withoutPauses = new RateComparison(meter, MIN_GAIN_WITHOUT)
   }
 
   wait(waits: Waits, timeoutMs: number): number {
-    this.#measure()
-    const hasRequests = this.#traffic.nowMs - this.#lastRequestMs < RECENT_MS
-    if (hasRequests) return this.#next.wait(waits, timeoutMs)
-    const mayPause = timeoutMs > 0 && this.#rate >= MIN_RATE && this.#rate <= MAX_RATE
-    if (mayPause && this.#comparison.nextWait()) this.#scheduler.sleep(PAUSE_US)
+    const { nowMs, bytes, lastRequestMs, lastTransferMs, lastLossMs } = this.#meter
+    this.#rate = (this.#rate * AVERAGE_MS + bytes - this.#lastBytes) / (AVERAGE_MS + nowMs - this.#lastWaitMs)
+    this.#lastWaitMs = nowMs
+    this.#lastBytes = bytes
+    if (lastTransferMs < lastRequestMs + INTERACTIVE_MS) return this.#forRequests.wait(waits, timeoutMs)
+    if (timeoutMs === 0 || this.#rate < MIN_RATE || this.#rate > MAX_RATE) return waits.wait(timeoutMs)
+    const maxPauseMs = nowMs - lastLossMs < LOSS_MS ? MAX_PAUSE_MS / 2 : MAX_PAUSE_MS
+    const isSkipped = this.#withoutPauses.nextWait()
+    if (!isSkipped) this.#scheduler.sleep(Math.round(1000 * Math.min(BATCH_BYTES / this.#rate, maxPauseMs)))
     return waits.wait(timeoutMs)
-  }
-
-  #measure(): void {
-    const { nowMs, meter } = this.#traffic
-    const last = this.#last
-    this.#rate = (this.#rate * RECENT_MS + meter.transferBytes - last.transferBytes) / (RECENT_MS + nowMs - last.nowMs)
-    if (meter.requestBytes !== last.requestBytes) this.#lastRequestMs = nowMs
-    last.nowMs = nowMs
-    last.transferBytes = meter.transferBytes
-    last.requestBytes = meter.requestBytes
   }
 }

@@ -248,7 +248,7 @@ export class PacketLoop {
   /** One turn of both directions. */
   #move(): void {
     const { waits } = this
-    this.#turns.nowMs = this.#nowMs
+    this.#turns.meter.nowMs = this.#nowMs
     if (this.#socketRestsUntilMs > 0 && this.#nowMs >= this.#socketRestsUntilMs) {
       this.#socketRestsUntilMs = 0
       this.#pollSockets(true)

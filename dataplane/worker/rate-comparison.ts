@@ -1,6 +1,6 @@
-// Decides by measurement whether a worker uses a way of waiting, such as polling. It compares the data rate of a short window
+// Decides by measurement whether a worker uses a costlier way of waiting. It compares the data rate of a short window
 // without it and of one with it. A result that contradicts the present choice is repeated at once, until one side has won.
-import type { Traffic } from './waiting.ts'
+import type { TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
 
 const WINDOW_MS = 10
 /** A window with fewer waits has too little traffic to gain anything. */
@@ -11,7 +11,7 @@ const REST_MS = 600
 const MAX_SCORE = 5
 
 export class RateComparison {
-  readonly #traffic: Traffic
+  readonly #meter: TrafficMeter
   readonly #minRatio: number
   #phase: 'rest' | 'without' | 'with' = 'rest'
   #score = 0
@@ -23,21 +23,20 @@ export class RateComparison {
   #waits = 0
 
   /** The way of waiting wins if it reaches `minRatio` times the rate without it. */
-  constructor(traffic: Traffic, minRatio: number) {
-    this.#traffic = traffic
+  constructor(meter: TrafficMeter, minRatio: number) {
+    this.#meter = meter
     this.#minRatio = minRatio
   }
 
   /** Called before each wait that could use it. Returns whether this one does. */
   nextWait(): boolean {
-    if (this.#traffic.nowMs >= this.#endMs) this.#nextPhase()
+    if (this.#meter.nowMs >= this.#endMs) this.#nextPhase()
     this.#waits += 1
     return this.#phase === 'rest' ? this.#score === MAX_SCORE : this.#phase === 'with'
   }
 
   #nextPhase(): void {
-    const { nowMs, meter } = this.#traffic
-    const bytes = meter.transferBytes + meter.requestBytes
+    const { nowMs, bytes } = this.#meter
     const rate = this.#waits < MIN_WAITS ? 0 : (bytes - this.#startBytes) / (nowMs - this.#startMs)
     if (this.#phase === 'rest') {
       this.#phase = 'without'

@@ -9,7 +9,7 @@ import type { TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
 /** The backlog ends a turn, and not the engine. */
 const ALL_PACKETS = 2 ** 20
 /** Data that crosses in both directions within this time counts as requests and responses, milliseconds. */
-const INTERACTIVE_MS = 2
+export const INTERACTIVE_MS = 2
 
 interface TurnsOptions {
   readonly engine: Engine
@@ -22,8 +22,6 @@ interface TurnsOptions {
 }
 
 export class Turns {
-  /** When the present turn began. Set by the owner. */
-  nowMs = 0
   readonly meter: TrafficMeter
   readonly device: ScheduledDevice
   readonly receiver: ScheduledReceiver
@@ -47,7 +45,7 @@ export class Turns {
 
   /** True while requests and responses pass. A transfer has only acknowledgments in one direction. */
   get isInteractive(): boolean {
-    return this.nowMs - Math.min(this.#outboundDataMs, this.#inboundDataMs) < INTERACTIVE_MS
+    return this.meter.nowMs - Math.min(this.#outboundDataMs, this.#inboundDataMs) < INTERACTIVE_MS
   }
 
   /** Transfers in both directions only look like requests and responses. */
@@ -63,7 +61,7 @@ export class Turns {
     backlog.beginTurn(this.#quantumBytes)
     // The last segments of a super-packet share the send of the next one, if that already waits.
     const reads = this.#engine.outbound(ALL_PACKETS, true)
-    if (this.#engine.hasMovedData('outbound')) this.#outboundDataMs = this.nowMs
+    if (this.#engine.hasMovedData('outbound')) this.#outboundDataMs = this.meter.nowMs
     if (backlog.isEmpty) this.flush()
     if (reads >= 0) return reads
     queues.setAll(false)
@@ -77,7 +75,7 @@ export class Turns {
     if (queues.isEmpty && backlog.isEmpty) return 0
     backlog.beginTurn(this.#quantumBytes)
     const result = this.#engine.inbound(ALL_PACKETS)
-    if (this.#engine.hasMovedData('inbound')) this.#inboundDataMs = this.nowMs
+    if (this.#engine.hasMovedData('inbound')) this.#inboundDataMs = this.meter.nowMs
     if (result < 0) this.#options.onSocketFailed(-result)
     return Math.max(result, 0)
   }

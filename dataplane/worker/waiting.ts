@@ -1,4 +1,5 @@
 // What the ways of waiting for packets have in common; pacer.ts chooses among them.
+import type { TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
 
 /** The kernel's scheduler, for the calling thread. */
 export interface ThreadScheduler {
@@ -13,9 +14,8 @@ export interface ThreadScheduler {
 
 /** What a worker has moved, as of its last turn; see turns.ts. */
 export interface Traffic {
-  readonly nowMs: number
   readonly isInteractive: boolean
-  readonly meter: { readonly transferBytes: number; readonly requestBytes: number }
+  readonly meter: TrafficMeter
 }
 
 export interface Waits {

@@ -204,10 +204,12 @@ export class Inbound {
     let frames = 1
     if (segmentSize === 0 || segmentSize >= length || this.#isOneFrame(at, length)) {
       passed = this.#forward(slot, at, length, segmentSize)
+      if (passed > 0) this.#meter?.add(this.#packet, 1)
     } else {
       for (let done = 0; done < length; done += segmentSize) {
         const first = this.#forward(slot, at + done, Math.min(segmentSize, length - done), 0)
         const more = first > 0 && this.#mayExtend ? this.#extend(at + done, segmentSize, length - done) : 0
+        if (first > 0) this.#meter?.add(this.#packet, 1 + more)
         passed += first + more
         done += segmentSize * more
       }
@@ -226,9 +228,7 @@ export class Inbound {
    */
   #extend(at: number, segmentSize: number, length: number): number {
     const whole = ((length / segmentSize) | 0) - 1
-    const merged = whole > 0 ? this.#coalescer.extend(at + this.#encapBytes, this.#encapBytes, segmentSize, whole) : 0
-    this.#meter?.add(this.#packet, merged)
-    return merged
+    return whole > 0 ? this.#coalescer.extend(at + this.#encapBytes, this.#encapBytes, segmentSize, whole) : 0
   }
 
   /**
@@ -310,7 +310,6 @@ export class Inbound {
   #deliver(id: number, frameBytes: number, segmentSize: number): number {
     const packet = this.#packet
     if (packet.length > packet.headerBytes) this.hasMovedData = true
-    this.#meter?.add(packet, 1)
     if (packet.headerBytes === 0) {
       // Fragments, other protocols and malformed transport headers are left to the pod's stack, in order.
       this.#coalescer.flushHosts(packet)

@@ -32,7 +32,7 @@ export class ScheduledReceiver implements Receiver {
       const queue = queues.selectNext()
       slots.wanted = Math.min(slots.wanted, backlog.readsLeft)
       const received = this.#socket.receive(slots)
-      if (received <= 0) queues.set(queue, false)
+      if (received <= 0 || slots.isDrained) queues.set(queue, false)
       if (received < 0) return received
       const passing = this.#sort(slots, received)
       if (passing > 0) return passing

@@ -1,10 +1,12 @@
 // Chooses the source port of each flow, as Linux does: a flow keeps its port, and a TCP connection that times out gets another.
 // Unlike in Linux, connections begin on a common port, so that requests share sends. docs/design/dataplane.md has the reasons.
 import { choiceOf } from '../../encap/flow-hash.ts'
+import * as icmpv4 from '../../wire/icmpv4.ts'
 import * as ipv4 from '../../wire/ipv4.ts'
 import * as ipv6 from '../../wire/ipv6.ts'
 import * as tcp from '../../wire/tcp.ts'
 import type { InnerPacket } from '../inner/inner-packet.ts'
+import { icmpTypeOf, isProbe } from '../inner/probe.ts'
 import { type CachedClock, ConnectionTable } from './connection-table.ts'
 
 /** The parts of the pool, in this order. Other protocols have the rest, so a flood of UDP shares no port with TCP or a ping. */
@@ -40,9 +42,15 @@ export class SourcePorts {
     this.hasMoved = false
     if (protocol === ipv4.PROTOCOL_TCP && packet.headerBytes > 0) return this.#chooseForTcp(packet, hash, mayShare)
     const isIcmp = protocol === ipv4.PROTOCOL_ICMP || protocol === ipv6.PROTOCOL_ICMPV6
-    if (isIcmp) return this.#tcpPorts + choiceOf(hash, this.#icmpPorts)
+    if (isIcmp) return this.#tcpPorts + (((hash >>> 16) + this.#pingIdentifier(packet)) % this.#icmpPorts)
     const first = this.#tcpPorts + this.#icmpPorts
     return first + choiceOf(hash, this.#count - first)
+  }
+
+  /** Each run of ping is a flow. The probes of `doctor` count as one, because it compares their fates. */
+  #pingIdentifier(packet: InnerPacket): number {
+    if (packet.isFragment || icmpTypeOf(this.#view, packet) < 0 || isProbe(this.#view, packet)) return 0
+    return icmpv4.getIdentifier(this.#view, packet.at + packet.ipBytes)
   }
 
   #chooseForTcp(packet: InnerPacket, hash: number, mayShare: boolean): number {

@@ -9,7 +9,7 @@ import type { Backlog } from './backlog.ts'
 import { HeavyFlows } from './heavy-flows.ts'
 
 /** Smaller packets are requests and ACKs, which build no queue, and whose loss may cost a timeout. */
-const MIN_BULK_BYTES = 1000
+export const MIN_BULK_BYTES = 1000
 
 export class CongestionSignal {
   /** How many of the next packets of bulk are to be marked or dropped, whatever their flow. */

@@ -113,6 +113,7 @@ export class UdpSocket implements UnderlaySocket {
     if (received === -EAGAIN || received === -EINTR) return 0
     // Any number of ICMP errors may follow each other, and none is a failure of the socket.
     if (received < 0) return this.#errors !== null && mayBeIcmpError(-received) ? 0 : received
+    slots.isDrained = received < most
     const control = this.#control
     for (let slot = first; slot < first + received; slot++) {
       control.segmentSize = 0

@@ -1,6 +1,5 @@
 // A worker polls or pauses only where that is measured to help. The traffic and the CPU are simulated.
 import { describe, expect, test } from 'vitest'
-import { PAUSE_US } from '../../../dataplane/worker/moderating-pacer.ts'
 import { pacerFor } from '../../../dataplane/worker/pacer.ts'
 
 const POLL_MS = 0.02
@@ -8,14 +7,15 @@ const TURN_MS = 0.02
 const DEFAULTS = { adaptivePolling: true, interruptModeration: true }
 
 /** With `isClosedLoop` the next packet follows `gapMs` after the worker has moved the last one, else after that has arrived. */
-const ONE_CLIENT = { kind: 'requestBytes', bytes: 1000, gapMs: 0.1, isClosedLoop: true }
-const VIDEO_WITH_ACKS = { kind: 'requestBytes', bytes: 1200, gapMs: 0.6, isClosedLoop: false }
-const transferAt = (mbit) => ({ kind: 'transferBytes', bytes: 1500, gapMs: 12 / mbit, isClosedLoop: false })
+const ONE_CLIENT = { kind: 'lastRequestMs', bytes: 1000, gapMs: 0.1, isClosedLoop: true }
+const VIDEO_WITH_ACKS = { kind: 'lastRequestMs', bytes: 1200, gapMs: 0.6, isClosedLoop: false }
+const transferAt = (mbit) => ({ kind: 'lastTransferMs', bytes: 1500, gapMs: 12 / mbit, isClosedLoop: false })
 
 function simulated(settings = DEFAULTS) {
   const cpu = { wakeUpMs: 0.005, yieldMs: 0 }
-  const traffic = { nowMs: 1000, isInteractive: false, meter: { transferBytes: 0, requestBytes: 0 } }
-  let { nowMs } = traffic
+  const meter = { nowMs: 1000, bytes: 0, lastRequestMs: 0, lastTransferMs: 0, lastLossMs: 0 }
+  const traffic = { isInteractive: false, meter }
+  let { nowMs } = meter
   let arrivalMs = 0
   let counts = {}
   const scheduler = {
@@ -36,13 +36,14 @@ function simulated(settings = DEFAULTS) {
     return Number(nowMs >= arrivalMs)
   }
   const pacer = pacerFor(settings, scheduler, traffic, () => undefined)
-  const serve = ({ kind, bytes, gapMs, isClosedLoop }, durationMs = 2000) => {
+  const serve = ({ kind, bytes, gapMs, isClosedLoop, isLossy }, durationMs = 2000) => {
     counts = { packets: 0, turns: 0, pauses: 0, polledMs: 0 }
     arrivalMs = nowMs
     for (const endMs = nowMs + durationMs; nowMs < endMs; pacer.wait({ wait }, 1000)) {
       const packets = isClosedLoop ? 1 : Math.floor((nowMs - arrivalMs) / gapMs) + 1
-      Object.assign(traffic, { nowMs, isInteractive: kind === 'requestBytes' })
-      traffic.meter[kind] += packets * bytes
+      traffic.isInteractive = kind === 'lastRequestMs'
+      Object.assign(meter, { nowMs, [kind]: nowMs, bytes: meter.bytes + packets * bytes })
+      if (isLossy) meter.lastLossMs = nowMs
       counts.packets += packets
       counts.turns += 1
       nowMs += TURN_MS
@@ -60,7 +61,7 @@ function simulated(settings = DEFAULTS) {
 
 describe('polling', () => {
   /** A comparison polls for 10 ms, at most seven times in 2 s. */
-  const COMPARISONS_MS = 75
+  const COMPARISONS_MS = 80
 
   test('goes on while CPUs wake slowly, and ends when they wake fast', () => {
     const { cpu, adaptTo } = simulated()
@@ -82,7 +83,7 @@ describe('polling', () => {
   })
 
   test.for([
-    ['a video with acknowledgments', VIDEO_WITH_ACKS, COMPARISONS_MS / 2, DEFAULTS],
+    ['a video with acknowledgments', VIDEO_WITH_ACKS, COMPARISONS_MS, DEFAULTS],
     ['rare requests', { ...ONE_CLIENT, gapMs: 20 }, 0, DEFAULTS],
     ['a transfer', transferAt(100), 0, DEFAULTS],
     ['one client with --busy-poll 0', ONE_CLIENT, 0, { interruptModeration: true }],
@@ -94,9 +95,15 @@ describe('polling', () => {
 })
 
 describe('interrupt moderation', () => {
-  test.for([100, 300, 1000])('moves a transfer of %i Mbit/s in batches', (mbit) => {
-    const { pauses } = simulated().adaptTo(transferAt(mbit))
-    expect((pauses * PAUSE_US) / 1000).toBeGreaterThan(0.85 * 2000)
+  test.for([
+    [100, 8, false],
+    [100, 4, true],
+    [300, 25, false],
+    [1000, 32, false],
+  ])('moves a transfer of %i Mbit/s in batches of about %i packets (losses: %s)', ([mbit, batch, isLossy]) => {
+    const { packets, pauses } = simulated().adaptTo({ ...transferAt(mbit), isLossy })
+    expect(packets / pauses).toBeGreaterThan(batch)
+    expect(packets / pauses).toBeLessThan(1.2 * batch)
   })
 
   test.for([10, 5000])('leaves a transfer of %i Mbit/s alone', (mbit) => {
@@ -110,7 +117,7 @@ describe('interrupt moderation', () => {
   })
 
   test('ends for a transfer that its window limits', () => {
-    const smallWindow = { kind: 'transferBytes', bytes: 16_000, gapMs: 0.2, isClosedLoop: true }
+    const smallWindow = { kind: 'lastTransferMs', bytes: 16_000, gapMs: 0.2, isClosedLoop: true }
     const { adaptTo } = simulated()
     adaptTo(transferAt(100))
     expect(adaptTo(smallWindow).packets).toBeGreaterThan(0.95 * simulated({}).serve(smallWindow).packets)

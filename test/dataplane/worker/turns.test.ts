@@ -72,7 +72,14 @@ function worker(direction, chunks = 16, { signals = false } = {}) {
   const peer = new MemoryNode(underlay, NODE_B, { queueLength: 128 })
   node.learn(entryFor(NODE_B))
   const onFailed = (errno) => state.failures.push(errno)
-  const turns = new Turns({ engine: node.engine, device, receiver, onDeviceFailed: onFailed, onSocketFailed: onFailed })
+  const turns = new Turns({
+    engine: node.engine,
+    meter: { nowMs: 0 },
+    device,
+    receiver,
+    onDeviceFailed: onFailed,
+    onSocketFailed: onFailed,
+  })
 
   /** Bytes of each flow, by its port. */
   const sent = {}
@@ -267,7 +274,7 @@ test('a download moves one super-packet in a turn while requests come back, but 
   expect(superPacketsBeside(0)).toBe(3)
   expect(superPacketsBeside(100)).toBe(1)
   expect(turns.isInteractive).toBe(true)
-  turns.nowMs += 10
+  turns.meter.nowMs += 10
   expect(superPacketsBeside(0)).toBe(3)
   expect(turns.isInteractive).toBe(false)
 })

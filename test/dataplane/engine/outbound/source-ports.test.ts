@@ -9,6 +9,7 @@ import {
   superFromTun,
   tcpPacket,
   udpPacket,
+  viewOf,
 } from '../../../support/engine/packets.ts'
 
 const PORTS = 128
@@ -144,6 +145,19 @@ describe.for(Object.keys(MACS))('towards a %s peer', (peer) => {
     expect(portsOf(...Array(100).fill(datagram(1)), datagram(1, 1200))).toEqual(port)
     expect(portsAfter(60_000, datagram(1))).toEqual(port)
   })
+})
+
+test('a ping keeps its port, and the next run of ping gets another', () => {
+  const { portsOf } = sender()
+  const runOfPing = (identifier) =>
+    flows(10, (sequence) => {
+      const packet = icmpEcho()
+      viewOf(packet).setUint16(24, identifier)
+      viewOf(packet).setUint16(26, sequence)
+      return portsOf(fromTun(packet))[0]
+    })
+  expect(new Set(runOfPing(1)).size).toBe(1)
+  expect(runOfPing(2)).not.toEqual(runOfPing(1))
 })
 
 test('the earlier packets of a connection are sent before it changes its port', () => {

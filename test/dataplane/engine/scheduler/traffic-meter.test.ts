@@ -14,6 +14,7 @@ function metering() {
     const packet = new InnerPacket()
     memory.set(bytes)
     packet.read(viewOf(memory), 0, bytes.length)
+    meter.nowMs += 1
     meter.add(packet, count)
   }
   return { meter, add }
@@ -30,20 +31,36 @@ describe.for([
 
   test('a long run of data is a transfer, also beside ACKs and pings', () => {
     const { meter, add } = metering()
-    add(data, PACKETS - 1)
+    add(data, PACKETS)
     add(tcpPacket(toServer))
     add(icmpEcho())
-    expect(meter.transferBytes).toBe(0)
+    expect(meter.lastTransferMs).toBe(0)
     add(data, 3)
-    expect(meter.transferBytes).toBe(3 * BYTES)
+    expect(meter.lastTransferMs).toBe(meter.nowMs)
   })
 
   test('responses never add up to a transfer', () => {
     const { meter, add } = metering()
     for (let request = 0; request < 10; request++) {
       add(packetOf({ ...toServer, payload: countingBytes(BYTES) }))
-      add(data, PACKETS - 1)
+      add(data, PACKETS)
     }
-    expect(meter).toMatchObject({ transferBytes: 0, requestBytes: 10 * TRANSFER_BYTES })
+    expect(meter).toMatchObject({ lastTransferMs: 0, bytes: 10 * (BYTES + TRANSFER_BYTES) })
   })
+})
+
+test('small datagrams are no transfer', () => {
+  const { meter, add } = metering()
+  for (let burst = 0; burst < 3; burst++) add(udpPacket({ payload: countingBytes(64) }), 10_000)
+  expect(meter).toMatchObject({ lastTransferMs: 0, lastRequestMs: 3 })
+})
+
+test('a gap in the sequence of a transfer is a loss, and a wrap is none', () => {
+  const { meter, add } = metering()
+  const segmentAt = (sequence) => tcpPacket({ sequence, payload: countingBytes(BYTES) })
+  add(segmentAt(2 ** 32 - TRANSFER_BYTES), PACKETS)
+  add(segmentAt(0))
+  expect(meter.lastLossMs).toBe(0)
+  add(segmentAt(2 * BYTES))
+  expect(meter.lastLossMs).toBe(meter.nowMs)
 })

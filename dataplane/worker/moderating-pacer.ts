@@ -7,8 +7,8 @@ import type { Pacer, ThreadScheduler, Traffic, Waits } from './waiting.ts'
 /** A pause lasts until so much has arrived, but no longer than MAX_PAUSE_MS. */
 const BATCH_BYTES = 48_000
 const MAX_PAUSE_MS = 1
-/** Frequent losses mean a short queue in front of the link, which long pauses would drain. They are halved for so long after each. */
-const LOSS_MS = 200
+/** After a loss the sender's window is small, and long pauses would leave the link idle. They grow back within this time. */
+const RECOVERY_MS = 200
 /** At a lower rate a pause gathers no batch, and at a higher one batches form by themselves. Bytes per millisecond. */
 const MIN_RATE = 3000
 const MAX_RATE = 140_000
@@ -40,7 +40,7 @@ export class ModeratingPacer implements Pacer {
     this.#lastBytes = bytes
     if (lastTransferMs < lastRequestMs + INTERACTIVE_MS) return this.#forRequests.wait(waits, timeoutMs)
     if (timeoutMs === 0 || this.#rate < MIN_RATE || this.#rate > MAX_RATE) return waits.wait(timeoutMs)
-    const maxPauseMs = nowMs - lastLossMs < LOSS_MS ? MAX_PAUSE_MS / 2 : MAX_PAUSE_MS
+    const maxPauseMs = MAX_PAUSE_MS * Math.sqrt(Math.min((nowMs - lastLossMs) / RECOVERY_MS, 1))
     const isSkipped = this.#withoutPauses.nextWait()
     if (!isSkipped) this.#scheduler.sleep(Math.round(1000 * Math.min(BATCH_BYTES / this.#rate, maxPauseMs)))
     return waits.wait(timeoutMs)

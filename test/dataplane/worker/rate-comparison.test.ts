@@ -43,7 +43,7 @@ function simulated(settings = DEFAULTS) {
       const packets = isClosedLoop ? 1 : Math.floor((nowMs - arrivalMs) / gapMs) + 1
       traffic.isInteractive = kind === 'lastRequestMs'
       Object.assign(meter, { nowMs, [kind]: nowMs, bytes: meter.bytes + packets * bytes })
-      if (isLossy) meter.lastLossMs = nowMs
+      if (isLossy) meter.lastLossMs = nowMs - 50
       counts.packets += packets
       counts.turns += 1
       nowMs += TURN_MS

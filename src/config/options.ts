@@ -202,7 +202,7 @@ function storeOf(values: FlagValues): string {
 }
 
 /** The number that `auto` counts as in a takeover, in all releases. Adaptive source ports add to it (underlay-sockets.ts). */
-const AUTO_SOURCE_PORTS = 16
+export const AUTO_SOURCE_PORTS = 16
 
 /** Returns whether a worker can choose the source port of a connection. With `plain`, flows move between the workers. */
 export function tracksConnections(driver: WorkerDriver, workers: number): boolean {

@@ -5,6 +5,7 @@ import { formatAddress } from '../../../dataplane/index.ts'
 import { type Clock, delay } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
+import { AUTO_SOURCE_PORTS } from '../../config/options.ts'
 import { isUnchanged } from '../../model/lease/diff.ts'
 import { type Lease, type PublicAddresses, subnetsInWords } from '../../model/lease/lease.ts'
 import { type LeaseStore, withDeadline } from '../../model/lease/lease-store.ts'
@@ -98,11 +99,18 @@ export function invariantsOf(
   }
 }
 
+function valueInWords(invariants: Invariants, name: string): string {
+  const value = `${invariants[name]}`
+  return name === '--source-ports' && value === String(AUTO_SOURCE_PORTS) ? `auto or ${value}` : value
+}
+
 /** Compares what both versions know. @throws RestartNeededError that names every difference */
 export function refuseChanges(running: Invariants, own: Invariants): void {
   const changed = Object.keys(own).filter((name) => name in running && running[name] !== own[name])
   if (changed.length === 0) return
-  const changes = changed.map((name) => `${name} from ${running[name]} to ${own[name]}`).join(', ')
+  const changes = changed
+    .map((name) => `${name} from ${valueInWords(running, name)} to ${valueInWords(own, name)}`)
+    .join(', ')
   throw new RestartNeededError(`that would change ${changes}`, 'keep the settings of the running daemon, or restart it')
 }
 

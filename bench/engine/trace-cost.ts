@@ -102,7 +102,7 @@ function removeTracing(folder: string): void {
   for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((one) => one.endsWith('.js'))) {
     const source = readFileSync(join(folder, name), 'utf8')
       .replaceAll(/this\.#?sink\b(?! = )/g, 'null')
-      .replaceAll(/(?<![.\w])id ([!=]== 0)/g, '0 $1')
+      .replaceAll(/(?<![.\w])(?:this\.#)?id ([!=]== 0)/g, '0 $1')
       .replaceAll(/(?<![.\w])sink ([!=]== null)/g, 'null $1')
     writeFileSync(join(folder, name), source)
   }

@@ -32,7 +32,7 @@ async function tunnelEntries(lab: Lab): Promise<number> {
   const host = { namespace: lab.namespace('host1') }
   // The kernel tracks connections only while a rule needs that.
   await run(['nft', 'table inet tracked { chain in { type filter hook input priority 0; ct state new; }; }'], host)
-  const connect = `for _ in {1..${FLOWS}}; do true </dev/tcp/${lab.endpoint('pod2.1').address}/9; done`
+  const connect = `for _ in {1..${FLOWS}}; do true </dev/tcp/${lab.endpoint('pod2.1').address}/1; done`
   await lab.exec('pod1.1', ['bash', '-c', connect])
   const entries = await run(['conntrack', '--dump', '--proto', 'udp', '--dport', '8472'], host)
   return entries.split('\n').filter(Boolean).length

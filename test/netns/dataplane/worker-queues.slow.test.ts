@@ -73,5 +73,5 @@ test('status reports the number of source ports', async () => {
   expect(one.status?.entropy).toBe('none')
   expect(execIn(second.namespace, 'ss', '-Hlun').match(/192\.0\.2\.2:\d+/g)).toEqual(['192.0.2.2:8472'])
   // Sockets that only send are bound too.
-  expect(execIn(first.namespace, 'ss', '-Hlun').match(/192\.0\.2\.1:\d+/g)).toHaveLength(1 + 16)
+  expect(execIn(first.namespace, 'ss', '-Hlun').match(/192\.0\.2\.1:\d+/g)).toHaveLength(1 + 128)
 })

@@ -13,7 +13,7 @@ export type Direction = 'outbound' | 'inbound'
 export type ChecksumVerdict = 'completed' | 'verified' | 'partial' | 'unused' | 'bad'
 
 export type Step =
-  // outbound: TUN → underlay, numbered as in engine/outbound/outbound.ts
+  // outbound: TUN → underlay, in the order of engine/outbound/outbound.ts
   | {
       readonly kind: 'tun-read'
       readonly id: number
@@ -69,7 +69,7 @@ export type Step =
       readonly segmentSize: number
       readonly errno: number
     }
-  // inbound: underlay → TUN, numbered as in engine/inbound/inbound.ts
+  // inbound: underlay → TUN, in the order of engine/inbound/inbound.ts
   | {
       readonly kind: 'receive'
       /** Each frame of a GRO batch has a separate step, with the same number. */

@@ -88,7 +88,7 @@ export function destinationOf(packet: InnerPacket): number {
 }
 
 /** GSO type of the packet at `at` without the ECN bit, which only says that CWR may be set. */
-function gsoTypeOf(view: DataView, at: number): number {
+export function gsoTypeOf(view: DataView, at: number): number {
   return virtioNet.getGsoType(view, vnetOf(at)) & ~virtioNet.GSO_ECN
 }
 

@@ -19,7 +19,7 @@ import { READ_BYTES } from './frames.ts'
 export const SMALL_BYTES = 32_000
 const READ_CALLS = cellOf('outbound.calls.read')
 
-/** It reads one packet ahead, so its user must read on until the device is empty. That must lend no small packet. */
+/** It reads one packet ahead, so its user must read on until the device is empty. That device may lend only large packets. */
 export class JoiningDevice implements PacketDevice {
   borrowedAt = 0
   readonly #memory: PacketMemory

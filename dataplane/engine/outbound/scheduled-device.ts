@@ -4,6 +4,7 @@ import type { PacketMemory } from '../../memory/packet-memory.ts'
 import * as virtioNet from '../../wire/virtio-net.ts'
 import type { Backlog } from '../scheduler/backlog.ts'
 import type { ReadyQueues } from '../scheduler/ready-queues.ts'
+import { gsoTypeOf } from './check.ts'
 import { SMALL_BYTES } from './joining-device.ts'
 
 export class ScheduledDevice implements PacketDevice {
@@ -46,7 +47,7 @@ export class ScheduledDevice implements PacketDevice {
 
   /** The engine segments a large super-packet where it lies. Others are copied, because they are joined or sent in place. */
   #handOver(at: number, from: number, bytes: number): number {
-    const isSuperPacket = (virtioNet.getGsoType(this.#memory.view, from) & ~virtioNet.GSO_ECN) !== virtioNet.GSO_NONE
+    const isSuperPacket = gsoTypeOf(this.#memory.view, from + virtioNet.HEADER_LEN) !== virtioNet.GSO_NONE
     if (isSuperPacket && bytes >= virtioNet.HEADER_LEN + SMALL_BYTES) this.borrowedAt = from
     else if (from !== at) this.#memory.move(at, from, bytes)
     return bytes

@@ -2,7 +2,9 @@
 import { fstatSync } from 'node:fs'
 import { escapeControls } from './text.ts'
 
-export type LogFields = Readonly<Record<string, unknown>>
+/** What `JSON.stringify` writes without loss: it refuses a bigint, and shows nothing of an Error. */
+type LogValue = string | number | boolean | null | undefined | readonly LogValue[] | LogFields
+export type LogFields = { readonly [name: string]: LogValue }
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
 export type LogFormat = 'auto' | 'text' | 'json' | 'klog'
 
@@ -40,6 +42,11 @@ export function logFormOf(format: LogFormat, reader: LogReader): 'text' | 'prior
 export function textLine(entry: LogEntry): string {
   const time = new Date(entry.wallMs).toISOString()
   return `${time} ${entry.level.toUpperCase().padEnd(5)} ${entry.event} ${messageOf(entry)}\n`
+}
+
+/** For programs: `{"level":"info","time":"2026-01-01T00:00:00.000Z","event":"ready","mtu":1450,"msg":"ready, …"}`. */
+export function jsonLine({ level, wallMs, event, message, fields }: LogEntry): string {
+  return `${JSON.stringify({ level, time: new Date(wallMs).toISOString(), event, ...fields, msg: message })}\n`
 }
 
 /** syslog(3). */

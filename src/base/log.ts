@@ -1,9 +1,9 @@
 // The log: one event per line on stderr, each with a fixed `event` name; log-line.ts formats the lines. A warning or
 // error that repeats is written once and then counted, so that a broken store cannot fill a disk. It is written again
 // once the opposite event was written in between. A pair of events that alternates all the time is counted as well.
-import { createRequire } from 'node:module'
 import type { Clock, Timer } from './clock.ts'
 import {
+  jsonLine,
   klogLine,
   type LogFields,
   type LogFormat,
@@ -93,29 +93,14 @@ export function createLog(options: LogOptions): ClosableLog {
 type Emit = (level: LogLevel, event: string, message: string, fields?: LogFields) => void
 
 const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error']
-const PLAIN_FORMS = { text: textLine, priority: priorityLine, klog: klogLine } as const
+const FORMS = { text: textLine, priority: priorityLine, klog: klogLine, json: jsonLine } as const
 
-/** JSON lines are written by pino; the other formats by log-line.ts. */
 function emitterOf({ format, level: least, clock, sink, reader }: LogOptions): Emit {
-  const form = logFormOf(format, reader)
-  if (form !== 'json') {
-    return (level, event, message, fields = {}) => {
-      if (LEVELS.indexOf(level) < LEVELS.indexOf(least)) return
-      sink.write(PLAIN_FORMS[form]({ level, wallMs: clock.wallMs(), event, message, fields }))
-    }
+  const formatLine = FORMS[logFormOf(format, reader)]
+  return (level, event, message, fields = {}) => {
+    if (LEVELS.indexOf(level) < LEVELS.indexOf(least)) return
+    sink.write(formatLine({ level, wallMs: clock.wallMs(), event, message, fields }))
   }
-  // Loaded on demand: short commands, and each Tab of the completion, write no JSON log.
-  const { pino } = createRequire(import.meta.url)('pino') as typeof import('pino')
-  const logger = pino(
-    {
-      level: least,
-      base: null,
-      timestamp: () => `,"time":"${new Date(clock.wallMs()).toISOString()}"`,
-      formatters: { level: (label) => ({ level: label }) },
-    },
-    sink,
-  )
-  return (level, event, message, fields) => logger[level]({ event, ...fields }, message)
 }
 
 interface Repetition {

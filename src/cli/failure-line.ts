@@ -1,7 +1,7 @@
 // The last line of a command that failed. `run` writes it in the format of its log if a program reads standard error,
 // so that the stream has one format.
 import { type ErrorCode, FlanneletteError, withRemedy } from '../base/errors.ts'
-import { klogLine, type LogFormat, type LogReader, logFormOf } from '../base/log-line.ts'
+import { jsonLine, klogLine, type LogFormat, type LogReader, logFormOf } from '../base/log-line.ts'
 import { escapeControls } from '../base/text.ts'
 import { flagOf, variablesOf } from '../config/flag-table.ts'
 import type { Environment } from '../config/flag-values.ts'
@@ -73,6 +73,5 @@ export function failureLine({ code, message, remedy }: Failure, form: FailureFor
   const text = escapeControls(sentence.trim().replace(/\s*\n\s*/g, ' '))
   if (form === 'plain') return `flannelette: ${text}\n`
   if (form === 'klog') return klogLine({ level: 'fatal', wallMs, event: 'failed', message: text, fields: { code } })
-  const time = new Date(wallMs).toISOString()
-  return `${JSON.stringify({ level: 'fatal', time, event: 'failed', code, remedy, msg: text })}\n`
+  return jsonLine({ level: 'fatal', wallMs, event: 'failed', message: text, fields: { code, remedy } })
 }

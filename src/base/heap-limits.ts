@@ -6,6 +6,11 @@ import { setFlagsFromString } from 'node:v8'
  * thousand changing leases, a heap of 50 MB grows to 150 MB before a collection.
  */
 const HEAP_GROWTH_PERCENT = 40
+/**
+ * Once that percentage is set, V8 rejects Node's cache of its built-in modules, and a worker needs twice as long to start.
+ * So it is set after the usual time of a start. Node 24 loses the cache with either flag.
+ */
+const START_MS = 5000
 
 /**
  * Call it before the modules of the daemon are loaded. All that they create survives, so V8 would double its space for young
@@ -13,7 +18,7 @@ const HEAP_GROWTH_PERCENT = 40
  */
 export function limitHeapGrowth(): void {
   setFlagsFromString('--semi-space-growth-factor=1')
-  limitOldSpaceGrowth()
+  setTimeout(limitOldSpaceGrowth, START_MS).unref()
 }
 
 /** For a command that keeps replacing the entries of a large table. */

@@ -7,11 +7,19 @@ function codeOf(build: keyof typeof KERNELS_WASM_BASE64): Uint8Array<ArrayBuffer
   return Uint8Array.from(code, (character) => character.charCodeAt(0))
 }
 
+/** Returns a function that computes its value at the first call. */
+function lazily<T>(compute: () => T): () => T {
+  let value: T | undefined
+  return () => {
+    value ??= compute()
+    return value
+  }
+}
+
 /** Returns whether WebAssembly has SIMD here. On x86-64 it needs SSE4.1, which QEMU's default CPU lacks. */
 export function hasWasmSimd(): boolean {
   return WebAssembly.validate(codeOf('simd'))
 }
 
-export function compileKernels(): WebAssembly.Module {
-  return new WebAssembly.Module(codeOf(hasWasmSimd() ? 'simd' : 'scalar'))
-}
+/** The engines of a thread share one module: a simulation has an engine for every host. */
+export const compileKernels = lazily(() => new WebAssembly.Module(codeOf(hasWasmSimd() ? 'simd' : 'scalar')))

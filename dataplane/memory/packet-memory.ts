@@ -88,7 +88,8 @@ export class PacketMemory {
 
   /** Zeroes and frees all regions, for a new engine. Their previous owners must not run again. */
   reset(): void {
-    this.bytes.fill(0, FIRST_OFFSET, this.#reserved)
+    // V8 fills shared memory element by element.
+    this.words.fill(0, FIRST_OFFSET >> 2, this.#reserved >> 2)
     this.#reserved = FIRST_OFFSET
   }
 

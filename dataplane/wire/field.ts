@@ -73,6 +73,10 @@ function byteIndex(field: Field, at: number, rank: number): number {
   return field.littleEndian === true ? first + bytesOf(field) - 1 - rank : first + rank
 }
 
+/** V8 calls a library function for `2 ** bits`, which costs more than the rest of an access to a field. */
+const POWERS_OF_TWO: readonly number[] = Array.from({ length: 49 }, (_, bits) => 2 ** bits)
+const powerOfTwo = (bits: number): number => POWERS_OF_TWO[bits] ?? 2 ** bits
+
 /** Value of a field of the header at `at`, unsigned, up to 48 bits. The bytes must exist. Off the hot path. */
 export function readField(buf: Uint8Array, at: number, field: Field): number {
   const bytes = bytesOf(field)
@@ -80,7 +84,7 @@ export function readField(buf: Uint8Array, at: number, field: Field): number {
   let word = 0
   for (let rank = 0; rank < bytes; rank++) word = word * 256 + (buf[byteIndex(field, at, rank)] ?? 0)
   const bitsBehind = bytes * 8 - (field.bit % 8) - field.bits
-  return Math.floor(word / 2 ** bitsBehind) % 2 ** field.bits
+  return Math.floor(word / powerOfTwo(bitsBehind)) % powerOfTwo(field.bits)
 }
 
 /**
@@ -89,14 +93,14 @@ export function readField(buf: Uint8Array, at: number, field: Field): number {
 export function writeField(buf: Uint8Array, at: number, field: Field, value: number): void {
   const bytes = bytesOf(field)
   let bitsBehind = bytes * 8 - (field.bit % 8) - field.bits
-  let rest = value % 2 ** field.bits
+  let rest = value % powerOfTwo(field.bits)
   let bitsLeft = field.bits
   for (let rank = bytes - 1; rank >= 0; rank--) {
     const bits = Math.min(8 - bitsBehind, bitsLeft)
     const mask = ((1 << bits) - 1) << bitsBehind
     const index = byteIndex(field, at, rank)
-    buf[index] = ((buf[index] ?? 0) & ~mask) | ((rest % 2 ** bits) << bitsBehind)
-    rest = Math.floor(rest / 2 ** bits)
+    buf[index] = ((buf[index] ?? 0) & ~mask) | ((rest % powerOfTwo(bits)) << bitsBehind)
+    rest = Math.floor(rest / powerOfTwo(bits))
     bitsLeft -= bits
     bitsBehind = 0
   }

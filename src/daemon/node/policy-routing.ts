@@ -9,15 +9,8 @@ import type { Log } from '../../base/log.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS, type Watch } from '../../base/reconciler.ts'
 import { hostFailureOf } from '../../host/command.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
-import {
-  type Flow,
-  type LocalPods,
-  MOST_JUDGED_PEERS,
-  misroutingOf,
-  podFlows,
-  routeFlows,
-  tunnelFlows,
-} from '../../host/flows.ts'
+import { misroutingOf, routeFlows } from '../../host/flow-routing.ts'
+import { type Flow, type LocalPods, MOST_JUDGED_PEERS, podFlows, tunnelFlows } from '../../host/flows.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { bridgedPods } from '../../host/pod-bridge.ts'
 import { isOrdinary, readPolicyRules } from '../../host/routes/policy-rules.ts'

@@ -2,6 +2,7 @@
 
 import { parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { routeFlows } from '../../host/flow-routing.ts'
 import {
   type Flow,
   type HostFlows,
@@ -10,7 +11,6 @@ import {
   networkOfAddress,
   podFlows,
   podsOfBridges,
-  routeFlows,
   tunnelFlows,
 } from '../../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'

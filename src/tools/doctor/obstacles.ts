@@ -4,7 +4,8 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { pluralize } from '../../base/text.ts'
 import { findObstacles, type Obstacle } from '../../host/firewall/remedy/obstacles.ts'
 import { describeRule, type HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
-import { type Flow, misroutingOf } from '../../host/flows.ts'
+import { misroutingOf } from '../../host/flow-routing.ts'
+import type { Flow } from '../../host/flows.ts'
 import { error, type Finding, note, unreadable, warning } from './finding.ts'
 
 /**

@@ -1,6 +1,6 @@
 // How Vitest finds and runs the tests. support/tiers.mjs says which projects each npm script runs.
-import { readdirSync, readFileSync } from 'node:fs'
-import { availableParallelism } from 'node:os'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { availableParallelism, tmpdir } from 'node:os'
 import { defineConfig, type TestUserConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 import { isBuildCurrent } from '../src/build/fingerprint.mjs'
@@ -8,6 +8,7 @@ import { BUILT_MODULES } from './support/runner/built-modules.mjs'
 import { WATCHED_POOL } from './support/runner/hang-limit.mjs'
 import { PACED_POOL } from './support/runner/paced-pool.mjs'
 import { requirementTags } from './support/runner/requirements.mjs'
+import { isInSandbox } from './support/runner/sandbox.mjs'
 
 const LONG = ['test/long/**/*.test.ts', 'test/**/*.long.test.ts']
 const SLOW_UNIT = 'test/{src,dataplane}/**/*.slow.test.ts'
@@ -36,6 +37,11 @@ const ISOLATED = [...filesWith(/\b(vi\.useFakeTimers|memoryUsage)\(/), 'test/hou
 
 const SETUP = 'test/support/equal-bytes.ts'
 
+/** A top-level bash whose input is a socket, as Node's pipes are, takes itself for a remote shell and reads ~/.bashrc. */
+const ENV = { SHLVL: '2' }
+/** In memory an fsync costs nothing. The sandbox has a /dev/shm of its own, which ends with the run. */
+const IN_MEMORY = isInSandbox() && existsSync('/dev/shm') ? { TMPDIR: '/dev/shm', FLANNELETTE_TEST_DISK: tmpdir() } : {}
+
 /**
  * Each process loads and optimises the same code again, so a core has only one worker for unit tests. V8 collects garbage less
  * often with more room for young objects, and few tests run long enough to gain what inlining costs.
@@ -45,12 +51,13 @@ const UNIT = {
   execArgv: ['--max-semi-space-size=64', '--no-turbo-inlining'],
   setupFiles: [SETUP, 'test/support/seed-properties.ts'],
   importsBuild: true,
+  env: { ...ENV, ...IN_MEMORY },
   group: 'unit',
 }
 
-/** Tests on the kernel wait for about half of their time, so a core has two workers. */
+/** Tests on the kernel often wait, so two cores have three workers. More of them would only poll for longer. */
 const KERNEL = {
-  maxWorkers: Math.min(2 * availableParallelism(), 8),
+  maxWorkers: Math.min(Math.ceil(1.5 * availableParallelism()), 8),
   execArgv: ['--no-turbo-inlining'],
   importsBuild: true,
 }
@@ -123,8 +130,7 @@ const DEFAULTS = {
   tags: requirementTags(),
   // Without it each project compiles the sources again.
   experimental: { fsModuleCache: true },
-  // A top-level bash whose input is a socket, as Node's pipes are, takes itself for a remote shell and reads ~/.bashrc.
-  env: { SHLVL: '2' },
+  env: ENV,
   testTimeout: 300_000,
   hookTimeout: 300_000,
   // What a test polls for comes within milliseconds; a busy machine may take seconds.

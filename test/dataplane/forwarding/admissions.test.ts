@@ -5,6 +5,7 @@ import { encodeForwardingTable, ForwardingTable, NO_ENTRY } from '../../../datap
 import { NO_ADDITIONS } from '../../../dataplane/forwarding/remote-vtep.ts'
 import { containsAddress, type Prefix, prefixAround } from '../../../dataplane/wire/prefix.ts'
 import { bytesOfIpv6, viewOf } from '../../support/engine/packets.ts'
+import { rounds } from '../../support/seed.ts'
 
 /** Addresses with few variable bits, so that prefixes nest and repeat. */
 const addresses = fc.oneof(
@@ -42,7 +43,7 @@ test('a source is admitted from every known peer whose prefix contains it, up to
     const peers = matching.filter(({ prefix, peer }) => prefix.length >= shortest && peer !== null && peer <= 3)
     expect(found).toEqual(new Set(peers.map(({ peer }) => peer)))
   })
-  fc.assert(property, { numRuns: 500 })
+  fc.assert(property, { numRuns: rounds(500) })
 })
 
 test('the longest prefix decides whether a destination is admitted, and the later of two equal ones', () => {
@@ -52,5 +53,5 @@ test('the longest prefix decides whether a destination is admitted, and the late
     const deciding = around(destinations, address).sort((a, b) => a.prefix.length - b.prefix.length)
     expect(table.admissions.admitsDestination(...inMemory(address))).toBe(deciding.at(-1)?.isAdmitted ?? false)
   })
-  fc.assert(property, { numRuns: 500 })
+  fc.assert(property, { numRuns: rounds(500) })
 })

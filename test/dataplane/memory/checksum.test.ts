@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import { complement, complementUdp, fold, PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import * as reference from '../../../dataplane/wire/internet-checksum.ts'
+import { rounds } from '../../support/seed.ts'
 import { seededRandom } from '../../support/wire/seeded-random.ts'
 
 const MEMORY_BYTES = 512 * 1024
@@ -79,7 +80,7 @@ describe.each([
         expect([...memory.bytes.subarray(target - 1, target + bytes.length + 1)]).toEqual([0xaa, ...bytes, 0xaa])
         if (name === 'copyAndSum') expect(sum).toBe(referenceSum(base + from, bytes.length))
       }),
-      { numRuns: 500 },
+      { numRuns: rounds(500) },
     )
     memory.bytes.fill(0xff, base, base + 65535)
     expect(memory.copyAndSum(base + 65536, base, 65535)).toBe(referenceSum(base, 65535))

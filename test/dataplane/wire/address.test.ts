@@ -4,6 +4,7 @@ import fc from 'fast-check'
 import ipaddr from 'ipaddr.js'
 import { describe, expect, it } from 'vitest'
 import { formatIpv4, formatIpv6, formatMac, parseIpv4, parseIpv6, parseMac } from '../../../dataplane/wire/address.ts'
+import { rounds } from '../../support/seed.ts'
 import { ipv6Addresses } from '../../support/wire/wire-properties.ts'
 
 describe('an IPv4 address', () => {
@@ -63,7 +64,7 @@ describe('an IPv6 address', () => {
         expect(parseIpv6(text)).toBe(address)
         expect(byNodeAndIpaddr(text)).toBe(address)
       }),
-      { numRuns: 500 },
+      { numRuns: rounds(500) },
     )
   })
 
@@ -75,7 +76,7 @@ describe('an IPv6 address', () => {
           theirs.isIPv4MappedAddress() ? `::ffff:${theirs.toIPv4Address()}` : theirs.toRFC5952String(),
         )
       }),
-      { numRuns: 500 },
+      { numRuns: rounds(500) },
     )
   })
 
@@ -89,7 +90,7 @@ describe('an IPv6 address', () => {
         accepted += 1
         expect(address).toBe(byNodeAndIpaddr(text))
       }),
-      { numRuns: 3000 },
+      { numRuns: rounds(3000) },
     )
     expect(accepted).toBeGreaterThan(100)
   })

@@ -6,6 +6,7 @@ import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
 import { HEADER_LEN as IPV6_LEN } from '../../../dataplane/wire/ipv6.ts'
 import * as extension from '../../../dataplane/wire/ipv6-extension.ts'
 import * as fragment from '../../../dataplane/wire/ipv6-fragment.ts'
+import { rounds } from '../../support/seed.ts'
 import { goldenFrame } from '../../support/wire/golden-frames.ts'
 import { bytesFrom } from '../../support/wire/hex-bytes.ts'
 import { checkWireFormat, expectTiled, fieldValues } from '../../support/wire/wire-properties.ts'
@@ -124,7 +125,7 @@ describe('the walk through IPv6 extension headers', () => {
         if (typeof found === 'number') expect([extension.WALK_TRUNCATED, extension.WALK_TOO_MANY]).toContain(found)
         else expect(found.offset).toBeLessThanOrEqual(bytes.length)
       }),
-      { numRuns: 1000 },
+      { numRuns: rounds(1000) },
     )
   })
 })

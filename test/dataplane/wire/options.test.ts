@@ -2,6 +2,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { describeOptions, IPV6_OPTIONS, parseOptions } from '../../../dataplane/wire/options.ts'
+import { rounds } from '../../support/seed.ts'
 import { bytesFrom } from '../../support/wire/hex-bytes.ts'
 
 const NAMES = { 2: { name: 'two', about: 'known', show: (data: Uint8Array) => String(data[0]) } }
@@ -61,7 +62,7 @@ describe('a list of options', () => {
         }
         expect(at).toBe(buf.length)
       }),
-      { numRuns: 1000 },
+      { numRuns: rounds(1000) },
     )
   })
 })

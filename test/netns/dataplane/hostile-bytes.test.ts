@@ -19,7 +19,7 @@ import {
   statusOf,
   warningsOf,
 } from '../../support/lab/lab-under-test.ts'
-import { SEED } from '../../support/seed.ts'
+import { rounds, SEED } from '../../support/seed.ts'
 import { seededRandom } from '../../support/wire/seeded-random.ts'
 import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
@@ -27,7 +27,7 @@ import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 const UNKNOWN = '192.168.56.99'
 const PORT = 8472
 /** Packets of each kind. */
-const MANY = 3000
+const MANY = rounds(3000)
 /** Fewer than fit into the queues of the kernel (net.core.netdev_max_backlog) and of the device. */
 const AT_A_TIME = 400
 
@@ -81,7 +81,7 @@ async function send(socket: NamespaceSocket, all: readonly Uint8Array[], ...name
     const some = all.slice(at, at + AT_A_TIME)
     for (const bytes of some) await socket.write(bytes)
     const grown = async () => sumOf(await currentCounters(), names) - sumOf(before, names)
-    await expect.poll(grown, { interval: 1 }).toBeGreaterThanOrEqual(at + some.length)
+    await expect.poll(grown, { interval: 10 }).toBeGreaterThanOrEqual(at + some.length)
   }
   return { before, after: await currentCounters() }
 }

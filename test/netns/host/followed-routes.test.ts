@@ -10,9 +10,10 @@ import { lookUpRoutes } from '../../../src/host/routes/route-lookup.ts'
 import { IPV4_NETWORK, localVtep } from '../../support/host/local-vtep.ts'
 import { ownNamespace } from '../../support/host/own-namespace.ts'
 import { hostLease } from '../../support/host/peer-lease.ts'
+import { rounds } from '../../support/seed.ts'
 import { seededRandom } from '../../support/wire/seeded-random.ts'
 
-const ROUNDS = 60
+const ROUNDS = rounds(60)
 const TABLES = ['main', '7', '8']
 const PREFIXES = ['0.0.0.0/0', '198.51.0.0/16', '198.51.100.0/24', '198.51.100.128/25', '198.51.7.0/24']
 const DESTINATIONS = ['203.0.113.1', '198.51.1.1', '198.51.100.1', '198.51.100.200', '198.51.7.1']

@@ -6,6 +6,7 @@ import { decodeBackend } from '../../../src/config/decode-backend.ts'
 import { NETWORK_KEYS, parseNetworkConfig } from '../../../src/config/network-config.ts'
 import { resultOrError } from '../../support/commands/operator-input.ts'
 import { cpuMsOf } from '../../support/host/this-process.ts'
+import { rounds } from '../../support/seed.ts'
 
 /** `3:5 error SubnetLen` for each finding. */
 const findingsOf = (text: string) =>
@@ -234,7 +235,7 @@ test('a config is good here exactly when a node would start with it', () => {
       const { findings, derived } = checkNetworkConfig(text)
       expect([derived !== null, findings.some(({ severity }) => severity === 'error')]).toEqual([starts, !starts])
     }),
-    { numRuns: 500 },
+    { numRuns: rounds(500) },
   )
 })
 

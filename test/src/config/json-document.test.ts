@@ -2,6 +2,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { JsonProblem, memberOf, parseJson, positionOf, toPlain } from '../../../src/config/json-document.ts'
+import { rounds } from '../../support/seed.ts'
 
 test('reads every document as JSON.parse does', () => {
   fc.assert(
@@ -27,7 +28,7 @@ test('refuses whatever JSON.parse refuses, and nothing else', () => {
       if (valid) expect(toPlain(parseJson(text))).toEqual(JSON.parse(text))
       else expect(() => parseJson(text)).toThrow(JsonProblem)
     }),
-    { numRuns: 2000 },
+    { numRuns: rounds(2000) },
   )
 })
 

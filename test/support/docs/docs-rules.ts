@@ -85,10 +85,11 @@ const DEFINES_NAMES = /^(src|dataplane|bench)\/|^package\.json$/
 /** Names in pages of docs, as `lease-lost`, `--ip-masq` or `pendingPeers`, that no source defines or uses. */
 export function unknownNames(files: readonly SourceFile[]): string[] {
   const sources = files.filter(({ path }) => DEFINES_NAMES.test(path)).map(({ text }) => text)
+  const words = [...new Set(sources.flatMap((source) => source.match(/[A-Za-z-]+/g) ?? []))].join(' ')
   return documents(files).flatMap(({ path, text }) =>
     [...text.replace(UPGRADE_STEPS, '').matchAll(NAME_IN_CODE)]
       .map(([, name = '']) => name)
-      .filter((name) => !sources.some((source) => source.includes(name)))
+      .filter((name) => !words.includes(name))
       .map((name) => `${path}: ${name}`),
   )
 }

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { expect, onTestFinished } from 'vitest'
 import { attempt, type CommandResult, run } from '../../../src/host/command.ts'
 import { flannelette } from '../lab/daemon-under-test.ts'
+import { until } from '../until.ts'
 import { temporaryDirectory } from './temporary-directory.ts'
 
 /** The argument is an empty directory. The process keeps the mounts alive. */
@@ -102,7 +103,7 @@ export class PrivateHost {
   async startNode(line: string, variables: readonly string[] = []): Promise<Started> {
     const started = this.start(line, variables)
     const isOver = () => /running in the foreground|^flannelette: /m.test(started.output.stderr)
-    await expect.poll(isOver, { timeout: LIMIT_MS }).toBe(true)
+    await until(isOver, { what: 'the start of a node', limitMs: LIMIT_MS, intervalMs: 100 })
     expect(started.output.stderr).toContain('running in the foreground')
     await expect.poll(() => started.output.stdout).not.toBe('')
     return started

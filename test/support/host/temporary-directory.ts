@@ -6,7 +6,16 @@ import { onTestFinished } from 'vitest'
 
 /** Call inside a test. The removal is retried, because a background write may still be running. */
 export function temporaryDirectory(): string {
-  const path = mkdtempSync(join(tmpdir(), 'flx-'))
+  return directoryIn(tmpdir())
+}
+
+/** Unit tests have their temporary directories in memory. This one is where the machine has its own. */
+export function temporaryDirectoryOnDisk(): string {
+  return directoryIn(process.env.FLANNELETTE_TEST_DISK ?? tmpdir())
+}
+
+function directoryIn(parent: string): string {
+  const path = mkdtempSync(join(parent, 'flx-'))
   onTestFinished(() => rmSync(path, { recursive: true, force: true, maxRetries: 10 }))
   return path
 }

@@ -15,6 +15,7 @@ import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { inNetwork } from '../host/namespace-socket.ts'
 import { ip, joinedNamespaces, linesOf } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
+import { until } from '../until.ts'
 
 export const CONFIG = { Network: '10.244.0.0/16', Backend: { Type: 'vxlan', VNI: 1 } }
 /** Flags for every daemon under test, from the variable of this name: `DAEMON_FLAGS=--tunnel-gso npm test -- FILE`. */
@@ -168,14 +169,17 @@ export class RunningDaemon {
       if (this.#child.exitCode !== null) throw new Error(`the daemon ended: ${this.#output}`)
       return this.status?.state === 'ready' ? this.status.peers.length : -1
     }
-    await expect.poll(peersOfReady, { timeout: READY_LIMIT_MS, interval: 20 }).toBe(peers)
+    await this.started()
+    await expect.poll(peersOfReady, { timeout: READY_LIMIT_MS }).toBe(peers)
     // The log records of this state are in the pipe; one turn of the event loop reads them.
     for (let phase = 0; phase < 2; phase++) await immediate()
   }
 
   /** Waits for its first status. */
   async started(): Promise<void> {
-    await expect.poll(() => this.status, { timeout: READY_LIMIT_MS, interval: 20 }).not.toBeNull()
+    const isOver = () => this.status !== null || this.#child.exitCode !== null
+    await until(isOver, { what: 'the first status', limitMs: READY_LIMIT_MS, intervalMs: 50 })
+    expect(this.status, this.#output).not.toBeNull()
   }
 
   /** Resolves as soon as it has logged the event. @throws Error when it ends before */

@@ -6,6 +6,7 @@ import type { DropReason } from '../../../dataplane/drop-reason.ts'
 import { parseIpv6 } from '../../../dataplane/wire/address.ts'
 import { type Field, type FieldNote, lengthOf } from '../../../dataplane/wire/field.ts'
 import { viewOf } from '../engine/packets.ts'
+import { rounds } from '../seed.ts'
 import { bytesFrom } from './hex-bytes.ts'
 
 /**
@@ -154,7 +155,7 @@ function checkRefusals<H>(format: WireFormat<H>): void {
         buf.set(bytes, at)
         expect(format.parse(buf, at, at + bytes.length)).toEqual(parsed)
       }),
-      { numRuns: 1000 },
+      { numRuns: rounds(1000) },
     )
   })
 }
@@ -175,7 +176,7 @@ function checkDescriptions<H extends object>(format: WireFormat<H>): void {
           const isWrong = (note: FieldNote) => note.at < at || (note.problem === 'truncated') !== isMissing(note)
           expect(notes.slice(0, format.FIELDS.length).filter(isWrong)).toEqual([])
         }),
-        { numRuns: 10 },
+        { numRuns: rounds(10) },
       )
     }
   })
@@ -188,7 +189,7 @@ function checkDescriptions<H extends object>(format: WireFormat<H>): void {
         if (typeof parsed === 'string') expect(notes.some((note) => note.problem !== undefined)).toBe(true)
         else compareNotes(notes, parsed as unknown as Header)
       }),
-      { numRuns: 1000 },
+      { numRuns: rounds(1000) },
     )
   })
 

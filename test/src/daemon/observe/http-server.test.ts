@@ -9,6 +9,7 @@ import {
   HTTP_LIMITS,
   type HttpLimits,
 } from '../../../../src/daemon/observe/http-server.ts'
+import { rounds } from '../../../support/seed.ts'
 
 const HELLO: Answer = (url, response) => void response.end(`hello ${url.pathname}`)
 
@@ -61,7 +62,7 @@ test('the server survives arbitrary bytes', async () => {
   )
   await fc.assert(
     fc.asyncProperty(bytes, async (sent) => void (await send(sent))),
-    { numRuns: 200 },
+    { numRuns: rounds(200) },
   )
   expect(await send(request('/x'))).toContain('hello /x')
 })

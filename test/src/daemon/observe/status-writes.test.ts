@@ -7,7 +7,7 @@ import { isInMemory, StatusWrites } from '../../../../src/daemon/observe/status-
 import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
 import { peer } from '../../../support/commands/doctor-facts.ts'
 import { HEALTHY } from '../../../support/docs/status-example.ts'
-import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
+import { temporaryDirectoryOnDisk } from '../../../support/host/temporary-directory.ts'
 import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 
 const MINUTES_PER_DAY = 1440
@@ -44,7 +44,7 @@ test.each<[string, Partial<DaemonStatus>]>([
 
 describe('the file on a disk', () => {
   async function startFile(context: TestContext) {
-    const directory = temporaryDirectory()
+    const directory = temporaryDirectoryOnDisk()
     if (isInMemory(directory)) context.skip('not applicable: the temporary directory is in memory')
     const path = `${directory}/status.json`
     const clock = new VirtualClock()

@@ -6,6 +6,7 @@ import { runBasicProgram } from '../../../../../src/tools/trace/filter/basic-exp
 import { compileExpression } from '../../../../../src/tools/trace/filter/expression.ts'
 import { compileFilter, type FilterSubject } from '../../../../../src/tools/trace/filter/trace-filter.ts'
 import { fragmentHeader, IPV6, icmpEcho, ip, tcpPacket, udpPacket, viewOf } from '../../../../support/engine/packets.ts'
+import { rounds } from '../../../../support/seed.ts'
 import { captureFile, needCaptureTools, toolLines } from '../../../../support/trace/capture-tools.ts'
 import { seededRandom } from '../../../../support/wire/seeded-random.ts'
 import { pcapOf } from '../../../../support/wire/tshark.ts'
@@ -152,6 +153,6 @@ describe('a program from another process', () => {
     const property = fc.property(fc.array(instruction), fc.uint8Array(), (program, packet) => {
       expect(bpfMatcher([...program, ACCEPT, ACCEPT])(viewOf(packet), 0, packet.length, 1500)).toBeTypeOf('boolean')
     })
-    fc.assert(property, { numRuns: 1000 })
+    fc.assert(property, { numRuns: rounds(1000) })
   })
 })

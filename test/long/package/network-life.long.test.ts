@@ -13,6 +13,7 @@ import { packageObstacle, packDeb } from '../../support/package/release.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
 const JOIN_LINE = /flannelette join \S+ --token \S+/
+const CREATE_NETWORK = 'flannelette podman-network'
 const INSTALL_HEAD = 'dpkg -i --force-confold /mnt/head.deb'
 
 interface ListedNode {
@@ -81,13 +82,12 @@ class Life {
   }
 
   async start(install: string): Promise<void> {
-    const commands = (number: number) => this.#page.commands('Start a network', number)
     await this.#onAll((host) => host.run(install))
-    const printed = await this.#first.run(commands(2))
-    const joinLine = withJoinLine(commands(3), printed)
+    const printed = await this.#first.run('flannelette init')
+    const joinLine = JOIN_LINE.exec(printed)![0]
     await this.#resolveFirstHost()
     await Promise.all([this.#second.run(joinLine), this.#third.run(joinLine.replace(this.#first.address, 'host1'))])
-    await this.#onAll(async (host) => host.startWeb(await host.run(commands(4))))
+    await this.#onAll(async (host) => host.startWeb(await host.run(CREATE_NETWORK)))
   }
 
   async upgrade(): Promise<void> {
@@ -189,7 +189,7 @@ class Life {
     await guest.run(INSTALL_HEAD)
     const printed = await this.#second.run(this.#page.commands('Invite a host', 1))
     await guest.run(withJoinLine(this.#page.commands('Invite a host', 2), printed))
-    await guest.startWeb(await guest.run(this.#page.commands('Start a network', 4)))
+    await guest.startWeb(await guest.run(CREATE_NETWORK))
     expect((await nodesSeenBy(this.#second))[0]).toMatchObject({ name: guest.name, admitted: 'invitation' })
   }
 

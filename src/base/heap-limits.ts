@@ -7,7 +7,7 @@ import { setFlagsFromString } from 'node:v8'
  */
 const HEAP_GROWTH_PERCENT = 40
 /**
- * Once that percentage is set, V8 rejects Node's cache of its built-in modules, and a worker needs twice as long to start.
+ * Once that percentage is set, V8 rejects Node's cache of its built-in modules, and a worker has to compile them again.
  * So it is set after the usual time of a start. Node 24 loses the cache with either flag.
  */
 const START_MS = 5000

@@ -23,7 +23,7 @@ import type { HostSnapshot } from './snapshot.ts'
 import { tunnelTransport } from './tunnel-transport.ts'
 
 /** Most peers whose flows are judged: each flow passes all rules, of which a host may have tens of thousands. */
-export const MOST_JUDGED_PEERS = 256
+export const MAX_JUDGED_PEERS = 256
 
 export interface Flow extends NeededPacket {
   /** Where the kernel should send the packet; absent if the kernel cannot be asked, as for a device that does not exist yet. */

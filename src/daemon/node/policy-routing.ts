@@ -10,7 +10,7 @@ import { type CheckResult, Reconciler, SAFETY_CHECK_MS, type Watch } from '../..
 import { hostFailureOf } from '../../host/command.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import { misroutingOf, routeFlows } from '../../host/flow-routing.ts'
-import { type Flow, type LocalPods, MOST_JUDGED_PEERS, podFlows, tunnelFlows } from '../../host/flows.ts'
+import { type Flow, type LocalPods, MAX_JUDGED_PEERS, podFlows, tunnelFlows } from '../../host/flows.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { bridgedPods } from '../../host/pod-bridge.ts'
 import { isOrdinary, readPolicyRules } from '../../host/routes/policy-rules.ts'
@@ -121,7 +121,7 @@ function flowsOf(
   return carried.flatMap(({ deviceName, underlayAddress, network, port = node.port }) => {
     const pods = podsIn(network, links)
     const local = formatAddress(underlayAddress)
-    return peers.peers.slice(0, MOST_JUDGED_PEERS).flatMap(({ tunnels, attributes }) => {
+    return peers.peers.slice(0, MAX_JUDGED_PEERS).flatMap(({ tunnels, attributes }) => {
       const subnet = tunnels.find(({ family }) => family === network.family)?.subnet
       const address = typeof underlayAddress === 'number' ? attributes.publicIp : attributes.publicIpv6
       if (subnet === undefined || address === null) return []

@@ -7,7 +7,7 @@ import {
   type Flow,
   type HostFlows,
   type LocalPods,
-  MOST_JUDGED_PEERS,
+  MAX_JUDGED_PEERS,
   networkOfAddress,
   podFlows,
   podsOfBridges,
@@ -35,11 +35,11 @@ export async function routeHostFlows(
   return { ruleset, flows }
 }
 
-/** Returns the paths to at most {@link MOST_JUDGED_PEERS} peers; those from which packets arrive are left out first. */
+/** Returns the paths to at most {@link MAX_JUDGED_PEERS} peers; those from which packets arrive are left out first. */
 export function judgedPaths({ status, peers }: NodeView): Path[] {
   const local = pathOriginOf(status, null)
   const inOrder = peers.toSorted((a, b) => Number(a.state === 'active') - Number(b.state === 'active'))
-  return local === null ? [] : inOrder.slice(0, MOST_JUDGED_PEERS).flatMap((peer) => pathsTo(peer, local))
+  return local === null ? [] : inOrder.slice(0, MAX_JUDGED_PEERS).flatMap((peer) => pathsTo(peer, local))
 }
 
 /** A pending path has no flows: the daemon reports its reason. */

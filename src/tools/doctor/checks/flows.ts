@@ -15,7 +15,7 @@ import {
   type Flow,
   type LocalPods,
   localFlows,
-  MOST_JUDGED_PEERS,
+  MAX_JUDGED_PEERS,
   neighbourFlows,
   networkOfAddress,
   outsideDnsFlow,
@@ -218,7 +218,7 @@ export function routeLookup(facts: Facts): Finding[] {
   const [duplicate] = flows.flatMap((flow) => heldPodAddress(flow, facts))
   if (duplicate !== undefined) return [duplicate]
   const found = routeObstacles(flows, answersBy('publicIp', facts))
-  const rest = view.peers.length - MOST_JUDGED_PEERS
+  const rest = view.peers.length - MAX_JUDGED_PEERS
   if (rest > 0 && (facts.survey?.isBrief ?? true))
     found.push(
       note(`routes and firewall for ${rest} more peers are not checked: flannelette ping NODE checks any peer`),

@@ -29,6 +29,8 @@ export interface FirewallStop {
   /** `unknown` if the rule may or may not stop the packet. */
   readonly kind: 'dropped' | 'redirected' | 'unknown'
   readonly isReply: boolean
+  /** True if the client gets a TCP response where the rule applies: a reset, or that of another destination. */
+  readonly responds: boolean
 }
 
 /** Endpoints of a Service that are evaluated. */
@@ -78,9 +80,10 @@ export function roundTrip(node: TestedNode, ends: ConnectionEnds, target?: NatTa
 /** Returns the first rule that is certain to stop one of the packets, else one that may. */
 export function stopOf({ ruleset }: TestedNode, packets: readonly DescribedPacket[]): FirewallStop | undefined {
   const stops = packets.flatMap((packet): FirewallStop[] => {
-    const { verdict, stop } = judgePacket(ruleset, packet)
+    const { verdict, stop, isRedirection } = judgePacket(ruleset, packet)
     if (stop === null || verdict.kind === 'accepted' || verdict.kind === 'unread') return []
-    return [{ rule: stop.rule, kind: verdict.kind, isReply: packet.state === 'established' }]
+    const responds = isRedirection || /tcp.reset/.test(stop.rule.text)
+    return [{ rule: stop.rule, kind: verdict.kind, isReply: packet.state === 'established', responds }]
   })
   return stops.find(({ kind }) => kind !== 'unknown') ?? stops[0]
 }

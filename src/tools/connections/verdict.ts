@@ -26,6 +26,7 @@ import {
 } from './firewall.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 import type { ProbeResults } from './probe.ts'
+import { refusalDoubt } from './refusal.ts'
 
 export interface TriedConnection extends PlannedConnection, ProbeResults {}
 
@@ -104,10 +105,10 @@ export function probedVerdict(node: TestedNode, tried: TriedConnection): Connect
   const ends = endsOf(tried, source)
   const stop = findStop(node, ends)
   if (isAnswer(tcp)) {
-    const isFromFirewall =
-      stop?.kind === 'redirected' || (tcp?.kind === 'reset' && /tcp.reset/.test(stop?.rule.text ?? ''))
-    if (stop === undefined || !isFromFirewall) return answeredVerdict(node, tried, ends)
-    if (stop.kind === 'unknown') return unknown(`it was refused, and ${describeStop(stop, 'tcp')}`)
+    const isRefused = tcp?.kind === 'reset'
+    const isFromFirewall = stop?.kind === 'redirected' || (isRefused && stop?.responds && stop.kind === 'dropped')
+    if (!isFromFirewall)
+      return (isRefused ? refusalDoubt(node, tried, ends, stop) : null) ?? answeredVerdict(node, tried, ends)
   }
   if (stop !== undefined && stop.kind !== 'unknown') return stoppedVerdict(node, tried, ends, stop)
   if (tried.reachesPeer !== 'tcp' || tcp === null) return null

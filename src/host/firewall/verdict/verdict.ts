@@ -55,6 +55,8 @@ export interface Judgement {
   readonly verdict: FirewallVerdict
   /** What stops the packet, or may stop it; `null` if nothing does. */
   readonly stop: RuleAction | null
+  /** True if `stop` gives the packet another destination. */
+  readonly isRedirection: boolean
   /** What changes its source, or may change it; `null` if nothing does. */
   readonly translation: RuleAction | null
 }
@@ -68,6 +70,7 @@ export function judgePacket(ruleset: HostRuleset, packet: DescribedPacket, skipp
   return {
     verdict: verdictOf(branches, ruleset, packet),
     stop: last && { rule: last.decidedBy!, place: last.place },
+    isRedirection: last?.at === 'redirect',
     translation: translated ? { rule: translated.translatedBy!, place: translated.translatedAt } : null,
   }
 }

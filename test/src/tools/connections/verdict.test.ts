@@ -101,6 +101,14 @@ test.each<[string, string, UsualPath, Partial<ProbeResults>, string[]]>([
   ['a reset of the destination', 'works', 'pod', RESET, []],
   ['a reset of the firewall', 'fails', 'pod', RESET, ['-A FORWARD -p tcp -j REJECT --reject-with tcp-reset']],
   ['a reset that the model does not expect', 'works', 'pod', RESET, ['-A FORWARD -j DROP']],
+  ['a reset under a rule that may drop', 'works', 'pod', RESET, ['-A FORWARD -m ttl --ttl-gt 10 -j DROP']],
+  [
+    'a reset where only a SYN passes',
+    'unknown',
+    'gateway',
+    RESET,
+    ['-A INPUT -m conntrack --ctstate ESTABLISHED -j DROP'],
+  ],
   ['an ICMP error of this host', 'fails', 'peer', errorFrom('10.244.1.1'), []],
   ["an ICMP error of the peer's firewall", 'unknown', 'peer', { ...errorFrom('10.244.2.0'), reachesPeer: 'tcp' }, []],
   ['silence without a cause', 'fails', 'pod', {}, []],
@@ -114,6 +122,33 @@ test.each<[string, string, UsualPath, Partial<ProbeResults>, string[]]>([
   ['DNS by TCP while UDP is dropped', 'fails', 'dns', RESET, ['-A FORWARD -p udp -m udp --dport 53 -j DROP']],
 ])('%s gives "%s"', (_, result, path, results, rules) => {
   expect(verdict(path, results, rules)).toMatchObject({ result })
+})
+
+test('a rule that may redirect makes a refusal doubtful, and that of a Service a warning', () => {
+  const node = nodeWith(...NAT.toSpliced(2, 0, '-A PREROUTING -m ttl --ttl-gt 10 -j REDIRECT'))
+  const toPeer = { ...planned(node, 'peer'), source: '10.244.1.2', ...RESET }
+  expect(probedVerdict(node, toPeer)).toEqual({ result: 'unknown', reason: expect.stringContaining('REDIRECT') })
+  const tried = { ...planned(node, 'dns'), source: '10.244.1.2' }
+  expect(probedVerdict(node, { ...tried, ...RESET })).toMatchObject({
+    result: 'unknown',
+    reason: expect.stringContaining('REDIRECT'),
+    fault: { severity: 'warning' },
+  })
+  expect(probedVerdict(node, { ...tried, tcp: { kind: 'connected' } })).toEqual({ result: 'works', reason: null })
+})
+
+test.each([
+  ['host', '10.244.1.2'],
+  ['api', '192.0.2.2'],
+] as const)('a reset on the path "%s" proves nothing if this host has %s too', (path, duplicate) => {
+  const node = nodeWith(...NAT.map((rule) => rule.replace('192.0.2.1', '192.0.2.2')))
+  const links = [...node.links, link('dummy0', { addr_info: [address(`${duplicate}/32`)] })]
+  const tried = { ...planned(node, path), source: '10.244.1.2', ...RESET }
+  expect(probedVerdict(node, tried)?.result).toBe('works')
+  expect(probedVerdict({ ...node, links }, tried)).toEqual({
+    result: 'unknown',
+    reason: `this host has ${duplicate} too`,
+  })
 })
 
 test('rising checksum errors name the offload, and a stray one does not', () => {

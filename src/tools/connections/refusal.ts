@@ -1,0 +1,41 @@
+// A refused probe proves its path only if the destination has sent the reset, and if a whole connection would pass too. Pure.
+import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
+import { linkWithAddress } from '../../host/links.ts'
+import { DISCARD_PORT } from '../../host/tcp-probe.ts'
+import type { ConnectionVerdict } from '../doctor/connection.ts'
+import { type ConnectionEnds, describeStop, type FirewallStop, roundTrips, ruleAdvice, stopOf } from './firewall.ts'
+import type { PlannedConnection, TestedNode } from './plan.ts'
+
+/** Returns `null` if the refusal proves the path. `stop` is what the model of the firewall expects for the probe. */
+export function refusalDoubt(
+  node: TestedNode,
+  { server, port }: PlannedConnection,
+  ends: ConnectionEnds,
+  stop: FirewallStop | undefined,
+): ConnectionVerdict | null {
+  const isService = port !== DISCARD_PORT
+  if (stop?.responds) {
+    const reason = `it was refused, and ${describeStop(stop, 'tcp')}`
+    // A Service should accept the connection, whereas nothing listens on the port of the other probes.
+    const fault = { severity: 'warning', isCauseKnown: true, place: 'firewall', remedy: ruleAdvice(stop.rule) } as const
+    return { result: 'unknown', reason, ...(isService && { fault }) }
+  }
+
+  const requests = roundTrips(node, ends).flatMap(([request]) => request ?? [])
+  for (const { destination = '' } of requests) {
+    const isOfOther =
+      server !== undefined ||
+      node.view.peers.some(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(destination))
+    if (isOfOther && linkWithAddress(node, destination))
+      return { result: 'unknown', reason: `this host has ${destination} too` }
+  }
+
+  // The model is no evidence where the probe has just passed a rule that should stop it.
+  if (isService || stop?.kind === 'dropped') return null
+  const later = stopOf(
+    node,
+    requests.map((request) => ({ ...request, state: 'established' })),
+  )
+  if (later?.kind !== 'dropped') return null
+  return { result: 'unknown', reason: `the SYN passes, but ${describeRule(later.rule)} may drop the packets after it` }
+}

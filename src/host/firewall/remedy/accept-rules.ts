@@ -12,14 +12,15 @@ import { type Passage, portRangeText } from './passage.ts'
 /** The place before the rule with this index. */
 export type RulePosition = Pick<BaseChain, 'name' | 'hook' | 'type' | 'rules'> & { readonly index: number }
 
-const BEFORE_ROUTING = ['bridge-prerouting', 'bridge-input', 'ingress', 'prerouting']
-const WITHOUT_INPUT_DEVICE = ['egress', 'bridge-output', 'bridge-postrouting']
+const BEFORE_ROUTING = ['ingress', 'prerouting']
 /** iptables refuses `-i` in POSTROUTING, but not in a chain that is called from there. */
 const CALLED_CHAIN = 'POD-TRAFFIC'
 
 /** Returns `null` if no rule at this position can tell the passages from other packets. */
 export function acceptCommands(passages: readonly Passage[], position: RulePosition): string[] | null {
   const { name, hook } = position
+  // These chains see the ports of a bridge, and not every kernel can match its name. They also filter ARP, which is no passage.
+  if (hook.startsWith('bridge-')) return null
   const visible = passages.map((passage) => ({
     ...passage,
     outputDevice: BEFORE_ROUTING.includes(hook) ? undefined : passage.outputDevice,
@@ -47,7 +48,7 @@ export function isNftLiteral({ table, chain }: ChainName): boolean {
 
 function isDistinct({ kind, protocol, sources }: Passage, hook: string): boolean {
   if (protocol !== undefined || kind === 'neighbours' || hook === 'forward') return true
-  return (kind === 'pods' || kind === 'local') && sources.length > 0 && !WITHOUT_INPUT_DEVICE.includes(hook)
+  return (kind === 'pods' || kind === 'local') && sources.length > 0 && hook !== 'egress'
 }
 
 /** The kernel allows names that the firewall programs read as a wildcard or as the end of a string. */
@@ -94,10 +95,9 @@ function iptablesRule(passage: Passage, { name, hook, rules, index }: RulePositi
   return [command('-N', CALLED_CHAIN), command('-A', CALLED_CHAIN, ...accept), command(...place, '-j', CALLED_CHAIN)]
 }
 
-function nftCommand(passage: Passage, { name, hook, rules, index }: RulePosition): string {
+function nftCommand(passage: Passage, { name, rules, index }: RulePosition): string {
   const { family, inputDevice, outputDevice, sources, destinations, isReply } = passage
   const match = protocolMatch(passage)
-  const isBridge = hook.startsWith('bridge-')
   const device = (key: string, value?: string) => (value === undefined ? [] : [`${key} ${nftString(value)}`])
   const addresses = (field: string, all: readonly string[]) =>
     all.length === 0
@@ -107,8 +107,8 @@ function nftCommand(passage: Passage, { name, hook, rules, index }: RulePosition
     index === rules.length ? 'add' : 'insert',
     `rule ${name.table} ${name.chain}`,
     ...(index === 0 || index === rules.length ? [] : [`handle ${rules[index]!.name.position}`]),
-    ...device(isBridge ? 'meta ibrname' : 'iifname', inputDevice),
-    ...device(isBridge ? 'meta obrname' : 'oifname', outputDevice),
+    ...device('iifname', inputDevice),
+    ...device('oifname', outputDevice),
     ...addresses('saddr', sources),
     ...addresses('daddr', destinations),
     ...(match === null ? [] : [match.nft]),

@@ -40,6 +40,14 @@ test('the port is opened in the base chain, for the peers on the underlay, after
   ])
 })
 
+test.each(['bridge-prerouting', 'bridge-input'])('a rule in %s gets advice, and no command', (hook) => {
+  const ruleset = rules('-A FORWARD -j DROP')
+  const chains = ruleset.chains.map((chain) => ({ ...chain, hook }))
+  expect(findObstacles(pods(), { ...ruleset, chains, bridges: ['cni0'] })).toMatchObject([
+    { kind: 'fault', command: null, advice: expect.stringContaining('change that rule') },
+  ])
+})
+
 test('IP in IP is opened by its protocol number; ufw has no command for that', () => {
   const ends = {
     family: 'ipv4',

@@ -1,7 +1,7 @@
 // The record of what `init` or `join` has changed on this host. A change is stored before it is made, with what its
 // undoing needs. The same record serves a command that fails, and `leave` after any number of boots.
 import { dirname } from 'node:path'
-import { writeFileAtomically } from '../base/atomic-file.ts'
+import { sweepTemporaryFiles, writeFileAtomically } from '../base/atomic-file.ts'
 import { removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { holdFileLock } from '../base/file-lock.ts'
@@ -157,6 +157,8 @@ export class SetupRecord {
       const text = jsonText({ version: RECORD_VERSION, ...this.kind, changes })
       writeFileAtomically(this.#path, text, { mode: 0o600, durable: true })
     } else {
+      // A command that was killed in a write has left its temporary file, which may hold a key.
+      sweepTemporaryFiles(dirname(this.#path))
       removeOwnFile(this.#path)
       removeEmptyDirectory(dirname(this.#path))
     }

@@ -1,5 +1,5 @@
 // The record of changes: what a failed command undoes, what `leave` undoes later, and records that cannot be used.
-import { existsSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { expect, test } from 'vitest'
 import { type HostChange, SetupRecord } from '../../../src/setup/record.ts'
@@ -27,6 +27,13 @@ test('a later process undoes the changes in reverse, and the record goes with it
   expect(await undone(SetupRecord.read(path)!, 'all')).toEqual([file('b', '2'), file('a', '1')])
   expect(existsSync(dirname(path))).toBe(false)
   expect(SetupRecord.read(path)).toBeNull()
+})
+
+test("the temporary file of a killed command goes with the record, and the operator's files stay", async () => {
+  const path = stored(file('a', '1'))
+  for (const name of ['.281-730dc917b32f8772.tmp', 'notes.tmp']) writeFileSync(`${dirname(path)}/${name}`, 'key')
+  await undone(SetupRecord.read(path)!, 'all')
+  expect(readdirSync(dirname(path))).toEqual(['notes.tmp'])
 })
 
 test('a repeated command that fails undoes only its own changes', async () => {

@@ -128,7 +128,8 @@ async function runCase(node: ClusterNode, paths: TruePaths, seed: number): Promi
   const isPeerInDoubt = toPeer.some(({ result }) => result !== 'works')
   if (damage.isPartial && !isPeerInDoubt) wrong.push('a path with loss works')
   // A peer whose only pod is cut off looks like a peer without pods.
-  if (isHarmful && report.problems.length === 0 && !(damage.place === 'peer' && isPeerInDoubt)) wrong.push('in order')
+  const isHidden = damage.removesPod || (damage.place === 'peer' && isPeerInDoubt)
+  if (isHarmful && report.problems.length === 0 && !isHidden) wrong.push('in order')
   const consultation = damage.place === 'link' ? { host: node.own, report } : await followAdvice(node, report)
   const { remedies, isCured, ...ofCure } = await cure(node, paths, consultation, broken, working)
   wrong.push(...ofCure.wrong)

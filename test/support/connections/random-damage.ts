@@ -8,6 +8,8 @@ export interface Damage {
   readonly place?: 'peer' | 'link'
   /** True if a share of the packets is lost, so that a single connection proves nothing. */
   readonly isPartial?: boolean
+  /** True if the node looks as it does after the end of a pod, so that doctor has no fault to report. */
+  readonly removesPod?: boolean
   /** A sentence names the changed object if it matches all of these. */
   readonly names: readonly RegExp[]
 }
@@ -58,7 +60,7 @@ function changeLink({ pick }: Site): Damage {
   ]
   const commands = changes.map((change) => `ip link set ${device} ${change}`)
   const command = pick([...commands, `ip link delete ${device}`, `tc qdisc replace dev ${device} root pfifo limit 0`])
-  return { command, names: [word(device, 'renamed')] }
+  return { command, names: [word(device, 'renamed')], removesPod: command.includes('delete veth') }
 }
 
 async function changeAddress({ pick, pickLine }: Site): Promise<Damage> {

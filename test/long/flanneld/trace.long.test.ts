@@ -27,7 +27,7 @@ test.for([{ Type: 'vxlan', Port: 4789 }, { Type: 'host-gw' }])(
 
     const { exitCode, output } = await node.run('trace icmp')
     expect(exitCode).toBe(4)
-    await expectRemedyShowsPing(output, node.host.namespace, ping)
+    await expectRemedyShowsPing(output, node.host.namespace, ping, node.commandLine())
   },
 )
 

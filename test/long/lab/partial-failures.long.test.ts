@@ -71,7 +71,9 @@ describe('on two hosts', () => {
     const { errors } = await askDoctor(lab(), 'host1')
     expect(errors).toMatchObject([{ check: 'bridge-ports', message: expect.stringMatching(message) }])
     await outputOn(lab(), 'host1', 'sh', '-ec', errors[0]!.remedy)
-    await outputOn(lab(), 'pod1.1', 'ping', '-c1', '-w10', '-Mdo', '-s1422', '10.244.2.2')
+    // An ARP request for one of doctor's probes may still time out, and its error ends a ping.
+    const ping = () => lab().exec('pod1.1', ['ping', '-c1', '-w3', '-Mdo', '-s1422', '10.244.2.2'])
+    await expect.poll(ping, { timeout: 15_000 }).toMatchObject({ exitCode: 0 })
   })
 
   test.each(['172.30.0.2/24', '10.244.1.99/32'])('a veth to %s needs no bridge', async (address) => {

@@ -9,10 +9,19 @@ import { flannelette } from '../lab/daemon-under-test.ts'
 const WAIT = { timeout: 30_000, interval: 50 }
 
 /** Expects the command in `refusal` to show one ping, which `ping` sends, and a good verdict. Call inside a test. */
-export async function expectRemedyShowsPing(refusal: string, namespace: string, ping: () => unknown): Promise<void> {
+export async function expectRemedyShowsPing(
+  refusal: string,
+  namespace: string,
+  ping: () => unknown,
+  commandLine = flannelette(),
+): Promise<void> {
   const [command] = /flannelette trace --connections.*/.exec(refusal) ?? []
   expect(command, refusal).toBeDefined()
-  const { output } = await typeCapture(command!, namespace, ping, { start: 'tracing the', result: 'in order' })
+  const { output } = await typeCapture(command!, namespace, ping, {
+    start: 'tracing the',
+    result: 'in order',
+    commandLine,
+  })
   expect(output).toMatch(/CONNECTION.* ping [^\n]* in order/s)
 }
 
@@ -21,9 +30,9 @@ export async function typeCapture(
   command: string,
   namespace: string,
   send: () => unknown,
-  { start, result }: { start: string; result: string },
+  { start, result, commandLine = flannelette() }: { start: string; result: string; commandLine?: readonly string[] },
 ) {
-  const script = `flannelette() { exec ${shellCommand(...flannelette())} "$@"; }; ${command}`
+  const script = `flannelette() { exec ${shellCommand(...commandLine)} "$@"; }; ${command}`
   const [program, ...args] = inNamespace(namespace, ['bash', '-c', script])
   const shell = spawn(program!, args, { detached: true, stdio: ['ignore', 'pipe', 'pipe'] })
   const closed = once(shell, 'close')

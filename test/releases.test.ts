@@ -5,8 +5,10 @@ import { LAB_STATE_VERSION } from '../src/lab/lab-state.ts'
 import { STATE_VERSION } from '../src/model/state/state-directory.ts'
 import { offeredByThisTree } from './support/compat/offered.ts'
 import { FIRST_RELEASE, RELEASES, recorded, releasesSince, SECOND_RELEASE } from './support/compat/releases.ts'
-import { expectOpens, formatsOf, STORED_FORMATS, sampleName } from './support/compat/stored.ts'
+import { expectOpens, filesIn, formatsOf, STORED_FORMATS, sampleName } from './support/compat/stored.ts'
+import { PAUSED_UNITS, runServiceScript } from './support/compat/stored-by-package.ts'
 import { brokenPromises } from './support/compat/upgrade-steps.ts'
+import { temporaryDirectory } from './support/host/temporary-directory.ts'
 import { ROOT, textOf } from './support/rules/source-tree.ts'
 
 test('this build has the commands, flags, variables, exports, fields, metrics and alerts of every release', async () => {
@@ -28,6 +30,12 @@ describe.each(RELEASES)('this build opens what version $version has stored', (re
     const tags = format === 'request of a member' ? ['openssl'] : []
     test(format, { tags }, () => expectOpens(format, JSON.parse(recorded(release, sampleName(format)))))
   }
+})
+
+test('this build enables the units again that it has paused', async () => {
+  const hostRoot = temporaryDirectory()
+  expect(await runServiceScript(ROOT, hostRoot, 'pausing')).toContain('--quiet disable flannelette')
+  await expectOpens('paused units', filesIn(hostRoot, [PAUSED_UNITS]))
 })
 
 test('each release has a folder of recordings, by which it is built', () => {

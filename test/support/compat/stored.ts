@@ -28,11 +28,13 @@ import {
   type Release,
   recordOnce,
   SECOND_RELEASE,
+  SEVENTH_RELEASE,
   SIXTH_RELEASE,
   THIRD_RELEASE,
 } from './releases.ts'
 import { NETWORK_CHECKS } from './stored-by-network.ts'
 import { NODE_CHECKS } from './stored-by-node.ts'
+import { PACKAGE_CHECKS } from './stored-by-package.ts'
 import { SETUP_CHECKS } from './stored-by-setup.ts'
 import { DECISION_CHECKS } from './stored-decisions.ts'
 import { IDENTITY_CHECKS } from './stored-identities.ts'
@@ -98,6 +100,7 @@ const CHECKS = {
   ...NETWORK_CHECKS,
   ...DECISION_CHECKS,
   ...IDENTITY_CHECKS,
+  ...PACKAGE_CHECKS,
 } satisfies Record<string, FormatCheck>
 
 function expectLinkOpens(hash: string, scenario: Scenario): void {
@@ -141,6 +144,7 @@ export function formatsOf(release: Release): StoredFormat[] {
   if (release === THIRD_RELEASE) return before('change on trial')
   if (release === FOURTH_RELEASE || release === FIFTH_RELEASE) return before('last config seen')
   if (release === SIXTH_RELEASE) return before('last leases seen')
+  if (release === SEVENTH_RELEASE) return before('paused units')
   return STORED_FORMATS
 }
 

@@ -1,0 +1,31 @@
+// The check that this build opens what the scripts of a package store. That format began with version 0.7.0.
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { expect } from 'vitest'
+import { run } from '../../../src/host/command.ts'
+import { temporaryDirectory } from '../host/temporary-directory.ts'
+import { ROOT } from '../rules/source-tree.ts'
+import type { FormatCheck } from './format-check.ts'
+
+export const PAUSED_UNITS = 'var/lib/flannelette/paused-units'
+
+/**
+ * Runs the service script of a build with `hostRoot` in place of /, and returns its calls of systemctl. That program is a
+ * stand-in for which every unit is enabled.
+ */
+export async function runServiceScript(build: string, hostRoot: string, action: string): Promise<string[]> {
+  const tools = temporaryDirectory()
+  const script = readFileSync(`${build}/src/build/package/service.sh`, 'utf8')
+  writeFileSync(`${tools}/service`, script.replace(/(?<=[ =])\/(etc|run|var)\//g, `${hostRoot}/$1/`))
+  writeFileSync(`${tools}/systemctl`, `#!/bin/sh\necho "$*" >>${tools}/calls\necho enabled\n`, { mode: 0o755 })
+  mkdirSync(`${hostRoot}/var/lib/flannelette`, { recursive: true })
+  await run(['env', `PATH=${tools}:${process.env.PATH}`, 'sh', `${tools}/service`, action])
+  return readFileSync(`${tools}/calls`, 'utf8').trimEnd().split('\n')
+}
+
+export const PACKAGE_CHECKS = {
+  'paused units': async (_files, directory) => {
+    const calls = await runServiceScript(ROOT, directory, 'installed')
+    expect(calls).toEqual(['--quiet enable flannelette', '--quiet enable flannelette-etcd-keeper'])
+    expect(existsSync(`${directory}/${PAUSED_UNITS}`)).toBe(false)
+  },
+} satisfies Record<string, FormatCheck>

@@ -2,6 +2,7 @@
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import { DISCARD_PORT } from '../../host/tcp-probe.ts'
+import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import type { ConnectionVerdict } from '../doctor/connection.ts'
 import { type ConnectionEnds, describeStop, type FirewallStop, roundTrips, ruleAdvice, stopOf } from './firewall.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
@@ -23,9 +24,7 @@ export function refusalDoubt(
 
   const requests = roundTrips(node, ends).flatMap(([request]) => request ?? [])
   for (const { destination = '' } of requests) {
-    const isOfOther =
-      server !== undefined ||
-      node.view.peers.some(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(destination))
+    const isOfOther = server !== undefined || node.view.peers.some((peer) => hasPublicAddress(peer, destination))
     if (isOfOther && linkWithAddress(node, destination))
       return { result: 'unknown', reason: `this host has ${destination} too` }
   }

@@ -104,11 +104,10 @@ export function probedVerdict(node: TestedNode, tried: TriedConnection): Connect
   if (tried.path === 'gateway' && tried.answersPing && !isAnswer(tcp)) return { result: 'works', reason: 'by ping' }
   const ends = endsOf(tried, source)
   const stop = findStop(node, ends)
-  if (isAnswer(tcp)) {
-    const isRefused = tcp?.kind === 'reset'
-    const isFromFirewall = stop?.kind === 'redirected' || (isRefused && stop?.responds && stop.kind === 'dropped')
-    if (!isFromFirewall)
-      return (isRefused ? refusalDoubt(node, tried, ends, stop) : null) ?? answeredVerdict(node, tried, ends)
+  if (isAnswer(tcp) && stop?.kind !== 'redirected') {
+    if (tcp?.kind !== 'reset') return answeredVerdict(node, tried, ends)
+    const isResetByRule = stop?.kind === 'dropped' && stop.responds
+    if (!isResetByRule) return refusalDoubt(node, tried, ends, stop) ?? answeredVerdict(node, tried, ends)
   }
   if (stop !== undefined && stop.kind !== 'unknown') return stoppedVerdict(node, tried, ends, stop)
   if (tried.reachesPeer !== 'tcp' || tcp === null) return null

@@ -8,6 +8,7 @@ import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset
 import { type Flow, flowsBetween, networkOfAddress } from '../../host/flows.ts'
 import { type DescribedPacket, describePacket } from '../../host/packet.ts'
 import { tunnelTransport, usesTransport } from '../../host/tunnel-transport.ts'
+import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import type { Stack } from './stack.ts'
 
@@ -45,7 +46,7 @@ function overlayFlows({ view, links }: Stack, packet: DescribedPacket): Flow[] {
   if (packet.direction !== 'forward') {
     const peer = packet.direction === 'input' ? packet.source : packet.destination
     const isToPort = node.device !== '' && usesTransport(packet, tunnelTransport(backendOf(view!.status!), node.port))
-    const isPeer = view!.peers.some(({ publicIp, publicIpv6 }) => peer === publicIp || peer === publicIpv6)
+    const isPeer = peer !== undefined && view!.peers.some((lease) => hasPublicAddress(lease, peer))
     const underlayNetwork = networkOfAddress(packet.direction === 'input' ? packet.destination : packet.source, links)
     const isAuthenticated = backendOf(view!.status!).nextHop === 'key'
     return isToPort && isPeer ? [{ kind: 'tunnel', peer, packet, underlayNetwork, isAuthenticated }] : []

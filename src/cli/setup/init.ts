@@ -66,7 +66,10 @@ export function initCommand(writers: Writers): CliCommand {
       ).conflicts(SETTINGS_OF_A_BACKUP),
     )
     .addOption(
-      new Option('--subnet <cidr>', 'as --same-host, for a store that does not know the subnet of the replaced host')
+      new Option(
+        '--subnet <cidr>',
+        'the subnet of this host, such as that of the host it replaces; implies --same-host',
+      )
         .argParser(parseSubnetFlag)
         .implies({ sameHost: true }),
     )

@@ -22,6 +22,7 @@ import {
   withLastRelease,
 } from '../support/compat/releases.ts'
 import { callPluginOf, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
+import { PAUSED_UNITS, runServiceScript } from '../support/compat/stored-by-package.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 import {
   CONFIG,
@@ -179,6 +180,12 @@ describe(`what the last release, ${LAST_RELEASE.version}, has just written`, () 
     const dataDir = temporaryDirectory()
     callPluginOf(requireBuild(LAST_RELEASE, context), 'ADD', dataDir)
     await recordAndOpen(LAST_RELEASE, 'CNI data', filesIn(dataDir, ['pod1']))
+  })
+
+  test('paused units', async (context) => {
+    const hostRoot = temporaryDirectory()
+    await runServiceScript(requireBuild(LAST_RELEASE, context), hostRoot, 'pausing')
+    await recordAndOpen(LAST_RELEASE, 'paused units', filesIn(hostRoot, [PAUSED_UNITS]))
   })
 
   test('trace file and lab state', async (context) => {

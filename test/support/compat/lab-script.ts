@@ -7,6 +7,7 @@ import { Lab } from '../../../src/lab/lab.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import {
+  EIGHTH_RELEASE,
   FIRST_RELEASE,
   FOURTH_RELEASE,
   isSince,
@@ -73,6 +74,9 @@ status -o table
 doctor --preflight --host-only -o json
 docker-network --remove --state-dir TMP -o json`
 
+/** Runs while pods send pings. */
+const EIGHTH_COMMAND = 'trace --connections -c 1 --for 60s -o json icmp'
+
 const PROBES = ['/healthz', '/readyz', '/readyz?format=json', '/metrics', '/none']
 const FIRST_ROUTES = ['/status', '/counters', '/health', '/none', '/trace?steps=0']
 const SECOND_ROUTES = ['/engines', '/history', '/drops', '/trace?snap=0']
@@ -107,6 +111,7 @@ export async function runScript(release: Release, root: string, lab: string): Pr
     facts.push(...(await request(lab, `socket ${path}`, { socketPath, path })))
   }
   if (isFirst) facts.push(...(await whilePinging(lab, request(lab, 'steps', { socketPath, path: '/trace?steps=40' }))))
+  if (isSince(release, EIGHTH_RELEASE)) facts.push(...(await whilePinging(lab, command(root, lab, EIGHTH_COMMAND))))
   // The second release refuses two flags of the first script.
   const lines = isFirst ? FIRST_COMMANDS : FIRST_COMMANDS.replace(/^.*( -n |exec -o).*\n/gm, '') + SECOND_COMMANDS
   const third = isSince(release, THIRD_RELEASE) ? THIRD_COMMANDS : ''

@@ -19,6 +19,7 @@ export const FOURTH_RELEASE: Release = { version: '0.4.0', commit: 'fea39b09' }
 export const FIFTH_RELEASE: Release = { version: '0.4.1', commit: 'e0ff9d5e' }
 export const SIXTH_RELEASE: Release = { version: '0.5.0', commit: '0b792ab4' }
 export const SEVENTH_RELEASE: Release = { version: '0.6.0', commit: 'e701a530' }
+export const EIGHTH_RELEASE: Release = { version: '0.7.0', commit: '005a4b46' }
 /** Oldest first. */
 export const RELEASES: readonly Release[] = [
   FIRST_RELEASE,
@@ -28,6 +29,7 @@ export const RELEASES: readonly Release[] = [
   FIFTH_RELEASE,
   SIXTH_RELEASE,
   SEVENTH_RELEASE,
+  EIGHTH_RELEASE,
 ]
 /** For a test that means whichever release is the newest. */
 export const LAST_RELEASE: Release = RELEASES.at(-1)!

@@ -2,8 +2,7 @@
 import { inOneLine } from '../../base/errors.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import type { AddressNames } from '../../tools/trace/packet-trace.ts'
-import type { ConnectionList } from '../../tools/traffic/connection-list.ts'
+import type { ConnectionList } from '../../tools/connections/connection-list.ts'
 import {
   connectionData,
   connectionsTable,
@@ -12,10 +11,11 @@ import {
   lossPlace,
   similarityKey,
   withoutSimilar,
-} from '../../tools/traffic/connection-text.ts'
-import { RecentMap } from '../../tools/traffic/recent-map.ts'
-import { type AssessedConnection, isProblem, OUTCOME_SIGNS } from '../../tools/traffic/verdict.ts'
-import { whyCommandFor, whyFlagsFor } from '../../tools/traffic/why-question.ts'
+} from '../../tools/connections/connection-text.ts'
+import { RecentMap } from '../../tools/connections/recent-map.ts'
+import { type AssessedConnection, isProblem, OUTCOME_SIGNS } from '../../tools/connections/verdict.ts'
+import { whyCommandFor, whyFlagsFor } from '../../tools/connections/why-question.ts'
+import type { AddressNames } from '../../tools/trace/packet-trace.ts'
 import type { TracedNetwork } from './traced-network.ts'
 
 /** A question reads the host with a dozen programs. So many are asked in a period, for which their results also hold. */

@@ -11,6 +11,7 @@ import { limitOldSpaceGrowth } from '../../base/heap-limits.ts'
 import { markColumn, terminalOf } from '../../base/terminal.ts'
 import { pluralize, sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
+import { connectionData, connectionsTable } from '../../tools/connections/connection-text.ts'
 import {
   type Explanation,
   explainPacket,
@@ -26,7 +27,6 @@ import { CaptureAnalysis, captureVerdictText, verdictSentences } from '../../too
 import { compileFilter, type FilterOptions } from '../../tools/trace/filter/trace-filter.ts'
 import { writePage } from '../../tools/trace/html/html.ts'
 import { JOURNEY_VERDICTS } from '../../tools/trace/journey/journey.ts'
-import { connectionData, connectionsTable } from '../../tools/traffic/connection-text.ts'
 import { wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'

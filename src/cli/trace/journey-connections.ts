@@ -1,10 +1,10 @@
 // Feeds the journeys of a trace into a table of connections.
 import { formatAddress } from '../../../dataplane/index.ts'
+import type { ConnectionTable } from '../../tools/connections/connection-table.ts'
+import { type CaptureRun, filterScope, millisecondsOfNs } from '../../tools/connections/observation.ts'
+import { observeJourney } from '../../tools/connections/observe-journey.ts'
+import { TimeOrder } from '../../tools/connections/time-order.ts'
 import type { Journey, JourneySource } from '../../tools/trace/journey/journey.ts'
-import type { ConnectionTable } from '../../tools/traffic/connection-table.ts'
-import { type CaptureRun, filterScope, millisecondsOfNs } from '../../tools/traffic/observation.ts'
-import { observeJourney } from '../../tools/traffic/observe-journey.ts'
-import { TimeOrder } from '../../tools/traffic/time-order.ts'
 
 /** Milliseconds by which a journey may be late, without the wait for another node. */
 const REORDER_MS = 600

@@ -5,8 +5,8 @@ import { isInstalled, MissingProgramError, run } from '../../host/command.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { withOwnNamespaces } from '../../host/user-namespace.ts'
 import type { FoundDaemons } from '../../lab/traced-daemons.ts'
+import { type PacketSummary, summarizePacket } from '../../tools/capture/packet-summary.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
-import { type PacketSummary, summarizePacket } from '../../tools/trace/packet-summary.ts'
 import type { Endpoints, PacketTrace, Translation } from '../../tools/trace/packet-trace.ts'
 
 const MOST_FLOWS = 10_000

@@ -5,9 +5,14 @@ import { terminalOf } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import { daemonsToTrace } from '../../lab/traced-daemons.ts'
-import { ConnectionList } from '../../tools/traffic/connection-list.ts'
-import { ConnectionTable, MAX_OPEN_CONNECTIONS } from '../../tools/traffic/connection-table.ts'
-import { type AssessedConnection, type ConnectionOutcome, isProblem, worstFirst } from '../../tools/traffic/verdict.ts'
+import { ConnectionList } from '../../tools/connections/connection-list.ts'
+import { ConnectionTable, MAX_OPEN_CONNECTIONS } from '../../tools/connections/connection-table.ts'
+import {
+  type AssessedConnection,
+  type ConnectionOutcome,
+  isProblem,
+  worstFirst,
+} from '../../tools/connections/verdict.ts'
 import { interruption } from '../interruption.ts'
 import { ConnectionReport } from './connection-report.ts'
 import { captureConnections, readConnections } from './connection-sources.ts'

@@ -11,8 +11,8 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
-import { profileFiles } from '../../tools/trace/capture/wireshark-profile.ts'
 import type { TracedNode } from '../../tools/trace/packet-trace.ts'
+import { profileFiles } from '../../tools/trace/wireshark/wireshark-profile.ts'
 
 /** The window may outlive this process, so a shell removes the temporary profile. */
 const RUN_WIRESHARK = `trap 'rm -rf "$WIRESHARK_CONFIG_DIR"' EXIT; wireshark -k -i -`

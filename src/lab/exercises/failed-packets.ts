@@ -1,7 +1,8 @@
 // The packets behind a failed check, as the daemons of the lab record them while it runs.
+
+import { summarizePacket } from '../../tools/capture/packet-summary.ts'
 import { hasFailed, isDamaged, type Journey } from '../../tools/trace/journey/journey.ts'
 import { followJourneys } from '../../tools/trace/journey/live.ts'
-import { summarizePacket } from '../../tools/trace/packet-summary.ts'
 import type { AddressNames } from '../../tools/trace/packet-trace.ts'
 import { LAB_TRACING, labDaemons } from '../traced-daemons.ts'
 

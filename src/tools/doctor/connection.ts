@@ -1,4 +1,4 @@
-// A row of doctor's table of connections, and of the field `connections` in its JSON. tools/connections/ makes the rows.
+// A row of doctor's table of connections, and of the field `connections` in its JSON. tools/probes/ makes the rows.
 import type { FaultPlace } from './finding.ts'
 
 /** `pod`: between two pods of this node. `host`: from this host to a pod. `peer`: to another node. */

@@ -3,8 +3,8 @@
 import { describeLayers, type RecordedStep } from '../../../dataplane/index.ts'
 import { inOneLine } from '../../base/errors.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
+import { ipLayerByVersion } from '../capture/packet-summary.ts'
 import { stepFields } from '../trace/journey/json-lines.ts'
-import { ipLayerByVersion } from '../trace/packet-summary.ts'
 import { readLastDrops } from '../trace/trace-stream.ts'
 import { type NodeView, socketOfView } from './node-view.ts'
 

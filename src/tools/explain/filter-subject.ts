@@ -1,8 +1,8 @@
 // An explained packet as the filters of `trace` see it.
 
 import { DROP_REASON_NAMES, parseIpAddress } from '../../../dataplane/index.ts'
-import { recordedFields } from '../trace/capture/captured-packet.ts'
-import { fieldValue, type Header, isIpHeader } from '../trace/dissect/frame.ts'
+import { recordedFields } from '../capture/captured-packet.ts'
+import { fieldValue, type Header, isIpHeader } from '../capture/dissect/frame.ts'
 import type { FilterSubject } from '../trace/filter/trace-filter.ts'
 import type { Explanation } from './explanation.ts'
 

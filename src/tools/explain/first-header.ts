@@ -1,7 +1,7 @@
 // Guesses at which header pasted bytes start: it dissects them from each candidate and weighs the checks that pass.
 import type { Layer } from '../../../dataplane/index.ts'
-import { dissectFrame } from '../trace/dissect/dissect.ts'
-import { announcedLength, type Header, hasValid, isIpHeader } from '../trace/dissect/frame.ts'
+import { dissectFrame } from '../capture/dissect/dissect.ts'
+import { announcedLength, type Header, hasValid, isIpHeader } from '../capture/dissect/frame.ts'
 
 /** The most common first. */
 export const FIRST_HEADERS = ['ethernet', 'ipv4', 'ipv6', 'vxlan', 'udp', 'sll2', 'sll', 'virtio-net', 'arp'] as const

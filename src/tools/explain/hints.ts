@@ -10,9 +10,9 @@ import {
   isTunnelHeader,
   marksFragment,
   omitsLength,
-} from '../trace/dissect/frame.ts'
-import { IANA_VXLAN_PORT } from '../trace/dissect/tunnels.ts'
-import { isOfKind } from '../trace/header-kinds.ts'
+} from '../capture/dissect/frame.ts'
+import { IANA_VXLAN_PORT } from '../capture/dissect/tunnels.ts'
+import { isOfKind } from '../capture/header-kinds.ts'
 import type { PrintedPacket } from './tcpdump/read-text.ts'
 
 const ETHERNET_BYTES = 14

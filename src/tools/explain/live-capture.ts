@@ -6,9 +6,9 @@ import { setImmediate as immediate } from 'node:timers/promises'
 import { memoizeLast } from '../../base/memoize.ts'
 import { commandFailure, endingWithParent } from '../../host/command.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import { dissectFrame } from '../trace/dissect/dissect.ts'
-import { type CaptureRun, filterScope, type Observation } from '../traffic/observation.ts'
-import { observeFrame, sightingOf } from '../traffic/observe-frame.ts'
+import { dissectFrame } from '../capture/dissect/dissect.ts'
+import { type CaptureRun, filterScope, type Observation } from '../connections/observation.ts'
+import { observeFrame, sightingOf } from '../connections/observe-frame.ts'
 import { readPackets } from './input.ts'
 
 export interface LiveCaptureOptions {

@@ -19,7 +19,7 @@ import {
   isIpHeader,
   marksFragment,
   omitsLength,
-} from '../trace/dissect/frame.ts'
+} from '../capture/dissect/frame.ts'
 import { type SimulatedPacket, simulate } from '../trace/simulate.ts'
 import { dropSentence, type ExplainedStep, explainGap, explainStep } from '../trace/view/step-text.ts'
 

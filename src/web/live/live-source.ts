@@ -1,7 +1,7 @@
 // Reads a cluster from the server of the page. Paths are relative, because the page's own path holds the token.
 
-import { summarizePacket } from '../../tools/trace/packet-summary.ts'
-import { millisecondsOfNs } from '../../tools/traffic/observation.ts'
+import { summarizePacket } from '../../tools/capture/packet-summary.ts'
+import { millisecondsOfNs } from '../../tools/connections/observation.ts'
 import { recordingOf } from '../../tools/why/hops/recording.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'

@@ -1,8 +1,8 @@
 // Joins the stops that `why` or the simulation has found with the network in which the map draws them.
 import type { RecordedStep, StepKind } from '../../../dataplane/index.ts'
 import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
+import { summarizePacket } from '../../tools/capture/packet-summary.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
-import { summarizePacket } from '../../tools/trace/packet-summary.ts'
 import { ipOf } from '../../tools/why/hops/headers.ts'
 import type { Followed, HopPlace, PathHop } from '../../tools/why/hops/hop.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'

@@ -1,7 +1,7 @@
 // doctor's real connections on healthy nodes, behind firewalls and policies, and with faults that pings do not show.
 import { expect, test } from 'vitest'
-import { ClusterNode, commandsIn, type DoctorRun } from '../../support/connections/cluster-node.ts'
-import { pathName, TruePaths } from '../../support/connections/true-paths.ts'
+import { ClusterNode, commandsIn, type DoctorRun } from '../../support/probes/cluster-node.ts'
+import { pathName, TruePaths } from '../../support/probes/true-paths.ts'
 
 async function startNode(): Promise<{ node: ClusterNode; paths: TruePaths }> {
   const node = await ClusterNode.start('flanneld')

@@ -1,10 +1,10 @@
 // doctor on one node with faults of its peer or of the path, and with healthy peers that look like those.
 import { describe, expect, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
-import { ClusterNode, type DoctorRun } from '../../support/connections/cluster-node.ts'
-import { leaseEntry, networkConfig } from '../../support/connections/node-layout.ts'
 import { PREFIX, startOnEtcd, Underlay } from '../../support/etcd/etcd-network.ts'
 import { enableForwarding, flannelette } from '../../support/lab/daemon-under-test.ts'
+import { ClusterNode, type DoctorRun } from '../../support/probes/cluster-node.ts'
+import { leaseEntry, networkConfig } from '../../support/probes/node-layout.ts'
 
 /** What ufw leaves open of a node. */
 const UFW = `for filter in iptables ip6tables; do $filter -P INPUT DROP

@@ -3,11 +3,11 @@
 
 import { createHash } from 'node:crypto'
 import { expect, test } from 'vitest'
-import { ClusterNode, commandsIn, type DoctorRun, type NodeKind } from '../../support/connections/cluster-node.ts'
-import type { Layout } from '../../support/connections/node-layout.ts'
-import { damageAtRandom } from '../../support/connections/random-damage.ts'
-import { pathName, TruePaths } from '../../support/connections/true-paths.ts'
 import type { FlanneldHost } from '../../support/flanneld/flanneld-host.ts'
+import { ClusterNode, commandsIn, type DoctorRun, type NodeKind } from '../../support/probes/cluster-node.ts'
+import type { Layout } from '../../support/probes/node-layout.ts'
+import { damageAtRandom } from '../../support/probes/random-damage.ts'
+import { pathName, TruePaths } from '../../support/probes/true-paths.ts'
 import { seededRandom } from '../../support/wire/seeded-random.ts'
 
 const SEEDS =

@@ -2,8 +2,8 @@
 
 import { appendFileSync, createReadStream, statSync } from 'node:fs'
 import { expect } from 'vitest'
-import { PcapngWriter } from '../../../src/tools/trace/capture/pcapng-writer.ts'
-import { readCapture } from '../../../src/tools/trace/capture/read-capture.ts'
+import { readCapture } from '../../../src/tools/capture/read-capture.ts'
+import { PcapngWriter } from '../../../src/tools/trace/wireshark/pcapng-writer.ts'
 import { countingBytes, superFromTun, tcpPacket } from '../engine/packets.ts'
 import { collectGarbage } from '../host/collect-garbage.ts'
 import { captureFile, toolLines } from './capture-tools.ts'

@@ -1,7 +1,7 @@
 // Reads what tcpdump prints about one IP packet. The patterns follow the output of tcpdump 4.9 and 4.99.
 import { parseIpAddress, tcp } from '../../../../dataplane/index.ts'
 import { pluralize, sanitize } from '../../../base/text.ts'
-import { tcpFlagNames } from '../../trace/packet-summary.ts'
+import { tcpFlagNames } from '../../capture/packet-summary.ts'
 import {
   type IcmpErrorMessage,
   opaqueUdpMessage,
@@ -9,7 +9,7 @@ import {
   type PacketEnds,
   type PacketMessage,
   usesDnsPort,
-} from '../../traffic/observation.ts'
+} from '../../connections/observation.ts'
 
 interface Content {
   readonly message: PacketMessage

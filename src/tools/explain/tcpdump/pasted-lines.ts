@@ -1,5 +1,5 @@
 // Undoes what terminals, mail and Markdown do to the lines of tcpdump, and finds where one run of it ends.
-import type { CaptureRun } from '../../traffic/observation.ts'
+import type { CaptureRun } from '../../connections/observation.ts'
 
 export interface RunText {
   readonly filter: CaptureRun['filter']

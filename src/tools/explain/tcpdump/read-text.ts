@@ -1,6 +1,6 @@
 // Finds the packets in text that tcpdump printed, among prompts and prose.
 import { sanitize } from '../../../base/text.ts'
-import { type CaptureRun, hostAndPort, type Observation, type Sighting } from '../../traffic/observation.ts'
+import { type CaptureRun, hostAndPort, type Observation, type Sighting } from '../../connections/observation.ts'
 import { type BadChecksum, badChecksums, verboseHeader } from './checksums.ts'
 import { type PacketText, readArpText, readIpText } from './packet-text.ts'
 import { joinFullLines, splitRuns, unquoted } from './pasted-lines.ts'

@@ -1,9 +1,9 @@
 // Finds the symptoms that belong to no connection: wrong checksums, ICMP errors, and a tunnel with one direction.
 import { pluralize } from '../../../base/text.ts'
-import { describeIcmpError, hostsKey, type ObservedIcmpError } from '../../traffic/capture-context.ts'
-import { HANDSHAKE_PORTS, type Observation } from '../../traffic/observation.ts'
-import { RecentMap } from '../../traffic/recent-map.ts'
-import type { Transmissions } from '../../traffic/transmissions.ts'
+import { describeIcmpError, hostsKey, type ObservedIcmpError } from '../../connections/capture-context.ts'
+import { HANDSHAKE_PORTS, type Observation } from '../../connections/observation.ts'
+import { RecentMap } from '../../connections/recent-map.ts'
+import type { Transmissions } from '../../connections/transmissions.ts'
 import type { Symptom } from './symptom.ts'
 
 /** The packets with a wrong checksum from one host to another. */

@@ -1,8 +1,8 @@
 // A symptom is one thing that is wrong in a capture. This file has its type, and the advice for a lost packet.
 
-import { lossPlace } from '../../traffic/connection-text.ts'
-import { hostAndPort, type Observation } from '../../traffic/observation.ts'
-import { NETWORK_FAULTS } from '../../traffic/verdict.ts'
+import { lossPlace } from '../../connections/connection-text.ts'
+import { hostAndPort, type Observation } from '../../connections/observation.ts'
+import { NETWORK_FAULTS } from '../../connections/verdict.ts'
 import { addressScope } from './address-scope.ts'
 
 /** An earlier kind says more about the cause than a later one, and so becomes the verdict. */

@@ -1,9 +1,9 @@
 // The bytes of a frame beside its fields. The colour of a byte stands for its writer, which its header also names.
 import { type FieldNote, hexOf } from '../../../../dataplane/index.ts'
 import { pluralize } from '../../../base/text.ts'
-import { dissectFrame } from '../dissect/dissect.ts'
-import { type ByteWriter, type Frame, fieldWriter, type Header, WRITERS } from '../dissect/frame.ts'
-import { fieldMeaning, headerSummary, headerTitle, offsetText } from '../dissect/header-text.ts'
+import { dissectFrame } from '../../capture/dissect/dissect.ts'
+import { type ByteWriter, type Frame, fieldWriter, type Header, WRITERS } from '../../capture/dissect/frame.ts'
+import { fieldMeaning, headerSummary, headerTitle, offsetText } from '../../capture/dissect/header-text.ts'
 import { html, type Markup } from './markup.ts'
 
 const BYTES_PER_ROW = 16

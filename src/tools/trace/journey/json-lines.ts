@@ -15,7 +15,7 @@ import {
   type Step,
 } from '../../../../dataplane/index.ts'
 import { bytesOfHex } from '../../../base/bytes.ts'
-import { summarizePacket } from '../packet-summary.ts'
+import { summarizePacket } from '../../capture/packet-summary.ts'
 import { type PacketTrace, packetTraceOf, type TracedNode } from '../packet-trace.ts'
 import type { Journey, JourneySource } from './journey.ts'
 

@@ -3,10 +3,10 @@ import { type FieldNote, hexDump, hexOf } from '../../../../dataplane/index.ts'
 import { mark, paint, type Terminal } from '../../../base/terminal.ts'
 import { pluralize } from '../../../base/text.ts'
 import { paragraph } from '../../../base/wrap.ts'
-import { dissectFrame } from '../dissect/dissect.ts'
-import { type Frame, type Header, WRITERS } from '../dissect/frame.ts'
-import { fieldMeaning, headerSummary, headerTitle, offsetText } from '../dissect/header-text.ts'
-import { isOfKind } from '../header-kinds.ts'
+import { dissectFrame } from '../../capture/dissect/dissect.ts'
+import { type Frame, type Header, WRITERS } from '../../capture/dissect/frame.ts'
+import { fieldMeaning, headerSummary, headerTitle, offsetText } from '../../capture/dissect/header-text.ts'
+import { isOfKind } from '../../capture/header-kinds.ts'
 
 /** A MAC address fills one line. */
 const FIELD_BYTES_PER_LINE = 6

@@ -16,7 +16,7 @@ import {
 } from '../../../../dataplane/index.ts'
 import { withPort } from '../../../base/text.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
-import { firstValue } from '../packet-summary.ts'
+import { firstValue } from '../../capture/packet-summary.ts'
 import { type PacketTrace, type TracedNode, type Translation, tunnelTowards } from '../packet-trace.ts'
 import { type ExplainedStep, explainGap, explainStep } from './step-text.ts'
 import { TRACE_WORDS, type TraceWords } from './trace-words.ts'

@@ -3,7 +3,7 @@
 import { describeLayers, TUNNEL_HEADERS, udp, wireguard } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
-import { firstValue, summarizePacket } from '../../trace/packet-summary.ts'
+import { firstValue, summarizePacket } from '../../capture/packet-summary.ts'
 import type { CapturedBytes } from '../../trace/packet-trace.ts'
 import { headerBytesOf, type ImaginedPacket, IP_HEADER_BYTES } from '../packet.ts'
 import type { HopHeader } from './hop.ts'

@@ -1,14 +1,14 @@
 // The connections above the packets. A press on one narrows the list to its packets.
 import { useContext } from 'preact/hooks'
-import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
 import {
   connectionTitle,
   evidenceSentence,
   lossPlace,
   retransmittedText,
   roundTripText,
-} from '../../../tools/traffic/connection-text.ts'
-import { type AssessedConnection, OUTCOME_SIGNS } from '../../../tools/traffic/verdict.ts'
+} from '../../../tools/connections/connection-text.ts'
+import { type AssessedConnection, OUTCOME_SIGNS } from '../../../tools/connections/verdict.ts'
+import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
 import { Reported, useTexts } from '../language.tsx'
 import { LatestVerdict, VERDICT_SIGNS } from '../verdict.tsx'
 import type { ListedConnection } from './connections.ts'

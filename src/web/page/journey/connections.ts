@@ -1,11 +1,11 @@
 // The connections of the listed packets, with the verdicts that `trace` gives them.
 import { useState } from 'preact/hooks'
 import { tcp } from '../../../../dataplane/index.ts'
+import { ConnectionTable } from '../../../tools/connections/connection-table.ts'
+import { filterScope, type Observation } from '../../../tools/connections/observation.ts'
+import { observeJourney } from '../../../tools/connections/observe-journey.ts'
+import { type AssessedConnection, worstFirst } from '../../../tools/connections/verdict.ts'
 import type { Journey } from '../../../tools/trace/journey/journey.ts'
-import { ConnectionTable } from '../../../tools/traffic/connection-table.ts'
-import { filterScope, type Observation } from '../../../tools/traffic/observation.ts'
-import { observeJourney } from '../../../tools/traffic/observe-journey.ts'
-import { type AssessedConnection, worstFirst } from '../../../tools/traffic/verdict.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
 import type { RecentJourneys } from '../../source.ts'
 

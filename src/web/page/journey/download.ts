@@ -1,8 +1,8 @@
 // Saves journeys as the capture file that `flannelette trace -w` would write.
 import { concatBytes } from '../../../base/bytes.ts'
-import { PcapngWriter } from '../../../tools/trace/capture/pcapng-writer.ts'
 import type { Journey } from '../../../tools/trace/journey/journey.ts'
 import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
+import { PcapngWriter } from '../../../tools/trace/wireshark/pcapng-writer.ts'
 
 /** The browser reads the file some time after the click. */
 const KEEP_FILE_MS = 60_000

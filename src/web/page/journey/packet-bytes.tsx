@@ -1,9 +1,9 @@
 // The bytes of a packet at one step: a line for each header, a box for each field, a mark on what the step wrote.
 import { useMemo, useState } from 'preact/hooks'
 import { hexOf } from '../../../../dataplane/index.ts'
-import { dissectFrame } from '../../../tools/trace/dissect/dissect.ts'
-import type { DissectedField, Header } from '../../../tools/trace/dissect/frame.ts'
-import { fieldMeaning, headerSummary, headerTitle } from '../../../tools/trace/dissect/header-text.ts'
+import { dissectFrame } from '../../../tools/capture/dissect/dissect.ts'
+import type { DissectedField, Header } from '../../../tools/capture/dissect/frame.ts'
+import { fieldMeaning, headerSummary, headerTitle } from '../../../tools/capture/dissect/header-text.ts'
 import { byteChange, type Stage, type StagePacket } from '../../../tools/trace/view/stages.ts'
 import type { Texts } from '../../texts/languages.ts'
 import { wordFor } from '../../texts/translation.ts'

@@ -1,7 +1,7 @@
 // The texts about the engine's steps. Its sentences are those that `trace` prints.
 import type { StepKind } from '../../../../dataplane/index.ts'
 import { pluralize } from '../../../base/text.ts'
-import { WRITERS } from '../../../tools/trace/dissect/frame.ts'
+import { WRITERS } from '../../../tools/capture/dissect/frame.ts'
 import { TRACE_WORDS } from '../../../tools/trace/view/trace-words.ts'
 
 /** `check` is a row of every outbound trace, although the engine does not record it. */

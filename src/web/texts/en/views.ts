@@ -2,7 +2,7 @@
 
 import { pluralize } from '../../../base/text.ts'
 import type { DataplaneName } from '../../../model/status/daemon-status.ts'
-import { OUTCOME_WORDS } from '../../../tools/traffic/verdict.ts'
+import { OUTCOME_WORDS } from '../../../tools/connections/verdict.ts'
 import { WHY_WORDS } from '../../../tools/why/wording.ts'
 
 /** What several views and forms say. */

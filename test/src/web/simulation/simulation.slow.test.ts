@@ -1,7 +1,7 @@
 // The simulated cluster: traffic, faults, replay, and the agreement of `why` with traffic.
 import { describe, expect, it, vi } from 'vitest'
 import { describeLayers } from '../../../../dataplane/index.ts'
-import { summarizePacket } from '../../../../src/tools/trace/packet-summary.ts'
+import { summarizePacket } from '../../../../src/tools/capture/packet-summary.ts'
 import { type Action, DEFAULT_SCENARIO, type Send } from '../../../../src/web/simulation/scenario.ts'
 import { Simulation } from '../../../../src/web/simulation/simulation.ts'
 import { randomScenario } from '../../../support/simulation/random-scenario.ts'

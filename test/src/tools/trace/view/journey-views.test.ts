@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest'
 import { FLAG_SYN } from '../../../../../dataplane/wire/tcp.ts'
 import { tracePage } from '../../../../../src/cli/trace/trace-page.ts'
+import { summarizePacket } from '../../../../../src/tools/capture/packet-summary.ts'
 import { byStart } from '../../../../../src/tools/trace/journey/journey.ts'
-import { summarizePacket } from '../../../../../src/tools/trace/packet-summary.ts'
 import { diagramMermaid, diagramOf, diagramSvg, diagramText } from '../../../../../src/tools/trace/view/diagram.ts'
 import { journeyLine, journeyTree } from '../../../../../src/tools/trace/view/journey-text.ts'
 import {

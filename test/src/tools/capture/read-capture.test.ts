@@ -1,9 +1,9 @@
 // The reader of capture files, against tshark and on damaged files.
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import type { CapturedPacket } from '../../../../../src/tools/trace/capture/captured-packet.ts'
-import { isCapture } from '../../../../../src/tools/trace/capture/read-capture.ts'
-import { IPV6, icmpEcho } from '../../../../support/engine/packets.ts'
+import type { CapturedPacket } from '../../../../src/tools/capture/captured-packet.ts'
+import { isCapture } from '../../../../src/tools/capture/read-capture.ts'
+import { IPV6, icmpEcho } from '../../../support/engine/packets.ts'
 import {
   captureFile,
   ipPacketsIn,
@@ -11,9 +11,9 @@ import {
   readAll,
   toolLines,
   tsharkFields,
-} from '../../../../support/trace/capture-tools.ts'
-import { GOLDEN_FRAMES } from '../../../../support/wire/golden-frames.ts'
-import { pcapOf } from '../../../../support/wire/tshark.ts'
+} from '../../../support/trace/capture-tools.ts'
+import { GOLDEN_FRAMES } from '../../../support/wire/golden-frames.ts'
+import { pcapOf } from '../../../support/wire/tshark.ts'
 
 const hex = (text: string) => Buffer.from(text.replaceAll(' ', ''), 'hex')
 const MACS = '020000000002 020000000001'

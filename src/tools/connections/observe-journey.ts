@@ -1,7 +1,7 @@
 // Reduces a journey to the packets that a capture on the tunnel devices of its nodes would show.
-import { dissectFrame } from '../trace/dissect/dissect.ts'
+import { dissectFrame } from '../capture/dissect/dissect.ts'
+import { ipLayerByVersion } from '../capture/packet-summary.ts'
 import { isDamaged, type Journey } from '../trace/journey/journey.ts'
-import { ipLayerByVersion } from '../trace/packet-summary.ts'
 import { type CaptureRun, millisecondsOfNs, type Observation, type Sighting } from './observation.ts'
 import { observeFrame } from './observe-frame.ts'
 

@@ -1,6 +1,6 @@
 // Reads pcap and pcapng as a stream: memory does not grow with the file, and a pipe is read as packets arrive.
-import { FlanneletteError } from '../../../base/errors.ts'
-import { pluralize } from '../../../base/text.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { pluralize } from '../../base/text.ts'
 import { type CaptureFormat, DamagedRecord } from './capture-format.ts'
 import type { CapturedPacket } from './captured-packet.ts'
 import { PcapReader } from './pcap-reader.ts'

@@ -1,7 +1,6 @@
 // The few fields by which an operator recognises an IP packet: addresses, ports, protocol, flags.
 import { describeLayers, type FieldNote } from '../../../dataplane/index.ts'
 import { isOfKind } from './header-kinds.ts'
-import type { CapturedBytes } from './packet-trace.ts'
 
 export interface PacketSummary {
   readonly source: string
@@ -72,7 +71,7 @@ export function ipLayerByVersion(bytes: Uint8Array): 'ipv4' | 'ipv6' | null {
 }
 
 /** Accepts any bytes. Returns `null` unless they begin with an IP header. */
-export function summarizePacket(packet: Pick<CapturedBytes, 'bytes' | 'length'> | null): PacketSummary | null {
+export function summarizePacket(packet: { bytes: Uint8Array; length: number } | null): PacketSummary | null {
   const first = packet && ipLayerByVersion(packet.bytes)
   if (packet === null || first === null) return null
   const notes = describeLayers(packet.bytes, 0, packet.bytes.length, first)

@@ -5,19 +5,19 @@ import { describe, expect, test } from 'vitest'
 import { parseIpAddress } from '../../../../dataplane/index.ts'
 import { blockingQdiscFault } from '../../../../src/host/faults/devices.ts'
 import type { PodPort } from '../../../../src/host/pod-ports.ts'
-import { withPeerSurvey } from '../../../../src/tools/connections/peer-verdict.ts'
-import { planConnections, podsByBridge, type TestedNode } from '../../../../src/tools/connections/plan.ts'
-import type { ProbeResults } from '../../../../src/tools/connections/probe.ts'
-import { checkPublishedPorts } from '../../../../src/tools/connections/published-ports.ts'
-import { findServices } from '../../../../src/tools/connections/services.ts'
+import type { UsualPath } from '../../../../src/tools/doctor/connection.ts'
+import type { PeerForwarding } from '../../../../src/tools/doctor/ping/forwarding.ts'
+import { withPeerSurvey } from '../../../../src/tools/probes/peer-verdict.ts'
+import { planConnections, podsByBridge, type TestedNode } from '../../../../src/tools/probes/plan.ts'
+import type { ProbeResults } from '../../../../src/tools/probes/probe.ts'
+import { checkPublishedPorts } from '../../../../src/tools/probes/published-ports.ts'
+import { findServices } from '../../../../src/tools/probes/services.ts'
 import {
   type FailureEvidence,
   failureVerdict,
   probedVerdict,
   untranslatedVerdict,
-} from '../../../../src/tools/connections/verdict.ts'
-import type { UsualPath } from '../../../../src/tools/doctor/connection.ts'
-import type { PeerForwarding } from '../../../../src/tools/doctor/ping/forwarding.ts'
+} from '../../../../src/tools/probes/verdict.ts'
 import { LOCAL, type Network, probesOf, surveyed } from '../../../support/commands/described-network.ts'
 import { address, healthy, link, peer, withPeers } from '../../../support/commands/doctor-facts.ts'
 import { savedRules } from '../../../support/firewall/described-host.ts'

@@ -1,7 +1,7 @@
 // Cases that a lab does not produce on demand. test/long/trace/connections.long.test.ts has real connections.
 import { expect, test } from 'vitest'
-import { ConnectionTable, MAX_OPEN_CONNECTIONS } from '../../../../src/tools/traffic/connection-table.ts'
-import { filterScope, type Observation, type PacketMessage } from '../../../../src/tools/traffic/observation.ts'
+import { ConnectionTable, MAX_OPEN_CONNECTIONS } from '../../../../src/tools/connections/connection-table.ts'
+import { filterScope, type Observation, type PacketMessage } from '../../../../src/tools/connections/observation.ts'
 
 type Packet = Omit<Observation, 'number'>
 

@@ -9,6 +9,8 @@ import {
 } from '../../../../dataplane/index.ts'
 import { bytesOfHex, viewOf, zeroBytes } from '../../../base/bytes.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
+import { IP_ETHERTYPES } from '../../capture/link-layer.ts'
+import type { PacketRecord } from '../../capture/pcapng-blocks.ts'
 import { outerPacketsOf } from '../filter/trace-subject.ts'
 import type { Journey, JourneyVerdict } from '../journey/journey.ts'
 import {
@@ -20,8 +22,6 @@ import {
   type TracedTunnel,
 } from '../packet-trace.ts'
 import { dropSentence, stepSentence } from '../view/step-text.ts'
-import { IP_ETHERTYPES } from './link-layer.ts'
-import type { PacketRecord } from './pcapng-blocks.ts'
 
 const OVERLAY =
   'IP packets of the TUN, with the inner Ethernet header that they have or will have; zero MACs without a peer'

@@ -1,9 +1,9 @@
 // Headers, writers and summaries of the kernel's frames, and of variations of them.
 import { expect, test } from 'vitest'
 import type { Layer } from '../../../../../dataplane/index.ts'
-import { dissectFrame } from '../../../../../src/tools/trace/dissect/dissect.ts'
-import { fieldWriter, type Header } from '../../../../../src/tools/trace/dissect/frame.ts'
-import { frameSummary, headerTitle } from '../../../../../src/tools/trace/dissect/header-text.ts'
+import { dissectFrame } from '../../../../../src/tools/capture/dissect/dissect.ts'
+import { fieldWriter, type Header } from '../../../../../src/tools/capture/dissect/frame.ts'
+import { frameSummary, headerTitle } from '../../../../../src/tools/capture/dissect/header-text.ts'
 import { annotatedHexdump } from '../../../../../src/tools/trace/view/hexdump.ts'
 import { GOLDEN_FRAMES, goldenFrame } from '../../../../support/wire/golden-frames.ts'
 import { bytesFrom, patched } from '../../../../support/wire/hex-bytes.ts'

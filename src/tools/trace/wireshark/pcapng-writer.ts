@@ -1,9 +1,6 @@
 // Makes a pcapng stream of journeys. Journeys end in another order than they begin, so records are held and sorted:
 // time never goes backwards in the file. The memory for that is bounded.
 import { concatBytes } from '../../../base/bytes.ts'
-import type { Journey } from '../journey/journey.ts'
-import type { AddressNames, TracedNode } from '../packet-trace.ts'
-import { CapturePoints } from './capture-points.ts'
 import {
   interfaceBlock,
   namesBlock,
@@ -11,7 +8,10 @@ import {
   packetBlock,
   sectionBlock,
   statisticsBlock,
-} from './pcapng-blocks.ts'
+} from '../../capture/pcapng-blocks.ts'
+import type { Journey } from '../journey/journey.ts'
+import type { AddressNames, TracedNode } from '../packet-trace.ts'
+import { CapturePoints } from './capture-points.ts'
 import { decodeHint } from './wireshark-profile.ts'
 
 const MAX_HELD_BYTES = 16 * 1024 * 1024

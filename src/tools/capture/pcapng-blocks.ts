@@ -1,8 +1,8 @@
 // Encodes the blocks of pcapng, little-endian. All interfaces are Ethernet with one snap length, because libpcap, and
 // so tcpdump and Zeek, refuse a file in which they differ.
 
-import { type Direction, parseIpAddress } from '../../../../dataplane/index.ts'
-import { bytesOfHex, concatBytes, viewOf, zeroBytes } from '../../../base/bytes.ts'
+import { type Direction, parseIpAddress } from '../../../dataplane/index.ts'
+import { bytesOfHex, concatBytes, viewOf, zeroBytes } from '../../base/bytes.ts'
 import { LINKTYPE_ETHERNET } from './link-layer.ts'
 import {
   BLOCK_FRAME_BYTES,

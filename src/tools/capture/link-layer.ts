@@ -1,7 +1,7 @@
 // The link types of capture files (tcpdump.org/linktypes.html): the header at which the dissection of each begins.
-import type { Layer } from '../../../../dataplane/index.ts'
-import { ipLayerByVersion } from '../packet-summary.ts'
+import type { Layer } from '../../../dataplane/index.ts'
 import type { CapturedPacket } from './captured-packet.ts'
+import { ipLayerByVersion } from './packet-summary.ts'
 
 export const LINKTYPE_ETHERNET = 1
 

@@ -1,6 +1,6 @@
 // Reduces a dissected frame to what the verdict of a connection needs.
 
-import { type CapturedPacket, recordedFields } from '../trace/capture/captured-packet.ts'
+import { type CapturedPacket, recordedFields } from '../capture/captured-packet.ts'
 import {
   announcedLength,
   type Frame,
@@ -8,10 +8,10 @@ import {
   type Header,
   isIpHeader,
   omitsLength,
-} from '../trace/dissect/frame.ts'
-import { headerTitle } from '../trace/dissect/header-text.ts'
-import { isOfKind } from '../trace/header-kinds.ts'
-import { tcpFlagNames } from '../trace/packet-summary.ts'
+} from '../capture/dissect/frame.ts'
+import { headerTitle } from '../capture/dissect/header-text.ts'
+import { isOfKind } from '../capture/header-kinds.ts'
+import { tcpFlagNames } from '../capture/packet-summary.ts'
 import {
   type IcmpErrorMessage,
   MAX_WIRE_PACKET_BYTES,

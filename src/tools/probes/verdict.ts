@@ -1,0 +1,235 @@
+// The verdict on one connection. Its probes decide whether it works; the model and the kernel's counters say why not. Pure.
+import { formatAddress } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { blockingQdiscFault } from '../../host/faults/devices.ts'
+import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
+import type { KernelCounters } from '../../host/kernel-counters.ts'
+import { linkNamed, linkWithAddress } from '../../host/links.ts'
+import type { DescribedPacket } from '../../host/packet.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
+import { DISCARD_PORT } from '../../host/tcp-probe.ts'
+import type { ConnectionFault, ConnectionVerdict } from '../doctor/connection.ts'
+import { askPeerAdvice, type Path, pathOriginOf, pathsTo } from '../doctor/path.ts'
+import { isAnswer } from '../doctor/ping/send-probe.ts'
+import type { Decision } from '../why/path.ts'
+import { locateFault } from './fault-place.ts'
+import {
+  bypassVerdict,
+  type ConnectionEnds,
+  describeStop,
+  findStop,
+  firstPacket,
+  policyVerdict,
+  roundTrips,
+  stoppedVerdict,
+} from './firewall.ts'
+import type { PlannedConnection, TestedNode } from './plan.ts'
+import type { ProbeResults } from './probe.ts'
+import { refusalDoubt } from './refusal.ts'
+
+export interface TriedConnection extends PlannedConnection, ProbeResults {}
+
+/** What is read only after a connection has failed. */
+export interface FailureEvidence {
+  /** What `why` finds on the path. */
+  readonly obstacle: Decision | null
+  /** By how much the counters have risen during the probes. */
+  readonly counters: KernelCounters
+  /** True if a pod at either end has filters in its own namespace. */
+  readonly hasPodFilter: boolean
+}
+
+const WORKS: ConnectionVerdict = { result: 'works', reason: null }
+/** A failed connection has sent about ten packets. A smaller rise of a counter belongs to other traffic. */
+const MIN_RISE = 4
+const CHECKSUM_COUNTERS = ['UdpInCsumErrors', 'Udp6InCsumErrors', 'TcpInCsumErrors']
+const DROP_COUNTERS =
+  /^(Ip6?(In(Hdr|Addr)Errors|(In|Out)(Discards|NoRoutes))|IpExtIn(NoRoutes|CsumErrors)|Udp6?(Rcv|Snd)bufErrors|TcpExt(IPReversePathFilter|ArpFilter))$/
+
+function unknown(reason: string): ConnectionVerdict {
+  return { result: 'unknown', reason }
+}
+
+function fails(reason: string, remedy: string, fault: Partial<ConnectionFault> = {}): ConnectionVerdict {
+  return { result: 'fails', reason, fault: { severity: 'error', isCauseKnown: true, remedy, ...fault } }
+}
+
+function endsOf({ destination, port }: PlannedConnection, source: string): ConnectionEnds {
+  return { protocol: 'tcp', source, destination, port }
+}
+
+/** Cilium implements Services and policies in eBPF, which the model does not read. */
+function hasCilium(node: TestedNode): boolean {
+  return linkNamed(node, 'cilium_host') !== undefined
+}
+
+/** Returns the verdict on a Service that this host does not implement: a packet to it would leave the cluster. Else `null`. */
+export function untranslatedVerdict(node: TestedNode, planned: PlannedConnection): ConnectionVerdict | null {
+  const { path, client, destination } = planned
+  // With IPVS or a DNS cache on the node, the host has the address.
+  if ((path !== 'dns' && path !== 'api') || linkWithAddress(node, destination) !== undefined) return null
+  const ends = endsOf(planned, client!.address)
+  if (destinationTargets(node.ruleset, firstPacket(node, ends)).length > 0) return null
+  const stop = findStop(node, ends)
+  const isOfPolicy = stop !== undefined && policyVerdict(stop) !== null
+  if (stop !== undefined && !isOfPolicy) {
+    if (stop.kind !== 'unknown') return stoppedVerdict(node, planned, ends, stop)
+    const doubt = bypassVerdict(node, [firstPacket(node, ends)], 'possible')
+    return doubt ?? { result: 'not-checked', reason: describeStop(stop, 'tcp') }
+  }
+  const bypass = bypassVerdict(node, [firstPacket(node, ends)])
+  if (bypass !== null) return bypass
+  const reason = 'no rule translates this Service'
+  // A cluster need not have DNS.
+  if (path === 'dns' || hasCilium(node) || node.ruleset.unread.length > 0) return { result: 'not-checked', reason }
+  const remedy = 'check that kube-proxy runs on this node, and read its log: kubectl get pods -n kube-system -o wide'
+  return fails(reason, remedy, { severity: 'warning' })
+}
+
+/** Returns the verdict as far as the probes and the firewall give it; `null` if it needs {@link failureVerdict}. */
+export function probedVerdict(node: TestedNode, tried: TriedConnection): ConnectionVerdict | null {
+  const { client, source, tcp } = tried
+  if (tried.peer && linkWithAddress(node, tried.destination)) return unknown(`this host has ${tried.destination} too`)
+  if (source === null) {
+    if (client === undefined) return isAnswer(tcp) ? WORKS : null
+    const remedy = 'unless the pod has removed that route itself, delete the pod and create it again'
+    return fails(`the pod has no route to ${tried.destination}`, remedy, { severity: 'warning' })
+  }
+  if (client !== undefined && source !== client.address) {
+    return { result: 'not-checked', reason: `the pod sends there from its other address ${source}` }
+  }
+  // A firewall such as ufw closes the peer's own addresses, and not its pods.
+  if (tried.reachesPod && !isAnswer(tcp)) return WORKS
+  if (tried.path === 'gateway' && tried.answersPing && !isAnswer(tcp)) return { result: 'works', reason: 'by ping' }
+  const ends = endsOf(tried, source)
+  const stop = findStop(node, ends)
+  if (isAnswer(tcp) && stop?.kind !== 'redirected') {
+    if (tcp?.kind !== 'reset') return answeredVerdict(node, tried, ends)
+    const isResetByRule = stop?.kind === 'dropped' && stop.responds
+    if (!isResetByRule) return refusalDoubt(node, tried, ends, stop) ?? answeredVerdict(node, tried, ends)
+  }
+  if (stop !== undefined && stop.kind !== 'unknown') return stoppedVerdict(node, tried, ends, stop)
+  if (tried.reachesPeer !== 'tcp' || tcp === null) return null
+  // The peer has tried to forward the probe, because it has no bridge yet.
+  return tcp.kind === 'unrouted' ? WORKS : unknown("the peer's firewall rejects the probe")
+}
+
+function answeredVerdict(node: TestedNode, tried: TriedConnection, ends: ConnectionEnds): ConnectionVerdict {
+  if (tried.port === DISCARD_PORT && tried.tcp?.kind === 'connected') {
+    return unknown(`port ${DISCARD_PORT} is open, so a proxy may have answered`)
+  }
+  if (tried.path !== 'dns') return WORKS
+  // A query would be data for an application, so the rules decide for UDP.
+  const query = { ...ends, protocol: 'udp' } as const
+  const stop = findStop(node, query)
+  return stop?.kind === 'dropped' ? stoppedVerdict(node, tried, query, stop) : WORKS
+}
+
+/** Returns the verdict on a connection without a response from its destination. */
+export function failureVerdict(node: TestedNode, tried: TriedConnection, evidence: FailureEvidence): ConnectionVerdict {
+  const { obstacle, counters } = evidence
+  const { peer, port, client } = tried
+  const next = nextStep(tried)
+  if (obstacle?.result === 'stopped') return fails(obstacle.text, obstacle.remedy || next, locateFault(node, obstacle))
+  // A qdisc stops only one direction, so `why` leaves a doubt, which the failed connection removes.
+  const blocking = obstacle?.device === undefined ? null : blockingQdiscFault(node, obstacle.device)
+  if (blocking !== null) return fails(blocking.cause, blocking.remedy, locateFault(node, obstacle))
+
+  const damaged = risen(counters, (name) => CHECKSUM_COUNTERS.includes(name))
+  if (peer !== undefined && tried.answersPing && damaged !== '') {
+    const reason = `pings pass but no TCP does, because packets arrive with a wrong checksum (${damaged})`
+    return checksumFault(reason, tried, peer)
+  }
+  const excuse = innocentExplanation(node, tried, evidence)
+  if (excuse !== null) return excuse
+  if (peer?.kind === 'tunnel' && tried.reachesPeer === 'ping' && obstacle === null) {
+    const reason =
+      'pings cross the tunnel but no TCP does, most likely because faulty offload gives it a wrong checksum'
+    return checksumFault(reason, tried, peer)
+  }
+
+  const translated = port === DISCARD_PORT ? [] : roundTrips(node, endsOf(tried, client!.address)).flat()
+  const bypass = obstacle === null ? bypassVerdict(node, translated) : null
+  if (bypass !== null) return bypass
+  const drops = risen(counters, (name) => DROP_COUNTERS.test(name) || CHECKSUM_COUNTERS.includes(name))
+  const cause = obstacle === null ? 'no cause was found on this host' : `a likely cause: ${obstacle.text}`
+  const reason = `${symptomOf(tried)}; ${cause}${drops === '' ? '' : `; meanwhile ${drops}`}`
+  // The endpoints of a Service may be down, and so may a peer whatever this host suspects. The host may not need its path.
+  const isPeerInDoubt = peer !== undefined && obstacle !== null
+  const severity = port === DISCARD_PORT && client !== undefined && !isPeerInDoubt ? 'error' : 'warning'
+  return fails(reason, obstacle?.remedy || endpointAdvice(node, translated) + next, {
+    severity,
+    isCauseKnown: obstacle !== null,
+    ...locateFault(node, obstacle),
+  })
+}
+
+/** Returns the beginning of a remedy if a Service has an endpoint on a peer; else it is empty. */
+function endpointAdvice({ view }: TestedNode, translated: readonly DescribedPacket[]): string {
+  const local = pathOriginOf(view.status, null)
+  if (local === null || translated.length === 0) return ''
+  const paths = view.peers.flatMap((peer) => pathsTo(peer, local))
+  for (const { destination = '' } of translated) {
+    const path = paths.find(({ subnet }) => covers(subnet, destination))
+    if (path !== undefined) return `for its endpoint ${destination}, ${askPeerAdvice(path)}; or `
+  }
+  return ''
+}
+
+/** `why` has been asked already. It does not read the inside of a pod, but it lists the endpoints of a Service. */
+function nextStep({ peer, client, server, source, destination, port }: TriedConnection): string {
+  if (peer !== undefined) return shellCommand('flannelette', 'ping', peer.publicIp)
+  const pods = [client, server].filter((pod) => pod !== undefined)
+  const [first] = pods
+  if (port !== DISCARD_PORT || first === undefined) {
+    return `follow the packet: ${shellCommand('flannelette', 'why', source ?? 'SOURCE', destination, '--tcp', port)}`
+  }
+  const ip = familyOf(destination) === 'ipv6' ? ['ip', '-6'] : ['ip']
+  const listings = pods.flatMap(({ netns }) =>
+    ['route', 'neighbour'].map((table) => shellCommand('nsenter', `--net=${netns}`, ...ip, table)),
+  )
+  const capture = shellCommand('tcpdump', '-eni', first.veth)
+  return `look for a wrong route or a PERMANENT neighbour inside the pod: ${listings.join('; ')} # or capture while doctor runs: ${capture}`
+}
+
+function innocentExplanation(
+  node: TestedNode,
+  tried: TriedConnection,
+  evidence: FailureEvidence,
+): ConnectionVerdict | null {
+  const { path, peer, source, reachesPeer, answersPing } = tried
+  if (source === null) return null
+  const stop = findStop(node, endsOf(tried, source))
+  const ofPolicy = stop && policyVerdict(stop)
+  if (ofPolicy) return ofPolicy
+  if (evidence.hasPodFilter) return unknown('a filter inside the pod may stop the probe')
+  if (hasCilium(node) && tried.bridge !== null) return unknown('a network policy of Cilium may deny it')
+  if (stop !== undefined && path === 'gateway') return unknown(describeStop(stop, 'tcp'))
+  if (peer === undefined || reachesPeer === 'ping') return null
+  if (reachesPeer === 'tcp') return unknown('TCP reaches the peer, whose firewall may drop the probe')
+  if (answersPing) return unknown("pings pass, and the peer's firewall may drop TCP")
+  const mayHaveNoPod = peer.kind === 'route' && tried.tcp === null && !tried.hostReachesPeer
+  return mayHaveNoPod ? unknown("no address in the peer's subnet answers; it may have no pod yet") : null
+}
+
+/** The kernel computes the checksum of a ping itself, and leaves that of TCP and UDP to the device. */
+function checksumFault(reason: string, { to }: TriedConnection, peer: Path): ConnectionVerdict {
+  const device = peer.kind === 'tunnel' ? peer.tunnel.device : peer.local.underlayInterface
+  const command = shellCommand('ethtool', '-K', device, 'tx-checksum-ip-generic', 'off')
+  return fails(reason, `here and on ${to}, and again after each boot: ${command}`, {
+    device,
+    place: peer.kind === 'tunnel' ? 'tunnel' : 'nic',
+  })
+}
+
+function symptomOf({ tcp, source, destination, answersPing }: TriedConnection): string {
+  if (source === null) return `no route leads to ${destination}`
+  if (tcp !== null && 'by' in tcp) return `${formatAddress(tcp.by)} answers with an ICMP error`
+  return answersPing ? 'pings pass, but TCP gets no response' : 'there is no response'
+}
+
+function risen(counters: KernelCounters, isWanted: (name: string) => boolean): string {
+  const found = [...counters].filter(([name, rise]) => rise >= MIN_RISE && isWanted(name))
+  return found.map(([name, rise]) => `${name} rose by ${rise}`).join(', ')
+}

@@ -10,7 +10,7 @@ export const OUTCOME_WORDS = {
   'slowed-by-loss': 'slowed by loss',
   'slowed-by-window': "slowed by the receiver's window",
   'not-known': 'not known',
-  'in-order': 'in order',
+  'in-order': 'ok',
 }
 
 export type ConnectionOutcome = keyof typeof OUTCOME_WORDS

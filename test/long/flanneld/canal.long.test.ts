@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { imitatedNode } from '../../support/flanneld/imitated-node.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
-test("a healthy node of Canal is in order, but flannel's own plugin needs the subnet file on the host", async () => {
+test("a healthy node of Canal is ok, but flannel's own plugin needs the subnet file on the host", async () => {
   const { node, etcdUrl } = await imitatedNode()
   const usePlugin = (type: string) =>
     node.shell(

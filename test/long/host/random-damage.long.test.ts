@@ -86,7 +86,7 @@ async function cure(node: ClusterNode, paths: TruePaths, first: Consultation, br
       return { remedies, isCured: false, wrong: [] }
     }
     if (consultation.report.problems.length === 0)
-      return failure(`in order after the remedy, without ${failing.join(', ')}`)
+      return failure(`ok after the remedy, without ${failing.join(', ')}`)
   }
   return failure('the remedies do not cure')
 }
@@ -129,7 +129,7 @@ async function runCase(node: ClusterNode, paths: TruePaths, seed: number): Promi
   if (damage.isPartial && !isPeerInDoubt) wrong.push('a path with loss works')
   // A peer whose only pod is cut off looks like a peer without pods.
   const isHidden = damage.removesPod || (damage.place === 'peer' && isPeerInDoubt)
-  if (isHarmful && report.problems.length === 0 && !isHidden) wrong.push('in order')
+  if (isHarmful && report.problems.length === 0 && !isHidden) wrong.push('ok')
   const consultation = damage.place === 'link' ? { host: node.own, report } : await followAdvice(node, report)
   const { remedies, isCured, ...ofCure } = await cure(node, paths, consultation, broken, working)
   wrong.push(...ofCure.wrong)
@@ -164,7 +164,7 @@ async function runOnNode(kind: NodeKind, layout: Layout, seeds: readonly number[
     results.push(await runCase(node, paths, seed))
     await node.restore()
   }
-  // A finding that outlasts its case would have hidden a wrong "in order".
+  // A finding that outlasts its case would have hidden a wrong "ok".
   await expect.poll(async () => (await node.doctor()).problems, { timeout: 120_000 }).toEqual([])
   return results
 }

@@ -24,7 +24,7 @@ const BAD = finding('host', 'ip-forward', error('ip_forward is 0 − off', 'sysc
 describe("doctor's report", () => {
   test('is one line when all is well', () => {
     expect(doctorText(report([GOOD, NOTE]), TERMINAL, false)).toBe(
-      '✓ This host is in order: nothing wrong found in 2 checks.\n',
+      '✓ This host is ok: nothing wrong found in 2 checks.\n',
     )
   })
 

@@ -19,10 +19,10 @@ export async function expectRemedyShowsPing(
   expect(command, refusal).toBeDefined()
   const { output } = await typeCapture(command!, namespace, ping, {
     start: 'tracing the',
-    result: 'in order',
+    result: ': ok',
     commandLine,
   })
-  expect(output).toMatch(/CONNECTION.* ping [^\n]* in order/s)
+  expect(output).toMatch(/CONNECTION.* ping [^\n]* ok/s)
 }
 
 /** Calls `send` when the command has printed `start`, and ends the command when it has printed `result`. */

@@ -19,7 +19,7 @@ export function packetLoss(facts: Facts): Finding[] {
   return [...oneForAllPeers(findings), ...unprobedPeers(facts)]
 }
 
-/** A host that is in order may still have a broken path to a peer that was left out. */
+/** A healthy host may still have a broken path to a peer that was left out. */
 function unprobedPeers({ survey, view: { peers } }: Facts): Finding[] {
   if (!survey?.isBrief || survey.reports.length === 0 || peers.length <= PEERS_ASKED) return []
   const message = `only ${PEERS_ASKED} of ${peers.length} peers were probed`

@@ -73,7 +73,7 @@ test.each([
   ['copies on named devices', HEALTHY.flatMap((packet) => ['veth', 'cni0'].map((device) => ({ ...packet, device })))],
   ['copies on unnamed devices', HEALTHY.flatMap((packet) => [packet, packet, packet])],
   ['reordered segments', [...HEALTHY, ...REORDERED, client(101, tcp('ACK', 101, 15_000))]],
-])('a connection with %s is in order', (_, packets) => {
+])('a connection with %s is ok', (_, packets) => {
   const expected = { outcome: 'in-order', client: CLIENT, server: SERVER, data: { retransmissions: 0 } }
   expect(tableOf(packets).verdicts()).toMatchObject([expected])
 })

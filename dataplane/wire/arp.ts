@@ -30,16 +30,23 @@ export const FIELDS = [
 export const HEADER_LEN = lengthOf(FIELDS)
 
 export const OPERATION_REQUEST = 1
+export const OPERATION_REPLY = 2
 
 const HARDWARE_ETHERNET = 1
 const MAC_BYTES = 6
 const IPV4_BYTES = 4
 
 const OPERATION = offsetOf(FIELDS, 'operation')
+const SENDER_ADDRESS = offsetOf(FIELDS, 'senderAddress')
 const TARGET_ADDRESS = offsetOf(FIELDS, 'targetAddress')
 
 export function getOperation(view: DataView, at: number): number {
   return view.getUint16(at + OPERATION)
+}
+
+/** The sender's address, unsigned 32-bit. */
+export function getSenderAddress(view: DataView, at: number): number {
+  return view.getUint32(at + SENDER_ADDRESS)
 }
 
 /** The target address, unsigned 32-bit. */

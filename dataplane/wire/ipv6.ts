@@ -124,6 +124,12 @@ export function addressAt(view: DataView, at: number): bigint {
   return (view.getBigUint64(at) << 64n) | view.getBigUint64(at + 8)
 }
 
+/** The 16 bytes at `at` as eight characters. As the key of a `Map`, they cost much less than a bigint. */
+export function addressKeyAt(view: DataView, at: number): string {
+  const group = (index: number) => view.getUint16(at + 2 * index)
+  return String.fromCharCode(group(0), group(1), group(2), group(3), group(4), group(5), group(6), group(7))
+}
+
 /** Writes an address to the 16 bytes at `at`. Off the hot path. */
 export function writeAddress(view: DataView, at: number, address: bigint): void {
   view.setBigUint64(at, address >> 64n)

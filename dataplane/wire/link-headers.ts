@@ -1,7 +1,7 @@
 // Headers that occur in captures only: the VLAN tag, MPLS and NSH, the headers that libpcap writes for `tcpdump -i any`
 // and `-i nflog`, and the tunnel headers of other overlays.
 import { ETHERTYPE_ARP, ETHERTYPE_IPV4, ETHERTYPE_IPV6 } from './ethernet.ts'
-import { describeFields, type Field, type FieldNote, hexOf, lengthOf, readFields } from './field.ts'
+import { describeFields, type Field, type FieldNote, hexOf, lengthOf, offsetOf, readFields } from './field.ts'
 
 const ETHERTYPE = { name: 'etherType', bits: 16, show: 'hex', about: 'what follows, as in Ethernet' } as const
 const PACKET_TYPE = {
@@ -49,6 +49,43 @@ export const SLL2_FIELDS = [
   { ...SOURCE, bit: 96 },
   { ...UNUSED, bit: 144 },
 ] as const satisfies readonly Field[]
+
+export const VLAN_LEN = lengthOf(VLAN_FIELDS)
+export const SLL_LEN = lengthOf(SLL_FIELDS)
+export const SLL2_LEN = lengthOf(SLL2_FIELDS)
+
+const VLAN_ETHERTYPE = offsetOf(VLAN_FIELDS, 'etherType')
+const SLL_ETHERTYPE = offsetOf(SLL_FIELDS, 'etherType')
+const SLL_PACKET_TYPE = offsetOf(SLL_FIELDS, 'packetType')
+const SLL2_ETHERTYPE = offsetOf(SLL2_FIELDS, 'etherType')
+const SLL2_PACKET_TYPE = offsetOf(SLL2_FIELDS, 'packetType')
+const SLL2_INTERFACE_INDEX = offsetOf(SLL2_FIELDS, 'interfaceIndex')
+/** See packet(7). */
+const PACKET_OUTGOING = 4
+
+export function getVlanEtherType(view: DataView, at: number): number {
+  return view.getUint16(at + VLAN_ETHERTYPE)
+}
+
+export function getSllEtherType(view: DataView, at: number): number {
+  return view.getUint16(at + SLL_ETHERTYPE)
+}
+
+export function isSllOutgoing(view: DataView, at: number): boolean {
+  return view.getUint16(at + SLL_PACKET_TYPE) === PACKET_OUTGOING
+}
+
+export function getSll2EtherType(view: DataView, at: number): number {
+  return view.getUint16(at + SLL2_ETHERTYPE)
+}
+
+export function isSll2Outgoing(view: DataView, at: number): boolean {
+  return view.getUint8(at + SLL2_PACKET_TYPE) === PACKET_OUTGOING
+}
+
+export function getSll2InterfaceIndex(view: DataView, at: number): number {
+  return view.getUint32(at + SLL2_INTERFACE_INDEX)
+}
 
 /** A whole Ethernet frame follows (transparent Ethernet bridging). */
 export const ETHERTYPE_ETHERNET = 0x6558
@@ -184,6 +221,18 @@ export function isGpe(buf: Uint8Array, at: number): boolean {
     (flags & (GPE_ZERO_FLAGS | GPE_NEXT_PROTOCOL_FLAG)) === GPE_NEXT_PROTOCOL_FLAG &&
     nextProtocol in ETHERTYPE_OF_NEXT_PROTOCOL
   )
+}
+
+const GPE_NEXT_PROTOCOL = offsetOf(GPE_FIELDS, 'nextProtocol')
+const GENEVE_ETHERTYPE = offsetOf(GENEVE_FIELDS, 'etherType')
+const GENEVE_VERSION_MASK = 0xc0
+const CARRIED_ETHERTYPES = Object.values(ETHERTYPE_OF_NEXT_PROTOCOL)
+
+/** Returns whether the eight bytes at `at` have the version of either header, and name a known protocol. */
+export function resemblesGpeOrGeneve(view: DataView, at: number): boolean {
+  const first = view.getUint8(at)
+  if ((first & GPE_ZERO_FLAGS) === 0 && view.getUint8(at + GPE_NEXT_PROTOCOL) in ETHERTYPE_OF_NEXT_PROTOCOL) return true
+  return (first & GENEVE_VERSION_MASK) === 0 && CARRIED_ETHERTYPES.includes(view.getUint16(at + GENEVE_ETHERTYPE))
 }
 
 export const describeGpe: DescribeVarying = (buf, at, end) => {

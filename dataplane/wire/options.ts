@@ -27,12 +27,15 @@ interface OptionLayout {
   readonly uncounted: 0 | 2
 }
 
+const KIND_END = 0
+const KIND_NOP = 1
+
 const IPV4_AND_TCP: OptionLayout = {
   oneByte: {
-    0: { name: 'end', about: 'the list ends here; padding follows' },
-    1: { name: 'nop', about: 'one byte of padding' },
+    [KIND_END]: { name: 'end', about: 'the list ends here; padding follows' },
+    [KIND_NOP]: { name: 'nop', about: 'one byte of padding' },
   },
-  end: 0,
+  end: KIND_END,
   uncounted: 0,
 }
 
@@ -65,6 +68,19 @@ export function parseOptions(buf: Uint8Array, at: number, end: number, layout: O
     next += length
   }
   return options
+}
+
+/** Returns whether `view[at, end)` is a well-formed list of IPv4 or TCP options. Allocates nothing. */
+export function areOptionsValid(view: DataView, at: number, end: number): boolean {
+  let next = at
+  while (next < end) {
+    const kind = view.getUint8(next)
+    if (kind === KIND_END) return true
+    if (kind === KIND_NOP) next++
+    else if (next + 1 < end && view.getUint8(next + 1) >= 2) next += view.getUint8(next + 1)
+    else return false
+  }
+  return next === end
 }
 
 /**

@@ -97,6 +97,11 @@ export function getHeaderBytes(view: DataView, at: number): number {
   return (view.getUint8(at + HEADER_WORDS) >>> 4) << 2
 }
 
+/** The three reserved bits. */
+export function getReserved(view: DataView, at: number): number {
+  return (view.getUint8(at + HEADER_WORDS) >>> 1) & 7
+}
+
 /** The byte CWR ECE URG ACK PSH RST SYN FIN. */
 export function getFlags(view: DataView, at: number): number {
   return view.getUint8(at + FLAGS)

@@ -5,7 +5,6 @@ import { DEFAULT_ENGINE_SETTINGS, DROP_REASONS, decodeDrops, prefixAround } from
 import type { EngineState } from '../../src/model/api/engine-state.ts'
 import { dropCounts } from '../../src/model/status/drop-counts.ts'
 import { explainPacket, explanationText } from '../../src/tools/explain/explanation.ts'
-import { readPackets } from '../../src/tools/explain/input.ts'
 import { journeyOf } from '../../src/tools/trace/journey/journey.ts'
 import { packetLine } from '../../src/tools/trace/journey/json-lines.ts'
 import { joinSteps } from '../../src/tools/trace/step-joiner.ts'
@@ -15,6 +14,7 @@ import { type EncapsulationName, entriesFor, MTU, NODE_A, NODE_B, PORTS, VNI } f
 import { ip } from '../support/engine/packets.ts'
 import { tappedPair } from '../support/engine/underlay-tap.ts'
 import { PROVOKED_DROPS } from '../support/trace/provoked-drops.ts'
+import { readPackets } from '../support/trace/single-packets.ts'
 import { expectValidLine, NAMES, PIPE, tracedPair } from '../support/trace/traced-pair.ts'
 
 /** These depend on the result of a system call, on the virtio-net header or on a queue, which the bytes of a packet do not show. */

@@ -22,7 +22,7 @@ import {
 } from '../../tools/explain/explanation.ts'
 import { subjectOfExplanation } from '../../tools/explain/filter-subject.ts'
 import { FIRST_HEADERS } from '../../tools/explain/first-header.ts'
-import { readPackets } from '../../tools/explain/input.ts'
+import { type InputPacket, readPacketBatches } from '../../tools/explain/input.ts'
 import { CaptureAnalysis, captureVerdictText, verdictSentences } from '../../tools/explain/verdict/capture-verdict.ts'
 import { compileFilter, type FilterOptions } from '../../tools/trace/filter/trace-filter.ts'
 import { writePage } from '../../tools/trace/html/html.ts'
@@ -50,6 +50,8 @@ interface Input {
 
 /** A page, JSON and YAML are built in memory; text is a stream. */
 const MAX_DOCUMENT_PACKETS = 500
+/** A write for each line would cost more than its packet. */
+const MAX_UNWRITTEN_LENGTH = 32_768
 const LARGE_CAPTURE_PACKETS = 10_000
 /** How long a capture program may take to write its last packets after Ctrl-C. */
 const LAST_PACKETS_MS = 1000
@@ -95,21 +97,37 @@ async function explain(words: readonly string[], flags: Flags, output: Writers):
   const textHints = new Set<string>()
   let count = 0
   let complete = false
+  /** Returns false if the document has no room for all of it. */
+  const print = (batch: Iterable<Explanation>): boolean => {
+    let text = ''
+    try {
+      for (const explanation of batch) {
+        if (document.length === MAX_DOCUMENT_PACKETS) return false
+        if (flags.html !== undefined || flags.output !== 'text') document.push(explanation)
+        const gap = count++ === 0 ? '' : '\n'
+        if (flags.output !== 'text') continue
+        const hasBytes = explanation.printed === undefined
+        if (!hasBytes) for (const hint of explanation.hints) textHints.add(hint)
+        const isDetailed = hasBytes && (flags.verbose || flags.packet !== undefined || explanation.captured === null)
+        text += isDetailed ? gap + explanationText(explanation, terminal) : explanationLine(explanation, terminal)
+        if (text.length < MAX_UNWRITTEN_LENGTH) continue
+        output.out(text)
+        text = ''
+      }
+      return true
+    } finally {
+      if (text !== '') output.out(text)
+    }
+  }
   try {
-    for await (const explanation of selected(input, flags, analysis, notify)) {
-      if (document.length === MAX_DOCUMENT_PACKETS) {
+    for await (const batch of selected(input, flags, analysis, notify)) {
+      const hasRoom = print(batch)
+      if (!hasRoom) {
         notify(
           `stopped after ${count} packets, the most that a document holds; select packets with --inner or --packet`,
         )
         return EXIT.ok
       }
-      if (flags.html !== undefined || flags.output !== 'text') document.push(explanation)
-      const gap = count++ === 0 ? '' : '\n'
-      if (flags.output !== 'text') continue
-      const hasBytes = explanation.printed === undefined
-      if (!hasBytes) for (const hint of explanation.hints) textHints.add(hint)
-      const isDetailed = hasBytes && (flags.verbose || flags.packet !== undefined || explanation.captured === null)
-      output.out(isDetailed ? gap + explanationText(explanation, terminal) : explanationLine(explanation, terminal))
       if (process.stdout.writableNeedDrain) await once(process.stdout, 'drain')
     }
     complete = true
@@ -145,26 +163,36 @@ async function* selected(
   flags: Flags,
   analysis: CaptureAnalysis,
   notify: (text: string) => void,
-): AsyncGenerator<Explanation> {
+): AsyncGenerator<Iterable<Explanation>> {
   const filter = await compileFilter(flags)
   const engines = flags.simulate || flags.stateDir !== undefined ? await loadNodeEngines(flags.stateDir, notify) : []
   let read = 0
   let matched = 0
   let hasVerdicts = false
-  for await (const packet of readPackets(chunks, name, flags.layer)) {
-    if (++read < (flags.packet ?? 0)) continue
-    if (read === LARGE_CAPTURE_PACKETS) limitOldSpaceGrowth()
-    if (packet.printed !== undefined) refuseFlagsForBytes(flags)
-    const explanation = explainPacket(packet, engines)
-    const subject = subjectOfExplanation(explanation)
-    hasVerdicts ||= subject.verdict !== null
-    const isSelected = filter.matches(subject)
-    analysis.add(explanation, isSelected)
-    if (isSelected) {
-      matched++
-      yield explanation
+  const isFiltered = [flags.inner, flags.outer, flags.peer, flags.verdict, flags.reason].some(
+    (flag) => flag !== undefined,
+  )
+  const isDone = () => matched === flags.count || read === flags.packet
+  function* select(batch: Iterable<InputPacket>): Generator<Explanation> {
+    for (const packet of batch) {
+      if (++read < (flags.packet ?? 0)) continue
+      if (read === LARGE_CAPTURE_PACKETS) limitOldSpaceGrowth()
+      if (packet.printed !== undefined) refuseFlagsForBytes(flags)
+      const explanation = explainPacket(packet, engines)
+      const subject = isFiltered ? subjectOfExplanation(explanation) : null
+      if (subject?.verdict) hasVerdicts = true
+      const isSelected = subject === null || filter.matches(subject)
+      analysis.add(explanation, isSelected)
+      if (isSelected) {
+        matched++
+        yield explanation
+      }
+      if (isDone()) return
     }
-    if (matched === flags.count || read === flags.packet) break
+  }
+  for await (const batch of readPacketBatches(chunks, name, flags.layer)) {
+    yield select(batch)
+    if (isDone()) break
   }
   if (matched === 0) notify(`read ${pluralize(read, 'packet')} of ${name}; none matches`)
   if ((flags.verdict ?? flags.reason) !== undefined && !hasVerdicts) {

@@ -1,4 +1,5 @@
 // One packet of a capture file, whatever the format of the file.
+import { memoizeLast } from '../../base/memoize.ts'
 
 export interface CapturedPacket {
   /** Position in the file, from 1: Wireshark's `frame.number`. */
@@ -25,7 +26,11 @@ export interface CapturedPacket {
   readonly names?: ReadonlyMap<number | bigint, string> | undefined
 }
 
+const NO_FIELDS: ReadonlyMap<string, string> = new Map()
+const fieldsIn = memoizeLast((comment: string) => new Map(new URLSearchParams(comment.replaceAll(' ', '&'))))
+
 /** Returns the `key=value` words that `trace --pcapng` writes into the first comment, such as `verdict`. */
-export function recordedFields(captured: CapturedPacket | null): URLSearchParams {
-  return new URLSearchParams(captured?.comments[0]?.replaceAll(' ', '&'))
+export function recordedFields(captured: CapturedPacket | null): ReadonlyMap<string, string> {
+  const comment = captured?.comments[0]
+  return comment === undefined ? NO_FIELDS : fieldsIn(comment)
 }

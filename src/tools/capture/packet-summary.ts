@@ -1,6 +1,9 @@
 // The few fields by which an operator recognises an IP packet: addresses, ports, protocol, flags.
-import { describeLayers, type FieldNote } from '../../../dataplane/index.ts'
-import { isOfKind } from './header-kinds.ts'
+import { icmpv4, ipv4, ipv6, tcp, udp } from '../../../dataplane/headers.ts'
+import type { FieldNote } from '../../../dataplane/index.ts'
+import { frameLayout } from './dissect/dissected-layout.ts'
+import { destinationHost, echoKind, hasPorts, hasTcpValues, type IpLayout, sourceHost } from './values/layout.ts'
+import { icmpTitle, tcpFlagNames } from './values/value-names.ts'
 
 export interface PacketSummary {
   readonly source: string
@@ -19,51 +22,6 @@ export interface PacketSummary {
   readonly text: string
 }
 
-/** From the least significant bit on (RFC 9293 §3.1). */
-const TCP_FLAGS = ['FIN', 'SYN', 'RST', 'PSH', 'ACK', 'URG', 'ECE', 'CWR']
-
-/** By type, or type and code (RFC 792, RFC 4443, RFC 4861). */
-const ICMP_NAMES: Readonly<Record<string, string>> = {
-  'ICMP 0': 'echo reply',
-  'ICMP 3': 'destination unreachable',
-  'ICMP 3 0': 'network unreachable',
-  'ICMP 3 1': 'host unreachable',
-  'ICMP 3 3': 'port unreachable',
-  'ICMP 3 4': 'fragmentation needed',
-  'ICMP 5': 'redirect',
-  'ICMP 8': 'echo request',
-  'ICMP 11': 'time exceeded',
-  'ICMPv6 1': 'destination unreachable',
-  'ICMPv6 1 4': 'port unreachable',
-  'ICMPv6 2': 'packet too big',
-  'ICMPv6 3': 'time exceeded',
-  'ICMPv6 128': 'echo request',
-  'ICMPv6 129': 'echo reply',
-  'ICMPv6 133': 'router solicitation',
-  'ICMPv6 134': 'router advertisement',
-  'ICMPv6 135': 'neighbour solicitation',
-  'ICMPv6 136': 'neighbour advertisement',
-  'ICMPv6 143': 'multicast listener report',
-}
-
-/** The types of echo request and echo reply. */
-const ECHO_TYPES: Readonly<Record<string, readonly number[]>> = { ICMP: [8, 0], ICMPv6: [128, 129] }
-
-/** `fragmentation needed`, `type 13 code 0`; `protocol` is `ICMP` or `ICMPv6`. */
-export function icmpName(protocol: string, type: number | string, code: number | string): string {
-  return ICMP_NAMES[`${protocol} ${type} ${code}`] ?? ICMP_NAMES[`${protocol} ${type}`] ?? `type ${type} code ${code}`
-}
-
-/** `ICMP fragmentation needed`; `null` stands for a truncated field. */
-export function icmpTitle(protocol: string, type: number | null, code: number | null): string {
-  return `${protocol} ${icmpName(protocol, type ?? '?', code ?? '?')}`
-}
-
-/** The names of the bits that are set in the flags field of a TCP header. */
-export function tcpFlagNames(bits: number): string[] {
-  return TCP_FLAGS.filter((_, bit) => (bits >> bit) & 1)
-}
-
 /** Returns the layer that the version field names; `null` for another version. */
 export function ipLayerByVersion(bytes: Uint8Array): 'ipv4' | 'ipv6' | null {
   const version = (bytes[0] ?? 0) >> 4
@@ -74,38 +32,39 @@ export function ipLayerByVersion(bytes: Uint8Array): 'ipv4' | 'ipv6' | null {
 export function summarizePacket(packet: { bytes: Uint8Array; length: number } | null): PacketSummary | null {
   const first = packet && ipLayerByVersion(packet.bytes)
   if (packet === null || first === null) return null
-  const notes = describeLayers(packet.bytes, 0, packet.bytes.length, first)
-  const ip = notes[0]!.layer
-  const source = firstValue(notes, ip, 'source')
-  const destination = firstValue(notes, ip, 'destination')
-  if (source === null || destination === null) return null
-  const transport = notes.find((note) => isOfKind(note, 'transport', 'icmp')) ?? notes[0]!
-  const protocol = transport.layer
-  const field = (name: string) => {
-    const value = firstValue(notes, protocol, name)
-    return value === null ? null : Number(value)
+  const { view, packets } = frameLayout({ bytes: packet.bytes, first, wireLength: packet.length })
+  const [ip] = packets
+  if (ip === undefined) return null
+  const at = ip.transportAt
+  const echo = echoKind(view, ip)
+  return {
+    source: sourceHost(view, ip),
+    destination: destinationHost(view, ip),
+    protocol: ip.transport ?? `IPv${ip.version}`,
+    sourcePort: hasPorts(ip) ? udp.getSourcePort(view, at) : null,
+    destinationPort: hasPorts(ip) ? udp.getDestinationPort(view, at) : null,
+    echo: echo === null ? null : { identifier: icmpv4.getIdentifier(view, at), isReply: echo === 'reply' },
+    sequence: takesSequenceNumbers(view, ip, packet.length) ? tcp.getSequence(view, at) : null,
+    text: contentText(view, ip),
   }
-  const ports = { sourcePort: field('sourcePort'), destinationPort: field('destinationPort') }
-  const summary = { source, destination, protocol, ...ports, echo: null, sequence: null, text: protocol }
-  if (protocol === 'UDP') return summary
-  if (protocol === ip) {
-    const offsetBytes = 8 * Number(firstValue(notes, ip === 'IPv6' ? 'IPv6 fragment' : ip, 'fragmentOffset'))
-    const what = offsetBytes > 0 ? `fragment at ${offsetBytes}` : `protocol ${field('protocol') ?? field('nextHeader')}`
-    return { ...summary, text: `${ip} ${what}` }
-  }
-  if (protocol === 'TCP') {
-    const flags = tcpFlagNames(field('flags') ?? 0)
-    const hasData = packet.length > transport.at + 4 * (field('headerWords') ?? 0)
-    const sequence = hasData || flags.includes('SYN') || flags.includes('FIN') ? field('sequence') : null
-    return { ...summary, sequence, text: `TCP ${flags.join(',')}`.trimEnd() }
-  }
-  const type = field('type')
-  const text = icmpTitle(protocol, type, field('code'))
-  // An ICMP error can quote an echo request, whose fields have the same layer.
-  const identifier = type !== null && ECHO_TYPES[protocol]?.includes(type) ? field('identifier') : null
-  if (identifier === null) return { ...summary, text }
-  const isReply = type === ECHO_TYPES[protocol]?.[1]
-  return { ...summary, echo: { identifier, isReply }, text: `${text} seq ${field('sequence') ?? '?'}` }
+}
+
+function takesSequenceNumbers(view: DataView, ip: IpLayout, packetBytes: number): boolean {
+  if (!hasTcpValues(ip)) return false
+  const hasData = packetBytes > ip.transportAt + tcp.getHeaderBytes(view, ip.transportAt)
+  return hasData || (tcp.getFlags(view, ip.transportAt) & (tcp.FLAG_SYN | tcp.FLAG_FIN)) !== 0
+}
+
+function contentText(view: DataView, ip: IpLayout): string {
+  const { version, transport, transportAt: at } = ip
+  if (ip.fragmentOffsetBytes) return `IPv${version} fragment at ${ip.fragmentOffsetBytes}`
+  if (transport === null)
+    return `IPv${version} protocol ${version === 4 ? ipv4.getProtocol(view, ip.at) : ipv6.getNextHeader(view, ip.at)}`
+  if (hasTcpValues(ip)) return `TCP ${tcpFlagNames(tcp.getFlags(view, at)).join(',')}`.trimEnd()
+  if (transport === 'TCP' || transport === 'UDP') return transport
+  if (ip.transportHeaderBytes < icmpv4.CHECKSUM_OFFSET) return icmpTitle(transport, null, null)
+  const title = icmpTitle(transport, icmpv4.getType(view, at), icmpv4.getCode(view, at))
+  return echoKind(view, ip) === null ? title : `${title} seq ${icmpv4.getSequence(view, at)}`
 }
 
 /** Returns the first value of a field; `null` if it is missing or truncated. */

@@ -22,7 +22,7 @@ export class PcapReader implements CaptureFormat {
   /** Returns a reader if the first four bytes are a magic number of pcap. */
   static forMagic(start: Uint8Array): PcapReader | null {
     for (const littleEndian of [true, false]) {
-      const nsPerTick = NS_PER_TICK_BY_MAGIC.get(new FieldReader(start, littleEndian).uint32())
+      const nsPerTick = NS_PER_TICK_BY_MAGIC.get(FieldReader.of(start, littleEndian).uint32())
       if (nsPerTick !== undefined) return new PcapReader(littleEndian, nsPerTick)
     }
     return null
@@ -33,14 +33,14 @@ export class PcapReader implements CaptureFormat {
     this.#nsPerTick = nsPerTick
   }
 
-  recordBytes(start: Uint8Array): number {
+  recordBytes(start: FieldReader): number {
     if (this.#linkType === null) return FILE_HEADER_BYTES
-    if (start.length < RECORD_HEADER_BYTES) return RECORD_HEADER_BYTES
-    return RECORD_HEADER_BYTES + new FieldReader(start, this.#littleEndian).skip(CAPTURED_LENGTH_AT).uint32()
+    if (start.bytesLeft < RECORD_HEADER_BYTES) return RECORD_HEADER_BYTES
+    return RECORD_HEADER_BYTES + start.peekUint32(CAPTURED_LENGTH_AT, this.#littleEndian)
   }
 
-  read(record: Uint8Array, number: number): CapturedPacket | null {
-    const fields = new FieldReader(record, this.#littleEndian)
+  read(fields: FieldReader, number: number): CapturedPacket | null {
+    fields.littleEndian = this.#littleEndian
     if (this.#linkType === null) {
       this.#linkType = fields.skip(LINK_TYPE_AT).uint32() & LINK_TYPE_MASK
       return null

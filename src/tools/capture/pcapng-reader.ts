@@ -24,6 +24,9 @@ interface DescribedInterface {
 /** The values of each option code, in the order of the file. */
 type BlockOptions = ReadonlyMap<number, readonly FieldReader[]>
 
+const BLOCK_LENGTH_AT = 4
+const BYTE_ORDER_AT = 8
+const NO_OPTIONS: BlockOptions = new Map()
 const MICROSECONDS = 6
 /** The bit of `if_tsresol` that makes the rest an exponent of 2, not of 10. */
 const BINARY_RESOLUTION = 0x80
@@ -38,25 +41,26 @@ export class PcapngReader implements CaptureFormat {
 
   /** Returns a reader if the first four bytes begin a section. */
   static forMagic(start: Uint8Array): PcapngReader | null {
-    return new FieldReader(start, true).uint32() === BLOCK_TYPE.sectionHeader ? new PcapngReader() : null
+    return FieldReader.of(start).uint32() === BLOCK_TYPE.sectionHeader ? new PcapngReader() : null
   }
 
-  recordBytes(start: Uint8Array): number {
-    if (start.length < BLOCK_FRAME_BYTES) return BLOCK_FRAME_BYTES
+  recordBytes(start: FieldReader): number {
+    if (start.bytesLeft < BLOCK_FRAME_BYTES) return BLOCK_FRAME_BYTES
     // The type of a section header reads the same in both byte orders; its length does not.
-    const header = new FieldReader(start, true)
-    if (header.uint32() === BLOCK_TYPE.sectionHeader) this.#littleEndian = header.skip(4).uint32() === BYTE_ORDER_MAGIC
-    const length = new FieldReader(start, this.#littleEndian).skip(4).uint32()
+    if (start.peekUint32(0, true) === BLOCK_TYPE.sectionHeader)
+      this.#littleEndian = start.peekUint32(BYTE_ORDER_AT, true) === BYTE_ORDER_MAGIC
+    const length = start.peekUint32(BLOCK_LENGTH_AT, this.#littleEndian)
     if (length < BLOCK_FRAME_BYTES || paddingAfter(length) > 0) throw new DamagedRecord(`a block of ${length} bytes`)
     return length
   }
 
-  read(record: Uint8Array, position: number): CapturedPacket | null {
+  read(block: FieldReader, position: number): CapturedPacket | null {
     const number = position + this.#numberedBlocks
-    const block = new FieldReader(record, this.#littleEndian)
+    const length = block.bytesLeft
+    block.littleEndian = this.#littleEndian
     const type = block.uint32()
-    const body = new FieldReader(block.bytes(block.uint32() - BLOCK_FRAME_BYTES), this.#littleEndian)
-    if (block.uint32() !== record.length) throw new DamagedRecord('a block whose two length fields differ')
+    const body = block.part(block.uint32() - BLOCK_FRAME_BYTES)
+    if (block.uint32() !== length) throw new DamagedRecord('a block whose two length fields differ')
     switch (type) {
       case BLOCK_TYPE.sectionHeader:
         this.#beginSection(body)
@@ -129,14 +133,15 @@ export class PcapngReader implements CaptureFormat {
   }
 
   #options(body: FieldReader): BlockOptions {
+    if (body.bytesLeft === 0) return NO_OPTIONS
     const options = new Map<number, FieldReader[]>()
     while (body.bytesLeft > 0) {
       const code = body.uint16()
       if (code === OPTION_CODE.endOfOptions) break
-      const value = body.bytes(body.uint16())
-      body.skip(paddingAfter(value.length))
+      const value = body.part(body.uint16())
+      body.skip(paddingAfter(value.bytesLeft))
       const values = options.get(code) ?? []
-      values.push(new FieldReader(value, this.#littleEndian))
+      values.push(value)
       options.set(code, values)
     }
     return options

@@ -1,7 +1,7 @@
 // Reads pcap and pcapng as a stream: memory does not grow with the file, and a pipe is read as packets arrive.
 import { FlanneletteError } from '../../base/errors.ts'
 import { pluralize } from '../../base/text.ts'
-import { type CaptureFormat, DamagedRecord } from './capture-format.ts'
+import { type CaptureFormat, DamagedRecord, FieldReader } from './capture-format.ts'
 import type { CapturedPacket } from './captured-packet.ts'
 import { PcapReader } from './pcap-reader.ts'
 import { PcapngReader } from './pcapng-reader.ts'
@@ -16,18 +16,19 @@ export function isCapture(start: Uint8Array): boolean {
 }
 
 /**
- * Yields the packets of a capture: pcap in micro- or nanoseconds, or pcapng, in either byte order.
+ * Yields the packets of a capture: pcap in micro- or nanoseconds, or pcapng, in either byte order. They come in one
+ * batch for each chunk, because a promise costs more than a packet. Read each batch to its end before the next.
  * @param chunks the file, such as `createReadStream(path)`, `process.stdin` or `[bytes]`; a chunk must not be reused
  * @param name what error messages call the file
  * @throws FlanneletteError `capture-invalid` for a file that is not a capture, is truncated or is damaged, after all
  *   packets before that point were yielded
  */
-export async function* readCapture(
+export async function* readCaptureBatches(
   chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   name: string,
-): AsyncGenerator<CapturedPacket> {
+): AsyncGenerator<Iterable<CapturedPacket>> {
   const records = new RecordSplitter(name)
-  for await (const chunk of chunks) yield* records.push(chunk)
+  for await (const chunk of chunks) yield records.push(chunk)
   records.end()
 }
 
@@ -55,16 +56,15 @@ class RecordSplitter {
     this.#pendingBytes += chunk.length
     if (this.#pendingBytes < this.#neededBytes) return
     const joined = Buffer.concat(this.#pending)
-    let rest = new Uint8Array(joined.buffer, joined.byteOffset, joined.length)
-    this.#format ??= formatOf(rest)
+    const rest = FieldReader.of(joined)
+    this.#format ??= formatOf(joined)
     if (this.#format === null) throw this.#notACapture()
     try {
       for (;;) {
         this.#neededBytes = this.#format.recordBytes(rest)
         if (this.#neededBytes > MAX_RECORD_BYTES) throw new DamagedRecord(`a record of ${this.#neededBytes} bytes`)
-        if (rest.length < this.#neededBytes) break
-        const packet = this.#format.read(rest.subarray(0, this.#neededBytes), this.#packets + 1)
-        rest = rest.subarray(this.#neededBytes)
+        if (rest.bytesLeft < this.#neededBytes) break
+        const packet = this.#format.read(rest.part(this.#neededBytes), this.#packets + 1)
         this.#offset += this.#neededBytes
         if (packet === null) continue
         this.#packets++
@@ -77,8 +77,8 @@ class RecordSplitter {
         'copy it again, or repair it with pcapfix',
       )
     }
-    this.#pending = [rest]
-    this.#pendingBytes = rest.length
+    this.#pendingBytes = rest.bytesLeft
+    this.#pending = [rest.bytes(rest.bytesLeft)]
   }
 
   end(): void {

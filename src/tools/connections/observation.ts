@@ -87,9 +87,6 @@ export interface Observation extends Sighting, PacketEnds {
   readonly isAtSender?: boolean
 }
 
-/** A longer packet may be the result of coalescing (GRO), which leaves stale checksums. */
-export const MAX_WIRE_PACKET_BYTES = 1500
-
 /** The default ports of flannel's WireGuard devices. */
 export const HANDSHAKE_PORTS: readonly (string | null)[] = Object.values(WIREGUARD_PORTS).map(String)
 const INITIATION_BYTES = 148

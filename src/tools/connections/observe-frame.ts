@@ -1,108 +1,96 @@
-// Reduces a dissected frame to what the verdict of a connection needs.
-
+// Reads from the bytes of a frame what the verdict of a connection needs.
+import { arp, icmpv4, icmpv6, link, tcp, udp } from '../../../dataplane/headers.ts'
+import { formatIpv4, type Layer } from '../../../dataplane/index.ts'
 import { type CapturedPacket, recordedFields } from '../capture/captured-packet.ts'
 import {
-  announcedLength,
-  type Frame,
-  fieldValue,
-  type Header,
-  isIpHeader,
-  omitsLength,
-} from '../capture/dissect/frame.ts'
-import { headerTitle } from '../capture/dissect/header-text.ts'
-import { isOfKind } from '../capture/header-kinds.ts'
-import { tcpFlagNames } from '../capture/packet-summary.ts'
+  destinationHost,
+  echoKind,
+  type FrameLayout,
+  fixedHeaderBytes,
+  hasPorts,
+  hasTcpValues,
+  type IpLayout,
+  sourceHost,
+} from '../capture/values/layout.ts'
+import { tcpFlagNames } from '../capture/values/value-names.ts'
 import {
+  type CaptureRun,
   type IcmpErrorMessage,
-  MAX_WIRE_PACKET_BYTES,
   millisecondsOfNs,
   type Observation,
   opaqueUdpMessage,
   type PacketEnds,
   type PacketMessage,
   type Sighting,
-  usesDnsPort,
+  type TcpMessage,
 } from './observation.ts'
 
-interface IpPacket extends PacketEnds {
-  readonly ip: Header
-  readonly transport: Header | undefined
-}
+/** An observation that its source may still complete, until it enters a table. */
+export type DraftObservation = { -readonly [Field in keyof Observation]: Observation[Field] }
 
-/** By type, or type and code (RFC 792, RFC 1812 §5.2.7.1, RFC 4443). */
-const ICMP_MEANINGS: Readonly<Record<string, IcmpErrorMessage['error'] | 'request' | 'reply'>> = {
-  'ICMP 0': 'reply',
-  'ICMP 3': 'unreachable',
-  'ICMP 3 3': 'port-unreachable',
-  'ICMP 3 4': 'too-big',
-  'ICMP 3 9': 'prohibited',
-  'ICMP 3 10': 'prohibited',
-  'ICMP 3 13': 'prohibited',
-  'ICMP 8': 'request',
-  'ICMP 11 0': 'time-exceeded',
-  'ICMPv6 1': 'unreachable',
-  'ICMPv6 1 1': 'prohibited',
-  'ICMPv6 1 4': 'port-unreachable',
-  'ICMPv6 2': 'too-big',
-  'ICMPv6 3 0': 'time-exceeded',
-  'ICMPv6 128': 'request',
-  'ICMPv6 129': 'reply',
-}
+type IcmpErrorRow = readonly [type: number, code: number | 'any', error: IcmpErrorMessage['error']]
 
-/** PACKET_OUTGOING of packet(7). */
-const OUTGOING = '4'
-const ARP_REPLY = '2'
-/** The QR bit in the first byte of the flags (RFC 1035 §4.1.1). */
-const DNS_RESPONSE_FLAG = 0x80
-/** The RCODE in the second byte. */
-const DNS_CODE_MASK = 0x0f
+/** The first row that matches counts (RFC 792, RFC 1812 §5.2.7.1). */
+const ICMPV4_ERRORS: readonly IcmpErrorRow[] = [
+  [icmpv4.TYPE_UNREACHABLE, 3, 'port-unreachable'],
+  [icmpv4.TYPE_UNREACHABLE, icmpv4.CODE_FRAGMENTATION_NEEDED, 'too-big'],
+  [icmpv4.TYPE_UNREACHABLE, 9, 'prohibited'],
+  [icmpv4.TYPE_UNREACHABLE, 10, 'prohibited'],
+  [icmpv4.TYPE_UNREACHABLE, 13, 'prohibited'],
+  [icmpv4.TYPE_UNREACHABLE, 'any', 'unreachable'],
+  [icmpv4.TYPE_TIME_EXCEEDED, 0, 'time-exceeded'],
+]
+/** RFC 4443. */
+const ICMPV6_ERRORS: readonly IcmpErrorRow[] = [
+  [icmpv6.TYPE_UNREACHABLE, 1, 'prohibited'],
+  [icmpv6.TYPE_UNREACHABLE, 4, 'port-unreachable'],
+  [icmpv6.TYPE_UNREACHABLE, 'any', 'unreachable'],
+  [icmpv6.TYPE_PACKET_TOO_BIG, 'any', 'too-big'],
+  [icmpv6.TYPE_TIME_EXCEEDED, 0, 'time-exceeded'],
+]
+
+const DNS_PORT = 53
+/** A DNS message begins with 16 bits of ID and 16 bits of flags (RFC 1035 §4.1.1). */
+const DNS_ID_AND_FLAGS_BYTES = 4
+const DNS_RESPONSE_FLAG = 0x8000
+const DNS_CODE_MASK = 0x000f
 const DNS_FAILURES: Readonly<Record<number, string>> = { 2: 'SERVFAIL', 5: 'REFUSED' }
-const ONLY_RUN = { number: 1, filter: 'unknown' } as const
+const ONLY_RUN: CaptureRun = { number: 1, filter: 'unknown' }
+const OTHER: PacketMessage = { kind: 'other' }
+const MAX_DEVICE_NAMES = 10_000
+/** By interface index. Two references to one string are compared at once. */
+const DEVICE_NAMES = new Map<number, string>()
 
 /** Returns `null` for a frame that holds neither IP nor ARP. */
-export function observeFrame(
-  frame: Frame,
-  headers: readonly Header[],
-  sighting: Sighting,
-  number: number,
-): Observation | null {
-  const own = headers.filter(({ side }) => side !== 'quoted')
-  const packets = ipPackets(own)
-  const arp = own.find((header) => isOfKind(header, 'arp'))
-  const { run, timeMs, node, device, direction, dropReason } = sighting
-  const tunnel = packets.length > (arp === undefined ? 1 : 0) ? endpointsOf(packets[0]!) : null
-  const wrongChecksum = wrongChecksumOf(own)
-  // A literal takes far less memory than the result of a spread.
-  const observation = ({ source, destination }: PacketEnds, message: PacketMessage): Observation => {
-    return {
-      run,
-      timeMs,
-      node,
-      device,
-      direction,
-      dropReason,
-      number,
-      tunnel,
-      wrongChecksum,
-      source,
-      destination,
-      message,
-    }
+export function observeFrame(layout: FrameLayout, sighting: Sighting, number: number): DraftObservation | null {
+  const { view, packets, arpAt } = layout
+  if (arpAt === null && packets.length === 0) return null
+  const inner = packets[packets.length - 1]!
+  const ends = arpAt === null ? endsOf(view, inner) : arpEnds(view, arpAt)
+  // A literal with all fields is far faster and smaller than the result of a spread.
+  return {
+    run: sighting.run,
+    timeMs: sighting.timeMs,
+    node: sighting.node,
+    device: sighting.device,
+    direction: sighting.direction,
+    dropReason: sighting.dropReason,
+    number,
+    tunnel: packets.length > (arpAt === null ? 1 : 0) ? endsOf(view, packets[0]!) : null,
+    wrongChecksum: layout.wrongChecksum,
+    source: ends.source,
+    destination: ends.destination,
+    message: arpAt === null ? messageOf(layout, inner, ends) : arpMessage(view, arpAt, ends),
+    isAtSender: false,
   }
-  if (arp !== undefined) {
-    const source = { host: fieldValue(arp, 'senderAddress'), port: null }
-    const destination = { host: fieldValue(arp, 'targetAddress'), port: null }
-    const isResponse = fieldValue(arp, 'operation') === ARP_REPLY
-    const id = isResponse ? source.host : destination.host
-    return observation({ source, destination }, { kind: 'arp', isResponse, id })
-  }
-  const inner = packets.at(-1)
-  if (inner === undefined) return null
-  return observation(inner, messageOf(inner, frame, headers))
 }
 
 /** Reads time and capture point from the record of a capture file, and from the header that `tcpdump -i any` adds. */
-export function sightingOf(captured: CapturedPacket | null, headers: readonly Header[]): Sighting {
+export function sightingOf(
+  captured: CapturedPacket | null,
+  first: Layer,
+  { view, packets, arpAt }: FrameLayout,
+): Sighting {
   const timeNs = captured?.timeNs ?? null
   const timeMs = timeNs === null ? null : millisecondsOfNs(timeNs)
   const run = ONLY_RUN
@@ -110,86 +98,103 @@ export function sightingOf(captured: CapturedPacket | null, headers: readonly He
     // `trace --pcapng` names an interface NODE:DEVICE.
     const device = captured.interfaceName
     const node = device.slice(0, device.lastIndexOf(':'))
-    const dropReason = recordedFields(captured).get('reason') ?? undefined
+    const dropReason = recordedFields(captured).get('reason')
     return { run, timeMs, node, device, direction: captured.direction === 'inbound' ? 'in' : 'out', dropReason }
   }
-  const cooked = headers.find((header) => isOfKind(header, 'cooked'))
-  if (cooked === undefined) return { run, timeMs, device: captured?.interfaceName ?? null, direction: null }
-  const index = fieldValue(cooked, 'interfaceIndex')
-  const direction = fieldValue(cooked, 'packetType') === OUTGOING ? 'out' : 'in'
-  return { run, timeMs, device: index === '' ? null : `interface ${index}`, direction }
+  const isLinkHeaderWhole = packets.length > 0 || arpAt !== null
+  if (isLinkHeaderWhole && first === 'sll2') {
+    const device = deviceName(link.getSll2InterfaceIndex(view, 0))
+    return { run, timeMs, device, direction: link.isSll2Outgoing(view, 0) ? 'out' : 'in' }
+  }
+  if (isLinkHeaderWhole && first === 'sll')
+    return { run, timeMs, device: null, direction: link.isSllOutgoing(view, 0) ? 'out' : 'in' }
+  return { run, timeMs, device: captured?.interfaceName ?? null, direction: null }
 }
 
-/** Returns the IP packets that lie inside each other, the outermost first. */
-function ipPackets(headers: readonly Header[]): IpPacket[] {
-  return headers.flatMap((ip, index) => {
-    if (!isIpHeader(ip) || fieldValue(ip, 'destination') === '') return []
-    const next = headers.slice(index + 1).find((header) => !isOfKind(header, 'ip-extension'))
-    const isWhole = isOfKind(next, 'transport', 'icmp') && fieldValue(next!, 'checksum') !== ''
-    const endpoint = (name: keyof PacketEnds) => ({
-      host: fieldValue(ip, name),
-      port: (next && fieldValue(next, `${name}Port`)) || null,
-    })
-    const transport = isWhole ? next : undefined
-    return { ip, transport, source: endpoint('source'), destination: endpoint('destination') }
-  })
+function deviceName(index: number): string {
+  const known = DEVICE_NAMES.get(index)
+  if (known !== undefined) return known
+  const name = `interface ${index}`
+  if (DEVICE_NAMES.size < MAX_DEVICE_NAMES) DEVICE_NAMES.set(index, name)
+  return name
 }
 
-/** Leaves out the headers, because observations stay in memory. */
-function endpointsOf({ source, destination }: IpPacket): PacketEnds {
-  return { source, destination }
+function endsOf(view: DataView, packet: IpLayout): PacketEnds {
+  const at = hasPorts(packet) ? packet.transportAt : null
+  return {
+    source: { host: sourceHost(view, packet), port: at === null ? null : `${udp.getSourcePort(view, at)}` },
+    destination: {
+      host: destinationHost(view, packet),
+      port: at === null ? null : `${udp.getDestinationPort(view, at)}`,
+    },
+  }
 }
 
-function messageOf(packet: IpPacket, frame: Frame, headers: readonly Header[]): PacketMessage {
-  const { ip, transport } = packet
-  if (transport === undefined) return { kind: 'other' }
-  const field = (name: string) => Number(fieldValue(transport, name))
-  const end = omitsLength(ip) ? (frame.wireLength ?? frame.bytes.length) : ip.at + announcedLength(ip)
-  const bytes = end - transport.at
-  if (transport.layer === 'TCP') {
-    const flags = tcpFlagNames(field('flags'))
-    const acknowledgment = flags.includes('ACK') ? field('acknowledgment') : null
-    const payloadBytes = bytes - 4 * field('headerWords')
-    return {
-      kind: 'tcp',
-      flags,
-      sequence: field('sequence'),
-      acknowledgment,
-      payloadBytes,
-      hasZeroWindow: field('window') === 0,
-    }
+function arpEnds(view: DataView, at: number): PacketEnds {
+  return {
+    source: { host: formatIpv4(arp.getSenderAddress(view, at)), port: null },
+    destination: { host: formatIpv4(arp.getTargetAddress(view, at)), port: null },
   }
-  if (transport.layer === 'UDP') {
-    const [idHigh, idLow, flags, code = 0] = frame.bytes.subarray(transport.at + transport.length)
-    if (!usesDnsPort(packet) || flags === undefined) return opaqueUdpMessage(packet, bytes - transport.length)
-    return {
-      kind: 'dns',
-      isResponse: (flags & DNS_RESPONSE_FLAG) !== 0,
-      id: `${idHigh} ${idLow}`,
-      failure: DNS_FAILURES[code & DNS_CODE_MASK],
-    }
+}
+
+function arpMessage(view: DataView, at: number, { source, destination }: PacketEnds): PacketMessage {
+  const isResponse = arp.getOperation(view, at) === arp.OPERATION_REPLY
+  return { kind: 'arp', isResponse, id: isResponse ? source.host : destination.host }
+}
+
+function messageOf(layout: FrameLayout, packet: IpLayout, ends: PacketEnds): PacketMessage {
+  const { transport, transportHeaderBytes } = packet
+  if (hasTcpValues(packet)) return tcpMessage(layout.view, packet)
+  if (transport === null || transportHeaderBytes < fixedHeaderBytes(transport)) return OTHER
+  return transport === 'UDP' ? udpMessage(layout.view, packet, ends) : icmpMessage(layout, packet)
+}
+
+function tcpMessage(view: DataView, { transportAt: at, end }: IpLayout): TcpMessage {
+  const flags = tcp.getFlags(view, at)
+  return {
+    kind: 'tcp',
+    flags: tcpFlagNames(flags),
+    sequence: tcp.getSequence(view, at),
+    acknowledgment: (flags & tcp.FLAG_ACK) === 0 ? null : tcp.getAcknowledgment(view, at),
+    payloadBytes: end - at - tcp.getHeaderBytes(view, at),
+    hasZeroWindow: tcp.getWindow(view, at) === 0,
   }
-  const type = `${transport.layer} ${field('type')}`
-  const meaning = ICMP_MEANINGS[`${type} ${field('code')}`] ?? ICMP_MEANINGS[type]
-  if (meaning === undefined) return { kind: 'other' }
-  if (meaning === 'request' || meaning === 'reply') {
-    return { kind: 'echo', isResponse: meaning === 'reply', id: `${field('identifier')} ${field('sequence')}`, bytes }
+}
+
+function udpMessage(view: DataView, { transportAt: at, end }: IpLayout, ends: PacketEnds): PacketMessage {
+  const payloadAt = at + udp.HEADER_LEN
+  const isDns = udp.getSourcePort(view, at) === DNS_PORT || udp.getDestinationPort(view, at) === DNS_PORT
+  if (!isDns || Math.min(end, view.byteLength) - payloadAt < DNS_ID_AND_FLAGS_BYTES)
+    return opaqueUdpMessage(ends, end - payloadAt)
+  const idAndFlags = view.getInt32(payloadAt)
+  return {
+    kind: 'dns',
+    isResponse: (idAndFlags & DNS_RESPONSE_FLAG) !== 0,
+    id: `${idAndFlags >>> 16}`,
+    failure: DNS_FAILURES[idAndFlags & DNS_CODE_MASK],
   }
-  const quoted = ipPackets(headers.filter(({ side }) => side === 'quoted')).map(endpointsOf)
+}
+
+function icmpMessage(layout: FrameLayout, packet: IpLayout): PacketMessage {
+  const { view } = layout
+  const { version, transportAt: at, end } = packet
+  const echo = echoKind(view, packet)
+  if (echo !== null) {
+    const id = `${icmpv4.getIdentifier(view, at)} ${icmpv4.getSequence(view, at)}`
+    return { kind: 'echo', isResponse: echo === 'reply', id, bytes: end - at }
+  }
+  const row = (version === 4 ? ICMPV4_ERRORS : ICMPV6_ERRORS).find(
+    ([type, code]) => type === icmpv4.getType(view, at) && (code === 'any' || code === icmpv4.getCode(view, at)),
+  )
+  if (row === undefined) return OTHER
+  const [, , error] = row
+  const mtu = version === 4 ? icmpv4.getMtu(view, at) : icmpv6.getMtu(view, at)
+  const quoted = layout.quoted.map((quote) => endsOf(view, quote))
   return {
     kind: 'icmp-error',
-    error: meaning,
+    error,
     target: quoted[0]?.destination ?? null,
-    mtu: field('mtu') || null,
+    mtu: error === 'too-big' && mtu > 0 ? mtu : null,
     quoted,
   }
-}
-
-function wrongChecksumOf(headers: readonly Header[]): string | null {
-  if (headers.some((header) => isIpHeader(header) && announcedLength(header) > MAX_WIRE_PACKET_BYTES)) return null
-  // A sender that offloads the checksum of the IPv4 header, as Windows does, leaves it zero.
-  const wrong = headers.find(({ fields }) =>
-    fields.some(({ name, problem, value }) => name === 'checksum' && problem !== undefined && Number(value) > 0),
-  )
-  return wrong === undefined ? null : headerTitle(wrong)
 }

@@ -1,5 +1,5 @@
 // Reduces a journey to the packets that a capture on the tunnel devices of its nodes would show.
-import { dissectFrame } from '../capture/dissect/dissect.ts'
+import { frameLayout } from '../capture/dissect/dissected-layout.ts'
 import { ipLayerByVersion } from '../capture/packet-summary.ts'
 import { isDamaged, type Journey } from '../trace/journey/journey.ts'
 import { type CaptureRun, millisecondsOfNs, type Observation, type Sighting } from './observation.ts'
@@ -25,7 +25,6 @@ export function observeJourney(journey: Journey, run: CaptureRun): Observation[]
 function observeIp(bytes: Uint8Array, wireLength: number, sighting: Sighting): Observation[] {
   const first = ipLayerByVersion(bytes)
   if (first === null) return []
-  const frame = { bytes, first, wireLength }
-  const observation = observeFrame(frame, dissectFrame(frame), sighting, 0)
+  const observation = observeFrame(frameLayout({ bytes, first, wireLength }), sighting, 0)
   return observation === null ? [] : [observation]
 }

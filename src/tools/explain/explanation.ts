@@ -1,14 +1,20 @@
 // All that `explain` knows about one packet, and its forms: a line, text, a section of a page, and data.
 import { hexOf } from '../../../dataplane/index.ts'
-import { mark, markColumn, paint, type Terminal } from '../../base/terminal.ts'
+import { memoizeLast } from '../../base/memoize.ts'
+import { mark, markColumn, paint, shownLine, type Terminal } from '../../base/terminal.ts'
 import { pluralize, sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
+import { NS_PER_SECOND } from '../capture/capture-format.ts'
 import { recordedFields } from '../capture/captured-packet.ts'
 import { dissectFrame } from '../capture/dissect/dissect.ts'
+import { dissectedLayout } from '../capture/dissect/dissected-layout.ts'
 import { fieldWriter, type Header } from '../capture/dissect/frame.ts'
 import { frameSummary, headerTitle } from '../capture/dissect/header-text.ts'
 import { linkStart } from '../capture/link-layer.ts'
+import type { FrameLayout } from '../capture/values/layout.ts'
+import { usualSummary } from '../capture/values/layout-text.ts'
+import { usualLayout } from '../capture/values/usual-layout.ts'
 import type { Observation } from '../connections/observation.ts'
 import { observeFrame, sightingOf } from '../connections/observe-frame.ts'
 import type { Block, Section } from '../trace/html/page.ts'
@@ -21,6 +27,8 @@ import type { PrintedPacket } from './tcpdump/read-text.ts'
 
 export interface Explanation extends InputPacket {
   readonly headers: readonly Header[]
+  /** Present for a usual frame, whose `headers` and `hints` cost a dissection when they are first read. */
+  readonly usual?: FrameLayout
   readonly summary: string
   readonly problems: readonly string[]
   readonly hints: readonly string[]
@@ -39,33 +47,78 @@ const MAX_COMMENT_LENGTH = 400
 export function explainPacket(packet: InputPacket, engines: readonly EngineState[]): Explanation {
   if (packet.printed !== undefined) return explainPrinted(packet, packet.printed)
   if (hasUnknownFormat(packet)) return undecoded(packet, engines)
+  const usual = engines.length === 0 ? usualLayout(packet.frame) : null
+  if (usual !== null) return new UsualExplanation(packet, usual)
   const headers = dissectFrame(packet.frame)
   const problems = headers.flatMap((header) =>
     header.fields
       .filter(({ problem }) => problem)
       .map(({ name, problem }) => `${headerTitle(header)} ${name}: ${problem}`),
   )
-  if (packet.start.certainty === 'guess') problems.unshift('no header was recognised; name the first one with --layer')
-  const recorded = recordedFields(packet.captured)
-  const verdict = recorded.get('verdict')
-  if (verdict === 'dropped' || verdict === 'lost') problems.push(`${verdict} according to the trace`)
-  const hints = hintsFor(packet.frame, headers)
-  if (UNDERLAY_STEPS.includes(recorded.get('step') ?? '')) hints.unshift(REBUILT)
-  const prediction = engines.length === 0 ? null : predict(packet.frame, headers, engines)
   return {
     ...packet,
     headers,
     summary: frameSummary(headers),
-    problems,
-    hints,
-    prediction,
-    observation: observeFrame(
-      packet.frame,
-      headers,
-      packet.sighting ?? sightingOf(packet.captured, headers),
-      packet.number,
-    ),
+    problems: withProblemsOfInput(problems, packet),
+    hints: allHints(packet, headers),
+    prediction: engines.length === 0 ? null : predict(packet.frame, headers, engines),
+    observation: observe(packet, dissectedLayout(packet.frame, headers)),
   }
+}
+
+/** Makes text only when it is read. */
+class UsualExplanation implements Explanation {
+  readonly number: number
+  readonly form: string
+  readonly frame: InputPacket['frame']
+  readonly start: InputPacket['start']
+  readonly captured: InputPacket['captured']
+  readonly usual: FrameLayout
+  readonly problems: readonly string[]
+  readonly prediction = null
+  readonly observation: Observation | null
+  #headers: readonly Header[] | null = null
+
+  constructor(packet: InputPacket, usual: FrameLayout) {
+    this.number = packet.number
+    this.form = packet.form
+    this.frame = packet.frame
+    this.start = packet.start
+    this.captured = packet.captured
+    this.usual = usual
+    this.problems = withProblemsOfInput([], packet)
+    this.observation = observe(packet, usual)
+  }
+
+  get summary(): string {
+    return usualSummary(this.usual)
+  }
+
+  get headers(): readonly Header[] {
+    this.#headers ??= dissectFrame(this.frame)
+    return this.#headers
+  }
+
+  get hints(): readonly string[] {
+    return allHints(this, this.headers)
+  }
+}
+
+function withProblemsOfInput(problemsOfFields: readonly string[], { start, captured }: InputPacket): string[] {
+  const problems = [...problemsOfFields]
+  if (start.certainty === 'guess') problems.unshift('no header was recognised; name the first one with --layer')
+  const verdict = recordedFields(captured).get('verdict')
+  if (verdict === 'dropped' || verdict === 'lost') problems.push(`${verdict} according to the trace`)
+  return problems
+}
+
+function allHints({ frame, captured }: InputPacket, headers: readonly Header[]): string[] {
+  const hints = hintsFor(frame, headers)
+  return UNDERLAY_STEPS.includes(recordedFields(captured).get('step') ?? '') ? [REBUILT, ...hints] : hints
+}
+
+function observe({ frame, captured, sighting, number }: InputPacket, layout: FrameLayout): Observation | null {
+  return observeFrame(layout, sighting ?? sightingOf(captured, frame.first, layout), number)
 }
 
 function explainPrinted(packet: InputPacket, printed: PrintedPacket): Explanation {
@@ -103,16 +156,20 @@ function undecoded(packet: InputPacket, engines: readonly EngineState[]): Explan
 /** One line with its line feed; a terminal wraps it. */
 export function explanationLine(explanation: Explanation, terminal: Terminal): string {
   const { number, frame, summary, problems, prediction, captured, printed, observation } = explanation
-  const capturePoint = [observation?.device ?? captured?.interfaceName, observation?.direction]
-  const parts = [
-    printed?.time ?? timeOfDay(explanation),
-    sanitize(capturePoint.filter(Boolean).join(' ')),
-    printed === undefined ? `${summary}, ${pluralize(frame.wireLength ?? frame.bytes.length, 'byte')}` : summary,
-    problems[0] && `${mark(false, terminal)} ${problems[0]}`,
-    captured?.comments[0] && `# ${sanitize(captured.comments[0], MAX_COMMENT_LENGTH)}`,
-    prediction && `[${prediction.text}]`,
-  ]
-  return paragraph(parts.filter(Boolean).join('  '), terminal, `${String(number).padStart(4)}  `)
+  const time = printed?.time ?? timeOfDay(explanation)
+  const device = observation?.device ?? captured?.interfaceName
+  const direction = observation?.direction
+  const capturePoint = device && direction ? `${device} ${direction}` : device || direction
+  let line = time ? `${time}  ` : ''
+  if (capturePoint) line += `${sanitize(capturePoint)}  `
+  line += summary
+  if (printed === undefined) line += `, ${pluralize(frame.wireLength ?? frame.bytes.length, 'byte')}`
+  if (problems[0]) line += `  ${mark(false, terminal)} ${problems[0]}`
+  if (captured?.comments[0]) line += `  # ${sanitize(captured.comments[0], MAX_COMMENT_LENGTH)}`
+  if (prediction) line += `  [${prediction.text}]`
+  const label = `${String(number).padStart(4)}  `
+  if (terminal.columns !== undefined) return paragraph(line, terminal, label)
+  return `${label}${shownLine(line, terminal).trimEnd()}\n`
 }
 
 export function explanationText(explanation: Explanation, terminal: Terminal): string {
@@ -200,7 +257,15 @@ function timeOf({ captured }: InputPacket): string | null {
 }
 
 /** Returns `06:19:12.345678Z`; `null` as {@link timeOf} does. */
-function timeOfDay(packet: InputPacket): string | null {
-  const time = timeOf(packet)?.split('T')[1]
-  return time === undefined ? null : `${time.slice(0, 'hh:mm:ss.uuuuuu'.length)}Z`
+function timeOfDay({ captured }: InputPacket): string | null {
+  const ns = captured?.timeNs ?? -1n
+  const clock = ns < 0n ? null : clockOfSecond(Number(ns / NS_PER_SECOND))
+  if (clock === null) return null
+  const microseconds = Math.floor(Number(ns % NS_PER_SECOND) / 1000)
+  return `${clock}.${String(microseconds).padStart(6, '0')}Z`
 }
+
+const clockOfSecond = memoizeLast((second: number): string | null => {
+  const date = new Date(1000 * second)
+  return Number.isNaN(date.getTime()) ? null : date.toISOString().split(/[T.]/)[1]!
+})

@@ -2,7 +2,6 @@
 import { VXLAN_PORT, wireguard } from '../../../dataplane/index.ts'
 import {
   announcedLength,
-  type Frame,
   fieldValue,
   type Header,
   hasValid,
@@ -11,8 +10,9 @@ import {
   marksFragment,
   omitsLength,
 } from '../capture/dissect/frame.ts'
-import { IANA_VXLAN_PORT } from '../capture/dissect/tunnels.ts'
 import { isOfKind } from '../capture/header-kinds.ts'
+import type { Frame } from '../capture/values/layout.ts'
+import { IANA_VXLAN_PORT } from '../capture/values/udp-payload.ts'
 import type { PrintedPacket } from './tcpdump/read-text.ts'
 
 const ETHERNET_BYTES = 14

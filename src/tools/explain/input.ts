@@ -5,10 +5,11 @@ import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { INPUT_LIMITS, refusePastLimit } from '../../base/input-limits.ts'
 import { decodeText } from '../../base/text-input.ts'
 import type { CapturedPacket } from '../capture/captured-packet.ts'
-import type { Frame } from '../capture/dissect/frame.ts'
 import { linkStart } from '../capture/link-layer.ts'
 import { ipLayerByVersion } from '../capture/packet-summary.ts'
-import { isCapture, readCapture } from '../capture/read-capture.ts'
+import { isCapture, readCaptureBatches } from '../capture/read-capture.ts'
+import type { Frame } from '../capture/values/layout.ts'
+import { usualLayout } from '../capture/values/usual-layout.ts'
 import type { Sighting } from '../connections/observation.ts'
 import { type FirstHeader, guessFirstHeader } from './first-header.ts'
 import { pastedLines, readPasted } from './pasted.ts'
@@ -44,20 +45,21 @@ const OTHER_FORMATS = [
 ] as const
 
 /**
+ * Yields batches as `readCaptureBatches` does.
  * @param name what error messages call the input
  * @param first the header at byte 0, in place of the link type or the guess
  * @throws FlanneletteError `usage`; `capture-invalid` after the packets before the damage
  */
-export async function* readPackets(
+export async function* readPacketBatches(
   source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   name: string,
   first?: Layer,
-): AsyncGenerator<InputPacket> {
+): AsyncGenerator<Iterable<InputPacket>> {
   const chunks = chain([], source)
   try {
     const head = await readAtLeast(chunks, MAGIC_BYTES)
     if (isCapture(head)) {
-      for await (const captured of readCapture(chain([head], chunks), name)) yield fromCapture(captured, first)
+      for await (const batch of readCaptureBatches(chain([head], chunks), name)) yield fromBatch(batch, first)
       return
     }
     for (const [magic, format, remedy] of OTHER_FORMATS) {
@@ -67,7 +69,7 @@ export async function* readPackets(
     const whole = await readAtLeast(chain([head], chunks), INPUT_LIMITS.pastedText.most + 1)
     refusePastLimit(name, 'pastedText', whole.length)
     const text = textOf(whole)
-    yield* text === null ? [fromBytes(whole, 1, 'raw bytes', first)] : fromText(text, first)
+    yield text === null ? [fromBytes(whole, 1, 'raw bytes', first)] : fromText(text, first)
   } finally {
     await chunks.return()
   }
@@ -133,10 +135,14 @@ async function readAtLeast(chunks: AsyncIterator<Uint8Array>, count: number): Pr
   return Buffer.concat(read)
 }
 
+function* fromBatch(batch: Iterable<CapturedPacket>, first: Layer | undefined): Generator<InputPacket> {
+  for (const captured of batch) yield fromCapture(captured, first)
+}
+
 function fromCapture(captured: CapturedPacket, first: Layer | undefined): InputPacket {
   const link = first === undefined ? linkStart(captured) : null
   const at = link?.at ?? 0
-  const bytes = captured.bytes.subarray(at)
+  const bytes = at === 0 ? captured.bytes : captured.bytes.subarray(at)
   const start = (link?.layer === 'ethernet' ? bareIpStart(bytes) : null) ?? startOf(bytes, first ?? link?.layer)
   const frame = { bytes, first: start.layer, wireLength: captured.wireLength - at }
   return { number: captured.number, form: 'capture', frame, start, captured }
@@ -146,6 +152,8 @@ function fromCapture(captured: CapturedPacket, first: Layer | undefined): InputP
 function bareIpStart(bytes: Uint8Array): FirstHeader | null {
   const ip = ipLayerByVersion(bytes)
   if (ip === null) return null
+  // One MAC in eight begins like an IP header. The guess is slow, so it is left out where Ethernet fits.
+  if (usualLayout({ bytes, first: 'ethernet', wireLength: Infinity }) !== null) return null
   const start = guessFirstHeader(bytes)
   return start.layer === ip && start.certainty === 'sure' ? start : null
 }

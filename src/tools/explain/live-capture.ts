@@ -6,10 +6,10 @@ import { setImmediate as immediate } from 'node:timers/promises'
 import { memoizeLast } from '../../base/memoize.ts'
 import { commandFailure, endingWithParent } from '../../host/command.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import { dissectFrame } from '../capture/dissect/dissect.ts'
+import { frameLayout } from '../capture/dissect/dissected-layout.ts'
 import { type CaptureRun, filterScope, type Observation } from '../connections/observation.ts'
 import { observeFrame, sightingOf } from '../connections/observe-frame.ts'
-import { readPackets } from './input.ts'
+import { readPacketBatches } from './input.ts'
 
 export interface LiveCaptureOptions {
   readonly node: string
@@ -33,8 +33,6 @@ const SNAP_BYTES = 200
 const ICMP_ERRORS = 'icmp[icmptype] = icmp-unreach or icmp[icmptype] = icmp-timxceed or (icmp6 and ip6[40] < 4)'
 /** Time that a packet usually takes from the kernel to this process, at most. */
 const DELAY_MS = 400
-/** After so many packets, timers and the other nodes get their turn. */
-const PACKETS_OF_TURN = 200
 
 export class LiveCapture {
   /** Resolves when tcpdump captures. */
@@ -97,15 +95,20 @@ export class LiveCapture {
     const { node, subnets, filter, onPacket } = this.#options
     const run: CaptureRun = { number: 1, filter: filterScope(filter) }
     const isLocal = memoizeLast((address: string) => subnets.some((subnet) => covers(subnet, address)))
-    for await (const { frame, captured, number } of readPackets(this.#child.stdout, 'the output of tcpdump')) {
+    for await (const batch of readPacketBatches(this.#child.stdout, 'the output of tcpdump')) {
       if (this.#isStopped) return
-      const headers = dissectFrame(frame)
-      const sighting = { ...sightingOf(captured, headers), run, node }
-      const packet = observeFrame(frame, headers, sighting, number)
-      if (packet !== null) onPacket({ ...packet, isAtSender: packet.direction === 'in' && isLocal(packet.source.host) })
+      for (const { frame, captured, number } of batch) {
+        const layout = frameLayout(frame)
+        const packet = observeFrame(layout, sightingOf(captured, frame.first, layout), number)
+        if (packet === null) continue
+        packet.run = run
+        packet.node = node
+        packet.isAtSender = packet.direction === 'in' && isLocal(packet.source.host)
+        onPacket(packet)
+        this.readUntilMs = Math.max(this.readUntilMs, packet.timeMs ?? 0)
+      }
       this.#hasRead = true
-      this.readUntilMs = Math.max(this.readUntilMs, sighting.timeMs ?? 0)
-      if (number % PACKETS_OF_TURN === 0) await immediate()
+      await immediate()
     }
   }
 

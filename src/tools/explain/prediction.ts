@@ -12,7 +12,6 @@ import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import {
   announcedLength,
-  type Frame,
   fieldValue,
   type Header,
   hasValid,
@@ -20,6 +19,7 @@ import {
   marksFragment,
   omitsLength,
 } from '../capture/dissect/frame.ts'
+import type { Frame } from '../capture/values/layout.ts'
 import { type SimulatedPacket, simulate } from '../trace/simulate.ts'
 import { dropSentence, type ExplainedStep, explainGap, explainStep } from '../trace/view/step-text.ts'
 

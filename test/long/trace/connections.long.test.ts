@@ -9,7 +9,6 @@ import { inNamespace } from '../../../src/host/command.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import type { connectionData } from '../../../src/tools/connections/connection-text.ts'
 import { explainPacket } from '../../../src/tools/explain/explanation.ts'
-import { readPackets } from '../../../src/tools/explain/input.ts'
 import { CaptureAnalysis } from '../../../src/tools/explain/verdict/capture-verdict.ts'
 import { labUnderTest, NO_KEEPALIVES } from '../../support/lab/lab-under-test.ts'
 import { captureFile, needCaptureTools, tsharkFields } from '../../support/trace/capture-tools.ts'
@@ -23,6 +22,7 @@ import {
   startDownloadServer,
 } from '../../support/trace/connection-cases.ts'
 import { startTrace } from '../../support/trace/running-trace.ts'
+import { readPackets } from '../../support/trace/single-packets.ts'
 
 type Line = ReturnType<typeof connectionData>
 

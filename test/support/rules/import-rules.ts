@@ -38,12 +38,13 @@ const DATAPLANE_MAY: Readonly<Record<string, readonly string[]>> = {
   ],
   'linux.ts': ['driver', 'forwarding', 'io', 'settings.ts', 'internal.ts'],
   'internal.ts': ['io'],
+  'headers.ts': ['wire'],
   'settings.ts': ['forwarding', 'wire'],
   'step.ts': ['forwarding', 'drop-reason.ts'],
   'drop-reason.ts': [],
 }
 /** The entry files of the dataplane. The first two are also for other programs: `exports` of package.json. */
-const DATAPLANE_SURFACE = ['dataplane/index.ts', 'dataplane/linux.ts', 'dataplane/internal.ts']
+const DATAPLANE_SURFACE = ['dataplane/index.ts', 'dataplane/linux.ts', 'dataplane/internal.ts', 'dataplane/headers.ts']
 const CONCRETE_STORE = /^src\/daemon\/store\/[^/]+\//
 const NAMES_STORES = /^src\/(daemon\/(store\/|daemon\.ts$)|setup\/store\/)/
 /**

@@ -6,10 +6,9 @@ import type { TestContext } from 'vitest'
 import type { CapturedPacket } from '../../../src/tools/capture/captured-packet.ts'
 import { dissectFrame } from '../../../src/tools/capture/dissect/dissect.ts'
 import { isIpHeader } from '../../../src/tools/capture/dissect/frame.ts'
-import { readCapture } from '../../../src/tools/capture/read-capture.ts'
-import { readPackets } from '../../../src/tools/explain/input.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { unmetRequirement } from '../runner/requirements.mjs'
+import { readCapture, readPackets } from './single-packets.ts'
 
 export function needCaptureTools(context: TestContext): void {
   const reason = unmetRequirement(['tcpdump', 'tshark'])

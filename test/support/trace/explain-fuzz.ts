@@ -14,7 +14,6 @@ import {
 } from '../../../src/tools/explain/explanation.ts'
 import { subjectOfExplanation } from '../../../src/tools/explain/filter-subject.ts'
 import { FIRST_HEADERS } from '../../../src/tools/explain/first-header.ts'
-import { readPackets } from '../../../src/tools/explain/input.ts'
 import { CaptureAnalysis } from '../../../src/tools/explain/verdict/capture-verdict.ts'
 import { pageHtml } from '../../../src/tools/trace/html/html.ts'
 import { ROOT } from '../rules/source-tree.ts'
@@ -22,6 +21,7 @@ import { GOLDEN_FRAMES } from '../wire/golden-frames.ts'
 import { seededRandom } from '../wire/seeded-random.ts'
 import { pcapOf } from '../wire/tshark.ts'
 import { goldenStateDirectory } from './golden-node.ts'
+import { readPackets } from './single-packets.ts'
 
 const TERMINAL = { colour: false, unicode: true, columns: 80 }
 /** Rendering every field takes most of the time, so only every so many inputs get it. */

@@ -2,11 +2,11 @@
 
 import { appendFileSync, createReadStream, statSync } from 'node:fs'
 import { expect } from 'vitest'
-import { readCapture } from '../../../src/tools/capture/read-capture.ts'
 import { PcapngWriter } from '../../../src/tools/trace/wireshark/pcapng-writer.ts'
 import { countingBytes, superFromTun, tcpPacket } from '../engine/packets.ts'
 import { collectGarbage } from '../host/collect-garbage.ts'
 import { captureFile, toolLines } from './capture-tools.ts'
+import { readCapture } from './single-packets.ts'
 import { NAMES, tracedPair } from './traced-pair.ts'
 
 const MIB = 1024 * 1024

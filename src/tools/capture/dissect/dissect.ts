@@ -10,10 +10,10 @@ import {
 } from '../../../../dataplane/index.ts'
 import { formatLimit, INPUT_LIMITS } from '../../../base/input-limits.ts'
 import { isOfKind } from '../header-kinds.ts'
+import { type Frame, viewOfBytes } from '../values/layout.ts'
 import {
   type ByteWriter,
   type DissectedField,
-  type Frame,
   type Header,
   isBareInnerIp,
   isIpHeader,
@@ -66,7 +66,8 @@ function walkThroughTunnels({ bytes, first, wireLength = 0 }: Frame): Group[] {
     // A snap length, fragmentation and the quote of an ICMP error all cut the inner packet short without a fault.
     const mayEndEarly = isShortened || groups.some(marksFragment) || quoteIndex(groups) >= 0
     const end = groups[index + 1]?.at ?? bytes.length
-    const inner = tunnelBehind(groups[index - 1]!, (layer) => walk(groups[index]!.at, end, layer, mayEndEarly))
+    const view = viewOfBytes(bytes.subarray(0, end))
+    const inner = tunnelBehind(view, groups[index - 1]!, (layer) => walk(groups[index]!.at, end, layer, mayEndEarly))
     if (inner === null) return withinLimit(groups, bytes.length)
     groups.splice(index, 1, ...inner)
   }

@@ -1,14 +1,6 @@
-// The input and the result of a dissection.
-import type { FieldNote, Layer } from '../../../../dataplane/index.ts'
+// The result of a dissection.
+import type { FieldNote } from '../../../../dataplane/index.ts'
 import { isOfKind } from '../header-kinds.ts'
-
-export interface Frame {
-  readonly bytes: Uint8Array
-  /** The header at byte 0. */
-  readonly first: Layer
-  /** Bytes of the whole frame; more than `bytes` holds if a snap length shortened it. */
-  readonly wireLength?: number
-}
 
 /** Who writes bytes, as the object of "written by". */
 export const WRITERS = {

@@ -2,7 +2,7 @@
 import type { FieldNote } from '../../../../dataplane/index.ts'
 import { pluralize } from '../../../base/text.ts'
 import { isOfKind } from '../header-kinds.ts'
-import { icmpName, tcpFlagNames } from '../packet-summary.ts'
+import { icmpName, tcpFlagNames } from '../values/value-names.ts'
 import {
   fieldValue,
   fieldWriter,

@@ -1,22 +1,20 @@
 // Decides whether the payload of a UDP or IP header is a tunnel, and of which kind.
-import type { Layer } from '../../../../dataplane/index.ts'
-import { fieldValue, type HeaderFields, hasValid, isIpHeader } from './frame.ts'
 
-/** RFC 7348 §5. */
-export const IANA_VXLAN_PORT = 4789
-const GPE_PORT = 4790
-/** RFC 8926 §3.3. */
-const GENEVE_PORT = 6081
+import { udp } from '../../../../dataplane/headers.ts'
+import type { Layer } from '../../../../dataplane/index.ts'
+import { GENEVE_PORT, GPE_PORT, IANA_VXLAN_PORT, udpPayloadAt } from '../values/udp-payload.ts'
+import { fieldValue, type HeaderFields, hasValid, isIpHeader } from './frame.ts'
 
 /** By IP protocol: IP in IP (RFC 2003, RFC 4213) and GRE. */
 const IP_TUNNELS: Readonly<Record<string, Layer>> = { 4: 'ipv4', 41: 'ipv6', 47: 'gre' }
 
-/** Returns the headers of the tunnel behind `carrier`, or `null`. `walk` reads the payload from a given header on. */
+/** Returns the headers of the tunnel behind `carrier`, or `null`. `view` ends with the payload, and `walk` reads that from a given header on. */
 export function tunnelBehind<Group extends HeaderFields>(
-  carrier: HeaderFields,
+  view: DataView,
+  carrier: HeaderFields & { readonly at: number },
   walk: (first: Layer) => Group[],
 ): Group[] | null {
-  if (carrier.layer === 'UDP') return udpTunnel(Number(fieldValue(carrier, 'destinationPort')), walk)
+  if (carrier.layer === 'UDP') return udpTunnel(view, carrier.at, walk)
   const first = IP_TUNNELS[fieldValue(carrier, 'protocol') || fieldValue(carrier, 'nextHeader')]
   const isIntact = !isIpHeader(carrier) || hasValid(carrier, 'version')
   const isLaterFragment = Number(fieldValue(carrier, 'fragmentOffset')) > 0
@@ -24,7 +22,15 @@ export function tunnelBehind<Group extends HeaderFields>(
 }
 
 /** The port of a tunnel is configurable, so a payload on any port counts as a tunnel if its headers are valid. */
-function udpTunnel<Group extends HeaderFields>(port: number, walk: (first: Layer) => Group[]): Group[] | null {
+function udpTunnel<Group extends HeaderFields>(
+  view: DataView,
+  udpAt: number,
+  walk: (first: Layer) => Group[],
+): Group[] | null {
+  const payload = udpPayloadAt(view, udpAt, view.byteLength)
+  if (payload === 'data') return null
+  if (payload === 'ipv4') return walk('ipv4')
+  const port = udp.getDestinationPort(view, udpAt)
   const vxlan = walk('vxlan')
   const carriesFrame = vxlan[2] !== undefined && vxlan[2].layer !== 'payload'
   if (carriesFrame && hasValid(vxlan[0]!, 'flags', 'reserved1')) return vxlan
@@ -34,10 +40,7 @@ function udpTunnel<Group extends HeaderFields>(port: number, walk: (first: Layer
   if (begins(gpe, 'flags', 'vni') && (port === GPE_PORT || (hasNextProtocol && carriesIp(gpe)))) return gpe
   if (port === IANA_VXLAN_PORT) return decoded(vxlan)
   const geneve = walk('geneve')
-  if (begins(geneve, 'version', 'vni') && (port === GENEVE_PORT || carriesIp(geneve))) return geneve
-  // flannel's udp backend sends the IPv4 packet without a tunnel header.
-  const bare = walk('ipv4')
-  return begins(bare, 'version', 'headerWords', 'checksum', 'destination') ? bare : null
+  return begins(geneve, 'version', 'vni') && (port === GENEVE_PORT || carriesIp(geneve)) ? geneve : null
 }
 
 function begins([first]: readonly HeaderFields[], ...validFields: string[]): boolean {

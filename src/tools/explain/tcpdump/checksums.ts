@@ -1,6 +1,6 @@
 // Tells apart the checksums that tcpdump -v calls bad: those left to the network card, and those that are wrong.
 import { ipv4, parseIpAddress } from '../../../../dataplane/index.ts'
-import { MAX_WIRE_PACKET_BYTES } from '../../connections/observation.ts'
+import { MAX_WIRE_PACKET_BYTES } from '../../capture/values/layout.ts'
 import type { PacketText } from './packet-text.ts'
 
 export interface BadChecksum {

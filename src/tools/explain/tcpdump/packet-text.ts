@@ -1,7 +1,7 @@
 // Reads what tcpdump prints about one IP packet. The patterns follow the output of tcpdump 4.9 and 4.99.
 import { parseIpAddress, tcp } from '../../../../dataplane/index.ts'
 import { pluralize, sanitize } from '../../../base/text.ts'
-import { tcpFlagNames } from '../../capture/packet-summary.ts'
+import { tcpFlagNames } from '../../capture/values/value-names.ts'
 import {
   type IcmpErrorMessage,
   opaqueUdpMessage,

@@ -43,17 +43,14 @@ export class CaptureAnalysis {
   #isFile = false
 
   /** Takes every packet of the input. Only those that the operator has selected can have a symptom. */
-  add({ number, observation, problems, headers, printed, captured }: Explanation, isSelected: boolean): void {
+  add(explanation: Explanation, isSelected: boolean): void {
+    const { number, observation, problems, printed, captured } = explanation
     this.#packets++
     this.#isText = printed !== undefined
     this.#isFile = captured !== null
     this.#names = captured?.names
-    // Whether a checksum is a fault depends on the rest of the capture.
-    const checksums = headers.flatMap(({ fields }) =>
-      fields.filter(({ name, problem }) => name === 'checksum' && problem),
-    )
-    if (isSelected && !this.#isText && problems.length > checksums.length) {
-      this.#badPacket ??= { kind: 'bad-packet', certain: true, text: problems.join('; '), hints: [], packet: number }
+    if (isSelected && !this.#isText && this.#badPacket === null && isBadPacket(explanation)) {
+      this.#badPacket = { kind: 'bad-packet', certain: true, text: problems.join('; '), hints: [], packet: number }
     }
     if (observation === null) return
     const { table, packets } = this.#run(observation.run.number)
@@ -136,6 +133,15 @@ export class CaptureAnalysis {
     const text = doubt ?? 'the capture shows no ping, DNS request or TCP exchange to follow'
     return { kind: 'inconclusive', certain: false, text, hints, packet: null }
   }
+}
+
+/** Leaves checksums out: whether they are a fault depends on the rest of the capture. */
+function isBadPacket(explanation: Explanation): boolean {
+  if (explanation.problems.length === 0) return false
+  const checksums = explanation.headers.flatMap(({ fields }) =>
+    fields.filter(({ name, problem }) => name === 'checksum' && problem),
+  )
+  return explanation.problems.length > checksums.length
 }
 
 function byImportance(a: Symptom, b: Symptom): number {

@@ -2,8 +2,9 @@
 import { type FieldNote, hexOf } from '../../../../dataplane/index.ts'
 import { pluralize } from '../../../base/text.ts'
 import { dissectFrame } from '../../capture/dissect/dissect.ts'
-import { type ByteWriter, type Frame, fieldWriter, type Header, WRITERS } from '../../capture/dissect/frame.ts'
+import { type ByteWriter, fieldWriter, type Header, WRITERS } from '../../capture/dissect/frame.ts'
 import { fieldMeaning, headerSummary, headerTitle, offsetText } from '../../capture/dissect/header-text.ts'
+import type { Frame } from '../../capture/values/layout.ts'
 import { html, type Markup } from './markup.ts'
 
 const BYTES_PER_ROW = 16

@@ -1,5 +1,5 @@
 // The content of a page that `--html` writes. All strings are plain text without colours; html.ts escapes them.
-import type { Frame } from '../../capture/dissect/frame.ts'
+import type { Frame } from '../../capture/values/layout.ts'
 
 export interface Page {
   readonly title: string

@@ -1,7 +1,8 @@
 // Journeys as a sequence diagram: one lane for each pod and node, one row for each packet.
 import { markupText, mermaidText } from '../../../base/escape.ts'
 import { shownLine, type Terminal } from '../../../base/terminal.ts'
-import { icmpTitle, summarizePacket } from '../../capture/packet-summary.ts'
+import { summarizePacket } from '../../capture/packet-summary.ts'
+import { icmpTitle } from '../../capture/values/value-names.ts'
 import { byStart, hasFailed, type Journey } from '../journey/journey.ts'
 import { type AddressNames, stepsOfKind } from '../packet-trace.ts'
 import { journeyVerdictText, peerLabel } from './journey-text.ts'

@@ -1,7 +1,7 @@
 // A journey as the positions of a slider: each step with the packet as it is after that step, and what the step did to it.
 import { type RecordedStep, TUNNEL_HEADERS } from '../../../../dataplane/index.ts'
-import type { Frame } from '../../capture/dissect/frame.ts'
 import { ipLayerByVersion } from '../../capture/packet-summary.ts'
+import type { Frame } from '../../capture/values/layout.ts'
 import { outerPacketsOf } from '../filter/trace-subject.ts'
 import type { Journey } from '../journey/journey.ts'
 import type { CapturedBytes, PacketTrace } from '../packet-trace.ts'

@@ -1,8 +1,8 @@
 // The verdict of `explain` claims no more than a paste shows, and its advice fits the input.
 import { expect, test } from 'vitest'
 import { explainPacket } from '../../../../src/tools/explain/explanation.ts'
-import { readPackets } from '../../../../src/tools/explain/input.ts'
 import { CaptureAnalysis } from '../../../../src/tools/explain/verdict/capture-verdict.ts'
+import { readPackets } from '../../../support/trace/single-packets.ts'
 
 async function verdictOf(lines) {
   const analysis = new CaptureAnalysis()

@@ -2,9 +2,9 @@
 import { beforeEach, expect, test } from 'vitest'
 import { fieldValue, isIpHeader } from '../../../../src/tools/capture/dissect/frame.ts'
 import { type Explanation, explainPacket, explanationText } from '../../../../src/tools/explain/explanation.ts'
-import { readPackets } from '../../../../src/tools/explain/input.ts'
 import { IPV6, icmpEcho, ipv4Packet, ipv6Packet, tcpPacket, udpPacket } from '../../../support/engine/packets.ts'
 import { captureFile, needCaptureTools, tsharkFields } from '../../../support/trace/capture-tools.ts'
+import { readPackets } from '../../../support/trace/single-packets.ts'
 import { bytesFrom, patched } from '../../../support/wire/hex-bytes.ts'
 
 const ETHERNET = 1

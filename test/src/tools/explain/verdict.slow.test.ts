@@ -2,11 +2,11 @@
 import { readFileSync } from 'node:fs'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { explainPacket } from '../../../../src/tools/explain/explanation.ts'
-import { readPackets } from '../../../../src/tools/explain/input.ts'
 import { CaptureAnalysis } from '../../../../src/tools/explain/verdict/capture-verdict.ts'
 import { runMain } from '../../../support/commands/command-line.ts'
 import { ROOT } from '../../../support/rules/source-tree.ts'
 import { captureFile, needCaptureTools, toolLines } from '../../../support/trace/capture-tools.ts'
+import { readPackets } from '../../../support/trace/single-packets.ts'
 
 beforeEach(needCaptureTools)
 

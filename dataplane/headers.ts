@@ -1,0 +1,13 @@
+// The accessors of all headers, for the tools that read captures. This file is no export of the package.
+export * as arp from './wire/arp.ts'
+export * as ethernet from './wire/ethernet.ts'
+export * as icmpv4 from './wire/icmpv4.ts'
+export * as icmpv6 from './wire/icmpv6.ts'
+export { fold } from './wire/internet-checksum.ts'
+export * as ipv4 from './wire/ipv4.ts'
+export * as ipv6 from './wire/ipv6.ts'
+export * as link from './wire/link-headers.ts'
+export { areOptionsValid } from './wire/options.ts'
+export * as tcp from './wire/tcp.ts'
+export * as udp from './wire/udp.ts'
+export * as vxlan from './wire/vxlan.ts'

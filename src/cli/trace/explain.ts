@@ -11,7 +11,9 @@ import { limitOldSpaceGrowth } from '../../base/heap-limits.ts'
 import { markColumn, terminalOf } from '../../base/terminal.ts'
 import { pluralize, sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
-import { connectionData, connectionsTable } from '../../tools/connections/connection-text.ts'
+import { connectionData } from '../../tools/connections/connection-text.ts'
+import { overviewOf } from '../../tools/connections/overview-data.ts'
+import { overviewTable } from '../../tools/connections/overview-text.ts'
 import {
   type Explanation,
   explainPacket,
@@ -137,7 +139,7 @@ async function explain(words: readonly string[], flags: Flags, output: Writers):
     const { names } = analysis
     if (flags.output === 'text') {
       const closing = [...textHints].map((hint) => paragraph(hint, terminal, `${markColumn('i', terminal)} `))
-      const table = connectionsTable(analysis.connections, names, terminal)
+      const table = overviewTable(overviewOf(analysis.overview.snapshot(), { names }), terminal)
       if (table !== '') closing.push(`${table}\n`)
       if (verdict !== null) closing.push(captureVerdictText(verdict, terminal))
       if (closing.length > 0) output.out(`\n${closing.join('')}`)

@@ -4,11 +4,11 @@ import { EXIT } from '../../base/errors.ts'
 import { limitOldSpaceGrowth } from '../../base/heap-limits.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
-import { ConnectionList } from '../../tools/connections/connection-list.ts'
-import { ConnectionTable } from '../../tools/connections/connection-table.ts'
+import { ConnectionReport } from '../../tools/connections/connection-report.ts'
+import { ConnectionOverview } from '../../tools/connections/overview.ts'
+import { overviewText } from '../../tools/connections/overview-text.ts'
 import { interruption } from '../interruption.ts'
 import { captureOutput, waitForPipeReader } from './capture-output.ts'
-import { ConnectionReport } from './connection-report.ts'
 import { JourneyConnections } from './journey-connections.ts'
 import { runConnections } from './run-connections.ts'
 import {
@@ -46,20 +46,18 @@ export async function runTrace(expression: string, flags: TraceFlags): Promise<n
   const isLive = flags.read === undefined && !flags.lastDrops
   if (isLive) inform(`tracing ${source.coverage.map(({ node }) => node.name).join(', ')}; Ctrl-C ends it`)
   if (flags.for !== undefined) setTimeout(() => stop.abort(), flags.for).unref()
-  const list = new ConnectionList()
-  const table = new ConnectionTable((connection) => list.add(connection))
+  const overview = new ConnectionOverview()
   // Dropped packets alone say nothing about their connections.
   const hasOnlyDrops = flags.read === undefined && source.coverage.some((traced) => traced.selection === null)
   const connections = hasOnlyDrops
     ? null
-    : new JourneyConnections(source, table, isLive ? expression : '', flags.maxDelay)
+    : new JourneyConnections(source, overview.table, isLive ? expression : '', flags.maxDelay)
   const isCancelled = () => !isLive && interrupted.aborted
   const limit = await copy(input, connections, outputs, flags, isCancelled)
   const wasStopped = stop.signal.aborted
   await input.endQueueDrops?.()
   connections?.end(limit === null && !isCancelled())
-  for (const connection of table.verdicts()) list.add(connection)
-  await printConnections(list, input, flags)
+  await printConnections(overview, input, flags)
   if (limit === 'full' && flags.until !== undefined) return EXIT.failed
   if (limit !== null || interrupted.aborted) return EXIT.ok
   if (!isLive) return flags.until === undefined ? EXIT.ok : EXIT.failed
@@ -68,8 +66,12 @@ export async function runTrace(expression: string, flags: TraceFlags): Promise<n
 }
 
 /** Writes to standard error, so that standard output holds only packets. */
-async function printConnections(list: ConnectionList, { source }: TraceInput, flags: TraceFlags): Promise<void> {
-  if (list.counts.size === 0) return
+async function printConnections(
+  overview: ConnectionOverview,
+  { source }: TraceInput,
+  flags: TraceFlags,
+): Promise<void> {
+  if (overview.snapshot().connections === 0) return
   // The lab or the node may be gone by the end of the trace, and the verdicts do not need it.
   const network = isOfThisMachine(flags) ? await networkToTrace(flags).catch(() => null) : null
   const report = new ConnectionReport(
@@ -77,7 +79,8 @@ async function printConnections(list: ConnectionList, { source }: TraceInput, fl
     source.coverage.map(({ node }) => node.name),
     source.names,
   )
-  process.stderr.write(await report.summary(list, terminalOf(process.stderr)))
+  const { screen } = overviewText(await report.finalOverview(overview), terminalOf(process.stderr))
+  process.stderr.write(`\n${screen}`)
 }
 
 /** `requested`: the count, or the verdict of `--until`. `full`: the default count of a diagram or a page. */

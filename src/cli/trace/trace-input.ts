@@ -87,6 +87,10 @@ export function informOfLostRecords({ lostRecords }: JourneySource): void {
   inform(`${pluralize(lostRecords, 'record')} not kept, because the trace was too slow; ${remedy}`)
 }
 
+/** Each receives a copy of the lines of `inform`. */
+export const noticeListeners = new Set<(line: string) => void>()
+
 export function inform(line: string): void {
+  for (const listener of noticeListeners) listener(line)
   process.stderr.write(paragraph(line, terminalOf(process.stderr)))
 }

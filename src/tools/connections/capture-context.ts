@@ -9,11 +9,16 @@ import {
   type PacketEnds,
 } from './observation.ts'
 import { RecentMap } from './recent-map.ts'
-import type { Transmissions } from './transmissions.ts'
+import { Transmissions } from './transmissions.ts'
 import { type Assessment, type ConnectionOutcome, LARGE_BYTES } from './verdict.ts'
 
 export interface ObservedIcmpError extends IcmpErrorMessage {
   readonly packet: Observation
+}
+
+interface CountedError extends ObservedIcmpError {
+  /** Counts how often the error was sent. A burst counts once. */
+  readonly sent: Transmissions
 }
 
 /** Ping and TCP send again after a second, so a response is overdue shortly before that. */
@@ -22,6 +27,8 @@ export const GAP_TEXT = 'packets came too fast, so the capture lacks some'
 
 const MAX_ENTRIES = 20_000
 const MAX_GAPS = 100
+/** For so long after a gap, the capture counts as behind. */
+const BEHIND_MS = 10_000
 const ANY_END: PacketEnd = { host: '', port: null }
 
 const ERRORS: Readonly<Record<IcmpErrorMessage['error'], readonly [ConnectionOutcome, name: string, cause: string]>> = {
@@ -47,24 +54,61 @@ export class CaptureContext {
   synWithHiddenResponse: Observation | null = null
   /** Is told of each packet that is known to have arrived. */
   onArrival: (sent: Transmissions) => void = () => {}
-  readonly #directions = new RecentMap<string, true>(MAX_ENTRIES)
-  /** The latest error, by as much of the ends of the quoted packet as is known. */
-  readonly #errors = new RecentMap<string, ObservedIcmpError>(MAX_ENTRIES)
+  /** Is set by a live source while it reads packets seconds after their capture. */
+  isLagging = false
+  /** The destination hosts of each source host. */
+  readonly #directions = new Map<string, Set<string>>()
+  #directionCount = 0
+  /** The latest error, by the ends of the packet that it quotes. */
+  readonly #errors = new RecentMap<string, CountedError>(MAX_ENTRIES)
+  /** The latest error whose quote is known only in part, by that part. */
+  readonly #vagueErrors = new RecentMap<string, CountedError>(MAX_ENTRIES)
   readonly #gaps: { sinceMs: number; readonly untilMs: number }[] = []
+  /** The latest packet that is no error. */
+  #previous: Observation | null = null
+
+  get isBehind(): boolean {
+    return this.isLagging || (this.#gaps.at(-1)?.untilMs ?? -Infinity) + BEHIND_MS > (this.timeMs ?? 0)
+  }
 
   add(packet: Observation): void {
-    const { message, timeMs } = packet
+    const { message, timeMs, tunnel } = packet
     if (timeMs !== null) this.advance(timeMs)
     if (message.kind === 'arp') return
-    for (const { source, destination } of layersOf(packet)) {
-      const key = hostsKey(source, destination)
-      if (!this.#directions.has(key)) this.#directions.set(key, true)
+    this.#addDirection(packet.source.host, packet.destination.host)
+    if (tunnel !== null) this.#addDirection(tunnel.source.host, tunnel.destination.host)
+    if (message.kind === 'icmp-error') this.#addError({ ...message, packet })
+    else this.#previous = packet
+  }
+
+  #addDirection(source: string, destination: string): void {
+    if (this.#directions.get(source)?.has(destination)) return
+    // The directions that are in use return with their next packets.
+    if (this.#directionCount === MAX_ENTRIES) {
+      this.#directions.clear()
+      this.#directionCount = 0
     }
-    if (message.kind !== 'icmp-error') return
-    const printed = { source: packet.destination, destination: message.target ?? ANY_END }
-    for (const { source, destination } of message.quoted?.length ? message.quoted : [printed]) {
-      this.#errors.set(endsKey(source, destination), { ...message, packet })
+    const destinations = this.#directions.get(source) ?? new Set()
+    this.#directions.set(source, destinations.add(destination))
+    this.#directionCount++
+  }
+
+  #addError(error: ObservedIcmpError): void {
+    const { packet, target } = error
+    const quoted = error.quoted?.length ? error.quoted : this.#guessQuoted(error)
+    if (quoted.length === 0) countError(this.#vagueErrors, endsKey(packet.destination, target ?? ANY_END), error)
+    for (const { source, destination } of quoted) {
+      countError(this.#errors, endsKey(source, destination), error)
+      // A node that cannot forward a masqueraded response quotes its own address in place of the pod's.
+      if (error.error === 'too-big' && source.port !== null && destination.host === packet.source.host)
+        countError(this.#vagueErrors, endsKey(source, ANY_END), error)
     }
+  }
+
+  /** tcpdump prints nothing of a packet whose TTL ran out, but the error follows that packet. */
+  #guessQuoted({ error, packet }: ObservedIcmpError): PacketEnds[] {
+    const previous = this.#previous
+    return error === 'time-exceeded' && previous?.source.host === packet.destination.host ? [previous] : []
   }
 
   /** Notes that the capture has gone on until this time, also without packets. */
@@ -94,7 +138,7 @@ export class CaptureContext {
 
   /** Returns whether any packet goes the other way, between the same hosts or the same ends of the tunnel. */
   hasReverseOf(packet: Observation): boolean {
-    return layersOf(packet).some(({ source, destination }) => this.#directions.has(hostsKey(destination, source)))
+    return layersOf(packet).some(({ source, destination }) => this.#directions.get(destination.host)?.has(source.host))
   }
 
   /** Returns why the capture cannot show the response to a packet; `null` if nothing is known to hide it. */
@@ -107,19 +151,45 @@ export class CaptureContext {
   }
 
   /** Returns the ICMP error that a packet of so many bytes, or the tunnel packet around it, may have caused. */
-  errorAbout({ first, last }: Pick<Transmissions, 'first' | 'last'>, bytes: number): ObservedIcmpError | undefined {
-    if (this.#errors.size === 0) return undefined
-    const keys = [...layersOf(last), first].flatMap(({ source, destination }) => {
-      const targets = [destination, { host: destination.host, port: null }, ANY_END]
-      return [
-        endsKey(source, destination),
-        ...targets.map((target) => endsKey({ host: source.host, port: null }, target)),
-      ]
-    })
-    return keys
-      .flatMap((key) => this.#errors.get(key) ?? [])
+  errorAbout({ first, last }: Pick<Transmissions, 'first' | 'last'>, bytes: number): CountedError | undefined {
+    if (!this.#hasErrors) return undefined
+    return [...layersOf(last), first]
+      .flatMap(({ source, destination }) => this.#errorsAbout(source, destination))
       .find(({ error, packet }) => packet.number > first.number && (error !== 'too-big' || bytes >= LARGE_BYTES))
   }
+
+  /** Returns the error about a packet of this flow, in either direction, that was too big. */
+  tooBigError({ first, last }: Transmissions): CountedError | undefined {
+    if (!this.#hasErrors) return undefined
+    return [first, last]
+      .flatMap(({ source, destination }) => [
+        ...this.#errorsAbout(source, destination),
+        ...this.#errorsAbout(destination, source),
+      ])
+      .find(({ error, packet }) => error === 'too-big' && packet.number > first.number)
+  }
+
+  get #hasErrors(): boolean {
+    return this.#errors.size + this.#vagueErrors.size > 0
+  }
+
+  #errorsAbout(source: PacketEnd, destination: PacketEnd): CountedError[] {
+    const exact = this.#errors.get(endsKey(source, destination))
+    const errors = exact === undefined ? [] : [exact]
+    if (this.#vagueErrors.size === 0) return errors
+    const targets = [destination, { host: destination.host, port: null }, ANY_END]
+    const keys = [
+      ...targets.map((target) => endsKey({ host: source.host, port: null }, target)),
+      endsKey(source, ANY_END),
+    ]
+    return [...errors, ...keys.flatMap((key) => this.#vagueErrors.get(key) ?? [])]
+  }
+}
+
+function countError(errors: Map<string, CountedError>, key: string, error: ObservedIcmpError): void {
+  const earlier = errors.get(key)
+  const sent = earlier?.error === error.error ? earlier.sent.add(error.packet) : new Transmissions(error.packet)
+  errors.set(key, { ...error, sent })
 }
 
 function layersOf(packet: Observation): PacketEnds[] {

@@ -1,21 +1,22 @@
-// Collects final verdicts for a report. It counts all of them, and keeps a limited number of each outcome.
-import { type AssessedConnection, type ConnectionOutcome, worstFirst } from './verdict.ts'
+// Collects final verdicts for a document. It keeps a limited number of each outcome.
+import { type AssessedConnection, type ConnectionOutcome, jsonVerdict, OUTCOMES } from './verdict.ts'
 
 const MAX_OF_OUTCOME = 500
 
 export class ConnectionList {
-  readonly counts = new Map<ConnectionOutcome, number>()
+  readonly #counts = new Map<ConnectionOutcome, number>()
   readonly #kept: AssessedConnection[] = []
 
   add(verdict: AssessedConnection): void {
     if (verdict.protocol === 'arp') return
-    const count = (this.counts.get(verdict.outcome) ?? 0) + 1
-    this.counts.set(verdict.outcome, count)
+    const count = (this.#counts.get(verdict.outcome) ?? 0) + 1
+    this.#counts.set(verdict.outcome, count)
     if (count <= MAX_OF_OUTCOME) this.#kept.push(verdict)
   }
 
   /** Returns the problems first. */
   sorted(): AssessedConnection[] {
-    return this.#kept.toSorted(worstFirst)
+    const rank = ({ outcome }: AssessedConnection) => OUTCOMES.indexOf(jsonVerdict(outcome))
+    return this.#kept.toSorted((a, b) => rank(a) - rank(b) || a.id - b.id)
   }
 }

@@ -1,15 +1,16 @@
-// Sorts the packets of one capture into connections, and gives each connection a verdict. This folder reads no clock and
+// Sorts the packets of one capture into connections, and gives each connection a verdict. It reads no clock and
 // no host, so it also runs in a browser. Memory is bounded for a capture of any size.
 import { CaptureContext } from './capture-context.ts'
+import { EndsMap } from './ends-map.ts'
 import { RequestExchange } from './exchange.ts'
 import {
   type ExchangeMessage,
   elapsedMs,
-  endsKey,
   hostAndPort,
   isSamePoint,
   type Observation,
   type PacketEnd,
+  type PacketEnds,
 } from './observation.ts'
 import { RecentMap } from './recent-map.ts'
 import { RequestSeries } from './request-series.ts'
@@ -18,6 +19,7 @@ import { isSyn, TcpConnection } from './tcp-connection.ts'
 import { MIN_RETRANSMISSION_GAP_MS } from './transmissions.ts'
 import { UdpFlow } from './udp-flow.ts'
 import type { AssessedConnection } from './verdict.ts'
+import { longestWaitMs } from './wait-assessment.ts'
 
 /** Beyond this, the connection that has been idle longest gets its final verdict. The same limit holds for requests. */
 export const MAX_OPEN_CONNECTIONS = 10_000
@@ -25,12 +27,21 @@ export const MAX_OPEN_CONNECTIONS = 10_000
 const MAX_CLOSED_CONNECTIONS = 2000
 const MAX_FIRST_PACKETS = 2000
 /** A connection has one more pair of ends for each NAT on its path. */
-const MAX_KEYS = 8
+const MAX_ENDS = 4
+/** An active connection moves to the end of its queue only once in so many packets of the capture. */
+const REQUEUE_PACKETS = 1000
 
 interface Entry<State = TcpConnection | UdpFlow | RequestSeries>
   extends Pick<AssessedConnection, 'id' | 'protocol' | 'client' | 'server' | 'startMs'> {
   readonly state: State
-  readonly keys: string[]
+  /** The ends by which the table finds it; empty after it has left the table. */
+  readonly ends: PacketEnds[]
+  packets: number
+  queue: Map<number, Entry> | null
+  /** The number of the packet that put it at the end of the queue. */
+  queuedAt: number
+  /** The verdict of a connection that has closed without a problem. Only another packet can change it. */
+  settled: AssessedConnection | null
   endpoint: PacketEnd | null
   isSelected: boolean
 }
@@ -50,8 +61,8 @@ export class ConnectionTable {
   readonly #onFinal: (verdict: AssessedConnection) => void
   readonly #open = new RecentMap<number, Entry>(MAX_OPEN_CONNECTIONS, (entry) => this.#retire(entry))
   readonly #closed = new RecentMap<number, Entry>(MAX_CLOSED_CONNECTIONS, (entry) => this.#retire(entry))
-  /** By protocol, source and destination. */
-  readonly #sides = new Map<string, Side>()
+  readonly #tcpSides = new EndsMap<Side>()
+  readonly #udpSides = new EndsMap<Side>()
   readonly #series = new Map<string, Entry<RequestSeries>>()
   readonly #requests = new RecentMap<string, KnownRequest>(MAX_OPEN_CONNECTIONS, ({ entry, exchange }) =>
     entry.state.forget(exchange),
@@ -59,6 +70,7 @@ export class ConnectionTable {
   /** By the fields that NAT does not change. */
   readonly #firstSegments = new RecentMap<string, Side & { readonly packet: Observation }>(MAX_FIRST_PACKETS)
   readonly #latestRequests = new RecentMap<string, KnownRequest>(MAX_FIRST_PACKETS)
+  #lastId = -1
 
   /** `onFinal` receives the verdict of each connection that leaves the table to make room. */
   constructor(onFinal: (verdict: AssessedConnection) => void = () => {}) {
@@ -79,10 +91,15 @@ export class ConnectionTable {
         : this.#addToSeries(packet, message)
     if (entry === null) return null
     entry.isSelected ||= isSelected
-    const isClosed = entry.state instanceof TcpConnection && entry.state.isClosed
-    const [from, to] = isClosed ? [this.#open, this.#closed] : [this.#closed, this.#open]
-    from.delete(entry.id)
-    to.set(entry.id, entry)
+    entry.packets++
+    entry.settled = null
+    const queue = entry.state instanceof TcpConnection && entry.state.isClosed ? this.#closed : this.#open
+    if (queue !== entry.queue || packet.number - entry.queuedAt >= REQUEUE_PACKETS) {
+      entry.queue?.delete(entry.id)
+      entry.queue = queue
+      entry.queuedAt = packet.number
+      queue.set(entry.id, entry)
+    }
     return entry.id
   }
 
@@ -96,34 +113,41 @@ export class ConnectionTable {
   hasResponseTo(request: Observation): boolean {
     const { message, source, destination } = request
     if ('id' in message) return Boolean(this.#requests.get(requestKey(message, source, destination))?.exchange.response)
-    const side = this.#sides.get(sideKey(request, source, destination)) ?? this.#firstSegments.get(segmentKey(request))
+    const side = this.#tcpSides.get(source, destination) ?? this.#firstSegments.get(segmentKey(request))
     const state = side?.entry.state
     return state instanceof TcpConnection && !state.isReplacedBy(request) && Boolean(state.opening?.response)
   }
 
-  #verdictOf({ id, protocol, client, server, endpoint, startMs, state }: Entry): AssessedConnection {
-    const assessment = state instanceof TcpConnection ? assessTcp(state, this.context) : state.assess()
-    return { id, protocol, client, server, endpoint, startMs, ...state.figures(), ...assessment }
+  #verdictOf(entry: Entry): AssessedConnection {
+    if (entry.settled !== null) return entry.settled
+    const { id, protocol, client, server, endpoint, startMs, packets, state } = entry
+    const isTcp = state instanceof TcpConnection
+    const assessment = isTcp ? assessTcp(state, this.context) : state.assess()
+    const figures = isTcp ? state.figures(longestWaitMs(state, this.context)) : state.figures()
+    const verdict = { id, protocol, client, server, endpoint, startMs, packets, ...figures, ...assessment }
+    if (isTcp && state.isComplete && assessment.outcome === 'in-order') entry.settled = verdict
+    return verdict
   }
 
   #retire(entry: Entry): void {
-    for (const key of entry.keys.splice(0)) {
-      if (this.#sides.get(key)?.entry === entry) this.#sides.delete(key)
-      this.#series.delete(key)
+    const sides = entry.protocol === 'tcp' ? this.#tcpSides : this.#udpSides
+    for (const { source, destination } of entry.ends.splice(0)) {
+      if (entry.state instanceof RequestSeries) this.#series.delete(seriesKey(entry.protocol, source, destination))
+      if (sides.get(source, destination)?.entry === entry) sides.delete(source, destination)
+      if (sides.get(destination, source)?.entry === entry) sides.delete(destination, source)
     }
     if (entry.isSelected) this.#onFinal(this.#verdictOf(entry))
   }
 
   #addToFlow(packet: Observation): Entry {
-    const { source, destination } = packet
-    const key = sideKey(packet, source, destination)
-    let side = this.#sides.get(key)
+    const { source, destination, message } = packet
+    const sides = message.kind === 'tcp' ? this.#tcpSides : this.#udpSides
+    let side = sides.get(source, destination)
     if (side === undefined || (side.entry.state instanceof TcpConnection && side.entry.state.isReplacedBy(packet))) {
       side = this.#translatedSide(packet) ?? this.#openFlow(packet)
-      const reverseKey = sideKey(packet, destination, source)
-      this.#sides.set(reverseKey, { entry: side.entry, isFromClient: !side.isFromClient })
-      this.#sides.set(key, side)
-      side.entry.keys.push(key, reverseKey)
+      sides.set(destination, source, { entry: side.entry, isFromClient: !side.isFromClient })
+      sides.set(source, destination, side)
+      side.entry.ends.push(packet)
       if (side.isFromClient) noteEndpoint(side.entry, destination)
     }
     side.entry.state.add(packet, side.isFromClient)
@@ -139,7 +163,7 @@ export class ConnectionTable {
     const known = this.#firstSegments.get(
       isResponse ? `${(message.acknowledgment - 1) >>> 0} null` : segmentKey(packet),
     )
-    if (known === undefined || isRetired(known.entry) || known.entry.keys.length >= MAX_KEYS) return null
+    if (known === undefined || isRetired(known.entry) || known.entry.ends.length >= MAX_ENDS) return null
     const { entry, isFromClient } = known
     // With DNAT, one device can show a request to a pod and a response from a Service.
     if (isResponse) return isSameEnd(entry.client, packet.destination) ? { entry, isFromClient: false } : null
@@ -154,7 +178,7 @@ export class ConnectionTable {
     const { source, destination, message } = packet
     if (message.kind !== 'tcp') {
       return {
-        entry: newEntry(packet, 'udp', source, destination, new UdpFlow(packet, this.context)),
+        entry: this.#newEntry(packet, 'udp', source, destination, new UdpFlow(packet, this.context)),
         isFromClient: true,
       }
     }
@@ -163,7 +187,7 @@ export class ConnectionTable {
       ? isSyn(packet)
       : (Number(source.port) || 0) >= (Number(destination.port) || 0)
     const [client, server] = isFromClient ? [source, destination] : [destination, source]
-    const entry = newEntry(packet, 'tcp', client, server, new TcpConnection(packet, this.context))
+    const entry = this.#newEntry(packet, 'tcp', client, server, new TcpConnection(packet, this.context))
     this.#firstSegments.set(segmentKey(packet), { entry, isFromClient, packet })
     return { entry, isFromClient }
   }
@@ -198,40 +222,46 @@ export class ConnectionTable {
   #openExchange(packet: Observation, { kind }: ExchangeMessage): KnownRequest {
     const exchange = new RequestExchange(packet)
     const client = { host: packet.source.host, port: null }
-    const key = sideKey(packet, client, packet.destination)
+    const key = seriesKey(kind, client, packet.destination)
     let entry = this.#series.get(key)
     if (entry === undefined) {
-      entry = newEntry(packet, kind, client, packet.destination, new RequestSeries(kind, exchange, this.context))
-      entry.keys.push(key)
+      entry = this.#newEntry(packet, kind, client, packet.destination, new RequestSeries(kind, exchange, this.context))
+      entry.ends.push(packet)
       this.#series.set(key, entry)
     }
     entry.state.add(exchange)
     return { entry, exchange }
   }
-}
 
-function newEntry<State>(
-  first: Observation,
-  protocol: Entry['protocol'],
-  client: PacketEnd,
-  server: PacketEnd,
-  state: State,
-): Entry<State> {
-  return {
-    id: first.number,
-    protocol,
-    client,
-    server,
-    endpoint: null,
-    startMs: first.timeMs,
-    state,
-    keys: [],
-    isSelected: false,
+  #newEntry<State>(
+    first: Observation,
+    protocol: Entry['protocol'],
+    client: PacketEnd,
+    server: PacketEnd,
+    state: State,
+  ): Entry<State> {
+    // The packets of one GSO batch have the same number.
+    this.#lastId = Math.max(this.#lastId + 1, first.number)
+    return {
+      id: this.#lastId,
+      protocol,
+      client,
+      server,
+      endpoint: null,
+      startMs: first.timeMs,
+      state,
+      ends: [],
+      packets: 0,
+      queue: null,
+      queuedAt: 0,
+      settled: null,
+      isSelected: false,
+    }
   }
 }
 
-function isRetired({ keys }: Entry): boolean {
-  return keys.length === 0
+function isRetired({ ends }: Entry): boolean {
+  return ends.length === 0
 }
 
 function noteEndpoint(entry: Entry, destination: PacketEnd): void {
@@ -256,8 +286,8 @@ function isForOtherHost(first: Observation, packet: Observation): boolean {
   )
 }
 
-function sideKey({ message }: Observation, source: PacketEnd, destination: PacketEnd): string {
-  return `${message.kind} ${endsKey(source, destination)}`
+function seriesKey(protocol: Entry['protocol'], client: PacketEnd, server: PacketEnd): string {
+  return `${protocol} ${client.host} ${hostAndPort(server)}`
 }
 
 function segmentKey({ message }: Observation): string {

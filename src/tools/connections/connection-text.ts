@@ -1,15 +1,19 @@
-// The verdicts of connections in words, as a table, and as data.
-import { table } from '../../base/table.ts'
+// The verdicts of connections in words and as data.
 import { markColumn, type Terminal } from '../../base/terminal.ts'
-import { pluralize, sanitize, withPort } from '../../base/text.ts'
+import { sanitize, withPort } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import type { AddressNames } from '../trace/packet-trace.ts'
-import type { ConnectionList } from './connection-list.ts'
 import type { Observation, PacketEnd } from './observation.ts'
-import { type AssessedConnection, OUTCOME_SIGNS, OUTCOME_WORDS, OUTCOMES, percentText } from './verdict.ts'
+import {
+  type AssessedConnection,
+  jsonVerdict,
+  OUTCOME_SIGNS,
+  OUTCOME_WORDS,
+  percentText,
+  secondsText,
+} from './verdict.ts'
 
 const PROTOCOL_WORDS = { tcp: 'TCP', udp: 'UDP', echo: 'ping', dns: 'DNS', arp: 'ARP', handshake: 'WireGuard' }
-const MAX_ROWS = 20
 
 /** `TCP pod1.1:40000 → 10.96.0.7:80 (pod2.1:8080)`. */
 export function connectionTitle(
@@ -26,8 +30,14 @@ export function evidenceSentence({ text }: AssessedConnection): string {
 }
 
 /** Returns an empty text if it is not known. */
+export function durationText(ms: number | null): string {
+  if (ms === null || ms < 0) return ''
+  if (ms >= 1000) return secondsText(ms)
+  return `${Number(ms < 1 ? Math.max(ms, 0.01).toFixed(2) : ms.toPrecision(2))} ms`
+}
+
 export function roundTripText({ roundTripMs }: AssessedConnection): string {
-  return roundTripMs === null || roundTripMs < 0 ? '' : `${Number(roundTripMs.toPrecision(2))} ms`
+  return durationText(roundTripMs)
 }
 
 /** Returns an empty text without TCP data. */
@@ -71,7 +81,7 @@ export function connectionText(
 
 /** Is equal for the connections of one client to one server that have the same outcome. */
 export function similarityKey({ protocol, client, server, outcome }: AssessedConnection): string {
-  return [protocol, client.host, server.host, server.port, outcome].join(' ')
+  return `${protocol} ${client.host} ${server.host} ${server.port} ${outcome}`
 }
 
 /** Returns the first of each set of similar connections. */
@@ -80,44 +90,30 @@ export function withoutSimilar(verdicts: readonly AssessedConnection[]): Assesse
   return verdicts.filter((verdict) => firsts.get(similarityKey(verdict)) === verdict)
 }
 
-/** Returns the worst connections and the totals; an empty text without connections. */
-export function connectionsTable(list: ConnectionList, names: AddressNames, terminal: Terminal): string {
-  const all = list.sorted()
-  if (all.length === 0) return ''
-  // A client that tries again and again must not hide the other problems.
-  const shown = all.length > MAX_ROWS ? withoutSimilar(all).slice(0, MAX_ROWS) : all
-  const rows = shown.map((verdict) => [
-    `${markColumn(OUTCOME_SIGNS[verdict.outcome], terminal)} ${connectionTitle(verdict, names)}`,
-    OUTCOME_WORDS[verdict.outcome],
-    roundTripText(verdict) || '-',
-    retransmittedText(verdict) || '-',
-  ])
-  const total = [...list.counts.values()].reduce((sum, count) => sum + count)
-  const shares = OUTCOMES.filter((outcome) => list.counts.has(outcome)).map(
-    (outcome) => `${list.counts.get(outcome)} ${OUTCOME_WORDS[outcome]}`,
-  )
-  const totals = `${shown.length} of ${pluralize(total, 'connection')} shown: ${shares.join(', ')}`
-  const heading = [{ title: '     CONNECTION', wrap: true }, { title: 'VERDICT', wrap: true }, 'RTT', 'RETRANSMITTED']
-  return table(heading, rows, terminal) + (total > shown.length ? paragraph(totals, terminal) : '')
+export interface EndData {
+  readonly address: string
+  readonly port: number | null
+  readonly name: string | null
 }
 
-/** A connection in JSON; docs/tracing.md lists the fields. */
+export function endData({ host, port }: PacketEnd, names: AddressNames): EndData {
+  return { address: host, port: Number(port) || null, name: names.get(host) ?? null }
+}
+
+/** A connection in JSON; docs/formats.md lists the fields. */
 export function connectionData(verdict: AssessedConnection, names: AddressNames) {
-  const { id, protocol, client, server, endpoint, outcome, text, roundTripMs, data, lastSeen } = verdict
-  const endData = ({ host, port }: PacketEnd) => ({
-    address: host,
-    port: Number(port) || null,
-    name: names.get(host) ?? null,
-  })
+  const { id, protocol, client, server, endpoint, outcome, text, roundTripMs, longestWaitMs, data, lastSeen } = verdict
   return {
     id,
     protocol,
-    client: endData(client),
-    server: endData(server),
-    endpoint: endpoint && endData(endpoint),
-    verdict: outcome,
+    client: endData(client, names),
+    server: endData(server, names),
+    endpoint: endpoint && endData(endpoint, names),
+    verdict: jsonVerdict(outcome),
+    outcome,
     text,
     roundTripMs: roundTripMs && Number(roundTripMs.toFixed(3)),
+    longestWaitMs: longestWaitMs && Number(longestWaitMs.toFixed(3)),
     sentBytes: data?.sentBytes ?? null,
     retransmittedBytes: data?.retransmittedBytes ?? null,
     retransmissions: data?.retransmissions ?? null,

@@ -5,8 +5,10 @@ import type { RequestExchange } from './exchange.ts'
 import { type ExchangeMessage, fromTo, type Observation } from './observation.ts'
 import {
   type Assessment,
+  BACKLOG_HINT,
   type ConnectionFigures,
   IN_ORDER,
+  isFailure,
   LARGE_BYTES,
   MTU_HINT,
   notKnown,
@@ -26,6 +28,9 @@ const REQUESTS: Readonly<Record<RequestKind, { readonly noun: string; readonly w
 
 /** So many requests in a row without a response are a failure, even if the capture is short or has no times. */
 const MIN_SERIES = 3
+/** A healthy DNS server also fails for some names. */
+const MIN_FAILURE_SHARE = 0.05
+const LOST_SYN_HINT = `The path loses packets, or a link is full. ${BACKLOG_HINT}`
 const LOSS_HINT =
   'The path works at times, or for some flows. If tcpdump reported "packets dropped by kernel", the capture may ' +
   'only have missed the responses. To measure the loss, run flannelette ping NODE'
@@ -43,9 +48,27 @@ class Totals {
   smallestLostBytes = Infinity
   largestAnsweredBytes = 0
   roundTripMs: number | null = null
+  longestWaitMs: number | null = null
   hasGap = false
+  failures = 0
+  failuresInRow = 0
   /** The code of the latest failure of a DNS server. */
   failure: string | null = null
+}
+
+function countLookup({ failure }: ExchangeMessage, waitMs: number | null, totals: Totals): void {
+  if (waitMs !== null) totals.longestWaitMs = Math.max(totals.longestWaitMs ?? 0, waitMs)
+  totals.failuresInRow = failure === undefined ? 0 : totals.failuresInRow + 1
+  if (failure === undefined) return
+  totals.failure = failure
+  totals.failures++
+}
+
+function assessFailures({ failure, failures, failuresInRow, responses }: Totals): Assessment {
+  const share = failures === responses ? '' : ` to ${failures} of ${pluralize(responses, 'request')}`
+  const isFrequent = failures >= MIN_SERIES && failures >= MIN_FAILURE_SHARE * responses
+  const isFailing = 2 * failures >= responses || isFrequent || failuresInRow >= MIN_SERIES
+  return { outcome: isFailing ? 'refused' : 'in-order', text: `the DNS server responds with ${failure}${share}` }
 }
 
 export class RequestSeries {
@@ -72,8 +95,8 @@ export class RequestSeries {
   }
 
   figures(): ConnectionFigures {
-    const { roundTripMs, responses } = this.#totals()
-    return { roundTripMs, responses, data: null }
+    const { roundTripMs, longestWaitMs, responses } = this.#totals()
+    return { roundTripMs, longestWaitMs, responses, data: null }
   }
 
   assess(): Assessment {
@@ -81,7 +104,7 @@ export class RequestSeries {
     const { firstLost, responses, open, failure } = totals
     const { request, response } = this.first
     if (firstLost !== null) return this.#assessLoss(firstLost, totals)
-    if (failure !== null) return { outcome: 'refused', text: `the DNS server responds with ${failure}` }
+    if (failure !== null) return assessFailures(totals)
     if (totals.hasGap) return pending(GAP_TEXT)
     if (responses > 0 || this.first.isAnswered) return IN_ORDER
     if (open >= MIN_SERIES && response === null) return this.#assessLoss(this.first, totals)
@@ -115,7 +138,7 @@ export class RequestSeries {
       totals.responses++
       totals.largestAnsweredBytes = Math.max(totals.largestAnsweredBytes, bytes)
       if (roundTripMs !== null) totals.roundTripMs = Math.min(totals.roundTripMs ?? Infinity, roundTripMs)
-      if (response.last.message.kind === 'dns') totals.failure = response.last.message.failure ?? totals.failure
+      if (response.last.message.kind === 'dns') countLookup(response.last.message, roundTripMs, totals)
     }
     const losses = this.#lossesOf(exchange)
     if (losses === 0) return
@@ -157,7 +180,11 @@ export class RequestSeries {
     const text = `no response to ${share} ${fromTo(request.last)}`
     const evidence = request.first
     const error = this.#context.errorAbout(request, bytes)
-    if (error !== undefined && !example.isAnswered) return assessIcmpError(error, text, evidence)
+    if (error !== undefined && !example.isAnswered) {
+      const rejection = assessIcmpError(error, text, evidence)
+      const isException = 2 * lost < sent && totals.unansweredInRow < MIN_SERIES && error.error !== 'too-big'
+      return isException && isFailure(rejection) ? { ...rejection, outcome: 'slowed-by-loss' } : rejection
+    }
     if (isSilent && response !== null) return this.#assessLostResponse(example, response.first, response.farthest)
     if (isSilent) return this.#assessSilence(example, text, sent > 0)
 
@@ -172,7 +199,7 @@ export class RequestSeries {
       }
     }
     const outcome = totals.unansweredInRow >= MIN_SERIES ? 'no-response' : 'slowed-by-loss'
-    return { outcome, fault: 'unanswered', text, hint: LOSS_HINT, evidence }
+    return { outcome, fault: 'unanswered', text, hint: this.#kind === 'syn' ? LOST_SYN_HINT : LOSS_HINT, evidence }
   }
 
   #assessSilence(example: RequestExchange, text: string, hasWaited: boolean): Assessment {

@@ -4,10 +4,12 @@ import { assessIcmpError, type CaptureContext, GAP_TEXT, RESPONSE_WAIT_MS } from
 import type { RequestExchange } from './exchange.ts'
 import { elapsedMs, fromTo, type Observation } from './observation.ts'
 import { RequestSeries } from './request-series.ts'
+import { MAX_REQUEST_BYTES } from './response-timer.ts'
 import type { TcpConnection } from './tcp-connection.ts'
 import type { TcpFlow } from './tcp-flow.ts'
 import {
   type Assessment,
+  BACKLOG_HINT,
   IN_ORDER,
   isProblem,
   LARGE_BYTES,
@@ -15,7 +17,9 @@ import {
   notKnown,
   pending,
   percentText,
+  secondsText,
 } from './verdict.ts'
+import { isUnconfirmed, silentConnection, slowResponse, unansweredRequest } from './wait-assessment.ts'
 
 /** A single retransmission is normal on a busy path. */
 const MIN_TRANSMISSIONS = 3
@@ -25,9 +29,9 @@ const MIN_LOSS = { retransmissions: 3, bytes: 4000, share: 0.01 }
 const DISCOVERY_RETRANSMISSIONS = 20
 /** A healthy receiver also closes its window at times. The share is that of the connection's time. */
 const MIN_ZERO_WINDOW = { ms: 300, share: 0.1 }
-/** A client that sends more without a response is taken to upload. */
-const MAX_REQUEST_BYTES = 16_384
-const LOSS_HINT = 'The path loses packets at times, or only large ones. To measure both, run flannelette ping NODE'
+const LOSS_HINT =
+  'Transfers that fill a link lose packets in its queue. Otherwise the path loses packets at times, or only large ones. To measure both, run flannelette ping NODE'
+const PROVISIONAL: Assessment = { ...IN_ORDER, isProvisional: true }
 
 type FlowRule = (flow: TcpFlow, connection: TcpConnection, context: CaptureContext) => Assessment | null
 
@@ -45,10 +49,14 @@ export function assessTcp(connection: TcpConnection, context: CaptureContext): A
     (isProblem(handshake) ? handshake : null) ??
     inEitherFlow(frequentLoss) ??
     inEitherFlow(delayedSegment) ??
+    (fromServer.hole === null ? unansweredRequest(connection, context) : null) ??
     hiddenPackets(connection, context) ??
     inEitherFlow(unacknowledgedData) ??
+    endedUpload(connection) ??
     silentServer(connection) ??
-    IN_ORDER
+    slowResponse(connection) ??
+    silentConnection(connection, context) ??
+    (connection.timer.silence.end === null && isUnconfirmed(connection) ? PROVISIONAL : IN_ORDER)
   )
 }
 
@@ -58,6 +66,7 @@ function assessHandshake(
   context: CaptureContext,
 ): Assessment {
   const { request, response, isAcknowledged, isAnswered } = opening
+  if (isAcknowledged && request.count === 1 && response?.count === 1) return IN_ORDER
   const ends = fromTo(request.last)
   if (!isAcknowledged && reset?.isFromClient === false) {
     const hint = 'Nothing listens on that address and port, or a firewall rejects the connection.'
@@ -76,7 +85,11 @@ function assessHandshake(
     if (!isAcknowledged)
       return { ...lost, text: `${repeated}, and the client acknowledges none`, lastSeen: response.farthest }
     if (request.first.timeMs !== null && request.count === 1) {
-      return { ...lost, text: `${repeated}, so the server does not get or accept the ACK of the client` }
+      return {
+        ...lost,
+        text: `${repeated}, so the server does not get or accept the ACK of the client`,
+        hint: BACKLOG_HINT,
+      }
     }
   }
   const assessment = new RequestSeries('syn', opening, context).assess()
@@ -118,6 +131,9 @@ function stalledSegment(flow: TcpFlow, connection: TcpConnection, context: Captu
   const error = context.errorAbout(sent, bytes)
   if (error !== undefined) return assessIcmpError(error, text, evidence)
   const stall = { text, evidence, lastSeen: sent.farthest }
+  const isNotAccepted = connection.opening !== null && connection.fromServer.point === null
+  if (isNotAccepted && bytes < LARGE_BYTES)
+    return { ...stall, outcome: 'no-response', fault: 'retransmitted', hint: BACKLOG_HINT }
   if (bytes < LARGE_BYTES || bytes <= flow.largestAcknowledgedBytes)
     return { ...stall, outcome: 'no-response', fault: 'retransmitted' }
   return { ...stall, outcome: 'stalled-on-large-packets', fault: 'large-packets-lost', hint: MTU_HINT }
@@ -137,7 +153,20 @@ function missingData(flow: TcpFlow, connection: TcpConnection, context: CaptureC
   return { ...stall, outcome: 'stalled-on-large-packets', fault: 'large-packets-lost', hint: MTU_HINT }
 }
 
-function abortion({ reset, fromClient, fromServer }: TcpConnection): Assessment | null {
+/** A receiver that closes with unread data sends a reset. Only the programs know whether that data mattered. */
+function endedUpload({ reset, fromClient, fromServer }: TcpConnection): Assessment | null {
+  if (reset === null || reset.isClose || reset.isFromClient) return null
+  const isUpload = fromClient.sentBytes > MAX_REQUEST_BYTES && fromClient.largestAcknowledgedBytes > 0
+  const { message, source } = reset.packet
+  const isOfSocket = message.kind === 'tcp' && message.acknowledgment !== null
+  if (!isUpload || !isOfSocket || fromServer.sentBytes > 0) return null
+  const hint = 'The server has closed without reading all data. That is the normal end of iperf3, but aborts an upload.'
+  return { ...notKnown(`${source.host} resets the connection after ${formatBytes(fromClient.sentBytes)}`), hint }
+}
+
+function abortion(connection: TcpConnection): Assessment | null {
+  const { reset, fromClient, fromServer } = connection
+  if (endedUpload(connection) !== null) return null
   // A reset alone may follow a FIN from before the capture.
   if (reset === null || reset.isClose || (fromClient.point === null && fromServer.point === null)) return null
   const hint = 'The program has ended or aborted the connection, or a firewall has sent the reset in its name.'
@@ -151,7 +180,7 @@ function closedWindow(flow: TcpFlow, connection: TcpConnection, context: Capture
   const openEndMs = flow.zeroWindow && elapsedMs(flow.zeroWindow, isClosed ? last : context)
   const closedMs = flow.zeroWindowMs + (openEndMs ?? 0)
   if (closedMs < Math.max(MIN_ZERO_WINDOW.ms, MIN_ZERO_WINDOW.share * (elapsedMs(first, last) ?? 0))) return null
-  const text = `the receive window of ${flow.point.source.host} was closed for ${(closedMs / 1000).toFixed(1)} s`
+  const text = `the receive window of ${flow.point.source.host} was closed for ${secondsText(closedMs)}`
   return { outcome: 'slowed-by-window', text, hint: 'The program there reads more slowly than the network delivers.' }
 }
 

@@ -2,6 +2,7 @@
 import type { CaptureContext } from './capture-context.ts'
 import { RequestExchange } from './exchange.ts'
 import { elapsedMs, isSamePoint, type Observation, type TcpMessage } from './observation.ts'
+import { ResponseTimer } from './response-timer.ts'
 import { TcpFlow } from './tcp-flow.ts'
 import type { ConnectionFigures } from './verdict.ts'
 
@@ -16,6 +17,9 @@ export class TcpConnection {
   readonly opening: RequestExchange | null
   readonly fromClient = new TcpFlow()
   readonly fromServer = new TcpFlow()
+  readonly timer: ResponseTimer
+  /** The client has sent the first FIN. */
+  isClosedByClient = false
   /** `isClose`: the sender has closed its socket, and the reset only takes the place of a FIN or follows one. */
   reset: { readonly packet: Observation; readonly isFromClient: boolean; readonly isClose: boolean } | null = null
   readonly #context: CaptureContext
@@ -25,12 +29,18 @@ export class TcpConnection {
   constructor(first: Observation, context: CaptureContext) {
     this.first = first
     this.last = first
+    this.timer = new ResponseTimer(first)
     this.opening = isSyn(first) ? new RequestExchange(first) : null
     this.#context = context
   }
 
   get isClosed(): boolean {
     return this.reset !== null || (this.fromClient.hasFin && this.fromServer.hasFin)
+  }
+
+  /** Whether it is closed, and no data awaits an acknowledgment. */
+  get isComplete(): boolean {
+    return this.isClosed && this.fromClient.awaited === null && this.fromServer.awaited === null
   }
 
   /** Returns whether the packet opens a later connection with the same ports. */
@@ -53,12 +63,20 @@ export class TcpConnection {
     this.last = packet
   }
 
-  figures(): ConnectionFigures {
+  get roundTripMs(): number | null {
     const { fromClient, fromServer, opening } = this
+    const openingMs = this.#handshakeMs ?? opening?.roundTripMs ?? null
+    if (openingMs !== null) return openingMs
     // A capture near one end measures the whole path only for the data of that end.
     const samples = [fromClient.roundTripMs, fromServer.roundTripMs].filter((sampleMs) => sampleMs !== null)
+    return samples.length > 0 ? Math.max(...samples) : null
+  }
+
+  figures(longestWaitMs: number | null): ConnectionFigures {
+    const { fromClient, fromServer, opening, roundTripMs } = this
     return {
-      roundTripMs: this.#handshakeMs ?? opening?.roundTripMs ?? (samples.length > 0 ? Math.max(...samples) : null),
+      roundTripMs,
+      longestWaitMs,
       responses: opening?.response ? 1 : 0,
       data: {
         sentBytes: fromClient.sentBytes + fromServer.sentBytes,
@@ -79,10 +97,13 @@ export class TcpConnection {
     const { fromClient, fromServer } = this
     if (!isFromClient && this.opening?.isAcknowledged === false) this.#addResponse(packet)
     // The reset of a socket has an ACK. That of a firewall, or of a host without the socket, has none (RFC 9293 §3.5.2).
+    const isOfSocket = flags.includes('ACK')
+    const isClientDone = fromClient.hasFin || (isOfSocket && this.timer.endsWithAlert)
     const isClose = isFromClient
-      ? fromClient.hasFin || flags.includes('ACK')
-      : fromServer.hasFin || (fromClient.hasFin && (fromServer.sentBytes > 0 || fromClient.sentBytes === 0))
+      ? fromClient.hasFin || isOfSocket
+      : fromServer.hasFin || (isClientDone && (fromServer.sentBytes > 0 || fromClient.sentBytes === 0))
     this.reset ??= { packet, isFromClient, isClose }
+    if (this.opening?.isAcknowledged !== false) this.timer.addClose(packet, isFromClient, true)
   }
 
   #addSegment(packet: Observation, message: TcpMessage, isFromClient: boolean): void {
@@ -91,8 +112,16 @@ export class TcpConnection {
       // An ACK in response to a SYN has the numbers of an earlier connection.
       else if (this.opening.response === null) return
     }
-    const [own, other] = isFromClient ? [this.fromClient, this.fromServer] : [this.fromServer, this.fromClient]
-    own.send(packet, message)
+    const own = isFromClient ? this.fromClient : this.fromServer
+    const other = isFromClient ? this.fromServer : this.fromClient
+    const hadFin = own.hasFin
+    const hasNewData = own.send(packet, message)
+    if (hasNewData && isFromClient) this.timer.addRequest(packet, message.payloadBytes)
+    else if (hasNewData) this.timer.addResponse(packet, message.payloadBytes)
+    if (own.hasFin && !hadFin) {
+      if (!other.hasFin) this.isClosedByClient = isFromClient
+      this.timer.addClose(packet, isFromClient, false)
+    }
     const arrived = message.acknowledgment === null ? null : other.acknowledge(packet, message.acknowledgment)
     if (arrived !== null) this.#context.onArrival(arrived.sent)
   }

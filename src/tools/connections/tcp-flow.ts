@@ -35,6 +35,8 @@ export class TcpFlow {
   /** The shortest time between a segment and its acknowledgment on one node. */
   roundTripMs: number | null = null
   hasFin = false
+  /** The capture shows the packets of this end before any can be lost. */
+  isSeenAtSender = false
   /** The packet by which this end closed its window; `null` while the window is open. */
   zeroWindow: Observation | null = null
   /** For how long the window was closed before that. */
@@ -54,12 +56,23 @@ export class TcpFlow {
     return this.#acknowledged !== null && distance(this.#acknowledged, sequence) > 0
   }
 
-  /** Takes a packet of this direction, other than a SYN or a reset. */
-  send(packet: Observation, { sequence, payloadBytes, flags, hasZeroWindow }: TcpMessage): void {
+  /** Returns whether the data of a packet of this direction is acknowledged. */
+  hasDelivered({ message }: Observation): boolean {
+    return message.kind === 'tcp' && this.isAcknowledged((message.sequence ?? 0) + message.payloadBytes - 1)
+  }
+
+  /** Takes a packet of this direction, other than a SYN or a reset. Returns whether it has new data. */
+  send(packet: Observation, { sequence, payloadBytes, flags, hasZeroWindow }: TcpMessage): boolean {
+    const next = this.#next
     this.point ??= packet
+    if (packet.isAtSender) this.isSeenAtSender = true
     if (flags.includes('FIN')) this.hasFin = true
     if (sequence !== null) this.#addSegment(packet, sequence, payloadBytes)
-    if (!isSamePoint(this.point, packet)) return
+    if (isSamePoint(this.point, packet)) this.#noteWindow(packet, hasZeroWindow)
+    return this.#next !== next
+  }
+
+  #noteWindow(packet: Observation, hasZeroWindow: boolean): void {
     if (hasZeroWindow) this.zeroWindow ??= packet
     else if (this.zeroWindow !== null) {
       this.zeroWindowMs += elapsedMs(this.zeroWindow, packet) ?? 0
@@ -102,6 +115,11 @@ export class TcpFlow {
     // A FIN takes one sequence number.
     if (ahead > 1 && !this.isAcknowledged(next)) this.hole ??= { sequence: next, bytes: ahead, packet }
     if (bytes <= 0) return
+    // GRO has joined data that another capture point has shown with data that it has not.
+    if (ahead < 0 && ahead + bytes > 0 && !isSamePoint(this.point!, packet)) {
+      this.#addSegment(packet, next, ahead + bytes)
+      return
+    }
     if (ahead + bytes > 0) {
       this.#next = (sequence + bytes) >>> 0
       if (!isSamePoint(this.point!, packet)) this.point = packet

@@ -4,6 +4,11 @@ import { RequestExchange } from './exchange.ts'
 import { fromTo, type Observation } from './observation.ts'
 import { type Assessment, type ConnectionFigures, notKnown } from './verdict.ts'
 
+/** Path MTU discovery causes an error or two, and so does a datagram that arrives after its socket was closed. */
+const MIN_ERRORS = 3
+const TOO_BIG_HINT =
+  'A sender that does not adapt loses all large datagrams. QUIC needs an MTU of 1280 or more. To check the MTU of the pods, run flannelette doctor'
+
 export class UdpFlow {
   readonly #exchange: RequestExchange
   readonly #context: CaptureContext
@@ -19,19 +24,35 @@ export class UdpFlow {
   }
 
   figures(): ConnectionFigures {
-    return { roundTripMs: null, responses: 0, data: null }
+    return { roundTripMs: null, longestWaitMs: null, responses: 0, data: null }
   }
 
   assess(): Assessment {
     const { request, response, hasReturned } = this.#exchange
-    if (hasReturned) return { outcome: 'in-order', text: 'datagrams go both ways; UDP shows no loss' }
-    const text = `no response to datagrams ${fromTo(request.last)}`
+    const tooBig = this.#assessSize()
+    if (tooBig !== null) return tooBig
     const error = this.#context.errorAbout(request, 0)
+    const isRejected =
+      error !== undefined && error.sent.count >= MIN_ERRORS && error.packet.number > (response?.last.number ?? 0)
+    if (hasReturned && !isRejected) return { outcome: 'in-order', text: 'datagrams go both ways; UDP shows no loss' }
+    const text = `no response to datagrams ${fromTo(request.last)}`
     if (error !== undefined) return assessIcmpError(error, text, request.first)
     const lastSeen = (response ?? request).last
     if (lastSeen.dropReason !== undefined) return { outcome: 'no-response', text, lastSeen }
     return notKnown(
       response === null ? `${text}, which may need none` : 'a response is sent, but is not seen to arrive',
     )
+  }
+
+  #assessSize(): Assessment | null {
+    const { request } = this.#exchange
+    const error = this.#context.tooBigError(request)
+    if (error === undefined) return null
+    const refusal = assessIcmpError(
+      error,
+      `large datagrams of ${error.packet.destination.host} are dropped`,
+      request.first,
+    )
+    return { ...refusal, outcome: error.sent.count >= MIN_ERRORS ? refusal.outcome : 'too-big', hint: TOO_BIG_HINT }
   }
 }

@@ -7,25 +7,51 @@ export const OUTCOME_WORDS = {
   refused: 'refused',
   reset: 'reset',
   'stalled-on-large-packets': 'stalled on large packets',
+  unanswered: 'request unanswered',
+  'too-big': 'datagram too big',
   'slowed-by-loss': 'slowed by loss',
   'slowed-by-window': "slowed by the receiver's window",
+  waiting: 'waiting for the server',
+  'slow-response': 'slow response',
+  silent: 'idle or waiting',
   'not-known': 'not known',
   'in-order': 'ok',
+  idle: 'idle',
 }
 
 export type ConnectionOutcome = keyof typeof OUTCOME_WORDS
 
 export const OUTCOMES = Object.keys(OUTCOME_WORDS) as ConnectionOutcome[]
 
-export const OUTCOME_SIGNS: Readonly<Record<ConnectionOutcome, 'bad' | '!' | '?' | 'good'>> = {
+export const OUTCOME_SIGNS: Readonly<Record<ConnectionOutcome, 'bad' | '!' | '?' | 'i' | 'good' | '-'>> = {
   'no-response': 'bad',
   refused: 'bad',
   reset: 'bad',
   'stalled-on-large-packets': 'bad',
+  unanswered: '!',
+  'too-big': '!',
   'slowed-by-loss': '!',
   'slowed-by-window': '!',
+  waiting: '?',
+  'slow-response': 'i',
+  silent: '?',
   'not-known': '?',
   'in-order': 'good',
+  idle: '-',
+}
+
+/** The field `verdict` of JSON has a fixed set of values, which these outcomes refine. */
+const JSON_VERDICTS: Readonly<Partial<Record<ConnectionOutcome, ConnectionOutcome>>> = {
+  unanswered: 'not-known',
+  'too-big': 'not-known',
+  waiting: 'not-known',
+  silent: 'not-known',
+  'slow-response': 'in-order',
+  idle: 'in-order',
+}
+
+export function jsonVerdict(outcome: ConnectionOutcome): ConnectionOutcome {
+  return JSON_VERDICTS[outcome] ?? outcome
 }
 
 /** The faults of a network that a connection can show. An earlier one says more about the cause. */
@@ -52,10 +78,14 @@ export interface Assessment {
   readonly hint?: string
   /** The outcome is not known because the capture ends too early, or lacks packets. */
   readonly isPending?: boolean
+  /** Nothing is wrong so far, but the first response may be incomplete. A live view waits for the next verdict. */
+  readonly isProvisional?: boolean
 }
 
 export interface ConnectionFigures {
   readonly roundTripMs: number | null
+  /** From a request of TCP or DNS to its response, or for as long as it has none. */
+  readonly longestWaitMs: number | null
   /** Pings, DNS requests and SYNs that got a response. */
   readonly responses: number
   /** `null` unless the protocol is TCP. */
@@ -79,6 +109,8 @@ export interface AssessedConnection extends Assessment, ConnectionFigures {
   /** The server after NAT, such as the pod behind a Service; `null` if the capture shows no translation. */
   readonly endpoint: PacketEnd | null
   readonly startMs: number | null
+  /** With their copies at other capture points. */
+  readonly packets: number
 }
 
 export const IN_ORDER: Assessment = { outcome: 'in-order', text: '' }
@@ -89,6 +121,9 @@ export const LARGE_BYTES = 1000
 export const MTU_HINT =
   "This is typical of a path whose MTU is too small for the pods' packets and the tunnel's headers. To measure it, run flannelette ping NODE"
 
+export const BACKLOG_HINT =
+  'A server also drops packets while its listen backlog is full. In its pod, compare Recv-Q and Send-Q of ss -lnt'
+
 export function notKnown(text: string): Assessment {
   return { outcome: 'not-known', text }
 }
@@ -98,14 +133,24 @@ export function pending(text: string): Assessment {
 }
 
 export function isProblem({ outcome }: Assessment): boolean {
-  return outcome !== 'in-order' && outcome !== 'not-known'
+  return OUTCOME_SIGNS[outcome] === 'bad' || OUTCOME_SIGNS[outcome] === '!'
+}
+
+export function isFailure({ outcome }: Assessment): boolean {
+  return OUTCOME_SIGNS[outcome] === 'bad'
 }
 
 export function worstFirst(a: AssessedConnection, b: AssessedConnection): number {
   return OUTCOMES.indexOf(a.outcome) - OUTCOMES.indexOf(b.outcome) || a.id - b.id
 }
 
+/** `4.2 s`. */
+export function secondsText(ms: number): string {
+  return `${(ms / 1000).toFixed(1)} s`
+}
+
 /** `4.2 %`. */
 export function percentText(part: number, whole: number): string {
-  return `${Number(((100 * part) / whole).toPrecision(2))} %`
+  const percent = (100 * part) / whole
+  return percent > 0 && percent < 0.1 ? '<0.1 %' : `${Number(percent.toPrecision(2))} %`
 }

@@ -11,7 +11,7 @@ import { Reported, useTexts } from './language.tsx'
 import { RemedyText } from './remedy.tsx'
 import { openView } from './view-links.tsx'
 
-export const VERDICT_SIGNS = { good: '✓', bad: '✗', '!': '!', '?': '?' } as const
+export const VERDICT_SIGNS = { good: '✓', bad: '✗', '!': '!', '?': '?', i: 'i', '-': '–' } as const
 const RESULT_SIGNS = { works: '✓', fails: '✗', denied: '–', unknown: '?', 'not-checked': '–' } as const
 
 /** `null` in a lab, in the playground, and until doctor has reported. */

@@ -10,7 +10,15 @@ import { ConnectionList } from '../../connections/connection-list.ts'
 import { ConnectionTable } from '../../connections/connection-table.ts'
 import { similarityKey, withoutSimilar } from '../../connections/connection-text.ts'
 import { fromTo } from '../../connections/observation.ts'
-import { type AssessedConnection, isProblem } from '../../connections/verdict.ts'
+import { ConnectionOverview } from '../../connections/overview.ts'
+import {
+  type AssessedConnection,
+  type ConnectionOutcome,
+  isProblem,
+  jsonVerdict,
+  OUTCOME_SIGNS,
+  worstFirst,
+} from '../../connections/verdict.ts'
 import { whyCommandFor } from '../../connections/why-question.ts'
 import type { AddressNames } from '../../trace/packet-trace.ts'
 import type { Explanation } from '../explanation.ts'
@@ -21,6 +29,12 @@ import { pathHints, SYMPTOM_KINDS, type Symptom } from './symptom.ts'
 export interface CaptureVerdict extends Omit<Symptom, 'kind' | 'packet'> {
   readonly kind: Symptom['kind'] | 'answered' | 'inconclusive'
   readonly packet: number | null
+  /** Present with `answered`, if a connection fails or waits although its packets arrive. */
+  readonly worstConnection?: {
+    readonly outcome: ConnectionOutcome
+    readonly text: string
+    readonly hint: string | null
+  }
 }
 
 interface Run {
@@ -32,6 +46,8 @@ interface Run {
 export class CaptureAnalysis {
   /** Is complete after `verdict`. */
   readonly connections = new ConnectionList()
+  /** Is complete after `verdict`. */
+  readonly overview = new ConnectionOverview()
   readonly #runs = new Map<number, Run>()
   #names: CapturedPacket['names']
   #unansweredArp: AssessedConnection | null = null
@@ -72,7 +88,9 @@ export class CaptureAnalysis {
     const runs = [...this.#runs.values()]
     for (const { table } of runs) for (const connection of table.verdicts()) this.#addConnection(connection)
     // A healthy network also refuses datagrams, such as those of traceroute.
-    const connections = this.connections.sorted().filter(({ protocol }) => protocol !== 'udp')
+    const connections = this.connections
+      .sorted()
+      .filter(({ protocol, fault }) => protocol !== 'udp' || fault === 'large-packets-lost')
     // A host sees the ARP requests of its whole link, but only the replies to its own.
     if (this.#responses === 0 && this.#unansweredArp !== null) connections.push(this.#unansweredArp)
     const faulty = withoutSimilar(connections.filter(({ fault }) => fault !== undefined))
@@ -89,8 +107,14 @@ export class CaptureAnalysis {
       const more = others.length > 1 ? `, and ${pluralize(others.length - 1, 'more symptom')}` : ''
       hints.push(`Also: ${others[0]!.text} (packet ${others[0]!.packet})${more}.`)
     }
-    const atEnd = connections.find((connection) => isProblem(connection) && connection.fault === undefined)
-    if (atEnd !== undefined) hints.push(`Apart from the network, ${atEnd.text}. ${atEnd.hint ?? ''}`.trim())
+    const [atEnd] = connections.filter(concernsProgram).sort(worstFirst)
+    if (atEnd === undefined) return { ...verdict, hints }
+    if (verdict.kind === 'answered') {
+      const { client, server, outcome, hint = null } = atEnd
+      const text = `${fromTo({ source: client, destination: server })}, ${atEnd.text}`
+      return { ...verdict, hints, worstConnection: { outcome, text, hint } }
+    }
+    hints.push(`Apart from the network, ${atEnd.text}. ${atEnd.hint ?? ''}`.trim())
     return { ...verdict, hints }
   }
 
@@ -110,6 +134,7 @@ export class CaptureAnalysis {
   #addConnection(connection: AssessedConnection): void {
     const { protocol, client, server, responses, data, fault } = connection
     this.connections.add(connection)
+    this.overview.addFinal(connection)
     if (protocol !== 'arp') this.#responses += responses
     else if (fault === 'unanswered' && responses === 0 && client.host !== server.host)
       this.#unansweredArp ??= connection
@@ -144,6 +169,13 @@ function isBadPacket(explanation: Explanation): boolean {
   return explanation.problems.length > checksums.length
 }
 
+/** Returns whether something is wrong or slow at an end of the connection, while its packets arrive. */
+function concernsProgram(connection: AssessedConnection): boolean {
+  const { outcome, fault } = connection
+  const isWaiting = outcome === 'waiting' || outcome === 'silent' || outcome === 'slow-response'
+  return fault === undefined && (isWaiting || isProblem(connection))
+}
+
 function byImportance(a: Symptom, b: Symptom): number {
   return Number(b.certain) - Number(a.certain) || SYMPTOM_KINDS.indexOf(a.kind) - SYMPTOM_KINDS.indexOf(b.kind)
 }
@@ -153,7 +185,7 @@ function symptomOf(connection: AssessedConnection, runs: readonly Run[]): Sympto
   const { fault, outcome, text, hint, evidence, lastSeen } = connection
   if (fault === undefined || evidence === undefined) return null
   const hints = hint === undefined ? [] : [hint]
-  const symptom = { kind: fault, certain: outcome !== 'not-known', text, hints, packet: evidence.number }
+  const symptom = { kind: fault, certain: jsonVerdict(outcome) !== 'not-known', text, hints, packet: evidence.number }
   if (lastSeen === undefined || fault === 'large-packets-lost') return symptom
   const other = fault === 'unanswered' ? runs.find(({ table }) => table.hasResponseTo(evidence)) : undefined
   if (other === undefined) return { ...symptom, hints: [...hints, ...pathHints(lastSeen, whyCommandFor(connection))] }
@@ -186,11 +218,15 @@ function oneWayTunnel(runs: readonly Run[]): string | null {
 }
 
 /** Returns the verdict with the number of its packet, and then the hints. */
-export function verdictSentences({ text, packet, hints }: CaptureVerdict): [string, ...string[]] {
+export function verdictSentences({ text, packet, hints, worstConnection }: CaptureVerdict): [string, ...string[]] {
+  if (worstConnection !== undefined) {
+    const { hint } = worstConnection
+    return [`Verdict: ${worstConnection.text}.`, ...hints, ...(hint === null ? [] : [hint])]
+  }
   return [`Verdict: ${text}${packet === null ? '' : ` (packet ${packet})`}.`, ...hints]
 }
 
 export function captureVerdictText(verdict: CaptureVerdict, terminal: Terminal): string {
-  const sign = verdict.kind === 'answered' ? 'good' : 'bad'
+  const sign = verdict.kind === 'answered' ? OUTCOME_SIGNS[verdict.worstConnection?.outcome ?? 'in-order'] : 'bad'
   return paragraph(verdictSentences(verdict), terminal, `${markColumn(verdict.certain ? sign : '?', terminal)} `)
 }

@@ -67,7 +67,6 @@ const REORDERED = [14, 11, 12, 13].map((n) => server(100, tcp('ACK', 1000 * n, 1
 test.each([
   ['sequence numbers that wrap', [...handshake(2 ** 32 - 4500), ...download(2 ** 32 - 4500)]],
   ['a start before the capture', download()],
-  ['keepalives', [...HEALTHY, ...KEEPALIVES]],
   ['a client that closes with a reset', [...HEALTHY, client(100, tcp('RST ACK', 101, 11_000))]],
   ['a health check that resets the handshake', [...handshake().slice(0, 2), client(3, tcp('RST ACK', 101, 1000))]],
   ['copies on named devices', HEALTHY.flatMap((packet) => ['veth', 'cni0'].map((device) => ({ ...packet, device })))],
@@ -75,11 +74,12 @@ test.each([
   ['reordered segments', [...HEALTHY, ...REORDERED, client(101, tcp('ACK', 101, 15_000))]],
 ])('a connection with %s is ok', (_, packets) => {
   const expected = { outcome: 'in-order', client: CLIENT, server: SERVER, data: { retransmissions: 0 } }
-  expect(tableOf(packets).verdicts()).toMatchObject([expected])
+  expect(tableOf(packets, 0).verdicts()).toMatchObject([expected])
 })
 
 test.each([
-  ['reused ports', [...HEALTHY, client(5000, tcp('SYN', 77_000))], ['in-order', 'no-response']],
+  ['keepalives', [...HEALTHY, ...KEEPALIVES], ['idle']],
+  ['reused ports', [...HEALTHY, client(5000, tcp('SYN', 77_000))], ['idle', 'no-response']],
   ['a reset of a firewall', [...HEALTHY, client(100, tcp('RST', 101))], ['reset']],
   [
     'a hole before a small segment',
@@ -89,7 +89,7 @@ test.each([
   [
     'a server that only acknowledges',
     [...handshake(), client(4, tcp('ACK', 101, 1000, 80)), server(5, tcp('ACK', 1000, 181))],
-    ['not-known'],
+    ['waiting'],
   ],
   ['one-way UDP', [0, 1000, 2000].map((ms) => client(ms, { kind: 'datagram' })), ['not-known']],
   [

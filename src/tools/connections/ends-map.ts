@@ -1,0 +1,35 @@
+// A map whose key is the source and the destination of a packet. It is read for each packet, so it builds no string.
+import type { PacketEnd } from './observation.ts'
+
+const PORTS = 65_536
+
+export class EndsMap<Value> {
+  readonly #bySource = new Map<string, Map<string, Map<number | string, Value>>>()
+
+  get(source: PacketEnd, destination: PacketEnd): Value | undefined {
+    return this.#bySource.get(source.host)?.get(destination.host)?.get(portsKey(source, destination))
+  }
+
+  set(source: PacketEnd, destination: PacketEnd, value: Value): void {
+    const byDestination = this.#bySource.get(source.host) ?? new Map()
+    const byPorts = byDestination.get(destination.host) ?? new Map()
+    byPorts.set(portsKey(source, destination), value)
+    byDestination.set(destination.host, byPorts)
+    this.#bySource.set(source.host, byDestination)
+  }
+
+  delete(source: PacketEnd, destination: PacketEnd): void {
+    const byDestination = this.#bySource.get(source.host)
+    const byPorts = byDestination?.get(destination.host)
+    if (byDestination === undefined || byPorts === undefined) return
+    byPorts.delete(portsKey(source, destination))
+    if (byPorts.size === 0) byDestination.delete(destination.host)
+    if (byDestination.size === 0) this.#bySource.delete(source.host)
+  }
+}
+
+/** In tcpdump's text a port can be the name of a service. */
+function portsKey(source: PacketEnd, destination: PacketEnd): number | string {
+  const both = Number(source.port) * PORTS + Number(destination.port)
+  return Number.isNaN(both) ? `${source.port} ${destination.port}` : both | 0
+}

@@ -1,0 +1,76 @@
+// The overview of connections as plain data, which the terminal, `explain` and the web page show.
+import type { AddressNames } from '../trace/packet-trace.ts'
+import { connectionTitle, type EndData, endData, evidenceSentence } from './connection-text.ts'
+import type { ConnectionGroup, GroupedConnections } from './overview.ts'
+import { type AssessedConnection, type ConnectionOutcome, isFailure } from './verdict.ts'
+import { whyFlagsFor } from './why-question.ts'
+
+export const MAX_OVERVIEW_ROWS = 200
+
+export interface OverviewRow extends Readonly<Omit<ConnectionGroup, 'worst'>> {
+  /** `TCP pod1.1 → 10.96.0.7:80 (pod2.1:8080)`, with the endpoint of the worst connection. */
+  readonly title: string
+  readonly protocol: AssessedConnection['protocol']
+  readonly client: EndData
+  readonly server: EndData
+  /** That of the worst connection. */
+  readonly outcome: ConnectionOutcome
+  /** Sentences about the worst connection: the evidence, the cause and the next step. */
+  readonly details: readonly string[]
+  /** The question for `why` that follows its packets. */
+  readonly question: { readonly from: string; readonly to: string } & ReturnType<typeof whyFlagsFor>
+}
+
+export interface Overview {
+  readonly rows: readonly OverviewRow[]
+  /** The number of rows that are left out. */
+  readonly moreRows: number
+  readonly connections: number
+  readonly failures: number
+  /** Is set while the capture does not keep up. The filter leaves out the busiest service that works. */
+  readonly behind: { readonly filter: string | null } | null
+}
+
+interface OverviewOptions {
+  readonly names: AddressNames
+  readonly detailsOf?: (connection: AssessedConnection) => readonly string[]
+}
+
+export function overviewOf(grouped: GroupedConnections, options: OverviewOptions): Overview {
+  const { groups, connections, failures, isBehind } = grouped
+  const rows = groups.slice(0, MAX_OVERVIEW_ROWS).map((group) => rowOf(group, options))
+  const behind = isBehind ? { filter: filterWithoutBusiest(groups) } : null
+  return { rows, moreRows: groups.length - rows.length, connections, failures, behind }
+}
+
+function rowOf(
+  { worst, ...figures }: ConnectionGroup,
+  { names, detailsOf = evidenceAndHint }: OverviewOptions,
+): OverviewRow {
+  const { protocol, server, outcome } = worst
+  const client = { host: worst.client.host, port: null }
+  return {
+    ...figures,
+    title: connectionTitle({ ...worst, client }, names),
+    protocol,
+    client: endData(client, names),
+    server: endData(server, names),
+    outcome,
+    details: detailsOf(worst),
+    question: { from: client.host, to: server.host, ...whyFlagsFor(worst) },
+  }
+}
+
+function evidenceAndHint(connection: AssessedConnection): string[] {
+  return [evidenceSentence(connection), connection.hint].flatMap((line) => line || [])
+}
+
+function filterWithoutBusiest(groups: readonly ConnectionGroup[]): string | null {
+  const [busiest] = groups.filter(({ worst }) => !isFailure(worst)).sort((a, b) => b.packets - a.packets)
+  if (busiest === undefined) return null
+  const { client, server, endpoint } = busiest.worst
+  if (server.port === null) return `not (host ${client.host} and host ${server.host})`
+  // NAT changes the address of the server, and may change its port.
+  const ports = [...new Set([server.port, (endpoint ?? server).port])].map((port) => `port ${port}`).join(' or ')
+  return `not (host ${client.host} and (${ports}))`
+}

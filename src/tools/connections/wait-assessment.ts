@@ -1,0 +1,108 @@
+// Says whether the client of a TCP connection waits for the server. No outcome here is a failure, because a long poll or an
+// idle connection has the same packets as a server that hangs.
+import { pluralize } from '../../base/text.ts'
+import type { CaptureContext } from './capture-context.ts'
+import { elapsedMs } from './observation.ts'
+import { MAX_CLOSING_BYTES, MAX_REQUEST_BYTES, MIN_TIMEOUT_MS, type Silence } from './response-timer.ts'
+import type { TcpConnection } from './tcp-connection.ts'
+import { type Assessment, LARGE_BYTES, secondsText } from './verdict.ts'
+
+const LONG_WAIT_MS = 1000
+/** So many turns of the server may all belong to the handshakes of TLS and HTTP/2, or to the first header. */
+const OPENING_RESPONSES = 3
+/** From the shortest status line of HTTP to one full segment. */
+const HEADER_BYTES = { min: 17, max: 1300 }
+
+const SERVER_HINT =
+  'The network works, so check the server and what it waits for. A long poll, or data that needs no response, looks the same.'
+const SERVER_OR_MTU_HINT =
+  'Unless this is a long poll or needs no response, the server is slow, or its large packets are lost. To test the path, run flannelette ping NODE'
+const REST_HINT = 'If the client waits for more, the server is slow.'
+const REST_OR_MTU_HINT =
+  'If the client waits for more, the server is slow, or its large packets are lost. To test the path, run flannelette ping NODE'
+
+/** Returns `null` if the capture may hide a packet that ended the silence. */
+function lengthMs({ since, end }: Silence, { last }: TcpConnection, context: CaptureContext): number | null {
+  if (since.run.filter === 'one-way' || context.hasGap(since, last, end === null ? Infinity : 0)) return null
+  return elapsedMs(since, end?.packet ?? context)
+}
+
+function isLong(silenceMs: number, { end }: Silence, { roundTripMs }: TcpConnection): boolean {
+  return silenceMs - (roundTripMs ?? 0) >= (end?.isByClient ? MIN_TIMEOUT_MS : LONG_WAIT_MS)
+}
+
+/** Returns whether large packets of the server can be lost before they reach the capture point. */
+function mayHideLargePackets({ fromServer }: TcpConnection): boolean {
+  return !fromServer.isSeenAtSender && fromServer.largestAcknowledgedBytes < LARGE_BYTES
+}
+
+/** Returns the wait for the response to an acknowledged request that has none; `null` without such a request. */
+function unansweredMs(connection: TcpConnection, context: CaptureContext): number | null {
+  const { silence } = connection.timer
+  if (silence.after !== 'request' || !connection.fromClient.hasDelivered(silence.since)) return null
+  return lengthMs(silence, connection, context)
+}
+
+export function longestWaitMs(connection: TcpConnection, context: CaptureContext): number | null {
+  const { first, last, timer } = connection
+  const mayLackPackets = first.run.filter === 'one-way' || context.hasGap(first, last, 0)
+  const answeredMs = mayLackPackets ? null : timer.longestWaitMs
+  const openMs = unansweredMs(connection, context)
+  return openMs === null ? answeredMs : Math.max(openMs, answeredMs ?? 0)
+}
+
+export function unansweredRequest(connection: TcpConnection, context: CaptureContext): Assessment | null {
+  const waitMs = unansweredMs(connection, context)
+  if (waitMs === null) return null
+  const { silence } = connection.timer
+  const { since, end, bytes } = silence
+  const isCutOff =
+    end?.isByClient === false &&
+    !connection.isClosedByClient &&
+    bytes > MAX_CLOSING_BYTES &&
+    bytes <= MAX_REQUEST_BYTES &&
+    connection.timer.responses > 0
+  if (!isCutOff && !isLong(waitMs, silence, connection)) return null
+  const arrived = `the request has arrived at ${since.destination.host}`
+  const wait = secondsText(waitMs)
+  const hint = mayHideLargePackets(connection) ? SERVER_OR_MTU_HINT : SERVER_HINT
+  if (end === null)
+    return { outcome: 'waiting', text: `${arrived}, and the client has waited ${wait} for a response`, hint }
+  const text = `${arrived}, but had no response when the ${end.isByClient ? 'client' : 'server'} closed after ${wait}`
+  return {
+    outcome: 'unanswered',
+    text,
+    hint: end.isByClient ? hint : 'The network works, so read the log of the server.',
+  }
+}
+
+export function slowResponse({ timer, roundTripMs }: TcpConnection): Assessment | null {
+  const waitMs = timer.longestWaitMs ?? 0
+  if (waitMs - (roundTripMs ?? 0) < LONG_WAIT_MS) return null
+  const text = `a request arrived, and the client waited ${secondsText(waitMs)} for the response`
+  return { outcome: 'slow-response', text, hint: SERVER_HINT }
+}
+
+/** Returns whether nothing shows yet that the client has got a whole response. */
+export function isUnconfirmed({ opening, timer }: TcpConnection): boolean {
+  const { after, bytes } = timer.silence
+  if (opening === null || timer.responses > OPENING_RESPONSES) return false
+  return after !== 'response' || (bytes >= HEADER_BYTES.min && bytes <= HEADER_BYTES.max)
+}
+
+/** Sizes cannot show that a response is complete. The evidence is that the client goes on, or that the server closes. */
+export function silentConnection(connection: TcpConnection, context: CaptureContext): Assessment | null {
+  const { silence } = connection.timer
+  const { after, bytes, end } = silence
+  if (after === 'request' || end?.isByClient === false) return null
+  const silenceMs = lengthMs(silence, connection, context)
+  if (silenceMs === null || !isLong(silenceMs, silence, connection)) return null
+  if (!isUnconfirmed(connection)) return { outcome: 'idle', text: '' }
+  const period = `${secondsText(silenceMs)}${end === null ? '' : ', until the client closed'}`
+  const arrived = connection.fromClient.sentBytes > 0 ? 'the request has arrived; ' : ''
+  const text =
+    after === 'handshake'
+      ? `the connection was established, but carried no data for ${period}`
+      : `${arrived}the server sent ${pluralize(bytes, 'byte')}, and then nothing for ${period}`
+  return { outcome: 'silent', text, hint: mayHideLargePackets(connection) ? REST_OR_MTU_HINT : REST_HINT }
+}

@@ -2,6 +2,7 @@
 // because all native calls are. This file is no export of the package. The first call loads native code, the import does not.
 import type { DatagramSender } from './io/linux/datagram-sender.ts'
 import type { EchoSocket } from './io/linux/echo-socket.ts'
+import type { PcapCaptureOptions } from './io/linux/pcap-capture.ts'
 import type { TapSet } from './io/linux/tap-set.ts'
 
 export type { ProbeResponse, ProbeTarget } from './io/linux/connection-probe.ts'
@@ -56,4 +57,10 @@ export async function nftGeneration(): Promise<number | null> {
 export async function compileWithLibpcap(expression: string) {
   const { pcapCompile } = await import('./io/linux/libpcap.ts')
   return pcapCompile(expression)
+}
+
+/** Starts a capture on all devices of a network namespace; see io/linux/pcap-capture.ts. @throws Error */
+export async function openPcapCapture(options: PcapCaptureOptions) {
+  const { PcapCapture } = await import('./io/linux/pcap-capture.ts')
+  return new PcapCapture(options)
 }

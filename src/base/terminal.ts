@@ -74,6 +74,9 @@ const ASCII: Readonly<Record<string, string>> = {
 // biome-ignore lint/suspicious/noControlCharactersInRegex: matches escape sequences
 const OWN_COLOURS = /(\u001b\[(?:1|2|22|33|34|39)m)/
 
+/** A test for this spares most output a call for each arrow and mark. */
+const MAY_BE_CONTROL = /[^\t\n -~→✓✗]/
+
 function outsideColours(text: string, colour: boolean, change: (part: string) => string): string {
   if (!colour) return change(text)
   return text
@@ -99,6 +102,7 @@ export function shown(words: string, terminal: Terminal): string {
  * JSON and YAML allow in a quoted string is written as their escape, so that a document keeps its meaning.
  */
 export function escapeForTerminal(text: string, colour: boolean): string {
+  if (!MAY_BE_CONTROL.test(text)) return text
   const written = (character: string) => {
     if (character < ' ') return escapeControls(character)
     return hasControls(character) ? `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}` : character

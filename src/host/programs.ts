@@ -39,7 +39,7 @@ const ROWS: readonly (readonly [debianPackage: string, neededBy: string, names: 
   ['mount', 'the lab, and another directory for the sockets of WireGuard', 'mount'],
   ['hostname', 'the lab', 'hostname'],
   ['bash', 'the shell of the lab', 'bash'],
-  ['tcpdump', 'trace --connections, and the lab', 'tcpdump'],
+  ['tcpdump', 'the lab, and trace --connections without libpcap or koffi', 'tcpdump'],
   ['wireshark', 'trace --wireshark', 'wireshark'],
   ['sudo', 'the capture from within Wireshark', 'sudo'],
   ['xdg-utils', 'nothing: without it playground opens no browser', 'xdg-open'],

@@ -1,4 +1,4 @@
-// libpcap's filter compiler, through koffi. Nothing is captured with the library, and it needs no privilege.
+// libpcap's filter compiler, through koffi. It needs no privilege.
 import koffi from 'koffi'
 import type { BpfProgram } from '../../wire/bpf.ts'
 
@@ -7,15 +7,15 @@ const LIBRARY_NAMES = ['libpcap.so.1', 'libpcap.so.0.8']
 /** Packets begin with an IPv4 or IPv6 header. */
 const DLT_RAW = 12
 const SNAP_BYTES = 262_144
-const OPTIMIZE = 1
-const PCAP_NETMASK_UNKNOWN = 0xffff_ffff
+export const OPTIMIZE = 1
+export const PCAP_NETMASK_UNKNOWN = 0xffff_ffff
 
 const BPF_INSN = koffi.struct({ code: 'uint16', jt: 'uint8', jf: 'uint8', k: 'uint32' })
-const BPF_PROGRAM = koffi.struct({ count: 'uint', instructions: 'void *' })
+export const BPF_PROGRAM = koffi.struct({ count: 'uint', instructions: 'void *' })
 
 /** Returns the program for raw IP packets, libpcap's message if it refuses the expression, or null without libpcap. */
 export function pcapCompile(expression: string): BpfProgram | string | null {
-  const library = loadLibrary()
+  const library = loadLibpcap()
   if (library === null) return null
   const compile = library.func('int pcap_compile(void *, void *, const char *, int, uint32_t)')
   const handle = library.func('void *pcap_open_dead(int, int)')(DLT_RAW, SNAP_BYTES)
@@ -33,7 +33,7 @@ export function pcapCompile(expression: string): BpfProgram | string | null {
   }
 }
 
-function loadLibrary(): ReturnType<typeof koffi.load> | null {
+export function loadLibpcap(): ReturnType<typeof koffi.load> | null {
   for (const name of LIBRARY_NAMES) {
     try {
       return koffi.load(name)

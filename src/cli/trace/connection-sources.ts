@@ -1,14 +1,13 @@
-// Where `trace --connections` gets its packets: from a tcpdump on each node, or from the journeys of daemons and files.
-import { setTimeout as pause } from 'node:timers/promises'
-import { pluralize } from '../../base/text.ts'
+// Where `trace --connections` gets its packets: from a capture on each node, or from the journeys of daemons and files.
+import { inOneLine } from '../../base/errors.ts'
+import { daemonsToTrace } from '../../lab/traced-daemons.ts'
 import type { ConnectionTable } from '../../tools/connections/connection-table.ts'
-import { TimeOrder } from '../../tools/connections/time-order.ts'
-import { LiveCapture } from '../../tools/explain/live-capture.ts'
+import { LiveCapture } from '../../tools/live-capture/live-capture.ts'
 import { compileExpression } from '../../tools/trace/filter/expression.ts'
 import { withAddresses } from '../../tools/trace/journey/selection.ts'
 import type { AddressNames } from '../../tools/trace/packet-trace.ts'
 import { JourneyConnections } from './journey-connections.ts'
-import { inform, informOfLostRecords, openInput, type TraceFlags } from './trace-input.ts'
+import { informOfLostRecords, openInput, type TraceFlags } from './trace-input.ts'
 import type { TracedNetwork } from './traced-network.ts'
 
 export interface ConnectionSource {
@@ -19,79 +18,56 @@ export interface ConnectionSource {
 }
 
 const POLL_MS = 200
-/** After the signal, so many polls wait for the packets in tcpdump's buffer. */
-const MAX_LAST_POLLS = 25
-/** For all nodes together; holds about 200,000 packets. */
-const BUFFER_KIB = 65_536
 
-/** Resolves when all nodes capture. @throws FlanneletteError */
-export async function captureConnections(
-  network: TracedNetwork,
-  expression: string,
-  table: ConnectionTable,
-  signal: AbortSignal,
-): Promise<ConnectionSource> {
-  const { nodes, podNetworks: networks } = network
+export interface SourceOptions {
+  /** `null` for files and for the sockets of other machines. */
+  readonly network: TracedNetwork | null
+  readonly expression: string
+  readonly flags: TraceFlags
+  readonly table: ConnectionTable
+  readonly signal: AbortSignal
+  warn(sentence: string): void
+}
+
+/** Resolves when packets are recorded. @throws FlanneletteError */
+export async function openConnectionSource(options: SourceOptions): Promise<ConnectionSource> {
+  const { network, expression, flags, table, signal, warn } = options
+  // Only a daemon can take a sample.
+  if (network === null || flags.sample !== undefined) return readJourneysInto(options)
+  const { nodes, podNetworks } = network
   const names = await network.readNames()
   const filter = withAddresses(expression, names)
-  // This explains a wrong filter better than tcpdump does.
+  // This explains a wrong filter better than a capture that fails.
   await compileExpression(filter)
-  const order = new TimeOrder(table)
-  const bufferKib = Math.ceil(BUFFER_KIB / nodes.length)
-  // A packet from before all nodes capture would seem to vanish between them.
-  let startMs = Infinity
-  const captures = nodes.map(
-    ({ name, enter, subnets }) =>
-      new LiveCapture({
-        node: name,
-        subnets,
-        enter,
-        networks,
-        filter,
-        bufferKib,
-        onPacket(packet) {
-          if (packet.timeMs! >= startMs) order.add(packet)
-        },
-        onGap: (sinceMs, untilMs) => table.context.addGap(sinceMs, untilMs),
-      }),
-  )
-  const stopAll = () => {
-    for (const capture of captures) capture.stop()
+  const capture = new LiveCapture(table, {
+    nodes,
+    podNetworks,
+    filter,
+    hidesOwnProbes: flags.forPage !== undefined,
+    warn,
+  })
+  try {
+    await capture.start()
+  } catch (failure) {
+    return fallBackToDaemons(options, failure)
   }
-  const ended = Promise.all(captures.map((capture) => capture.ended)).finally(stopAll)
-  await Promise.race([ended, Promise.all(captures.map(({ started }) => started))])
-  startMs = Date.now()
-  const followed = followCaptures(captures, order, signal).finally(stopAll)
-  return { nodes: nodes.map(({ name }) => name), names, ended: Promise.all([ended, followed]).then(() => {}) }
+  const ended = capture.follow(signal).catch(async (failure: unknown) => {
+    const failedMs = table.context.timeMs ?? 0
+    const source = await fallBackToDaemons(options, failure)
+    table.context.addGap(failedMs, Date.now())
+    await source.ended
+  })
+  return { nodes: nodes.map(({ name }) => name), names, ended }
 }
 
-async function followCaptures(captures: readonly LiveCapture[], order: TimeOrder, signal: AbortSignal): Promise<void> {
-  const poll = async (): Promise<number> => {
-    await pause(POLL_MS, undefined, { ref: false })
-    for (const capture of captures) capture.poll()
-    const untilMs = Math.min(...captures.map(({ readUntilMs }) => readUntilMs))
-    order.advance(untilMs)
-    return untilMs
-  }
-  while (!signal.aborted) await poll()
-  const stopMs = Date.now()
-  let readUntilMs = 0
-  for (let polls = 0; polls < MAX_LAST_POLLS && readUntilMs < stopMs; polls++) readUntilMs = await poll()
-  if (readUntilMs < stopMs) {
-    order.table.context.addGap(readUntilMs, stopMs)
-    inform('the last packets were not read, because the trace was too slow; use a filter')
-  }
-  const missed = captures.reduce((sum, capture) => sum + capture.missed, 0)
-  if (missed > 0) inform(`${pluralize(missed, 'packet')} not captured, because the trace was too slow; use a filter`)
+/** @throws the failure of the capture, if no daemon sees the packets */
+async function fallBackToDaemons(options: SourceOptions, failure: unknown): Promise<ConnectionSource> {
+  await daemonsToTrace(options.flags).catch(() => Promise.reject(failure))
+  options.warn(`only packets in the tunnel are seen, because ${inOneLine(failure)}`)
+  return readJourneysInto(options)
 }
 
-/** Resolves when all daemons record. @throws FlanneletteError */
-export async function readConnections(
-  expression: string,
-  flags: TraceFlags,
-  table: ConnectionTable,
-  signal: AbortSignal,
-): Promise<ConnectionSource> {
+async function readJourneysInto({ expression, flags, table, signal }: SourceOptions): Promise<ConnectionSource> {
   const { source, selection } = await openInput(expression, flags, signal)
   const isLive = flags.read === undefined
   const connections = new JourneyConnections(source, table, isLive ? expression : '', flags.maxDelay)

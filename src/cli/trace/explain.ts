@@ -54,6 +54,7 @@ interface Input {
 const MAX_DOCUMENT_PACKETS = 500
 /** A write for each line would cost more than its packet. */
 const MAX_UNWRITTEN_LENGTH = 32_768
+const CHUNK_BYTES = 256 << 10
 const LARGE_CAPTURE_PACKETS = 10_000
 /** How long a capture program may take to write its last packets after Ctrl-C. */
 const LAST_PACKETS_MS = 1000
@@ -239,7 +240,7 @@ function pipedInput(): AsyncIterable<Uint8Array> {
 
 async function* chunksOfFile(path: string): AsyncGenerator<Uint8Array> {
   try {
-    yield* createReadStream(path)
+    yield* createReadStream(path, { highWaterMark: CHUNK_BYTES })
   } catch (error) {
     throw usageError(`cannot read ${sanitize(path)}: ${(error as Error).message}`, 'check the path and its permissions')
   }

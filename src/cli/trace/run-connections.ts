@@ -1,16 +1,14 @@
 // Runs `flannelette trace --connections`: feeds packets into the overview, and lets a screen or a stream show it.
 import { setTimeout as pause } from 'node:timers/promises'
-import { EXIT, inOneLine } from '../../base/errors.ts'
+import { EXIT } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { isInstalled, MissingProgramError } from '../../host/command.ts'
-import { daemonsToTrace } from '../../lab/traced-daemons.ts'
 import { ConnectionReport } from '../../tools/connections/connection-report.ts'
 import type { ConnectionOverview } from '../../tools/connections/overview.ts'
 import { overviewOf } from '../../tools/connections/overview-data.ts'
 import { interruption } from '../interruption.ts'
 import { ConnectionLines } from './connection-lines.ts'
 import { ConnectionScreen } from './connection-screen.ts'
-import { captureConnections, readConnections } from './connection-sources.ts'
+import { openConnectionSource } from './connection-sources.ts'
 import { inform, isOfThisMachine, type TraceFlags } from './trace-input.ts'
 import { networkToTrace } from './traced-network.ts'
 
@@ -24,10 +22,14 @@ export async function runConnections(expression: string, flags: TraceFlags): Pro
   const output = usesScreen(flags) ? new ConnectionScreen() : new ConnectionLines(flags, interrupted)
   const { overview } = output
   const network = isOfThisMachine(flags) ? await networkToTrace(flags) : null
-  const source =
-    network !== null && (await usesTcpdump(flags))
-      ? await captureConnections(network, expression, overview.table, stop.signal)
-      : await readConnections(expression, flags, overview.table, stop.signal)
+  const source = await openConnectionSource({
+    network,
+    expression,
+    flags,
+    table: overview.table,
+    signal: stop.signal,
+    warn: inform,
+  })
   const isLive = flags.read === undefined
   if (isLive) inform(`tracing the connections of ${source.nodes.join(', ')}; Ctrl-C ends it`)
   if (flags.for !== undefined) setTimeout(() => stop.abort(), flags.for).unref()
@@ -50,16 +52,6 @@ export async function runConnections(expression: string, flags: TraceFlags): Pro
   if (!isLive || interrupted.aborted || output.hasReachedCount) return EXIT.ok
   if (!wasStopped) return EXIT.unreachable
   return flags.count === undefined ? EXIT.ok : EXIT.timeout
-}
-
-/** Only a daemon can take a sample. @throws MissingProgramError if neither tcpdump nor a daemon sees the packets */
-async function usesTcpdump(flags: TraceFlags): Promise<boolean> {
-  if (flags.sample !== undefined) return false
-  if (isInstalled('tcpdump')) return true
-  const missing = new MissingProgramError('tcpdump')
-  await daemonsToTrace(flags).catch(() => Promise.reject(missing))
-  inform(`only packets in the tunnel are seen, because ${inOneLine(missing)}`)
-  return false
 }
 
 function usesScreen({ output, count, read }: TraceFlags): boolean {

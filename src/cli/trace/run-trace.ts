@@ -97,10 +97,15 @@ async function copy(
   const most = flags.count ?? (flags.diagram === undefined && flags.html === undefined ? Infinity : COLLECTED_PACKETS)
   const verdicts = new Map<string, number>()
   let count = 0
+  let hasWarned = false
   let limit: Limit | null = null
   try {
     for await (const found of source.journeys) {
       if (isCancelled()) break
+      if (!hasWarned && source.lostRecords > 0 && flags.read === undefined) {
+        hasWarned = true
+        inform('the trace does not keep up, and misses packets; use a filter, --sample or --connections')
+      }
       const isSelected = selection.matches(found)
       connections?.add(found, isSelected)
       if (!isSelected) continue

@@ -93,7 +93,7 @@ function viewOptions(): Option[] {
   return [
     new Option(
       '--connections',
-      'show a verdict for each connection in place of packets; works on any node that has tcpdump',
+      'show a verdict for each connection in place of packets; works on any node that has libpcap or tcpdump',
     ).conflicts(ONLY_FOR_PACKETS),
     new Option('-v, --verbose', 'show every segment; -vv adds the bytes, -vvv the meaning of each field').argParser(
       (_, level: number = 0) => level + 1,

@@ -3,28 +3,29 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { inNamespace } from '../../host/command.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { readHost } from '../../host/snapshot.ts'
-import { withOwnNamespaces } from '../../host/user-namespace.ts'
-import { currentLabHost, currentNamespace, hostFiles, refuseWhyIfOff, requireLabState } from '../../lab/lab-state.ts'
+import { namespacesDirectory, withOwnNamespaces } from '../../host/user-namespace.ts'
+import {
+  currentLabHost,
+  currentNamespace,
+  hostFiles,
+  type LabState,
+  refuseWhyIfOff,
+  requireLabState,
+} from '../../lab/lab-state.ts'
 import { type DaemonFlags, memberNames, onlyLab } from '../../lab/traced-daemons.ts'
 import { runningFlannel } from '../../model/instances/flanneld-process.ts'
 import { selectDaemon } from '../../model/instances/registry.ts'
 import { nameOfNode } from '../../model/status/node-names.ts'
 import { askNodeView, type NodeView } from '../../tools/doctor/node-view.ts'
+import type { CapturedNode } from '../../tools/live-capture/live-capture.ts'
 import type { AddressNames } from '../../tools/trace/packet-trace.ts'
 import { askNode, type PacketOptions } from '../../tools/why/question.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
 import { askFlanneld } from '../flanneld.ts'
 import { askNamedLab } from './why.ts'
 
-interface LocalNode {
-  readonly name: string
-  readonly subnets: readonly string[]
-  /** The words in front of a program that run it in the node's network namespace. */
-  readonly enter: readonly string[]
-}
-
 export interface TracedNetwork {
-  readonly nodes: readonly LocalNode[]
+  readonly nodes: readonly CapturedNode[]
   readonly podNetworks: readonly string[]
   /** Runs a program for each pod of a node. */
   readNames(): Promise<AddressNames>
@@ -55,9 +56,10 @@ async function labNetwork(lab: string, namespace: string | null): Promise<Traced
     nodes: hosts.map((host) => ({
       name: host.name,
       subnets: prefixes(host.subnet, host.ipv6Subnet),
+      netns: namespace === null ? `${namespacesDirectory()}/${host.namespace}` : undefined,
       enter: namespace === null ? inNamespace(host.namespace, []) : [],
     })),
-    podNetworks: podNetworksOf(await askView()),
+    podNetworks: await podNetworksOfLab(state),
     readNames: async () => memberNames(state),
     async why(from, to, flags) {
       refuseWhyIfOff(lab)
@@ -68,14 +70,24 @@ async function labNetwork(lab: string, namespace: string | null): Promise<Traced
   }
 }
 
+/** A host under `lab tunnel` has no status. If none has one, the subnets stand for the network. */
+async function podNetworksOfLab({ name, hosts }: LabState): Promise<string[]> {
+  for (const host of hosts) {
+    const view = await askNodeView(hostFiles(name, host.name).stateDirectory)
+    if (view.status?.node) return podNetworksOf(view)
+  }
+  return prefixes(...hosts.flatMap(({ subnet, ipv6Subnet }) => [subnet, ipv6Subnet]))
+}
+
 function nodeNetwork(view: NodeView, askView: () => Promise<NodeView>): TracedNetwork {
   const podNetworks = podNetworksOf(view)
   const { lease, pid } = view.status!
   const isHere = !view.alive || sharesNetwork(pid)
   const name = lease === null ? 'this node' : (nameOfNode(lease) ?? lease.publicIp)
+  const netns = isHere ? undefined : `/proc/${pid}/ns/net`
   const enter = isHere ? [] : withOwnNamespaces(['nsenter', '-t', `${pid}`, '-n'])
   return {
-    nodes: [{ name, subnets: prefixes(lease?.subnet, lease?.ipv6Subnet), enter }],
+    nodes: [{ name, subnets: prefixes(lease?.subnet, lease?.ipv6Subnet), netns, enter }],
     podNetworks,
     readNames: async () => new Map([...nodeNames(view), ...(isHere ? await podNames() : [])]),
     why: async (from, to, flags) => askNode(await askView(), from, to, flags),

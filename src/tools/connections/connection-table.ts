@@ -58,6 +58,8 @@ interface KnownRequest {
 
 export class ConnectionTable {
   readonly context = new CaptureContext()
+  /** The number of the latest packet. A source that takes the place of another one goes on from there. */
+  lastNumber = 0
   readonly #onFinal: (verdict: AssessedConnection) => void
   readonly #open = new RecentMap<number, Entry>(MAX_OPEN_CONNECTIONS, (entry) => this.#retire(entry))
   readonly #closed = new RecentMap<number, Entry>(MAX_CLOSED_CONNECTIONS, (entry) => this.#retire(entry))
@@ -82,6 +84,7 @@ export class ConnectionTable {
    * Only a connection with a selected packet gets a verdict, but its other packets count too.
    */
   add(packet: Observation, isSelected = true): number | null {
+    this.lastNumber = packet.number
     this.context.add(packet)
     const { message } = packet
     if (message.kind === 'other' || message.kind === 'icmp-error') return null

@@ -7,7 +7,6 @@ const MAX_HELD_PACKETS = 50_000
 export class TimeOrder {
   readonly table: ConnectionTable
   readonly #held: { readonly packet: Observation; readonly timeMs: number; readonly isSelected: boolean }[] = []
-  #packets = 0
 
   constructor(table: ConnectionTable) {
     this.table = table
@@ -38,8 +37,7 @@ export class TimeOrder {
 
   #pass(count: number): void {
     for (const { packet, isSelected } of this.#held.splice(0, count)) {
-      this.#packets++
-      this.table.add({ ...packet, number: this.#packets }, isSelected)
+      this.table.add({ ...packet, number: this.table.lastNumber + 1 }, isSelected)
     }
   }
 }

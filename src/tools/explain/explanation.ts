@@ -47,8 +47,8 @@ const MAX_COMMENT_LENGTH = 400
 export function explainPacket(packet: InputPacket, engines: readonly EngineState[]): Explanation {
   if (packet.printed !== undefined) return explainPrinted(packet, packet.printed)
   if (hasUnknownFormat(packet)) return undecoded(packet, engines)
-  const usual = engines.length === 0 ? usualLayout(packet.frame) : null
-  if (usual !== null) return new UsualExplanation(packet, usual)
+  const usual = usualLayout(packet.frame)
+  if (usual !== null) return new UsualExplanation(packet, usual, engines)
   const headers = dissectFrame(packet.frame)
   const problems = headers.flatMap((header) =>
     header.fields
@@ -75,11 +75,11 @@ class UsualExplanation implements Explanation {
   readonly captured: InputPacket['captured']
   readonly usual: FrameLayout
   readonly problems: readonly string[]
-  readonly prediction = null
+  readonly prediction: Prediction | null
   readonly observation: Observation | null
   #headers: readonly Header[] | null = null
 
-  constructor(packet: InputPacket, usual: FrameLayout) {
+  constructor(packet: InputPacket, usual: FrameLayout, engines: readonly EngineState[]) {
     this.number = packet.number
     this.form = packet.form
     this.frame = packet.frame
@@ -87,6 +87,7 @@ class UsualExplanation implements Explanation {
     this.captured = packet.captured
     this.usual = usual
     this.problems = withProblemsOfInput([], packet)
+    this.prediction = engines.length === 0 ? null : predict(this.frame, this.headers, engines)
     this.observation = observe(packet, usual)
   }
 
@@ -155,21 +156,22 @@ function undecoded(packet: InputPacket, engines: readonly EngineState[]): Explan
 
 /** One line with its line feed; a terminal wraps it. */
 export function explanationLine(explanation: Explanation, terminal: Terminal): string {
-  const { number, frame, summary, problems, prediction, captured, printed, observation } = explanation
+  const { number, frame, usual, problems, prediction, captured, printed, observation } = explanation
   const time = printed?.time ?? timeOfDay(explanation)
   const device = observation?.device ?? captured?.interfaceName
   const direction = observation?.direction
-  const capturePoint = device && direction ? `${device} ${direction}` : device || direction
   let line = time ? `${time}  ` : ''
-  if (capturePoint) line += `${sanitize(capturePoint)}  `
-  line += summary
+  if (device) line += `${shownLine(sanitize(device), terminal)}${direction ? ' ' : '  '}`
+  if (direction) line += `${direction}  `
+  line += usual === undefined ? explanation.summary : usualSummary(usual, terminal.unicode ? '→' : '->')
   if (printed === undefined) line += `, ${pluralize(frame.wireLength ?? frame.bytes.length, 'byte')}`
   if (problems[0]) line += `  ${mark(false, terminal)} ${problems[0]}`
   if (captured?.comments[0]) line += `  # ${sanitize(captured.comments[0], MAX_COMMENT_LENGTH)}`
   if (prediction) line += `  [${prediction.text}]`
   const label = `${String(number).padStart(4)}  `
-  if (terminal.columns !== undefined) return paragraph(line, terminal, label)
-  return `${label}${shownLine(line, terminal).trimEnd()}\n`
+  // A search for control characters would cost more than all the rest, and our own text has none.
+  const isOwnText = usual !== undefined && prediction === null && !captured?.comments[0]
+  return isOwnText && terminal.columns === undefined ? `${label}${line}\n` : paragraph(line, terminal, label)
 }
 
 export function explanationText(explanation: Explanation, terminal: Terminal): string {

@@ -47,5 +47,5 @@ export async function daemonAt(location: StatusLocation, hostName?: string, filt
 /** Returns the remedy for a node whose packets pass through no daemon. */
 export function connectionsRemedy(filter: string): string {
   const command = shellCommand('flannelette', 'trace', '--connections', ...(filter === '' ? [] : [filter]))
-  return `follow its connections through tcpdump: ${command}`
+  return `follow its connections in a capture: ${command}`
 }

@@ -5,11 +5,14 @@ import { markColumn, type Terminal } from '../../../base/terminal.ts'
 import { pluralize } from '../../../base/text.ts'
 import { paragraph } from '../../../base/wrap.ts'
 import type { CapturedPacket } from '../../capture/captured-packet.ts'
+import { type TunnelBatch, tunnelBatch } from '../../capture/values/tunnel-batch.ts'
 import { RESPONSE_WAIT_MS } from '../../connections/capture-context.ts'
 import { ConnectionList } from '../../connections/connection-list.ts'
 import { ConnectionTable } from '../../connections/connection-table.ts'
 import { similarityKey, withoutSimilar } from '../../connections/connection-text.ts'
+import type { Observation } from '../../connections/observation.ts'
 import { fromTo } from '../../connections/observation.ts'
+import { observeFrame } from '../../connections/observe-frame.ts'
 import { ConnectionOverview } from '../../connections/overview.ts'
 import {
   type AssessedConnection,
@@ -75,6 +78,8 @@ export class CaptureAnalysis {
       table.context.addGap((table.context.timeMs ?? 0) - RESPONSE_WAIT_MS, timeMs)
     if (isSelected) packets.add(observation)
     table.add(observation, isSelected)
+    const batch = explanation.usual && tunnelBatch(explanation.frame, explanation.usual)
+    if (batch) addBatch(table, batch, observation, isSelected)
   }
 
   /** The names that the capture file gives to addresses. */
@@ -158,6 +163,17 @@ export class CaptureAnalysis {
     const text = doubt ?? 'the capture shows no ping, DNS request or TCP exchange to follow'
     return { kind: 'inconclusive', certain: false, text, hints, packet: null }
   }
+}
+
+function addBatch(table: ConnectionTable, batch: TunnelBatch, first: Observation, isSelected: boolean): void {
+  for (const layout of batch.later) {
+    const packet = observeFrame(layout, first, first.number)!
+    packet.tunnel = first.tunnel
+    table.add(packet, isSelected)
+  }
+  // Only `tcpdump -i any` knows a direction, and it shows the hidden packets on the next device.
+  if (!batch.isWhole && first.direction === null && first.timeMs !== null)
+    table.context.addGap(first.timeMs, first.timeMs)
 }
 
 /** Leaves checksums out: whether they are a fault depends on the rest of the capture. */

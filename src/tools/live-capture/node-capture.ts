@@ -1,0 +1,141 @@
+// The packets of one node, one at a time. If a way to capture them fails, the next one takes its place.
+import { inOneLine } from '../../base/errors.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
+import type { CapturedPacket } from '../capture/captured-packet.ts'
+import { frameLayout } from '../capture/dissect/dissected-layout.ts'
+import { linkStart } from '../capture/link-layer.ts'
+import { RecordSplitter } from '../capture/read-capture.ts'
+import type { CaptureRun } from '../connections/observation.ts'
+import { type DraftObservation, observeFrame, sightingOf } from '../connections/observe-frame.ts'
+import { isOwnProbe } from '../connections/own-probe.ts'
+import type { OpenTap, PacketTap, TapOptions, TapStatistics } from './packet-tap.ts'
+
+export interface NodeCaptureOptions extends TapOptions {
+  readonly name: string
+  /** The pod subnets of the node. */
+  readonly subnets: readonly string[]
+  readonly run: CaptureRun
+  readonly hidesOwnProbes: boolean
+  /** The best one first. */
+  readonly taps: readonly OpenTap[]
+  onGap(sinceMs: number, untilMs: number): void
+  warn(sentence: string): void
+}
+
+interface OpenCapture {
+  readonly tap: PacketTap
+  readonly records: RecordSplitter
+  batch: Iterator<CapturedPacket>
+  statistics: TapStatistics
+}
+
+const MAX_KNOWN_HOSTS = 20_000
+
+export class NodeCapture {
+  /** The oldest packet that is not in the table; `null` if none waited at the last `next`. */
+  packet: DraftObservation | null = null
+  /** The time of that packet, or else the time before which no packet will come. Milliseconds since 1970. */
+  timeMs = 0
+  /** Packets that have found the buffer full. */
+  missed = 0
+  readonly #options: NodeCaptureOptions
+  readonly #untried: OpenTap[]
+  readonly #isLocalByHost = new Map<string, boolean>()
+  #open: OpenCapture | null = null
+  #failure: unknown = null
+
+  constructor(options: NodeCaptureOptions) {
+    this.#options = options
+    this.#untried = [...options.taps]
+  }
+
+  /** Resolves when packets are captured. @throws Error of the last tap, if none works */
+  async start(): Promise<void> {
+    while (this.#open === null) {
+      const openTap = this.#untried.shift()
+      if (openTap === undefined) throw this.#failure
+      try {
+        const tap = await openTap(this.#options)
+        const statistics = { timeMs: Date.now(), missed: 0 }
+        this.#open = { tap, records: new RecordSplitter('the capture'), batch: [].values(), statistics }
+      } catch (error) {
+        this.#failure = error
+      }
+    }
+    this.timeMs ||= Date.now()
+  }
+
+  /** Reports missed packets, and replaces a tap that has failed. @throws Error as `start` */
+  async check(): Promise<void> {
+    const { name, onGap, warn } = this.#options
+    if (this.#open === null) {
+      const cause = inOneLine(this.#failure)
+      await this.start()
+      onGap(this.timeMs, Date.now())
+      warn(`the capture on ${name} was restarted, because ${cause}`)
+    }
+    const open = this.#open!
+    const before = open.statistics
+    open.statistics = open.tap.statistics()
+    if (open.statistics.missed <= before.missed) return
+    this.missed += open.statistics.missed - before.missed
+    onGap(before.timeMs - open.tap.delayMs, open.statistics.timeMs)
+  }
+
+  /** Replaces `packet` and `timeMs`. */
+  next(): void {
+    this.packet = null
+    while (this.packet === null) {
+      const captured = this.#nextRecord()
+      if (captured === null) return
+      this.packet = this.#observe(captured)
+    }
+    this.timeMs = this.packet.timeMs!
+  }
+
+  close(): void {
+    this.#open?.tap.close()
+    this.#open = null
+  }
+
+  #nextRecord(): CapturedPacket | null {
+    const open = this.#open
+    if (open === null) return null
+    try {
+      for (;;) {
+        const { done, value } = open.batch.next()
+        if (!done) return value
+        const chunk = open.tap.read()
+        if (chunk === null) break
+        open.batch = open.records.push(chunk)
+      }
+      this.timeMs = Math.max(this.timeMs, open.statistics.timeMs - open.tap.delayMs)
+    } catch (error) {
+      // `check` reports it.
+      this.#failure = error
+      this.close()
+    }
+    return null
+  }
+
+  #observe(captured: CapturedPacket): DraftObservation | null {
+    const first = linkStart(captured)?.layer ?? 'data'
+    const layout = frameLayout({ bytes: captured.bytes, first, wireLength: captured.wireLength })
+    if (this.#options.hidesOwnProbes && isOwnProbe(layout)) return null
+    const packet = observeFrame(layout, sightingOf(captured, first, layout), 0)
+    if (packet === null) return null
+    packet.run = this.#options.run
+    packet.node = this.#options.name
+    packet.isAtSender = packet.direction === 'in' && this.#isLocal(packet.source.host)
+    return packet
+  }
+
+  #isLocal(host: string): boolean {
+    const known = this.#isLocalByHost.get(host)
+    if (known !== undefined) return known
+    const isLocal = this.#options.subnets.some((subnet) => covers(subnet, host))
+    if (this.#isLocalByHost.size >= MAX_KNOWN_HOSTS) this.#isLocalByHost.clear()
+    this.#isLocalByHost.set(host, isLocal)
+    return isLocal
+  }
+}

@@ -7,7 +7,7 @@ import { type AskWhy, type FailureCause, findCause, type ServerLocation } from '
 import { type ConnectionOverview, type GroupedConnections, MAX_GROUPS } from './overview.ts'
 import { MAX_OVERVIEW_ROWS, type Overview, overviewOf } from './overview-data.ts'
 import { RecentMap } from './recent-map.ts'
-import { type AssessedConnection, isFailure, pending } from './verdict.ts'
+import { type AssessedConnection, BACKLOG_HINT, hasUnansweredSyn, isFailure, pending } from './verdict.ts'
 import { whyCommandFor } from './why-question.ts'
 
 interface ReadableNetwork {
@@ -115,7 +115,9 @@ export class ConnectionReport {
     const hint = cause?.isFound ? null : connection.hint
     const lines = [evidenceSentence(connection), this.#placeOf(connection), hint].flatMap((line) => line || [])
     if (!isFailure(connection)) return lines
-    return [...lines, ...(cause?.lines ?? [`To find the rule or route: ${whyCommandFor(connection)}`])]
+    if (cause === undefined) return [...lines, `To find the rule or route: ${whyCommandFor(connection)}`]
+    const mayBeBacklog = !cause.isFound && hasUnansweredSyn(connection)
+    return [...lines, ...cause.lines, ...(mayBeBacklog ? [BACKLOG_HINT] : [])]
   }
 
   #causeOf(connection: AssessedConnection): (FailureCause & { readonly id: number }) | undefined {

@@ -3,7 +3,7 @@ import { inOneLine } from '../../base/errors.ts'
 import type { PacketOptions } from '../why/question.ts'
 import { causeOfFailure } from '../why/verdict.ts'
 import type { WhyAnswer } from '../why/walk.ts'
-import { type AssessedConnection, BACKLOG_HINT } from './verdict.ts'
+import type { AssessedConnection } from './verdict.ts'
 import { whyCommandFor, whyFlagsFor } from './why-question.ts'
 
 export type AskWhy = (from: string, to: string, flags: PacketOptions) => Promise<WhyAnswer>
@@ -29,18 +29,13 @@ export async function findCause(
     // A step that is only unusual can explain why nothing came back, but not a failure after a response.
     const isUnanswered = connection.fault === 'unanswered' || connection.fault === 'rejected'
     const cause = (isUnanswered ? causeOfFailure(answer) : null) ?? answer.obstacle
-    if (cause === null)
-      return { isFound: false, lines: [nextStep(answer, connection, server), ...serverHints(connection)] }
+    if (cause === null) return { isFound: false, lines: [nextStep(answer, connection, server)] }
     const { where, text, notes = [], remedy } = cause
     const heading = `${answer.verdict === 'no' ? 'Cause' : 'Possible cause'} on ${where}`
     return { isFound: true, lines: [`${heading}: ${text}`, ...notes, ...(remedy ? [`→ ${remedy}`] : [])] }
   } catch (error) {
     return { isFound: false, lines: [`Rules and routes were not read: ${inOneLine(error)}`] }
   }
-}
-
-function serverHints({ protocol, fault }: AssessedConnection): string[] {
-  return protocol === 'tcp' && fault === 'unanswered' ? [BACKLOG_HINT] : []
 }
 
 function nextStep({ verdict }: WhyAnswer, connection: AssessedConnection, server: ServerLocation): string {

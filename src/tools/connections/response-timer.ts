@@ -18,6 +18,10 @@ export const MIN_TIMEOUT_MS = 250
 export const MAX_REQUEST_BYTES = 16_384
 /** Holds a message that announces a close: close_notify of TLS, GOAWAY of HTTP/2, Terminate of PostgreSQL. */
 export const MAX_CLOSING_BYTES = 100
+/** So many turns of the server may all belong to the handshakes of TLS and HTTP/2, or to the first header. */
+export const OPENING_RESPONSES = 3
+/** From the shortest status line of HTTP to one full segment. */
+export const HEADER_BYTES = { min: 17, max: 1300 }
 /** An encrypted alert, such as close_notify: in TLS 1.2 with ChaCha20, in TLS 1.3, and in TLS 1.2 with AES-GCM. */
 const TLS_ALERT_BYTES = [23, 24, 31]
 const TLS13_ALERT_BYTES = 24
@@ -87,13 +91,16 @@ export class ResponseTimer {
     if (this.#beforeClosing !== null && !TLS_ALERT_BYTES.includes(bytes)) this.#beforeClosing = null
     const turn = this.#turn
     if (turn !== null && !turn.isOfClient) {
+      const mayBeHeader =
+        this.#previousRequest !== null && this.responses <= OPENING_RESPONSES && turn.bytes <= HEADER_BYTES.max
+      // A server also sends an alert when it closes an idle connection.
+      if (mayBeHeader && !TLS_ALERT_BYTES.includes(bytes)) this.#noteWait(turn, packet)
       turn.bytes += bytes
       turn.since = packet
       turn.last = packet
       return
     }
-    const waitMs = turn && elapsedMs(turn.last, packet)
-    if (waitMs !== null) this.longestWaitMs = Math.max(this.longestWaitMs ?? 0, waitMs)
+    if (turn !== null) this.#noteWait(turn, packet)
     this.responses++
     this.#previousRequest = turn
     this.#turn = { isOfClient: false, since: packet, last: packet, bytes }
@@ -108,6 +115,11 @@ export class ResponseTimer {
     if (this.#followsPause(packet)) this.#atClose = silence
     else if (this.#beforeClosing !== null) this.#atClose = this.#beforeClosing
     else if (!mayBeHalfClose) this.#atClose = silence
+  }
+
+  #noteWait({ last }: Turn, response: Observation): void {
+    const waitMs = elapsedMs(last, response)
+    if (waitMs !== null) this.longestWaitMs = Math.max(this.longestWaitMs ?? 0, waitMs)
   }
 
   #followsPause(packet: Observation): boolean {

@@ -25,8 +25,8 @@ import { isUnconfirmed, silentConnection, slowResponse, unansweredRequest } from
 const MIN_TRANSMISSIONS = 3
 /** TCP finds the capacity of a path by losing a little. `bytes` are those of three segments in a super-packet. */
 const MIN_LOSS = { retransmissions: 3, bytes: 4000, share: 0.01 }
-/** Path MTU discovery repeats the initial window of ten segments, each in two parts. */
-const DISCOVERY_RETRANSMISSIONS = 20
+/** Path MTU discovery repeats the initial window of ten segments, each in two parts, and at times does so twice. */
+const DISCOVERY = { retransmissions: 20, bytes: 30_000 }
 /** A healthy receiver also closes its window at times. The share is that of the connection's time. */
 const MIN_ZERO_WINDOW = { ms: 300, share: 0.1 }
 const LOSS_HINT =
@@ -189,7 +189,8 @@ function frequentLoss(flow: TcpFlow, connection: TcpConnection, context: Capture
   if (evidence === null || retransmittedBytes < MIN_LOSS.share * sentBytes) return null
   if (retransmissions < MIN_LOSS.retransmissions && retransmittedBytes < MIN_LOSS.bytes) return null
   const error = context.errorAbout({ first: connection.first, last: evidence }, LARGE_BYTES)
-  if (error?.error === 'too-big' && retransmissions <= DISCOVERY_RETRANSMISSIONS) return null
+  const isFew = retransmissions <= DISCOVERY.retransmissions && retransmittedBytes <= DISCOVERY.bytes
+  if (error?.error === 'too-big' && isFew) return null
   const share = `${percentText(retransmittedBytes, sentBytes)} of ${formatBytes(sentBytes)}`
   return slowedByLoss(
     `${share} ${fromTo(evidence)} are retransmissions, in ${pluralize(retransmissions, 'packet')}`,

@@ -140,6 +140,10 @@ export function isFailure({ outcome }: Assessment): boolean {
   return OUTCOME_SIGNS[outcome] === 'bad'
 }
 
+export function hasUnansweredSyn({ protocol, fault, outcome }: AssessedConnection): boolean {
+  return protocol === 'tcp' && fault === 'unanswered' && outcome === 'no-response'
+}
+
 export function worstFirst(a: AssessedConnection, b: AssessedConnection): number {
   return OUTCOMES.indexOf(a.outcome) - OUTCOMES.indexOf(b.outcome) || a.id - b.id
 }

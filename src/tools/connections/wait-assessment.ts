@@ -3,15 +3,18 @@
 import { pluralize } from '../../base/text.ts'
 import type { CaptureContext } from './capture-context.ts'
 import { elapsedMs } from './observation.ts'
-import { MAX_CLOSING_BYTES, MAX_REQUEST_BYTES, MIN_TIMEOUT_MS, type Silence } from './response-timer.ts'
+import {
+  HEADER_BYTES,
+  MAX_CLOSING_BYTES,
+  MAX_REQUEST_BYTES,
+  MIN_TIMEOUT_MS,
+  OPENING_RESPONSES,
+  type Silence,
+} from './response-timer.ts'
 import type { TcpConnection } from './tcp-connection.ts'
 import { type Assessment, LARGE_BYTES, secondsText } from './verdict.ts'
 
 const LONG_WAIT_MS = 1000
-/** So many turns of the server may all belong to the handshakes of TLS and HTTP/2, or to the first header. */
-const OPENING_RESPONSES = 3
-/** From the shortest status line of HTTP to one full segment. */
-const HEADER_BYTES = { min: 17, max: 1300 }
 
 const SERVER_HINT =
   'The network works, so check the server and what it waits for. A long poll, or data that needs no response, looks the same.'
@@ -83,10 +86,14 @@ export function slowResponse({ timer, roundTripMs }: TcpConnection): Assessment 
   return { outcome: 'slow-response', text, hint: SERVER_HINT }
 }
 
-/** Returns whether nothing shows yet that the client has got a whole response. */
-export function isUnconfirmed({ opening, timer }: TcpConnection): boolean {
-  const { after, bytes } = timer.silence
-  if (opening === null || timer.responses > OPENING_RESPONSES) return false
+function isYoung({ opening, timer }: TcpConnection): boolean {
+  return opening !== null && timer.responses <= OPENING_RESPONSES
+}
+
+/** Returns whether nothing shows yet that the client has got more than a header. */
+export function isUnconfirmed(connection: TcpConnection): boolean {
+  if (!isYoung(connection)) return false
+  const { after, bytes } = connection.timer.silence
   return after !== 'response' || (bytes >= HEADER_BYTES.min && bytes <= HEADER_BYTES.max)
 }
 
@@ -97,7 +104,8 @@ export function silentConnection(connection: TcpConnection, context: CaptureCont
   if (after === 'request' || end?.isByClient === false) return null
   const silenceMs = lengthMs(silence, connection, context)
   if (silenceMs === null || !isLong(silenceMs, silence, connection)) return null
-  if (!isUnconfirmed(connection)) return { outcome: 'idle', text: '' }
+  const mayBeCutShort = end !== null && isYoung(connection) && bytes > HEADER_BYTES.max && silenceMs >= LONG_WAIT_MS
+  if (!mayBeCutShort && !isUnconfirmed(connection)) return { outcome: 'idle', text: '' }
   const period = `${secondsText(silenceMs)}${end === null ? '' : ', until the client closed'}`
   const arrived = connection.fromClient.sentBytes > 0 ? 'the request has arrived; ' : ''
   const text =

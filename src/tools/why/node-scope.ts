@@ -26,6 +26,7 @@ import { checkEndpointExists, checkPodAddress, checkPodGateway, passPodPort, pod
 import { type Departure, isDeparture, type Position } from './position.ts'
 import { checkPeerPath, checkPodRoute, routingFault } from './routing.ts'
 import { deviceIn, neighbourRow } from './rows.ts'
+import { isPodOrNode } from './services.ts'
 import type { Stack } from './stack.ts'
 import { commonBridge, switchBetweenPods } from './switching.ts'
 import { isOverlayDevice } from './tunnel.ts'
@@ -141,6 +142,17 @@ function nodeNote(preposition: 'from' | 'to', peer: PeerView | undefined): strin
   return name === undefined ? '' : ` (${preposition} the node ${name})`
 }
 
+/** A network may route the addresses of pods, so this is no fault by itself. */
+function checkMasqueraded(path: PacketPath, { stack, packet }: Departure): void {
+  const { source, destination, state } = packet
+  if (state !== 'new' || !isInOwnSubnet(stack, source) || isPodOrNode(stack, destination)) return
+  path
+    .at(stack.name, 'nat')
+    .suspect(`no rule masquerades ${source}, so ${destination} needs a route back to the pods`, {
+      remedy: 'unless it has one, start the daemon with --ip-masq; if that is set, run flannelette doctor',
+    })
+}
+
 async function leave(path: PacketPath, departure: Departure): Promise<null> {
   const { stack, packet, link, nextHop } = departure
   const { destination } = packet
@@ -160,6 +172,7 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
     const { cause, remedy } = routingFault(stack, destination, departure.route!)
     record.mayDrop(`${text}: ${cause}`, { remedy })
   }
+  checkMasqueraded(path, departure)
   const peer = peerAt(stack, destination)
   if (peer !== undefined && isSilent(peer)) {
     record.mayDrop(`the peer ${addressAndName(peer)} has the state ${peer.state}`, {

@@ -68,7 +68,7 @@ export function checkOtherPorts(path: PacketPath, stack: Stack, packet: Request)
   path.at(stack.name, 'nat').fault('warn', otherPortsFault(stack.ruleset, packet))
 }
 
-function isPodOrNode(stack: Stack, address: string): boolean {
+export function isPodOrNode(stack: Stack, address: string): boolean {
   return isInPodNetwork(stack, address) || (stack.view?.peers ?? []).some((node) => hasPublicAddress(node, address))
 }
 

@@ -1,13 +1,14 @@
-// The verdicts of connections, against curl, the counters of the sender's kernel, and tshark. FLANNELETTE_TEST_SEEDS selects
+// The verdicts of connections, against their clients, the counters of the sender's kernel, and tshark. FLANNELETTE_TEST_SEEDS selects
 // the cases, and a seed also selects its lab.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createReadStream } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { inNamespace } from '../../../src/host/command.ts'
+import { inNamespace, isInstalled } from '../../../src/host/command.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import type { connectionData } from '../../../src/tools/connections/connection-text.ts'
+import { OUTCOME_SIGNS } from '../../../src/tools/connections/verdict.ts'
 import { explainPacket } from '../../../src/tools/explain/explanation.ts'
 import { CaptureAnalysis } from '../../../src/tools/explain/verdict/capture-verdict.ts'
 import { labUnderTest, NO_KEEPALIVES } from '../../support/lab/lab-under-test.ts'
@@ -22,6 +23,8 @@ import {
   startDownloadServer,
 } from '../../support/trace/connection-cases.ts'
 import { startTrace } from '../../support/trace/running-trace.ts'
+import { drawSession, installServices, runSession } from '../../support/trace/session-cases.ts'
+import { SESSION_PROGRAMS, startBackgroundLoad, startSessionServers } from '../../support/trace/session-servers.ts'
 import { readPackets } from '../../support/trace/single-packets.ts'
 
 type Line = ReturnType<typeof connectionData>
@@ -111,9 +114,55 @@ async function expectRetransmissionsOfTshark(file: string): Promise<void> {
   expect(total).toBeGreaterThanOrEqual(0.9 * ports.length)
 }
 
+/** Resolves with the exit codes, a second after the last client. */
+async function runClients<Case>(
+  cases: readonly Case[],
+  run: (one: Case) => Promise<number>,
+): Promise<Map<Case, number>> {
+  const exitCodes = new Map<Case, number>()
+  const queue = cases.values()
+  const runClient = async () => {
+    for (const one of queue) exitCodes.set(one, await run(one))
+  }
+  await Promise.all(Array.from({ length: CLIENTS_AT_ONCE }, runClient))
+  await pause(1000)
+  return exitCodes
+}
+
 describe.each(LABS)('in the lab $name', (options) => {
   const lab = labUnderTest({ hosts: 2, pods: 2, family: 'dual', daemonArguments: [NO_KEEPALIVES], ...options })
-  const cases = SEEDS.filter((seed) => LABS[seed % LABS.length] === options).map(drawCase)
+  const seeds = SEEDS.filter((seed) => LABS[seed % LABS.length] === options)
+  const cases = seeds.map(drawCase)
+
+  test('beside other traffic, no session that failed is ok, and no healthy one fails', async (context) => {
+    needCaptureTools(context)
+    if (!SESSION_PROGRAMS.every(isInstalled)) context.skip('curl, nginx, wrk, redis or PostgreSQL is not installed')
+    const sessions = seeds.map(drawSession)
+    await installServices(lab(), sessions)
+    for (const family of ['ipv4', 'ipv6'] as const) await lab().pingAll({ family })
+    await startSessionServers(lab())
+    await startBackgroundLoad(lab())
+    const traces = await Promise.all([
+      traceConnections(lab(), `--lab ${options.name}`),
+      traceConnections(lab(), '', lab().namespace('host1')),
+    ])
+    const exitCodes = await runClients(sessions, (one) => runSession(lab(), one))
+    const lines = (await Promise.all(traces.map((end) => end()))).flat()
+
+    for (const one of sessions) {
+      const found = lines.filter(({ server }) => server.address === one.address)
+      const label = JSON.stringify({ ...one, found: found.map(({ outcome, text }) => `${outcome} ${text}`) })
+      expect.soft(exitCodes.get(one) !== 0, label).toBe(one.fails === true)
+      expect.soft(found, label).toHaveLength(traces.length)
+      for (const { verdict, outcome } of found) {
+        expect.soft(OUTCOME_SIGNS[verdict], label).not.toBe(one.fails ? 'good' : 'bad')
+        if (one.outcomes !== undefined) expect.soft(one.outcomes, label).toContain(outcome)
+      }
+    }
+    const background = lines.filter(({ server }) => server.port === 80)
+    expect(background.filter(({ outcome }) => OUTCOME_SIGNS[outcome] === 'bad')).toEqual([])
+    expect(background.filter(({ outcome }) => outcome === 'in-order').length).toBeGreaterThan(background.length / 2)
+  }, 600_000)
 
   test('each download gets the verdict that its client and the kernel confirm', async (context) => {
     needCaptureTools(context)
@@ -128,13 +177,7 @@ describe.each(LABS)('in the lab $name', (options) => {
       // A sample makes the daemons the source, as they are for the table at the end of each trace.
       ...(options === LABS[0] ? [traceConnections(lab(), `--lab ${options.name} --sample 1`)] : []),
     ])
-    const exitCodes = new Map<ConnectionCase, number>()
-    const queue = cases.values()
-    const runClient = async () => {
-      for (const one of queue) exitCodes.set(one, await download(lab(), one))
-    }
-    await Promise.all(Array.from({ length: CLIENTS_AT_ONCE }, runClient))
-    await pause(1000)
+    const exitCodes = await runClients(cases, (one) => download(lab(), one))
     const [whole, ...partial] = await Promise.all(traces.map((end) => end()))
     const counters: Record<number, SenderCounters> = Object.assign(
       {},

@@ -5,6 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
 import { DROP_REASONS } from '../../../dataplane/index.ts'
 import { IP_FAMILIES, IP_VERSIONS } from '../../../src/base/ip-family.ts'
+import { shellCommand } from '../../../src/base/shell-command.ts'
 import { run } from '../../../src/host/command.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import { askStatus, readStatusFile } from '../../../src/model/instances/status-source.ts'
@@ -14,6 +15,7 @@ import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { eventually, labUnderTest, NO_KEEPALIVES, outputOn } from '../../support/lab/lab-under-test.ts'
 import { largePings, packetLines, startTrace, traceResult } from '../../support/trace/running-trace.ts'
+import { typeCapture } from '../../support/trace/typed-capture.ts'
 
 describe('in a dual-stack lab with a kernel host', () => {
   const lab = labUnderTest({
@@ -55,6 +57,27 @@ describe('in a dual-stack lab with a kernel host', () => {
       exitCode: 2,
       stderr: expect.stringContaining('tcpdump'),
     })
+  })
+
+  test.each([
+    ['203.0.113.9', 'no rule masquerades 10.244.1.2'],
+    ['10.96.0.10', 'the rules of kube-proxy are absent'],
+  ])('a terminal shows the local cause of a connection to %s that hangs', async (address, cause) => {
+    await outputOn(lab(), 'host1', 'ip', 'route', 'add', address, 'via', '192.168.56.12')
+    await outputOn(lab(), 'host2', 'ip', 'route', 'add', 'blackhole', address)
+    const trace = shellCommand(
+      'env',
+      'TERM=xterm',
+      'COLUMNS=200',
+      ...flannelette('trace', '--connections', 'host', address),
+    )
+    const { output } = await typeCapture(
+      shellCommand('script', '--quiet', '--command', `exec ${trace}`, '/dev/null'),
+      lab().namespace('host1'),
+      inPod(`timeout 3 bash -c "</dev/tcp/${address}/80"`),
+      { start: 'tracing the', result: cause },
+    )
+    expect(output.split('\x1b[H').at(-1)).toMatch(/^tracing the.*no response.*Possible cause.*CONNECTION/s)
   })
 
   test('a SYN that the receiver drops has no response in trace and explain, and tshark sees each copy once', async () => {

@@ -21,7 +21,7 @@ interface Database {
 /** Debian installs the server outside PATH, in a folder for each version. */
 const VERSIONS = '/usr/lib/postgresql'
 /** PostgreSQL refuses to run as root. On SIGQUIT it ends its own children. */
-const AS_POSTGRES = ['setpriv', '--reuid=postgres', '--regid=postgres', '--clear-groups', '--pdeathsig=QUIT']
+export const AS_POSTGRES = ['setpriv', '--reuid=postgres', '--regid=postgres', '--clear-groups', '--pdeathsig=QUIT']
 const PORT = 5432
 const SET_UP_SECONDS = 120
 

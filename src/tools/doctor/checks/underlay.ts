@@ -60,6 +60,9 @@ function likelyUnderlay(links: readonly LinkInfo[], routes: Facts['routes']['ipv
   }
 }
 
+/** RFC 9000 §14. QUIC does not let its packets be fragmented. */
+const QUIC_MTU_BYTES = 1280
+
 function mtu(facts: Facts): Finding[] {
   const { view, links } = facts
   const node = view.status?.node ?? null
@@ -89,6 +92,11 @@ function mtu(facts: Facts): Finding[] {
     )
   } else if (underlay !== undefined && node.mtu + overhead < underlay) {
     found.push(note(`overlay MTU ${node.mtu} is less than ${sum} = ${underlay - overhead}`))
+  }
+  if (node.mtu < QUIC_MTU_BYTES) {
+    found.push(
+      note(`QUIC (HTTP/3) may fail in pods: it expects an MTU of ${QUIC_MTU_BYTES}, and they have ${node.mtu}`),
+    )
   }
   for (const { ifname, mtu: has } of podBridges(facts)) {
     if (has <= node.mtu) continue

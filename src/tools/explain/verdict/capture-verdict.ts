@@ -11,12 +11,14 @@ import { ConnectionList } from '../../connections/connection-list.ts'
 import { ConnectionTable } from '../../connections/connection-table.ts'
 import { similarityKey, withoutSimilar } from '../../connections/connection-text.ts'
 import type { Observation } from '../../connections/observation.ts'
-import { fromTo } from '../../connections/observation.ts'
+import { fromTo, hostAndPort } from '../../connections/observation.ts'
 import { observeFrame } from '../../connections/observe-frame.ts'
 import { ConnectionOverview } from '../../connections/overview.ts'
 import {
   type AssessedConnection,
+  BACKLOG_HINT,
   type ConnectionOutcome,
+  hasUnansweredSyn,
   isProblem,
   jsonVerdict,
   OUTCOME_SIGNS,
@@ -107,6 +109,7 @@ export class CaptureAnalysis {
     ].sort(byImportance)
     const verdict = symptoms[0] ?? this.#withoutSymptom(connections, runs)
     const hints = [...verdict.hints]
+    if (verdict.kind === 'unanswered' && acceptsOnlySome(connections)) hints.push(BACKLOG_HINT)
     const others = losses.filter(({ text }) => text !== verdict.text).sort(byImportance)
     if (others.length > 0) {
       const more = others.length > 1 ? `, and ${pluralize(others.length - 1, 'more symptom')}` : ''
@@ -190,6 +193,14 @@ function concernsProgram(connection: AssessedConnection): boolean {
   const { outcome, fault } = connection
   const isWaiting = outcome === 'waiting' || outcome === 'silent' || outcome === 'slow-response'
   return fault === undefined && (isWaiting || isProblem(connection))
+}
+
+/** Returns whether a server responds to the SYNs of some connections, and not to those of others. */
+function acceptsOnlySome(connections: readonly AssessedConnection[]): boolean {
+  const silent = new Set(connections.filter(hasUnansweredSyn).map(({ server }) => hostAndPort(server)))
+  return connections.some(
+    ({ protocol, server, responses }) => protocol === 'tcp' && responses > 0 && silent.has(hostAndPort(server)),
+  )
 }
 
 function byImportance(a: Symptom, b: Symptom): number {

@@ -176,3 +176,12 @@ test.each([
 ])('refuses with "%s"', async (text, argv) => {
   expect(await runMain('explain', ...argv())).toEqual({ code: 2, out: '', err: expect.stringContaining(text) })
 })
+
+test('the worst connection gives the verdict, also if the network has no fault', async () => {
+  const text = `10:00:00.000000 IP 10.244.2.2.80 > 10.244.1.2.40000: Flags [.], seq 1:1001, ack 1, win 64, length 1000
+10:00:00.001000 IP 10.244.1.2.40000 > 10.244.2.2.80: Flags [.], ack 1001, win 0, length 0
+10:00:24.001000 IP 10.244.1.2.40000 > 10.244.2.2.80: Flags [.], ack 1001, win 64, length 0`
+  const { out } = await runMain('explain', text)
+  expect(out).toMatch(/^! +Verdict: .*window of 10\.244\.1\.2 was closed for 24\.0 s/m)
+  expect(out).not.toContain('no fault')
+})

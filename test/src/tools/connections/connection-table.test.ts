@@ -1,61 +1,21 @@
 // Cases that a lab does not produce on demand. test/long/trace/connections.long.test.ts has real connections.
 import { expect, test } from 'vitest'
 import { ConnectionTable, MAX_OPEN_CONNECTIONS } from '../../../../src/tools/connections/connection-table.ts'
-import { filterScope, type Observation, type PacketMessage } from '../../../../src/tools/connections/observation.ts'
-
-type Packet = Omit<Observation, 'number'>
-
-const CLIENT = { host: '10.244.1.2', port: '40000' }
-const SERVER = { host: '10.244.2.2', port: '80' }
-const PLAIN = {
-  run: { number: 1, filter: 'both-ways' },
-  device: null,
-  direction: null,
-  tunnel: null,
-  wrongChecksum: null,
-} as const
-
-const client = (timeMs: number, message: PacketMessage): Packet => ({
-  ...PLAIN,
-  timeMs,
-  source: CLIENT,
-  destination: SERVER,
-  message,
-})
-const server = (timeMs: number, message: PacketMessage): Packet => ({
-  ...PLAIN,
-  timeMs,
-  source: SERVER,
-  destination: CLIENT,
-  message,
-})
-const echo = (id: number, isResponse = false) => ({ kind: 'echo', id: `${id}`, isResponse, bytes: 64 }) as const
-const at = (packet: Packet, node: string, direction: 'in' | 'out'): Packet => ({ ...packet, node, direction })
-
-function tcp(flags: string, sequence: number, acknowledgment: number | null = null, payloadBytes = 0) {
-  const numbers = { sequence: sequence >>> 0, acknowledgment: acknowledgment && acknowledgment >>> 0 }
-  return { kind: 'tcp', flags: flags.split(' '), ...numbers, payloadBytes, hasZeroWindow: false } as const
-}
-
-/** The first bytes of data have the numbers 101 and `start`. */
-function handshake(start = 1000): Packet[] {
-  return [client(0, tcp('SYN', 100)), server(2, tcp('SYN ACK', start - 1, 101)), client(3, tcp('ACK', 101, start))]
-}
-
-/** Ten segments of 1000 bytes, each with its acknowledgment. */
-function download(start = 1000): Packet[] {
-  return Array.from({ length: 10 }, (_, n) => [
-    server(10 + 5 * n, tcp('ACK', start + 1000 * n, 101, 1000)),
-    client(12 + 5 * n, tcp('ACK', 101, start + 1000 * (n + 1))),
-  ]).flat()
-}
-
-function tableOf(packets: readonly Packet[], endMs = 10_000): ConnectionTable {
-  const table = new ConnectionTable()
-  for (const [number, packet] of packets.entries()) table.add({ ...packet, number })
-  table.context.advance(endMs)
-  return table
-}
+import { filterScope, type IcmpErrorMessage, type PacketEnds } from '../../../../src/tools/connections/observation.ts'
+import {
+  at,
+  CLIENT,
+  client,
+  conversation,
+  download,
+  echo,
+  handshake,
+  type Packet,
+  SERVER,
+  server,
+  tableOf,
+  tcp,
+} from '../../../support/trace/observations.ts'
 
 const HEALTHY = [...handshake(), ...download()]
 const KEEPALIVES = [1000, 2000, 3000, 4000].flatMap((ms) => [
@@ -146,4 +106,70 @@ test('a full table gives the idlest connections their final verdict', () => {
   }
   expect(finals).toEqual(['0 no-response', '1 no-response'])
   expect(table.verdicts()).toHaveLength(MAX_OPEN_CONNECTIONS)
+})
+
+test('data that GRO has joined is no retransmission', () => {
+  const part = { ...server(100, tcp('ACK', 11_000, 101, 1000)), device: 'eth0' }
+  const whole = { ...server(100, tcp('ACK', 11_000, 101, 9000)), device: 'flannel.1' }
+  expect(tableOf([...HEALTHY, part, whole]).verdicts()).toMatchObject([
+    { data: { sentBytes: 19_000, retransmissions: 0 } },
+  ])
+})
+
+test.each([
+  ['one of 200', (n: number) => n === 199, 'in-order'],
+  ['every tenth', (n: number) => n % 10 === 0, 'refused'],
+  ['the last four', (n: number) => n >= 196, 'refused'],
+])('SERVFAIL for %s', (_, fails, outcome) => {
+  const lookups = Array.from({ length: 200 }, (_, n) => [
+    client(n, { ...echo(n), kind: 'dns' }),
+    server(n, { ...echo(n, true), kind: 'dns', failure: fails(n) ? 'SERVFAIL' : undefined }),
+  ])
+  expect(tableOf(lookups.flat()).verdicts()).toMatchObject([
+    { outcome, text: expect.stringMatching(/SERVFAIL to \d+ of 200/) },
+  ])
+})
+
+test.each([
+  ['the end of iperf3', '>37 >60000 >60000 <RST', 'not-known'],
+  ['an unread close_notify', '>517 <2000 >80 >100 <5000 >24 <RST', 'in-order'],
+  ['an aborted download', '>80 <5000 <RST', 'reset'],
+])('a reset of the server after %s', (_, steps, outcome) => {
+  expect(tableOf(conversation(steps)).verdicts()).toMatchObject([{ outcome }])
+})
+
+const NODE = { host: '192.0.2.1', port: null }
+
+function errorAbout(timeMs: number, error: IcmpErrorMessage['error'], packet: PacketEnds, isQuoted = true): Packet {
+  const quote = isQuoted ? { target: packet.destination, quoted: [packet] } : { target: null }
+  const message = { kind: 'icmp-error', error, mtu: 1230, ...quote } as const
+  return { ...server(timeMs, message), source: NODE, destination: { ...packet.source, port: null } }
+}
+
+test.each([true, false])('an error about a ping does not explain lost SYNs; with its quote: %s', (isQuoted) => {
+  const ping = { ...client(500, echo(1)), source: { ...CLIENT, port: null }, destination: { ...SERVER, port: null } }
+  const error = errorAbout(501, 'time-exceeded', ping, isQuoted)
+  expect(tableOf([client(0, tcp('SYN', 100)), ping, error, client(1000, tcp('SYN', 100))]).verdicts()).toMatchObject([
+    { protocol: 'tcp', outcome: 'no-response', fault: 'unanswered' },
+    { protocol: 'echo', text: expect.stringContaining('time exceeded') },
+  ])
+})
+
+test.each([
+  ['once', CLIENT, [10], 'too-big'],
+  ['again and again', CLIENT, [10, 300, 900], 'stalled-on-large-packets'],
+  ['behind masquerading', { ...NODE, port: '61000' }, [10, 300, 900], 'stalled-on-large-packets'],
+])('a UDP flow shows that its large responses are refused %s', (_, destination, times, outcome) => {
+  const errors = times.map((timeMs) => errorAbout(timeMs, 'too-big', { source: SERVER, destination }))
+  const packets = [client(0, { kind: 'datagram' }), server(1, { kind: 'datagram' }), ...errors]
+  expect(tableOf(packets).verdicts()).toMatchObject([{ outcome, text: expect.stringContaining('MTU of 1230') }])
+})
+
+test.each([
+  ['a repeated SYN', [client(-1000, tcp('SYN', 100)), ...HEALTHY], 'listen backlog'],
+  ['retransmissions', [...HEALTHY, server(300, tcp('ACK', 5000, 101, 5000))], 'fill a link'],
+])('the hint for %s does not only blame the path', (_, packets, words) => {
+  expect(tableOf(packets).verdicts()).toMatchObject([
+    { outcome: 'slowed-by-loss', hint: expect.stringContaining(words) },
+  ])
 })

@@ -1,0 +1,51 @@
+// The wait of a client for its server, from the sizes and times of segments.
+import { expect, test } from 'vitest'
+import { conversation, tableOf } from '../../../support/trace/observations.ts'
+
+const END_MS = 10_010
+const TLS = '>517 <2000 >80'
+const SESSION = '>30 <7 '.repeat(5)
+
+test.each([
+  ['a quick response', '>80 +20 <200 >FIN <FIN', 'in-order', 20],
+  ['a query of 5 s', `${SESSION} >40 +5000 <60 >5 >FIN <FIN`, 'slow-response', 5000],
+  ['a frozen server', `${SESSION} >30`, 'waiting', 10_000],
+  ['further requests to a frozen server', `${SESSION} >30 +9500 >30`, 'waiting', 10_000],
+  ['a client that times out', `${SESSION} >30 +500 >FIN`, 'unanswered', 500],
+  ['a response after the timeout', `${SESSION} >30 +2000 >FIN <7 >RST`, 'unanswered', 2000],
+  ['a half-close behind the request', '>80 >FIN +500 <200 <FIN', 'in-order', 500],
+  ['a server that closes in place of a response', `${SESSION} >200 <FIN >FIN`, 'unanswered', 0],
+  ['session tickets behind the request', `${TLS} >100 <287 <287`, 'waiting', 10_000],
+  ['session tickets around the request', `${TLS} <287 >100 <287 +3000 >24 <24 >FIN`, 'unanswered', 3000],
+  ['session tickets in one segment', `${TLS} >100 <574 +3000 >24 >FIN`, 'silent', 0],
+  ['a late response behind such tickets', `${TLS} >100 <574 +3000 <150 >24 >FIN <FIN`, 'slow-response', 3000],
+  ['a header without its body', '>80 <200', 'silent', 0],
+  ['half of a body', '>80 <20000 +3000 >FIN', 'silent', 0],
+  ['a server that does not greet', '+3000 >FIN', 'silent', null],
+  ['a connection in a pool', SESSION, 'idle', 0],
+  ['a pool that closes with a message', `${SESSION} +5000 >5 <FIN >FIN`, 'idle', 0],
+  ['a pause of the client', '>30 <7 +5000 >30 <7 >FIN <FIN', 'in-order', 0],
+  ['a long upload', `${'>20000 +500 '.repeat(10)} <200 >FIN <FIN`, 'in-order', 500],
+])('%s', (_, steps, outcome, longestWaitMs) => {
+  expect(tableOf(conversation(steps), END_MS).verdicts()).toMatchObject([{ outcome, longestWaitMs }])
+})
+
+test('a request has not arrived without its acknowledgment', () => {
+  const packets = conversation(`${SESSION} >30`).slice(0, -1)
+  expect(tableOf(packets).verdicts()).toMatchObject([{ outcome: 'not-known' }])
+})
+
+test('only a gap behind the request hides the wait', () => {
+  const table = tableOf(conversation(`${SESSION} +3000 >30`))
+  table.context.addGap(100, 200)
+  expect(table.verdicts()).toMatchObject([{ outcome: 'waiting' }])
+  table.context.addGap(5000, 5100)
+  expect(table.verdicts()).toMatchObject([{ outcome: 'not-known', longestWaitMs: null }])
+})
+
+test("large packets are suspected unless the server's node is traced", () => {
+  const hintOf = (isAtSender: boolean) =>
+    tableOf(conversation('>80 <200').map((packet) => ({ ...packet, isAtSender }))).verdicts()[0]!.hint
+  expect(hintOf(false)).toContain('flannelette ping NODE')
+  expect(hintOf(true)).not.toContain('large packets')
+})

@@ -2,6 +2,7 @@
 # Makes a fresh Debian ready: Debian packages, npm packages, build. Each npm script that runs the product starts with it.
 #
 #   demo       what a lab needs. Without root it names the missing Debian packages
+#   lab        the same, and the raw driver; bench/run.sh adds the programs of its measures
 #   unit       only the npm packages and the build
 #   test       what `npm test` needs, as far as this user can install it. All further modes insist on all of it, and on root
 #   bench      the programs that generate the loads of `flannelette bench`
@@ -99,7 +100,7 @@ install_packages() { # pairs…
   elif ! is_root; then
     remedy="ask the administrator: apt-get install $packages"
     # apt-get alone would start etcd.
-    [ "$MODE" = demo ] || remedy="ask the administrator: bash test/support/debian-packages.sh $packages"
+    [[ $MODE = demo || $MODE = lab ]] || remedy="ask the administrator: bash test/support/debian-packages.sh $packages"
   else
     report "installing Debian packages: $packages"
     # shellcheck disable=SC2086 — the list is split on purpose
@@ -116,7 +117,7 @@ can_run_without_packages() {
   # shellcheck disable=SC2086 — the list is split on purpose
   case $MODE in
     test) true ;;
-    demo) [ -z "$(missing_packages $LAB_COMMANDS)" ] ;;
+    demo | lab) [ -z "$(missing_packages $LAB_COMMANDS)" ] ;;
     *) false ;;
   esac
 }
@@ -288,7 +289,7 @@ build_images() {
 }
 
 case $MODE in
-  demo) commands=$DEMO_COMMANDS ;;
+  demo | lab) commands=$DEMO_COMMANDS ;;
   unit) commands='' ;;
   test | uml) commands=$TEST_COMMANDS ;;
   bench) commands="$TEST_COMMANDS $BENCH_COMMANDS" ;;
@@ -300,7 +301,7 @@ case $MODE in
   ci) commands="$TEST_COMMANDS $PACKAGE_COMMANDS git:git g++:g++ make:make $BROWSER_COMMANDS" ;;
   pictures) commands="$TEST_COMMANDS $BROWSER_COMMANDS pngquant:pngquant" ;;
   all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $K8S_COMMANDS $CLUSTER_COMMANDS $LONG_COMMANDS" ;;
-  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | unit | test | bench | uml | boards | k8s | cluster | compat | package | ci | pictures | all' ;;
+  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | lab | unit | test | bench | uml | boards | k8s | cluster | compat | package | ci | pictures | all' ;;
 esac
 if [ "$(uname -m)" = "$GUEST_MACHINE" ]; then
   case $MODE in uml | boards | ci | all) commands="$commands $GUEST_COMMANDS" ;; esac
@@ -310,7 +311,7 @@ elif [ "$MODE" = uml ] || [ "$MODE" = boards ]; then
 fi
 check_machine
 # The lab names what it lacks itself, and the runner skips the tests that the machine does not allow.
-case $MODE in demo | unit | test) ;; *) check_privileges ;; esac
+case $MODE in demo | lab | unit | test) ;; *) check_privileges ;; esac
 # One at a time in one tree: two runs started together must not install into each other's folders.
 exec 9<package.json
 flock 9

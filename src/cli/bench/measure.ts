@@ -62,7 +62,7 @@ export async function measureAndReport(flags: BenchFlags, isGiven: IsGiven, writ
   const isWorthKeeping = result.entries.some(
     ({ measures }) => stoppedBy === undefined || Object.keys(measures).length > 0,
   )
-  if (isWorthKeeping) output.finish(result, isMatch(flags) ? matchFields(result) : {})
+  if (isWorthKeeping) output.finish(result, isMatch(flags) ? matchFields(result) : {}, stoppedBy === undefined)
   if (stoppedBy !== undefined) throw stoppedBy
   return result.failures.length === 0 ? EXIT.ok : EXIT.failed
 }

@@ -1,15 +1,14 @@
 // What `flannelette bench` prints and saves, during a run and at its end.
-import { writeFileAtomically } from '../../base/atomic-file.ts'
+
 import { inOneLine } from '../../base/errors.ts'
 import { eraseLine } from '../../base/standard-streams.ts'
 import { terminalOf } from '../../base/terminal.ts'
-import { jsonText } from '../../base/text.ts'
-import { resultChart } from '../../lab/bench/chart.ts'
 import type { MeasureName } from '../../lab/bench/measures.ts'
 import { measureSection, resultSections } from '../../lab/bench/report.ts'
 import type { BenchEntry, BenchResult } from '../../lab/bench/result.ts'
 import { type ReportSection, sectionsMarkdown, sectionsText } from '../../lab/bench/sections.ts'
 import { type OutputForm, type ResultData, resultText, type Writers } from '../usage/result.ts'
+import { ResultFiles } from './result-files.ts'
 
 export type BenchForm = OutputForm | 'markdown'
 
@@ -24,7 +23,7 @@ export function formatReport(form: BenchForm, data: ResultData, sections: readon
 export class RunOutput {
   readonly #writers: Writers
   readonly #form: BenchForm
-  readonly #path: string | false
+  readonly #files: ResultFiles | null
   /** A terminal gets one line of progress that is rewritten. */
   readonly #isRewritten = process.stderr.isTTY && process.env.TERM !== 'dumb'
   #progressAtMs = -Infinity
@@ -33,7 +32,7 @@ export class RunOutput {
   constructor(writers: Writers, form: BenchForm, path: string | false) {
     this.#writers = writers
     this.#form = form
-    this.#path = path
+    this.#files = path === false ? null : new ResultFiles(path)
   }
 
   progress(line: string): void {
@@ -58,7 +57,7 @@ export class RunOutput {
   /** Saves the result so far, which then outlasts a SIGKILL. The forms other than text are one document, printed at the end. */
   measured(name: MeasureName, entries: readonly BenchEntry[], result: BenchResult): void {
     try {
-      this.#save(result)
+      this.#files?.save(result, false)
     } catch (error) {
       this.warn(`cannot save the result so far: ${inOneLine(error)}`)
     }
@@ -68,21 +67,13 @@ export class RunOutput {
   }
 
   /** Prints the report also if the files cannot be written. */
-  finish(result: BenchResult, moreFields: object): void {
+  finish(result: BenchResult, moreFields: object, hasRunToEnd: boolean): void {
     try {
-      this.#save(result)
-      if (this.#path !== false) this.warn(`wrote ${this.#path}.json, .md and .svg${result.partial ? ' (partial)' : ''}`)
+      const path = this.#files?.save(result, hasRunToEnd)
+      if (path !== undefined) this.warn(`wrote ${path}.json, .md and .svg${result.partial ? ' (partial)' : ''}`)
     } finally {
       const sections = this.#form === 'text' ? resultSections(result, []) : resultSections(result)
       this.#writers.out(formatReport(this.#form, { ...result, ...moreFields }, sections))
-    }
-  }
-
-  #save(result: BenchResult): void {
-    if (this.#path === false) return
-    const files = { json: jsonText(result), md: sectionsMarkdown(resultSections(result)), svg: resultChart(result) }
-    for (const [ending, content] of Object.entries(files)) {
-      writeFileAtomically(`${this.#path}.${ending}`, content, { mode: 0o644, durable: false })
     }
   }
 }

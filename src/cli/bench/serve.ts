@@ -1,11 +1,13 @@
 // `flannelette bench serve`: the other end of a measurement between two machines.
 import type { AddressInfo } from 'node:net'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { PRIVATE_RANGES } from '../../base/private-ranges.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { withPort } from '../../base/text.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
 import { type BenchServer, type ListeningPoint, serveBench } from '../../lab/bench/remote.ts'
-import { closedBenchPorts, serverPorts } from '../../lab/bench/two-machines/closed-ports.ts'
+import { benchPortsText, closedBenchPorts, serverPorts } from '../../lab/bench/two-machines/closed-ports.ts'
 import { arrivalsAt } from '../../lab/bench/two-machines/own-facts.ts'
 import { CONTROL_PORT, newBenchSecret } from '../../lab/bench/two-machines/protocol.ts'
 import { TunnelServer } from '../../lab/bench/two-machines/server.ts'
@@ -78,5 +80,10 @@ async function instructions({ address, port }: AddressInfo, secret: string): Pro
       ...closed.map((clause) => `  ${clause}`),
     ]
   })
+  const { local } = arrivals[0]!
+  if (PRIVATE_RANGES.some((range) => covers(range, local))) {
+    lines.push(`If this machine is behind 1:1 NAT, as in a cloud, type its public address in place of ${local}.`)
+  }
+  lines.push(`Firewalls on the path must pass ${benchPortsText(port)}.`)
   return `${lines.join('\n')}\nWaiting for clients; Ctrl-C ends the server.\n`
 }

@@ -51,9 +51,12 @@ function installedContestants(): string[] {
   return Object.entries(all).flatMap(([name, { forwarder }]) => (!forwarder || isInstalled(forwarder) ? name : []))
 }
 
+export function hasBenchProgram(program: string): boolean {
+  return isInstalled(program === 'postgres' ? postgresProgram(program) : program)
+}
+
 function missingPrograms(measure: MeasureName): string[] {
-  const pathOf = (program: string) => (program === 'postgres' ? postgresProgram(program) : program)
-  return MEASURES[measure].programs?.filter((program) => !isInstalled(pathOf(program))) ?? []
+  return MEASURES[measure].programs?.filter((program) => !hasBenchProgram(program)) ?? []
 }
 
 /** Returns the measures whose programs are installed, and one error that names the packages for all the others. */

@@ -75,9 +75,10 @@ export function runFacts(result: BenchResult): string[] {
   ]
 }
 
-function linkText({ driver, mtuBytes, offloads }: BenchLink): string {
+function linkText({ driver, mtuBytes, pathMtuBytes, offloads }: BenchLink): string {
+  const ofPath = pathMtuBytes === undefined ? '' : `, path MTU ${pathMtuBytes}`
   const used = Object.keys(offloads).filter((name) => offloads[name])
-  return `${driver ? `driver ${driver}, ` : ''}MTU ${mtuBytes}; ${used.join(', ') || 'no offloads'}.`
+  return `${driver ? `driver ${driver}, ` : ''}MTU ${mtuBytes}${ofPath}; ${used.join(', ') || 'no offloads'}.`
 }
 
 /** Returns a line for the interface of each machine, or for the link of each setting in labs. */

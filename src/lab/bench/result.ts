@@ -55,6 +55,8 @@ export interface BenchLink {
   /** Of the network card. Results before 0.7.0 lack it. */
   readonly driver?: string
   readonly mtuBytes: number
+  /** Present if the path to the other machine passes less than both links. */
+  readonly pathMtuBytes?: number | undefined
   /** By the names that ethtool prints. */
   readonly offloads: Readonly<Record<string, boolean>>
 }

@@ -19,6 +19,8 @@ export interface TestPath extends InNamespace {
   readonly stateDirectories: readonly string[]
   /** Absent on a path to another machine. */
   readonly lab?: LabPath
+  /** Limits the segments of bulk TCP, for a path that may not report its MTU. */
+  readonly maxSegmentBytes?: number | undefined
   readonly signal?: AbortSignal | undefined
   respond(kind: ResponderKind): Promise<EndResponder>
   /** Runs a client of dataplane/io/linux/load, and resolves with its output. Default: each is a new process. */

@@ -1,5 +1,6 @@
 // Bulk TCP by iperf3: alone, or as the background of another load.
 import { setTimeout as pause } from 'node:timers/promises'
+import { FlanneletteError } from '../../base/errors.ts'
 import { parseReport, summarize } from '../iperf.ts'
 import { LOAD_PORTS, type ResponderKind, startServerProgram } from './responders.ts'
 import type { RoundFigures } from './result.ts'
@@ -11,13 +12,21 @@ const BULK_LEAD_MS = 300
 /** The arguments of each iperf3. */
 export type Clients = readonly (readonly string[])[]
 
+function pathFlags({ maxSegmentBytes }: TestPath): string[] {
+  return ['--connect-timeout=5000', ...(maxSegmentBytes === undefined ? [] : [`--set-mss=${maxSegmentBytes}`])]
+}
+
 /** Runs one iperf3 for each list of arguments. */
 export function streams(path: TestPath, seconds: number, clients: Clients) {
   const servers = clients.map((_, index) => `iperf3-${index}` as ResponderKind)
   const transfer = async (words: readonly string[], index: number) => {
     const argv = ['iperf3', '-c', path.address, '-p', LOAD_PORTS.iperf3 + index, '-t', seconds, '-i', 0, '--json']
-    const output = await runClient(path, seconds, [...argv, '--connect-timeout=5000', ...words])
-    return summarize(parseReport(output) ?? {}, false)
+    const output = await runClient(path, seconds, [...argv, ...pathFlags(path), ...words])
+    const summary = summarize(parseReport(output) ?? {}, false)
+    if (summary.bytes > 0) return summary
+    throw new FlanneletteError('host-command', `the TCP stream to ${path.address} connected, but carried no data`, {
+      remedy: 'check whether the path drops large packets or fragments',
+    })
   }
   return responding(path, servers, async () => {
     const { outcome, ...cost } = await withCost(path, () => Promise.all(clients.map(transfer)))
@@ -37,7 +46,7 @@ export function streams(path: TestPath, seconds: number, clients: Clients) {
 /** Runs `probe` beside a stream that lasts until its end, however long a slow machine takes to start it. */
 export function besideStream(path: TestPath, probe: () => Promise<RoundFigures>): Promise<RoundFigures> {
   // iperf3 flushes its output only with the report of an interval.
-  const options = ['-t', 2 * MAX_ROUND_SECONDS, '-i', BULK_LEAD_MS / 1000, '--forceflush', '--connect-timeout=5000']
+  const options = ['-t', 2 * MAX_ROUND_SECONDS, '-i', BULK_LEAD_MS / 1000, '--forceflush', ...pathFlags(path)]
   const argv = (address: string) => ['iperf3', '-c', address, '-p', LOAD_PORTS.iperf3, ...options]
   return responding(path, ['iperf3-0'], async () => {
     const endStream = await startServerProgram({ argv, ready: 'bits/sec' }, path)

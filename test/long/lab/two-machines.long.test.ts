@@ -1,10 +1,11 @@
-// `bench` between two machines that are namespaces: firewalls, IPv6, a cut link, and killed processes.
+// `bench` between two machines that are namespaces: firewalls, IPv6, small MTUs, NAT, a cut link, and killed processes.
 import { expect, test } from 'vitest'
 import { mustRunIn } from '../../support/guests/place.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import {
   linkedMachines,
   networkStates,
+  routedMachines,
   savedResult,
   startBench,
   startBenchServer,
@@ -97,4 +98,56 @@ test('the line of the client is refused on the machine of the server', async () 
   const { first } = await linkedMachines()
   const { stderr } = await startBench(first, ...(await startBenchServer(first)).flags, ...QUICK).ended
   expect(stderr).toContain('belongs on a machine of its own')
+})
+
+const NO_FRAGMENTS = 'ip frag-off & 0x3fff != 0 drop;'
+
+test.for([
+  { what: 'drops fragments', mtuBytes: 1492, rules: NO_FRAGMENTS },
+  { what: 'passes fragments', mtuBytes: 1420, rules: '' },
+  { what: 'sends no ICMP errors', mtuBytes: 1492, rules: `${NO_FRAGMENTS} ip protocol icmp drop;` },
+])('the tunnels fit a path of $mtuBytes bytes that $what', async ({ mtuBytes, rules }) => {
+  const { first, second, router } = await routedMachines(mtuBytes)
+  await mustRunIn(router, ['nft', `table ip path { chain out { type filter hook postrouting priority 0; ${rules} }; }`])
+  const path = `${temporaryDirectory()}/result`
+  const { flags } = await startBenchServer(first)
+  const { exitCode, stdout, stderr } = await startBench(
+    second,
+    ...flags,
+    '--measure=tcp,tcp-back',
+    '--rounds=1',
+    '--save',
+    path,
+  ).ended
+  console.log(stdout)
+  expect(exitCode, stdout + stderr).toBe(0)
+  expect(stdout).toContain(`path MTU ${mtuBytes}`)
+  expect((await savedResult(second, path)).entries).toHaveLength(3)
+  // Only probes may be fragmented.
+  for (const machine of [first, second]) {
+    const { kernel } = JSON.parse(await mustRunIn(machine, ['nstat', '-asjz', 'IpReasmOKs']))
+    expect(kernel.IpReasmOKs).toBeLessThan(30)
+  }
+})
+
+test('a server behind 1:1 NAT is reached as it says, through the ports that it names', async () => {
+  const { first, second, router } = await routedMachines(1500)
+  const server = await startBenchServer(first)
+  expect(server.output.stdout).toContain('public address in place of 10.0.0.2')
+  const [, tcp, udp, back] = /TCP (\S+) and UDP (\S+) to the server, and UDP (\S+) to the client/.exec(
+    server.output.stdout,
+  )!
+  const cloud = `table ip cloud {
+    chain in { type nat hook prerouting priority -100; ip daddr 203.0.113.2 dnat to 10.0.0.2; }
+    chain out { type nat hook postrouting priority 100; ip saddr 10.0.0.2 snat to 203.0.113.2; }
+    chain firewall {
+      type filter hook forward priority 0; policy drop; ct state established accept
+      oif port1 tcp dport ${tcp} accept; oif port1 udp dport ${udp} accept; oif port2 udp dport ${back} accept
+    }
+  }`
+  await mustRunIn(router, ['nft', cloud])
+  await expectQuickRun(
+    second,
+    server.flags.map((word) => word.replace('10.0.0.2', '203.0.113.2')),
+  )
 })

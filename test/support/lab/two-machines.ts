@@ -107,6 +107,21 @@ export async function linkedMachines(addresses = ['192.0.2.1/24', '192.0.2.2/24'
   return { first: first!, second: second!, cable: machineIn(cable) }
 }
 
+/** As `linkedMachines`, but the first is 10.0.0.2 and the second 192.0.2.2, and a router forwards packets up to this size. */
+export async function routedMachines(pathMtuBytes: number) {
+  const { first, second, cable: router } = await linkedMachines(['10.0.0.2/24', '192.0.2.2/24'])
+  for (const [machine, port, network] of [
+    [first, 'port1', '10.0.0'],
+    [second, 'port2', '192.0.2'],
+  ] as const) {
+    const script = `ip link set ${port} nomaster; ip address add ${network}.1/24 dev ${port}
+      ip route add ${network}.2 dev ${port} mtu lock ${pathMtuBytes}; sysctl net.ipv4.ip_forward=1`
+    await mustRunIn(router, ['sh', '-ec', script])
+    await mustRunIn(machine, ['ip', 'route', 'add', 'default', 'via', `${network}.1`])
+  }
+  return { first, second, router }
+}
+
 export async function typePrintedRules(machine: Place, output: string): Promise<void> {
   const commands = [...output.matchAll(/open (?:TCP|UDP) ports? [\d-]+: (.*)/g)].map(([, command]) => command!)
   expect(commands, output).not.toEqual([])

@@ -8,6 +8,7 @@ import { sanitize, withPort } from '../../../base/text.ts'
 import { packageVersion } from '../../../base/version.ts'
 import type { BenchServer } from '../remote.ts'
 import { ControlChannel } from './channel.ts'
+import { benchPortsText } from './closed-ports.ts'
 import {
   type BenchRequest,
   type ControlEnds,
@@ -96,7 +97,8 @@ async function openSocket({ host, port }: BenchServer, signal: AbortSignal): Pro
     const { code, message } = error as NodeJS.ErrnoException
     throw new FlanneletteError('host-command', `cannot connect to TCP port ${port} of ${host}: ${code ?? message}`, {
       remedy:
-        'check that `flannelette bench serve --tunnels` runs there, that you have added any rules that it printed, and that the firewall of this machine lets a connection out and its replies in',
+        'check that `flannelette bench serve --tunnels` runs there, that you have added any rules that it printed, and that the firewall of this machine lets a connection out and its replies in; ' +
+        `a server behind NAT needs its public address in --to, and firewalls on the path must pass ${benchPortsText(port)}`,
     })
   } finally {
     clearTimeout(limit)

@@ -27,6 +27,16 @@ export function serverPorts(controlPort: number): Ports {
   return { tcp: [controlPort, ...ofLoads], udp: [...TUNNELS, datagrams] }
 }
 
+/** Returns a clause with all ports of a run, for the firewalls that cannot be read, such as that of a cloud. */
+export function benchPortsText(controlPort: number): string {
+  const list = (ports: readonly number[]) =>
+    rangesOf(ports)
+      .map(([first, last]) => (first === last ? first : `${first}-${last}`))
+      .join(',')
+  const { tcp, udp } = serverPorts(controlPort)
+  return `TCP ${list(tcp)} and UDP ${list(udp)} to the server, and UDP ${list(CLIENT_PORTS.udp)} to the client`
+}
+
 /** Returns a clause for each range of closed ports. Rules whose effect is not known close none. */
 export function closedBenchPorts(ports: Ports, arrival: Arrival, ruleset: HostRuleset): string[] {
   return (['tcp', 'udp'] as const).flatMap((protocol) => {

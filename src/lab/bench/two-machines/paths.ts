@@ -1,5 +1,6 @@
 // The three paths of `bench --to` as a plan: the kernel's tunnel, the bare link, and our tunnel.
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
+import { familyOf } from '../../../base/ip-family.ts'
 import { sanitize } from '../../../base/text.ts'
 import { CONTESTANTS, type OpenContestant } from '../contestants.ts'
 import type { MeasureName } from '../measures.ts'
@@ -8,7 +9,9 @@ import { LOAD_PORTS } from '../responders.ts'
 import type { EndDataplane } from '../result.ts'
 import { responding, runClient } from '../round.ts'
 import { MAX_REMOTE_CHARACTERS, type TunnelClient } from './client.ts'
+import { benchPortsText } from './closed-ports.ts'
 import { readOwnFacts } from './own-facts.ts'
+import { measurePathMtu } from './path-mtu.ts'
 import { type MachineFacts, type PathKind, TUNNEL_PORTS, type TunnelKind } from './protocol.ts'
 import type { ResidentLoad } from './resident-load.ts'
 import { INNER_ENDS, type Tunnels, tunnelNamespace } from './tunnels.ts'
@@ -24,11 +27,17 @@ interface Machines extends ClientParts {
   readonly other: MachineFacts
 }
 
+interface ProbedMachines extends Machines {
+  /** `undefined` unless it is smaller than the MTU of both links. */
+  readonly pathMtuBytes: number | undefined
+}
+
 /** The first that can be measured is the baseline. */
 const PATHS: readonly PathKind[] = ['kernel', 'bare', 'ours']
 const DATAPLANES: Readonly<Record<PathKind, EndDataplane>> = { kernel: 'kernel', bare: 'none', ours: 'userspace' }
 /** As for `--mtu`. */
 const MAX_LINK_MTU_BYTES = 9216
+const TCP_IP_HEADER_BYTES = { ipv4: 40, ipv6: 60 }
 
 /**
  * Builds nothing yet. `warn` receives a line for each range of closed ports.
@@ -52,12 +61,28 @@ export async function planTwoMachines(
       remedy: 'add the rules above, repeat the command, and delete them afterwards',
     })
   }
+  const probed = { ...machines, pathMtuBytes: await smallerPathMtu(machines) }
   // On the bare link, `udp-flows` would need 64 open ports, among them that of mDNS.
   const measuresOf = (kind: PathKind) => measures.filter((name) => kind !== 'bare' || name !== 'udp-flows')
   const entries = PATHS.map(
-    (kind): PlannedEntry => ({ contestant: kind, measures: measuresOf(kind), open: () => openPath(machines, kind) }),
+    (kind): PlannedEntry => ({ contestant: kind, measures: measuresOf(kind), open: () => openPath(probed, kind) }),
   )
   return new Map([['two hosts', entries]])
+}
+
+function linkMtuOf({ own, other }: Machines): number {
+  return Math.min(own.link.mtuBytes, other.link.mtuBytes, MAX_LINK_MTU_BYTES)
+}
+
+async function smallerPathMtu(machines: Machines): Promise<number | undefined> {
+  const linkMtuBytes = linkMtuOf(machines)
+  for (const kind of ['ours', 'kernel'] as const) {
+    // The start of the tunnel reports a port that is busy or closed.
+    const bytes = await measurePathMtu(machines.client, kind, linkMtuBytes).catch(() => null)
+    machines.client.signal.throwIfAborted()
+    if (bytes !== null) return bytes < linkMtuBytes ? bytes : undefined
+  }
+  return undefined
 }
 
 function onEachMachine(
@@ -70,8 +95,9 @@ function onEachMachine(
   ]
 }
 
-async function openPath(machines: Machines, kind: PathKind): Promise<OpenContestant> {
-  const { client, tunnels, load, own, other } = machines
+async function openPath(machines: ProbedMachines, kind: PathKind): Promise<OpenContestant> {
+  const { client, tunnels, load, own, other, pathMtuBytes } = machines
+  const bareSegmentBytes = pathMtuBytes && pathMtuBytes - TCP_IP_HEADER_BYTES[familyOf(client.ends.peer)]
   if (kind !== 'bare') await buildTunnel(machines, kind)
   const path: OpenContestant = {
     about: CONTESTANTS[kind].about,
@@ -81,7 +107,8 @@ async function openPath(machines: Machines, kind: PathKind): Promise<OpenContest
     stateDirectories: [],
     signal: client.signal,
     machine: other.machine,
-    links: [own.link, other.link],
+    links: [own.link, other.link].map((link) => ({ ...link, pathMtuBytes })),
+    maxSegmentBytes: kind === 'bare' ? bareSegmentBytes : undefined,
     dataplanes: [DATAPLANES[kind], DATAPLANES[kind]],
     serverCpuSeconds: () => client.ask({ verb: 'cpu' }),
     runOwnClient: (seconds, argv) => load.run(path, seconds, argv),
@@ -93,19 +120,19 @@ async function openPath(machines: Machines, kind: PathKind): Promise<OpenContest
     // Both machines remove their tunnels when the connection ends.
     close: async () => {},
   }
-  await tryPath(path, kind)
+  await tryPath(path, kind, client.server.port)
   return path
 }
 
-async function buildTunnel(machines: Machines, kind: TunnelKind): Promise<void> {
-  const { client, tunnels, own, other } = machines
+async function buildTunnel(machines: ProbedMachines, kind: TunnelKind): Promise<void> {
+  const { client, tunnels, pathMtuBytes } = machines
   const lacking = onEachMachine(machines, ({ hasVxlan }) => (hasVxlan ? [] : ['the kernel has no vxlan']))
   if (kind === 'kernel' && lacking.length > 0) {
     throw new FlanneletteError('host-command', lacking.join(', and '), {
       remedy: 'flannelette is compared with the bare link only',
     })
   }
-  const linkMtuBytes = Math.min(own.link.mtuBytes, other.link.mtuBytes, MAX_LINK_MTU_BYTES)
+  const linkMtuBytes = pathMtuBytes ?? linkMtuOf(machines)
   const ends = [tunnels.build(kind, client.ends, linkMtuBytes), client.ask({ verb: 'build', path: kind, linkMtuBytes })]
   // The removal after a failure of one end must not overtake the other end.
   await Promise.allSettled(ends)
@@ -113,7 +140,7 @@ async function buildTunnel(machines: Machines, kind: TunnelKind): Promise<void> 
 }
 
 /** Finds what the rules of the two machines do not show, such as the firewall of a router or a cloud. */
-function tryPath(path: OpenContestant, kind: PathKind): Promise<unknown> {
+function tryPath(path: OpenContestant, kind: PathKind, controlPort: number): Promise<unknown> {
   const argv = ['iperf3', '-c', path.address, '-p', LOAD_PORTS.iperf3, '-n', '1K', '-l', '1K', '--json']
   const port =
     kind === 'bare'
@@ -122,8 +149,8 @@ function tryPath(path: OpenContestant, kind: PathKind): Promise<unknown> {
   return responding(path, ['iperf3-0'], () =>
     runClient(path, 1, [...argv, '--connect-timeout=5000']).catch((error: unknown) => {
       if (!inOneLine(error).includes('unable to connect')) throw error
-      throw new FlanneletteError('host-command', 'no connection crosses this path', {
-        remedy: `the firewalls and any NAT between the machines must pass ${port}`,
+      throw new FlanneletteError('host-command', `no connection crosses this path, which uses ${port}`, {
+        remedy: `the firewalls and any NAT between the machines must pass ${benchPortsText(controlPort)}`,
       })
     }),
   )

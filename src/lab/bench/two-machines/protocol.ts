@@ -20,7 +20,8 @@ export type BenchRequest =
   | { readonly verb: 'begin'; readonly proof: string; readonly roundSeconds: number }
   | { readonly verb: 'build'; readonly path: TunnelKind; readonly linkMtuBytes: number }
   | { readonly verb: 'start' | 'stop'; readonly path: PathKind; readonly responder: ResponderKind }
-  | { readonly verb: 'describe' | 'busy' | 'cpu' }
+  | { readonly verb: 'echo'; readonly path: TunnelKind }
+  | { readonly verb: 'describe' | 'busy' | 'cpu' | 'end-echo' }
 
 /** The response to `describe`. */
 export interface MachineFacts {

@@ -5,6 +5,7 @@ import type { JsonObject } from '../../../base/json-object.ts'
 import { sampleBusyPercent, watchCpu } from '../machine.ts'
 import { type EndResponder, RESPONDERS, startResponder } from '../responders.ts'
 import { readOwnFacts } from './own-facts.ts'
+import { type EndEcho, MIN_PATH_MTU_BYTES, startProbeEcho } from './path-mtu.ts'
 import { type ControlEnds, TUNNEL_PORTS } from './protocol.ts'
 import { ResidentLoad } from './resident-load.ts'
 import { INNER_ENDS, type Tunnels, tunnelNamespace } from './tunnels.ts'
@@ -17,6 +18,7 @@ export class ServedRun {
   readonly #readCpu = watchCpu()
   /** The paths take turns, so one responder of each kind is enough. */
   readonly #responders = new Map<string, EndResponder>()
+  #echo: EndEcho | null = null
 
   constructor(tunnels: Tunnels, ends: ControlEnds, controlPort: number, signal: AbortSignal) {
     this.#load = new ResidentLoad(signal)
@@ -35,6 +37,10 @@ export class ServedRun {
         return sampleBusyPercent()
       case 'cpu':
         return this.#readCpu().machineSeconds
+      case 'echo':
+        return this.#startEcho(path)
+      case 'end-echo':
+        return this.#endEcho()
       case 'build':
         return this.#build(path, Number(linkMtuBytes))
       case 'start':
@@ -47,13 +53,24 @@ export class ServedRun {
   }
 
   async end(): Promise<void> {
-    await Promise.allSettled([...this.#responders.keys()].map((kind) => this.#stop(kind)))
+    await Promise.allSettled([this.#endEcho(), ...[...this.#responders.keys()].map((kind) => this.#stop(kind))])
     await this.#load.stop()
     await this.#tunnels.removeAll()
   }
 
+  async #startEcho(path: unknown): Promise<void> {
+    await this.#endEcho()
+    this.#echo = await startProbeEcho(this.#ends, keyOf(TUNNEL_PORTS, path))
+  }
+
+  async #endEcho(): Promise<number | null> {
+    const end = this.#echo
+    this.#echo = null
+    return end?.() ?? null
+  }
+
   #build(path: unknown, linkMtuBytes: number): Promise<void> {
-    checkCount('the MTU of the link', linkMtuBytes, 1280, 65_535)
+    checkCount('the MTU of the link', linkMtuBytes, MIN_PATH_MTU_BYTES, 65_535)
     return this.#tunnels.build(keyOf(TUNNEL_PORTS, path), this.#ends, linkMtuBytes)
   }
 

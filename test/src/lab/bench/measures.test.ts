@@ -25,3 +25,10 @@ test('a round has the differences of the counters, and counts each loss once', a
   const path = { address: '127.0.0.1', pids: [], stateDirectories: [directory], respond: async () => async () => '' }
   expect(await MEASURES.tcp.round(path, 2)).toMatchObject({ gbitPerSecond: 4, packetsPerCall: 40, drops: 321 })
 })
+
+test('a stream without bytes is a failure', async () => {
+  const report = JSON.stringify({ end: { sum_received: { bytes: 0, seconds: 2 } } })
+  writeFileSync(`${temporaryPath(process.env.PATH!)}/iperf3`, `#!/bin/sh\necho '${report}'\n`, { mode: 0o755 })
+  const path = { address: '127.0.0.1', pids: [], stateDirectories: [], respond: async () => async () => '' }
+  await expect(MEASURES.tcp.round(path, 2)).rejects.toThrow('carried no data')
+})

@@ -1,0 +1,13 @@
+#!/usr/bin/env bash
+# `npm run bench`: installs what the chosen measures need, and runs `flannelette bench` with the arguments. Without apt-get,
+# or if that fails, the command names the programs that it lacks.
+set -euo pipefail
+
+bash test/support/setup.sh lab
+packages=$(node dist/bench/packages/main.js "$@")
+if [ -n "$packages" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
+  echo "setup: installing Debian packages: $packages" >&2
+  # shellcheck disable=SC2086 — the list is split on purpose
+  bash test/support/debian-packages.sh $packages || echo 'setup: apt-get has failed' >&2
+fi
+exec node dist/src/main.js bench "$@"

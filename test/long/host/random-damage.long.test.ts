@@ -85,8 +85,7 @@ async function cure(node: ClusterNode, paths: TruePaths, first: Consultation, br
     if (failing.every((name) => name.startsWith('peer of the host') && doubted.includes(name))) {
       return { remedies, isCured: false, wrong: [] }
     }
-    if (consultation.report.problems.length === 0)
-      return failure(`ok after the remedy, without ${failing.join(', ')}`)
+    if (consultation.report.problems.length === 0) return failure(`ok after the remedy, without ${failing.join(', ')}`)
   }
   return failure('the remedies do not cure')
 }

@@ -55,7 +55,7 @@ describe('in a dual-stack lab with a kernel host', () => {
     ])
     expect(await traceResult('icmp', undefined, lab().namespace('host3'))).toMatchObject({
       exitCode: 2,
-      stderr: expect.stringContaining('tcpdump'),
+      stderr: expect.stringContaining('flannelette trace --connections'),
     })
   })
 

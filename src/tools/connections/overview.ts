@@ -32,7 +32,7 @@ export interface GroupedConnections {
   readonly isBehind: boolean
 }
 
-export function groupKey({ protocol, client, server }: AssessedConnection): string {
+function groupKey({ protocol, client, server }: AssessedConnection): string {
   return `${protocol} ${client.host} ${server.host} ${server.port}`
 }
 

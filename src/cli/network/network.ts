@@ -95,7 +95,10 @@ function undoCommand(writers: Writers): CliCommand {
 
 function addChangeFlags(command: CliCommand): CliCommand {
   command
-    .exitCodes({ ok: 'written, or nothing to change' })
+    .exitCodes({
+      ok: 'written, or nothing to change',
+      failed: 'refused, or etcd does not answer; with --dry-run also if this host closes the new port',
+    })
     .option('-n, --dry-run', 'check and say what would change, but write nothing')
     .option('-y, --yes', 'do not ask on a terminal')
     .outputForms()
@@ -138,6 +141,11 @@ async function runChange(
     ? 'Confirmed the network config.\n'
     : outcomeText(outcome, command.name() === 'undo', terminalOf(process.stdout))
   out(resultText(flags.output, data, text))
+  if (outcome === 'dry-run' && result.isClosedHere) {
+    throw new FlanneletteError('setup-failed', 'the firewall of this host drops the packets of the new tunnel', {
+      remedy: 'add the rule above before you make the change',
+    })
+  }
   const isOwnStore = !givenFlags(command).has('etcd-endpoints') && hasStore(STORE_DIRECTORY)
   if (outcome === 'changed' && isOwnStore) noteOutdatedBackup(err)
 }

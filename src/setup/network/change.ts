@@ -1,4 +1,5 @@
 // `flannelette network set` and `undo`: check a new network config, say what it means, and write it.
+
 import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
 import { pluralize } from '../../base/text.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
@@ -9,6 +10,7 @@ import { isEncrypted } from '../../config/encryption.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { publicKeyOf } from '../../model/lease/wireguard-lease.ts'
 import type { HostChoice } from '../../model/status/start-facts.ts'
+import type { PortCheck } from '../ports/new-tunnel-port.ts'
 import { setupError } from '../record.ts'
 import type { LastChange, ReadConfig, StoredConfig } from '../store/stored-config.ts'
 import { editConfig, type KeyAssignment } from './edit-config.ts'
@@ -25,14 +27,16 @@ export interface ChangePlan {
   readonly restartNeeded: readonly string[]
   /** True if containers lose addresses, which needs the operator's consent. */
   readonly removesSubnets: boolean
+  /** True if the firewall of this host drops the packets of the new tunnel. */
+  readonly isClosedHere: boolean
 }
 
 export interface ChangeRequest {
   readonly stored: StoredConfig
   /** Tries a config on this host; `null` if the host is no node of the network. */
   readonly checkStart: ((rawConfig: string) => Promise<HostChoice>) | null
-  /** Resolves with warnings about the ports of a backend; absent if the host is no node. */
-  readonly checkPorts?: ((backend: BackendConfig) => Promise<string[]>) | undefined
+  /** Checks the ports of a backend; absent if the host is no node. */
+  readonly checkPorts?: ((backend: BackendConfig) => Promise<PortCheck>) | undefined
   /** Shows the plan, and resolves with whether it is to be written. */
   readonly agrees: (plan: ChangePlan) => Promise<boolean>
 }
@@ -43,7 +47,13 @@ export interface ChangeResult extends ChangePlan {
   readonly rawConfig: string
 }
 
-const NO_CHANGE: ChangePlan = { changes: [], effects: [], restartNeeded: [], removesSubnets: false }
+const NO_CHANGE: ChangePlan = {
+  changes: [],
+  effects: [],
+  restartNeeded: [],
+  removesSubnets: false,
+  isClosedHere: false,
+}
 
 /** Writes nothing when it fails. @throws FlanneletteError `usage`, `config-invalid`, `setup-failed`, and of the store */
 export async function setKeys(assignments: readonly KeyAssignment[], request: ChangeRequest): Promise<ChangeResult> {
@@ -100,7 +110,7 @@ async function change(
   const ranges = { before: before?.config ?? null, after: after.config, mayDropIpv6: kind === 'undo' }
   const leases = await stored.readLeases()
   refuseStranding(leases, ranges)
-  const { interfaceBytes, warnings } = await tryOnHost(text, kind, request)
+  const { interfaceBytes, warnings, isClosedHere } = await tryOnHost(text, kind, request)
   const plan: ChangePlan = {
     changes,
     effects: [
@@ -110,6 +120,7 @@ async function change(
     ],
     restartNeeded: await stored.readNodesToRestart(leases),
     removesSubnets: after.config.ipv6 === null && leases.some(({ tunnels }) => tunnels.length > 1),
+    isClosedHere,
   }
   if (!(await agrees(plan))) return { ...plan, outcome: 'declined', rawConfig: read.text }
   // A host may have joined while the operator read the plan.
@@ -142,14 +153,15 @@ function newNotices(before: string, after: string): string[] {
 async function tryOnHost(rawConfig: string, kind: 'set' | 'undo', { checkStart, checkPorts }: ChangeRequest) {
   try {
     const choice = await checkStart?.(rawConfig)
-    const warnings = (await checkPorts?.(decode(rawConfig).backend)) ?? []
-    return { interfaceBytes: choice?.underlayMtu ?? ETHERNET_MTU_BYTES, warnings }
+    const ports = (await checkPorts?.(decode(rawConfig).backend)) ?? { warnings: [], isClosedHere: false }
+    return { interfaceBytes: choice?.underlayMtu ?? ETHERNET_MTU_BYTES, ...ports }
   } catch (cause) {
     if (!(cause instanceof FlanneletteError)) throw cause
     if (kind === 'undo') {
       return {
         interfaceBytes: ETHERNET_MTU_BYTES,
         warnings: [`This host cannot use that config: ${inOneLine(cause)}.`],
+        isClosedHere: false,
       }
     }
     const message = `this host cannot use the new config: ${cause.message}`

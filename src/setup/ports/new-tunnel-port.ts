@@ -11,17 +11,23 @@ import { closedTo, type PortFacts } from './closed-ports.ts'
 const PROBE_WAIT_MS = 1000
 const MAX_NAMED_HOSTS = 8
 
-/** Resolves with warnings. None stops the change: a host may be switched off, or its port may be opened next. */
+export interface PortCheck {
+  readonly warnings: readonly string[]
+  /** True if the firewall of this host drops the packets of the new tunnel. */
+  readonly isClosedHere: boolean
+}
+
+/** No result stops the change: a host may be switched off, or its port may be opened next. */
 export async function checkNewTunnelPort(
   facts: PortFacts,
   backend: BackendConfig,
   ask = askUdpPort,
-): Promise<string[]> {
+): Promise<PortCheck> {
   const flows = newFlows(facts, backend)
   const closed = closedTo(flows, facts.ruleset).map(({ cause, remedy }) =>
     withRemedy(`The firewall of this host will cut its containers off: ${cause}`, remedy),
   )
-  return [...closed, ...(await probePeers(flows, ask))]
+  return { warnings: [...closed, ...(await probePeers(flows, ask))], isClosedHere: closed.length > 0 }
 }
 
 async function probePeers(flows: readonly Flow[], ask: typeof askUdpPort): Promise<string[]> {

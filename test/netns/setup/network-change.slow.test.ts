@@ -57,6 +57,10 @@ test('nodes apply a change and its undo, go back from one that fails, and contai
 
   expect((await second.command('network set Backend.MTU=1400')).stderr).toContain('on the first host')
   expect((await first.command('network set Network=10.9.0.0/16')).stderr).toContain('would strand 2 leases')
+  await first.sh('iptables -A INPUT -p udp --dport 4790 -j DROP')
+  const dryRun = await first.command('network set Backend.Port=4790 --dry-run --json')
+  expect(dryRun.exitCode).toBe(1)
+  expect(JSON.parse(dryRun.stdout).effects).toContainEqual(expect.stringContaining('4790'))
   const { stdout } = await first.command('network set Backend.MTU=1400')
   expect(stdout).toMatch(/Backend\.MTU: not set \S+ 1400.*1350 in place of 1450.*Every node applies/s)
   await awaitReady(hosts, { mtu: 1350 })

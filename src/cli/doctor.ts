@@ -22,6 +22,7 @@ import { storePorts } from '../setup/store/layout.ts'
 import { readMemberPort } from '../setup/store-ports.ts'
 import { writeBundle } from '../tools/doctor/bundle.ts'
 import { examine } from '../tools/doctor/checks/all.ts'
+import { readSandboxDropIn } from '../tools/doctor/checks/sandbox.ts'
 import { isStoreAway, silentHosts } from '../tools/doctor/diagnosis.ts'
 import type { Facts } from '../tools/doctor/facts.ts'
 import { notSetUp } from '../tools/doctor/flanneld-report.ts'
@@ -192,6 +193,7 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
     ...hostFacts,
     storeHealth: asksMembers ? await readStoreHealth(stateDirectory) : null,
     movedStoreAddress: readMovedStoreAddress(stateDirectory),
+    sandboxDropIn: labHost === null && !flanneld ? readSandboxDropIn() : null,
   }
   const report: DoctorReport = {
     at: new Date(facts.now).toISOString(),

@@ -122,6 +122,8 @@ export interface Facts extends PartlyReadHost {
   readonly storeHealth?: StoreHealth | null
   /** On a first host whose address has changed: the argument of `join` that leads to it now. */
   readonly movedStoreAddress?: string | undefined
+  /** The text of the drop-in with the limits of the unit; `null` without one. */
+  readonly sandboxDropIn?: string | null
   /** The TCP ports of the store's member on this host; absent without one. */
   readonly storePorts?: readonly [client: number, peer: number]
   /** The environment file of the unit; absent or `null` if there is none that doctor may read. */

@@ -116,6 +116,7 @@ test.for([12, 13] as const)(
   async (debian, context) => {
     const { host } = await bootPair(context, debian, ROOT)
     const restart = `rm -f ${PROOF}; systemctl restart flannelette`
+    const diagnose = () => host.run('COLUMNS=900 flannelette doctor || true')
     const setups = [
       ['ExecCondition=/mnt/own-script'],
       ['ExecStartPre=', 'ExecStartPre=/mnt/own-script'],
@@ -123,9 +124,11 @@ test.for([12, 13] as const)(
     ]
     for (const lines of setups) {
       await host.run(`${dropIn(...lines)}; ${restart}; test -s ${PROOF}; ${restart}`)
+      expect(await diagnose()).toMatch(/no further limits on paths.*ExecStartPre=\+/s)
       await host.run(`rm -r /etc/systemd/system/flannelette.service.d; systemctl daemon-reload; ${restart}`)
       expect(await hasPathLimits(host)).toBe(true)
     }
+    expect(await diagnose()).not.toContain('sandbox')
     expect(await host.run("journalctl | grep -c 'On this host the sandbox'")).toBe(String(setups.length))
   },
 )

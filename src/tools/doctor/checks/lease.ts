@@ -19,12 +19,14 @@ import { carriedNetworks } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { storePortsOpen } from './flows.ts'
 import { optionsFile } from './options-file.ts'
+import { sandbox } from './sandbox.ts'
 import { nextStart } from './start.ts'
 import { storeMembers, storeVersions } from './store-members.ts'
 
 export const LEASE_CHECKS: readonly Check[] = [
   { id: 'start', preflight: 'only', judge: nextStart },
   { id: 'options-file', preflight: true, judge: optionsFile },
+  { id: 'sandbox', judge: sandbox },
   { id: 'store', causes: ['store-members'], judge: store },
   { id: 'store-members', judge: storeMembers },
   { id: 'store-versions', judge: storeVersions },

@@ -27,6 +27,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
     'checksums',
     'start',
     'options-file',
+    'sandbox',
     'store-members',
     'store-versions',
     'store-ports',

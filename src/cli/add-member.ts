@@ -30,7 +30,7 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
       const target = resolve(given)
       for (const warning of await closedPortWarnings(address, directory)) output.err(warning)
       const id = await addMember({ directory, home: STORE_DIRECTORY, address, target })
-      printedProgress(output.err).note(WHAT_A_BACKUP_ADDS)
+      printedProgress(output.err).note(`${WHAT_A_BACKUP_ADDS}; earlier backups lack this member`)
       const lines = [
         `added ${address} as the learner ${id}`,
         'Move the folder to that host, which must have joined and needs etcd. Then make it a member there:',

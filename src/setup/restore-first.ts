@@ -12,7 +12,7 @@ import { Foreground } from './services/foreground.ts'
 import { STORE_SERVICE } from './services/service.ts'
 import { Systemd } from './services/systemd.ts'
 import type { Backup } from './store/backup-format.ts'
-import { parseStoreRecord, STORE_DIRECTORY } from './store/layout.ts'
+import { hasStore, parseStoreRecord, STORE_DIRECTORY } from './store/layout.ts'
 import { refuseClone } from './store/member-host.ts'
 import { findEtcd } from './store/prepare.ts'
 import { restoreStore } from './store/restore.ts'
@@ -38,7 +38,9 @@ async function restoreHost(
   const record = SetupRecord.read()
   const hasOtherCa = existsSync(CA_FILE) && readOwnFile(CA_FILE) !== backup.ca
   if (record !== null && (record.kind.role === 'external' || hasOtherCa)) {
-    throw setupError('this host is a node of another network than the backup', 'run flannelette leave first')
+    const leave = hasStore(STORE_DIRECTORY) ? 'flannelette leave --delete-store' : 'flannelette leave'
+    const remedy = `to give up the present network, repeat this command after: ${leave}`
+    throw setupError('this host is a node of another network than the backup', remedy)
   }
   const services = record?.kind.manager === 'foreground' ? new Foreground() : new Systemd()
   const service = { isRunning: () => services.isRunning(STORE_SERVICE), stop: () => services.stop(STORE_SERVICE) }

@@ -1,18 +1,42 @@
 // Finds members of a store among its nodes, where no list of the members can be trusted.
-import { isIPv4 } from 'node:net'
+import { once } from 'node:events'
+import { createServer, isIPv4 } from 'node:net'
+import { setTimeout as pause } from 'node:timers/promises'
 import type { TlsMaterial } from './access.ts'
 import { httpsUrl } from './layout.ts'
 import { readVersions } from './member-http.ts'
 
 /** All are asked at once. */
-const MAX_ASKED_NODES = 512
-const RESPONSE_MS = 3000
+export const MAX_ASKED_NODES = 512
+export const RESPONSE_MS = 3000
+/** A member dials a missing peer ten times a second. */
+const LISTEN_MS = 2000
 
 /** Resolves with the URLs at which an etcd with a certificate of the network's CA responds. No password is sent. */
 export async function findMembers(addresses: readonly string[], port: number, tls: TlsMaterial): Promise<string[]> {
   const urls = [...new Set(addresses)].slice(0, MAX_ASKED_NODES).map((address) => httpsUrl(address, port))
   const versions = await Promise.all(urls.map((url) => readVersions(url, tls, RESPONSE_MS)))
   return urls.filter((_, index) => versions[index] !== null)
+}
+
+/** Resolves with the hosts that connect to this port. At the address of a lost member, the surviving members do. */
+export async function listenForMembers(peerPort: number): Promise<string[]> {
+  const callers = new Set<string>()
+  const server = createServer((socket) => {
+    const address = socket.remoteAddress?.replace(/^::ffff:/, '')
+    // A URL cannot have the zone of a link-local address.
+    if (address !== undefined && !address.includes('%') && callers.size < MAX_ASKED_NODES) callers.add(address)
+    socket.destroy()
+  })
+  try {
+    await once(server.listen(peerPort), 'listening')
+  } catch {
+    // The start of the store reports a port that is in use.
+    return []
+  }
+  await pause(LISTEN_MS)
+  await once(server.close(), 'close')
+  return [...callers]
 }
 
 const PUBLIC_ADDRESS = /"PublicIP":"([\d.]{7,15})"/g

@@ -8,8 +8,8 @@ import { clientOptions, readTlsMaterial } from './access.ts'
 import { STORE_USERS } from './accounts.ts'
 import type { Backup } from './backup-format.ts'
 import { clientIdentity } from './client-identity.ts'
-import { findMembers } from './find-members.ts'
-import { httpsUrl, parseStoreRecord } from './layout.ts'
+import { findMembers, listenForMembers } from './find-members.ts'
+import { httpsUrl, parseStoreRecord, storePorts } from './layout.ts'
 import { answers } from './membership.ts'
 
 /** `optional`: a script, which has no terminal, goes on without `--yes`. */
@@ -54,7 +54,9 @@ export function rootLoginIn(backup: Backup): EtcdOptions {
 export async function refuseWorkingStore({ backup, knownEndpoints, nodeAddresses }: RestorePlan): Promise<string[]> {
   const root = rootLoginIn(backup)
   const { port } = parseStoreRecord(backup.record, 'the backup')
-  const found = await findMembers(nodeAddresses, port, readTlsMaterial(root))
+  // A new disk knows no host that has joined since the backup.
+  const callers = knownEndpoints.length === 0 ? await listenForMembers(storePorts(port)[1]) : []
+  const found = await findMembers([...callers, ...nodeAddresses], port, readTlsMaterial(root))
   const others = [...new Set([...knownEndpoints, ...backup.members, ...found])]
   const answered = await Promise.all(others.map((url) => answers(root, [url])))
   const working = others.find((_, index) => answered[index])

@@ -34,6 +34,10 @@ import { newPassword } from './token.ts'
 
 const RESTORE_TOOL_MS = 300_000
 
+/** A firewall or a new address hides such members from a host that is not a node. */
+const UNKNOWN_MEMBERS =
+  'if you have added members since the backup, restore it on one of them instead: beside them this starts a second store, which flannelette doctor there reports'
+
 /** Reads a backup once, as a pipe requires, and keeps its snapshot beside the store's directory while `use` runs. */
 export async function withBackup(
   { file, directory, signal }: { readonly file: string } & Pick<RestorePlan, 'directory' | 'signal'>,
@@ -78,6 +82,7 @@ export async function restoreSnapshot(plan: RestorePlan): Promise<void> {
     report.warn(`the member at ${namedFew(survivors.map(hostIn))} has newer data, which a restore on its host keeps`)
   else if (backup.members.length > 1)
     report.warn('a member that has survived has newer data, which a restore on its host keeps')
+  else if (plan.stateDirectory === null) report.warn(UNKNOWN_MEMBERS)
   await askToRestore(plan, 'This will take the store back to the backup.', readmitsHosts ? 'required' : 'optional')
 
   const built = `${plan.work}/store`

@@ -1,10 +1,12 @@
 // Makes the directory of a store that of the first host, from a backup. A surviving member keeps its data, which are newer,
 // and takes only the secrets. A host without data, or with damaged data, gets a store of one member from the snapshot.
+
 import { existsSync, rmSync } from 'node:fs'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { setupError } from '../record.ts'
 import type { Report } from '../report.ts'
@@ -38,7 +40,9 @@ export async function restoreStore(plan: RestorePlan): Promise<void> {
     throw setupError(`${directory} exists without the files of a member`, 'move it away, then repeat this command')
   }
   if (readOwnFile(caFile, 'certificate') !== backup.ca) {
-    throw setupError(`${directory} belongs to another network than the backup`, 'give the backup of this network')
+    const move = shellCommand('mv', directory, `${directory}.old`)
+    const remedy = `give the backup of this network; or set its store aside, and repeat this command: ${move}`
+    throw setupError(`${directory} belongs to another network than the backup`, remedy)
   }
   if (!hasData) return restoreSnapshot(plan)
   const copy = new DatabaseCopy(directory, report)

@@ -10,8 +10,16 @@ export const UNIT_DIRECTORY = '/etc/systemd/system'
 
 const HEADER = '# Written by `flannelette init` or `join`, removed by `leave`. Change it with `systemctl edit`.\n'
 
-/** For etcd and its keeper. Without memory the kernel ends them after containers, and before the daemon. */
-const STORE_PROTECTIONS = ['OOMScoreAdjust=-900', 'SystemCallFilter=@system-service', 'SystemCallErrorNumber=EPERM']
+/** For etcd and its keeper. */
+const STORE_PROTECTIONS = [
+  // Without memory the kernel ends them after containers, and before the daemon.
+  'OOMScoreAdjust=-900',
+  'SystemCallFilter=@system-service',
+  'SystemCallErrorNumber=EPERM',
+  // etcd logs each connection that it rejects, and a member of a lost store makes some twenty a second.
+  'LogRateLimitIntervalSec=5min',
+  'LogRateLimitBurst=100',
+]
 
 export function unitPath(name: string): string {
   return `${UNIT_DIRECTORY}/${name}.service`

@@ -1,5 +1,8 @@
 // The application of docs/containers.md finds redis by name, also after the first disk is lost without a backup.
+// @module-tag debian-etcd
+import { copyFileSync, realpathSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
+import { etcdFolder } from '../../support/etcd/etcd-versions.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
 import { type ComposeHostPlan, ComposeSite, runWithRules } from '../../support/package/compose-site.ts'
@@ -23,6 +26,7 @@ async function startSite(engine: 'docker' | 'podman', context: TestContext): Pro
   const shared = temporaryDirectory()
   await packInto(shared)
   await packNameServers(shared)
+  copyFileSync(realpathSync(`${etcdFolder('3.4')}/etcdctl`), `${shared}/etcdctl`)
   const site = new ComposeSite(engine, HOSTS, shared)
   site.lan.serveOutside()
   const [first, second] = await Promise.all([site.install(1), site.install(2)])
@@ -54,6 +58,62 @@ async function followAdvice(host: CleanMachine, first: CleanMachine): Promise<vo
     expect(mayBeRefused, stderr).toBe(true)
   }
 }
+
+/** Starts the redis of a second project on host 1, and removes it again. */
+async function expectNoAmbiguousName(engine: string, host: CleanMachine): Promise<void> {
+  const nameServer = await overlayAddress(host)
+  const lookUp = async (name: string) =>
+    (await host.attempt(`busybox nslookup -type=a ${name}.host1.internal ${nameServer}`)).stdout
+  const start = (name: string, service: string) =>
+    host.run(`${engine} run -d --name ${name} --network flannelette --stop-signal KILL \
+      -l com.docker.compose.project=shop -l com.docker.compose.service=${service} ${BUSYBOX_IMAGE} httpd -f`)
+  await start('shop-redis-1', 'redis')
+  for (const replica of ['shop-api-1', 'shop-api-2']) await start(replica, 'api')
+  await expect.poll(async () => (await lookUp('api')).match(/^Name:/gm), HOST_POLL).toHaveLength(2)
+  expect(await lookUp('redis')).toContain('NXDOMAIN')
+  expect(await lookUp('shop-redis-1')).toContain('Name:')
+
+  await host.run(`${engine} stop shop-redis-1`)
+  await expect.poll(() => lookUp('shop-redis-1'), HOST_POLL).toContain('NXDOMAIN')
+  expect(await lookUp('redis')).toContain('NXDOMAIN')
+  expect(await host.run('journalctl -u flannelette-names | grep -c "redis.host1.internal is not served"')).toBe('1')
+  await host.run(`${engine} rm shop-redis-1`)
+  await expect.poll(() => lookUp('redis'), HOST_POLL).toContain('Name:')
+}
+
+test('the recipe does no harm beside other projects of Docker', LIMIT, async (context) => {
+  const site = await startSite('docker', context)
+  const first = site.host(1)
+  await expectNoAmbiguousName('docker', first)
+  const publish = (address: string) =>
+    first.attempt(`docker run --rm -p ${address}53:53/udp ${BUSYBOX_IMAGE} cat /page`)
+  expect((await publish('')).stderr).toContain('address already in use')
+  expect(await publish('192.0.2.1:')).toMatchObject({ exitCode: 0 })
+
+  for (const host of [first, site.host(2)]) {
+    await host.run('systemctl stop docker')
+    await expect.poll(() => host.run('cat /run/flannelette-names/hosts'), HOST_POLL).toBe('')
+    await host.run('systemctl restart flannelette-names; sleep 3')
+    expect(await host.run('systemctl show --value -p ActiveState docker')).toBe('inactive')
+    await host.run('systemctl start docker')
+  }
+  await site.expectNextVisit('after a restart of Docker')
+
+  await site.reboot(2)
+  await site.expectNextVisit('after a boot')
+  const timeOf = async (event: string, unit: string) =>
+    Number(await site.host(2).run(`systemctl show --value -p ${event}TimestampMonotonic ${unit}`))
+  expect(await timeOf('ActiveEnter', 'flannelette-names')).toBeLessThan(await timeOf('ExecMainStart', 'docker'))
+
+  // A lease without a name, as that of a lost first host in a new store, whose last name another node has now.
+  const lease = '{"PublicIP":"192.0.2.9","BackendType":"vxlan","BackendData":{"VNI":1,"VtepMAC":"0a:00:00:00:00:09"}}'
+  await first.run(`. /var/lib/flannelette-etcd/etcdctl.env
+    ./etcdctl put /coreos.com/network/subnets/10.244.250.0-24 '${lease}'`)
+  await site.host(2).run(`systemctl stop flannelette-names
+    echo '[{"name":"host1","address":"10.244.250.0"}]' >/var/lib/flannelette-names/nodes.json
+    systemctl start flannelette-names`)
+  await site.expectNextVisit('beside the lease of an earlier host1')
+})
 
 test('three hosts behind ufw lose the first disk, and no other host restarts a container', LIMIT, async (context) => {
   const site = await startSite('docker', context)
@@ -103,6 +163,7 @@ test(
     expect(sockets).toBe(`${nameServer}:53`)
     expect(await lookUp('outside.test')).toContain('Address: 192.0.2.254')
 
+    await expectNoAmbiguousName('podman', first)
     const label = `--label "com.docker.compose.service=$(printf 'x\\n192.0.2.66 other')"`
     await first.run(
       `podman run -d --name Odd_1 ${label} --network flannelette --stop-signal KILL ${BUSYBOX_IMAGE} httpd -f`,

@@ -88,6 +88,8 @@ export class HostSetup {
   /** The subnet of the node before this run. */
   readonly #previousSubnet: string | null
   #wasRestarted = false
+  /** Names a change of this command that no failure undoes. */
+  #lasting: string | null
   #printedRemedies: ReadonlySet<string | null> = new Set()
   /** The network config that this run has read from the store; `null` if it has not asked. */
   #rawConfig: string | null = null
@@ -97,11 +99,12 @@ export class HostSetup {
     const manager = request.foreground || !hasSystemd() ? 'foreground' : 'systemd'
     this.record = SetupRecord.read() ?? new SetupRecord({ role, manager })
     const { kind } = this.record
-    if (kind.role !== role) throw setupError(`this host ${ROLES[kind.role]} already`, 'run flannelette leave first')
+    if (kind.role !== role) throw otherRole(kind.role, role)
     if (kind.manager === 'systemd' && manager === 'foreground') {
       throw usageError('the node of this host is a service of systemd', 'run flannelette leave first')
     }
     this.request = request
+    this.#lasting = request.isAfterRestore ? 'the restore' : null
     this.isRepeated = this.record.has('node')
     this.services = kind.manager === 'systemd' ? new Systemd() : new Foreground()
     this.options = new NodeOptions(request.readUnitStart)
@@ -131,7 +134,7 @@ export class HostSetup {
   }
 
   async #undo(cause: unknown): Promise<void> {
-    const { report, isAfterRestore } = this.request
+    const { report } = this.request
     if (!this.record.hasNewChanges) return
     report.note('undoing these changes')
     try {
@@ -141,7 +144,15 @@ export class HostSetup {
       report.warn(inOneLine(cause))
       throw setupError(`cannot undo all changes: ${inOneLine(error)}`, 'remove the cause, then run flannelette leave')
     }
-    report.note(isAfterRestore ? 'the restore stays; the changes after it are undone' : 'this host is as it was')
+    report.note(
+      this.#lasting === null ? 'this host is as it was' : `${this.#lasting} stays; the changes after it are undone`,
+    )
+  }
+
+  /** Keeps the changes so far, also if the command fails. @param what names them in the report of that failure */
+  commit(what: string): void {
+    this.record.commit()
+    this.#lasting = what
   }
 
   /**
@@ -313,6 +324,17 @@ export class HostSetup {
     }
     return Promise.race([wait(ending), watch()]).finally(() => done.abort())
   }
+}
+
+function otherRole(present: SetupKind['role'], wanted: SetupKind['role']): FlanneletteError {
+  const message = `this host ${ROLES[present]} already`
+  const leave = 'run flannelette leave first'
+  if (present === 'external' || wanted === 'external') return setupError(message, leave)
+  const change =
+    wanted === 'first'
+      ? 'to take the place of a lost first host, run flannelette init --same-host'
+      : 'if another host has taken its place, join with the token of that host, and --same-host'
+  return setupError(message, `${change}; otherwise ${leave}`)
 }
 
 /** Prints the end of the service's log, and resolves with the error. */

@@ -9,6 +9,7 @@ import { shellCommand } from '../base/shell-command.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import { readStoredConfig } from '../daemon/preflight.ts'
 import { isEngineBridge } from '../host/engine-bridges.ts'
+import type { Lease } from '../model/lease/lease.ts'
 import { WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
 import { SECRET_MODE } from './files.ts'
 import { explainLostQuorum } from './health/read-health.ts'
@@ -26,6 +27,7 @@ import { refuseReplacedHost } from './replaced-host.ts'
 import { STORE_SERVICE } from './services/service.ts'
 import { isHiddenFromUnit } from './services/units.ts'
 import { putConfigIfAbsent } from './store/access.ts'
+import { readAwaitedLeases } from './store/awaited-nodes.ts'
 import { DEFAULT_STORE_PORT, hasStore, readStoreRecord, STORE_DIRECTORY, storePorts } from './store/layout.ts'
 import { recordMemberHost } from './store/member-host.ts'
 import { findEtcd, prepareStore, type StorePlan } from './store/prepare.ts'
@@ -34,7 +36,7 @@ import { startStoreServices } from './store-services.ts'
 import { preferNetworkOf, preferOnlyInterface, readInterfaces, readIpv6Addresses } from './underlay.ts'
 
 /** What is not given is chosen for a new network, and taken as it is from an existing one. */
-interface InitRequest extends SetupRequest {
+export interface InitRequest extends SetupRequest {
   /** An IPv4 prefix in its usual form. */
   readonly network: string | undefined
   /** An IPv6 prefix in its usual form. */
@@ -47,6 +49,8 @@ interface InitRequest extends SetupRequest {
 export interface FirstNode extends ReadyNode {
   /** `null` with an etcd of the operator. The token is `null` if only invitations admit hosts. */
   readonly join: { readonly address: string; readonly token: string | null; readonly port: number } | null
+  /** With `--same-host`: the nodes of a lost store that have yet to join this one. */
+  readonly awaited?: readonly Lease[]
 }
 
 export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
@@ -58,7 +62,7 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
       if (!isNew) await refuseReplacedHost(STORE_DIRECTORY, request.isSameHost || request.isAfterRestore)
       const port = isNew ? newStorePort(setup, request) : keptStorePort(request)
       await prepareFirstHost(setup, port, isNew ? null : readStoreRecord(STORE_DIRECTORY).address)
-      const addresses = await storeAddresses(setup, request)
+      const addresses = await storeAddresses(setup, request, isNew)
       const wanted = await newConfig(setup, request, isNew)
       if (isNew) await setup.check(wanted, false)
       await startStore(setup, request, { etcd, addresses, port }, isNew)
@@ -87,7 +91,8 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
       const node = await setup.startNode()
       reportSuccession(succession, node, setup)
       if (isNew) request.report.note(WHAT_A_BACKUP_ADDS)
-      return { ...node, join: { address: store.address, token, port } }
+      const awaited = request.isSameHost && !request.isAfterRestore ? await readAwaitedLeases(setup.options.run) : []
+      return { ...node, join: { address: store.address, token, port }, awaited }
     })
   })
 }
@@ -160,11 +165,15 @@ function keptStorePort({ storePort }: InitRequest): number {
 }
 
 /** Resolves with the addresses under which other hosts may reach the store, that of the node first. */
-async function storeAddresses({ options, isRepeated }: HostSetup, { report, flags }: InitRequest): Promise<string[]> {
+export async function storeAddresses(
+  { options, isRepeated }: HostSetup,
+  { report, flags }: InitRequest,
+  isNew: boolean,
+): Promise<string[]> {
   const { publicIp } = options.run
   const interfaces = await readInterfaces()
   const ofHost = interfaces.flatMap(({ addresses }) => addresses)
-  if (isRepeated && hasStore(STORE_DIRECTORY) && Object.keys(flags).length === 0) {
+  if (isRepeated && !isNew && Object.keys(flags).length === 0) {
     // The bridge of a container is no reason for a new certificate.
     const { address } = readStoreRecord(STORE_DIRECTORY)
     if (publicIp === undefined ? ofHost.includes(address) : formatAddress(publicIp) === address) return [address]
@@ -190,7 +199,11 @@ async function newConfig({ options }: HostSetup, request: InitRequest, isNew: bo
   return newConfigText({ network: chosen, backend, ipv6Network, hasIpv6Hosts })
 }
 
-function refuseOtherConfig(rawConfig: string, { network, ipv6Network, backend }: InitRequest, remedy: string): void {
+export function refuseOtherConfig(
+  rawConfig: string,
+  { network, ipv6Network, backend }: InitRequest,
+  remedy: string,
+): void {
   const { ipv4, ipv6, backendType } = parseNetworkConfig(rawConfig)
   const stored = ipv4 === null ? 'no IPv4' : formatPrefix(ipv4.network)
   const differs = (flag: string, given: string | undefined, has: string, advice = remedy) => {
@@ -206,7 +219,12 @@ function refuseOtherConfig(rawConfig: string, { network, ipv6Network, backend }:
   differs('--backend', backend, backendType, `leave it out; to change the backend of all nodes, then run: ${change}`)
 }
 
-async function startStore(setup: HostSetup, request: InitRequest, plan: Omit<StorePlan, 'directory'>, isNew: boolean) {
+export async function startStore(
+  setup: HostSetup,
+  request: InitRequest,
+  plan: Omit<StorePlan, 'directory'>,
+  isNew: boolean,
+) {
   const { signal, report, isInviteOnly = false } = request
   if (isNew) setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
   const hasMoved = !isNew && readStoreRecord(STORE_DIRECTORY).address !== plan.addresses[0]

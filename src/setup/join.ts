@@ -13,9 +13,11 @@ import { becomeMember, resumeMember } from './member.ts'
 import { useStoreAt } from './new-address.ts'
 import { changeStore } from './new-store/change-store.ts'
 import { hasMemberOfOtherStore, retireMember } from './new-store/old-member.ts'
-import { exclusively, setupError } from './record.ts'
+import { exclusively, SetupRecord, setupError } from './record.ts'
 import { verifyJoin } from './store/join.ts'
+import { STORE_DIRECTORY } from './store/layout.ts'
 import { readOwnLease } from './store/node-list.ts'
+import { readCa } from './store/root-login.ts'
 import { parseToken, pinOf } from './store/token.ts'
 import { nodeEtcd } from './store-services.ts'
 import { preferInterfaceTo } from './underlay.ts'
@@ -31,7 +33,7 @@ export function joinNetwork(
   memberFolder?: string,
 ): Promise<ReadyNode> {
   return exclusively(async () => {
-    const setup = new HostSetup('joined', request)
+    const setup = new HostSetup(isDemotion(request, server?.token ?? null) ? 'first' : 'joined', request)
     if (server?.token === null && !setup.isRepeated) {
       const remedy = 'give --token, --token-file or FLANNELETTE_TOKEN; `flannelette token` on the first host prints it'
       throw usageError('no token is given', remedy)
@@ -44,7 +46,7 @@ export function joinNetwork(
         return joinOtherStore(setup, { ...server, token: server.token }, memberFolder)
       }
       // A change of the store may have been killed before its last step.
-      if (setup.isRepeated && request.isSameHost && hasMemberOfOtherStore()) await retireMember(setup)
+      if (setup.isRepeated && request.isSameHost && (await hasMemberOfOtherStore(setup))) await retireMember(setup)
       if (setup.isRepeated) await resumeMember(setup)
       if (server?.token) await useToken(setup, { ...server, token: server.token })
       else if (server !== null) await useStoreAt(setup, server.address)
@@ -74,15 +76,28 @@ function isOfOtherStore(token: string): boolean {
   return existsSync(CA_FILE) && orNull(() => pinOf(readOwnFile(CA_FILE))) !== parseToken(token).pin
 }
 
+/** Returns whether a first host is to become a node of the store that has replaced its own. */
+function isDemotion({ isSameHost }: SetupRequest, token: string | null): boolean {
+  if (!isSameHost || !token) return false
+  const record = SetupRecord.read()
+  if (record?.kind.role !== 'first' || !record.has('node')) return false
+  const ownPin = orNull(() => pinOf(readCa(STORE_DIRECTORY)))
+  return isOfOtherStore(token) && parseToken(token).pin !== ownPin
+}
+
 async function joinOtherStore(setup: HostSetup, server: ServerWithToken, memberFolder?: string): Promise<ReadyNode> {
   const access = await verifyToken(setup, server)
   if (!setup.request.isSameHost) {
     const join = shellCommand('flannelette', 'join', server.address, '--token', 'TOKEN', '--same-host')
-    const remedy = `if its first host was set up again, keep the subnet and the containers with: ${join}; otherwise run flannelette leave first`
+    const remedy = `if its first host was replaced, keep the subnet and the containers with: ${join}; otherwise run flannelette leave first`
     throw setupError('this host has joined another network', remedy)
   }
+  const wasFirst = setup.record.kind.role === 'first'
   const node = await changeStore(setup, access)
-  if (hasMemberOfOtherStore()) await retireMember(setup)
+  if (wasFirst || (await hasMemberOfOtherStore(setup))) {
+    await retireMember(setup)
+    setup.request.report.note('flannelette add-member on the first host makes this host a member of the new store')
+  }
   if (memberFolder !== undefined) await becomeMember(setup, memberFolder)
   return node
 }

@@ -78,7 +78,14 @@ export class NodeOptions {
         throw setupError(message, 'remove it there, or leave the flag out')
       }
     }
-    this.#lines = [...variables].map(([name, value]) => `${name}='${value}'\n`).join('')
+    this.#lines = linesOf(variables)
+  }
+
+  /** Removes an option of `init` or `join`. One of the operator stays. */
+  unset(name: string): void {
+    const { variables } = parseUnitEnvironment(this.#lines)
+    variables.delete(variablesOf(flagOf(name)!)[0]!)
+    this.#lines = linesOf(variables)
   }
 
   /** Sets an option that has no value yet. */
@@ -103,4 +110,8 @@ export class NodeOptions {
 
 function setFlags({ settings }: FlagValues): string[] {
   return settings.filter(({ origin, values }) => origin !== 'default' && values.length > 0).map(({ flag }) => flag.name)
+}
+
+function linesOf(variables: ReadonlyMap<string, string>): string {
+  return [...variables].map(([name, value]) => `${name}='${value}'\n`).join('')
 }

@@ -8,7 +8,7 @@ import { unitStartOf } from '../start-flags.ts'
 
 export async function readStoreHealth(stateDirectory: string): Promise<StoreHealth | null> {
   const health = await readHealthAsNode(stateDirectory)
-  if (!health?.hasQuorum) return health
+  if (health === null) return null
   // Another check reports options that cannot be read.
   const options = orNull(() => new NodeOptions(unitStartOf).run)
   return options === null ? health : withSecondStore(health, options)

@@ -13,6 +13,7 @@ import type { LeaseKey } from '../../model/lease/lease.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import { type FirstNode, initWithEtcd, initWithOwnStore } from '../../setup/init.ts'
 import type { NodeFlags } from '../../setup/node-options.ts'
+import { isPromotion, promoteNode } from '../../setup/promote.ts'
 import { restoreFirstHost } from '../../setup/restore-first.ts'
 import { DEFAULT_STORE_PORT } from '../../setup/store/layout.ts'
 import type { Consent } from '../../setup/store/restore-plan.ts'
@@ -22,6 +23,7 @@ import { addRunFlags, givenFlags } from '../run.ts'
 import { CliCommand } from '../usage/command.ts'
 import type { Writers } from '../usage/result.ts'
 import { addNewNodeFlags, finishSetup, type NewNodeFlags, setupRequestOf } from './new-node.ts'
+import { rejoinText } from './rejoin-text.ts'
 import { parseSubnetFlag } from './subnet-flag.ts'
 
 interface Flags extends NewNodeFlags {
@@ -49,7 +51,7 @@ export function initCommand(writers: Writers): CliCommand {
     .note('It needs the program etcd (apt-get install etcd-server), unless --etcd-endpoints names an existing cluster.')
     .example('flannelette init', 'start a network with an etcd on this host')
     .example('flannelette init --etcd-endpoints http://192.0.2.10:2379', 'use your etcd; the same on every host')
-    .example('flannelette init --restore network.backup', 'take the place of a first host that is lost')
+    .example('flannelette init --same-host', 'on a node: take the place of a first host that is lost')
     .option('--network <cidr>', 'IPv4 pod network (default: a /16 that overlaps nothing on this host)', parseNetwork)
     .option('--ipv6-network <cidr>', 'IPv6 pod network, beside that of IPv4 (default: no IPv6)', parseIpv6Network)
     .addOption(new Option('--backend <type>', 'backend, by default vxlan; wireguard encrypts').choices(BACKENDS))
@@ -96,7 +98,8 @@ export function initCommand(writers: Writers): CliCommand {
     const agrees = async (question: string, consent: Consent): Promise<boolean> =>
       consent === 'optional' && !process.stdin.isTTY ? true : ask(question)
     if (flags.restore !== undefined) await restoreFirstHost(request, flags.restore, agrees)
-    const node = await (etcd === null ? initWithOwnStore(request) : initWithEtcd(request, etcd))
+    const withOwnStore = isPromotion(request) ? promoteNode : initWithOwnStore
+    const node = await (etcd === null ? withOwnStore(request) : initWithEtcd(request, etcd))
     const line = node.join === null ? initLine(etcd ?? {}) : joinLine(node.join)
     const data = { join: { ...node.join, command: line } }
     await finishSetup(node, request, writers, { command: 'init', form, data, text: invitation(node, line) })
@@ -132,13 +135,15 @@ function initLine({ 'etcd-password': password, ...others }: NodeFlags): string {
 }
 
 /** The command is never wrapped: the operator copies it. */
-function invitation({ join, status }: FirstNode, line: string): string {
+function invitation({ join, status, awaited = [] }: FirstNode, line: string): string {
   const terminal = terminalOf(process.stdout)
   const ports = join === null ? [] : [`TCP port ${join.port}`]
   if (status.node !== null && backendOf(status).protocol === 'udp') ports.push(`UDP port ${status.node.port}`)
   const reach = ports.length === 0 ? '' : `, which must reach ${ports.join(' and ')} of this one`
   const where = join?.token === null ? 'here for' : 'as root on'
-  return `${paragraph(`Run this ${where} each other host${reach}:`, terminal)}\n  ${line}\n\n`
+  const rejoin = rejoinText(awaited, join?.token ? line : null, terminal)
+  const host = awaited.length === 0 ? 'other host' : 'new host'
+  return `${rejoin}${paragraph(`Run this ${where} each ${host}${reach}:`, terminal)}\n  ${line}\n\n`
 }
 
 function parseNetwork(text: string): string {

@@ -16,7 +16,7 @@ const FULL =
   'on the first host load /var/lib/flannelette-etcd/etcdctl.env, compact and defragment the store, then: etcdctl alarm disarm'
 
 export const REPLACE_FIRST_HOST =
-  'if the first host is lost, run flannelette init --restore BACKUP, on a member of the store if one is left; without a backup, run flannelette init on a new host, and on each node the join that it prints, with --same-host'
+  'if the first host is lost, run flannelette init --same-host on one node, and on the others the join that it prints; with a backup, run flannelette init --restore BACKUP instead, on a member of the store if one is left'
 
 export const WHAT_A_BACKUP_ADDS =
   'flannelette backup FILE saves config, logins and members; without it, all nodes must join again if this host is lost'
@@ -27,7 +27,7 @@ export const ON_FIRST_HOST = `run this command on the first host; ${REPLACE_FIRS
 
 export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record<StoreFault, string>>>> = {
   first: {
-    unreachable: `check the store of this host: ${STORE_STATUS}; flannelette doctor shows its members and its quorum`,
+    unreachable: `check the store of this host: ${STORE_STATUS}; flannelette doctor shows its members and its quorum; if flannelette init was interrupted, repeat it`,
     login: REPEAT_INIT,
     certificate: REPEAT_INIT,
     'no-leader': NO_LEADER,
@@ -66,7 +66,7 @@ export function joinNewStore(endpoint: string, username: string | null): string 
   const join = shellCommand('flannelette', 'join', new URL(endpoint).host, '--token', 'TOKEN', '--same-host')
   const invitee = parseInvitedUser(username)
   const source = invitee === null ? 'flannelette token' : inviteAgain(invitee.name, [formatPrefix(invitee.subnet)])
-  return `if you have set up the first host again, get a token there with ${source}; this node then keeps its subnet and its containers with: ${join}`
+  return `if you have made that host the first host, get a token there with ${source}; this node then keeps its subnet and its containers with: ${join}`
 }
 
 /** For a first host whose published address does not lead to it. */

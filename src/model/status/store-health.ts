@@ -42,7 +42,7 @@ const STATES_IN_WORDS: Readonly<Record<HealthState, string>> = {
   unreachable: 'does not answer',
 }
 
-export function isServing({ state }: MemberHealth): boolean {
+export function isServing({ state }: Pick<MemberHealth, 'state'>): boolean {
   return state === 'healthy' || state === 'full'
 }
 

@@ -23,11 +23,18 @@ const UPGRADE_STEPS = 'docs/running-a-network.md#upgrade-etcd'
 /** Earlier releases of 3.5 keep a stale list of members in the database, from which 3.6 starts. */
 const NEEDED_BEFORE_3_6 = '3.5.26'
 
-/** @param local `null` on a host without a member */
-export function evaluateStore(members: readonly MemberHealth[], local: LocalEtcd | null): StoreHealth {
+/**
+ * @param local `null` on a host without a member
+ * @param username that of this host's node
+ */
+export function evaluateStore(
+  members: readonly MemberHealth[],
+  local: LocalEtcd | null,
+  username: string | null = null,
+): StoreHealth {
   const hasQuorum = quorumOf(members)
   const problems = [
-    memberProblem(members, hasQuorum),
+    memberProblem(members, hasQuorum, username),
     fullDatabase(members),
     local && installedProblem(members, local),
     mixedVersions(members),
@@ -43,7 +50,11 @@ function quorumOf(members: readonly MemberHealth[]): boolean | null {
 }
 
 /** Returns `null` also if no member can be reached: the fault may be on this host, and the daemon reports it. */
-function memberProblem(members: readonly MemberHealth[], hasQuorum: boolean | null): StoreProblem | null {
+function memberProblem(
+  members: readonly MemberHealth[],
+  hasQuorum: boolean | null,
+  username: string | null,
+): StoreProblem | null {
   const failed = members.filter((member) => !isServing(member))
   if (hasQuorum === null || failed.length === 0) return null
   const state = `${countInWords(members)}: ${membersInWords(failed)}`
@@ -51,7 +62,7 @@ function memberProblem(members: readonly MemberHealth[], hasQuorum: boolean | nu
   if (replaced?.otherStore !== undefined) {
     const message = `${replaced.address} ${RUNS_ANOTHER_STORE}; ${state}`
     const severity = hasQuorum ? 'warning' : 'error'
-    return { about: 'members', severity, message, remedy: joinNewStore(replaced.otherStore, null) }
+    return { about: 'members', severity, message, remedy: joinNewStore(replaced.otherStore, username) }
   }
   if (hasQuorum) {
     const remedy = `on that host: systemctl status ${STORE_SERVICE}; if it is lost, on the first host: flannelette remove-node ADDRESS; ${REPLACE_FIRST_HOST}`

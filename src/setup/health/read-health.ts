@@ -4,9 +4,12 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { DEFAULT_ENVIRONMENT_FILE } from '../../config/flag-table.ts'
+import { parseUnitEnvironment } from '../../host/unit-environment.ts'
 import { NODE_TLS_FILES } from '../../model/state/setup-record.ts'
 import { hostIn, knownMembers } from '../../model/state/store-members.ts'
 import { lostQuorum, type StoreHealth } from '../../model/status/store-health.ts'
+import { readAroundBlock } from '../options-block.ts'
 import type { Report } from '../report.ts'
 import { readTlsMaterial, type TlsMaterial, withEtcd } from '../store/access.ts'
 import { hasName } from '../store/certificates.ts'
@@ -66,7 +69,13 @@ async function probeStore(urls: readonly string[], tls: TlsMaterial, directory: 
       return { address: hostIn(url), isThisHost, ...(await probeMember(target, tls, RESPONSE_MS)) }
     }),
   )
-  return evaluateStore(members, ownUrl === null ? null : await readLocalEtcd(directory))
+  return evaluateStore(members, ownUrl === null ? null : await readLocalEtcd(directory), readNodeUser())
+}
+
+function readNodeUser(): string | null {
+  // Another check reports options that cannot be read.
+  const options = orNull(() => readAroundBlock(DEFAULT_ENVIRONMENT_FILE).block) ?? ''
+  return parseUnitEnvironment(options).variables.get('FLANNELETTE_ETCD_USERNAME') ?? null
 }
 
 /** The certificate of the first host also has its earlier addresses, of which a store without a quorum still lists one. */

@@ -1,33 +1,62 @@
-// Finds a second store in one network. A restore makes one if it cannot reach the members that have survived. Both stores have
-// the same CA and the same logins, so only their cluster IDs tell them apart.
-import { silentLog } from '../../base/log.ts'
+// Finds a second store in one network. A node that takes the place of the first host makes one with another CA. A restore makes
+// one with the same CA and logins if it cannot reach the members that have survived; only the cluster IDs tell those apart.
 import { orNull } from '../../base/or-null.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import type { RunOptions } from '../../config/options.ts'
+import { interfaceWith } from '../../host/underlay/own-address.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
-import { isVacant } from '../../model/lease/vacant-lease.ts'
-import { StateDirectory } from '../../model/state/state-directory.ts'
-import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
+import { hostIn } from '../../model/state/store-members.ts'
+import { joinNewStore, RUNS_ANOTHER_STORE } from '../../model/status/setup-remedies.ts'
 import type { StoreHealth, StoreProblem } from '../../model/status/store-health.ts'
 import { readTlsMaterial, withCalls } from '../store/access.ts'
-import { findMembers } from '../store/find-members.ts'
+import { type StoreProbe, surveyStores } from './store-survey.ts'
 
 /** Asks all nodes, which may take seconds. @param options those of the node */
-export async function withSecondStore(health: StoreHealth, { etcd, stateDirectory }: RunOptions): Promise<StoreHealth> {
-  const { members } = new KnownMembers(stateDirectory).read()
+export async function withSecondStore(health: StoreHealth, options: RunOptions): Promise<StoreHealth> {
   // Other checks report a file that is missing.
-  const tls = orNull(() => readTlsMaterial(etcd))
-  if (members[0] === undefined || tls === null) return health
-  const leases = new StateDirectory(stateDirectory, silentLog).readLeases().filter((lease) => !isVacant(lease))
-  const addresses = [...members.map(hostIn), ...leases.map(({ attributes }) => identityInWords(attributes))]
-  const urls = await findMembers(addresses, Number(new URL(members[0]).port), tls)
-  if (urls.length < 2) return health
+  const tls = orNull(() => readTlsMaterial(options.etcd))
+  if (tls === null) return health
+  const probes = await surveyStores(options, tls)
+  let problem = await findOtherCa(probes, health, options)
+  if (problem === null && health.hasQuorum) problem = await findOtherCluster(probes, options.etcd)
+  return problem === null ? health : { ...health, problems: [problem, ...health.problems] }
+}
 
-  const ids = await Promise.all(urls.map((url) => readClusterId({ ...etcd, endpoints: [url] })))
+async function findOtherCa(
+  probes: readonly StoreProbe[],
+  { members, hasQuorum }: StoreHealth,
+  options: RunOptions,
+): Promise<StoreProblem | null> {
+  // The daemon reports another store in place of the only member, and `evaluateStore` one beside a member that responds.
+  const reported = members.length === 1 || hasQuorum !== null ? members : []
+  const isOfPeer = (url: string): boolean =>
+    interfaceWith(hostIn(url)) === undefined && !reported.some(({ otherStore }) => otherStore === url)
+  const url = probes.flatMap(({ otherStore }) => otherStore ?? []).find(isOfPeer)
+  if (url === undefined) return null
+  const address = hostIn(url)
+  if (hasQuorum && (await isAwaited(address, options))) {
+    const message = `${address} still runs the store that this network had before`
+    return { about: 'members', severity: 'warning', message, remedy: 'flannelette doctor there says how it joins' }
+  }
+  const remedy = joinNewStore(url, options.etcd.username)
+  return { about: 'members', severity: 'error', message: `${address} ${RUNS_ANOTHER_STORE}`, remedy }
+}
+
+/** Tells which store is the newer one: its host has been a node of the older, but not the reverse. */
+async function isAwaited(address: string, options: RunOptions): Promise<boolean> {
+  const { readAwaitedLeases } = await import('../store/awaited-nodes.ts')
+  const leases = await readAwaitedLeases(options)
+  return leases.some(({ attributes }) => identityInWords(attributes) === address)
+}
+
+async function findOtherCluster(probes: readonly StoreProbe[], login: EtcdOptions): Promise<StoreProblem | null> {
+  const urls = probes.filter(({ version }) => version !== null).map(({ url }) => url)
+  if (urls.length < 2) return null
+  const ids = await Promise.all(urls.map((url) => readClusterId({ ...login, endpoints: [url] })))
   const stores = [...new Set(ids)]
     .filter((id) => id !== null)
     .map((id) => urls.filter((_, index) => ids[index] === id).map(hostIn))
-  return stores.length < 2 ? health : { ...health, problems: [twoStores(stores), ...health.problems] }
+  return stores.length < 2 ? null : twoStores(stores)
 }
 
 /** Resolves with `null` for a member without a quorum, which serves no node. */

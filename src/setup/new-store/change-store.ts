@@ -2,8 +2,10 @@
 
 import { sanitize } from '../../base/text.ts'
 import { type RouteInfo, showJson } from '../../host/ip.ts'
+import { interfaceWith } from '../../host/underlay/own-address.ts'
 import { identityInWords, type Lease, nameOf } from '../../model/lease/lease.ts'
 import { KnownMembers } from '../../model/state/store-members.ts'
+import type { SetupRole } from '../../model/status/setup-role.ts'
 import type { HostSetup, ReadyNode } from '../host-setup.ts'
 import { followStoreAddress } from '../new-address.ts'
 import { setupError } from '../record.ts'
@@ -19,23 +21,25 @@ export async function changeStore(setup: HostSetup, access: NodeAccess): Promise
   const login = clientOptions(access)
   const config = await readConfigWrite(login)
   const store = await readNewStore(access, config.text)
-  const remembered = await readRememberedNetwork(stateDirectory, store)
+  const remembered = await readRememberedNetwork(stateDirectory, store.first?.lease ?? null)
   const { peers, warnings } = planStoreChange(remembered, store)
   if (flags.iface === undefined) await refuseOtherUnderlay(remembered, store)
   await setup.check(config.text)
 
-  await copyLeases(peers, login, report)
-  const node = await restartWith(access, config, setup)
-  report.changed(`changed to the new store with the subnet ${nameOf(remembered.own)}`)
+  // Once the store has these leases, a repetition of the command gives no advice.
   for (const warning of warnings) report.warn(warning)
+  await copyLeases(peers, login, report)
+  followStoreAddress(setup.options, access.endpoints[0]!)
+  const node = await restartWithStore(setup, access, config, 'joined')
+  report.changed(`changed to the new store with the subnet ${nameOf(remembered.own)}`)
   return node
 }
 
 /** A first host that was set up again without its `--iface` would draw the traffic of pods out of a VPN. */
-async function refuseOtherUnderlay({ first, peers }: RememberedNetwork, store: NewStore): Promise<void> {
+async function refuseOtherUnderlay({ own, first, peers }: RememberedNetwork, store: NewStore): Promise<void> {
   const peer = first ?? peers[0]
-  if (store.first === null || peer === undefined) return
-  const before = await interfaceTo(peer)
+  if (store.first === null) return
+  const before = peer === undefined ? interfaceWith(identityInWords(own.attributes)) : await interfaceTo(peer)
   const now = await interfaceTo(store.first.lease)
   if (before === undefined || now === undefined || before === now) return
   const address = identityInWords(store.first.lease.attributes)
@@ -51,19 +55,27 @@ async function interfaceTo({ attributes }: Lease): Promise<string | undefined> {
   return route?.dev
 }
 
-async function restartWith(access: NodeAccess, config: ConfigWrite, setup: HostSetup): Promise<ReadyNode> {
+/** Restarts the node with another store, and in the role that it has there. */
+export async function restartWithStore(
+  setup: HostSetup,
+  access: NodeAccess,
+  config: ConfigWrite,
+  role: SetupRole,
+): Promise<ReadyNode> {
   const { stateDirectory } = setup.options.run
   const members = new KnownMembers(stateDirectory)
   const previous = members.read().members
-  followStoreAddress(setup.options, access.endpoints[0]!)
-  setup.useStore(access)
+  const previousRole = setup.record.kind.role
   try {
+    setup.record.changeRole(role)
+    setup.useStore(access)
     // Surviving members of the old store would make the running daemon write both files again.
     await setup.stopNode()
     members.write({ members: access.endpoints })
     acceptConfig(config, stateDirectory)
     return await setup.startNode()
   } catch (error) {
+    setup.record.changeRole(previousRole)
     members.write({ members: previous })
     throw error
   }

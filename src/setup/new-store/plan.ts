@@ -7,7 +7,15 @@ import type { Invitee } from '../../config/invited-user.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { fitsNetwork } from '../../model/lease/allocate.ts'
 import { collide } from '../../model/lease/diff.ts'
-import { identityInWords, identityOf, type Lease, leaseKey, sameSubnet, subnetTexts } from '../../model/lease/lease.ts'
+import {
+  identityInWords,
+  identityOf,
+  type Lease,
+  leaseKey,
+  sameHolder,
+  sameSubnet,
+  subnetTexts,
+} from '../../model/lease/lease.ts'
 import { sameTunnelEnd } from '../../model/lease/own-lease.ts'
 import { strandedSubnets } from '../../model/lease/stranded.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
@@ -25,6 +33,8 @@ export interface RememberedNetwork {
   readonly peers: readonly Lease[]
   /** The lease of the lost first host; `null` if the node cannot tell which it is. */
   readonly first: Lease | null
+  /** True on the lost first host itself, which has returned. */
+  readonly wasFirst: boolean
 }
 
 export interface NewStore {
@@ -47,6 +57,7 @@ const GIVE_UP_SUBNET = 'to get a new subnet instead, run flannelette leave, and 
 
 /** @throws FlanneletteError `setup-failed` */
 export function planStoreChange(remembered: RememberedNetwork, store: NewStore): StoreChange {
+  refuseUnrelatedStore(remembered, store)
   refuseOtherRanges(remembered, store)
   refuseTakenSubnet(remembered, store)
   refuseOtherInvitation(remembered, store)
@@ -55,8 +66,9 @@ export function planStoreChange(remembered: RememberedNetwork, store: NewStore):
   if (encryptionLoss(remembered.config, store.config) === 'psk') {
     warnings.push('the new store has another PSK, so this node reaches only the nodes that have joined it')
   }
-  // A store with further nodes knows more than a node that may have been off for months.
-  if (hasOtherNodes(remembered, store)) return { peers: [], warnings }
+  // A store that has the memory of another node knows more than a node that may have been off for months.
+  const isFilled = remembered.wasFirst || hasOtherNodes(remembered, store) || isOnSurvivor(remembered, store)
+  if (isFilled) return { peers: [], warnings }
 
   const reclaim = commandToReclaim(remembered, store)
   if (reclaim !== null) warnings.push(`the first host had another subnet; to get it back, run there: ${reclaim}`)
@@ -65,6 +77,23 @@ export function planStoreChange(remembered: RememberedNetwork, store: NewStore):
   // An invited host may write only its own lease.
   const peers = store.invitee === null ? remembered.peers.filter((peer) => isAvailable(peer, store)) : []
   return { peers, warnings }
+}
+
+/** A first host that joins stops its store. With the token of another network, its nodes would be left without one. */
+function refuseUnrelatedStore({ wasFirst, peers }: RememberedNetwork, { nodes }: NewStore): void {
+  if (!wasFirst || peers.length === 0) return
+  const hasMoved = (peer: Lease): boolean =>
+    nodes.some(({ lease }) => sameSubnet(lease, peer) && (sameHolder(lease, peer) || sameTunnelEnd(lease, peer)))
+  if (peers.some(hasMoved)) return
+  throw setupError(
+    'this host runs the store of other nodes, and none of them is in the store of that token',
+    'check the token, or let those nodes join first; flannelette remove-node removes one that is gone',
+  )
+}
+
+/** Returns whether a node has become the first host in place. A new disk has another MAC or key. */
+function isOnSurvivor({ peers }: RememberedNetwork, { first }: NewStore): boolean {
+  return first !== null && peers.some((peer) => sameTunnelEnd(peer, first.lease))
 }
 
 function refuseOtherRanges(remembered: RememberedNetwork, store: NewStore): void {

@@ -1,9 +1,11 @@
 // Reads the two sides of a change of the store: what the node remembers, and what the new store has.
+
 import { silentLog } from '../../base/log.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import { answersPing } from '../../host/address-in-use.ts'
 import { identityInWords, identityOf, type Lease, sameHolder, sameSubnet } from '../../model/lease/lease.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
+import { readSetupRole } from '../../model/state/setup-record.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
 import { setupError } from '../record.ts'
@@ -22,8 +24,14 @@ export async function readNewStore(access: NodeAccess, config: string): Promise<
   return { config, nodes, first, invitee: parseInvitedUser(access.username) }
 }
 
-/** @throws FlanneletteError `setup-failed` for a node without a lease */
-export async function readRememberedNetwork(stateDirectory: string, store: NewStore): Promise<RememberedNetwork> {
+/**
+ * @param newFirst the lease of the first host in the new store, if there is one
+ * @throws FlanneletteError `setup-failed` for a node without a lease
+ */
+export async function readRememberedNetwork(
+  stateDirectory: string,
+  newFirst: Lease | null,
+): Promise<RememberedNetwork> {
   const state = new StateDirectory(stateDirectory, silentLog)
   const persisted = state.readLease()
   if (persisted === null || persisted.isLost) {
@@ -34,12 +42,13 @@ export async function readRememberedNetwork(stateDirectory: string, store: NewSt
     .readLeases()
     .filter((lease) => !isVacant(lease) && !sameSubnet(lease, own))
     .sort((a, b) => b.revision - a.revision)
-  const atNewAddress = peers.find((peer) => store.first !== null && sameHolder(peer, store.first.lease))
+  const atNewAddress = peers.find((peer) => newFirst !== null && sameHolder(peer, newFirst))
   return {
     config,
     own,
     ownAddresses: [identityOf(own.attributes), ...state.readFormerAddresses(own)],
     peers,
+    wasFirst: readSetupRole(stateDirectory) === 'first',
     first: atNewAddress ?? (await findLostMember(stateDirectory, peers)),
   }
 }

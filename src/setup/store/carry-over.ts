@@ -26,17 +26,26 @@ export function acceptConfig(config: ConfigWrite, stateDirectory: string): void 
   new RestoreGuard({ stateDirectory, isDaemon: false, appliesConfig: true }, [], silentLog).accept(config)
 }
 
-/** For a day, these leases keep the peers that have not joined yet reachable, and their subnets from new hosts. */
-export async function copyLeases(peers: readonly Lease[], login: EtcdOptions, report: Report): Promise<void> {
+/**
+ * For a day, these leases keep the peers that have not joined yet reachable, and their subnets from new hosts.
+ * @param keepsReservations true if a lease without an expiry, as that of an invited host, is to stay so
+ */
+export async function copyLeases(
+  peers: readonly Lease[],
+  login: EtcdOptions,
+  report: Report,
+  { keepsReservations = false } = {},
+): Promise<void> {
   if (peers.length === 0) return
   const clock = systemClock()
   const store = openEtcdStore(login, { clock, log: silentLog, random: Math.random })
   const copied: string[] = []
   try {
     for (const peer of peers) {
+      const expiresAtMs = keepsReservations && peer.expiresAtMs === null ? null : clock.wallMs() + LEASE_TTL_MS
       try {
         // At revision 0 the write succeeds only if the key does not exist.
-        await store.renew({ ...peer, revision: 0, expiresAtMs: clock.wallMs() + LEASE_TTL_MS })
+        await store.renew({ ...peer, revision: 0, expiresAtMs })
         copied.push(identityInWords(peer.attributes))
       } catch (error) {
         if (!(error instanceof FlanneletteError) || error.code !== 'lease-conflict') throw error
@@ -46,5 +55,6 @@ export async function copyLeases(peers: readonly Lease[], login: EtcdOptions, re
   } finally {
     await store.close()
   }
-  if (copied.length > 0) report.changed(`gave the new store the leases of ${namedFew(copied)} for 24 hours`)
+  const duration = keepsReservations ? '' : ' for 24 hours'
+  if (copied.length > 0) report.changed(`gave the new store the leases of ${namedFew(copied)}${duration}`)
 }

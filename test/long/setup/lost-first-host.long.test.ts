@@ -4,8 +4,8 @@ import { expect, test } from 'vitest'
 import { PATIENCE } from '../../support/host/member-steps.ts'
 import { joinLineIn } from '../../support/host/setup-steps.ts'
 import { keyOf } from '../../support/host/wireguard-leases.ts'
-import { outputOf, replaceStore, restoreOnMember } from '../../support/owner/lost-first-host.ts'
-import { perform } from '../../support/owner/operations.ts'
+import { outputOf, replaceStore, restoreBesideMembers, restoreOnMember } from '../../support/owner/lost-first-host.ts'
+import { initNetwork, perform } from '../../support/owner/operations.ts'
 import { createNetwork, type OwnedNetwork } from '../../support/owner/owned-network.ts'
 
 async function threeNodes(flags: string): Promise<OwnedNetwork> {
@@ -76,7 +76,7 @@ test('doctor names two stores after a restore that has missed the members, and i
   await first.switchOff()
   await first.installSystem()
   await first.machine.sh('iptables -I OUTPUT -o vpn0 -p tcp -j REJECT')
-  await first.boot(`init --restore ${network.backups[0]} --yes`)
+  expect(await first.boot(`init --restore ${network.backups[0]} --yes`)).toContain('starts a second store')
   await first.machine.sh('iptables -D OUTPUT -o vpn0 -p tcp -j REJECT')
   for (const host of network.hosts) {
     await expect.poll(() => outputOf(host, 'doctor'), PATIENCE).toContain('two stores run in this network')
@@ -84,4 +84,64 @@ test('doctor names two stores after a restore that has missed the members, and i
   await first.command('leave --force --delete-store --yes')
   await restoreOnMember(members[0]!, network)
   await network.checkAll()
+})
+
+test('a restore finds the members although the backup knows no node', async () => {
+  const network = await createNetwork()
+  await initNetwork(network)
+  await perform({ kind: 'backup' }, network)
+  for (const host of [1, 2] as const) {
+    await perform({ kind: 'join', host, at: 0 }, network)
+    await perform({ kind: 'add-member', host }, network)
+  }
+  await network.checkAll()
+  await restoreBesideMembers(network)
+  await network.checkAll()
+})
+
+test('the advice leads from a mistaken `init` to the restore', async () => {
+  const network = await createNetwork()
+  const { first } = network
+  await initNetwork(network)
+  await perform({ kind: 'backup' }, network)
+  const restore = `init --restore ${network.backups[0]} --yes`
+  for (const keepsStore of [false, true]) {
+    await first.switchOff()
+    await first.installSystem()
+    await first.boot('init')
+    if (keepsStore) await first.command('leave --yes')
+    const refusal = await first.tryToBoot(restore)
+    if (keepsStore) await first.machine.sh(/mv .*/.exec(refusal)![0])
+    else await first.command(`${/flannelette (leave.*)/.exec(refusal)![1]} --yes`)
+    await first.boot(restore)
+    expect(await first.command('token -q')).toContain(network.token)
+  }
+})
+
+test('a promotion that fails leaves a node of the old store, and one that succeeds replaces a leaked CA', async () => {
+  const network = await threeNodes('--network 10.244.0.0/16')
+  const { first } = network
+  const second = network.hosts[1]!
+  await perform({ kind: 'set', assignment: `Backend.Type=wireguard Backend.PSK=${keyOf(1)}` }, network)
+  await network.checkAll()
+  await first.stopMember()
+  const files = () => second.machine.sh('cat /etc/flannelette/* /etc/default/flannelette; ls /var/lib')
+  const before = await files()
+  expect(await second.tryToBoot('init --same-host --backend vxlan')).toContain('exists with wireguard')
+  const interrupted = second.machine.start('init --same-host')
+  await expect.poll(() => interrupted.output.stderr, { ...PATIENCE, interval: 2 }).toContain('ca.pem')
+  expect((await interrupted.interrupt()).stderr).toContain('this host is as it was')
+  expect(await files()).toBe(before)
+
+  await second.boot('init --same-host')
+  const join = joinLineIn(await second.command('token'))
+  for (const host of [first, network.hosts[2]!]) await host.boot(`${join} --same-host`)
+  network.first = second
+  network.revoked.push(network.token)
+  for (const host of network.hosts) host.isMember = host === second
+  await network.checkAll()
+  for (const host of network.hosts) {
+    expect(before).not.toContain(host.read('/etc/flannelette/ca.pem'))
+    expect(host.config()).toContain(keyOf(1))
+  }
 })

@@ -1,8 +1,10 @@
-// `--same-host` takes no subnet from a host that runs, and a node takes no other store without that flag.
+// `--same-host` takes no subnet from a host that runs, and replaces no store that runs. A node takes no other store without that flag.
 // @module-tag root
 // @module-tag daemon
 // @module-tag etcd
+
 import { expect, test } from 'vitest'
+import { ip } from '../../support/host/own-namespace.ts'
 import { expectPing, expectRefusal, joinLineIn, statusOf, twoPrivateHosts } from '../../support/host/setup-steps.ts'
 
 test('a subnet stays with its running host, also when the store is lost', { timeout: 400_000 }, async () => {
@@ -19,10 +21,29 @@ test('a subnet stays with its running host, also when the store is lost', { time
 
   await second.startNode(line)
   const { subnet } = (await statusOf(second)).lease
+  await expectRefusal(second, 'init --same-host', /still responds at 192.0.2.1/)
   await first.command('leave --yes --force --delete-store')
-  const newLine = joinLineIn((await first.startNode('init')).output.stdout)
+
+  // eth0 stands for a VPN, and the new store is outside of it.
+  ip('-n', first.namespace, 'link', 'add', 'eth1', 'type', 'veth', 'peer', 'name', 'eth1', 'netns', second.namespace)
+  await first.sh('ip address add 198.51.100.1/24 dev eth1; ip link set eth1 up')
+  await second.sh('ip address add 198.51.100.2/24 dev eth1; ip link set eth1 up')
+  await expect.poll(() => first.sh('ip link show eth1')).toContain('state UP')
+  const newInit = await first.startNode('init --iface eth1 --network 10.244.0.0/15')
+  const newLine = joinLineIn(newInit.output.stdout)
   expect((await second.command(newLine)).stderr).toContain('has joined another network')
-  await second.startNode(`${newLine} --same-host`)
+  expect((await second.command(`${newLine} --same-host`)).stderr).toContain('the network runs over eth0')
+  const { output } = await second.startNode(`${newLine} --same-host --iface eth1`)
+  expect(output.stderr, 'the advice comes before a step can fail').toMatch(/had another config.*ca\.pem/s)
   expect((await statusOf(second)).lease.subnet).toBe(subnet)
   await expectPing(second, first)
+
+  await newInit.interrupt()
+  await second.startNode('init --same-host')
+  expect(await statusOf(second)).toMatchObject({
+    setupRole: 'first',
+    lease: { subnet, publicIp: '198.51.100.2' },
+    node: { network: '10.244.0.0/15' },
+    peers: [{ publicIp: '198.51.100.1' }],
+  })
 })

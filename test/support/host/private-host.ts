@@ -25,7 +25,7 @@ find /etc /run /var/lib -printf '%p %y %m %U:%G\\n' | sort
 find /etc /run -type f -exec md5sum {} + | sort -k2
 sysctl -a --pattern '^net\\.ipv[46]\\.(ip_|conf)' 2>/dev/null || true
 ip -brief link; ip -4 -brief address; ip -4 route show table all; ip rule
-nft --stateless list ruleset; ss -Hltun`
+nft --stateless list ruleset; ss -Hltun | awk '{ print $1, $5 }'`
 
 const LIMIT_MS = 120_000
 

@@ -36,7 +36,7 @@ export async function replaceStore(
   await first.boot(['init', ...flags].join(' '))
   network.revoked.push(network.token)
   for (const host of survivors) {
-    const advice = moves ? 'the join that it prints, with --same-host' : '--token TOKEN --same-host'
+    const advice = moves ? 'flannelette init --same-host' : '--token TOKEN --same-host'
     await expect.poll(() => outputOf(host, 'doctor'), WAIT).toContain(advice)
     await joinNewStore(host, network)
     host.isMember = false

@@ -1,4 +1,5 @@
 // Carries out an operation of the plan with the commands of the manual.
+
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect } from 'vitest'
 import { STORE_DIRECTORY, storePaths } from '../../../src/setup/store/layout.ts'
@@ -14,6 +15,7 @@ import { replaceStore, restoreBesideMembers } from './lost-first-host.ts'
 import { type OwnedHost, VPN } from './owned-host.ts'
 import type { OwnedNetwork } from './owned-network.ts'
 import type { Operation } from './plan.ts'
+import { promote } from './promotion.ts'
 
 /** Longer than the interval at which a keeper checks its address, milliseconds. */
 const LINK_GONE_MS = 3000
@@ -75,6 +77,9 @@ export async function perform(operation: Operation, network: OwnedNetwork): Prom
       return restore(operation, network)
     case 'new-store':
       return replaceStore(operation, network)
+    case 'promote':
+      if (operation.addsMembers) await addAllMembers(network)
+      return promote(operation, network)
     case 'restore-beside-members':
       return restoreBesideMembers(network)
   }
@@ -115,6 +120,13 @@ async function addMember(host: OwnedHost, network: OwnedNetwork): Promise<void> 
   await host.switchOff()
   await host.boot(`join --member ${folder}`)
   host.isMember = true
+}
+
+async function addAllMembers(network: OwnedNetwork): Promise<void> {
+  for (const host of network.nodes.filter(({ isMember }) => !isMember)) {
+    await addMember(host, network)
+    await network.checkAll()
+  }
 }
 
 async function replaceDisk(host: OwnedHost, network: OwnedNetwork): Promise<void> {

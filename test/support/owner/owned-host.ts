@@ -114,6 +114,25 @@ export class OwnedHost {
     return output.stderr
   }
 
+  /** Kills a command as soon as it has printed `text`, and switches the host off. */
+  async cutPowerDuring(line: string, text: string): Promise<void> {
+    const { output, pid } = this.#start(line, [])
+    await expect.poll(() => output.stderr, { ...START, interval: 2 }).toContain(text)
+    process.kill(pid, 'SIGKILL')
+    await this.#awaitEndOfMember()
+    await this.switchOff()
+  }
+
+  /** Does what `systemctl stop flannelette-etcd` does. */
+  async stopMember(): Promise<void> {
+    process.kill(JSON.parse(this.read('/run/flannelette-etcd.foreground')).pid)
+    await this.#awaitEndOfMember()
+  }
+
+  async #awaitEndOfMember(): Promise<void> {
+    await expect.poll(() => this.machine.sh('ss -Hltn'), START).not.toMatch(/:24(79|80) /)
+  }
+
   /** Starts a successor with the options of the unit, as `systemctl reload` does. */
   async reload(): Promise<void> {
     const options = await this.machine.sh(`set -a; . ${OPTIONS_FILE}; env | grep ^FLANNELETTE_ | grep -v _TEST_`)

@@ -8,7 +8,20 @@ type HostNumber = (typeof HOSTS)[number]
 /** The log events of a start after which the store may stop. The empty one stands for the first. */
 const START_EVENTS = ['', 'underlay-chosen', 'lease-acquired'] as const
 
+/** What `init --same-host` has printed when the power fails. */
+const PROMOTION_STEPS = ['created the store', 'gave the new store', 'ca.pem', 'wrote the options'] as const
+
 export type Operation =
+  | {
+      readonly kind: 'promote'
+      /** Counts the hosts other than the first from 0. */
+      readonly survivor: number
+      /** True if all nodes become members before the first host is lost. */
+      readonly addsMembers: boolean
+      /** `early`: the lost host returns before the third has joined the new store. */
+      readonly returns: 'never' | 'early' | 'late'
+      readonly cutAfter: (typeof PROMOTION_STEPS)[number] | null
+    }
   | { readonly kind: 'backup' | 'replace-token' | 'restore-beside-members' }
   | {
       readonly kind: 'new-store'
@@ -48,7 +61,7 @@ interface Model {
 type Picker = <T>(choices: readonly T[]) => T
 type Choice = readonly [weight: number, operations: readonly Operation[]]
 
-/** Each plan begins with a second node and a backup, and ends with a loss of the first disk. */
+/** Each plan begins with a second node and a backup, and ends with a loss of the first disk, and then of the first host. */
 export function planOperations(seed: number, count: number): Operation[] {
   // Neighbouring seeds of the generator begin with nearly the same number.
   const random = seededRandom(createHash('sha256').update(String(seed)).digest().readUInt32BE())
@@ -72,20 +85,28 @@ export function planOperations(seed: number, count: number): Operation[] {
     const possible = choicesIn(model, pick).filter(([, operations]) => operations.length > 0)
     add(pick(pick(possible.flatMap(([weight, operations]) => Array.from({ length: weight }, () => operations)))))
   }
+  const others = [1, 2] as const
   const ending = drawRestore(model, pick)
   if (pick([true, true, false])) {
     // The new store has another CA, so the earlier backups are of no use.
     const flip = (): boolean => pick([true, false])
     if (flip()) add(ending)
     add({ kind: 'new-store', moves: flip(), takesSubnet: flip(), forgetsFlags: flip() })
-    return plan
+  } else {
+    add(ending)
+    for (const host of others) if (!model.nodes.has(host)) add({ kind: 'join', host, at: 0 })
+    add({ kind: 'backup' })
+    for (const host of others) add({ kind: 'add-member', host })
+    add({ kind: 'restore-beside-members' })
   }
-  add(ending)
-  const others = [1, 2] as const
-  for (const host of others) if (!model.nodes.has(host)) add({ kind: 'join', host, at: 0 })
-  add({ kind: 'backup' })
-  for (const host of others) add({ kind: 'add-member', host })
-  add({ kind: 'restore-beside-members' })
+  for (const host of others) if (!model.nodes.has(host)) add({ kind: pick(['invite', 'join'] as const), host, at: 0 })
+  add({
+    kind: 'promote',
+    survivor: pick([0, 1]),
+    addsMembers: pick([true, false, false]),
+    returns: pick(['never', 'early', 'late'] as const),
+    cutAfter: pick([null, pick(PROMOTION_STEPS)]),
+  })
   return plan
 }
 

@@ -39,7 +39,8 @@ while read -r namespace; do
       --bind="$3:/mnt" $storage $5 -- --unit="$4"
   ) </dev/null && code=0 || code=$?
   find "$group" -type d -delete
-  [ "$code" = 0 ] || exit "$code"
+  # systemd-nspawn also fails after a power cut.
+  [ "$code" = 0 ] || rm power-cut 2>/dev/null || exit "$code"
 done`
 
 /** Logs, and the databases of dpkg and systemd, change without a package's doing. */
@@ -97,6 +98,13 @@ export class CleanMachine {
     process.kill(this.#init!, 'SIGKILL')
     this.#init = null
     await vi.waitUntil(() => this.#processesOfInit().length === 0, LIMIT_MS)
+  }
+
+  /** Ends all processes at once, and boots again. The disk keeps all that was written. */
+  async cyclePower(newNamespace: () => string): Promise<void> {
+    writeFileSync(`/proc/${this.#script.pid}/cwd/power-cut`, '')
+    await this.cutPower()
+    await this.#powerOn(newNamespace())
   }
 
   async #powerOn(namespace: string): Promise<void> {

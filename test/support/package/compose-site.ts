@@ -85,6 +85,10 @@ export class ComposeSite {
     await this.host(number).reboot(() => this.lan.connect(number, address))
   }
 
+  async cyclePower(number: number): Promise<void> {
+    await this.host(number).cyclePower(() => this.lan.connect(number, this.#addresses.get(number)))
+  }
+
   /** Resolves with the first fixed address of the host. */
   async createNetwork(number: number): Promise<string> {
     const printed = await runWithRules(this.host(number), `flannelette ${this.#engine}-network --fixed-range`)

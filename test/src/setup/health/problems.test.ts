@@ -1,7 +1,10 @@
 // The quorum and the problems of a store, from the states and versions of its members.
+
 import { expect, test } from 'vitest'
+import { invitedUser } from '../../../../src/config/invited-user.ts'
 import type { HealthState, MemberHealth } from '../../../../src/model/status/store-health.ts'
 import { evaluateStore } from '../../../../src/setup/health/problems.ts'
+import { prefixes } from '../../../support/host/peer-lease.ts'
 
 function member(index: number, state: HealthState, version: string | null): MemberHealth {
   return { address: `192.0.2.${index + 1}`, isThisHost: index === 0, state, version }
@@ -45,4 +48,11 @@ test.each([
   const local = { running, installed: { path: '/usr/local/bin/etcd', version }, packageVersion: null }
   const { problems } = evaluateStore([member(0, 'healthy', '3.5.16')], local)
   expect(problems).toMatchObject(remedies.map((remedy) => ({ remedy: expect.stringContaining(remedy) })))
+})
+
+test('an invited member is sent to a new store with its own invitation', () => {
+  const replaced = { ...member(1, 'unreachable', null), otherStore: 'https://192.0.2.2:2479' }
+  const username = invitedUser({ name: 'db1', subnet: prefixes('10.244.7.0/24')[0] })
+  const { problems } = evaluateStore([member(0, 'waiting', null), replaced], null, username)
+  expect(problems[0]?.remedy).toContain('flannelette invite db1 --subnet 10.244.7.0/24')
 })

@@ -4,7 +4,7 @@ import { inOneLine } from '../../../../src/base/errors.ts'
 import { identityOf, type Lease } from '../../../../src/model/lease/lease.ts'
 import { VACANT_ATTRIBUTES } from '../../../../src/model/lease/vacant-lease.ts'
 import { planStoreChange } from '../../../../src/setup/new-store/plan.ts'
-import { alteredLease, hostLease, prefixes } from '../../../support/host/peer-lease.ts'
+import { alteredLease, hostLease, peerLease, prefixes } from '../../../support/host/peer-lease.ts'
 import { keyOf } from '../../../support/host/wireguard-leases.ts'
 
 const config = (Backend: object, Network = '10.244.0.0/16') => JSON.stringify({ Network, Backend })
@@ -13,8 +13,11 @@ const WIREGUARD = config({ Type: 'wireguard' })
 const withPsk = (number: number) => config({ Type: 'wireguard', PSK: keyOf(number) })
 const vacant = (subnet: string) => alteredLease(hostLease(9, subnet), VACANT_ATTRIBUTES)
 
+/** Host 1 with the MAC of its lost disk. */
+const LOST = peerLease('10.244.1.0/24', '192.0.2.1', '0a:00:00:00:01:01')
+
 /** Host 2 remembers the hosts 1 and 3. The first of `leases` is that of the new first host. */
-function plan({ before = VXLAN, now = VXLAN, leases = [hostLease(1)] as Lease[], invited = '' }) {
+function plan({ before = VXLAN, now = VXLAN, leases = [hostLease(1)] as Lease[], invited = '', wasFirst = false }) {
   const own = hostLease(2)
   const nodes = leases.map((lease) => ({ lease, name: null, invitation: null, admitted: null }))
   return planStoreChange(
@@ -22,8 +25,9 @@ function plan({ before = VXLAN, now = VXLAN, leases = [hostLease(1)] as Lease[],
       config: before,
       own,
       ownAddresses: [identityOf(own.attributes)],
-      peers: [hostLease(1), hostLease(3)],
-      first: hostLease(1),
+      peers: [LOST, hostLease(3)],
+      first: LOST,
+      wasFirst,
     },
     { config: now, nodes, first: nodes[0]!, invitee: invited ? { name: 'db1', subnet: prefixes(invited)[0] } : null },
   )
@@ -32,6 +36,7 @@ function plan({ before = VXLAN, now = VXLAN, leases = [hostLease(1)] as Lease[],
 const ELSEWHERE = { now: config({ Type: 'vxlan' }, '10.9.0.0/16'), leases: [hostLease(1, '10.9.1.0/24')] }
 
 test.each([
+  ['none of the nodes of its own store', { wasFirst: true, leases: [hostLease(4)] }, /runs the store of other nodes/],
   ['no encryption', { before: WIREGUARD }, /encrypts.*: flannelette network set Backend.Type=wireguard$/],
   ['no PSK', { before: withPsk(1), now: WIREGUARD }, /has a PSK.* \| flannelette network set Backend.PSK=-$/],
   [
@@ -85,4 +90,11 @@ test.each([
   ['nothing that would remove a PSK', { before: WIREGUARD, now: withPsk(1) }, []],
 ])('the warnings name %s', (_name, situation, parts) => {
   expect(plan(situation).warnings).toEqual(parts.map((part) => expect.stringContaining(part)))
+})
+
+test.each([
+  ['a store on a surviving node', { leases: [hostLease(3)] }],
+  ['the store that has replaced its own', { wasFirst: true }],
+])('a node brings neither a removed host nor its config to %s', (_name, situation) => {
+  expect(plan({ ...situation, before: config({ Type: 'vxlan', MTU: 1400 }) })).toEqual({ peers: [], warnings: [] })
 })

@@ -1,0 +1,101 @@
+// `flannelette init --same-host` on a node that has lost its store: makes it the first host, with a new store that has the
+// config and the leases which the node remembers.
+//
+// The store is complete before the host changes its role, and the node is not touched until then. So after a power cut a
+// repetition either begins again, or is the usual `init` of a first host.
+import { existsSync } from 'node:fs'
+import { formatAddress } from '../../dataplane/index.ts'
+import { parseInvitedUser } from '../config/invited-user.ts'
+import { type Lease, leaseKey } from '../model/lease/lease.ts'
+import { WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
+import { HostSetup } from './host-setup.ts'
+import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
+import { type FirstNode, type InitRequest, refuseOtherConfig, startStore, storeAddresses } from './init.ts'
+import { selectNodeUnderlay } from './member-address.ts'
+import { restartWithStore } from './new-store/change-store.ts'
+import { refuseRunningStores } from './new-store/lost-store.ts'
+import { retireMember } from './new-store/old-member.ts'
+import type { RememberedNetwork } from './new-store/plan.ts'
+import { readRememberedNetwork } from './new-store/read-networks.ts'
+import type { NodeOptions } from './node-options.ts'
+import { refuseBusyPorts } from './preflight.ts'
+import { exclusively, SetupRecord } from './record.ts'
+import { STORE_SERVICE } from './services/service.ts'
+import type { Login } from './store/access.ts'
+import { copyLeases, readConfigWrite } from './store/carry-over.ts'
+import { inviteHost } from './store/invite.ts'
+import { STORE_DIRECTORY, storePorts } from './store/layout.ts'
+import { findEtcd } from './store/prepare.ts'
+import { provisionStore, rootOptions } from './store/provision.ts'
+import { preferNetworkOf, preferOnlyInterface } from './underlay.ts'
+
+/** `--subnet` implies `--same-host`, but asks for the subnet of another host. */
+export function isPromotion({ isSameHost, subnets }: InitRequest): boolean {
+  // The usual `init` tells another user that it needs root.
+  if (!isSameHost || subnets !== undefined || process.geteuid?.() !== 0) return false
+  return SetupRecord.read()?.kind.role === 'joined'
+}
+
+/** @throws FlanneletteError `setup-failed`, and those of the store; the host is then still a node of its previous store */
+export function promoteNode(request: InitRequest): Promise<FirstNode> {
+  return exclusively(() => {
+    const setup = new HostSetup('joined', request)
+    return setup.run(() => promote(setup, request))
+  })
+}
+
+async function promote(setup: HostSetup, request: InitRequest): Promise<FirstNode> {
+  const { options } = setup
+  const { report } = request
+  const remembered = await readRememberedNetwork(options.run.stateDirectory, null)
+  refuseOtherConfig(remembered.config, request, 'leave it out: the addresses of containers depend on it')
+  await refuseRunningStores(options.run)
+  const etcd = findEtcd()
+  await keepInterface(options)
+  const addresses = await storeAddresses(setup, request, true)
+  const port = request.storePort ?? Number(new URL(options.run.etcd.endpoints[0]!).port)
+
+  if (existsSync(STORE_DIRECTORY) || setup.record.has('store')) await retireMember(setup)
+  await refuseBusyPorts(storePorts(port), true)
+  const isInviteOnly = request.isInviteOnly === true || [remembered.own, ...remembered.peers].every(isInvited)
+  await startStore(setup, { ...request, isInviteOnly }, { etcd, addresses, port }, true)
+  const store = await fillStore(setup, remembered)
+  const token = await sharedTokenOf(store, STORE_DIRECTORY, isInviteOnly)
+  const config = await readConfigWrite(rootOptions(STORE_DIRECTORY))
+
+  const node = await restartWithStore(setup, store.access, config, 'first')
+  report.changed('made this host the first host of the network')
+  report.note(WHAT_A_BACKUP_ADDS)
+  return { ...node, join: { address: store.address, token, port }, awaited: remembered.peers }
+}
+
+/** The lease of an invited host does not expire. */
+function isInvited({ expiresAtMs }: Lease): boolean {
+  return expiresAtMs === null
+}
+
+/** `join` has chosen the interface by the route to the lost host. A mesh VPN deletes that route with the host. */
+async function keepInterface(options: NodeOptions): Promise<void> {
+  // With a public address, neither function below names an interface.
+  if (options.run.publicIp !== undefined) return
+  const { addresses } = await selectNodeUnderlay(options.run, 'ipv4')
+  options.unset('iface-can-reach')
+  await preferNetworkOf(formatAddress(addresses[0]), options)
+  await preferOnlyInterface(options)
+}
+
+async function fillStore(
+  setup: HostSetup,
+  { config, own, peers }: RememberedNetwork,
+): ReturnType<typeof provisionStore> {
+  const directory = STORE_DIRECTORY
+  const invitedLogin = async (): Promise<Login | null> => {
+    const invitee = parseInvitedUser(setup.options.run.etcd.username)
+    if (invitee !== null) await inviteHost({ directory, name: invitee.name, subnets: leaseKey(own) })
+    return firstNodeInvitation(directory, setup.options.run)
+  }
+  const provision = (signal: AbortSignal) => provisionStore({ directory, networkConfig: config, invitedLogin, signal })
+  const store = await setup.awaiting(STORE_SERVICE, provision, () => 'it does not answer')
+  await copyLeases(peers, rootOptions(directory), setup.request.report, { keepsReservations: true })
+  return store
+}

@@ -7,7 +7,7 @@ const WAIT = { timeout: 90_000, interval: 200 }
 
 /** Types the command that a start has printed for a replacement, if it has printed one. Resolves with all output. */
 export async function confirmReplacement(host: OwnedHost, printed: string): Promise<string> {
-  const [, line] = /run: flannelette (\w+ --same-host)/.exec(printed) ?? []
+  const [, line] = /run(?: instead)?: flannelette (\w+ --same-host)/.exec(printed) ?? []
   return line === undefined ? printed : printed + (await host.boot(line))
 }
 
@@ -15,6 +15,7 @@ export async function confirmReplacement(host: OwnedHost, printed: string): Prom
 export async function joinWithFreshDisk(host: OwnedHost, network: OwnedNetwork): Promise<string> {
   await host.switchOff()
   await host.installSystem()
+  host.hasNewDisk = true
   const token = host.invitation?.token ?? network.token
   const printed = await confirmReplacement(host, await host.boot(`join ${network.first.address} --token ${token}`))
   await network.checkProtection()

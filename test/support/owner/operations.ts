@@ -208,7 +208,7 @@ async function restore(
   await confirmReplacement(first, printed)
   for (const host of network.nodes.slice(1)) {
     if (host.invitation !== null && !(await network.admits(host.invitation.token))) await invite(host, first, network)
-    else if (!host.isOn) await host.boot(`join ${first.address}`)
+    else if (!host.isOn) await joinRestoredStore(host, first)
   }
   await network.awaitConfig(network.nodes)
   await revokeAgain(printed, network)
@@ -217,6 +217,12 @@ async function restore(
   if ((await first.status())?.lease?.backendType !== network.backend) {
     await setConfig(`Backend.Type=${network.backend}`, network)
   }
+}
+
+async function joinRestoredStore(host: OwnedHost, first: OwnedHost): Promise<void> {
+  const printed = await host.boot(`join ${first.address}`)
+  // With a new disk and a new address, only its name relates the host to the lease in the backup.
+  if (host.hasNewDisk) await confirmReplacement(host, printed)
 }
 
 /** A login may have come back only if the restore has said so. */

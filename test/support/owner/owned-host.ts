@@ -30,6 +30,7 @@ export class OwnedHost {
   etcdVersion: '3.4' | '3.5' = '3.4'
   isNode = false
   isMember = false
+  hasNewDisk = false
   /** The subnet that the host must keep; `null` until it has one. */
   subnet: string | null = null
   /** True from when the node encrypts until the owner chooses another backend. */

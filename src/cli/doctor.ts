@@ -239,7 +239,7 @@ async function serveUntilInterrupted(listen: string, given: GivenFlags, cniDirec
   const words = [...given].flatMap(([name, values]) =>
     name === 'web-listen' ? [] : values.map((value) => `--${name}=${value}`),
   )
-  const server = await serveFlanneldPage(address, () => askFlanneld(given), [
+  const server = await serveFlanneldPage(address, () => askFlanneld(given), given, [
     '--flanneld',
     `--cni-dir=${cniDirectory}`,
     ...words,

@@ -1,5 +1,6 @@
 // What the page of a node shows of doctor's report: the verdict, and the parts of the picture that are broken.
 import type { Diagnosis } from '../base/diagnosis.ts'
+import type { OverviewRow } from '../tools/connections/overview-data.ts'
 import type { ConnectionRow } from '../tools/doctor/connection.ts'
 import type { FaultPlace, ReportedFinding } from '../tools/doctor/finding.ts'
 
@@ -27,6 +28,8 @@ export interface NodeVerdict extends Diagnosis {
   /** That of the leading finding comes first. */
   readonly broken: readonly BrokenPart[]
   readonly others: readonly Pick<ReportedFinding, 'severity' | 'message' | 'remedy'>[]
+  /** The first connection of doctor that fails. */
+  readonly failedProbe: OverviewRow['question'] | null
   /** The worst connection of each path. */
   readonly connections: readonly Pick<ConnectionRow, 'path' | 'result' | 'reason'>[]
 }
@@ -60,13 +63,22 @@ export function nodeVerdict({ at, verdict, findings, connections }: DoctorJson):
   return {
     at,
     sign,
-    sentence,
+    // The title of the banner says what doctor's first words say.
+    sentence: sign === '!' && quotesFinding ? (lead?.message ?? sentence) : sentence,
     next,
     found: lead === undefined || quotesFinding ? null : lead.message,
     broken: errors.flatMap(brokenPart),
     others: others.map(({ severity, message, remedy }) => ({ severity, message, remedy })),
+    failedProbe: failedProbeOf(connections ?? []),
     connections: worstOfEachPath(connections ?? []),
   }
+}
+
+function failedProbeOf(connections: readonly ConnectionRow[]): NodeVerdict['failedProbe'] {
+  for (const { result, source, destination, port } of connections) {
+    if (result === 'fails' && source && destination && port) return { from: source, to: destination, tcp: port }
+  }
+  return null
 }
 
 function isShown({ severity, explainedBy, isAlwaysShown }: ReportedFinding): boolean {

@@ -1,5 +1,6 @@
 // The interface between the views of the page and what they show. live/ implements it over HTTP, playground/ over a simulation.
 
+import type { Overview } from '../tools/connections/overview-data.ts'
 import type { Journey } from '../tools/trace/journey/journey.ts'
 import type { WhyAnswer } from '../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables, WhyQuestion } from './cluster.ts'
@@ -22,6 +23,8 @@ export interface ClusterSource {
   watchCluster(watcher: Watcher<ClusterSnapshot>): () => void
   /** Daemons trace only while this lasts. `filter` is an expression as for `flannelette trace`; empty for all packets. */
   watchJourneys(filter: string, watcher: Watcher<RecentJourneys>): () => void
+  /** A node captures packets only while this lasts. */
+  watchConnections?(watcher: Watcher<NodeOverview>): () => void
   tables(host: string): Promise<HostTables>
   why(question: WhyQuestion): Promise<WhyAnswer>
   /** Runs doctor on a node. */
@@ -44,6 +47,11 @@ export interface Watcher<T> {
   onValue(value: T): void
   /** A sentence for the user, which holds until the next value. */
   onProblem(text: string): void
+}
+
+export interface NodeOverview extends Overview {
+  /** Says why the capture sees less than usual. */
+  readonly notice: string | null
 }
 
 export interface RecentJourneys {

@@ -74,14 +74,14 @@ export class PcapCapture {
     }
   }
 
-  /** Returns the next bytes of a pcap file, or `null` if no packet waits. Never blocks. @throws Error */
+  /** Returns the next records of a pcap file, valid until the next call; `null` if none wait. Never blocks. @throws Error */
   read(): Uint8Array | null {
     const pcap = this.#pcap
     this.#check(pcap.dispatch(this.#handle, PACKETS_OF_READ, pcap.dump, this.#dumper))
     pcap.dumpFlush(this.#dumper)
     const length = Number(pcap.dumpTell(this.#dumper))
     pcap.rewind(this.#file)
-    return length > 0 ? Buffer.from(this.#memory.subarray(0, length)) : null
+    return length > 0 ? this.#memory.subarray(0, length) : null
   }
 
   /** Returns how many packets have found the buffer full. @throws Error */

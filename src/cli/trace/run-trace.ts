@@ -10,6 +10,7 @@ import { overviewText } from '../../tools/connections/overview-text.ts'
 import { interruption } from '../interruption.ts'
 import { captureOutput, waitForPipeReader } from './capture-output.ts'
 import { JourneyConnections } from './journey-connections.ts'
+import { writePageOverviews } from './page-overview.ts'
 import { runConnections } from './run-connections.ts'
 import {
   inform,
@@ -33,6 +34,10 @@ export async function runTrace(expression: string, flags: TraceFlags): Promise<n
     return EXIT.ok
   }
   if (flags.count === undefined) limitOldSpaceGrowth()
+  if (flags.forPage !== undefined) {
+    await writePageOverviews(flags)
+    return EXIT.ok
+  }
   if (flags.connections) return runConnections(expression, flags)
   if (flags.pcapng !== undefined) waitForPipeReader(flags.pcapng)
   const interrupted = interruption()

@@ -21,8 +21,7 @@ import { networkToTrace } from './traced-network.ts'
 
 export interface TraceFlags extends DaemonFlags, SelectionFlags, OutputFlags, CaptureFlags {
   readonly connections?: boolean
-  /** The program whose page shows the overview. */
-  readonly forPage?: 'flannelette' | 'flanneld'
+  readonly forPage?: true
   readonly count?: number
   /** Milliseconds. */
   readonly for?: number

@@ -95,6 +95,7 @@ function viewOptions(): Option[] {
       '--connections',
       'show a verdict for each connection in place of packets; works on any node that has libpcap or tcpdump',
     ).conflicts(ONLY_FOR_PACKETS),
+    new Option('--for-page').hideHelp(),
     new Option('-v, --verbose', 'show every segment; -vv adds the bytes, -vvv the meaning of each field').argParser(
       (_, level: number = 0) => level + 1,
     ),

@@ -1,5 +1,6 @@
 // The nodes of this machine that `trace` can capture on and ask `why` about: this node, or the hosts of a lab.
 import { FlanneletteError } from '../../base/errors.ts'
+import type { GivenFlags } from '../../config/flag-values.ts'
 import { inNamespace } from '../../host/command.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { readHost } from '../../host/snapshot.ts'
@@ -42,9 +43,13 @@ export async function networkToTrace({ lab, stateDir }: DaemonFlags): Promise<Tr
   if (!view.alive && stateDir === undefined) {
     const name = onlyLab()
     if (name !== undefined) return labNetwork(name, null)
-    if (runningFlannel() !== undefined) return nodeNetwork(await askFlanneld(), () => askFlanneld())
+    if (runningFlannel() !== undefined) return flanneldNetwork()
   }
   return nodeNetwork(view, () => askNodeView(directory))
+}
+
+export async function flanneldNetwork(given?: GivenFlags): Promise<TracedNetwork> {
+  return nodeNetwork(await askFlanneld(given), () => askFlanneld(given))
 }
 
 /** `namespace` selects one host. */

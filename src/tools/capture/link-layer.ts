@@ -9,7 +9,7 @@ export const LINKTYPE_ETHERNET = 1
 export const IP_ETHERTYPES: Readonly<Record<number, number>> = { 4: 0x0800, 6: 0x86dd }
 
 /** Link types whose header is dissected. */
-const LINK_LAYERS: Readonly<Record<number, Layer>> = {
+export const LINK_LAYERS: Readonly<Record<number, Layer>> = {
   [LINKTYPE_ETHERNET]: 'ethernet',
   113: 'sll',
   239: 'nflog',

@@ -2,16 +2,19 @@
 import { type CaptureFormat, FieldReader, NS_PER_SECOND } from './capture-format.ts'
 import type { CapturedPacket } from './captured-packet.ts'
 
+export const MICROSECONDS_MAGIC = 0xa1b2c3d4
 const NS_PER_TICK_BY_MAGIC = new Map([
-  [0xa1b2c3d4, 1000n],
+  [MICROSECONDS_MAGIC, 1000n],
   [0xa1b23c4d, 1n],
 ])
-const FILE_HEADER_BYTES = 24
-const LINK_TYPE_AT = 20
+export const FILE_HEADER_BYTES = 24
+export const LINK_TYPE_AT = 20
 /** The upper bits describe a frame check sequence. */
 const LINK_TYPE_MASK = 0xffff
-const RECORD_HEADER_BYTES = 16
-const CAPTURED_LENGTH_AT = 8
+export const RECORD_HEADER_BYTES = 16
+export const TICKS_AT = 4
+export const CAPTURED_LENGTH_AT = 8
+export const WIRE_LENGTH_AT = 12
 
 export class PcapReader implements CaptureFormat {
   readonly #littleEndian: boolean

@@ -36,7 +36,7 @@ function formatOf(start: Uint8Array): CaptureFormat | null {
   return PcapngReader.forMagic(start) ?? PcapReader.forMagic(start)
 }
 
-export class RecordSplitter {
+class RecordSplitter {
   readonly #name: string
   #format: CaptureFormat | null = null
   /** The beginning of an incomplete record. */

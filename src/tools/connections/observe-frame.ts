@@ -86,11 +86,7 @@ export function observeFrame(layout: FrameLayout, sighting: Sighting, number: nu
 }
 
 /** Reads time and capture point from the record of a capture file, and from the header that `tcpdump -i any` adds. */
-export function sightingOf(
-  captured: CapturedPacket | null,
-  first: Layer,
-  { view, packets, arpAt }: FrameLayout,
-): Sighting {
+export function sightingOf(captured: CapturedPacket | null, first: Layer, layout: FrameLayout): Sighting {
   const timeNs = captured?.timeNs ?? null
   const timeMs = timeNs === null ? null : millisecondsOfNs(timeNs)
   const run = ONLY_RUN
@@ -101,14 +97,18 @@ export function sightingOf(
     const dropReason = recordedFields(captured).get('reason')
     return { run, timeMs, node, device, direction: captured.direction === 'inbound' ? 'in' : 'out', dropReason }
   }
-  const isLinkHeaderWhole = packets.length > 0 || arpAt !== null
-  if (isLinkHeaderWhole && first === 'sll2') {
-    const device = deviceName(link.getSll2InterfaceIndex(view, 0))
-    return { run, timeMs, device, direction: link.isSll2Outgoing(view, 0) ? 'out' : 'in' }
-  }
-  if (isLinkHeaderWhole && first === 'sll')
-    return { run, timeMs, device: null, direction: link.isSllOutgoing(view, 0) ? 'out' : 'in' }
-  return { run, timeMs, device: captured?.interfaceName ?? null, direction: null }
+  return (
+    cookedSighting(timeMs, first, layout) ?? { run, timeMs, device: captured?.interfaceName ?? null, direction: null }
+  )
+}
+
+/** Returns `null` unless the frame has the header of `tcpdump -i any`, and IP or ARP behind it. */
+export function cookedSighting(timeMs: number | null, first: Layer, layout: FrameLayout): Sighting | null {
+  const { view, start, packets, arpAt } = layout
+  if ((first !== 'sll' && first !== 'sll2') || (packets.length === 0 && arpAt === null)) return null
+  const device = first === 'sll2' ? deviceName(link.getSll2InterfaceIndex(view, start)) : null
+  const isOutgoing = first === 'sll2' ? link.isSll2Outgoing(view, start) : link.isSllOutgoing(view, start)
+  return { run: ONLY_RUN, timeMs, device, direction: isOutgoing ? 'out' : 'in' }
 }
 
 function deviceName(index: number): string {
@@ -146,7 +146,7 @@ function messageOf(layout: FrameLayout, packet: IpLayout, ends: PacketEnds): Pac
   const { transport, transportHeaderBytes } = packet
   if (hasTcpValues(packet)) return tcpMessage(layout.view, packet)
   if (transport === null || transportHeaderBytes < fixedHeaderBytes(transport)) return OTHER
-  return transport === 'UDP' ? udpMessage(layout.view, packet, ends) : icmpMessage(layout, packet)
+  return transport === 'UDP' ? udpMessage(layout, packet, ends) : icmpMessage(layout, packet)
 }
 
 function tcpMessage(view: DataView, { transportAt: at, end }: IpLayout): TcpMessage {
@@ -161,10 +161,10 @@ function tcpMessage(view: DataView, { transportAt: at, end }: IpLayout): TcpMess
   }
 }
 
-function udpMessage(view: DataView, { transportAt: at, end }: IpLayout, ends: PacketEnds): PacketMessage {
+function udpMessage({ view, limit }: FrameLayout, { transportAt: at, end }: IpLayout, ends: PacketEnds): PacketMessage {
   const payloadAt = at + udp.HEADER_LEN
   const isDns = udp.getSourcePort(view, at) === DNS_PORT || udp.getDestinationPort(view, at) === DNS_PORT
-  if (!isDns || Math.min(end, view.byteLength) - payloadAt < DNS_ID_AND_FLAGS_BYTES)
+  if (!isDns || Math.min(end, limit) - payloadAt < DNS_ID_AND_FLAGS_BYTES)
     return opaqueUdpMessage(ends, end - payloadAt)
   const idAndFlags = view.getInt32(payloadAt)
   return {

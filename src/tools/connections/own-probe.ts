@@ -6,7 +6,7 @@ import { echoKind, type FrameLayout, hasPorts } from '../capture/values/layout.t
 const PATTERN_OFFSET = icmpv4.HEADER_LEN + 16
 const PATTERN_BYTES = 4
 
-export function isOwnProbe({ view, packets }: FrameLayout): boolean {
+export function isOwnProbe({ view, limit, packets }: FrameLayout): boolean {
   const [packet] = packets
   if (packet === undefined) return false
   const { transport, transportAt: at, end } = packet
@@ -15,6 +15,6 @@ export function isOwnProbe({ view, packets }: FrameLayout): boolean {
   }
   if (echoKind(view, packet) === null) return false
   if (end - at === icmpv4.HEADER_LEN) return true
-  const holdsPattern = at + PATTERN_OFFSET + PATTERN_BYTES <= Math.min(end, view.byteLength)
+  const holdsPattern = at + PATTERN_OFFSET + PATTERN_BYTES <= Math.min(end, limit)
   return holdsPattern && view.getInt32(at + PATTERN_OFFSET) === icmpv4.PROBE_PATTERN
 }

@@ -35,4 +35,6 @@ export interface ConnectionRow extends ConnectionVerdict {
   /** The addresses of the two ends; `null` where none is known. */
   readonly source: string | null
   readonly destination: string | null
+  /** The TCP port of the probe. */
+  readonly port?: number
 }

@@ -1,14 +1,11 @@
 // The packets of one node, one at a time. If a way to capture them fails, the next one takes its place.
 import { inOneLine } from '../../base/errors.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import type { CapturedPacket } from '../capture/captured-packet.ts'
-import { frameLayout } from '../capture/dissect/dissected-layout.ts'
-import { linkStart } from '../capture/link-layer.ts'
-import { RecordSplitter } from '../capture/read-capture.ts'
 import type { CaptureRun } from '../connections/observation.ts'
-import { type DraftObservation, observeFrame, sightingOf } from '../connections/observe-frame.ts'
+import { cookedSighting, type DraftObservation, observeFrame } from '../connections/observe-frame.ts'
 import { isOwnProbe } from '../connections/own-probe.ts'
 import type { OpenTap, PacketTap, TapOptions, TapStatistics } from './packet-tap.ts'
+import { RecordCursor } from './record-cursor.ts'
 
 export interface NodeCaptureOptions extends TapOptions {
   readonly name: string
@@ -24,8 +21,7 @@ export interface NodeCaptureOptions extends TapOptions {
 
 interface OpenCapture {
   readonly tap: PacketTap
-  readonly records: RecordSplitter
-  batch: Iterator<CapturedPacket>
+  readonly records: RecordCursor
   statistics: TapStatistics
 }
 
@@ -57,7 +53,7 @@ export class NodeCapture {
       try {
         const tap = await openTap(this.#options)
         const statistics = { timeMs: Date.now(), missed: 0 }
-        this.#open = { tap, records: new RecordSplitter('the capture'), batch: [].values(), statistics }
+        this.#open = { tap, records: new RecordCursor(), statistics }
       } catch (error) {
         this.#failure = error
       }
@@ -85,10 +81,11 @@ export class NodeCapture {
   /** Replaces `packet` and `timeMs`. */
   next(): void {
     this.packet = null
+    const open = this.#open
+    if (open === null) return
     while (this.packet === null) {
-      const captured = this.#nextRecord()
-      if (captured === null) return
-      this.packet = this.#observe(captured)
+      if (open.records.advance()) this.packet = this.#observe(open.records)
+      else if (!this.#readChunk(open)) return
     }
     this.timeMs = this.packet.timeMs!
   }
@@ -98,32 +95,26 @@ export class NodeCapture {
     this.#open = null
   }
 
-  #nextRecord(): CapturedPacket | null {
-    const open = this.#open
-    if (open === null) return null
+  /** Returns false if no bytes wait. */
+  #readChunk({ tap, records, statistics }: OpenCapture): boolean {
     try {
-      for (;;) {
-        const { done, value } = open.batch.next()
-        if (!done) return value
-        const chunk = open.tap.read()
-        if (chunk === null) break
-        open.batch = open.records.push(chunk)
-      }
-      this.timeMs = Math.max(this.timeMs, open.statistics.timeMs - open.tap.delayMs)
+      const chunk = tap.read()
+      if (chunk === null) this.timeMs = Math.max(this.timeMs, statistics.timeMs - tap.delayMs)
+      else records.append(chunk)
+      return chunk !== null
     } catch (error) {
       // `check` reports it.
       this.#failure = error
       this.close()
+      return false
     }
-    return null
   }
 
-  #observe(captured: CapturedPacket): DraftObservation | null {
-    const first = linkStart(captured)?.layer ?? 'data'
-    const layout = frameLayout({ bytes: captured.bytes, first, wireLength: captured.wireLength })
-    if (this.#options.hidesOwnProbes && isOwnProbe(layout)) return null
-    const packet = observeFrame(layout, sightingOf(captured, first, layout), 0)
-    if (packet === null) return null
+  #observe(record: RecordCursor): DraftObservation | null {
+    const layout = record.layout()
+    const sighting = cookedSighting(record.timeMs, record.first, layout)
+    if (sighting === null || (this.#options.hidesOwnProbes && isOwnProbe(layout))) return null
+    const packet = observeFrame(layout, sighting, 0)!
     packet.run = this.#options.run
     packet.node = this.#options.name
     packet.isAtSender = packet.direction === 'in' && this.#isLocal(packet.source.host)

@@ -21,7 +21,11 @@ export interface TapStatistics {
 export interface PacketTap {
   /** Time that a packet takes from the kernel to `read`, at most, while nothing else waits. */
   readonly delayMs: number
-  /** Returns the next bytes of a pcap file, or `null` if none wait. @throws Error if the capture has failed */
+  /**
+   * Returns the next bytes of a pcap file, or `null` if none wait. If they end with a whole record, the next call may
+   * overwrite them.
+   * @throws Error if the capture has failed
+   */
   read(): Uint8Array | null
   /** Returns the latest statistics. They also show until when the capture has run. @throws Error as `read` */
   statistics(): TapStatistics

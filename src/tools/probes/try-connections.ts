@@ -112,6 +112,7 @@ function rowOf(tried: TriedConnection, verdict: ConnectionVerdict, survey: PeerS
     to,
     source: client?.address ?? source,
     destination,
+    port: tried.port,
     ...withPeerSurvey(verdict, tried, survey),
   }
 }

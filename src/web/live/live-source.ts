@@ -6,7 +6,14 @@ import { recordingOf } from '../../tools/why/hops/recording.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'
 import { decodeEvents } from '../events.ts'
-import { type ClusterSource, NO_JOURNEYS, type RecentJourneys, type Watcher, withJourneys } from '../source.ts'
+import {
+  type ClusterSource,
+  NO_JOURNEYS,
+  type NodeOverview,
+  type RecentJourneys,
+  type Watcher,
+  withJourneys,
+} from '../source.ts'
 import type { Network } from '../way/network.ts'
 import { tripOfAnswer, tripOfJourney } from '../way/trip.ts'
 
@@ -39,6 +46,10 @@ export function liveSource(): ClusterSource {
       }
       const path = `journeys?${new URLSearchParams({ filter })}`
       return whileVisible(HIDDEN_TRACE_MS, (signal) => follow(path, { ...watcher, onValue }, signal))
+    },
+    watchConnections(watcher) {
+      const onValue = (overviews: NodeOverview[]) => watcher.onValue(overviews.at(-1)!)
+      return whileVisible(HIDDEN_TRACE_MS, (signal) => follow('connections', { ...watcher, onValue }, signal))
     },
     tables: (host) => ask('tables', { host }),
     why: askWhy,

@@ -11,6 +11,8 @@ import { IsExercise, setHash, useHash, useKeys } from './hooks.ts'
 import { JourneyView } from './journey/journey-view.tsx'
 import { LanguageSwitch, TranslationNote, useTexts } from './language.tsx'
 import { MapView } from './map/map-view.tsx'
+import { LatestOverview, useNodeOverview } from './node-overview.ts'
+import { OverviewTable } from './overview/overview-table.tsx'
 import { TablesView } from './tables.tsx'
 import { TopologyView } from './topology.tsx'
 import { TrafficView } from './traffic.tsx'
@@ -56,6 +58,7 @@ interface Tab {
 export function App({ source, sidebar, task, extraViews = [], tabs: givenTabs }: AppProps) {
   const { cluster, samples, problem } = useCluster(source)
   const { frame } = useTexts()
+  const overview = useNodeOverview(source, cluster)
   const hash = useHash()
   const views = [...extraViews, MAP, ...INSPECTING_VIEWS]
   // Only Journey has a filter, and the links of release 0.2 leave out the name of that view.
@@ -89,18 +92,21 @@ export function App({ source, sidebar, task, extraViews = [], tabs: givenTabs }:
         </div>
         <main class="app-main">
           <Problem text={problem} />
-          <WithVerdict source={source} cluster={cluster}>
-            <div id="view" role="tabpanel" aria-labelledby={`tab-${tabId}`} data-shows={id} tabIndex={-1}>
-              {!hasTab && (
-                <button type="button" class="link app-back" onClick={() => openView(MAP.id)}>
-                  {frame.backToMap}
-                </button>
-              )}
-              <h2 class={hasOwnHeading ? 'visually-hidden' : 'app-question'}>{frame.views[id].question}</h2>
-              {cluster && <View source={source} cluster={cluster} samples={samples} />}
-              {!cluster && !problem && <p class="dim">{frame.reading}</p>}
-            </div>
-          </WithVerdict>
+          <LatestOverview.Provider value={overview}>
+            {cluster?.kind === 'node' && id === MAP.id && <OverviewTable />}
+            <WithVerdict source={source} cluster={cluster}>
+              <div id="view" role="tabpanel" aria-labelledby={`tab-${tabId}`} data-shows={id} tabIndex={-1}>
+                {!hasTab && (
+                  <button type="button" class="link app-back" onClick={() => openView(MAP.id)}>
+                    {frame.backToMap}
+                  </button>
+                )}
+                <h2 class={hasOwnHeading ? 'visually-hidden' : 'app-question'}>{frame.views[id].question}</h2>
+                {cluster && <View source={source} cluster={cluster} samples={samples} />}
+                {!cluster && !problem && <p class="dim">{frame.reading}</p>}
+              </div>
+            </WithVerdict>
+          </LatestOverview.Provider>
           <TranslationNote />
         </main>
         {sidebar && (

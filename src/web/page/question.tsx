@@ -1,48 +1,63 @@
 // The imagined packet of Why and of the map: read from the URL hash, and chosen with a row of controls.
 
+import { useContext } from 'preact/hooks'
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import { type ClusterHost, type ClusterSnapshot, tunnelHolderOf, type WhyQuestion } from '../cluster.ts'
 import { DEFAULT_QUESTION_PORTS, DEFAULT_SIMULATED_PORTS } from '../question-port.ts'
 import { Choice, TextField } from './elements.tsx'
-import { setHash } from './hooks.ts'
+import { setHash, useHash } from './hooks.ts'
 import { useTexts } from './language.tsx'
+import { LatestOverview, PING_BYTES, questionOfFailure } from './node-overview.ts'
+import { LatestVerdict } from './verdict.tsx'
 import { PROTOCOL_OPTIONS } from './wording.ts'
 
-const PING_BYTES = 84
+const QUESTION_KEYS = ['from', 'to', 'protocol', 'port', 'size']
 
 /** Stands inside an element of the class `controls`. */
 export function QuestionFields({ question, cluster }: { question: WhyQuestion; cluster: ClusterSnapshot }) {
   const { why, terms } = useTexts()
   const { from, to, protocol, port, sizeBytes } = question
   const defaultPorts = cluster.kind === 'simulation' ? DEFAULT_SIMULATED_PORTS : DEFAULT_QUESTION_PORTS
+  const change = (values: Readonly<Record<string, string>>) => {
+    // On a node the other fields may be those of a failure, which the link does not have yet.
+    if (cluster.kind === 'node') setQuestion(question)
+    setHash(values)
+  }
   return (
     <>
-      <Endpoint label={terms.from} value={from} cluster={cluster} onChange={(from) => setHash({ from })} />
-      <button type="button" aria-label={why.swap} title={why.swap} onClick={() => setHash({ from: to, to: from })}>
+      <Endpoint label={terms.from} value={from} cluster={cluster} onChange={(from) => change({ from })} />
+      <button type="button" aria-label={why.swap} title={why.swap} onClick={() => change({ from: to, to: from })}>
         ⇄
       </button>
-      <Endpoint label={terms.to} value={to} cluster={cluster} onChange={(to) => setHash({ to })} />
+      <Endpoint label={terms.to} value={to} cluster={cluster} onChange={(to) => change({ to })} />
       <Choice
         label={terms.protocol}
         value={protocol}
         options={PROTOCOL_OPTIONS}
-        onChange={(protocol) => setHash({ protocol })}
+        onChange={(protocol) => change({ protocol })}
       />
       {protocol !== 'icmp' && (
         <TextField
           label={terms.port}
           size={5}
           value={port || `${defaultPorts[protocol]}`}
-          onChange={(port) => setHash({ port })}
+          onChange={(port) => change({ port })}
         />
       )}
-      <TextField label={terms.size} size={5} value={`${sizeBytes}`} onChange={(size) => setHash({ size })} />
+      <TextField label={terms.size} size={5} value={`${sizeBytes}`} onChange={(size) => change({ size })} />
     </>
   )
 }
 
-/** Without a question in the link, asks for a ping between the first two hosts' pods. */
-export function questionOf(hash: URLSearchParams, cluster: ClusterSnapshot): WhyQuestion {
+export function setQuestion({ from, to, protocol, port, sizeBytes }: WhyQuestion): void {
+  setHash({ from, to, protocol, port: port ?? '', size: `${sizeBytes}` })
+}
+
+/** Without a question in the link, asks about what fails on a node, or else for a ping between the first two hosts' pods. */
+export function useQuestion(cluster: ClusterSnapshot): WhyQuestion {
+  const hash = useHash()
+  const failure = questionOfFailure(useContext(LatestOverview).overview, useContext(LatestVerdict))
+  if (failure !== null && !QUESTION_KEYS.some((key) => hash.has(key))) return failure
   const [first = '', second = ''] = cluster.hosts.flatMap((host) => endpointsOf(host, cluster)[0]?.[0] ?? [])
   return {
     from: hash.get('from') ?? first,

@@ -6,9 +6,9 @@ import { conclusionOf, decisionPlace, headingOf } from '../../tools/why/wording.
 import type { ViewProps } from '../source.ts'
 import { wordFor } from '../texts/translation.ts'
 import { Card, Problem } from './elements.tsx'
-import { revisionOf, useAnswer, useHash, useIsWhyOff } from './hooks.ts'
+import { revisionOf, useAnswer, useIsWhyOff } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
-import { QuestionFields, questionOf } from './question.tsx'
+import { QuestionFields, useQuestion } from './question.tsx'
 import { Rechecks } from './verdict.tsx'
 
 const SIGNS = { passed: '✓', stopped: '✗', unknown: '?', 'out-of-sight': '–' } as const
@@ -22,7 +22,7 @@ export function WhyView(props: ViewProps) {
 
 function Inquiry({ source, cluster }: ViewProps) {
   const { why } = useTexts()
-  const question = questionOf(useHash(), cluster)
+  const question = useQuestion(cluster)
   const { from, to } = question
   const [repeats, setRepeats] = useState(0)
   const round = repeats + useContext(Rechecks)

@@ -7,6 +7,7 @@ import type { PacketOptions } from '../../tools/why/question.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables } from '../cluster.ts'
 import type { NodeVerdict } from '../node-verdict.ts'
+import type { NodeOverview } from '../source.ts'
 import type { Network } from '../way/network.ts'
 
 export interface ClusterReader {
@@ -22,5 +23,7 @@ export interface ClusterReader {
   why(from: string, to: string, packet: PacketOptions): Promise<WhyAnswer>
   /** Only a node has one. The signal ends doctor. */
   verdict?(signal: AbortSignal): Promise<NodeVerdict>
+  /** Only a node has them. It captures packets until the signal. */
+  connections?(signal: AbortSignal): AsyncIterable<NodeOverview>
   way(recording: Recording): Promise<Followed>
 }

@@ -8,6 +8,8 @@ import type { ClusterReader } from './cluster-reader.ts'
 
 /** Pause between two runs of a producer, milliseconds. */
 const PAUSE_MS = 1000
+/** Each attempt starts a process. */
+const CAPTURE_RETRY_MS = 15_000
 /** A viewer with more unsent bytes is disconnected. */
 const BACKLOG_BYTES = 2 << 20
 /** Most journeys that a trace sends in a second, most that it reads, and most bytes that it sends. */
@@ -79,6 +81,17 @@ export class Feed {
 
 export function snapshots(reader: ClusterReader): Producer {
   return async (feed) => feed.setState({ value: await reader.snapshot() })
+}
+
+export function overviews(reader: ClusterReader): Producer {
+  return async (feed, signal) => {
+    try {
+      for await (const value of reader.connections!(signal)) if (!signal.aborted) feed.setState({ value })
+    } catch (error) {
+      feed.setState({ problem: inOneLine(error) })
+      await pause(CAPTURE_RETRY_MS, undefined, { signal })
+    }
+  }
 }
 
 /**

@@ -1,5 +1,6 @@
 // The page of a node of flanneld. It has the tables and the path of an imagined packet, but no recorded packets.
 import { usageError } from '../../base/errors.ts'
+import type { GivenFlags } from '../../config/flag-values.ts'
 import type { ListenAddress } from '../../config/options.ts'
 import type { FlanneldView } from '../../tools/flanneld/view.ts'
 import { askNode } from '../../tools/why/question.ts'
@@ -7,6 +8,7 @@ import type { ClusterSnapshot } from '../cluster.ts'
 import { askDoctor } from './ask-doctor.ts'
 import { cached } from './cached.ts'
 import type { ClusterReader } from './cluster-reader.ts'
+import { followConnections } from './follow-connections.ts'
 import { nameOnPage, nodeSnapshot, readNodeNetwork, readOwnTables } from './node-page.ts'
 import { PODS_LIFETIME_MS, type PodTables, readPodTables } from './node-pods.ts'
 import { WebServer } from './web-server.ts'
@@ -14,16 +16,24 @@ import { WebServer } from './web-server.ts'
 /** An open page asks each second, and each reading lists all leases of the store. */
 const VIEW_LIFETIME_MS = 5000
 
-/** `doctorFlags` make doctor read the same node. @throws FlanneletteError `port-busy` */
+/** `given` and `doctorFlags` make the trace and doctor read the same node. @throws FlanneletteError `port-busy` */
 export function serveFlanneldPage(
   address: ListenAddress,
   readView: () => Promise<FlanneldView>,
+  given: GivenFlags,
   doctorFlags: readonly string[],
 ): Promise<WebServer> {
-  return new WebServer(flanneldReader(cached(readView, VIEW_LIFETIME_MS), doctorFlags)).listen(address, '--web-listen')
+  return new WebServer(flanneldReader(cached(readView, VIEW_LIFETIME_MS), given, doctorFlags)).listen(
+    address,
+    '--web-listen',
+  )
 }
 
-function flanneldReader(readView: () => Promise<FlanneldView>, doctorFlags: readonly string[]): ClusterReader {
+function flanneldReader(
+  readView: () => Promise<FlanneldView>,
+  given: GivenFlags,
+  doctorFlags: readonly string[],
+): ClusterReader {
   const readPods = cached(readPodTables, PODS_LIFETIME_MS)
   const refuseRecording = async (): Promise<never> => {
     throw usageError('flanneld records no packets', 'flannelette trace prints the command that captures them')
@@ -31,6 +41,7 @@ function flanneldReader(readView: () => Promise<FlanneldView>, doctorFlags: read
   return {
     snapshot: async () => snapshotOf(await readView(), await readPods()),
     verdict: (signal) => askDoctor(doctorFlags, signal),
+    connections: (signal) => followConnections({ flanneldFlags: [...given] }, signal),
     trace: refuseRecording,
     way: refuseRecording,
     tables: async (host) => readOwnTables(host, (await readView()).status, null),

@@ -25,6 +25,7 @@ import type { Network } from '../way/network.ts'
 import { askDoctor } from './ask-doctor.ts'
 import { cached } from './cached.ts'
 import type { ClusterReader } from './cluster-reader.ts'
+import { followConnections } from './follow-connections.ts'
 import { readNetworkHost, unreadHost, withFewerRows } from './host-network.ts'
 import { hostOfLease, hostOfStatus, leaseRow, readTables } from './host-rows.ts'
 import { PODS_LIFETIME_MS, type PodTables, podsIn, readPodTables } from './node-pods.ts'
@@ -61,6 +62,7 @@ function nodeReader({ run, status }: PageSources): ClusterReader {
   return {
     snapshot: async () => nodeSnapshot(status(), await readPods()),
     verdict: (signal) => askDoctor([`--state-dir=${stateDirectory}`, `--subnet-file=${subnetFile}`], signal),
+    connections: (signal) => followConnections({ stateDir: stateDirectory }, signal),
     async trace(expression, signal) {
       // libpcap resolves names in a blocking call, which would stall the daemon.
       const filter = expression === '' ? undefined : compileBasicExpression(expression)

@@ -4,6 +4,7 @@
 //   GET /TOKEN/, app.js, app.css                        the page
 //   GET /TOKEN/cluster                                  events: a snapshot each second
 //   GET /TOKEN/journeys?filter                          events: new journeys, and the number of skipped ones
+//   GET /TOKEN/connections                              events: the overview of connections each second; only on a node
 //   GET /TOKEN/tables?host, why?from&to&protocol&port&sizeBytes   one event
 //   GET /TOKEN/network?about                            one event; `about` lists addresses, with commas
 //   GET /TOKEN/way?recording                            one event: the stops of a recorded packet
@@ -37,7 +38,7 @@ import { encodeEvent } from '../events.ts'
 import { DEFAULT_QUESTION_PORTS, parseQuestionPort } from '../question-port.ts'
 import { oneAtATime } from './ask-doctor.ts'
 import type { ClusterReader } from './cluster-reader.ts'
-import { Feed, journeys, type Producer, snapshots } from './feeds.ts'
+import { Feed, journeys, overviews, type Producer, snapshots } from './feeds.ts'
 import { parseRecording } from './parse-recording.ts'
 
 /** Half of the traces that a daemon allows. */
@@ -49,6 +50,9 @@ const MAX_ADDRESSES = 4
 const QUESTION_PAUSE_MS = 50
 /** TCP keepalives find a viewer that has vanished while no packet is sent to it, milliseconds. */
 const KEEPALIVE_MS = 30_000
+
+const CLUSTER_FEED = Symbol('cluster')
+const CONNECTIONS_FEED = Symbol('connections')
 
 const REFUSALS = {
   malformed: [400, 'the request is not valid HTTP/1.1'],
@@ -92,8 +96,8 @@ export class WebServer {
   readonly #allowedHosts: readonly string[]
   readonly #server: Server
   readonly #files = readPageFiles()
-  /** By filter; `null` is the key of the snapshots. */
-  readonly #feeds = new Map<string | null, Feed>()
+  /** The key of journeys is their filter. */
+  readonly #feeds = new Map<string | symbol, Feed>()
   readonly #questions = new SerialQueue()
   readonly #refusals: Partial<Record<Refusal | 'slow-reader', number>> = {}
   readonly #closing = new AbortController()
@@ -166,7 +170,9 @@ export class WebServer {
     if (response.socket === null) return 'pipelined'
     const path = segments.join('/') || 'index.html'
     const text = (name: string) => query.get(name) ?? ''
-    if (path === 'cluster') return this.#stream(null, snapshots(this.#reader), response)
+    if (path === 'cluster') return this.#stream(CLUSTER_FEED, snapshots(this.#reader), response)
+    if (path === 'connections' && this.#reader.connections)
+      return this.#stream(CONNECTIONS_FEED, overviews(this.#reader), response)
     if (path === 'journeys') return this.#trace(text('filter').trim(), response)
     if (path === 'tables') return this.#ask(() => this.#reader.tables(text('host')), response)
     if (path === 'network') return this.#ask(() => this.#network(text('about')), response)
@@ -183,11 +189,11 @@ export class WebServer {
 
   #trace(filter: string, response: ServerResponse): Refusal | null {
     if (filter.length > MOST_FILTER_LENGTH) return 'long-filter'
-    const others = [...this.#feeds.keys()].filter((key) => key !== null && key !== filter)
+    const others = [...this.#feeds.keys()].filter((key) => typeof key === 'string' && key !== filter)
     return others.length >= MOST_TRACES ? 'traces' : this.#stream(filter, journeys(this.#reader, filter), response)
   }
 
-  #stream(key: string | null, produce: Producer, response: ServerResponse): null {
+  #stream(key: string | symbol, produce: Producer, response: ServerResponse): null {
     response.socket?.setTimeout(0).setKeepAlive(true, KEEPALIVE_MS)
     response.writeHead(200, EVENTS).flushHeaders()
     const running = this.#feeds.get(key)

@@ -2,8 +2,9 @@
 // With SCREENSHOTS=FOLDER, the pages are saved there.
 import { readFileSync, writeFileSync } from 'node:fs'
 import type { Page } from 'playwright-core'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
+import { startServerProgram } from '../../../src/lab/bench/responders.ts'
 import { FlanneldHost } from '../../support/flanneld/flanneld-host.ts'
 import { imitatedNode } from '../../support/flanneld/imitated-node.ts'
 import { browserUnderTest, expectAccessible, showView } from '../../support/web/browser.ts'
@@ -13,6 +14,7 @@ import { nodeWithPage, pageOfFlanneld } from '../../support/web/node-page.ts'
 const open = browserUnderTest()
 const CLOSE_PORT = 'iptables -A INPUT -p udp --dport 8472 -j DROP'
 const POD = 'coredns-668d6bf9bc-7xk2p'
+const AS_IN_UNIT = ['setpriv', '--bounding-set=-all,+net_admin,+net_raw']
 const SLOW = { timeout: 90_000 }
 
 const expectText = (page: Page, selector: string) =>
@@ -45,6 +47,7 @@ test('the page of flanneld opens with the verdict, marks each fault, and offers 
   await expectText(page, '.verdict-sentence').toBe((await node.run('doctor --flanneld')).verdict)
   await expectText(page, '.verdict-paths [data-result=fails]').toContain('other nodes')
   await expectText(page, '.map-legs').toContain('dropped')
+  await expectText(page, '.overview').toContain('None yet')
   await expectText(page, '[role=tab]').toBe('Map 1|Why 2|Tables 3|Topology 4')
   const offered = await page.locator('select').first().locator('option').allTextContents()
   expect(offered.slice(0, -1)).toEqual([
@@ -82,7 +85,7 @@ test('the page of flanneld opens with the verdict, marks each fault, and offers 
 })
 
 test('a daemon with only the capabilities of its unit shows its pod and the verdict', async () => {
-  const { host, other, daemon, url } = await nodeWithPage(['setpriv', '--bounding-set=-all,+net_admin,+net_raw'])
+  const { host, other, daemon, url } = await nodeWithPage(AS_IN_UNIT)
   const node = new FlanneldHost(host)
   const number = Number(daemon.overlayAddress.split('.')[2])
   node.writeSubnetFile(number)
@@ -118,4 +121,44 @@ test('a daemon with only the capabilities of its unit shows its pod and the verd
   node.shell(`iptables -D FORWARD -i flannel.1 -j DROP; ${CLOSE_PORT}`)
   await checkAgain(page)
   await expectMark(page, 'nic').toBe('✗ firewall (tunnel packets)')
+})
+
+test('the page of a kernel node shows one failure among 400 requests without scrolling, and its path', async () => {
+  const { host, other, daemon, url } = await nodeWithPage(AS_IN_UNIT, ['--dataplane=kernel'])
+  const node = new FlanneldHost(host)
+  const number = Number(daemon.overlayAddress.split('.')[2])
+  node.writeSubnetFile(number)
+  node.addPod(number)
+  node.shell('iptables -I FORWARD -p tcp --dport 5432 -j DROP')
+  const serve =
+    "require('http').createServer((_, response) => response.end('ok')).listen(80, () => console.log('ready'))"
+  const server = { argv: () => [process.execPath, '-e', serve], ready: 'ready' }
+  const endServer = await startServerProgram(server, { namespace: host.namespace, address: daemon.overlayAddress })
+  onTestFinished(async () => void (await endServer()))
+  const page = await open(url, { reducedMotion: 'reduce' })
+  await page.locator('.verdict-sentence').waitFor(SLOW)
+  await expectText(page, '.overview').toContain('None yet')
+  await checkAgain(page)
+
+  const curl = (...words: string[]) =>
+    attempt(['curl', '-s', '--noproxy', '*', ...words], { namespace: other.namespace, timeoutMs: 60_000 })
+  await curl('-m3', `10.244.${number}.2:5432`)
+  await curl('-H', 'Connection: close', `${daemon.overlayAddress}/[1-400]`)
+  await expectText(page, '.overview-details').toContain('FORWARD rule 1')
+  await page.locator('.verdict[aria-busy=false]').waitFor(SLOW)
+  await expectText(page, '.overview [data-label=Count]').toBe('1|400')
+  await expectText(page, '.picture-box[data-end=dropped] > b').toBe('firewall')
+  await expectAccessibleAtBothWidths(page, 'kernel-connections')
+  await page.setViewportSize({ width: 390, height: 800 })
+  expect(
+    await page.evaluate("scrollY + document.querySelector('.overview-details').getBoundingClientRect().bottom"),
+  ).toBeLessThan(800)
+  await page.getByRole('button', { name: /:80$/ }).click()
+  await expectText(page, '.map-legs').not.toContain('dropped')
+
+  const countCaptures = async () =>
+    (await attempt(['ss', '-H0'], { namespace: host.namespace })).stdout.split('\n').length - 1
+  expect(await countCaptures()).toBe(1)
+  await page.close()
+  await expect.poll(countCaptures, SLOW).toBe(0)
 })

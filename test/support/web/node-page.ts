@@ -31,11 +31,11 @@ export async function pageOfFlanneld(node: FlanneldHost, ...flags: string[]): Pr
 }
 
 /** Starts the daemon through the wrapper, and one peer. Call inside a test. */
-export async function nodeWithPage(wrapper: readonly string[] = []) {
+export async function nodeWithPage(wrapper: readonly string[] = [], flags: readonly string[] = []) {
   const [host, other] = twoHosts()
   linkTo(host)
   const peer = startDaemon(other)
-  const daemon = new RunningDaemon(host, [...wrapper, ...daemonArguments(host, [WEB_FLAG])])
+  const daemon = new RunningDaemon(host, [...wrapper, ...daemonArguments(host, [WEB_FLAG, ...flags])])
   await daemon.ready(1)
   await peer.ready(1)
   const urlFile = join(host.stateDirectory, 'web-url')

@@ -38,7 +38,11 @@ export async function http(path: PathInLab, seconds: number, load: HttpLoad): Pr
 }
 
 /** Writes the config and the file that nginx serves. */
-function prepareNginx({ directory, sender }: LabPath, fileBytes: number): ServerProgram {
+export function prepareNginx(
+  { directory, sender }: LabPath,
+  fileBytes: number,
+  requestsOfConnection = 1e9,
+): ServerProgram {
   const prefix = `${directory}/nginx`
   // By default nginx would create these directories in /var/lib/nginx, and change the owner of existing ones.
   const tempPaths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path temp;`)
@@ -53,7 +57,7 @@ function prepareNginx({ directory, sender }: LabPath, fileBytes: number): Server
       access_log off;
       sendfile on;
       tcp_nopush on;
-      keepalive_requests 1000000000;
+      keepalive_requests ${requestsOfConnection};
       server { listen ${withPort(sender.address, HTTP_PORT)}; root html; }
     }`
   mkdirSync(`${prefix}/html`, { recursive: true })

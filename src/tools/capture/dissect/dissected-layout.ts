@@ -26,6 +26,8 @@ export function dissectedLayout(frame: Frame, headers: readonly Header[]): Frame
   const quoted = headers.filter(({ side }) => side === 'quoted')
   return {
     view: viewOfBytes(frame.bytes),
+    start: 0,
+    limit: frame.bytes.length,
     packets: ipPackets(frame, own),
     quoted: ipPackets(frame, quoted),
     arpAt: own.find((header) => isOfKind(header, 'arp') && header.length >= arp.HEADER_LEN)?.at ?? null,

@@ -11,7 +11,7 @@ export interface Frame {
   readonly wireLength?: number
 }
 
-/** An IP packet whose addresses were captured. Offsets count from the start of the frame. */
+/** An IP packet whose addresses were captured. Offsets count from the start of the view. */
 export interface IpLayout {
   readonly version: 4 | 6
   readonly at: number
@@ -28,6 +28,9 @@ export interface IpLayout {
 
 export interface FrameLayout {
   readonly view: DataView
+  /** The captured bytes of the frame are `view[start, limit)`. */
+  readonly start: number
+  readonly limit: number
   /** The IP packets that lie inside each other, the outermost first. */
   readonly packets: readonly IpLayout[]
   /** The packets in the quote of an ICMP error, the outermost first. */

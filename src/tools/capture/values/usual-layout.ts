@@ -10,12 +10,21 @@ const NO_QUOTE: readonly IpLayout[] = []
 
 /** Accepts any bytes. Returns `null` for an unusual frame, and for every frame in which the dissection finds a problem. */
 export function usualLayout({ bytes, first, wireLength = 0 }: Frame): FrameLayout | null {
-  const view = viewOfBytes(bytes)
-  const isShortened = wireLength > bytes.length
-  const outer = readFirst(view, first, bytes.length, isShortened)
+  return usualLayoutAt(viewOfBytes(bytes), first, 0, bytes.length, wireLength > bytes.length)
+}
+
+/** As `usualLayout`, for the frame in `view[start, limit)`. */
+export function usualLayoutAt(
+  view: DataView,
+  first: Layer,
+  start: number,
+  limit: number,
+  isShortened: boolean,
+): FrameLayout | null {
+  const outer = readFirst(view, first, start, limit, isShortened)
   if (outer === null) return null
   const mayEndEarly = isShortened || outer.fragmentOffsetBytes !== null
-  const end = Math.min(outer.end, bytes.length)
+  const end = Math.min(outer.end, limit)
   const payload = payloadOf(view, outer, end)
   if (payload === 'other-tunnel') return null
   let inner: IpLayout | null = null
@@ -28,6 +37,8 @@ export function usualLayout({ bytes, first, wireLength = 0 }: Frame): FrameLayou
   if (!mayEndEarly && !hasPlausibleChecksum(view, outer, inner)) return null
   return {
     view,
+    start,
+    limit,
     packets: inner === null ? [outer] : [outer, inner],
     quoted: NO_QUOTE,
     arpAt: null,
@@ -41,19 +52,19 @@ function payloadOf(view: DataView, packet: IpLayout, end: number): UdpPayload {
   return packet.transport === null && !packet.fragmentOffsetBytes ? 'ipv4' : 'data'
 }
 
-function readFirst(view: DataView, first: Layer, end: number, mayEndEarly: boolean): IpLayout | null {
-  if (end < ipv4.HEADER_LEN) return null
+function readFirst(view: DataView, first: Layer, at: number, end: number, mayEndEarly: boolean): IpLayout | null {
+  if (end - at < ipv4.HEADER_LEN) return null
   switch (first) {
     case 'ethernet':
-      return readIp(view, ethernet.getEtherType(view, 0), ethernet.HEADER_LEN, end, mayEndEarly)
+      return readIp(view, ethernet.getEtherType(view, at), at + ethernet.HEADER_LEN, end, mayEndEarly)
     case 'sll':
-      return readIp(view, link.getSllEtherType(view, 0), link.SLL_LEN, end, mayEndEarly)
+      return readIp(view, link.getSllEtherType(view, at), at + link.SLL_LEN, end, mayEndEarly)
     case 'sll2':
-      return readIp(view, link.getSll2EtherType(view, 0), link.SLL2_LEN, end, mayEndEarly)
+      return readIp(view, link.getSll2EtherType(view, at), at + link.SLL2_LEN, end, mayEndEarly)
     case 'ipv4':
-      return readIpv4(view, 0, end, mayEndEarly)
+      return readIpv4(view, at, end, mayEndEarly)
     case 'ipv6':
-      return readIpv6(view, 0, end, mayEndEarly)
+      return readIpv6(view, at, end, mayEndEarly)
     default:
       return null
   }

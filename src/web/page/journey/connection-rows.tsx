@@ -26,6 +26,9 @@ export function ConnectionRows({ connections, names, chosen, onChoose }: RowsPro
   if (connections.length === 0) return null
   return (
     <>
+      <p class="journey-connections-title">
+        <b>{texts.connections}</b>
+      </p>
       <ul class="journey-connections" aria-label={texts.connections}>
         {connections.map((connection) => (
           <li key={connection.key}>

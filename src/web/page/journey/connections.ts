@@ -21,7 +21,7 @@ type Clock = Pick<ClusterSnapshot, 'kind' | 'timeMs'>
 /** A packet reaches the page within this time. */
 const DELAY_MS = 2000
 
-/** The list changes with every packet, and an observation takes a dissection. */
+/** The list changes with every packet, and most of its packets stay. */
 const observed = new WeakMap<Journey, readonly Observation[]>()
 
 /** `listed` has the packets of the chosen connection, or all packets. */

@@ -5,17 +5,17 @@ import { type ClusterSnapshot, tunnelHolderOf } from '../../cluster.ts'
 import { type ClusterSource, NO_JOURNEYS } from '../../source.ts'
 
 /** Only an engine records packets, so a cluster without one is not asked. */
-export function useJourneys(source: ClusterSource, { hosts }: ClusterSnapshot, filter: string) {
+export function useJourneys(source: ClusterSource, { hosts }: ClusterSnapshot, filter: string, isWanted = true) {
   const [state, setState] = useState({ recent: NO_JOURNEYS, problem: '' })
   const hasEngine = hosts.some((host) => tunnelHolderOf(host) === 'engine')
   useEffect(() => {
     setState({ recent: NO_JOURNEYS, problem: '' })
-    if (!hasEngine) return
+    if (!hasEngine || !isWanted) return
     return source.watchJourneys(filter, {
       onValue: (recent) => setState({ recent, problem: '' }),
       onProblem: (problem) => setState(({ recent }) => ({ recent, problem })),
     })
-  }, [source, filter, hasEngine])
+  }, [source, filter, hasEngine, isWanted])
   return { ...state, hasEngine }
 }
 

@@ -5,13 +5,13 @@ import type { ClusterSnapshot } from '../../cluster.ts'
 import type { ViewProps } from '../../source.ts'
 import type { Trip, Way } from '../../way/trip.ts'
 import { Card, Problem } from '../elements.tsx'
-import { revisionOf, useAnswer, useHash } from '../hooks.ts'
+import { revisionOf, useAnswer } from '../hooks.ts'
 import { ConnectionRows } from '../journey/connection-rows.tsx'
 import { useConnections } from '../journey/connections.ts'
 import { journeyKey, PacketList } from '../journey/packet-list.tsx'
 import { namesOf, useJourneys } from '../journey/recent.ts'
 import { useTexts } from '../language.tsx'
-import { QuestionFields, questionOf } from '../question.tsx'
+import { QuestionFields, useQuestion } from '../question.tsx'
 import { Rechecks } from '../verdict.tsx'
 import { PacketMap } from './packet-map.tsx'
 import { END_SIGNS, useStopTitle } from './stop-card.tsx'
@@ -44,9 +44,11 @@ function MapAtRest({ source, cluster, note }: ViewProps & { note: string }) {
 
 function LiveMap({ source, cluster }: ViewProps) {
   const { map, why } = useTexts()
-  const question = questionOf(useHash(), cluster)
+  const question = useQuestion(cluster)
   const asked = JSON.stringify(question)
-  const { recent, problem: traceProblem, hasEngine } = useJourneys(source, cluster, '')
+  // Recording slows the engine of a node that is in use, and the overview has its connections already.
+  const [isRecording, setRecording] = useState(cluster.kind !== 'node')
+  const { recent, problem: traceProblem, hasEngine } = useJourneys(source, cluster, '', isRecording)
   const { listed: journeys, ...rows } = useConnections(recent, '', cluster)
   const [choice, setChoice] = useState<{ journey: Journey; asked: string } | null>(null)
   const [repeats, setRepeats] = useState(0)
@@ -86,9 +88,14 @@ function LiveMap({ source, cluster }: ViewProps) {
       <div class="map-recorded" hidden={cluster.kind === 'node' && !hasEngine}>
         <Card
           title={map.recorded.title}
-          about={hasEngine ? !traceProblem && map.recorded.about : map.recorded.noEngine}
+          about={hasEngine ? isRecording && !traceProblem && map.recorded.about : map.recorded.noEngine}
         >
           <Problem text={traceProblem} />
+          {!isRecording && (
+            <button type="button" onClick={() => setRecording(true)}>
+              {map.recorded.start}
+            </button>
+          )}
           <ConnectionRows {...rows} names={namesOf(cluster)} />
           {recent.journeys.length > 0 && (
             <PacketList

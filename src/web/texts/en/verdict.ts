@@ -7,7 +7,12 @@ export const verdict = {
   checkAgain: 'Check again',
   showOnMap: 'Show on the map',
   checkedAt: (time: string) => `at ${time}`,
-  titles: { good: 'No fault found', bad: 'Fault', '!': 'Needs attention', '?': 'Not fully checked' },
+  titles: {
+    good: 'No fault found in the node’s set-up',
+    bad: 'Fault',
+    '!': 'Needs attention',
+    '?': 'Not fully checked',
+  },
   found: 'Found',
   next: 'Next',
   copy: 'Copy',

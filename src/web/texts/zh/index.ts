@@ -5,6 +5,7 @@ import { exercises } from './exercises.ts'
 import { frame } from './frame.ts'
 import { leases } from './leases.ts'
 import { map } from './map.ts'
+import { overview } from './overview.ts'
 import { picture } from './picture.ts'
 import { playground } from './playground.ts'
 import { simulation } from './simulation.ts'
@@ -19,6 +20,7 @@ export const zh = {
   journey,
   leases,
   map,
+  overview,
   picture,
   playground,
   simulation,

@@ -8,7 +8,7 @@ export const verdict: Translation<typeof english> = {
   checkAgain: '重新检查',
   showOnMap: '在图中查看',
   checkedAt: (time) => `检查于 ${time}`,
-  titles: { good: '未发现故障', bad: '故障', '!': '需要注意', '?': '检查不完整' },
+  titles: { good: '节点配置中未发现故障', bad: '故障', '!': '需要注意', '?': '检查不完整' },
   found: '发现',
   next: '下一步',
   copy: '复制',

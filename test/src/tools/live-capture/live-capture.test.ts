@@ -56,10 +56,11 @@ function installTcpdump(prelude: string, dropped = 0): void {
 }
 
 const openRecording: OpenTap = async () => {
-  const chunks = [readFileSync(BLOCKED_SYNS)]
+  // A pipe may end a chunk at any byte.
+  const chunks = [...readFileSync(BLOCKED_SYNS)].map((byte) => Uint8Array.of(byte))
   return {
     delayMs: 0,
-    read: () => chunks.pop() ?? null,
+    read: () => chunks.shift() ?? null,
     statistics: () => ({ timeMs: Date.now(), missed: 0 }),
     close() {},
   }

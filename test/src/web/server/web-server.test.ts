@@ -26,6 +26,7 @@ async function serve(requestMs = 20_000) {
   const reader = {
     snapshot: vi.fn().mockResolvedValue({ name: 'one' }),
     trace: vi.fn<ClusterReader['trace']>(async (_, signal) => oneJourney(signal)),
+    connections: vi.fn().mockImplementation(oneJourney),
     tables: vi.fn().mockRejectedValue(usageError('no such host', 'name another')),
     network: vi.fn().mockResolvedValue({ hosts: [] }),
     why: vi.fn().mockResolvedValue({ verdict: 'yes', legs: [] }),
@@ -52,7 +53,19 @@ async function serve(requestMs = 20_000) {
 
 const request = (line: string, host = 'localhost', more = '') => `${line} HTTP/1.1\r\nHost: ${host}\r\n${more}\r\n`
 
-const PATHS = ['', 'app.js', 'cluster', 'journeys', 'tables', 'network', 'why', 'way', 'verdict', 'refusals']
+const PATHS = [
+  '',
+  'app.js',
+  'cluster',
+  'journeys',
+  'connections',
+  'tables',
+  'network',
+  'why',
+  'way',
+  'verdict',
+  'refusals',
+]
 const PREFIXES = ['/', '/secreT/', '/secret2/', '/secret/../', '/secret/%2e%2e/']
 const HOSTILE = [
   [
@@ -249,4 +262,16 @@ test('other questions do not wait for doctor', async () => {
   expect(await (await fetch(`${url}network`)).text()).toContain('hosts')
   report({ sign: 'bad' })
   expect(await (await verdict).text()).toContain('"sign":"bad"')
+})
+
+test('the viewers of connections share one capture, which stops with the last of them', async () => {
+  const { reader, url } = await serve()
+  expect(reader.connections).not.toHaveBeenCalled()
+  const viewers = [await watch(`${url}connections`), await watch(`${url}connections`)]
+  for (const { values } of viewers) await expect.poll(() => values, { timeout: 20_000 }).toHaveLength(1)
+  expect(reader.connections).toHaveBeenCalledOnce()
+  const signal: AbortSignal = reader.connections.mock.lastCall![0]
+  expect(signal.aborted).toBe(false)
+  for (const { close } of viewers) close()
+  await once(signal, 'abort')
 })

@@ -1,0 +1,138 @@
+// The overview of a node's connections, above its map. A press on a row explains it, and shows its path on the map.
+import './overview.css'
+import { useContext, useState } from 'preact/hooks'
+import { shellCommand } from '../../../base/shell-command.ts'
+import { durationText } from '../../../tools/connections/connection-text.ts'
+import type { OverviewRow } from '../../../tools/connections/overview-data.ts'
+import { OUTCOME_SIGNS, percentText } from '../../../tools/connections/verdict.ts'
+import type { NodeOverview } from '../../source.ts'
+import { Problem } from '../elements.tsx'
+import { Reported, useTexts } from '../language.tsx'
+import { LatestOverview, questionOfRow, worstProblem } from '../node-overview.ts'
+import { setQuestion } from '../question.tsx'
+import { RemedyText } from '../remedy.tsx'
+import { VERDICT_SIGNS } from '../verdict.tsx'
+
+const FIRST_ROWS = 4
+const FIGURES = ['count', 'failed', 'roundTrip', 'retransmitted', 'wait'] as const
+
+export function OverviewTable() {
+  const texts = useTexts().overview
+  const { overview, problem } = useContext(LatestOverview)
+  return (
+    <section class="overview" aria-labelledby="overview-title">
+      <h2 id="overview-title">{texts.title}</h2>
+      {overview === undefined ? !problem && <p class="dim">{texts.starting}</p> : <Connections overview={overview} />}
+      <Problem text={problem} />
+    </section>
+  )
+}
+
+function Connections({ overview }: { overview: NodeOverview }) {
+  const texts = useTexts().overview
+  const { rows, connections, failures, behind, notice } = overview
+  return (
+    <>
+      <p class="dim">{rows.length === 0 ? texts.empty : texts.totals(connections, failures)}</p>
+      {behind && (
+        <p class="overview-notice" role="status">
+          {texts.behind}{' '}
+          <RemedyText text={shellCommand('flannelette', 'trace', '--connections', behind.filter ?? 'FILTER')} />
+        </p>
+      )}
+      {rows.length > 0 && <Rows rows={rows} />}
+      {notice && (
+        <p class="overview-notice dim">
+          <Reported text={notice} />
+        </p>
+      )}
+    </>
+  )
+}
+
+function Rows({ rows }: { rows: readonly OverviewRow[] }) {
+  const texts = useTexts().overview
+  const [chosenKey, setChosenKey] = useState<string | null>(null)
+  const [showsAll, setShowsAll] = useState(false)
+  const openKey = chosenKey ?? worstProblem(rows)?.key
+  const choose = ({ key, question }: OverviewRow) => {
+    setChosenKey(key)
+    setQuestion(questionOfRow(question))
+  }
+  return (
+    <>
+      <table>
+        <thead>
+          <tr>
+            <th scope="col">{texts.connection}</th>
+            <th scope="col">{texts.verdict}</th>
+            {FIGURES.map((name) => (
+              <th key={name} scope="col">
+                {texts.figures[name]}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        {rows
+          .filter(({ key }, index) => showsAll || index < FIRST_ROWS || key === openKey)
+          .map((row) => (
+            <Row key={row.key} row={row} isOpen={row.key === openKey} onChoose={() => choose(row)} />
+          ))}
+      </table>
+      {rows.length > FIRST_ROWS && (
+        <button type="button" class="link" onClick={() => setShowsAll(!showsAll)}>
+          {showsAll ? texts.fewerRows : texts.allRows(rows.length)}
+        </button>
+      )}
+    </>
+  )
+}
+
+function Row({ row, isOpen, onChoose }: { row: OverviewRow; isOpen: boolean; onChoose(): void }) {
+  const { overview: texts, journey } = useTexts()
+  const sign = OUTCOME_SIGNS[row.outcome]
+  const figures = {
+    count: `${row.connections}`,
+    failed: `${row.failures}`,
+    roundTrip: durationText(row.roundTripMs),
+    retransmitted: row.sentBytes === 0 ? '' : percentText(row.retransmittedBytes, row.sentBytes),
+    wait: durationText(row.longestWaitMs),
+  }
+  const showPath = () => {
+    onChoose()
+    document.querySelector('.map-question')?.scrollIntoView()
+  }
+  return (
+    <tbody data-sign={sign}>
+      <tr>
+        <td>
+          <button type="button" lang="en" class="overview-choose" aria-pressed={isOpen} onClick={onChoose}>
+            {row.title}
+          </button>
+        </td>
+        <td class="overview-outcome">
+          {VERDICT_SIGNS[sign]} {journey.outcomes[row.outcome]}
+        </td>
+        {FIGURES.map((name) => (
+          <td key={name} data-label={texts.figures[name]}>
+            {figures[name] || null}
+          </td>
+        ))}
+      </tr>
+      {isOpen && (
+        <tr class="overview-details">
+          <td colSpan={2 + FIGURES.length}>
+            {row.details.map((sentence) => (
+              <p key={sentence}>
+                <RemedyText text={sentence} />
+              </p>
+            ))}
+            <button type="button" class="link" onClick={showPath}>
+              {texts.showPath}
+            </button>
+          </td>
+        </tr>
+      )}
+    </tbody>
+  )
+}

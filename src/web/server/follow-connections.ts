@@ -15,7 +15,6 @@ export async function* followConnections(node: PageNode, signal: AbortSignal): A
   const [program, ...words] = withOwnProgram(['flannelette', 'trace', '--connections', '--for-page'])
   const child = spawn(program!, words, {
     signal,
-
     env: { ...process.env, COLUMNS: '' },
   })
   // A child that cannot read this has exited, which is reported below.

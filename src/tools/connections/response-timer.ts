@@ -18,8 +18,8 @@ export const MIN_TIMEOUT_MS = 250
 export const MAX_REQUEST_BYTES = 16_384
 /** Holds a message that announces a close: close_notify of TLS, GOAWAY of HTTP/2, Terminate of PostgreSQL. */
 export const MAX_CLOSING_BYTES = 100
-/** So many turns of the server may all belong to the handshakes of TLS and HTTP/2, or to the first header. */
-export const OPENING_RESPONSES = 3
+/** So many turns of the server may all belong to a handshake, or to the first header. */
+const OPENING_RESPONSES = 3
 /** From the shortest status line of HTTP to one full segment. */
 export const HEADER_BYTES = { min: 17, max: 1300 }
 /** An encrypted alert, such as close_notify: in TLS 1.2 with ChaCha20, in TLS 1.3, and in TLS 1.2 with AES-GCM. */
@@ -50,7 +50,10 @@ export class ResponseTimer {
   /** The silence that a short message of the client has ended. If a close follows, that message was no request. */
   #beforeClosing: Silence | null = null
   #atClose: Silence | null = null
+  #mayBeTls = false
   #isTls13 = false
+  /** Data of the server after its first turn. */
+  #laterBytes = 0
   /** The sizes of the server's first two segments after a TLS 1.3 handshake. */
   readonly #afterFinished: number[] = []
 
@@ -61,6 +64,12 @@ export class ResponseTimer {
   /** The silence in which the connection was closed, or else the present one. */
   get silence(): Silence {
     return this.#atClose ?? this.#silenceUntil(null)
+  }
+
+  /** Whether the first response may still be under way. Tickets and the settings of HTTP/2 take a varying number of turns. */
+  get isOpening(): boolean {
+    const bytesOfTurn = this.#turn?.isOfClient === false ? this.#turn.bytes : 0
+    return this.responses <= OPENING_RESPONSES || (this.#mayBeTls && this.#laterBytes - bytesOfTurn <= HEADER_BYTES.max)
   }
 
   /** Whether the client's latest data has the size of a close_notify of TLS. */
@@ -81,6 +90,7 @@ export class ResponseTimer {
       return
     }
     const mayFollowHello = this.responses === 1 && (this.#previousRequest?.bytes ?? 0) >= MIN_CLIENT_HELLO_BYTES
+    if (mayFollowHello) this.#mayBeTls = true
     if (mayFollowHello && TLS13_FINISHED_BYTES.includes(bytes)) this.#isTls13 = true
     this.#turn = { isOfClient: true, since: packet, last: packet, bytes }
   }
@@ -91,16 +101,17 @@ export class ResponseTimer {
     if (this.#beforeClosing !== null && !TLS_ALERT_BYTES.includes(bytes)) this.#beforeClosing = null
     const turn = this.#turn
     if (turn !== null && !turn.isOfClient) {
-      const mayBeHeader =
-        this.#previousRequest !== null && this.responses <= OPENING_RESPONSES && turn.bytes <= HEADER_BYTES.max
+      const mayBeHeader = this.#previousRequest !== null && this.isOpening && turn.bytes <= HEADER_BYTES.max
       // A server also sends an alert when it closes an idle connection.
       if (mayBeHeader && !TLS_ALERT_BYTES.includes(bytes)) this.#noteWait(turn, packet)
+      if (this.#mayBeTls) this.#laterBytes += bytes
       turn.bytes += bytes
       turn.since = packet
       turn.last = packet
       return
     }
     if (turn !== null) this.#noteWait(turn, packet)
+    if (this.#mayBeTls) this.#laterBytes += bytes
     this.responses++
     this.#previousRequest = turn
     this.#turn = { isOfClient: false, since: packet, last: packet, bytes }

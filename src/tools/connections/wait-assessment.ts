@@ -3,14 +3,7 @@
 import { pluralize } from '../../base/text.ts'
 import type { CaptureContext } from './capture-context.ts'
 import { elapsedMs } from './observation.ts'
-import {
-  HEADER_BYTES,
-  MAX_CLOSING_BYTES,
-  MAX_REQUEST_BYTES,
-  MIN_TIMEOUT_MS,
-  OPENING_RESPONSES,
-  type Silence,
-} from './response-timer.ts'
+import { HEADER_BYTES, MAX_CLOSING_BYTES, MAX_REQUEST_BYTES, MIN_TIMEOUT_MS, type Silence } from './response-timer.ts'
 import type { TcpConnection } from './tcp-connection.ts'
 import { type Assessment, LARGE_BYTES, secondsText } from './verdict.ts'
 
@@ -87,7 +80,7 @@ export function slowResponse({ timer, roundTripMs }: TcpConnection): Assessment 
 }
 
 function isYoung({ opening, timer }: TcpConnection): boolean {
-  return opening !== null && timer.responses <= OPENING_RESPONSES
+  return opening !== null && timer.isOpening
 }
 
 /** Returns whether nothing shows yet that the client has got more than a header. */

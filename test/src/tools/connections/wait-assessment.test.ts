@@ -4,6 +4,7 @@ import { conversation, tableOf } from '../../../support/trace/observations.ts'
 
 const END_MS = 10_010
 const TLS = '>517 <2000 >80'
+const HTTP2 = `${TLS} <287 >46 <287 >120 <62 >31 <31`
 const SESSION = '>30 <7 '.repeat(5)
 
 test.each([
@@ -19,6 +20,8 @@ test.each([
   ['session tickets around the request', `${TLS} <287 >100 <287 +3000 >24 <24 >FIN`, 'unanswered', 3000],
   ['session tickets in one segment', `${TLS} >100 <574 +3000 >24 >FIN`, 'silent', 0],
   ['a late response behind such tickets', `${TLS} >100 <574 +3000 <150 >24 >FIN <FIN`, 'slow-response', 3000],
+  ['a late response of HTTP/2', `${HTTP2} +3000 <150 >24 >FIN <FIN`, 'slow-response', 3000],
+  ['no response of HTTP/2', `${HTTP2} +3000 >24 >FIN`, 'silent', 0],
   ['a header without its body', '>80 <200', 'silent', 0],
   ['half of a body', '>80 <20000 +3000 >FIN', 'silent', 0],
   ['a server that does not greet', '+3000 >FIN', 'silent', null],

@@ -1,10 +1,12 @@
 // Which limits on paths the unit's script gives a host. Scripts stand in for systemd and the store; test/long/package has the
 // real ones.
+
 import { writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { run } from '../../../src/host/command.ts'
 import { nodeUnit } from '../../../src/setup/services/units.ts'
 import { STORE_DIRECTORY } from '../../../src/setup/store/layout.ts'
+import { sandbox } from '../../../src/tools/doctor/checks/sandbox.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { ROOT, textOf } from '../../support/rules/source-tree.ts'
 
@@ -95,4 +97,13 @@ test.each([
 test('only a change is reported, and reloads systemd', async () => {
   const printed = await onHost('echo ExecStop=true >>unit; start; start')
   expect(printed).toMatch(/^On this host .* an Exec line of yours .*\ndaemon-reload\n$/)
+})
+
+test.each([
+  ['/bin/sleep 1', [expect.stringContaining('without the prefix +')]],
+  ['+/bin/sleep 1', []],
+])('doctor says whether ExecStartPre=%s has lifted the limits', async (command, messages) => {
+  const sandboxDropIn = await onHost(`echo ExecStartPre=${command} >>unit; start >log; cat /run/systemd/system/*/*`)
+  const shown = sandbox({ sandboxDropIn }).filter(({ isAlwaysShown }) => isAlwaysShown)
+  expect(shown.map(({ message }) => message)).toEqual(messages)
 })

@@ -16,7 +16,7 @@ export function readSandboxDropIn(): string | null {
 }
 
 /** The operator may have chosen this, so no finding is a warning, which would fail `--strict`. */
-export function sandbox({ sandboxDropIn: dropIn }: Facts): Finding[] {
+export function sandbox({ sandboxDropIn: dropIn }: Pick<Facts, 'sandboxDropIn'>): Finding[] {
   if (!dropIn) return []
   const reasons = [...dropIn.matchAll(/^# On this host (.*)\.$/gm)].map(([, text]) =>
     sanitize(text!, MAX_REASON_CHARACTERS),

@@ -22,8 +22,9 @@ export async function changeStore(setup: HostSetup, access: NodeAccess): Promise
   const config = await readConfigWrite(login)
   const store = await readNewStore(access, config.text)
   const remembered = await readRememberedNetwork(stateDirectory, store.first?.lease ?? null)
-  const { peers, warnings } = planStoreChange(remembered, store)
+  // This refusal comes first: at its earlier address the plan recognises the first host, and can name its subnet.
   if (flags.iface === undefined) await refuseOtherUnderlay(remembered, store)
+  const { peers, warnings } = planStoreChange(remembered, store)
   await setup.check(config.text)
 
   // Once the store has these leases, a repetition of the command gives no advice.

@@ -5,26 +5,12 @@ import { expect, test } from 'vitest'
 import { WATCH_SILENCE_MS } from '../../src/daemon/store/kubernetes/node-api.ts'
 import { stateOf } from '../support/etcd/etcd-network.ts'
 import { ClusterNetwork } from '../support/kubernetes/cluster-network.ts'
-import { flannelNode, nodeObject, vxlanAnnotations } from '../support/kubernetes/objects.ts'
+import { flannelNode, largeNode } from '../support/kubernetes/objects.ts'
 import { realServerUnderTest } from '../support/kubernetes/real-server.ts'
 import { flannelette, RunningDaemon } from '../support/lab/daemon-under-test.ts'
 import { peersOf, within } from '../support/scenarios/kubernetes.ts'
 
 const server = realServerUnderTest()
-
-/** With the list of images that makes most of a real Node. */
-function largeNode(index: number) {
-  const bytes = [index >> 8, index & 255]
-  const mac = `0a:00:00:00:${bytes.map((byte) => byte.toString(16).padStart(2, '0')).join(':')}`
-  const images = Array.from({ length: 50 }, (_, image) => ({
-    names: [`registry.example/${image}@sha256:${'0'.repeat(64)}`],
-    sizeBytes: 1,
-  }))
-  return {
-    ...nodeObject(`n${index}`, [`10.${bytes.join('.')}.0/24`], vxlanAnnotations(`198.18.${bytes.join('.')}`, mac)),
-    status: { images },
-  }
-}
 
 test('a daemon follows 1,000 large Nodes, and each new one', async () => {
   const network = await ClusterNetwork.around(server(), '{"Network":"10.0.0.0/8","Backend":{"Type":"vxlan"}}')

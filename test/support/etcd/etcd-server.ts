@@ -4,8 +4,9 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
-import { onTestFinished, vi } from 'vitest'
+import { onTestFinished } from 'vitest'
 import { inNamespace } from '../../../src/host/command.ts'
+import { until } from '../until.ts'
 
 const START_LIMIT_MS = 60_000
 /** Time limits of etcdctl, for a running server and for a probe. */
@@ -128,8 +129,8 @@ export class EtcdServer {
   }
 
   async ready(): Promise<void> {
+    const hasEnded = () => this.#child?.exitCode !== null
     const isReady = () => {
-      if (this.#child?.exitCode !== null) throw new Error(`etcd ended: ${this.#output}`)
       try {
         this.#ask(PROBE_LIMITS, 'endpoint', 'health')
         return true
@@ -138,7 +139,8 @@ export class EtcdServer {
         return /user name|certificate/.test(String((error as { stderr?: unknown }).stderr))
       }
     }
-    await vi.waitUntil(isReady, { timeout: START_LIMIT_MS, interval: 30 })
+    await until(() => hasEnded() || isReady(), { what: 'etcd', limitMs: START_LIMIT_MS, intervalMs: 30 })
+    if (hasEnded()) throw new Error(`etcd ended: ${this.#output}`)
   }
 
   /** Runs etcdctl against this member and returns its output. */

@@ -51,3 +51,21 @@ export function flannelNode(host: number): ApiObject {
   const mac = `0a:00:00:00:00:${host.toString(16).padStart(2, '0')}`
   return nodeObject(`node${host}`, [`10.244.${host}.0/24`], vxlanAnnotations(`192.0.2.${host}`, mac))
 }
+
+/** The addresses of one of up to 65,535 peers in the network 10.0.0.0/8. */
+export function numberedPeer(index: number): { subnet: string; publicIp: string; mac: string } {
+  const bytes = [index >> 8, index & 255]
+  const mac = `0a:00:00:00:${bytes.map((byte) => byte.toString(16).padStart(2, '0')).join(':')}`
+  return { subnet: `10.${bytes.join('.')}.0/24`, publicIp: `198.18.${bytes.join('.')}`, mac }
+}
+
+/** A Node of 12 kB. As in a real one, most of that is the list of 50 images. */
+export function largeNode(index: number): ApiObject {
+  const { subnet, publicIp, mac } = numberedPeer(index)
+  const images = Array.from({ length: 50 }, (_, image) => {
+    const name = `registry.example/platform/applications/service-${image}`
+    return { names: [`${name}@sha256:${'0'.repeat(64)}`, `${name}:v1.20.3-bookworm`], sizeBytes: 123_456_789 }
+  })
+  const addresses = [{ type: 'InternalIP', address: publicIp }]
+  return { ...nodeObject(`n${index}`, [subnet], vxlanAnnotations(publicIp, mac)), status: { addresses, images } }
+}

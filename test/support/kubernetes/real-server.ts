@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { existsSync, writeFileSync } from 'node:fs'
 import { expect, vi } from 'vitest'
 import { EtcdServer } from '../etcd/etcd-server.ts'
+import { until } from '../until.ts'
 import { ADMIN_TOKEN, DAEMON_TOKEN } from './api-model.ts'
 import { type ApiServer, type ServerFiles, type ServerProcess, serverUnderTest } from './api-server.ts'
 
@@ -46,7 +47,7 @@ function serverArguments({ directory, port, tls }: ServerFiles, etcdUrl: string)
   return Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
 }
 
-function realServer(files: ServerFiles): ServerProcess {
+export function realServer(files: ServerFiles): ServerProcess {
   let etcd: EtcdServer | undefined
   let child: ChildProcess | undefined
   const stop = async () => {
@@ -60,7 +61,8 @@ function realServer(files: ServerFiles): ServerProcess {
         stdio: 'ignore',
         env: GO_ENVIRONMENT,
       })
-      await vi.waitFor(async () => expect((await server.open('GET', '/readyz')).resume().statusCode).toBe(200), PATIENT)
+      const isReady = async () => (await server.open('GET', '/readyz')).resume().statusCode === 200
+      await until(isReady, { what: 'the API server', limitMs: PATIENT.timeout, intervalMs: PATIENT.interval })
     },
     stop,
     async close() {

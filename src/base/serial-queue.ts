@@ -27,3 +27,21 @@ export async function mapConcurrently<T, R>(items: readonly T[], limit: number, 
   await Promise.all(Array.from({ length: limit }, worker))
   return results
 }
+
+/** Joins the calls of one turn of the event loop, and those that arrive during a batch, into one call of `runBatch`. */
+export function batched<T, R>(runBatch: (items: readonly T[]) => Promise<readonly R[]>): (item: T) => Promise<R> {
+  const queue = new SerialQueue()
+  let open: { readonly items: T[]; readonly results: Promise<readonly R[]> } | null = null
+  const runOpenBatch = async () => {
+    await new Promise((resolve) => setTimeout(resolve))
+    const { items } = open!
+    open = null
+    return runBatch(items)
+  }
+  return async (item) => {
+    open ??= { items: [], results: queue.run(runOpenBatch) }
+    const index = open.items.length
+    open.items.push(item)
+    return (await open.results)[index]!
+  }
+}

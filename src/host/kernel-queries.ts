@@ -1,8 +1,10 @@
 // The questions that a snapshot cannot answer in advance, because they depend on a packet. None of them sends one.
+
+import { batched } from '../base/serial-queue.ts'
 import { type InNamespace, run } from './command.ts'
-import { type RouteInfo, showJson } from './ip.ts'
+import type { RouteInfo } from './ip.ts'
 import type { PolicyRule, RouteQuery } from './routes/policy-rules.ts'
-import { lookUpRoutes, queryWords, type RouteDecision } from './routes/route-lookup.ts'
+import { lookUpRouteDetails, lookUpRoutes, type RouteDecision } from './routes/route-lookup.ts'
 
 export interface KernelQueries {
   route(query: RouteQuery): Promise<RouteDecision>
@@ -12,16 +14,11 @@ export interface KernelQueries {
   listeners(protocol: string, port: number): Promise<string[]>
 }
 
+/** Concurrent queries for routes share one run of `ip`. */
 export function kernelQueries(rules: readonly PolicyRule[], where: InNamespace = {}): KernelQueries {
   return {
-    async route(query) {
-      const [decision] = await lookUpRoutes([query], rules, where)
-      return decision!
-    },
-    async routeDetails(query) {
-      const [route] = await showJson<RouteInfo>('ip', ['route', 'get', ...queryWords(query)], where).catch(() => [])
-      return route
-    },
+    route: batched((queries) => lookUpRoutes(queries, rules, where)),
+    routeDetails: batched((queries) => lookUpRouteDetails(queries, where)),
     async listeners(protocol, port) {
       const listing = await run(['ss', '-Hln', `--${protocol}`, `sport = :${port}`], where)
       return listing.split('\n').flatMap((line) => line.split(/\s+/)[3] ?? [])

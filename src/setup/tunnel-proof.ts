@@ -93,7 +93,7 @@ async function findCause(peer: PeerStatus, view: NodeView, tools: ProofTools): P
   }
   if (failed === undefined) return null
   if (failed.loss !== undefined) return withRemedy(failed.text, failed.next)
-  const isExplained = failed.name !== 'vtep' || failed.obstacle !== undefined || failed.next?.startsWith('on this host')
+  const isExplained = failed.name !== 'vtep' || failed.obstacle !== undefined
   if (isExplained || local.backend.nextHop === 'key') return withRemedy(failed.text, failed.next)
   return silenceCause(peer, view, tools)
 }

@@ -1,7 +1,9 @@
 // Whether the kernel forwards the packets of pods, by its settings (ip-sysctl.rst).
 
 import type { IpFamily } from '../../base/ip-family.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { featureRemedy } from '../kernel-features.ts'
+import { isBridge } from '../pod-bridge.ts'
 import { type AdvertisedInterface, advertisedInterfaces } from '../router-advertisements.ts'
 import type { HostSnapshot } from '../snapshot.ts'
 import { deviceSysctl } from '../sysctl.ts'
@@ -74,15 +76,35 @@ export function acceptAdvertisements(device: string): string {
   return `${deviceSysctl('ipv6', device, 'accept_ra')}=2`
 }
 
-/** Returns `null` if br_netfilter shows the frames between pods to the rules for IP. */
-export function bridgeNetfilterFault({ settings }: RoutingHost, family: IpFamily): HostFault | null {
-  const name = `bridge-nf-call-${family === 'ipv4' ? 'iptables' : 'ip6tables'}`
-  const value = settings.get(`net/bridge/${name}`)
+/** The module sets `bridge-nf-call-iptables` to 1 when it is loaded. */
+export const AFFECTS_ALL_BRIDGES =
+  'the FORWARD chain then filters all bridges of this host, and may cut off virtual machines'
+
+/** Returns `null` if br_netfilter shows the frames of all bridges to the rules for IP. */
+export function bridgeNetfilterFault(
+  { settings, links }: RoutingHost,
+  family: IpFamily,
+  podBridges: readonly string[],
+): HostFault | null {
+  const tables = family === 'ipv4' ? 'iptables' : 'ip6tables'
+  const setting = `net.bridge.bridge-nf-call-${tables}`
+  const value = settings.get(setting.replaceAll('.', '/'))
   if (value === '1') return null
-  const enable = sysctlRemedy(`net.bridge.${name}=1`)
-  if (value !== undefined) return { cause: `net.bridge.${name} is 0`, remedy: enable }
+  const forAll = `${sysctlRemedy(`${setting}=1`)}; ${AFFECTS_ALL_BRIDGES}`
+  if (value === undefined) {
+    return {
+      cause: 'the module br_netfilter is not loaded',
+      remedy: `${featureRemedy('bridge-netfilter')}; then ${forAll}`,
+    }
+  }
+  const cause = `${setting} is 0`
+  const hasOtherBridge = links.some((link) => isBridge(link) && !podBridges.includes(link.ifname))
+  if (!hasOtherBridge || podBridges.length === 0) return { cause, remedy: forAll }
+  const commands = podBridges.map((name) =>
+    shellCommand('ip', 'link', 'set', name, 'type', 'bridge', `nf_call_${tables}`, 1),
+  )
   return {
-    cause: 'the module br_netfilter is not loaded',
-    remedy: `${featureRemedy('bridge-netfilter')}; then ${enable}`,
+    cause,
+    remedy: `${commands.join('; ')} # and after each boot. The sysctl would do too, but ${AFFECTS_ALL_BRIDGES}`,
   }
 }

@@ -2,6 +2,7 @@
 // that drop packets.
 import { existsSync } from 'node:fs'
 import type { IpFamily } from '../../base/ip-family.ts'
+import { AFFECTS_ALL_BRIDGES } from '../faults/forwarding.ts'
 import type { NeededPacket } from '../packet.ts'
 import { findObstacles } from './remedy/obstacles.ts'
 import { NETFILTER_NAMES } from './rules.ts'
@@ -21,8 +22,7 @@ export function bridgeNetfilterProblem(
   if (missing.length === 0) return null
   return {
     message: `the module br_netfilter is not loaded (there is no ${missing.join(', no ')}): iptables rules do not see packets between pods of one node`,
-    remedy:
-      'load it now and at every boot: modprobe br_netfilter; echo br_netfilter > /etc/modules-load.d/br_netfilter.conf',
+    remedy: `only for the Services of Kubernetes, load it now and at every boot: modprobe br_netfilter; echo br_netfilter > /etc/modules-load.d/br_netfilter.conf # ${AFFECTS_ALL_BRIDGES}`,
   }
 }
 

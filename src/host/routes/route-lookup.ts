@@ -59,6 +59,15 @@ export async function lookUpRoutes(
   })
 }
 
+/** Returns each route with its source address and MTU; `undefined` if the kernel refuses the packet, or cannot be asked. */
+export function lookUpRouteDetails(
+  queries: readonly RouteQuery[],
+  where: InNamespace,
+): Promise<(RouteInfo | undefined)[]> {
+  const commands = queries.map((query) => `route get ${queryWords(query).join(' ')}`)
+  return askKernel(commands, where).catch(() => queries.map(() => undefined))
+}
+
 /** Returns the arguments of `ip route get`. */
 export function queryWords({ packet, mark, boundDevice }: RouteQuery): string[] {
   const { destination, source, direction, inputDevice, protocol, family } = packet

@@ -56,6 +56,8 @@ export interface Lease {
    * written to a store. Absent in other stores.
    */
   readonly nodeAddresses?: readonly UnderlayAddress[]
+  /** Present if the Node has the annotation `public-ip-overwrite`, or without IPv4 `public-ipv6-overwrite`. It is not persisted. */
+  readonly hasAddressOverwrite?: true
 }
 
 /** Addresses of one Node that are used: each is an entry in the forwarding table of every peer. */

@@ -23,6 +23,8 @@ export interface LeaseStatus {
   readonly nodeName?: string
   /** The InternalIP and ExternalIP addresses of that Node; absent if the lease publishes them all. */
   readonly nodeAddresses?: readonly string[]
+  /** Present if an annotation of that Node overwrites its public address. */
+  readonly hasAddressOverwrite?: true
   /** With other stores, the name that the host has published; absent without one, as for flanneld. Not unique. */
   readonly hostName?: string
 }
@@ -50,15 +52,17 @@ export const leaseStatus = memoizeByObject((lease: Lease): LeaseStatus => {
 export function nameField(
   lease: Lease,
   hostNames?: HostNames,
-): Pick<LeaseStatus, 'nodeName' | 'nodeAddresses' | 'hostName'> {
-  const { nodeName, nodeAddresses = [], attributes } = lease
+): Pick<LeaseStatus, 'nodeName' | 'nodeAddresses' | 'hasAddressOverwrite' | 'hostName'> {
+  const { nodeName, nodeAddresses = [], hasAddressOverwrite, attributes } = lease
   if (nodeName !== undefined) {
     // A Node may have an IPv6 address while the overlay has no IPv6.
     const isUnpublished = (address: number | bigint) =>
       address !== (typeof address === 'bigint' ? (attributes.publicIpv6 ?? address) : attributes.publicIp)
-    return nodeAddresses.some(isUnpublished)
-      ? { nodeName, nodeAddresses: nodeAddresses.map(formatAddress) }
-      : { nodeName }
+    return {
+      nodeName,
+      ...(nodeAddresses.some(isUnpublished) && { nodeAddresses: nodeAddresses.map(formatAddress) }),
+      ...(hasAddressOverwrite && { hasAddressOverwrite }),
+    }
   }
   const hostName = hostNameOf(lease, hostNames)
   return hostName === undefined ? {} : { hostName }

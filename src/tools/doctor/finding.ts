@@ -1,6 +1,8 @@
 // The output of `flannelette doctor`: findings, each with a severity, one sentence and a remedy.
 import { namedFew } from '../../base/text.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
+import type { Flow } from '../../host/flows.ts'
+import type { DescribedPacket } from '../../host/packet.ts'
 
 /**
  * `ok`: checked and fine. `note`: worth knowing, nothing to do. `unseen`: could not be checked; the sentence says why.
@@ -38,6 +40,15 @@ export interface Finding {
   readonly rule?: string
   /** Present if that rule redirects the packets instead of dropping them. */
   readonly isRedirection?: true
+  /** Present if the finding follows from rules or routes alone; evidence.ts compares it with the probes, and removes it. */
+  readonly prediction?: Prediction
+}
+
+export interface Prediction {
+  /** The flows that the obstacle is expected to stop. */
+  readonly flows: readonly Flow[]
+  /** Returns whether the obstacle of the flow would stop this packet too, which has the same devices. */
+  readonly appliesTo: (packet: DescribedPacket, flow: Flow) => boolean
 }
 
 /** A finding with the name of its check. */

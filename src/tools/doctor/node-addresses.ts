@@ -11,7 +11,7 @@ import type { Launch } from '../../model/status/launch.ts'
 import type { LeaseStatus } from '../../model/status/lease-status.ts'
 import { error, type Finding, warning } from './finding.ts'
 
-type NodeLease = Pick<LeaseStatus, 'publicIp' | 'nodeName' | 'nodeAddresses'>
+type NodeLease = Pick<LeaseStatus, 'publicIp' | 'nodeName' | 'nodeAddresses' | 'hasAddressOverwrite'>
 
 export interface AddressFacts extends Pick<HostSnapshot, 'links'> {
   readonly own: NodeLease
@@ -34,6 +34,10 @@ export async function pingNodeAddresses(silent: readonly NodeLease[]): Promise<s
 export function ownAddressFinding(silent: readonly NodeLease[], facts: AddressFacts): Finding | null {
   const { own, program } = facts
   const used = linkWithAddress(facts, own.publicIp)
+  if (own.hasAddressOverwrite && used === undefined && !publishesNodeAddress(own)) {
+    const message = `this node publishes ${own.publicIp} because of its annotation ${overwriteName(own)}, and neither it nor its Node has that address`
+    return warning(message, `unless a NAT forwards that address to this node, ${overwriteRemedy(own, program)}`)
+  }
   // An operator has chosen an address that no interface has, and peers on the same link show that the interface is right.
   if (used === undefined || silent.some(({ publicIp }) => isOnLink({ links: [used] }, publicIp))) return null
   for (const address of unpublished(own)) {
@@ -70,7 +74,7 @@ export function peerAddressFinding(peer: NodeLease, facts: AddressFacts): Findin
     const message = `${nodeName} publishes ${publicIp}, which does not answer, but its Node answers at ${reached}`
     return error(message, remedy)
   }
-  if (!publishesNodeAddress(peer) && publishesNodeAddress(own)) {
+  if (!publishesNodeAddress(peer) && (publishesNodeAddress(own) || (peer.hasAddressOverwrite && isPublishedSilent))) {
     const message = `${nodeName} publishes ${publicIp}, but its Node has the address ${address}`
     // A peer whose Node is silent too may just be down.
     if (reached === undefined) return warning(message, `if that node is up, ${remedy}`)
@@ -100,13 +104,32 @@ function isOnLink({ links }: Pick<HostSnapshot, 'links'>, address: string): bool
 
 /** The annotation comes first, because a flag of the DaemonSet would change all nodes. */
 function interfaceRemedy(node: NodeLease, address: string, ifname: string, program: Launch['program']): string {
+  if (node.hasAddressOverwrite) return overwriteRemedy(node, program)
   if (program === 'k3s') return `on ${node.nodeName}, start k3s with ${shellCommand('--flannel-iface', ifname)}`
   const command = annotate(node, familyOf(address) === 'ipv6' ? 'node-public-ipv6' : 'node-public-ip', address)
   return `choose the interface of ${address}: ${command}; then restart flannel on ${node.nodeName}; or start it with ${shellCommand('--iface', ifname)}`
 }
 
+/** This annotation outranks every choice of an interface. k3s writes it from a flag. */
+function overwriteRemedy(node: NodeLease, program: Launch['program']): string {
+  const name = overwriteName(node)
+  const removal = shellCommand(
+    'kubectl',
+    'annotate',
+    'node',
+    ...nameOperand(node.nodeName ?? 'NODE'),
+    `flannel.alpha.coreos.com/${name}-`,
+  )
+  const restart = program === 'k3s' ? 'check --node-external-ip, and restart k3s' : 'restart flannel'
+  return `correct the annotation ${name}, or remove it: ${removal}; then ${restart} on ${node.nodeName}`
+}
+
+function overwriteName({ publicIp }: NodeLease): string {
+  return familyOf(publicIp) === 'ipv6' ? 'public-ipv6-overwrite' : 'public-ip-overwrite'
+}
+
 function natRemedy(node: NodeLease, address: string): string {
-  const name = familyOf(node.publicIp) === 'ipv6' ? 'public-ipv6-overwrite' : 'public-ip-overwrite'
+  const name = overwriteName(node)
   return `publish the address that peers reach: ${annotate(node, name, address)}; then restart flannel on ${node.nodeName}; a NAT must forward the port of the tunnel`
 }
 

@@ -1,11 +1,16 @@
 // What stops flows on this host, as findings for `doctor` and `ping`: one for each rule or route, however many flows meet it.
 
+import { isDeepStrictEqual } from 'node:util'
 import { shellCommand } from '../../base/shell-command.ts'
 import { pluralize } from '../../base/text.ts'
 import { findObstacles, type Obstacle } from '../../host/firewall/remedy/obstacles.ts'
-import { describeRule, type HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
+import { describeRule, type HostRuleset, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
+import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
 import { misroutingOf } from '../../host/flow-routing.ts'
-import type { Flow } from '../../host/flows.ts'
+import { type Flow, reversed } from '../../host/flows.ts'
+import type { DescribedPacket } from '../../host/packet.ts'
+import { covers, rulesFor } from '../../host/routes/policy-rules.ts'
+import type { RouteDecision } from '../../host/routes/route-lookup.ts'
 import { error, type Finding, note, unreadable, warning } from './finding.ts'
 
 /**
@@ -16,14 +21,19 @@ export function firewallObstacles(flows: readonly Flow[], ruleset: HostRuleset):
   // The kernel chooses the source of a packet from this host to a pod: such a flow has only its route judged.
   const judged = flows.filter(({ kind, packet }) => kind !== 'pods' || packet.direction === 'forward')
   return findObstacles(judged, ruleset).flatMap((obstacle) =>
-    onePerCause(obstacle.flows, () => ['', findingOf(obstacle)]),
+    onePerCause(obstacle.flows, () => ['', findingOf(obstacle, ruleset)]),
   )
 }
 
-function findingOf({ kind, cause, command, advice, rule, isRedirection, flows: [flow] }: Obstacle): Finding {
+function findingOf(
+  { kind, cause, command, advice, rule, isRedirection, flows }: Obstacle,
+  ruleset: HostRuleset,
+): Finding {
+  const [flow] = flows
   if (kind === 'fault') {
     const ofRule = rule && { rule: describeRule(rule), ...(isRedirection && { isRedirection }) }
-    return { ...error(cause, command ?? advice), ...ofRule }
+    const appliesTo = (packet: DescribedPacket) => isDroppedBy(rule, ruleset, packet)
+    return { ...error(cause, command ?? advice), ...ofRule, prediction: { flows, appliesTo } }
   }
   if (kind === 'intended') return note(cause, advice)
   if (kind === 'unread') return unreadable(`firewall: ${cause}`)
@@ -36,9 +46,26 @@ function findingOf({ kind, cause, command, advice, rule, isRedirection, flows: [
   )
 }
 
+/** A redirected probe may get a response from elsewhere, so only a drop can be refuted. */
+function isDroppedBy(rule: RuleName | undefined, ruleset: HostRuleset, packet: DescribedPacket): boolean {
+  const verdict = firewallVerdict(ruleset, packet)
+  return verdict.kind === 'dropped' && isDeepStrictEqual(verdict.rule, rule)
+}
+
+/** Returns whether the rules and routes that have decided for a flow select the packet too. */
+function takesSameRoute(packet: DescribedPacket, { routing }: Flow): boolean {
+  const selects = ({ rule, entry }: RouteDecision, { destination = '', ...rest }: DescribedPacket) => {
+    const query = { ...routing!.query, packet: { ...rest, destination } }
+    return (
+      (rule === null || rulesFor(query, [rule]).length > 0) && (entry === undefined || covers(entry.dst, destination))
+    )
+  }
+  return selects(routing!, packet) && (routing!.reverse === null || selects(routing!.reverse, reversed(packet)))
+}
+
 /**
  * Returns an error where the kernel routes packets wrongly, and a warning where it may.
- * @param answers by public address, whether a probed peer answers through the tunnel; this shows if a detour works
+ * @param answers by public address, whether a probed peer answers through the tunnel
  */
 export function routeObstacles(
   flows: readonly Flow[],
@@ -46,15 +73,20 @@ export function routeObstacles(
 ): Finding[] {
   // Of the peers behind one detour, the first decides.
   const inOrder = [true, false, undefined].flatMap((answer) => flows.filter(({ peer }) => answers.get(peer) === answer))
+  const isEncrypted = flows.some(({ isAuthenticated }) => isAuthenticated)
   return onePerCause(inOrder, (flow) => {
     const found = misroutingOf(flow)
     if (found === null) return null
     const { effect, rule, cause, remedy } = found
-    const key = `${flow.kind} ${flow.packet.family} ${effect} ${rule?.priority} ${flow.routing?.route}`
-    if (effect === 'lost') return [key, error(cause, remedy)]
-    const answer = answers.get(flow.peer)
-    if (effect === 'unknown' || answer === undefined) return [key, warning(cause, remedy)]
-    return [key, answer ? note(`${cause}; the peer answers`) : error(`${cause}; the peer does not answer`, remedy)]
+    const routeBack = flow.kind === 'tunnel' ? flow.routing?.reverse?.route : null
+    const key = `${flow.kind} ${flow.packet.family} ${effect} ${rule?.priority} ${flow.routing?.route ?? routeBack ?? null}`
+    if (effect === 'unknown') return [key, warning(cause, remedy)]
+    // Packets that bypass an encrypted tunnel are a fault even if they arrive.
+    if (isEncrypted && flow.kind === 'pods') return [key, error(cause, remedy)]
+    const prediction = { flows: [flow], appliesTo: takesSameRoute }
+    if (effect === 'lost') return [key, { ...error(cause, remedy), prediction }]
+    if (answers.get(flow.peer) === false) return [key, error(`${cause}; the peer does not answer`, remedy)]
+    return [key, { ...warning(cause, remedy), prediction }]
   })
 }
 
@@ -70,6 +102,10 @@ export function onePerCause(
     const first = causes.get(key) ?? { finding, family: flow.packet.family, peers: new Set() }
     // A peer has an address in each family, and counts once.
     if (first.family === flow.packet.family && flow.kind !== 'local') first.peers.add(flow.peer)
+    const { prediction } = first.finding
+    if (prediction !== undefined && !prediction.flows.includes(flow)) {
+      first.finding = { ...first.finding, prediction: { ...prediction, flows: [...prediction.flows, flow] } }
+    }
     causes.set(key, first)
   }
   const findings = [...causes.values()].map(({ finding, peers }) => {

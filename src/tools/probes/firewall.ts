@@ -1,19 +1,19 @@
-// What the firewall of this host does to a connection, according to the model of its rules. Pure.
-import { formatPrefix, parseIpPrefix } from '../../../dataplane/index.ts'
+// What the firewall of this host does to a connection, according to `why`, and the remedy if it stops one.
+import { formatPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { findObstacles } from '../../host/firewall/remedy/obstacles.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
-import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
 import { reachableRules, ruleMatches } from '../../host/firewall/verdict/reachable-rules.ts'
 import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { judgePacket } from '../../host/firewall/verdict/verdict.ts'
-import { filtersBridged, LOCAL_PORTS, POD_PORT, reversed } from '../../host/flows.ts'
+import { LOCAL_PORTS, POD_PORT, reversed } from '../../host/flows.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import type { DescribedPacket, NeededPacket } from '../../host/packet.ts'
-import { covers } from '../../host/routes/policy-rules.ts'
 import { DISCARD_PORT } from '../../host/tcp-probe.ts'
 import type { ConnectionVerdict } from '../doctor/connection.ts'
 import { carriedNetworks } from '../doctor/family.ts'
+import { firewallPassages } from '../why/firewall-passage.ts'
+import { packetOf } from '../why/question.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 
 export interface ConnectionEnds {
@@ -33,48 +33,48 @@ export interface FirewallStop {
   readonly responds: boolean
 }
 
-/** Endpoints of a Service that are evaluated. */
-const MAX_ENDPOINTS = 8
+/** A request and its reply as the firewall sees them. It is empty if the request does not meet the firewall. */
+export type RoundTrip = readonly DescribedPacket[]
 
-/** Returns the first packet of a connection, before any translation. */
-export function firstPacket(node: TestedNode, { port, ...ends }: ConnectionEnds): DescribedPacket {
+/** Returns the first packet of a connection, before it is translated or routed. */
+export function firstPacket(
+  node: TestedNode,
+  { port, ...ends }: ConnectionEnds,
+  inputDevice: string | undefined,
+): DescribedPacket {
   let direction: DescribedPacket['direction'] = 'forward'
   if (linkWithAddress(node, ends.destination)) direction = 'input'
   if (linkWithAddress(node, ends.source)) direction = 'output'
+  const ports = { sourcePort: LOCAL_PORTS[0], destinationPort: port }
   return {
     ...ends,
+    ...ports,
     family: familyOf(ends.destination),
     direction,
     state: 'new',
-    sourcePort: LOCAL_PORTS[0],
-    destinationPort: port,
-    inputDevice: deviceTowards(node, ends.source),
-    outputDevice: deviceTowards(node, ends.destination),
+    inputDevice,
     hasReversePath: true,
   }
 }
 
-function deviceTowards({ routes }: TestedNode, address: string): string | undefined {
-  const lengthOf = (prefix: string) => (prefix === 'default' ? 0 : (parseIpPrefix(prefix)?.length ?? 128))
-  const covering = routes[familyOf(address)].filter(({ dst }) => covers(dst, address))
-  return covering.toSorted((a, b) => lengthOf(b.dst) - lengthOf(a.dst))[0]?.dev
+/** Resolves with one round trip for each endpoint of a Service, and with a single one for any other destination. */
+export async function roundTrips(node: TestedNode, ends: ConnectionEnds): Promise<RoundTrip[]> {
+  const { source, destination, protocol, port = POD_PORT } = ends
+  const isToPod = ends.port === undefined || port === DISCARD_PORT
+  const passages = await firewallPassages(node, packetOf(source, destination, { [protocol]: port }))
+  return passages.map(({ request, reply }) => {
+    if (request === undefined) return []
+    // A translation takes such a connection away from its destination, so it counts as a stop.
+    if (isToPod && request.original !== undefined) return [firstPacket(node, { ...ends, port }, request.inputDevice)]
+    return [request, reply ?? expectedReply(request)]
+  })
 }
 
-/** Returns request and reply as the firewall sees them; none if a bridge switches them past it. */
-export function roundTrip(node: TestedNode, ends: ConnectionEnds, target?: NatTarget): DescribedPacket[] {
-  const { destination, port } = ends
-  const request = firstPacket(node, target ? { ...ends, destination: target.address, port: target.port } : ends)
+/** `why` follows no reply to a request that is dropped, but a remedy must let both pass. */
+function expectedReply({ original, ...request }: DescribedPacket): DescribedPacket {
   const ports = { sourcePort: request.destinationPort, destinationPort: request.sourcePort }
-  const reply: DescribedPacket = { ...reversed(request), ...ports, state: 'established' }
-  if (target !== undefined) {
-    const original = { destination, destinationPort: port, isLocal: linkWithAddress(node, destination) !== undefined }
-    return [
-      { ...request, original },
-      { ...reply, restored: { source: destination, sourcePort: port } },
-    ]
-  }
-  const isSwitched = request.direction === 'forward' && request.inputDevice === request.outputDevice
-  return isSwitched && !filtersBridged(node, request.inputDevice, request.family) ? [] : [request, reply]
+  const restored = original && { source: original.destination, sourcePort: original.destinationPort }
+  return { ...reversed(request), ...ports, state: 'established', restored }
 }
 
 /** Returns the first rule that is certain to stop one of the packets, else one that may. */
@@ -88,16 +88,9 @@ export function stopOf({ ruleset }: TestedNode, packets: readonly DescribedPacke
   return stops.find(({ kind }) => kind !== 'unknown') ?? stops[0]
 }
 
-/** Returns one round trip for each endpoint of a Service, and a single one for any other destination. */
-export function roundTrips(node: TestedNode, ends: ConnectionEnds): DescribedPacket[][] {
-  const targets = ends.port === DISCARD_PORT ? [] : destinationTargets(node.ruleset, firstPacket(node, ends))
-  if (targets.length === 0) return [roundTrip(node, ends)]
-  return targets.slice(0, MAX_ENDPOINTS).map((target) => roundTrip(node, ends, target))
-}
-
 /** Returns what stops the connection at each of its endpoints. */
-export function findStop(node: TestedNode, ends: ConnectionEnds): FirewallStop | undefined {
-  const stops = roundTrips(node, ends).map((packets) => stopOf(node, packets))
+export function findStop(node: TestedNode, trips: readonly RoundTrip[]): FirewallStop | undefined {
+  const stops = trips.map((packets) => stopOf(node, packets))
   if (stops.includes(undefined)) return undefined
   return stops.find((stop) => stop?.kind === 'unknown') ?? stops[0]
 }
@@ -140,12 +133,12 @@ export function policyVerdict({ rule, kind }: FirewallStop): ConnectionVerdict |
 }
 
 /** Returns the verdict for a rule that is certain to stop the connection. */
-export function stoppedVerdict(
+export async function stoppedVerdict(
   node: TestedNode,
   { path, client }: PlannedConnection,
   ends: ConnectionEnds,
   stop: FirewallStop,
-): ConnectionVerdict {
+): Promise<ConnectionVerdict> {
   const ofPolicy = policyVerdict(stop)
   if (ofPolicy !== null) return ofPolicy
   const reason = describeStop(stop, ends.protocol)
@@ -153,7 +146,7 @@ export function stoppedVerdict(
   const isOptional = path === 'gateway'
   if (isOptional && !stop.isReply) return { result: 'denied', reason }
   const isService = ends.port !== DISCARD_PORT
-  const packets = isService ? roundTrips(node, ends).flat() : roundTrip(node, { ...ends, port: POD_PORT })
+  const packets = (await roundTrips(node, isService ? ends : { ...ends, port: undefined })).flat()
   if (!isService && (stopOf(node, packets)?.kind ?? 'unknown') === 'unknown') {
     return { result: 'unknown', reason: `${reason} of the probe, but not those of all ports` }
   }
@@ -175,7 +168,10 @@ export function openingCommand(
   packets: readonly DescribedPacket[],
 ): string | null {
   const carried = carriedNetworks(node).find(({ family }) => family === packets[0]?.family)
-  const flows = packets.map((packet) => ({ kind, network: carried && formatPrefix(carried.network), packet }))
+  const requests = packets.filter(({ state }) => state === 'new')
+  const flows = requests
+    .flatMap((request) => [request, expectedReply(request)])
+    .map((packet) => ({ kind, network: carried && formatPrefix(carried.network), packet }))
   const faults = findObstacles(flows, node.ruleset).filter((obstacle) => obstacle.kind === 'fault')
   return faults.flatMap(({ command }) => command ?? []).join('; ') || null
 }

@@ -28,6 +28,7 @@ export function withPeerSurvey(
   const { peer } = tried
   const { result, fault } = verdict
   if (peer === undefined || result === 'denied' || result === 'not-checked' || fault?.isCauseKnown) return verdict
+  if (peer.isPending) return verdict
   const report = reportOf(peer, survey)
   if (fault !== undefined) {
     const step = report?.steps.find(({ name, verdict }) => name === `vtep${peer.suffix}` && verdict === 'bad')
@@ -67,6 +68,8 @@ function beyondPeer(
   if (forwarding.result === 'works') {
     return { result: 'unknown', reason: `${forwarding.text} only to this host, as under a network policy; ${advice}` }
   }
-  if (forwarding.result === 'unknown') return { result: 'unknown', reason: `${forwarding.text}; ${advice}` }
+  if (forwarding.result === 'filtered') return { result: 'unknown', reason: forwarding.text }
+  if (forwarding.result === 'unknown' || forwarding.result === 'pings-only')
+    return { result: 'unknown', reason: `${forwarding.text}; ${advice}` }
   return { result: 'not-checked', reason: `${forwarding.text}; ${IF_PODS}` }
 }

@@ -5,17 +5,18 @@ import { bridgeAddress } from '../../config/subnet-addresses.ts'
 import { globalAddresses, linkNamed } from '../../host/links.ts'
 import { podAddressIn } from '../../host/pod-ports.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import type { HostSnapshot } from '../../host/snapshot.ts'
 import { DISCARD_PORT } from '../../host/tcp-probe.ts'
 import { uniqueNames } from '../../model/status/node-names.ts'
 import type { UsualPath } from '../doctor/connection.ts'
 import { carriedNetworks } from '../doctor/family.ts'
 import type { NodeView } from '../doctor/node-view.ts'
 import { type Path, pathOriginOf, pathsTo } from '../doctor/path.ts'
-import { peersToAsk } from '../doctor/ping/peer-survey.ts'
+import { PEERS_ASKED, peersToAsk } from '../doctor/ping/peer-survey.ts'
+import type { Stack } from '../why/stack.ts'
 import type { ClusterService } from './services.ts'
 
-export interface TestedNode extends HostSnapshot {
+/** The tables of the daemon are not among its parts. They are read only to explain a failure. */
+export interface TestedNode extends Stack {
   readonly view: NodeView
 }
 
@@ -114,14 +115,13 @@ function toPeers(view: NodeView): PlannedConnection[] {
   const local = pathOriginOf(view.status, null)
   if (local === null) return []
   const nameOf = uniqueNames(view.peers)
-  return peersToAsk(view.peers).flatMap((lease) =>
-    pathsTo(lease, local)
-      .filter(({ isPending }) => !isPending)
-      .map((peer): PlannedConnection => {
-        const destination = peer.kind === 'tunnel' ? peer.answeringIp : peer.bridgeIp
-        const isAmbiguous = view.peers.filter((other) => nameOf(other) === nameOf(lease)).length > 1
-        const to = isAmbiguous ? `${nameOf(lease)} (${lease.subnet})` : nameOf(lease)
-        return { path: 'peer', bridge: null, peer, to, destination, port: DISCARD_PORT }
-      }),
+  const pending = view.peers.filter(({ ways }) => ways?.some(({ way }) => way === 'none')).slice(0, PEERS_ASKED)
+  return [...new Set([...peersToAsk(view.peers), ...pending])].flatMap((lease) =>
+    pathsTo(lease, local).map((peer): PlannedConnection => {
+      const destination = peer.kind === 'tunnel' ? peer.answeringIp : peer.bridgeIp
+      const isAmbiguous = view.peers.filter((other) => nameOf(other) === nameOf(lease)).length > 1
+      const to = isAmbiguous ? `${nameOf(lease)} (${lease.subnet})` : nameOf(lease)
+      return { path: 'peer', bridge: null, peer, to, destination, port: DISCARD_PORT }
+    }),
   )
 }

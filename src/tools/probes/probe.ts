@@ -18,6 +18,8 @@ export interface ProbeResults {
   readonly hostReachesPeer?: boolean
   /** Whether a pod of the peer responds; absent if none is known. */
   readonly reachesPod?: boolean
+  /** True if the peer forwards TCP to its pods, but not to the port of the probes. */
+  readonly passesOtherPorts?: boolean
 }
 
 /** Three rounds take 4 s. A new attempt every 250 ms keeps loss and a busy host from looking like a closed path. */

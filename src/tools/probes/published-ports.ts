@@ -1,15 +1,17 @@
-// Checks the ports that Docker, Podman and `hostPort` publish. Only another machine could try them, so the rules decide. Pure.
+// Checks the ports that Docker, Podman and `hostPort` publish. Only another machine could try them, so the rules decide.
 import { formatAddress, formatPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
 import { addressText, fieldsOf } from '../../host/firewall/verdict/fields.ts'
 import { reachableRules, ruleMatches } from '../../host/firewall/verdict/reachable-rules.ts'
-import { OUTSIDE_ADDRESSES } from '../../host/flows.ts'
+import { OUTSIDE_ADDRESSES, POD_PORT } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { ConnectionRow, ConnectionVerdict } from '../doctor/connection.ts'
 import { carriedNetworks } from '../doctor/family.ts'
+import { routeBack } from '../why/kernel.ts'
+import { packetOf } from '../why/question.ts'
 import {
   bypassVerdict,
   type ConnectionEnds,
@@ -18,7 +20,7 @@ import {
   firstPacket,
   openingCommand,
   policyVerdict,
-  roundTrip,
+  roundTrips,
   ruleAdvice,
   stopOf,
 } from './firewall.ts'
@@ -29,23 +31,34 @@ const MAX_PORTS = 16
 /** Operators restrict a published port in these chains, or by its number or the client's address. */
 const RESTRICTION = /^(DOCKER-USER|ufw6?-(user|docker))|dport|dstport|proto-dst|--match-set|(-s|saddr) /
 
-export function checkPublishedPorts(node: TestedNode): ConnectionRow[] {
+export async function checkPublishedPorts(node: TestedNode): Promise<ConnectionRow[]> {
   const peers = node.view.peers.flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6 ?? publicIp])
-  return carriedNetworks(node).flatMap(({ family, subnet, underlayAddress }) => {
-    if (subnet === undefined || familyOf(underlayAddress) !== family) return []
+  const rows: ConnectionRow[][] = []
+  for (const { family, subnet, underlayAddress } of carriedNetworks(node)) {
+    if (subnet === undefined || familyOf(underlayAddress) !== family) continue
     const source = peers.find((address) => familyOf(address) === family) ?? OUTSIDE_ADDRESSES[family]
-    return (['tcp', 'udp'] as const).flatMap((protocol) => {
-      const ends = { protocol, source, destination: formatAddress(underlayAddress), port: undefined }
-      return findPorts(node, ends, formatPrefix(subnet)).flatMap(({ port, target }) =>
-        checkPort(node, { ...ends, port }, target),
+    const destination = formatAddress(underlayAddress)
+    const inputDevice = await deviceOfArrival(node, source, destination)
+    for (const protocol of ['tcp', 'udp'] as const) {
+      const ends = { protocol, source, destination, port: undefined }
+      const ports = findPorts(node, firstPacket(node, ends, inputDevice), formatPrefix(subnet))
+      rows.push(
+        ...(await Promise.all(
+          ports.map(({ port, target }) => checkPort(node, { ...ends, port }, inputDevice, target)),
+        )),
       )
-    })
-  })
+    }
+  }
+  return rows.flat()
+}
+
+async function deviceOfArrival(node: TestedNode, source: string, destination: string): Promise<string | undefined> {
+  const { hops } = await routeBack(node, packetOf(source, destination, { tcp: POD_PORT }))
+  return hops[0]?.device
 }
 
 /** Reads the rules one by one, because a packet may be stopped before it reaches them. */
-function findPorts(node: TestedNode, ends: ConnectionEnds, subnet: string): { port: number; target: NatTarget }[] {
-  const packet = firstPacket(node, ends)
+function findPorts(node: TestedNode, packet: DescribedPacket, subnet: string): { port: number; target: NatTarget }[] {
   const ports = reachableRules(node.ruleset).flatMap((rule) => {
     const digits = /dports? (\d+).*dnat/i.exec(rule.name.text)?.[1]
     if (digits === undefined || ruleMatches(rule, packet) === false) return []
@@ -62,15 +75,20 @@ function findPorts(node: TestedNode, ends: ConnectionEnds, subnet: string): { po
 }
 
 /** Returns no row for a port that is published only on another address, or only to certain clients. */
-function checkPort(node: TestedNode, ends: ConnectionEnds, target: NatTarget): ConnectionRow[] {
+async function checkPort(
+  node: TestedNode,
+  ends: ConnectionEnds,
+  inputDevice: string | undefined,
+  target: NatTarget,
+): Promise<ConnectionRow[]> {
   const { source, destination, protocol, port } = ends
-  const packet = firstPacket(node, ends)
+  const packet = firstPacket(node, ends, inputDevice)
   const isReached = destinationTargets(node.ruleset, packet, 'possible').some(
     ({ address }) => address === target.address,
   )
-  const verdict = isReached ? portVerdict(node, ends, target) : unreachedVerdict(node, packet)
+  const verdict = isReached ? await portVerdict(node, ends) : unreachedVerdict(node, packet)
   if (verdict === null) return []
-  const bridge = roundTrip(node, ends, target)[0]?.outputDevice ?? null
+  const bridge = (await deviceOfArrival(node, target.address, source)) ?? null
   const names = { from: 'other machines', to: `the published port ${port}/${protocol}` }
   return [{ path: 'published', bridge, ...names, source, destination, ...verdict }]
 }
@@ -91,8 +109,9 @@ function intendedVerdict(stop: FirewallStop, protocol: string): ConnectionVerdic
   return !stop.isReply && RESTRICTION.test(`${stop.rule.chain} ${stop.rule.text}`) ? { result: 'denied', reason } : null
 }
 
-function portVerdict(node: TestedNode, ends: ConnectionEnds, target: NatTarget): ConnectionVerdict {
-  const packets = roundTrip(node, ends, target)
+async function portVerdict(node: TestedNode, ends: ConnectionEnds): Promise<ConnectionVerdict> {
+  const [packets = []] = await roundTrips(node, ends)
+  if (packets.length === 0) return { result: 'not-checked', reason: 'its packets do not get as far as the firewall' }
   const device = packets[0]?.inputDevice
   const setting = `net/ipv4/conf/${device}/forwarding`
   if (familyOf(ends.destination) === 'ipv4' && node.settings.get(setting) === '0') {

@@ -4,14 +4,14 @@ import { linkWithAddress } from '../../host/links.ts'
 import { DISCARD_PORT } from '../../host/tcp-probe.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import type { ConnectionVerdict } from '../doctor/connection.ts'
-import { type ConnectionEnds, describeStop, type FirewallStop, roundTrips, ruleAdvice, stopOf } from './firewall.ts'
+import { describeStop, type FirewallStop, type RoundTrip, ruleAdvice, stopOf } from './firewall.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 
 /** Returns `null` if the refusal proves the path. `stop` is what the model of the firewall expects for the probe. */
 export function refusalDoubt(
   node: TestedNode,
-  { server, port }: PlannedConnection,
-  ends: ConnectionEnds,
+  { server, port, destination: asked }: PlannedConnection,
+  trips: readonly RoundTrip[],
   stop: FirewallStop | undefined,
 ): ConnectionVerdict | null {
   const isService = port !== DISCARD_PORT
@@ -22,8 +22,8 @@ export function refusalDoubt(
     return { result: 'unknown', reason, ...(isService && { fault }) }
   }
 
-  const requests = roundTrips(node, ends).flatMap(([request]) => request ?? [])
-  for (const { destination = '' } of requests) {
+  const requests = trips.flatMap(([request]) => request ?? [])
+  for (const destination of [asked, ...requests.flatMap((request) => request.destination ?? [])]) {
     const isOfOther = server !== undefined || node.view.peers.some((peer) => hasPublicAddress(peer, destination))
     if (isOfOther && linkWithAddress(node, destination))
       return { result: 'unknown', reason: `this host has ${destination} too` }

@@ -6,6 +6,7 @@ import type { HostSnapshot } from '../../host/snapshot.ts'
 import type { ConnectionRow, ConnectionVerdict } from '../doctor/connection.ts'
 import type { NodeView } from '../doctor/node-view.ts'
 import type { PeerSurvey } from '../doctor/ping/peer-survey.ts'
+import { kernelStack } from '../why/question.ts'
 import { readFailureEvidence } from './evidence.ts'
 import { forwardingAlong, withPeerSurvey } from './peer-verdict.ts'
 import { type PlannedConnection, planConnections, podsByBridge, type TestedNode } from './plan.ts'
@@ -31,21 +32,22 @@ export async function tryConnections(
   host: HostSnapshot,
   survey: Promise<PeerSurvey | null>,
 ): Promise<ConnectionRow[]> {
-  const node: TestedNode = { ...host, view }
+  const node: TestedNode = kernelStack(view, host)
   const bridges = podsByBridge(node)
   const namespaces = bridges.flat().map(({ netns }) => netns)
   const plan = planConnections(node, bridges, findServices(node.ruleset, namespaces))
   const before = readKernelCounters()
   const rows = plan.map(async (row) => {
     const first = row[0]!
-    if (first.peer?.kind === 'route' && first.client === undefined) return tryFromHost(first, await survey)
+    const isDirect = first.peer?.kind === 'route' && !first.peer.isPending
+    if (isDirect && first.client === undefined) return tryFromHost(first, await survey)
     const probed = await Promise.all(row.map((planned) => tryOne(node, planned, survey)))
     return summarize(node, probed, before, first.peer ? await survey : null)
   })
   return [
     ...(bridges.length === 0 ? [withoutPods(node)] : []),
     ...(await Promise.all(rows)).filter((row) => row !== null),
-    ...checkPublishedPorts(node),
+    ...(await checkPublishedPorts(node)),
   ]
 }
 
@@ -66,14 +68,16 @@ async function tryOne(
   survey: Promise<PeerSurvey | null>,
 ): Promise<ProbedConnection> {
   const unsent = { ...planned, source: planned.client?.address ?? null, tcp: null }
-  const untranslated = untranslatedVerdict(node, planned)
+  const untranslated = await untranslatedVerdict(node, planned)
   if (untranslated !== null) return { tried: unsent, verdict: untranslated }
   try {
     let tried: TriedConnection = { ...planned, ...(await probeConnection(planned)) }
-    const remotePod = planned.peer && forwardingAlong(planned.peer, await survey)?.pod
+    const forwarding = planned.peer && forwardingAlong(planned.peer, await survey)
+    if (forwarding?.result === 'filtered') tried = { ...tried, passesOtherPorts: true }
+    const remotePod = forwarding?.pod
     const isSent = planned.client === undefined || tried.source === planned.client.address
     if (remotePod !== undefined && isSent) tried = { ...tried, reachesPod: await probeRemotePod(planned, remotePod) }
-    const verdict = probedVerdict(node, tried)
+    const verdict = await probedVerdict(node, tried)
     if (verdict?.result === 'works' || !hasEnded(planned)) return { tried, verdict }
     return { tried, verdict: { result: 'not-checked', reason: 'the pod has ended' } }
   } catch (error) {
@@ -98,7 +102,7 @@ async function summarize(
     if (rows.some(({ result }) => result === 'fails')) break
     const counters = countersSince(before)
     const evidence = await readFailureEvidence(node, tried)
-    rows.push(rowOf(tried, failureVerdict(node, tried, { ...evidence, counters }), survey))
+    rows.push(rowOf(tried, await failureVerdict(node, tried, { ...evidence, counters }), survey))
   }
   return rows.toSorted((a, b) => PRECEDENCE.indexOf(a.result) - PRECEDENCE.indexOf(b.result))[0]!
 }

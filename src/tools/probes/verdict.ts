@@ -1,4 +1,4 @@
-// The verdict on one connection. Its probes decide whether it works; the model and the kernel's counters say why not. Pure.
+// The verdict on one connection. Its probes decide whether it works; `why` and the kernel's counters say why not.
 import { formatAddress } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
@@ -18,6 +18,7 @@ import {
   bypassVerdict,
   type ConnectionEnds,
   describeStop,
+  type FirewallStop,
   findStop,
   firstPacket,
   policyVerdict,
@@ -65,20 +66,24 @@ function hasCilium(node: TestedNode): boolean {
 }
 
 /** Returns the verdict on a Service that this host does not implement: a packet to it would leave the cluster. Else `null`. */
-export function untranslatedVerdict(node: TestedNode, planned: PlannedConnection): ConnectionVerdict | null {
+export async function untranslatedVerdict(
+  node: TestedNode,
+  planned: PlannedConnection,
+): Promise<ConnectionVerdict | null> {
   const { path, client, destination } = planned
   // With IPVS or a DNS cache on the node, the host has the address.
   if ((path !== 'dns' && path !== 'api') || linkWithAddress(node, destination) !== undefined) return null
   const ends = endsOf(planned, client!.address)
-  if (destinationTargets(node.ruleset, firstPacket(node, ends)).length > 0) return null
-  const stop = findStop(node, ends)
+  const packet = firstPacket(node, ends, client!.bridge)
+  if (destinationTargets(node.ruleset, packet).length > 0) return null
+  const stop = findStop(node, await roundTrips(node, ends))
   const isOfPolicy = stop !== undefined && policyVerdict(stop) !== null
   if (stop !== undefined && !isOfPolicy) {
     if (stop.kind !== 'unknown') return stoppedVerdict(node, planned, ends, stop)
-    const doubt = bypassVerdict(node, [firstPacket(node, ends)], 'possible')
+    const doubt = bypassVerdict(node, [packet], 'possible')
     return doubt ?? { result: 'not-checked', reason: describeStop(stop, 'tcp') }
   }
-  const bypass = bypassVerdict(node, [firstPacket(node, ends)])
+  const bypass = bypassVerdict(node, [packet])
   if (bypass !== null) return bypass
   const reason = 'no rule translates this Service'
   // A cluster need not have DNS.
@@ -88,9 +93,10 @@ export function untranslatedVerdict(node: TestedNode, planned: PlannedConnection
 }
 
 /** Returns the verdict as far as the probes and the firewall give it; `null` if it needs {@link failureVerdict}. */
-export function probedVerdict(node: TestedNode, tried: TriedConnection): ConnectionVerdict | null {
+export async function probedVerdict(node: TestedNode, tried: TriedConnection): Promise<ConnectionVerdict | null> {
   const { client, source, tcp } = tried
   if (tried.peer && linkWithAddress(node, tried.destination)) return unknown(`this host has ${tried.destination} too`)
+  if (tried.peer?.isPending) return pendingVerdict(tried, tried.peer)
   if (source === null) {
     if (client === undefined) return isAnswer(tcp) ? WORKS : null
     const remedy = 'unless the pod has removed that route itself, delete the pod and create it again'
@@ -103,11 +109,12 @@ export function probedVerdict(node: TestedNode, tried: TriedConnection): Connect
   if (tried.reachesPod && !isAnswer(tcp)) return WORKS
   if (tried.path === 'gateway' && tried.answersPing && !isAnswer(tcp)) return { result: 'works', reason: 'by ping' }
   const ends = endsOf(tried, source)
-  const stop = findStop(node, ends)
+  const trips = await roundTrips(node, ends)
+  const stop = findStop(node, trips)
   if (isAnswer(tcp) && stop?.kind !== 'redirected') {
     if (tcp?.kind !== 'reset') return answeredVerdict(node, tried, ends)
     const isResetByRule = stop?.kind === 'dropped' && stop.responds
-    if (!isResetByRule) return refusalDoubt(node, tried, ends, stop) ?? answeredVerdict(node, tried, ends)
+    if (!isResetByRule) return refusalDoubt(node, tried, trips, stop) ?? answeredVerdict(node, tried, ends)
   }
   if (stop !== undefined && stop.kind !== 'unknown') return stoppedVerdict(node, tried, ends, stop)
   if (tried.reachesPeer !== 'tcp' || tcp === null) return null
@@ -115,19 +122,34 @@ export function probedVerdict(node: TestedNode, tried: TriedConnection): Connect
   return tcp.kind === 'unrouted' ? WORKS : unknown("the peer's firewall rejects the probe")
 }
 
-function answeredVerdict(node: TestedNode, tried: TriedConnection, ends: ConnectionEnds): ConnectionVerdict {
+/** The check `peer-routes` reports the missing route or entry with its severity. */
+function pendingVerdict(tried: TriedConnection, { why, remedy }: Path): ConnectionVerdict {
+  if (isAnswer(tried.tcp) || tried.answersPing || tried.reachesPeer)
+    return unknown(`a probe gets a response, but ${why}`)
+  return fails(why, remedy ?? nextStep(tried), { severity: 'warning', place: 'route' })
+}
+
+async function answeredVerdict(
+  node: TestedNode,
+  tried: TriedConnection,
+  ends: ConnectionEnds,
+): Promise<ConnectionVerdict> {
   if (tried.port === DISCARD_PORT && tried.tcp?.kind === 'connected') {
     return unknown(`port ${DISCARD_PORT} is open, so a proxy may have answered`)
   }
   if (tried.path !== 'dns') return WORKS
   // A query would be data for an application, so the rules decide for UDP.
   const query = { ...ends, protocol: 'udp' } as const
-  const stop = findStop(node, query)
+  const stop = findStop(node, await roundTrips(node, query))
   return stop?.kind === 'dropped' ? stoppedVerdict(node, tried, query, stop) : WORKS
 }
 
 /** Returns the verdict on a connection without a response from its destination. */
-export function failureVerdict(node: TestedNode, tried: TriedConnection, evidence: FailureEvidence): ConnectionVerdict {
+export async function failureVerdict(
+  node: TestedNode,
+  tried: TriedConnection,
+  evidence: FailureEvidence,
+): Promise<ConnectionVerdict> {
   const { obstacle, counters } = evidence
   const { peer, port, client } = tried
   const next = nextStep(tried)
@@ -141,7 +163,8 @@ export function failureVerdict(node: TestedNode, tried: TriedConnection, evidenc
     const reason = `pings pass but no TCP does, because packets arrive with a wrong checksum (${damaged})`
     return checksumFault(reason, tried, peer)
   }
-  const excuse = innocentExplanation(node, tried, evidence)
+  const trips = tried.source === null ? [] : await roundTrips(node, endsOf(tried, tried.source))
+  const excuse = innocentExplanation(node, tried, evidence, findStop(node, trips))
   if (excuse !== null) return excuse
   if (peer?.kind === 'tunnel' && tried.reachesPeer === 'ping' && obstacle === null) {
     const reason =
@@ -149,7 +172,7 @@ export function failureVerdict(node: TestedNode, tried: TriedConnection, evidenc
     return checksumFault(reason, tried, peer)
   }
 
-  const translated = port === DISCARD_PORT ? [] : roundTrips(node, endsOf(tried, client!.address)).flat()
+  const translated = port === DISCARD_PORT ? [] : trips.flat()
   const bypass = obstacle === null ? bypassVerdict(node, translated) : null
   if (bypass !== null) return bypass
   const drops = risen(counters, (name) => DROP_COUNTERS.test(name) || CHECKSUM_COUNTERS.includes(name))
@@ -197,15 +220,16 @@ function innocentExplanation(
   node: TestedNode,
   tried: TriedConnection,
   evidence: FailureEvidence,
+  stop: FirewallStop | undefined,
 ): ConnectionVerdict | null {
   const { path, peer, source, reachesPeer, answersPing } = tried
   if (source === null) return null
-  const stop = findStop(node, endsOf(tried, source))
   const ofPolicy = stop && policyVerdict(stop)
   if (ofPolicy) return ofPolicy
   if (evidence.hasPodFilter) return unknown('a filter inside the pod may stop the probe')
   if (hasCilium(node) && tried.bridge !== null) return unknown('a network policy of Cilium may deny it')
   if (stop !== undefined && path === 'gateway') return unknown(describeStop(stop, 'tcp'))
+  if (tried.passesOtherPorts && answersPing) return unknown(`the path filters port ${DISCARD_PORT}, and passes others`)
   if (peer === undefined || reachesPeer === 'ping') return null
   if (reachesPeer === 'tcp') return unknown('TCP reaches the peer, whose firewall may drop the probe')
   if (answersPing) return unknown("pings pass, and the peer's firewall may drop TCP")

@@ -37,6 +37,7 @@ export async function passKernel(path: PacketPath, arrival: Position): Promise<D
   const { translated, query, hops, isLocal, verdict, routed } = routing
   const { packet, nat } = translated
   const { direction } = routed
+  path.lastFiltered = routed
   const row = routing.entry && !isLocal ? rowIn(arrival, routeRow(routing.entry, packet.family)) : undefined
   enterKernel(hopList, stack.pathNode, row)
   hopList.headers = withFieldsOf(hopList.headers, packet)

@@ -209,7 +209,7 @@ export function restoreBridged(
   if (request === undefined) return packet
   if (filtersBridge(stack, bridge, packet)) return restoreSource(path, stack, restoreDestination(path, stack, packet))
 
-  const { cause, remedy } = bridgeNetfilterFault(stack, packet.family)!
+  const { cause, remedy } = bridgeNetfilterFault(stack, packet.family, [bridge.ifname])!
   const actual = withPort(packet.source, packet.sourcePort)
   const expected = withPort(request.destination, request.destinationPort)
   const text = `br_netfilter does not run (${cause}), so the reply crosses ${bridge.ifname} with the source ${actual} instead of ${expected}`

@@ -2,6 +2,7 @@
 
 import type { TunnelName } from '../../../dataplane/index.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
+import type { DescribedPacket } from '../../host/packet.ts'
 import type { DropCause } from './hops/hop.ts'
 import { HopList } from './hops/hop-list.ts'
 import type { EnginePass } from './hops/recording.ts'
@@ -68,6 +69,8 @@ export class PacketPath {
   readonly decisions: Decision[] = []
   /** The payload of the first tunnel, behind the headers that the kernel writes. */
   frame: { readonly bytes: Uint8Array; readonly encapsulation: TunnelName } | null = null
+  /** The packet as the last firewall for IP on the path has seen it. */
+  lastFiltered: DescribedPacket | undefined
   hasEnded = false
   /** `null` unless a decision has stopped the packet. */
   dropCause: DropCause | null = null

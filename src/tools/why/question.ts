@@ -6,6 +6,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
+import { kernelQueries } from '../../host/kernel-queries.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import type { PodPort } from '../../host/pod-ports.ts'
 import { sharesNetwork } from '../../host/process.ts'
@@ -86,6 +87,12 @@ async function readNode(view: NodeView, name = THIS_NODE): Promise<Stack> {
 /** `view` must have the status of a started node. @throws FlanneletteError `daemon-unreachable` */
 export function nodeStack(view: NodeView, host: HostSnapshot, name = THIS_NODE): Promise<Stack> {
   return stackOf({ name: THIS_NODE, pathNode: { kind: 'host', name, host: name }, view }, host)
+}
+
+/** Returns this node without the tables of its daemon. */
+export function kernelStack(view: NodeView, host: HostSnapshot): Stack & { readonly view: NodeView } {
+  const pathNode = { kind: 'host', name: THIS_NODE, host: THIS_NODE } as const
+  return { ...host, name: THIS_NODE, pathNode, view, kernel: kernelQueries(host.rules), engines: [], history: null }
 }
 
 /** Follows a probe through one node. A refusal is a reply too, so the probe needs no socket that listens. */

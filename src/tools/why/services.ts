@@ -12,6 +12,7 @@ import { isConnected } from '../../host/routes/network-overlap.ts'
 import { covers, type RouteQuery } from '../../host/routes/policy-rules.ts'
 import type { RouteDecision } from '../../host/routes/route-lookup.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
+import { isInCluster } from '../doctor/in-cluster.ts'
 import { isInPodNetwork } from './leases.ts'
 import { addressValue } from './packet.ts'
 import type { PacketPath } from './path.ts'
@@ -77,17 +78,6 @@ function missingRulesFault({ destination, destinationPort }: Request, hasProxy: 
   const checkProxy = 'check that kube-proxy (in k3s, k3s itself) runs on this node, and read its log'
   if (!hasProxy) return { cause: `${cause}: the rules of kube-proxy are absent`, remedy: checkProxy }
   return { cause, remedy: `look for it in kubectl get services --all-namespaces; if it is there, ${checkProxy}` }
-}
-
-function isInCluster({ view, ruleset }: Stack): boolean {
-  const { launch, store } = view?.status ?? {}
-  const hasKubelet = ruleset.chains.some(({ rules }) => rules.some(({ name }) => name.text.includes('-j KUBE-')))
-  return (
-    hasKubelet ||
-    launch?.by === 'kubernetes' ||
-    launch?.program === 'k3s' ||
-    store?.name.startsWith('kubernetes') === true
-  )
 }
 
 function chainsBeforeRouting({ chains }: HostRuleset, { direction, family }: Request): HostRuleset['chains'] {

@@ -38,6 +38,7 @@ export function switchBetweenPods(path: PacketPath, { stack, packet, link }: Dep
     const verdict = firewallVerdict({ ...ruleset, chains }, bridged)
     const isUnchanged = verdict.kind === 'dropped' || (verdict.kind === 'accepted' && verdict.source.kind === 'kept')
     if (!isUnchanged || nat.original !== undefined) return receiveOn(path, stack, link, packet)
+    path.lastFiltered = bridged
     recordVerdict(path, stack, bridged, verdict)
   }
   restoreBridged(path, stack, link, packet)

@@ -57,14 +57,18 @@ export async function answerWhy(scope: Scope, request: ImaginedPacket): Promise<
 async function followRoundTrip(outward: PacketPath, scope: Scope, request: ImaginedPacket): Promise<WhyAnswer> {
   const legs = [await followLeg(outward, scope, 'request', request)]
   if (!outward.hasEnded) {
-    const { source, destination, destinationPort } = outward.translations.at(-1)?.after ?? request
-    const received = { ...request, source, destination, ...(destinationPort === undefined ? {} : { destinationPort }) }
-    const reply = replyTo(received)
+    const reply = replyAlong(outward, request)
     const back = new PacketPath({ hopList: new HopList(imaginedHeaders(reply)), translations: outward.translations })
     back.sourceRemedy = outward.sourceRemedy
     legs.push(await followLeg(back, scope, 'reply', reply, request))
   }
   return { ...verdictOf(legs), legs }
+}
+
+/** Returns the reply to a request as the end of its path has received it. */
+export function replyAlong(outward: PacketPath, request: ImaginedPacket): ImaginedPacket {
+  const { source, destination, destinationPort } = outward.translations.at(-1)?.after ?? request
+  return replyTo({ ...request, source, destination, ...(destinationPort === undefined ? {} : { destinationPort }) })
 }
 
 /** @param request for a reply, the packet as it was sent */

@@ -5,6 +5,8 @@ import { PREFIX, startOnEtcd, Underlay } from '../../support/etcd/etcd-network.t
 import { enableForwarding, flannelette } from '../../support/lab/daemon-under-test.ts'
 import { ClusterNode, type DoctorRun } from '../../support/probes/cluster-node.ts'
 import { leaseEntry, networkConfig } from '../../support/probes/node-layout.ts'
+import { TruePaths } from '../../support/probes/true-paths.ts'
+import { admitOnly, PINGS, secondCard } from '../../support/probes/unusual-hosts.ts'
 
 /** What ufw leaves open of a node. */
 const UFW = `for filter in iptables ip6tables; do $filter -P INPUT DROP
@@ -37,6 +39,9 @@ describe.each(['vxlan', 'host-gw'] as const)('with %s', (backend) => {
       [`${UFW}; ${NO_BRIDGE}`, /^(not-checked|unknown) (not-checked|unknown)$/],
       ['iptables -A FORWARD -d 10.244.2.0/25 -j REJECT', /^not-checked works$/],
       [`${NO_POD}; iptables -A OUTPUT -p icmp --icmp-type destination-unreachable -j DROP`, /^unknown not-checked$/],
+      [admitOnly('FORWARD', [...PINGS, '-p tcp --dport 80']), /^unknown unknown$/],
+      [admitOnly('FORWARD', ['-p tcp --dport 443'], 'REJECT'), /^unknown unknown$/],
+      ['iptables -t raw -A PREROUTING -p tcp --dport 9 -j DROP', /^unknown works$/],
       [pingLimit('1/second'), /^works works$/],
       [`${UFW}; ${pingLimit('1/second')}`, /^works works$/],
     ] as const) {
@@ -60,7 +65,25 @@ describe.each(['vxlan', 'host-gw'] as const)('with %s', (backend) => {
     }
     const withResets = await doctorAfter(node, 'iptables -A FORWARD -p tcp -j REJECT --reject-with tcp-reset')
     expect(peerResults(withResets)).toBe('unknown works')
+    expect(await doctorAfter(node, admitOnly('FORWARD', PINGS))).toMatchObject({
+      exitCode: 0,
+      problems: [{ check: 'peer-forwarding', severity: 'warning' }],
+    })
+    await node.restore()
+    await node.shell('ip route delete 10.244.2.0/24')
+    const withoutRoute = await node.doctor()
+    expect(withoutRoute.problems).toMatchObject([{ check: 'peer-routes', severity: 'error' }])
+    expect(peerResults(withoutRoute)).toMatch(/^fails /)
   })
+})
+
+test.each(['flanneld', 'userspace'] as const)('two cards in one segment are no fault of a %s node', async (kind) => {
+  const node = await ClusterNode.start(kind)
+  const paths = new TruePaths(node)
+  await node.shell(secondCard(node, 1))
+  await node.expireNeighbours()
+  await expect.poll(() => paths.failing(), { timeout: 60_000 }).toEqual([])
+  expect(await node.doctor()).toMatchObject({ exitCode: 0, problems: [] })
 })
 
 test('a node with jumbo frames beside a peer without them learns the MTU to set', async () => {

@@ -1,5 +1,5 @@
 // doctor after one random change to a node, its peer or their link, against independent connections.
-// FLANNELETTE_TEST_SEEDS selects the cases.
+// Some changes are unusual but healthy, and must cause no error. FLANNELETTE_TEST_SEEDS selects the cases.
 
 import { createHash } from 'node:crypto'
 import { expect, test } from 'vitest'
@@ -123,9 +123,21 @@ async function runCase(node: ClusterNode, paths: TruePaths, seed: number): Promi
   const isHarmful = broken.length > 0 || damage.isPartial
 
   const wrong = damage.isPartial ? [] : wrongRows(report, broken, working)
+  if (damage.isHealthy) {
+    wrong.push(...broken.map((name) => `the host should be healthy, but ${name} is broken`))
+    const errors = report.problems.filter(({ severity }) => severity === 'error')
+    wrong.push(...errors.map(({ check }) => `a false alarm of ${check}`))
+  }
   const toPeer = report.connections.filter(({ path, bridge }) => path === 'peer' && bridge !== null)
   const isPeerInDoubt = toPeer.some(({ result }) => result !== 'works')
   if (damage.isPartial && !isPeerInDoubt) wrong.push('a path with loss works')
+  if (
+    broken.includes('peer 10.244.1.2') &&
+    toPeer.length === 0 &&
+    report.connections.some(({ path }) => path === 'gateway')
+  ) {
+    wrong.push('the broken path to the peer has no row')
+  }
   // A peer whose only pod is cut off looks like a peer without pods.
   const isHidden = damage.removesPod || (damage.place === 'peer' && isPeerInDoubt)
   if (isHarmful && report.problems.length === 0 && !isHidden) wrong.push('ok')

@@ -233,6 +233,8 @@ export function routesOf(family: IpFamily, routes: readonly RouteInfo[]): Partia
 /** Replaces the firewall by lines of iptables-save; {@link healthy} adds the flows. */
 const firewall = (family: IpFamily, lines: string[]) => ({
   hostFlows: readable({ ruleset: savedRules(family, ...lines), flows: [] }),
+  // Probes that have passed would overrule the rules.
+  survey: null,
 })
 export const iptables = (...lines: string[]) => firewall('ipv4', lines)
 export const ip6tables = (...lines: string[]) => firewall('ipv6', lines)

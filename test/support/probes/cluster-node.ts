@@ -139,8 +139,8 @@ export class ClusterNode {
     const present = new Set((await this.settings()).split('\n'))
     const changed = this.#healthy.settings.split('\n').filter((line) => !present.has(line))
     await this.shell(`sysctl -qw ${changed.join(' ')}; nft flush ruleset; ${FORWARD_IPV6}
-      for priority in 76 77; do ip rule flush priority $priority; done
-      for device in veth1 veth2 cni0 renamed; do ip link delete $device; done`)
+      for priority in 76 77; do ip rule flush priority $priority; done; ip route flush table 77
+      for device in veth1 veth2 cni0 renamed eth1 virbr0; do ip link delete $device; done`)
     await run(['iptables-restore'], { namespace: this.own.host.namespace, input: this.#healthy.rules })
     if ((await this.shell(TUNNEL_STATE)) !== this.#healthy.tunnel) await this.#layTunnel()
     await this.#restorePeer()

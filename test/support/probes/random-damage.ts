@@ -1,6 +1,7 @@
 // One random change to a node, to its peer, or to the link between them. Its object is drawn from what the kernel lists, without regard to what doctor knows.
 import { linesOf } from '../host/own-namespace.ts'
 import type { ClusterNode } from './cluster-node.ts'
+import { UNUSUAL_HOSTS } from './unusual-hosts.ts'
 
 export interface Damage {
   readonly command: string
@@ -10,6 +11,8 @@ export interface Damage {
   readonly isPartial?: boolean
   /** True if the node looks as it does after the end of a pod, so that doctor has no fault to report. */
   readonly removesPod?: boolean
+  /** True if the change is unusual, but breaks nothing. */
+  readonly isHealthy?: boolean
   /** A sentence names the changed object if it matches all of these. */
   readonly names: readonly RegExp[]
 }
@@ -212,6 +215,10 @@ function changePath(site: Site): Damage {
   return { ...damage, place: 'link' }
 }
 
+function makeUnusual({ node, pick }: Site): Damage {
+  return { ...pick(UNUSUAL_HOSTS)(node, pick), isHealthy: true, names: [] }
+}
+
 const CHANGES = [
   changeLink,
   changeAddress,
@@ -230,7 +237,13 @@ export async function damageAtRandom(node: ClusterNode, random: () => number): P
   const pick = <T>(choices: readonly T[]): T => choices[Math.floor(random() * choices.length)]!
   const pickLine = async (command: string) => pick(linesOf(await node.shell(command)).sort()).split(' ')
   const change = pick(
-    pick([CHANGES, node.layout.hasIpv6 ? [changeIpv6] : CHANGES, [changePeer], [changePeer, changePath, changePath]]),
+    pick([
+      CHANGES,
+      node.layout.hasIpv6 ? [changeIpv6] : CHANGES,
+      [changePeer],
+      [changePeer, changePath, changePath],
+      [makeUnusual],
+    ]),
   )
   const namespaces = { peer: node.peer.host.namespace, link: node.underlay.namespace }
   for (let draw = 0; draw < MAX_DRAWS; draw++) {

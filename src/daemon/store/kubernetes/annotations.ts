@@ -76,7 +76,7 @@ export class Annotations {
       node.metadata.uid,
       node.spec?.podCIDR,
       node.spec?.podCIDRs,
-      WRITTEN.map((name) => this.#read(node, name)),
+      [...WRITTEN, 'public-ip-overwrite', 'public-ipv6-overwrite'].map((name) => this.#read(node, name)),
       statusAddresses(node).map(String).sort(),
     ])
   }
@@ -92,10 +92,12 @@ export class Annotations {
     try {
       const { name, resourceVersion } = node.metadata
       const nodeAddresses = statusAddresses(node)
+      const overwrite = this.#read(node, families.includes('ipv4') ? 'public-ip-overwrite' : 'public-ipv6-overwrite')
       return {
         ...makeLease(subnets, this.#attributesOf(node, families), null, revisionNumber(resourceVersion)),
         nodeName: name,
         ...(nodeAddresses.length === 0 ? {} : { nodeAddresses }),
+        ...(overwrite ? { hasAddressOverwrite: true } : {}),
       }
     } catch (error) {
       return (error as Error).message

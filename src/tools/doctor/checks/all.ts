@@ -2,6 +2,7 @@
 
 import { inOneLine } from '../../../base/errors.ts'
 import { withProbeAnswers } from '../answering-peers.ts'
+import { weighEvidence } from '../evidence.ts'
 import { explain } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
 import { type Finding, GROUPS, type Group, note, type ReportedFinding, unreadable } from '../finding.ts'
@@ -67,7 +68,7 @@ function findingsOf({ id, judge }: Check, facts: Facts): readonly Finding[] {
   const failure = facts.failures?.get(id)
   if (failure !== undefined) return [unreadable(failure)]
   try {
-    return judge(facts)
+    return judge(facts).map((finding) => weighEvidence(finding, facts))
   } catch (cause) {
     return [unreadable(`the check ${id} failed: ${inOneLine(cause)}`, 'please report it with doctor --bundle')]
   }

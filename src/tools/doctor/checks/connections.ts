@@ -7,6 +7,7 @@ import type { ConnectionRow } from '../connection.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import type { Facts } from '../facts.ts'
 import { type Finding, note, ok, warning } from '../finding.ts'
+import { stopsTcp } from '../ping/forwarding.ts'
 
 /** Checks whose errors name a fault that stops connections. */
 const CAUSES: readonly string[] = [
@@ -67,7 +68,7 @@ function isToSilentPeer(connection: ConnectionRow, facts: Facts): boolean {
 
 function isToBlockingPeer(connection: ConnectionRow, facts: Facts): boolean {
   return probedPodSides(facts).some(
-    ({ path, forwarding }) => forwarding?.result === 'blocked' && mayLeadTo(path.subnet, connection),
+    ({ path, forwarding }) => stopsTcp(forwarding) && mayLeadTo(path.subnet, connection),
   )
 }
 

@@ -3,10 +3,12 @@
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { bridgeNetfilterFault, closedSettings, forwardingFault } from '../../../host/faults/forwarding.ts'
 import { zoneConflict } from '../../../host/firewall/remedy/docker-zone.ts'
+import { filtersBridged } from '../../../host/flows.ts'
 import { KERNEL_FEATURES } from '../../../host/kernel-features.ts'
 import { type Check, type Facts, overlayNames } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../finding.ts'
+import { isInCluster } from '../in-cluster.ts'
 import { hasTunnel } from '../known-backend.ts'
 import { forwardPolicy } from './flows.ts'
 import { managedDevice } from './managed-devices.ts'
@@ -52,12 +54,13 @@ function dockerZone(facts: Facts): Finding[] {
 }
 
 function bridgeNetfilter(facts: Facts): Finding[] {
-  const { view, cniConfigs, inOtherNamespace } = facts
-  if (inOtherNamespace) return [unreadable('bridge-nf-call-iptables: the daemon runs in another network namespace')]
-  const fault = bridgeNetfilterFault(facts, 'ipv4')
-  if (fault === null) return [ok('bridged packets pass iptables (br_netfilter)')]
+  if (facts.inOtherNamespace)
+    return [unreadable('bridge-nf-call-iptables: the daemon runs in another network namespace')]
+  const bridges = podBridges(facts).map(({ ifname }) => ifname)
+  const fault = bridgeNetfilterFault(facts, 'ipv4', bridges)
+  const isEachFiltered = bridges.length > 0 && bridges.every((bridge) => filtersBridged(facts, bridge, 'ipv4'))
+  if (fault === null || isEachFiltered) return [ok('bridged packets pass iptables (br_netfilter)')]
   const { cause, remedy } = fault
-  const message = `${cause}: ${KERNEL_FEATURES['bridge-netfilter'].lost}`
-  const hasRuntime = (cniConfigs ?? []).length > 0 && view.status?.launch?.by !== 'lab'
-  return [hasRuntime ? warning(message, remedy) : note(message, remedy)]
+  if (!isInCluster(facts)) return [note(`${cause}, which matters only for the Services of Kubernetes`)]
+  return [warning(`${cause}: ${KERNEL_FEATURES['bridge-netfilter'].lost}`, remedy)]
 }

@@ -15,7 +15,8 @@ export function peerAddresses(facts: Facts): Finding[] {
   const compared = status.lease && { links: facts.links, own: status.lease, program: status.launch?.program, answering }
   const isCutOff = silent.length > 0 && !hasAnsweredProbe(facts)
   const ofThisNode = compared && isCutOff ? ownAddressFinding(silent, compared) : null
-  if (ofThisNode !== null) return [{ ...ofThisNode, place: 'nic' }]
+  const own: Finding[] = ofThisNode === null ? [] : [{ ...ofThisNode, place: 'nic' }]
+  if (ofThisNode?.severity === 'error') return own
   const found = silent.flatMap((lease): PeerFinding[] => {
     const peer = lease.publicIp
     const holder = linkWithAddress(facts, peer)
@@ -37,5 +38,7 @@ export function peerAddresses(facts: Facts): Finding[] {
     if (doubt === null) return []
     return [{ key: doubt, peer, finding: warning(`the peer at ${peer} may publish the wrong address`, doubt) }]
   })
-  return found.length > 0 ? oneForAllPeers(found) : [ok('no peer is known to publish a wrong address')]
+  return own.length + found.length > 0
+    ? [...oneForAllPeers(found), ...own]
+    : [ok('no peer is known to publish a wrong address')]
 }

@@ -11,6 +11,7 @@ import { PATH_CHECKS } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
 import { atMostWarning, error, type Finding, note, ok, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
 import { askPeerAdvice, type PathOrigin, type TunnelDevice } from '../path.ts'
+import { stopsTcp } from '../ping/forwarding.ts'
 import type { StepResult } from '../ping/outcome.ts'
 import { isBlackHole, type TunnelRow, tunnelRows } from '../ping/peer-matrix.ts'
 import type { PeerReport } from '../ping/peer-survey.ts'
@@ -95,7 +96,7 @@ function isUnreported(
   if (row.ipv6Ms === null || rows.some(({ refused, whole, loss }) => refused || !whole || loss)) return false
   // A brief run sends too few pings to count them, and does not measure a link beyond the needs of pods.
   if (isBrief) return name.startsWith('sizes') && verdict === 'warning' && !rows.some(({ direct }) => direct)
-  if (name.startsWith('pod-side') && podSides.some(({ forwarding }) => forwarding?.result === 'blocked')) return false
+  if (name.startsWith('pod-side') && podSides.some(({ forwarding }) => stopsTcp(forwarding))) return false
   return verdict === 'bad' || (verdict === 'warning' && name !== 'store')
 }
 
@@ -103,23 +104,42 @@ function peerForwarding(facts: Facts): Finding[] {
   const { view, survey } = facts
   const sides = probedPodSides(facts)
   const each = sides.flatMap(({ path, forwarding }): PeerFinding[] => {
-    if (forwarding?.result !== 'blocked') return []
+    if (forwarding === null || !stopsTcp(forwarding)) return []
     const lease = view.peers.find(({ subnet }) => subnet === (path.beside ?? path).subnet)!
     const peer = addressAndName(lease)
+    // ufw does this by default, and so does a firewall that admits only the ports of its applications.
+    if (forwarding.result === 'pings-only') {
+      const message = `a firewall filters ${path.subnet} on ${peer}: ${forwarding.text}`
+      return [
+        { key: forwarding.result, peer, finding: warning(message, `unless that is intended, ${askPeerAdvice(path)}`) },
+      ]
+    }
     const finding = error(`${path.subnet} on ${peer} is cut off, because ${forwarding.text}`, askPeerAdvice(path))
     return [
-      { key: forwarding.text, peer, finding: survey?.isBrief && !view.flanneld ? atMostWarning(finding) : finding },
+      { key: forwarding.cause!, peer, finding: survey?.isBrief && !view.flanneld ? atMostWarning(finding) : finding },
     ]
   })
   if (each.length > 0) return oneForAllPeers(each)
   return sides.some(({ forwarding }) => forwarding?.pod) ? [ok('no peer is known to stop packets to its pods')] : []
 }
 
-/** The messages of the matrix begin with the peer; the rest of a message says what is wrong. */
-function about(row: TunnelRow, findings: readonly Finding[]): RowFinding[] {
-  const rest = `${row.publicIp} (${row.subnet})`.length
-  return findings.map((finding) => ({
-    key: finding.message.slice(rest),
+/** What the probes have shown of one tunnel. Peers with the same symptom and limit share a finding. */
+interface TunnelFinding extends Finding {
+  readonly symptom:
+    | 'refused'
+    | 'route-silent'
+    | 'host-silent'
+    | 'tunnel-silent'
+    | 'ipv6-silent'
+    | 'size-limit'
+    | 'few-replies'
+    | 'fragments-lost'
+    | 'underlay-filtered'
+}
+
+function about(row: TunnelRow, findings: readonly TunnelFinding[]): RowFinding[] {
+  return findings.map(({ symptom, ...finding }) => ({
+    key: `${symptom} ${finding.severity} ${row.sizes?.largestBytes}`,
     peer: row.publicIp,
     finding: row.vtepMs === null ? { ...finding, isSilence: true } : finding,
     row,
@@ -137,7 +157,9 @@ function judgePeer({ row, steps }: PeerReport, local: PathOrigin): RowFinding[] 
   if (vtepMs === null || ipv6Ms !== null || row.loss?.kind === 'per-flow') return found
   if (steps.some(({ name, loss }) => name === 'vtep-ipv6' && loss?.kind === 'icmp-filtered')) return found
   const remedy = adviceOf('vtep-ipv6') ?? shellCommand('flannelette', 'ping', publicIp)
-  return about(row, [error(`${publicIp} (${subnet}) is reached by IPv4, but not by IPv6`, remedy)])
+  return about(row, [
+    { ...error(`${publicIp} (${subnet}) is reached by IPv4, but not by IPv6`, remedy), symptom: 'ipv6-silent' },
+  ])
 }
 
 /** The host is down, or no program listens there. */
@@ -146,43 +168,63 @@ function isGone({ refused, vtepMs, underlayMs }: TunnelRow): boolean {
 }
 
 /** @param sizesAdvice that of ping, which has measured the underlay too */
-function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin, sizesAdvice: string | null): Finding[] {
+function judgeTunnel(
+  row: TunnelRow,
+  tunnel: TunnelDevice,
+  local: PathOrigin,
+  sizesAdvice: string | null,
+): TunnelFinding[] {
   const { publicIp } = row
   const name = `${publicIp} (${row.subnet})`
   const ping = shellCommand('flannelette', 'ping', publicIp)
   if (row.refused) {
     const remedy = `on ${publicIp}, check that the daemon runs: flannelette doctor`
     const protocol = local.backend.protocol === 'udp' ? 'UDP' : local.backend.title
-    return [{ ...error(`${name} refuses ${protocol}: no program listens there`, remedy), causes: ['peer-address'] }]
+    return [
+      {
+        ...error(`${name} refuses ${protocol}: no program listens there`, remedy),
+        symptom: 'refused',
+        causes: ['peer-address'],
+      },
+    ]
   }
   // The check `packet-loss` reports a peer that responds to other probes than pings.
   if (row.loss !== undefined && row.vtepMs === null) return []
   if (row.direct && row.vtepMs === null) {
-    return [{ ...error(`${name} does not answer on its direct route`, ping), causes: PATH_CHECKS }]
+    return [
+      { ...error(`${name} does not answer on its direct route`, ping), symptom: 'route-silent', causes: PATH_CHECKS },
+    ]
   }
   if (isGone(row)) {
     const isDown = `check that it is up: ${ping}`
     const remedy = row.natEndpoint === undefined ? isDown : `${natCause(row.natEndpoint)}; otherwise ${isDown}`
-    return [{ ...error(`${name} answers neither ICMP nor through the tunnel`, remedy), causes: PATH_CHECKS }]
+    return [
+      {
+        ...error(`${name} answers neither ICMP nor through the tunnel`, remedy),
+        symptom: 'host-silent',
+        causes: PATH_CHECKS,
+      },
+    ]
   }
   if (row.vtepMs === null) {
     const port = tunnel.port ?? local.port
     const transport = tunnelTransport(local.backend, port)
     const finding = silentTunnel('error', `${name} answers ICMP, but not through the tunnel`, transport, publicIp)
-    if (local.backend.nextHop !== 'key') return [finding]
-    return [{ ...finding, remedy: ping, guesses: silenceCauses(port, row.natEndpoint) }]
+    if (local.backend.nextHop !== 'key') return [{ ...finding, symptom: 'tunnel-silent' }]
+    return [{ ...finding, symptom: 'tunnel-silent', remedy: ping, guesses: silenceCauses(port, row.natEndpoint) }]
   }
-  if (row.sizes !== undefined) return [judgeSmallPath(row, name, tunnel, local, row.direct ? null : sizesAdvice)]
-  if (!row.whole) return [note(`${name} answers too few pings to measure packet sizes`)]
+  if (row.sizes !== undefined) {
+    return [{ ...judgeSmallPath(row, name, tunnel, local, row.direct ? null : sizesAdvice), symptom: 'size-limit' }]
+  }
+  if (!row.whole) return [{ ...note(`${name} answers too few pings to measure packet sizes`), symptom: 'few-replies' }]
   if (!row.fragmented && row.loss === undefined) {
-    return [
-      warning(
-        `${name} does not answer fragmented packets`,
-        'check that no firewall on the path drops fragments, and that the peer has no larger MTU than this host',
-      ),
-    ]
+    const remedy =
+      'check that no firewall on the path drops fragments, and that the peer has no larger MTU than this host'
+    return [{ ...warning(`${name} does not answer fragmented packets`, remedy), symptom: 'fragments-lost' }]
   }
-  if (row.underlayMs === null) return [note(`${name} does not answer ICMP on the underlay; the tunnel works`)]
+  if (row.underlayMs === null) {
+    return [{ ...note(`${name} does not answer ICMP on the underlay; the tunnel works`), symptom: 'underlay-filtered' }]
+  }
   return []
 }
 

@@ -15,13 +15,31 @@ import { askUdpPort } from '../../../host/udp-refusal.ts'
 import { engineBridgeIp, hopsToPeer, type Path } from '../path.ts'
 import { isAnswer, isFromPeer, sendProbe } from './send-probe.ts'
 
+const BLOCKING_CAUSES = {
+  unrouted: 'it has no route to them',
+  rejected: 'its firewall rejects them',
+  dropped: 'most likely its FORWARD chain drops them',
+  'forwarding-off': 'most likely IP forwarding is off there',
+} as const
+
 export interface PeerForwarding {
-  /** `no-pod`: the peer forwards the probes, but only a pod's response would test the other direction. */
-  readonly result: 'works' | 'no-pod' | 'blocked' | 'unknown' | 'not-checked'
+  /**
+   * - `no-pod`: the peer forwards the probes, but only a pod's response would test the other direction.
+   * - `filtered`: it forwards TCP to a common port, but not to that of the probes.
+   * - `pings-only`: it forwards pings, and none of the ports that were tried.
+   */
+  readonly result: 'works' | 'no-pod' | 'filtered' | 'pings-only' | 'blocked' | 'unknown' | 'not-checked'
+  /** Present for `blocked`. */
+  readonly cause?: keyof typeof BLOCKING_CAUSES
   /** What was observed, as a clause. */
   readonly text: string
   /** The address of a pod that has responded. */
   readonly pod?: string
+}
+
+/** Returns whether the peer has stopped every connection that was tried. */
+export function stopsTcp(forwarding: PeerForwarding | null): boolean {
+  return forwarding?.result === 'blocked' || forwarding?.result === 'pings-only'
 }
 
 export interface ForwardingQuestion {
@@ -45,10 +63,12 @@ const SPREAD_INTERVAL_MS = 300
 /** ARP and neighbour discovery give up after 3 s. The kernel repeats the SYN meanwhile. */
 const NEIGHBOUR_ROUND = { waitMs: 3800, resendMs: 3800 }
 const CONTROL_ROUND = { waitMs: 700, resendMs: 700 }
+/** The ports that a selective firewall most likely admits. */
+const COMMON_PORTS = [53, 80, 443]
 /** Time for the other responses after the first. */
 const SETTLE_MS = 60
 
-/** Takes a round trip if a pod responds, 3 s if none does, and up to 9 s if the peer is silent. */
+/** Takes a round trip if a pod responds, 3 s if none does, and up to 13 s if the peer is silent. */
 export async function probeForwarding(question: ForwardingQuestion): Promise<PeerForwarding> {
   const { likely, spread } = addressesToTry(question)
   const responses = await collectResponses(question, likely, spread)
@@ -65,12 +85,45 @@ export async function probeForwarding(question: ForwardingQuestion): Promise<Pee
   if (errors.some(({ kind }) => kind === 'no-host')) {
     return { result: 'no-pod', text: 'the peer forwards to its bridge, but no pod was found there' }
   }
-  if (errors.some(({ kind }) => kind === 'rejected')) return blocked('its firewall rejects them')
-  return errors.length > 0 ? blocked('it has no route to them') : explainSilence(question, spread[0]!)
+  const isRejected = errors.some(({ kind }) => kind === 'rejected')
+  if (errors.length > 0 && !isRejected) return blocked('unrouted')
+  const selective = await findSelectiveFilter(question, likely, spread[0]!)
+  if (selective !== null) return selective
+  return isRejected ? blocked('rejected') : explainSilence(question, spread[0]!)
 }
 
-function blocked(cause: string): PeerForwarding {
-  return { result: 'blocked', text: `the peer does not forward packets to its pods: ${cause}` }
+/** Resolves with `null` unless the peer forwards other packets. Ports are tried at the unused address, to spare applications. */
+async function findSelectiveFilter(
+  question: ForwardingQuestion,
+  likely: readonly string[],
+  unused: string,
+): Promise<PeerForwarding | null> {
+  const { path, signal } = question
+  const isForwarded = async (address: string, port: number | undefined): Promise<boolean> => {
+    const response = await sendProbe({ ...targetAt(address, question), port }, { ...NEIGHBOUR_ROUND, signal })
+    if (response?.kind === 'no-host') return isFromPeer(response, path)
+    return response?.kind === 'echo' || isAnswer(response)
+  }
+  const [ofPorts, ofPings] = await Promise.all([
+    Promise.all(COMMON_PORTS.map((port) => isForwarded(unused, port))),
+    // The pings start later, so that they do not use up the ICMP errors that the peer may send.
+    pause(SPREAD_INTERVAL_MS).then(() => Promise.all(likely.map((address) => isForwarded(address, undefined)))),
+  ])
+  signal?.throwIfAborted()
+  const open = COMMON_PORTS.find((_, index) => ofPorts[index])
+  if (open !== undefined) {
+    return {
+      result: 'filtered',
+      text: `the peer forwards TCP port ${open} to its pods, but not port ${DISCARD_PORT} of the probes`,
+    }
+  }
+  if (!ofPings.includes(true)) return null
+  const ports = [DISCARD_PORT, ...COMMON_PORTS].join(', ')
+  return { result: 'pings-only', text: `the peer forwards pings to its pods, but none of the TCP ports ${ports}` }
+}
+
+function blocked(cause: keyof typeof BLOCKING_CAUSES): PeerForwarding {
+  return { result: 'blocked', cause, text: `the peer does not forward packets to its pods: ${BLOCKING_CAUSES[cause]}` }
 }
 
 const serviceEndpoints = memoizeByObject((ruleset: HostRuleset): string[] => {
@@ -148,7 +201,7 @@ async function explainSilence(question: ForwardingQuestion, unused: string): Pro
   if (!sendsErrors) {
     return { result: 'unknown', text: 'no pod of the peer responds, and it sends no ICMP errors that would tell why' }
   }
-  return blocked(expires ? 'most likely its FORWARD chain drops them' : 'most likely IP forwarding is off there')
+  return blocked(expires ? 'dropped' : 'forwarding-off')
 }
 
 /** Two errors in a row show that no rate limit has suppressed the earlier ones. */

@@ -61,6 +61,7 @@ function withForwarding(ofBridge: Outcome, { result, text }: PeerForwarding, pat
   if (result === 'blocked')
     return { ...ofBridge, verdict: 'bad', text: `${ofBridge.text}, but ${text}`, next: askPeerAdvice(path) }
   const both = { ...ofBridge, text: `${ofBridge.text}; ${text}` }
+  if (result === 'pings-only') return { ...both, verdict: 'warning', next: askPeerAdvice(path) }
   return result === 'unknown' ? { ...both, verdict: 'unproven', next: askPeerAdvice(path) } : both
 }
 

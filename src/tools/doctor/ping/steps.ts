@@ -40,7 +40,7 @@ async function underlayStep(path: Path, run: PingRun): Promise<Outcome> {
   const isDown = judged.next ?? `neither ICMP nor the tunnel answers: check that ${publicIp} is up; ${capture}`
   const advice = path.natEndpoint === undefined ? isDown : `${natCause(path.natEndpoint)}; otherwise ${isDown}`
   const [obstacle] = await obstaclesOn(path, run, ({ kind }) => kind === 'tunnel')
-  return { ...judged, verdict: 'bad', next: withObstacle(obstacle, advice) }
+  return { ...judged, verdict: 'bad', ...withObstacle(obstacle, advice) }
 }
 
 /** Returns what stops, or may stop, these flows of a path on this host; certain obstacles first, unread rules last. */
@@ -51,9 +51,10 @@ async function obstaclesOn(path: Path, { probes }: PingRun, selects: (flow: Flow
 }
 
 /** A certain obstacle replaces the advice, a possible one precedes it. */
-function withObstacle(obstacle: Finding | undefined, advice: string): string {
-  if (obstacle === undefined) return advice
-  return `on this host ${obstacle.message}; ${obstacle.severity === 'error' ? obstacle.remedy : advice}`
+function withObstacle(obstacle: Finding | undefined, advice: string): Pick<Outcome, 'next' | 'obstacle'> {
+  if (obstacle === undefined) return { next: advice }
+  const remedy = obstacle.severity === 'error' ? obstacle.remedy : advice
+  return { next: `on this host ${obstacle.message}; ${remedy}`, obstacle: 'judged' }
 }
 
 /** Returns the device by which tunnel packets really leave, as an argument of tcpdump. */
@@ -115,7 +116,7 @@ async function vtepStep(path: Path, run: PingRun): Promise<Outcome> {
   const traced = await tracedDrop(path, run)
   if (traced !== null) return { ...outcome('bad', text + silent(result), traced), obstacle: 'traced' }
   const advice = await silentTunnelAdvice(path, run, isUnderlayBad)
-  return outcome('bad', text + silent(result), withObstacle(obstacle, advice))
+  return { ...outcome('bad', text + silent(result)), ...withObstacle(obstacle, advice) }
 }
 
 /** Long enough for nft to start on a busy host. */
@@ -221,7 +222,9 @@ async function podSideStep(path: Path, run: PingRun): Promise<Outcome> {
     return { ...outcome('bad', `on this host ${certain.message}`, certain.remedy), obstacle: 'judged' }
   const [possible] = lists.flat()
   const sides = await Promise.all(paths.filter((one) => !one.isPending).map(run.podSide))
-  const blocked = sides.find(({ forwarding }) => forwarding?.result === 'blocked')
+  const blocked =
+    sides.find(({ forwarding }) => forwarding?.result === 'blocked') ??
+    sides.find(({ forwarding }) => forwarding?.result === 'pings-only')
   const probed = (blocked ?? (await run.podSide(path))).outcome
   if (possible === undefined || probed.verdict === 'bad') return probed
   return {

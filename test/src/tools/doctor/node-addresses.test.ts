@@ -59,3 +59,13 @@ test.each([
   expect(ownAddressFinding([peer], ON_ETH0)).toBeNull()
   expect(peerAddressFinding(peer, { ...ON_ETH0, answering })).toBeNull()
 })
+
+test('an outdated overwrite is named on both sides, because no choice of an interface would help', () => {
+  const outdated = { ...node('node2', '192.0.2.77', '192.0.2.2'), hasAddressOverwrite: true } as const
+  const remedy = expect.stringContaining('kubectl annotate node node2 flannel.alpha.coreos.com/public-ip-overwrite-;')
+  expect(peerAddressFinding(outdated, { ...FACTS, answering: ['192.0.2.2'] })).toMatchObject({
+    severity: 'error',
+    remedy,
+  })
+  expect(ownAddressFinding([FACTS.own], { ...FACTS, own: outdated })).toMatchObject({ severity: 'warning', remedy })
+})

@@ -222,7 +222,7 @@ testCheck('route-lookup', [
     'error',
     'flannel.1 or eth0',
   ],
-  ['a detour that works', routing('tunnel', VPN), 'note', 'the peer answers'],
+  ['a detour that works', routing('tunnel', VPN), 'note', 'goes to wg0'],
   [
     'a detour that fails',
     { ...routing('tunnel', VPN), survey: briefSurvey(peerRow(3, { vtepMs: null })) },
@@ -230,7 +230,7 @@ testCheck('route-lookup', [
     'does not answer',
   ],
   ['a detour that was not probed', { ...routing('tunnel', VPN), survey: null }, 'warning', 'not to eth0'],
-  ['no route to a peer', routing('tunnel', {}), 'error', 'has no route'],
+  ['no route to a peer', { ...routing('tunnel', {}), survey: null }, 'error', 'has no route'],
 ])
 
 const UFW = [':INPUT DROP', ':FORWARD DROP', ':ufw-before-input -', '-A INPUT -j ufw-before-input']

@@ -1,0 +1,65 @@
+// Evidence outranks prediction. A check that reads rules and routes has to assume some things, such as the device on which a
+// packet arrives. If its obstacle should also have stopped a probe that has passed, the finding becomes a note.
+import { familyOf } from '../../base/ip-family.ts'
+import { type Flow, LOCAL_PORTS } from '../../host/flows.ts'
+import type { DescribedPacket } from '../../host/packet.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
+import { DISCARD_PORT } from '../../host/tcp-probe.ts'
+import { probedPodSides, probedTunnels } from './answering-peers.ts'
+import type { Facts } from './facts.ts'
+import { type Finding, note } from './finding.ts'
+
+export function weighEvidence({ prediction, ...finding }: Finding, facts: Facts): Finding {
+  const isRefuted = prediction?.flows.some((flow) =>
+    passedPackets(flow, facts).some((packet) => prediction.appliesTo(packet, flow)),
+  )
+  return isRefuted ? note(`a probe has passed, although by the tables of this host ${finding.message}`) : finding
+}
+
+/** Returns the packets of successful probes that have the path and the direction of the flow. */
+function passedPackets(flow: Flow, facts: Facts): DescribedPacket[] {
+  if (flow.kind === 'tunnel') return tunnelPackets(flow, facts)
+  return flow.kind === 'pods' || flow.kind === 'local' ? podPackets(flow, facts) : []
+}
+
+function tunnelPackets({ peer, packet }: Flow, facts: Facts): DescribedPacket[] {
+  const hasPassed = probedTunnels(facts).some(({ publicIp, direct, vtepMs, loss }) => {
+    const isIntact = loss === undefined ? vtepMs !== null : loss.kind === 'icmp-filtered'
+    return publicIp === peer && !direct && isIntact
+  })
+  // Connection tracking may know the tunnel already, so a probe proves nothing about a rule for new connections.
+  // Its source port is not known.
+  return hasPassed ? [{ ...packet, state: 'established', sourcePort: undefined }] : []
+}
+
+function podPackets({ kind, peer, packet }: Flow, facts: Facts): DescribedPacket[] {
+  const side = probedPodSides(facts).find(({ path }) => path.publicIp === peer && path.family === packet.family)
+  // A row with a reason has not reached a pod.
+  const working = (facts.connections ?? []).filter(({ result, reason }) => result === 'works' && reason === null)
+  return working.flatMap(({ path, bridge, source, destination }): DescribedPacket[] => {
+    if (destination === null || familyOf(destination) !== packet.family) return []
+    const client = source ?? undefined
+    if (kind === 'local') {
+      const isOnBridge = (address: string | undefined, device: string | undefined) =>
+        facts.podPorts.some(
+          ({ port, addresses }) => port.master === device && addresses?.some(({ local }) => local === address),
+        )
+      const isSamePath = isOnBridge(client, packet.inputDevice) && isOnBridge(destination, packet.outputDevice)
+      return path === 'pod' && isSamePath ? [request(packet, client, destination)] : []
+    }
+    const server = side?.forwarding?.pod
+    if (path !== 'peer' || server === undefined || !covers(side!.path.subnet, destination)) return []
+    if (bridge === (packet.inputDevice ?? null)) return [request(packet, client, server)]
+    return bridge === packet.outputDevice ? [reply(packet, server, client)] : []
+  })
+}
+
+function request(onPath: DescribedPacket, source?: string, destination?: string): DescribedPacket {
+  const ports = { sourcePort: LOCAL_PORTS[0], destinationPort: DISCARD_PORT }
+  return { ...onPath, protocol: 'tcp', state: 'new', source, destination, ...ports }
+}
+
+function reply(onPath: DescribedPacket, source?: string, destination?: string): DescribedPacket {
+  const ports = { sourcePort: DISCARD_PORT, destinationPort: LOCAL_PORTS[0] }
+  return { ...onPath, protocol: 'tcp', state: 'established', source, destination, ...ports }
+}

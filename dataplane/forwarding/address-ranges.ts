@@ -1,32 +1,18 @@
 // Converts nested prefixes to ranges that do not overlap, each owned by the longest prefix that covers it: a longest-prefix
 // match becomes a binary search over the starts. One algorithm serves both families.
-import { type Ipv4Prefix, type Ipv6Prefix, lastAddress, type Prefix } from '../wire/prefix.ts'
+import { type Ipv4Prefix, type Ipv6Prefix, lastAddress, maskOf, type Prefix } from '../wire/prefix.ts'
 
 /** The owner of addresses that no prefix covers. */
 export const NO_OWNER = -1
 
-/** Addresses from `start` up to the next range's start. */
-interface AddressRange<A extends number | bigint> {
-  start: A
-  owner: number
-}
-
-/** A prefix and its owner; of two owners of one prefix the later in the list wins. */
-export interface OwnedPrefix<P> {
-  readonly prefix: P
-  readonly owner: number
+/** A range has the addresses from its start up to the next one. An object for each would take most of a table's time. */
+export interface AddressRanges<A extends number | bigint> {
+  readonly starts: A[]
+  readonly owners: number[]
 }
 
 export function isIpv4(prefix: Prefix): prefix is Ipv4Prefix {
   return typeof prefix.address === 'number'
-}
-
-/** Splits prefixes by family, and keeps their order. */
-export function byFamily(prefixes: readonly OwnedPrefix<Prefix>[]) {
-  return {
-    ipv4: prefixes.filter((one): one is OwnedPrefix<Ipv4Prefix> => isIpv4(one.prefix)),
-    ipv6: prefixes.filter((one): one is OwnedPrefix<Ipv6Prefix> => !isIpv4(one.prefix)),
-  }
 }
 
 /** The address arithmetic of a family. */
@@ -41,7 +27,7 @@ interface Family<A extends number | bigint> {
 const IPV4: Family<number> = {
   first: 0,
   end: 2 ** 32,
-  lastOf: (prefix: Ipv4Prefix) => lastAddress(prefix),
+  lastOf: ({ address, length }: Ipv4Prefix) => (address | ~maskOf(length)) >>> 0,
   next: (a) => a + 1,
 }
 const IPV6: Family<bigint> = {
@@ -51,47 +37,67 @@ const IPV6: Family<bigint> = {
   next: (a) => a + 1n,
 }
 
+/** Returns the owner of the prefix with that index. */
+export type OwnerOf = (index: number) => number
+
 /**
- * Converts prefixes, which may be nested, to ascending ranges without overlap: each address belongs to its longest prefix.
+ * Converts prefixes, which may be nested and in any order, to ascending ranges for each family. Each address belongs to its
+ * longest prefix; of two equal prefixes the later one wins.
  */
-export function ipv4Ranges(prefixes: readonly OwnedPrefix<Ipv4Prefix>[]): AddressRange<number>[] {
-  return flatten(prefixes, IPV4)
+export function addressRanges(
+  prefixes: readonly Prefix[],
+  ownerOf: OwnerOf,
+): { ipv4: AddressRanges<number>; ipv6: AddressRanges<bigint> } {
+  const ipv4: number[] = []
+  const ipv6: number[] = []
+  for (let index = 0; index < prefixes.length; index++) {
+    if (isIpv4(prefixes[index]!)) ipv4.push(index)
+    else ipv6.push(index)
+  }
+  const inOrder = (a: number, b: number) => byPrefix(prefixes[a]!, prefixes[b]!)
+  return {
+    ipv4: flatten(prefixes as readonly Ipv4Prefix[], ipv4.sort(inOrder), ownerOf, IPV4),
+    ipv6: flatten(prefixes as readonly Ipv6Prefix[], ipv6.sort(inOrder), ownerOf, IPV6),
+  }
 }
 
-/** See {@link ipv4Ranges}. */
-export function ipv6Ranges(prefixes: readonly OwnedPrefix<Ipv6Prefix>[]): AddressRange<bigint>[] {
-  return flatten(prefixes, IPV6)
+/** IPv4 first, then by address, then the outer prefix first. */
+export function byPrefix(a: Prefix, b: Prefix): number {
+  if (isIpv4(a) !== isIpv4(b)) return isIpv4(a) ? -1 : 1
+  if (a.address !== b.address) return a.address < b.address ? -1 : 1
+  return a.length - b.length
 }
 
-/** The prefixes may be in any order. */
+/** `indexes` selects the prefixes of the family, in the order of {@link byPrefix}. */
 function flatten<A extends number | bigint>(
-  prefixes: readonly OwnedPrefix<{ readonly address: A; readonly length: number }>[],
+  prefixes: readonly { readonly address: A; readonly length: number }[],
+  indexes: readonly number[],
+  ownerOf: OwnerOf,
   family: Family<A>,
-): AddressRange<A>[] {
-  const sorted = [...prefixes].sort(({ prefix: a }, { prefix: b }) => {
-    if (a.address !== b.address) return a.address < b.address ? -1 : 1
-    return a.length - b.length
-  })
-  const ranges: AddressRange<A>[] = [{ start: family.first, owner: NO_OWNER }]
+): AddressRanges<A> {
+  const starts = [family.first]
+  const owners = [NO_OWNER]
   /** Starts a range; a range that starts at the same address is replaced. */
   const begin = (start: A, owner: number): void => {
-    const last = ranges.at(-1)!
     if (start >= family.end) return
-    if (last.start === start) last.owner = owner
-    else ranges.push({ start, owner })
+    if (starts[starts.length - 1] !== start) starts.push(start)
+    owners[starts.length - 1] = owner
   }
-  const open: typeof sorted = [] // prefixes around the present address, outermost first
+  const open: number[] = [] // prefixes around the present address, outermost first
   const closeBefore = (address: A): void => {
-    while (open.length > 0 && family.lastOf(open.at(-1)!.prefix) < address) {
-      const closed = open.pop()!
-      begin(family.next(family.lastOf(closed.prefix)), open.at(-1)?.owner ?? NO_OWNER)
+    while (open.length > 0) {
+      const last = family.lastOf(prefixes[open[open.length - 1]!]!)
+      if (last >= address) return
+      open.pop()
+      begin(family.next(last), open.length === 0 ? NO_OWNER : ownerOf(open[open.length - 1]!))
     }
   }
-  for (const owned of sorted) {
-    closeBefore(owned.prefix.address)
-    open.push(owned)
-    begin(owned.prefix.address, owned.owner)
+  for (const index of indexes) {
+    const { address } = prefixes[index]!
+    closeBefore(address)
+    open.push(index)
+    begin(address, ownerOf(index))
   }
   closeBefore(family.end)
-  return ranges
+  return { starts, owners }
 }

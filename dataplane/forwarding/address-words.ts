@@ -48,3 +48,17 @@ function isAtMost(starts: Uint32Array, index: number, view: DataView, at: number
   }
   return true
 }
+
+/** Writes the parts one behind the other into memory of their size. */
+export function joinWords(
+  parts: readonly ArrayLike<number>[],
+  allocate = (words: number): Uint32Array => new Uint32Array(words),
+): Uint32Array {
+  const words = allocate(parts.reduce((sum, { length }) => sum + length, 0))
+  let at = 0
+  for (const part of parts) {
+    words.set(part, at)
+    at += part.length
+  }
+  return words
+}

@@ -3,10 +3,11 @@
 //
 // Several peers may send from one address, as two gateways to one range do. So each source is a row that links to the next
 // row around it, and a lookup follows these links from the longest prefix outwards.
-import { containsPrefix, type Prefix } from '../wire/prefix.ts'
-import { NO_OWNER } from './address-ranges.ts'
+import { containsPrefix } from '../wire/prefix.ts'
+import { byPrefix, NO_OWNER } from './address-ranges.ts'
+import { joinWords } from './address-words.ts'
 import { encodePrefixMap, PrefixMap } from './prefix-map.ts'
-import type { AdmittedSource, ForwardingEntry, TableAdditions } from './remote-vtep.ts'
+import type { AdmittedSource, ForwardingEntry, TableAdditions, UnderlayAddress } from './remote-vtep.ts'
 
 // Layout in words: the map of destinations; the map from sources to rows; the number of rows; the rows.
 const ROW_WORDS = 3
@@ -21,12 +22,16 @@ export function encodeAdmissions(
   { sources, destinations }: Pick<TableAdditions, 'sources' | 'destinations'>,
   entries: readonly ForwardingEntry[],
 ): Uint32Array {
-  const entryOf = new Map(sources.length === 0 ? [] : entries.map(({ vtep }, index) => [vtep.underlayAddress, index]))
+  const entryOf = new Map<UnderlayAddress, number>()
+  if (sources.length > 0) {
+    for (let index = 0; index < entries.length; index++) entryOf.set(entries[index]!.vtep.underlayAddress, index)
+  }
   const sorted = sources.filter(({ peer }) => peer === null || entryOf.has(peer)).sort(outermostFirst)
   const rows = new Uint32Array(1 + sorted.length * ROW_WORDS)
   rows[0] = sorted.length
   const around: number[] = []
-  for (const [row, { prefix, peer }] of sorted.entries()) {
+  for (let row = 0; row < sorted.length; row++) {
+    const { prefix, peer } = sorted[row]!
     while (around.length > 0 && !containsPrefix(sorted[around.at(-1)!]!.prefix, prefix)) around.pop()
     const at = 1 + row * ROW_WORDS
     rows[at + ENTRY] = peer === null ? NO_OWNER : entryOf.get(peer)!
@@ -35,25 +40,19 @@ export function encodeAdmissions(
     around.push(row)
   }
   const ofDestinations = encodePrefixMap(
-    destinations.map(({ prefix, isAdmitted }) => ({ prefix, owner: isAdmitted ? ADMITTED : NO_OWNER })),
+    destinations.map(({ prefix }) => prefix),
+    (index) => (destinations[index]!.isAdmitted ? ADMITTED : NO_OWNER),
   )
-  const ofSources = encodePrefixMap(sorted.map(({ prefix }, owner) => ({ prefix, owner })))
-  const words = new Uint32Array(ofDestinations.length + ofSources.length + rows.length)
-  words.set(ofDestinations)
-  words.set(ofSources, ofDestinations.length)
-  words.set(rows, words.length - rows.length)
-  return words
+  const ofSources = encodePrefixMap(
+    sorted.map(({ prefix }) => prefix),
+    (row) => row,
+  )
+  return joinWords([ofDestinations, ofSources, rows])
 }
 
 /** Of rows with one prefix, the one without a peer is the outermost: it must not hide the other rows. */
 function outermostFirst(a: AdmittedSource, b: AdmittedSource): number {
   return byPrefix(a.prefix, b.prefix) || Number(a.peer !== null) - Number(b.peer !== null)
-}
-
-function byPrefix(a: Prefix, b: Prefix): number {
-  if (typeof a.address !== typeof b.address) return typeof a.address === 'number' ? -1 : 1
-  if (a.address !== b.address) return a.address < b.address ? -1 : 1
-  return a.length - b.length
 }
 
 /** A view on the section that these words begin with. Reads only; safe on any thread. */

@@ -10,8 +10,8 @@
 import { sharedMemory } from '../memory/shared-memory.ts'
 import { formatAddress } from '../wire/address.ts'
 import { formatPrefix, type Prefix } from '../wire/prefix.ts'
-import { byFamily, ipv4Ranges, ipv6Ranges, isIpv4, NO_OWNER } from './address-ranges.ts'
-import { IPV6_WORDS, ipv6FromWords, lastAtMost, lastIpv6AtMost, wordsOfIpv6 } from './address-words.ts'
+import { addressRanges, isIpv4, NO_OWNER } from './address-ranges.ts'
+import { IPV6_WORDS, ipv6FromWords, joinWords, lastAtMost, lastIpv6AtMost, wordsOfIpv6 } from './address-words.ts'
 import { Admissions, encodeAdmissions } from './admissions.ts'
 import { PeerIds } from './peer-ids.ts'
 import { encodeIndex, indexWords, RangeIndex } from './range-index.ts'
@@ -48,40 +48,33 @@ export function encodeForwardingTable(
   additions = NO_ADDITIONS,
 ): SharedArrayBuffer {
   const entries = leased.concat(additions.routes)
-  const prefixes = byFamily([
-    ...additions.unrouted.map((prefix) => ({ prefix, owner: NO_ENTRY })),
-    ...entries.map(({ prefix }, owner) => ({ prefix, owner })),
-  ])
-  const ranges = ipv4Ranges(prefixes.ipv4)
-  const ipv6RangeList = ipv6Ranges(prefixes.ipv6)
-  const admissions = encodeAdmissions(additions, entries)
+  const { unrouted } = additions
+  const prefixes = unrouted.concat(entries.map(({ prefix }) => prefix))
+  const { ipv4, ipv6 } = addressRanges(prefixes, (index) =>
+    index < unrouted.length ? NO_ENTRY : index - unrouted.length,
+  )
+  const ipv4Starts = new Uint32Array(ipv4.starts)
+  const ipv6Starts = new Uint32Array(ipv6.starts.flatMap(wordsOfIpv6))
   const peers = encodePeers(new Set(entries.map((entry) => entry.vtep.underlayAddress)), peerIds)
-  const rangeWords = ranges.length * 2 + ipv6RangeList.length * (IPV6_WORDS + 1)
-  const indexesWords = indexWords(ranges.length) + indexWords(ipv6RangeList.length)
-  const words =
-    HEADER_WORDS + entries.length * ENTRY_WORDS + rangeWords + indexesWords + admissions.length + peers.length
-  const buffer = sharedMemory(words * 4)
-  const table = new Uint32Array(buffer)
-  table.set([MAGIC, generation, entries.length, ranges.length, ipv6RangeList.length, leased.length], 0)
-  let at = HEADER_WORDS
-  for (const entry of entries) {
-    writeEntry(table, at, entry, peerIds)
-    at += ENTRY_WORDS
-  }
-  for (const range of ranges) table[at++] = range.start
-  const ipv4Index = encodeIndex(table.subarray(at - ranges.length, at), 1)
-  for (const range of ranges) table[at++] = range.owner
-  for (const range of ipv6RangeList) {
-    table.set(wordsOfIpv6(range.start), at)
-    at += IPV6_WORDS
-  }
-  const ipv6Index = encodeIndex(table.subarray(at - ipv6RangeList.length * IPV6_WORDS, at), IPV6_WORDS)
-  for (const range of ipv6RangeList) table[at++] = range.owner
-  table.set(ipv4Index, at)
-  table.set(ipv6Index, at + ipv4Index.length)
-  table.set(admissions, at + indexesWords)
-  table.set(peers, at + indexesWords + admissions.length)
-  return buffer
+  const sections = [
+    [MAGIC, generation, entries.length, ipv4.starts.length, ipv6.starts.length, leased.length],
+    encodeEntries(entries, peerIds),
+    ipv4Starts,
+    ipv4.owners,
+    ipv6Starts,
+    ipv6.owners,
+    encodeIndex(ipv4Starts, 1),
+    encodeIndex(ipv6Starts, IPV6_WORDS),
+    encodeAdmissions(additions, entries),
+    peers,
+  ]
+  return joinWords(sections, (words) => new Uint32Array(sharedMemory(words * 4))).buffer as SharedArrayBuffer
+}
+
+function encodeEntries(entries: readonly ForwardingEntry[], peerIds: PeerIds): Uint32Array {
+  const words = new Uint32Array(entries.length * ENTRY_WORDS)
+  for (let index = 0; index < entries.length; index++) writeEntry(words, index * ENTRY_WORDS, entries[index]!, peerIds)
+  return words
 }
 
 /** Word by word: an array for each of ten thousand entries would dominate the time. */

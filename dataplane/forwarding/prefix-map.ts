@@ -1,25 +1,17 @@
 // Longest-prefix match from an address of either family to a number, by a plain binary search. It serves the lookups that
 // few packets need; the forwarding table has an index for its own. A section of words, which may lie in shared memory.
 import type { Prefix } from '../wire/prefix.ts'
-import { byFamily, ipv4Ranges, ipv6Ranges, type OwnedPrefix } from './address-ranges.ts'
-import { IPV6_WORDS, lastAtMost, lastIpv6AtMost, wordsOfIpv6 } from './address-words.ts'
+import { addressRanges, type OwnerOf } from './address-ranges.ts'
+import { IPV6_WORDS, joinWords, lastAtMost, lastIpv6AtMost, wordsOfIpv6 } from './address-words.ts'
 
 // Layout in words: the number of ranges of each family; IPv4 starts and owners; IPv6 starts and owners.
 const HEADER_WORDS = 2
 
 /** Encodes a section. Of two owners of one prefix the later one wins. */
-export function encodePrefixMap(prefixes: readonly OwnedPrefix<Prefix>[]): Uint32Array {
-  const families = byFamily(prefixes)
-  const ipv4 = ipv4Ranges(families.ipv4)
-  const ipv6 = ipv6Ranges(families.ipv6)
-  return new Uint32Array([
-    ipv4.length,
-    ipv6.length,
-    ...ipv4.map(({ start }) => start),
-    ...ipv4.map(({ owner }) => owner),
-    ...ipv6.flatMap(({ start }) => wordsOfIpv6(start)),
-    ...ipv6.map(({ owner }) => owner),
-  ])
+export function encodePrefixMap(prefixes: readonly Prefix[], ownerOf: OwnerOf): Uint32Array {
+  const { ipv4, ipv6 } = addressRanges(prefixes, ownerOf)
+  const header = [ipv4.starts.length, ipv6.starts.length]
+  return joinWords([header, ipv4.starts, ipv4.owners, ipv6.starts.flatMap(wordsOfIpv6), ipv6.owners])
 }
 
 /** A view on the section that these words begin with. Reads only; safe on any thread. */

@@ -10,7 +10,7 @@ import type { RunOptions } from '../config/options.ts'
 import { keyFileOf } from '../config/wireguard-options.ts'
 import { answersPing } from '../host/address-in-use.ts'
 import { readLink } from '../host/ip.ts'
-import { isRoute, isRouting, sharedMonitor } from '../host/route-monitor.ts'
+import { isOurTunnelRoute, isRoute, isRouting, sharedMonitor } from '../host/route-monitor.ts'
 import { routeTable } from '../host/routes/route-table.ts'
 import { interfaceWith } from '../host/underlay/own-address.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
@@ -85,7 +85,8 @@ export function createAgent(context: Context): NodeAgent {
       log,
       instance,
       changes,
-      watch: (kick) => watch(kick, isRouting),
+      // These checks learn of a change of peers from the report, if it concerns them.
+      watch: (kick) => watch(kick, (line) => isRouting(line) && !isOurTunnelRoute(line)),
       watchLinks: (kick) => watch(kick, (line) => !isRoute(line)),
       report: () => agent.report(),
     }),

@@ -5,6 +5,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { Backoff } from '../base/backoff.ts'
 import type { Watch } from '../base/reconciler.ts'
 import { endingWithParent } from './command.ts'
+import { ROUTE_PROTOCOL } from './routes/route-entry.ts'
 import { isInScope, type RouteScope } from './routes/route-scope.ts'
 
 /** Pauses before a program that ended is started again. */
@@ -134,4 +135,9 @@ export function isRouting(line: string): boolean {
 /** Whether a line is about the route to an address of this host, other than the link-local one of a pod's link. */
 export function isLocalRoute(line: string): boolean {
   return /^(?:Deleted )?local (?!fe80:)/.test(line)
+}
+
+/** Whether a line is about a route of the daemon to a peer behind a tunnel of the kernel. */
+export function isOurTunnelRoute(line: string): boolean {
+  return line.includes(' dev flannel') && line.includes(` proto ${ROUTE_PROTOCOL} `) && line.includes(' onlink')
 }

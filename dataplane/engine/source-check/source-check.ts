@@ -36,7 +36,7 @@ export class SourceCheck {
     rejectedSources: RejectedSources,
   ) {
     this.#mode = settings.sourceCheck
-    this.#allowed = new PrefixMap(encodePrefixMap(settings.sourceAllow.map((prefix, owner) => ({ prefix, owner }))))
+    this.#allowed = new PrefixMap(encodePrefixMap(settings.sourceAllow, (index) => index))
     this.#rejectedSources = rejectedSources
     this.#own = own
     this.#table = table

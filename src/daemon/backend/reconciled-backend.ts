@@ -12,6 +12,7 @@ export abstract class ReconciledBackend<Node, Running> {
   readonly #queue = new SerialQueue()
   #loop: Reconciler | null = null
   #generation = 0
+  #isStopped = false
 
   /** Compares and repairs. Never rejects. */
   protected abstract check(running: Running): Promise<CheckResult>
@@ -19,6 +20,9 @@ export abstract class ReconciledBackend<Node, Running> {
   protected abstract move(running: Running, node: Node): Promise<void>
   /** Removes from the host what the backend has made. It is also called if the start has failed. */
   protected abstract remove(): Promise<void>
+
+  /** Programs new peers without a check. Resolves with false if a check is needed. Never rejects. */
+  protected applyPeers?(running: Running): Promise<boolean>
 
   /** The last step of a start. */
   protected startChecks(running: Running, options: Omit<ReconcilerOptions, 'check' | 'queue'>): void {
@@ -38,15 +42,18 @@ export abstract class ReconciledBackend<Node, Running> {
   }
 
   async setPeers(peers: readonly Lease[]): Promise<number> {
-    this.requireRunning()
+    const running = this.requireRunning()
     this.peers = peers
     this.#generation += 1
     const generation = this.#generation
-    await this.#loop?.run()
+    const apply = async () => !this.#isStopped && this.applyPeers!(running)
+    const isApplied = this.applyPeers !== undefined && (await this.#queue.run(apply))
+    if (!isApplied) await this.#loop?.run()
     return generation
   }
 
   async stop(mode: 'keep' | 'remove'): Promise<void> {
+    this.#isStopped = true
     await this.#loop?.stop()
     if (mode === 'remove') await this.remove()
   }

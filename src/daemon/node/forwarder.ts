@@ -68,10 +68,10 @@ export class Forwarder {
 }
 
 function scopeOf(node: LocalNode, leases: readonly Lease[]): RouteScope {
-  const own = node.tunnels.map(({ underlayAddress }) => underlayAddress)
-  const ofPeers = leases.flatMap(({ attributes }) => [attributes.publicIp, attributes.publicIpv6])
-  return {
-    networks: leasedNetworks(node).map(({ network }) => network),
-    addresses: [...own, ...ofPeers].filter((address) => address !== null),
+  const addresses = node.tunnels.map(({ underlayAddress }) => underlayAddress)
+  for (const { attributes } of leases) {
+    addresses.push(attributes.publicIp)
+    if (attributes.publicIpv6 !== null) addresses.push(attributes.publicIpv6)
   }
+  return { networks: leasedNetworks(node).map(({ network }) => network), addresses }
 }

@@ -17,6 +17,7 @@ import { CHANGE_FILE } from '../../model/state/change-record.ts'
 import {
   API_SOCKET,
   CLOUD_ROUTE_FILE,
+  LEASE_CHANGES_FILE,
   SEEN_CONFIG_FILE,
   SEEN_LEASES_FILE,
   STATUS_FILE,
@@ -69,6 +70,7 @@ const PERSISTED_FILES = [
   'mac-v6',
   'lease.json',
   'leases.json',
+  LEASE_CHANGES_FILE,
   STORE_MEMBERS_FILE,
   SEEN_CONFIG_FILE,
   SEEN_LEASES_FILE,

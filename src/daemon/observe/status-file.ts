@@ -27,9 +27,11 @@ import { type LocalNode, type LocalTunnel, localNetworks, networkFor } from '../
 import type { NodeReport, StoreReport } from '../node/node-report.ts'
 import type { HealthWatch } from './health.ts'
 import { peerStatuses } from './peer-status.ts'
-import { isInMemory, StatusWrites } from './status-writes.ts'
+import { isInMemory, isLarge, StatusWrites, withoutHealthyPeers } from './status-writes.ts'
 
 const PERIOD_MS = 1000
+/** Replaces that period while a large file has no reader. */
+const UNREAD_PERIOD_MS = 3000
 /** Interval at which an idle node with an unwritten status looks for a reader of the file, milliseconds. */
 const READER_POLL_MS = 4000
 
@@ -153,6 +155,8 @@ export class StatusFile {
   #isWatching = false
   #last = ''
   #isUnwritten = false
+  /** True while a large file has no reader. Its healthy peers are then not compared. */
+  #isSkimmed = false
   #readerPoll: Timer | undefined
   #lastCheckMs = 0
   #checksSinceChange = 0
@@ -191,9 +195,11 @@ export class StatusFile {
     // A single slow check is a process that was suspended, not a large cluster.
     const costMs = Math.min(tookMs, this.#lastCheckMs)
     this.#lastCheckMs = tookMs
-    this.#isSlow = this.#checksSinceChange++ >= this.#pace.afterChecks
+    const usualMs = this.#isSkimmed ? UNREAD_PERIOD_MS : PERIOD_MS
+    this.#isSlow = this.#checksSinceChange >= this.#pace.afterChecks
+    this.#checksSinceChange += usualMs / PERIOD_MS
     this.#awaitReader()
-    const periodMs = this.#isSlow ? this.#pace.periodMs : PERIOD_MS
+    const periodMs = this.#isSlow ? this.#pace.periodMs : usualMs
     return { retryInMs: Math.max(periodMs, costMs / LARGEST_SHARE) }
   }
 
@@ -211,9 +217,9 @@ export class StatusFile {
     return this.#writes.isDue(status, this.#clock.bootMs(), isPause)
   }
 
-  /** A lab shows the counters of the file. */
+  /** A lab shows the counters of the file. In memory a write wears nothing out, but a large one takes CPU time. */
   #limitsWrites(status: DaemonStatus): boolean {
-    return status.launch?.by !== 'lab' && !isInMemory(dirname(this.#path))
+    return status.launch?.by !== 'lab' && (isLarge(status) || !isInMemory(dirname(this.#path)))
   }
 
   #lookForReader(): void {
@@ -232,18 +238,21 @@ export class StatusFile {
     try {
       const status = this.#status()
       this.#pace = this.#changes === undefined ? POLLED : paceOf(status)
-      const { since, ...rest } = status
-      const text = JSON.stringify(rest, null, 2)
+      const isLimited = this.#limitsWrites(status)
+      if (isLimited) this.#lookForReader()
+      this.#isSkimmed = isLimited && isLarge(status) && !this.#writes.hasReader(this.#clock.bootMs())
+      if (this.#isSkimmed) this.#isUnwritten = true
+      const text = textOf(this.#isSkimmed ? withoutHealthyPeers(status) : status)
       const isPause = text === this.#last
       if (!isPause) {
         this.#last = text
         this.#isUnwritten = true
         this.#checksSinceChange = 0
       }
-      if (this.#limitsWrites(status)) this.#lookForReader()
       if (!this.#isUnwritten || !isDue(status, isPause)) return
       // Serialized once: with ten thousand peers it is megabytes.
-      const content = `{\n  "since": ${JSON.stringify(since)},${text.slice(1)}\n`
+      const whole = this.#isSkimmed ? textOf(status) : text
+      const content = `{\n  "since": ${JSON.stringify(status.since)},${whole.slice(1)}\n`
       writeFileAtomically(this.#path, content, { mode: 0o644, durable: false })
       this.#isUnwritten = false
       this.#writes.record(status, content.length, this.#clock.bootMs(), isPause)
@@ -266,6 +275,10 @@ export class StatusFile {
     this.write()
     this.release()
   }
+}
+
+function textOf({ since, ...rest }: DaemonStatus): string {
+  return JSON.stringify(rest, null, 2)
 }
 
 function nodeStatus(node: LocalNode): DaemonStatus['node'] {

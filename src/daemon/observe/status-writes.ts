@@ -17,6 +17,8 @@ const MAX_EVENT_WRITES = 100
 const MAX_PAUSE_WRITES = 20
 /** Time after a read in which every change is written, milliseconds. */
 const READER_MS = 900_000
+/** With more peers, the file has hundreds of kilobytes, and a peer that joins or leaves is no event. */
+const MAX_USUAL_PEERS = 500
 /** The types of tmpfs and ramfs in statfs(2). */
 const MEMORY_TYPES: readonly number[] = [0x01021994, 0x858458f6]
 
@@ -39,8 +41,15 @@ class WriteBudget {
   }
 }
 
+interface LastWrite extends Pick<DaemonStatus, 'state' | 'generation'> {
+  readonly events: string
+  readonly atMs: number
+  /** When changed counters are written. */
+  readonly dueMs: number
+}
+
 export class StatusWrites {
-  #last: { readonly state: string; readonly events: string; readonly dueMs: number } | null = null
+  #last: LastWrite | null = null
   readonly #events = new WriteBudget(MAX_EVENT_WRITES)
   readonly #pauses = new WriteBudget(MAX_PAUSE_WRITES)
   #readMs = -Infinity
@@ -49,12 +58,17 @@ export class StatusWrites {
     this.#readMs = nowMs
   }
 
+  hasReader(nowMs: number): boolean {
+    return nowMs < this.#readMs + READER_MS
+  }
+
   /** Returns whether a status that differs from the written one must be written now. `isPause`: it has stopped changing. */
   isDue(status: DaemonStatus, nowMs: number, isPause = false): boolean {
     const last = this.#last
     if (last === null || status.state !== last.state || nowMs >= last.dueMs) return true
-    if (nowMs < this.#readMs + READER_MS) return true
-    if (isPause && this.#pauses.allows(nowMs)) return true
+    if (this.hasReader(nowMs)) return true
+    if (isLarge(status) && status.generation !== last.generation && nowMs >= last.atMs + REST_MS) return true
+    if (isPause && !isLarge(status) && this.#pauses.allows(nowMs)) return true
     return this.#events.allows(nowMs) && eventsOf(status) !== last.events
   }
 
@@ -62,12 +76,28 @@ export class StatusWrites {
     const events = eventsOf(status)
     if (events !== this.#last?.events) this.#events.spend(nowMs)
     if (isPause) this.#pauses.spend(nowMs)
-    this.#last = { state: status.state, events, dueMs: nowMs + REST_MS * Math.max(1, bytes / USUAL_BYTES) }
+    this.#last = {
+      state: status.state,
+      generation: status.generation,
+      events,
+      atMs: nowMs,
+      dueMs: nowMs + REST_MS * Math.max(1, bytes / USUAL_BYTES),
+    }
   }
 }
 
+export function isLarge({ peers }: DaemonStatus): boolean {
+  return peers.length > MAX_USUAL_PEERS
+}
+
+export function withoutHealthyPeers(status: DaemonStatus): DaemonStatus {
+  return { ...status, peers: status.peers.filter((peer) => isSilent(peer) || peer.state === 'pending') }
+}
+
 /** Returns the status without the parts that traffic and time change. */
-function eventsOf({ since, counters, offenders, health, conditions, peers, ...rest }: DaemonStatus): string {
+function eventsOf(status: DaemonStatus): string {
+  const compared = isLarge(status) ? { ...withoutHealthyPeers(status), generation: 0 } : status
+  const { since, counters, offenders, health, conditions, peers, ...rest } = compared
   const faults = conditions?.map(({ code, subject, severity, message }) => {
     if (code === 'source-refused') return code // its subject is the sender of the latest packet
     return severity === 'notice' ? `${code} ${subject}` : message

@@ -18,6 +18,7 @@ import {
   type UnderlayAddress,
 } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
+import { memoizeByObject, memoizeLast } from '../../base/memoize.ts'
 import { sanitize } from '../../base/text.ts'
 import { backendNamed } from '../../config/backend-rows.ts'
 import { byAddress, byPrecedence, sortedLeases } from './diff.ts'
@@ -92,12 +93,12 @@ export function selectPeers(leases: readonly Lease[], own: Lease, config: Select
   const candidates: Lease[] = []
   const leftOut: LeftOutPeer[] = []
   const claims: Readonly<Record<IpFamily, Claim[]>> = { ipv4: [], ipv6: [] }
+  const assess = assessorFor(config)(own)
   for (const lease of sortedLeases(leases)) {
-    for (const { family, subnet } of lease.tunnels) {
-      if (whyOutside(networkOf(config, family), subnet) === null) claims[family].push({ lease, subnet })
-    }
-    if (isVacant(lease) || (sameSubnet(lease, own) && sameHolder(lease, own))) continue
-    const verdict = whyNotLease(lease, own, config)
+    const { ipv4, ipv6, isIgnored, verdict } = assess(lease)
+    if (ipv4 !== null) claims.ipv4.push(ipv4)
+    if (ipv6 !== null) claims.ipv6.push(ipv6)
+    if (isIgnored) continue
     if (verdict !== null) {
       leftOut.push({ lease, subnet: nameOf(lease), ...verdict })
       continue
@@ -116,6 +117,28 @@ export function selectPeers(leases: readonly Lease[], own: Lease, config: Select
 }
 
 type Verdict = Pick<LeftOutPeer, 'reason' | 'detail'>
+
+/** What can be said of a lease without those of other peers: its claim in each family, and whether it is usable. */
+interface Assessment extends Readonly<Record<IpFamily, Claim | null>> {
+  /** True for a vacant lease, and for that of this node. */
+  readonly isIgnored: boolean
+  readonly verdict: Verdict | null
+}
+
+/** Memoized, because all three are immutable, and a change affects one of thousands of leases. */
+const assessorFor = memoizeByObject((config: SelectionConfig) =>
+  memoizeLast((own: Lease) => memoizeByObject((lease: Lease) => assessLease(lease, own, config))),
+)
+
+function assessLease(lease: Lease, own: Lease, config: SelectionConfig): Assessment {
+  const claimIn = (family: IpFamily): Claim | null => {
+    const subnet = tunnelFor(lease, family)?.subnet
+    return subnet !== undefined && whyOutside(networkOf(config, family), subnet) === null ? { lease, subnet } : null
+  }
+  const isIgnored = isVacant(lease) || (sameSubnet(lease, own) && sameHolder(lease, own))
+  const verdict = isIgnored ? null : whyNotLease(lease, own, config)
+  return { ipv4: claimIn('ipv4'), ipv6: claimIn('ipv6'), isIgnored, verdict }
+}
 
 /** Returns the reason for which a lease as a whole is unusable, or `null`. */
 function whyNotLease(lease: Lease, own: Lease, config: SelectionConfig): Verdict | null {
@@ -305,7 +328,7 @@ interface Holding {
 /** Returns pairs of claims whose subnets overlap, by one sweep over claims in address order, larger subnets first. */
 function overlapping(claims: readonly Claim[]): LeaseConflict[] {
   // The usual case, no overlap, is detected without the sweep.
-  if (claims.every(({ subnet }, at) => at === 0 || lastAddress(claims[at - 1]!.subnet) < subnet.address)) return []
+  if (claims.every(({ subnet }, at) => at === 0 || !containsAddress(claims[at - 1]!.subnet, subnet.address))) return []
   const conflicts: LeaseConflict[] = []
   const open: Holding[] = []
   for (const claim of claims) {

@@ -2,6 +2,7 @@
 // leases a write takes longer than the change. The first set of a run is on disk before the node is ready; of later sets
 // the latest follows within REST_MS and the time of the write. A process that is killed in between leaves a set that was
 // in force a moment before, as if it had been killed then (docs/design/stores.md#outages).
+// Of a large set only the changes are written at first. Earlier releases do not read those, so the whole set follows.
 import type { Clock } from '../../base/clock.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { type Lease, sameSubnet } from '../lease/lease.ts'
@@ -9,8 +10,10 @@ import type { StateDirectory } from './state-directory.ts'
 
 /** Milliseconds from one write to the next. */
 export const REST_MS = 1000
+/** Longest time for which changes stay outside leases.json, milliseconds. */
+export const MERGE_MS = 600_000
 
-type LeaseStorage = Pick<StateDirectory, 'writeLeases'>
+type LeaseStorage = Pick<StateDirectory, 'writeLeases' | 'writeLeaseChanges'>
 
 /**
  * Returns the persisted leases, with `own` in place of the entry for its subnet. They are written when peers change, so that
@@ -24,11 +27,16 @@ export function readPersistedLeases(state: StateDirectory, own: Lease): readonly
 export class PersistedLeases {
   readonly #storage: LeaseStorage
   readonly #loop: Reconciler
+  readonly #clock: Clock
+  /** The latest set, unless leases.json has it. */
   #unwritten: readonly Lease[] | null = null
   #isFirst = true
+  /** When the whole set must be written; `null` without changes. */
+  #mergeAtMs: number | null = null
 
   constructor(storage: LeaseStorage, clock: Clock) {
     this.#storage = storage
+    this.#clock = clock
     const check = () => this.#write()
     this.#loop = new Reconciler({ clock, check, intervalMs: Number.POSITIVE_INFINITY, restMs: REST_MS })
   }
@@ -43,19 +51,32 @@ export class PersistedLeases {
 
   /** Writes what is not written yet. */
   flush(): Promise<void> {
+    this.#mergeAtMs = Number.NEGATIVE_INFINITY
     return this.#loop.run()
   }
 
   /** Writes what is not written yet; nothing is written after that. */
   async close(): Promise<void> {
     await this.#loop.stop()
-    await this.#write()
+    await this.#writeAll()
   }
 
   async #write(): Promise<CheckResult> {
     const leases = this.#unwritten
-    this.#unwritten = null
-    if (leases !== null) await this.#storage.writeLeases(leases)
+    this.#mergeAtMs ??= this.#clock.bootMs() + MERGE_MS
+    const retryInMs = this.#mergeAtMs - this.#clock.bootMs()
+    if (leases !== null && retryInMs > 0) {
+      const isWritten = await this.#storage.writeLeaseChanges(leases)
+      if (isWritten) return { retryInMs }
+    }
+    await this.#writeAll()
     return 'in-sync'
+  }
+
+  async #writeAll(): Promise<void> {
+    const leases = this.#unwritten
+    this.#unwritten = null
+    this.#mergeAtMs = null
+    if (leases !== null) await this.#storage.writeLeases(leases)
   }
 }

@@ -11,7 +11,6 @@ import { openLockedWithDirectory } from '../../base/file-lock.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import type { Log } from '../../base/log.ts'
-import { memoizeByObject } from '../../base/memoize.ts'
 import { orNull } from '../../base/or-null.ts'
 import { fileProblem, kindAt, readOwnFile, refuseForeignFile, removeOwnFile } from '../../base/own-file.ts'
 import { maskSecrets } from '../../base/secrets.ts'
@@ -22,7 +21,8 @@ import type { AnnotatedAddresses } from '../lease/assignment.ts'
 import { formatSubnetKey, parseSubnetKey } from '../lease/flannel-json.ts'
 import { identityOf, type Lease, leaseKey, sameSubnet } from '../lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
-import { SEEN_CONFIG_FILE, STATUS_FILE } from './file-names.ts'
+import { LEASE_CHANGES_FILE, SEEN_CONFIG_FILE, STATUS_FILE } from './file-names.ts'
+import { applyLeaseChanges, LeaseBase, parseLeaseChanges } from './lease-changes.ts'
 
 /** The name under which a successor gets the lock of the directory. */
 export const STATE_LOCK = 'state lock'
@@ -35,6 +35,9 @@ export const STATE_VERSION = 1
 
 /** Number of earlier public addresses that lease.json keeps. */
 const MAX_FORMER_ADDRESSES = 64
+
+/** Up to this number of leases, each change rewrites leases.json. */
+const MAX_REWRITTEN_LEASES = 500
 
 /** MACs by the family of the tunnel's underlay addresses. */
 const MAC_FILES: Readonly<Record<IpFamily, string>> = { ipv4: 'mac', ipv6: 'mac-v6' }
@@ -88,6 +91,8 @@ export class StateDirectory {
   readonly #isNewerFile = new Map<string, boolean>()
   /** The text of the status file at the time of the claim; `null` without one. */
   #previousStatus: string | null = null
+  /** What this process has last written to leases.json, if that was large. */
+  #leaseBase: LeaseBase | null = null
 
   /** `store`: the locations of the daemon's store. Default: the state of any store is read. */
   constructor(path: string, log: Log, store?: readonly string[]) {
@@ -225,9 +230,11 @@ export class StateDirectory {
   /** The last set of leases, own one included; empty when there is none. */
   readLeases(): readonly Lease[] {
     if (this.#isNewer('leases.json')) return []
+    // The changes are read first: if the daemon replaces their base meanwhile, the new base includes them.
+    const changes = this.#read(LEASE_CHANGES_FILE, (text) => parseLeaseChanges(text, fromWritten))
     const leases = this.#read('leases.json', (text) => {
       const { Store, Leases } = JSON.parse(text) as StateFile & { Leases: readonly WrittenLease[] }
-      return this.#isOwnStore(Store) ? Leases.map(fromWritten) : []
+      return this.#isOwnStore(Store) ? applyLeaseChanges(Leases.map(fromWritten), text, changes) : []
     })
     return leases ?? []
   }
@@ -236,12 +243,29 @@ export class StateDirectory {
   async writeLeases(leases: readonly Lease[]): Promise<void> {
     if (this.#isNewer('leases.json')) return
     const path = `${this.path}/leases.json`
+    this.#leaseBase = null
     try {
-      const head = JSON.stringify({ Version: STATE_VERSION, Store: this.#store }).slice(0, -1)
-      const content = `${head},"Leases":[${leases.map(textOf).join()}]}\n`
+      const content = `${JSON.stringify({ Version: STATE_VERSION, Store: this.#store, Leases: leases.map(toWritten) })}\n`
       await writeFileInBackground(path, content, { mode: 0o644, durable: true })
+      removeOwnFile(`${this.path}/${LEASE_CHANGES_FILE}`)
+      if (leases.length > MAX_REWRITTEN_LEASES) this.#leaseBase = new LeaseBase(leases, content)
     } catch (error) {
       this.#warnUnwritable(path, error)
+    }
+  }
+
+  /** Writes only how the leases differ from the last `writeLeases`. Resolves with false if that must be called instead. */
+  async writeLeaseChanges(leases: readonly Lease[]): Promise<boolean> {
+    const content = this.#leaseBase?.formatChanges(leases, toWritten) ?? null
+    if (content === null) return false
+    const path = `${this.path}/${LEASE_CHANGES_FILE}`
+    try {
+      if (kindAt(`${this.path}/leases.json`) === null) return false
+      await writeFileInBackground(path, content, { mode: 0o644, durable: true })
+      return true
+    } catch (error) {
+      this.#warnUnwritable(path, error)
+      return false
     }
   }
 
@@ -327,9 +351,6 @@ function readAddresses({ Local, Published }: WrittenAddresses): AnnotatedAddress
   const parse = (texts: readonly string[]) => texts.flatMap((text) => parseIpAddress(text) ?? [])
   return { local: parse(Local), published: parse(Published) }
 }
-
-/** Memoized: a change affects one of ten thousand leases, and all are written. */
-const textOf = memoizeByObject((lease: Lease) => JSON.stringify(toWritten(lease)))
 
 /** A lease as stored in `lease.json` and `leases.json`. */
 export function toWritten(lease: Lease): WrittenLease {

@@ -47,10 +47,10 @@ const RESYNC_MS = 30_000
 const REST_MS = 1000
 
 /** Watches the device and the routes of its networks, which other processes may change. */
-function watchDevice({ deviceName: device, networks }: LocalVtep) {
+function watchDevice({ deviceName: device, networks }: LocalVtep, entries: VtepEntries) {
   const scope = { networks: networks.map(({ network }) => network), addresses: [] }
   const watch = sharedMonitor(['link', 'address', 'route', 'neigh'], () => scope)
-  return (kick: () => void) => watch(kick, (line) => !isElsewhere(line, device))
+  return (kick: () => void) => watch(kick, (line) => !isElsewhere(line, device) && !entries.isEcho(line))
 }
 
 /** Memoized by node: all of its peers are pending for the same condition object. */
@@ -99,7 +99,7 @@ export class KernelVtep extends ReconciledBackend<LocalVtep, Running> implements
     await this.#ensureDevice(node)
     const tables = kernelTables(node, { namespace })
     const entries = new VtepEntries({ log: this.#log, tables, device: node.deviceName })
-    const watched = this.#readsDevice ? { idleMs: SAFETY_CHECK_MS, watch: watchDevice(node) } : {}
+    const watched = this.#readsDevice ? { idleMs: SAFETY_CHECK_MS, watch: watchDevice(node, entries) } : {}
     this.startChecks({ entries, node }, { clock, intervalMs: RESYNC_MS, restMs: REST_MS, ...watched })
   }
 
@@ -117,6 +117,11 @@ export class KernelVtep extends ReconciledBackend<LocalVtep, Running> implements
     const { entries, node } = this.requireRunning()
     entries.want(desiredRows(peers, node))
     return super.setPeers(peers)
+  }
+
+  /** Only a watch shows that the tables are still as they were written. */
+  protected override async applyPeers({ entries }: Running): Promise<boolean> {
+    return this.#readsDevice && entries.applyChange()
   }
 
   protected async remove(): Promise<void> {

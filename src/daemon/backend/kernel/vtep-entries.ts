@@ -1,7 +1,7 @@
 // The entries of peers in the kernel's three tables: neighbours, FDB and routes. The wanted state is the whole set of rows; each
 // pass compares it with the kernel's tables and runs only the difference, so a repeated, late or interrupted pass does no
 // harm. A peer whose commands fail stays pending and is tried again with back-off, without delaying other peers. vtep-plan.ts
-// computes the commands; kernel-vtep.ts decides when a pass runs.
+// computes the commands; kernel-vtep.ts decides when a pass runs. The usual change of peers needs none (vtep-change.ts).
 
 import { backoffMs } from '../../../base/backoff.ts'
 import { inOneLine } from '../../../base/errors.ts'
@@ -14,6 +14,7 @@ import { NO_PATHS, type PeerPaths } from '../../../model/status/peer-paths.ts'
 import { hostUnreadable } from '../host-conditions.ts'
 import { type ParsedRoute, parsedRoutes, partialConflicts, tunnelPaths } from '../routes/conflicting-routes.ts'
 import type { KernelTables } from './kernel-tables.ts'
+import { type ForeignEntries, foreignEntries, plainLine, planChange } from './vtep-change.ts'
 import {
   type PeerCommand,
   type PeerRow,
@@ -22,6 +23,7 @@ import {
   planProgram,
   planRemoval,
   programmable,
+  type RemovalPlan,
   subnetsOf,
 } from './vtep-plan.ts'
 
@@ -52,6 +54,9 @@ export class VtepEntries {
   #unreadable: Condition | null = null
   /** Passes in a row that have failed as a whole. */
   #failedPasses = 0
+  /** `null` unless the tables are known to hold the settled rows. */
+  #foreign: ForeignEntries | null = null
+  #echoes: ReadonlySet<string> = new Set()
 
   constructor(options: VtepEntriesOptions) {
     this.#options = options
@@ -89,10 +94,44 @@ export class VtepEntries {
     this.#settledRows = null
   }
 
+  /** Returns whether a line of `ip monitor` only reports the last `applyChange`. */
+  isEcho(line: string): boolean {
+    return this.#echoes.has(plainLine(line))
+  }
+
+  /** Programs the difference from the settled rows. Resolves with false if a pass must follow. Never rejects. */
+  async applyChange(): Promise<boolean> {
+    const { rows } = this
+    const { device, log } = this.#options
+    const change = this.#settledRows && this.#foreign && planChange(device, this.#settledRows, rows, this.#foreign)
+    if (change === null) return false
+    // A peer with a condition may lack entries, and a pass logs the end of that condition.
+    const troubled = new Set(this.#conditionLog.conditions.map(({ subject }) => subject))
+    if (subnetsOf(change.removed).some((subnet) => troubled.has(subnet))) return false
+
+    const foreign = this.#foreign
+    this.#foreign = null
+    this.#echoes = change.echoes
+    const failed = new Map<string, Condition>()
+    try {
+      const isRemoved = await this.#removeAll(change.removal)
+      await this.#write(change.added, change.program, failed)
+      if (!isRemoved || failed.size > 0) return false
+    } catch (error) {
+      log.debug('kernel-change-failed', `reading the kernel's tables again: ${inOneLine(error)}`)
+      return false
+    }
+    this.#foreign = foreign
+    this.#settledRows = rows
+    return true
+  }
+
   /** Programs the wanted rows. Calls must not overlap. Never rejects: a peer that failed is pending. */
   async pass(): Promise<CheckResult> {
     const rows = this.#rows
     if (rows === null) return 'in-sync'
+    this.#foreign = null
+    this.#echoes = new Set()
     try {
       await this.#program(rows, await this.#read())
       this.#failedPasses = 0
@@ -120,18 +159,12 @@ export class VtepEntries {
   }
 
   async #program(wanted: readonly PeerRow[], present: PresentRows): Promise<void> {
-    const { tables, device } = this.#options
+    const { device } = this.#options
     const { rows, refused: failed } = programmable(wanted)
-    const removal = planRemoval(device, rows, present, this.#macs)
-    await this.#remove('ip', removal.routes)
-    await this.#remove('bridge', removal.fdb)
-    await this.#remove('ip', removal.neighbors)
+    await this.#removeAll(planRemoval(device, rows, present, this.#macs))
     const plan = planProgram(device, rows, present)
-    for (const { mac } of rows) if (mac !== null) this.#macs.add(mac)
-    await program(tables, 'ip', plan.neighbors, failed)
-    await program(tables, 'bridge', plan.fdb, failed)
-    failAllSubnets(rows, plan.fdb, failed)
-    await this.#deleteAndAdd(await program(tables, 'ip', plan.routes, failed), failed)
+    await this.#write(rows, plan, failed)
+    this.#foreign = foreignEntries(device, present)
     this.#logRepairs(wanted, plan)
     this.#partial = partialOf(wanted, parsedRoutes(present.routes, device))
     this.#settledRows = wanted
@@ -140,6 +173,25 @@ export class VtepEntries {
       if (reason === undefined) this.#failures.delete(subnet)
       else this.#fail(subnet, reason)
     }
+  }
+
+  /** Resolves with whether the kernel has accepted all commands. */
+  async #removeAll({ routes, fdb, neighbors }: RemovalPlan): Promise<boolean> {
+    const results = [
+      await this.#remove('ip', routes),
+      await this.#remove('bridge', fdb),
+      await this.#remove('ip', neighbors),
+    ]
+    return !results.includes(false)
+  }
+
+  async #write(rows: readonly PeerRow[], plan: ProgramPlan, failed: Map<string, Condition>): Promise<void> {
+    const { tables } = this.#options
+    for (const { mac } of rows) if (mac !== null) this.#macs.add(mac)
+    await program(tables, 'ip', plan.neighbors, failed)
+    await program(tables, 'bridge', plan.fdb, failed)
+    failAllSubnets(rows, plan.fdb, failed)
+    await this.#deleteAndAdd(await program(tables, 'ip', plan.routes, failed), failed)
   }
 
   /** Deletes wrong routes of this daemon that the kernel did not replace, and adds the right ones. */
@@ -159,12 +211,14 @@ export class VtepEntries {
     this.#options.log.warn('peers-restored', 'another process changed routes or entries of peers; restored', fields)
   }
 
-  async #remove(tool: IpTool, commands: readonly string[]): Promise<void> {
-    for (const failure of await this.#options.tables.apply(tool, commands)) {
+  async #remove(tool: IpTool, commands: readonly string[]): Promise<boolean> {
+    const failures = await this.#options.tables.apply(tool, commands)
+    for (const failure of failures) {
       // The entry may be gone already; otherwise the next pass removes it.
       const fields = { command: `${tool} ${commands[failure.index] ?? ''}` }
       this.#options.log.debug('kernel-entry-kept', `a stale entry could not be removed: ${failure.message}`, fields)
     }
+    return failures.length === 0
   }
 
   #pending(): ReadonlyMap<string, Condition> {
@@ -181,7 +235,7 @@ export class VtepEntries {
 
   /** Forgets failures of peers that have left, which may happen during a pass, and computes the paths. */
   #update(): void {
-    const subnets = subnetsOf(this.rows)
+    const subnets = this.#failures.size + this.#partial.size === 0 ? [] : subnetsOf(this.rows)
     const known = new Set(subnets)
     for (const subnet of this.#failures.keys()) if (!known.has(subnet)) this.#failures.delete(subnet)
     this.#paths = tunnelPaths(subnets, this.#partial, this.#pending())

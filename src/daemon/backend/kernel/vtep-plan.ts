@@ -2,6 +2,7 @@
 // commands out; vtep-entries.ts runs them.
 
 import { formatAddress, formatMac, formatPrefix, type Prefix } from '../../../../dataplane/index.ts'
+import { memoizeByObject } from '../../../base/memoize.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import type { FdbInfo, NeighborInfo, RouteInfo } from '../../../host/ip.ts'
 import { neighborOwner } from '../../../host/ownership.ts'
@@ -37,18 +38,22 @@ export interface PresentRows {
   readonly routes: readonly RouteInfo[]
 }
 
-/** The rows of leases; a lease without a subnet behind this tunnel has none. */
+/** The rows of leases; a lease without a subnet behind this tunnel has none. An unchanged lease keeps its row object. */
 export function desiredRows(peers: readonly Lease[], local: OwnTunnel): PeerRow[] {
-  return peers.flatMap((lease): PeerRow[] => {
-    const behind = peerVtep(lease, local)
-    const [first, ...more] = behind?.subnets.map(subnetRow) ?? []
-    if (behind === null || first === undefined) return []
-    const underlayAddress = formatAddress(behind.underlayAddress)
-    if (ENCAPSULATIONS[local.encapsulation].nextHop === 'public-address') {
-      return [{ subnets: [{ ...first, gateway: underlayAddress }], mac: null, underlayAddress }]
-    }
-    return [{ subnets: [first, ...more], mac: formatMac(behind.mac), underlayAddress }]
-  })
+  return peers.map(rowsFor(local)).filter((row) => row !== null)
+}
+
+const rowsFor = memoizeByObject((local: OwnTunnel) => memoizeByObject((lease: Lease) => rowOf(lease, local)))
+
+function rowOf(lease: Lease, local: OwnTunnel): PeerRow | null {
+  const behind = peerVtep(lease, local)
+  const [first, ...more] = behind?.subnets.map(subnetRow) ?? []
+  if (behind === null || first === undefined) return null
+  const underlayAddress = formatAddress(behind.underlayAddress)
+  if (ENCAPSULATIONS[local.encapsulation].nextHop === 'public-address') {
+    return { subnets: [{ ...first, gateway: underlayAddress }], mac: null, underlayAddress }
+  }
+  return { subnets: [first, ...more], mac: formatMac(behind.mac), underlayAddress }
 }
 
 /**

@@ -9,6 +9,7 @@ import {
   type TableAdditions,
 } from '../../../../dataplane/index.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
+import { memoizeByObject } from '../../../base/memoize.ts'
 import type { HostRouting } from '../../../host/routes/host-routing.ts'
 import { parseDestination } from '../../../host/routes/network-overlap.ts'
 import { isOurRoute } from '../../../host/routes/route-entry.ts'
@@ -46,27 +47,47 @@ export function planTable(
   routing: HostRouting,
   { peerTransit = true }: TablePolicy = {},
 ): PlannedTable {
-  const entries = forwardingEntries(peers, local)
+  const entries: ForwardingEntry[] = []
+  const ofHosts: AdmittedSource[] = []
+  const ofPeers: TableAdditions['destinations'][number][] = []
+  for (const rows of peers.map(rowsFor(local))) {
+    for (const entry of rows.entries) entries.push(entry)
+    for (const source of rows.sources) ofHosts.push(source)
+    for (const destination of rows.destinations) ofPeers.push(destination)
+  }
   const networks = local.networks.map(({ network }) => network)
   const overlay = { encapsulation: local.encapsulation, deviceName: local.deviceName, networks, leased: entries }
   const { routes, unrouted, conditions, ...followed } = followRoutes(routing, overlay)
   const sources = [
     // A gateway to all addresses must not send from those of pods.
     ...networks.map((prefix) => ({ prefix, peer: null })),
-    ...peers.flatMap((peer) => hostSources(peer, local, networks)),
+    ...ofHosts,
     ...followed.sources,
   ]
-  const admitted = (prefix: Prefix) => ({ prefix, isAdmitted: true })
   const transit = [
     ...networks.map(({ address }) => admitted(prefixAround(address, 0))),
     // Packets to a part of the pod network that leads nowhere show an outdated lease.
     ...[...NOT_TUNNELLED, ...networks].map((prefix) => ({ prefix, isAdmitted: false })),
-    ...entries.map(({ prefix }) => admitted(prefix)),
+    ...ofPeers,
     ...routedInside(routing, local).map(admitted),
   ]
   const destinations = peerTransit ? transit : []
   return { entries, additions: { routes, unrouted, sources, destinations }, conditions }
 }
+
+function admitted(prefix: Prefix) {
+  return { prefix, isAdmitted: true }
+}
+
+/** Memoized by node and lease, which are immutable: a change affects one of thousands of leases. */
+const rowsFor = memoizeByObject((local: TableOwner) => {
+  const networks = local.networks.map(({ network }) => network)
+  return memoizeByObject((lease: Lease) => {
+    const entries = forwardingEntries([lease], local)
+    const destinations = entries.map(({ prefix }) => admitted(prefix))
+    return { entries, sources: hostSources(lease, local, networks), destinations }
+  })
+})
 
 /** A host answers a pod through the tunnel, from the address that the pod has called. */
 function hostSources(lease: Lease, local: OwnTunnel, networks: readonly Prefix[]): AdmittedSource[] {

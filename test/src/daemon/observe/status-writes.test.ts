@@ -107,3 +107,27 @@ describe('the file on a disk', () => {
     expect(readPackets()).toBe(40)
   })
 })
+
+test('a large file gets a fault at once, and a new peer after ten minutes or for a reader', async () => {
+  const directory = temporaryDirectoryOnDisk()
+  const path = `${directory}/status.json`
+  const clock = new VirtualClock()
+  const changes = new ChangeSignal()
+  const peers = Array.from({ length: 600 }, () => peer(2, { state: 'idle' }))
+  const status = () => ({ ...HEALTHY, keepaliveSeconds: 0, peers, generation: peers.length })
+  const file = new StatusFile(directory, clock, status, changes)
+  onTestFinished(() => file.release())
+  await file.start()
+  const isWrittenAfter = async (waitMs: number, state: 'idle' | 'no-answer' = 'idle'): Promise<boolean> => {
+    const before = statSync(path).size
+    peers.push(peer(3, { state }))
+    changes.notify()
+    await clock.advance(waitMs)
+    return statSync(path).size > before
+  }
+  expect(await isWrittenAfter(60_000)).toBe(false)
+  expect(await isWrittenAfter(600_000)).toBe(true)
+  expect(await isWrittenAfter(3000, 'no-answer')).toBe(true)
+  expect(JSON.parse(readFileSync(path, 'utf8')).peers).toHaveLength(603)
+  expect(await isWrittenAfter(3000)).toBe(true)
+})

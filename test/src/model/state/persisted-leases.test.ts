@@ -22,7 +22,12 @@ function onSlowDisk() {
     await settle()
   }
   const clock = new VirtualClock()
-  return { clock, persisted: new PersistedLeases({ writeLeases }, clock), begun, done }
+  return {
+    clock,
+    persisted: new PersistedLeases({ writeLeases, writeLeaseChanges: async () => false }, clock),
+    begun,
+    done,
+  }
 }
 
 test('the first set is waited for, until it is on disk', async () => {

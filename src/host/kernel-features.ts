@@ -200,3 +200,7 @@ export function featureRemedy(name: KernelFeatureName): string {
   const install = known.length === 0 ? '' : `install its package (${known.join(', ')}) or `
   return `${shellCommand('modprobe', module)}; if there is no such module, ${install}${build}`
 }
+
+/** A warning for advice on br_netfilter, which sets `bridge-nf-call-iptables` to 1 when it is loaded. */
+export const AFFECTS_ALL_BRIDGES =
+  'the FORWARD chain then filters all bridges of this host, and may cut off virtual machines'

@@ -3,7 +3,7 @@
 import { monotonicClock, type PeerTraffic, sumTraffic, type UnderlayAddress } from '../../../dataplane/index.ts'
 import type { Clock } from '../../base/clock.ts'
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
-import { memoizeByObject } from '../../base/memoize.ts'
+import { memoizeByObject, memoizeLast } from '../../base/memoize.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { vniIn } from '../../model/lease/flannel-json.ts'
 import { type Lease, subnetTexts } from '../../model/lease/lease.ts'
@@ -21,6 +21,13 @@ const monotonicMs = monotonicClock()
 const vniOf = memoizeByObject(
   ({ attributes }: Lease) => vniIn(attributes.backendData) ?? vniIn(attributes.backendV6Data),
 )
+
+/** The last status of each peer without traffic. In a large cluster that is most of them, and new objects are costly to collect. */
+const quietStatusesOf = memoizeLast((_node: LocalNode | null) => new WeakMap<Lease, PeerStatus>())
+
+function isZero({ sentPackets, receivedPackets }: PeerTraffic): boolean {
+  return sentPackets + receivedPackets === 0
+}
 
 /** Returns the status of each peer of the forwarding table, in address order. */
 export function peerStatuses(
@@ -41,6 +48,7 @@ export function peerStatuses(
     const lastReceived = iso(lastReceivedMs)
     return { sentPackets, sentBytes, lastSent, receivedPackets, receivedBytes, lastReceived }
   }
+  const quiet = quietStatusesOf(node)
   const statuses = peers.map((lease) => {
     const sessions = backend.wireguard?.sessionsOf(lease)
     const tunnels = sessions === undefined ? tunnelsTo(lease, families, backend.paths, traffic) : []
@@ -52,6 +60,10 @@ export function peerStatuses(
     const seen = tunnels.map((tunnel) => tunnel.traffic).filter((one) => one !== undefined)
     const leastBytes = Math.min(...tunnels.map(({ publicAddress }) => limits.get(publicAddress) ?? Infinity))
     const pathMtu = leastBytes === Infinity ? null : leastBytes
+    const isQuiet = sessions === undefined && ways === null && pathMtu === null && seen.every(isZero)
+    const known = isQuiet ? quiet.get(lease) : undefined
+    const isSameKind = known?.state === state && (known.traffic === null) === (seen.length === 0)
+    if (isSameKind && known.hostName === nameField(lease, store.hostNames).hostName) return known
     // Field by field: a spread into a larger object takes V8 forty times as long.
     const {
       subnet,
@@ -66,12 +78,14 @@ export function peerStatuses(
     const inTraffic = seen.length === 0 ? null : trafficStatus(seen.reduce(sumTraffic))
     const fields = { subnet, ipv6Subnet, publicIp, publicIpv6, backendType, vtepMac, expiresAt, revision }
     const ofTunnel = sessions === undefined ? differingVni(lease, node) : sessionsField(sessions)
-    return Object.assign(fields, nameField(lease, store.hostNames), ofTunnel, {
+    const status = Object.assign(fields, nameField(lease, store.hostNames), ofTunnel, {
       state,
       traffic: inTraffic,
       pathMtu,
       ways,
     })
+    if (isQuiet) quiet.set(lease, status)
+    return status
   })
   watch.prune(nowMs)
   return statuses

@@ -30,8 +30,8 @@ import { peerStatuses } from './peer-status.ts'
 import { isInMemory, isLarge, StatusWrites, withoutHealthyPeers } from './status-writes.ts'
 
 const PERIOD_MS = 1000
-/** Replaces that period while a large file has no reader. */
-const UNREAD_PERIOD_MS = 3000
+/** The shortest period while a large file has no reader. */
+const UNREAD_PERIOD_MS = 5000
 /** Interval at which an idle node with an unwritten status looks for a reader of the file, milliseconds. */
 const READER_POLL_MS = 4000
 
@@ -199,8 +199,8 @@ export class StatusFile {
     this.#isSlow = this.#checksSinceChange >= this.#pace.afterChecks
     this.#checksSinceChange += usualMs / PERIOD_MS
     this.#awaitReader()
-    const periodMs = this.#isSlow ? this.#pace.periodMs : usualMs
-    return { retryInMs: Math.max(periodMs, costMs / LARGEST_SHARE) }
+    const periodMs = this.#isSlow ? this.#pace.periodMs : PERIOD_MS
+    return { retryInMs: Math.max(usualMs, periodMs, costMs / LARGEST_SHARE) }
   }
 
   #awaitReader(): void {

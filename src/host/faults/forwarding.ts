@@ -2,7 +2,7 @@
 
 import type { IpFamily } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { featureRemedy } from '../kernel-features.ts'
+import { AFFECTS_ALL_BRIDGES, featureRemedy } from '../kernel-features.ts'
 import { isBridge } from '../pod-bridge.ts'
 import { type AdvertisedInterface, advertisedInterfaces } from '../router-advertisements.ts'
 import type { HostSnapshot } from '../snapshot.ts'
@@ -75,10 +75,6 @@ export function dependentOnAdvertisements({ links, routes, settings }: RoutingHo
 export function acceptAdvertisements(device: string): string {
   return `${deviceSysctl('ipv6', device, 'accept_ra')}=2`
 }
-
-/** The module sets `bridge-nf-call-iptables` to 1 when it is loaded. */
-export const AFFECTS_ALL_BRIDGES =
-  'the FORWARD chain then filters all bridges of this host, and may cut off virtual machines'
 
 /** Returns `null` if br_netfilter shows the frames of all bridges to the rules for IP. */
 export function bridgeNetfilterFault(

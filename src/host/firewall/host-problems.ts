@@ -2,7 +2,7 @@
 // that drop packets.
 import { existsSync } from 'node:fs'
 import type { IpFamily } from '../../base/ip-family.ts'
-import { AFFECTS_ALL_BRIDGES } from '../faults/forwarding.ts'
+import { AFFECTS_ALL_BRIDGES } from '../kernel-features.ts'
 import type { NeededPacket } from '../packet.ts'
 import { findObstacles } from './remedy/obstacles.ts'
 import { NETFILTER_NAMES } from './rules.ts'

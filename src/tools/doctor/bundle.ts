@@ -15,6 +15,7 @@ import { attempt, run } from '../../host/command.ts'
 import { askHistory } from '../../model/api/daemon-tables.ts'
 import { historyText } from '../../model/api/history.ts'
 import { wordsOf } from '../../model/instances/daemon-arguments.ts'
+import { LEASE_CHANGES_FILE } from '../../model/state/file-names.ts'
 import type { Facts } from './facts.ts'
 import { lastDropsText } from './last-drops.ts'
 import { socketOfView } from './node-view.ts'
@@ -87,6 +88,7 @@ export async function writeBundle(options: BundleOptions): Promise<BundledFile[]
 async function contents({ facts, report, logFile, cniDirectory }: BundleOptions): Promise<Entry[]> {
   const { view, subnetFilePath, engineOptions, cniConfigs } = facts
   const stateFiles = ['status.json', 'lease.json', 'leases.json', 'mac']
+  if (existsSync(join(view.stateDirectory, LEASE_CHANGES_FILE))) stateFiles.push(LEASE_CHANGES_FILE)
   const settings = SETTING_FILES.filter((path) => existsSync(path))
   return [
     ['doctor.txt', report.text],

@@ -41,10 +41,10 @@ export interface Finding {
   /** Present if that rule redirects the packets instead of dropping them. */
   readonly isRedirection?: true
   /** Present if the finding follows from rules or routes alone; evidence.ts compares it with the probes, and removes it. */
-  readonly prediction?: Prediction
+  readonly prediction?: PredictedStop
 }
 
-export interface Prediction {
+interface PredictedStop {
   /** The flows that the obstacle is expected to stop. */
   readonly flows: readonly Flow[]
   /** Returns whether the obstacle of the flow would stop this packet too, which has the same devices. */

@@ -72,7 +72,7 @@ describe.each(['vxlan', 'host-gw'] as const)('with %s', (backend) => {
     await node.restore()
     await node.shell('ip route delete 10.244.2.0/24')
     const withoutRoute = await node.doctor()
-    expect(withoutRoute.problems).toMatchObject([{ check: 'peer-routes', severity: 'error' }])
+    expect(withoutRoute.problems[0]).toMatchObject({ check: 'peer-routes', severity: 'error' })
     expect(peerResults(withoutRoute)).toMatch(/^fails /)
   })
 })

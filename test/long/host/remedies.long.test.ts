@@ -53,7 +53,10 @@ test.for([
 
 test('the remedy of br-netfilter turns it on', async (context) => {
   if (!existsSync('/proc/sys/net/bridge')) context.skip('this kernel has not loaded br_netfilter')
-  await expectCure('br-netfilter', 'sysctl -w net.bridge.bridge-nf-call-iptables=0')
+  await expectCure(
+    'br-netfilter',
+    'iptables -N KUBE-FORWARD; iptables -A FORWARD -j KUBE-FORWARD; sysctl -w net.bridge.bridge-nf-call-iptables=0',
+  )
 })
 
 test.for([

@@ -1,7 +1,7 @@
 // Nodes that are unusual but healthy: every real connection works, so an error of doctor is a false alarm.
 import type { ClusterNode } from './cluster-node.ts'
 
-export interface UnusualHost {
+interface UnusualHost {
   readonly command: string
   /** Default: the node itself. */
   readonly place?: 'peer'

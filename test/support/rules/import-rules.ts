@@ -77,7 +77,8 @@ export const importsPointOneWay: Rule = (files) =>
 
 function importComplaint(from: string, to: string): string | undefined {
   // These benchmarks never leave the repository, and need the same packets or the same cluster as the tests.
-  if (to.startsWith('test/') && !/^bench\/(cluster|engine|micro)\//.test(from)) return 'only tests import from test'
+  if (to.startsWith('test/') && !/^bench\/(cluster|engine|micro|scale)\//.test(from))
+    return 'only tests import from test'
   if (to.startsWith('bench/') && !from.startsWith('bench/')) return 'only benchmarks import from bench'
   if (from.startsWith('src/')) return fromControlPlane(from, to)
   if (from.startsWith('dataplane/')) return fromDataplane(from, to)

@@ -19,7 +19,7 @@ export interface ForeignEntries {
   readonly neighbors: ReadonlySet<string>
 }
 
-export interface PeerChange {
+export interface VtepChange {
   readonly removed: readonly PeerRow[]
   readonly added: readonly PeerRow[]
   readonly removal: RemovalPlan
@@ -42,7 +42,7 @@ export function planChange(
   before: readonly PeerRow[],
   after: readonly PeerRow[],
   foreign: ForeignEntries,
-): PeerChange | null {
+): VtepChange | null {
   const left = new Set(before)
   const added: PeerRow[] = []
   for (const row of after) {

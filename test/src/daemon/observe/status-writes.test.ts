@@ -127,7 +127,7 @@ test('a large file gets a fault at once, and a new peer after ten minutes or for
   }
   expect(await isWrittenAfter(60_000)).toBe(false)
   expect(await isWrittenAfter(600_000)).toBe(true)
-  expect(await isWrittenAfter(3000, 'no-answer')).toBe(true)
+  expect(await isWrittenAfter(5000, 'no-answer')).toBe(true)
   expect(JSON.parse(readFileSync(path, 'utf8')).peers).toHaveLength(603)
-  expect(await isWrittenAfter(3000)).toBe(true)
+  expect(await isWrittenAfter(5000)).toBe(true)
 })

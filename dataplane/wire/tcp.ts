@@ -129,6 +129,24 @@ export function getControlWord(view: DataView, at: number): number {
 /** {@link FLAG_PSH} in a {@link getControlWord} word. */
 export const PSH_IN_CONTROL_WORD = FLAG_PSH << 16
 
+const OPTION_END = 0
+const OPTION_NOP = 1
+const OPTION_SACK = 5
+/** Kind, length, and the two edges of one block. */
+const MIN_SACK_BYTES = 10
+
+/** Returns how many bytes the first SACK block covers (RFC 2018), or 0 without one. The whole header must be readable. */
+export function getFirstSackBytes(view: DataView, at: number): number {
+  const lastStart = at + getHeaderBytes(view, at) - MIN_SACK_BYTES
+  for (let option = at + HEADER_LEN; option <= lastStart; ) {
+    const kind = view.getUint8(option)
+    if (kind === OPTION_END) break
+    if (kind === OPTION_SACK) return (view.getInt32(option + 6) - view.getInt32(option + 2)) | 0
+    option += kind === OPTION_NOP ? 1 : Math.max(view.getUint8(option + 1), 2)
+  }
+  return 0
+}
+
 export function getWindow(view: DataView, at: number): number {
   return view.getUint16(at + WINDOW)
 }

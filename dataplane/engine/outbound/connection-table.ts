@@ -31,18 +31,19 @@ export class ConnectionTable {
     this.#clock = clock
   }
 
-  /** A packet without progress after a pause is a timeout: a retransmission, or the ACK of one that the other end has sent. */
+  /** A retransmission after a pause is a timeout, and so is the ACK of one that the other end has sent. */
   track(packet: InnerPacket, hash: number): 'new' | 'progress' | 'repeat' | 'timeout' {
     const header = packet.at + packet.ipBytes
     const flags = tcp.getFlags(this.#view, header)
-    const finBytes = (flags & tcp.FLAG_FIN) === 0 ? 0 : 1
-    const end = (tcp.getSequence(this.#view, header) + packet.length - packet.headerBytes + finBytes) | 0
+    const flagBytes = (flags & (tcp.FLAG_SYN | tcp.FLAG_FIN)) === 0 ? 0 : 1
+    const bytes = packet.length - packet.headerBytes + flagBytes
+    const end = (tcp.getSequence(this.#view, header) + bytes) | 0
     const acknowledgment = tcp.getAcknowledgment(this.#view, header) | 0
     const slot = this.#find(hash)
     // The numbers wrap, so the sign of the difference orders them (RFC 9293 §3.4).
     const newBytes = (end - this.#highestSequence[slot]!) | 0
     const isNew = this.#hash[slot] !== hash || ((flags & tcp.FLAG_SYN) !== 0 && newBytes !== 0)
-    const hasProgress = newBytes > 0 || acknowledgment !== this.#acknowledgment[slot]
+    const hasProgress = (bytes > 0 && newBytes > 0) || acknowledgment !== this.#acknowledgment[slot]
     const hasPaused = this.#clock.nowMs - this.#lastPacketMs[slot]! >= TIMEOUT_MS
 
     this.slot = slot
@@ -52,7 +53,17 @@ export class ConnectionTable {
     if (isNew || newBytes > 0) this.#highestSequence[slot] = end
     if (isNew) return 'new'
     if (hasProgress) return 'progress'
-    return hasPaused ? 'timeout' : 'repeat'
+    return hasPaused && this.#showsRetransmission(packet) ? 'timeout' : 'repeat'
+  }
+
+  /**
+   * Keepalives, window probes and their ACKs make no progress either, but they show no loss. They repeat at most one byte
+   * (RFC 9293 §3.8.4). An ACK reports repeated bytes in its first SACK block (RFC 2883).
+   */
+  #showsRetransmission(packet: InnerPacket): boolean {
+    const header = packet.at + packet.ipBytes
+    if ((tcp.getFlags(this.#view, header) & (tcp.FLAG_SYN | tcp.FLAG_FIN | tcp.FLAG_PSH)) !== 0) return true
+    return packet.length - packet.headerBytes > 1 || tcp.getFirstSackBytes(this.#view, header) > 1
   }
 
   #find(hash: number): number {

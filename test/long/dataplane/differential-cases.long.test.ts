@@ -12,6 +12,11 @@ const CASES: Record<string, Situation> = {
     hosts: [],
     rounds: [['20 transfers']],
   },
+  'idle connections with keepalives stay on their paths': {
+    link: 'fast',
+    hosts: [],
+    rounds: [['idle connections while unused paths die']],
+  },
   'a SYN that a policy drops reorders no other flow': {
     link: 'slow uplink',
     hosts: ['dropped SYNs'],

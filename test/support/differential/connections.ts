@@ -12,6 +12,9 @@ const POLL_MS = 50
 const STEADY_CLIENTS = 4
 const STEADY_REQUEST_BYTES = 4000
 const STEADY_PAUSE_MS = 20
+const IDLE_CLIENTS = 20
+const IDLE_REQUEST_BYTES = 100
+export const KEEPALIVE_MS = 1000
 
 interface Load {
   readonly connections: number
@@ -74,6 +77,33 @@ export async function startSteadyClients(network: Network, stallLimitMs?: number
     await closeWhenStalled(clients, stallLimitMs)
     return outcome
   }
+}
+
+/** Opens connections, leaves them idle while `whileIdle` runs, and then sends one more request on each. */
+export async function runIdleConnections(
+  network: Network,
+  whileIdle: () => Promise<void>,
+  stallLimitMs?: number,
+): Promise<Outcome> {
+  const outcome = { ...emptyOutcome('connections'), sent: IDLE_CLIENTS }
+  const port = network.unusedPort()
+  onTestFinished(startEchoServer(network.server.pod, port))
+  const clients = Array.from({ length: IDLE_CLIENTS }, () => connectFrom(network.client.pod, [network.target, port]))
+  const request = randomBytes(IDLE_REQUEST_BYTES)
+  for (const client of clients) {
+    onTestFinished(() => void client.destroy())
+    client.on('error', () => client.destroy())
+    client.setKeepAlive(true, KEEPALIVE_MS).resume().write(request)
+  }
+  await until(() => clients.every((client) => client.destroyed || client.bytesRead === request.length), {
+    what: 'the first responses',
+    limitMs: 60_000,
+    intervalMs: POLL_MS,
+  })
+  await whileIdle()
+  for (const client of clients) sendRequests(client, request, request.length, outcome)
+  await closeWhenStalled(clients, stallLimitMs)
+  return outcome
 }
 
 /** Waits until the connections have ended, and ends them if none receives a byte within the limit. */

@@ -3,9 +3,8 @@ import { expect } from 'vitest'
 import type { Network } from './network.ts'
 import { loadRules, replaceRule } from './rules.ts'
 import { TRAFFIC } from './traffic.ts'
+import { FORWARD, recordUsedPorts, TUNNEL } from './used-ports.ts'
 
-const FORWARD = 'filter hook forward priority 0'
-const TUNNEL = 'udp dport 8472'
 /** Marks a packet of the client with the number of its ECMP path. */
 const CHOOSE_PATH = `iifname port1 ${TUNNEL} meta mark set jhash udp sport mod 4 seed 1`
 /** The inner protocol and TCP flags, at their distances in bits from the outer UDP header. */
@@ -30,13 +29,8 @@ export function dropFirstPath({ router }: Network): Promise<void> {
 
 /** Runs 20 transfers, and then drops each source port that either host has used. */
 export async function blockUsedPorts(network: Network): Promise<void> {
-  const { namespace } = network.router
-  await loadRules(
-    namespace,
-    [`${FORWARD}; ${TUNNEL} add @used { iif . udp sport }`],
-    ['set used { type iface_index . inet_service; flags dynamic; }'],
-  )
+  const dropPorts = await recordUsedPorts(network)
   const { sent, delivered } = await TRAFFIC['20 transfers'](network, {})
   expect(delivered, 'transfers before the ports are blocked').toBe(sent)
-  await replaceRule(namespace, `${TUNNEL} iif . udp sport @used drop`)
+  await dropPorts('used')
 }

@@ -4,11 +4,12 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
 import { connectFrom, NamespaceSocket } from '../host/namespace-socket.ts'
 import { POD } from './addresses.ts'
-import { runConnections } from './connections.ts'
+import { KEEPALIVE_MS, runConnections, runIdleConnections } from './connections.ts'
 import { DatagramFlow } from './datagram-flow.ts'
 import type { Network } from './network.ts'
 import { emptyOutcome, type LinkLoss, type Outcome } from './outcome.ts'
 import { loadRules } from './rules.ts'
+import { recordUsedPorts } from './used-ports.ts'
 
 /** Pings and streams of datagrams last for so many ticks. */
 const TICKS = 120
@@ -41,6 +42,7 @@ export const TCP_TRAFFIC = {
 /** The rows that seeds draw. */
 export const DRAWN_TRAFFIC = {
   ...TCP_TRAFFIC,
+  'idle connections': (network) => runIdleConnections(network, () => pause(3 * KEEPALIVE_MS)),
   pings: sendPings,
   'large datagrams': (network) => sendStream(DatagramFlow.udp(network), 1200),
   'small datagrams': (network) => sendStream(DatagramFlow.udp(network), 200),
@@ -54,6 +56,7 @@ export const TRAFFIC = {
   'long two-way UDP': (network) => sendBothWays(network, 5 * TICKS),
   '4 UDP streams': sendFourStreams,
   'new requests': sendNewRequests,
+  'idle connections while unused paths die': idleWhileUnusedPathsDie,
 } satisfies Record<string, Traffic>
 
 export function stallLimitOn({ hasDeadPorts }: LinkLoss): number | undefined {
@@ -68,6 +71,16 @@ function runClients(
   requestBytes: number,
 ): Promise<Outcome> {
   return runConnections(network, { connections, requests, requestBytes, stallLimitMs: stallLimitOn(link) })
+}
+
+/** The router drops every source port that was not in use before the first keepalive. */
+async function idleWhileUnusedPathsDie(network: Network): Promise<Outcome> {
+  const dropPorts = await recordUsedPorts(network)
+  const whileIdle = async () => {
+    await dropPorts('unused')
+    await pause(3 * KEEPALIVE_MS)
+  }
+  return runIdleConnections(network, whileIdle, DEAD_PORT_LIMIT_MS)
 }
 
 /** Opens a connection in each tick, after the streams beside it have had a second to fill their queues. */

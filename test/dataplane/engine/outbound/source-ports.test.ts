@@ -36,6 +36,17 @@ function connection(sourcePort, firstSequence = FIRST_SEQUENCE) {
     superPacket: () => superFromTun(segment(FLAG_ACK | FLAG_PSH, 2000), 1000),
     fullSegment: () => fromTun(segment(FLAG_ACK, 536)),
     fin: () => fromTun(segment(FLAG_ACK | FLAG_FIN)),
+    keystroke: () => fromTun(segment(FLAG_ACK | FLAG_PSH, 1)),
+    keepalive: (bytes) =>
+      fromTun(
+        tcpPacket({ ...next, sequence: next.sequence - 1, sourcePort, flags: FLAG_ACK, payload: countingBytes(bytes) }),
+      ),
+    sameAck: () => fromTun(segment(FLAG_ACK)),
+    dsack: (bytes = 100) => {
+      const timestamps = [1, 1, 8, 10, ...Array(8).fill(5)]
+      const tcpOptions = Uint8Array.of(...timestamps, 1, 1, 5, 10, 255, 255, 255, 255, 0, 0, 0, bytes - 1)
+      return fromTun(tcpPacket({ ...next, sourcePort, flags: FLAG_ACK, tcpOptions }))
+    },
     ack: () => {
       next.acknowledgment = (next.acknowledgment + 100) >>> 0
       return fromTun(segment(FLAG_ACK))
@@ -93,13 +104,25 @@ describe.for(Object.keys(MACS))('towards a %s peer', (peer) => {
     }
   })
 
-  test.for(['request', 'superPacket', 'ack', 'fin'])('each timeout of a %s leads to another port', (kind) => {
+  test.for(['request', 'keystroke', 'superPacket', 'dsack', 'fin'])(
+    'each timeout of a %s leads to another port',
+    (kind) => {
+      const { portsOf, portsAfter, open } = sender(peer)
+      const packet = open(1)[kind]()
+      const tried = portsOf(packet)
+      expect(portsOf(packet), 'a fast retransmit or a duplicate ACK').toEqual(tried)
+      for (let timeout = 0; timeout < 10; timeout++) tried.push(...portsAfter(RTO_MS, packet))
+      expect(new Set(tried).size).toBe(11)
+    },
+  )
+
+  test.for(['syn', 'request', 'superPacket'])('keepalives and their ACKs keep the port of the last %s', (kind) => {
     const { portsOf, portsAfter, open } = sender(peer)
-    const packet = open(1)[kind]()
-    const tried = portsOf(packet)
-    expect(portsOf(packet), 'a fast retransmit or a duplicate ACK').toEqual(tried)
-    for (let timeout = 0; timeout < 10; timeout++) tried.push(...portsAfter(RTO_MS, packet))
-    expect(new Set(tried).size).toBe(11)
+    const idle = kind === 'syn' ? connection(1) : open(1)
+    const port = portsOf(idle[kind]())
+    for (const packet of [idle.keepalive(0), idle.keepalive(1), idle.sameAck(), idle.dsack(1)]) {
+      expect(portsAfter(15_000, packet)).toEqual(port)
+    }
   })
 
   test('a timeout is recognised after segments with the same headers', () => {

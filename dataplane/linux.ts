@@ -137,6 +137,16 @@ export async function openSendingSockets(address: UnderlayAddress, count: number
   return openSenders(address, count, outerDf)
 }
 
+/** Uses sending sockets that another process has opened, and replaces those with a wrong port; see io/linux/udp-open.ts. */
+export async function adoptSendingSockets(
+  fds: readonly number[],
+  address: UnderlayAddress,
+  outerDf: OuterDf,
+): Promise<number[]> {
+  const { adoptSenders } = await import('./io/linux/udp-open.ts')
+  return adoptSenders(fds, address, outerDf)
+}
+
 /** Decides which offloads of a socket on `address` are used; see io/linux/udp-features.ts. Takes at most 150 ms. */
 export async function chooseUnderlayFeatures(
   address: UnderlayAddress,

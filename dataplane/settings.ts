@@ -32,6 +32,9 @@ export interface RawPorts {
   readonly ports: number
 }
 
+/** The range from which sending sockets take their ports. It lies between those of mosh (to 61000) and Mumble (64738). */
+export const SENDER_PORTS = { first: 61_001, last: 63_999 } as const
+
 /** The settings that the operator chooses. */
 export interface OperatorSettings {
   readonly driver: WorkerDriver
@@ -90,6 +93,11 @@ export interface EngineSettings
   readonly mergePastPush?: boolean
   /** True if UDP datagrams are coalesced towards the TUN (safe from kernel 6.8.5 on). */
   readonly mergeUdp: boolean
+  /**
+   * True if small datagrams are coalesced only in floods. A capture shows coalesced datagrams as one, and so would hide one of two
+   * DNS responses. Default: false.
+   */
+  readonly mergeOnlyUdpFloods?: boolean
 }
 
 /** A node without addresses that checks sources strictly and coalesces: to be completed. */

@@ -1,6 +1,6 @@
 // Opens the underlay sockets, IPv4 or IPv6, on the main thread: those that receive, and some that only send.
 // Options that show on the wire are those of flannel's kernel VTEP (udp(7), ip(7), ipv6(7)).
-import { EADDRNOTAVAIL } from '../../driver/errno.ts'
+import { EADDRINUSE, EADDRNOTAVAIL } from '../../driver/errno.ts'
 import type { OuterDf } from '../../settings.ts'
 import { isKernelAtLeast } from '../kernel-release.ts'
 import * as libc from './libc.ts'
@@ -8,6 +8,7 @@ import { familyOf, socketAddress } from './message-header.ts'
 
 export { close } from './libc.ts'
 
+import { senderPorts } from './sender-ports.ts'
 import { SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET } from './socket-constants.ts'
 
 const SOL_IP = 0
@@ -62,30 +63,36 @@ export interface OpenUdpSocket {
   readonly receiveBufferBytes: number
 }
 
-/** They lie in the kernel's range. A sender that held one would keep a VPN, or the backend `wireguard`, from starting. */
-const WIREGUARD_PORTS = [51820, 51821]
-
-/**
- * Opens `count` sockets on `address` that only send, each from a port that the kernel chooses (ip_local_port_range in
- * ip-sysctl.rst). Returns fewer when the kernel opens no more.
- */
+/** Opens `count` sockets on `address` that only send, from the ports of sender-ports.ts. Returns fewer when no more can be opened. */
 export function openSenders(address: number | bigint, count: number, outerDf: OuterDf = 'clear'): number[] {
   const fds: number[] = []
-  // These stay open until the end, so that the kernel chooses other ports.
-  const unwanted: number[] = []
-  while (fds.length < count) {
-    const fd = bindUdp(address, 0, false)
-    if (typeof fd !== 'number') break
-    if (WIREGUARD_PORTS.includes(localPort(fd))) {
-      unwanted.push(fd)
-      continue
+  for (const port of senderPorts()) {
+    if (fds.length >= count) break
+    const fd = bindUdp(address, port, false)
+    if (typeof fd !== 'number') {
+      if (fd.errno === EADDRINUSE) continue
+      break
     }
     libc.setsockopt(fd, SOL_SOCKET, SO_RCVBUF, NO_RECEIVE_BUFFER)
     prepareSends(fd, optionsOf(address), outerDf)
     fds.push(fd)
   }
-  for (const fd of unwanted) libc.close(fd)
   return fds
+}
+
+/**
+ * Returns the senders of another process, with a new one in place of each whose port {@link openSenders} would not take: one that
+ * is reserved now, or that version 0.7 or older chose. Closes the replaced descriptors.
+ */
+export function adoptSenders(fds: readonly number[], address: number | bigint, outerDf: OuterDf): number[] {
+  const allowed = new Set(senderPorts())
+  const misplaced = fds.filter((fd) => !allowed.has(localPort(fd)))
+  const adopted = [...fds]
+  for (const [index, replacement] of openSenders(address, misplaced.length, outerDf).entries()) {
+    adopted[fds.indexOf(misplaced[index]!)] = replacement
+    libc.close(misplaced[index]!)
+  }
+  return adopted
 }
 
 /** Sockets for paths to peers, see UnderlayPaths: one sends with DF clear, one queries path MTUs. */

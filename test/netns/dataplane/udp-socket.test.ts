@@ -9,6 +9,7 @@ import { testSegmentedSend } from '../../../dataplane/io/linux/gso-self-test.ts'
 import * as libc from '../../../dataplane/io/linux/libc.ts'
 import { listedLosses } from '../../../dataplane/io/linux/socket-losses.ts'
 import {
+  adoptSenders,
   localPort,
   type OpenUdpSocket,
   openSenders,
@@ -163,15 +164,46 @@ describe('sending sockets', () => {
     expect([...ports.values()].sort(bySize)).toEqual(wanted.sort(bySize))
   })
 
-  test('leave the ports of WireGuard free', () => {
+  const setSysctl = (name, value) => writeFileSync(`/proc/sys/net/ipv4/${name}`, value)
+  const portsOfNewSenders = (count) => {
+    const fds = openSenders(ip(NEAR), count)
+    closeAtEnd(...fds)
+    return fds.map(localPort)
+  }
+
+  test.for(['32768 60999', '1024 65535', '51819 51822'])(
+    'have adjacent high ports with the local range %s',
+    (range) => {
+      inNetwork(harness().namespace, () => {
+        setSysctl('ip_local_port_range', range)
+        const ports = [...portsOfNewSenders(16), ...portsOfNewSenders(112)]
+        expect(ports[0]).toBeGreaterThan(61_000)
+        expect(ports).toEqual(Array.from({ length: 128 }, (_, index) => ports[0] + index))
+      })
+    },
+  )
+
+  test('leave reserved ports free, and use the end of the local range if too few remain', () => {
     inNetwork(harness().namespace, () => {
-      writeFileSync('/proc/sys/net/ipv4/ip_local_port_range', '51819 51822')
-      const fds = openSenders(ip(NEAR), 4)
-      closeAtEnd(...fds)
-      expect(fds.map(localPort).sort()).toEqual([51819, 51822])
-      const wireguard = openUdpSocket(ip(NEAR), 51820)
-      expect(wireguard).toHaveProperty('fd')
-      closeAtEnd(wireguard.fd)
+      setSysctl('ip_local_reserved_ports', '60998,61002-65535')
+      expect(portsOfNewSenders(3)).toEqual([61_001, 60_999, 60_997])
+    })
+  })
+
+  test('of a predecessor are kept, unless their port is in the local range or reserved', () => {
+    inNetwork(harness().namespace, () => {
+      const [kept, reserved] = openSenders(ip(NEAR), 2)
+      const firstPort = localPort(kept)
+      setSysctl('ip_local_reserved_ports', String(firstPort + 1))
+      const adopted = adoptSenders([openUdpSocket(ip(NEAR), 52_000).fd, kept, reserved], ip(NEAR), 'clear')
+      closeAtEnd(...adopted)
+      expect(adopted.map((fd) => localPort(fd) > 61_000)).toEqual([true, true, true])
+      expect(adopted[1]).toBe(kept)
+      for (const port of [52_000, firstPort + 1]) {
+        const server = openUdpSocket(ip(NEAR), port)
+        expect(server).toHaveProperty('fd')
+        closeAtEnd(server.fd)
+      }
     })
   })
 

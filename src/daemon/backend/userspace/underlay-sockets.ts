@@ -10,6 +10,7 @@ import {
   type UnderlayAddress,
 } from '../../../../dataplane/index.ts'
 import {
+  adoptSendingSockets,
   adoptUnderlaySockets,
   closeDescriptor,
   errno,
@@ -158,8 +159,10 @@ export async function adoptSockets(
     const dontFragmentFd = dontFragmentFds[index]
     return { fragmentingFd, probeFd: probeFds[index]!, ...(dontFragmentFd === undefined ? {} : { dontFragmentFd }) }
   })
-  const sendingFds = take('sending')
-  const inherited = settings.adaptiveSourcePorts ? take('more-sending') : []
+  const takeSenders = (role: keyof typeof ROLES) =>
+    adoptSendingSockets(take(role), local.underlayAddress, settings.outerDf)
+  const sendingFds = await takeSenders('sending')
+  const inherited = settings.adaptiveSourcePorts ? await takeSenders('more-sending') : []
   const added = await completePool(local, settings, sendingFds.length + inherited.length)
   const others = { moreReceivingFds, sendingFds, moreSendingFds: [...inherited, ...added], idleFds: take('idle') }
   return withPorts({ receiving, paths, ...others }, local, settings)

@@ -49,6 +49,8 @@ const ROWS: readonly (readonly [debianPackage: string, neededBy: string, names: 
   ['wrk', 'bench --measure apps', 'wrk'],
   ['redis-server', 'bench --measure apps', 'redis-server'],
   ['redis-tools', 'bench --measure apps', 'redis-benchmark'],
+  ['openssh-server', 'bench --measure ssh-100mbit', 'sshd'],
+  ['openssh-client', 'bench --measure ssh-100mbit', 'ssh ssh-keygen'],
   ['postgresql', 'two measures of bench', 'postgres initdb pgbench'],
   ['util-linux', 'bench --measure apps', 'setsid'],
   ['linux-perf', 'npm run bench:profile', 'perf'],

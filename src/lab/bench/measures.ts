@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { BlastResult, RequestsResult } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { APPLICATION_MEASURES, CLIENT_MEASURES } from './applications/loads.ts'
+import { APPLICATION_MEASURES, CLIENT_MEASURES, SLOW_LINK_MEASURES } from './applications/loads.ts'
 import { onLimitedLink } from './lab-path.ts'
 import { watchCpu } from './machine.ts'
 import { flowPorts, LOAD_PORTS, loadProgram } from './responders.ts'
@@ -88,6 +88,7 @@ const TABLE = {
     needsLab: true,
     round: (path, seconds) => onLimitedLink(path.lab!, '100mbit', () => streams(path, seconds, [[]])),
   },
+  ...SLOW_LINK_MEASURES,
   idle: { title: 'idle daemon', figure: 'daemonCpuPercent', length: IDLE_LENGTH, round: idle },
 } satisfies Record<string, Measure>
 

@@ -9,6 +9,8 @@ const OTHERS: readonly MeasureName[] = [
   'tcp-busy',
   'tcp-gigabit',
   'tcp-100mbit',
+  'ssh-100mbit',
+  'http-100mbit',
   'udp-512',
   'udp-1400',
   'udp-lossless',

@@ -78,8 +78,10 @@ test('each application has a rate and a latency, over both families', async (con
 test('each load of few clients has a rate, and no database is left', async (context) => {
   const programs = ['nginx', 'wrk', 'redis-server', postgresProgram('postgres')]
   if (!programs.every(isInstalled)) context.skip('nginx, wrk, redis or PostgreSQL is not installed')
-  const result = await bench('--contestant to-kernel --measure clients,tcp-gigabit,tcp-100mbit')
-  expectMeasured(result, 1, [...CLIENT_LOADS, 'tcp-gigabit', 'tcp-100mbit'])
+  const result = await bench(
+    '--contestant to-kernel --measure clients,tcp-gigabit,tcp-100mbit,ssh-100mbit,http-100mbit',
+  )
+  expectMeasured(result, 1, [...CLIENT_LOADS, 'tcp-gigabit', 'tcp-100mbit', 'ssh-100mbit', 'http-100mbit'])
   expect(readdirSync(tmpdir()).filter((name) => name.startsWith('flannelette-postgres-'))).toEqual([])
 })
 

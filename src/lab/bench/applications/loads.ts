@@ -1,13 +1,16 @@
 // The loads of real applications. They run in labs only, because `bench serve` must not offer a database without a password to
 // the network.
 import { onLimitedLink } from '../lab-path.ts'
-import type { RoundFigures } from '../result.ts'
+import type { Figure, RoundFigures } from '../result.ts'
 import { besideBusyProcesses, type Measure } from '../round.ts'
 import { duringBulk } from '../streams.ts'
 import type { PathInLab } from './client.ts'
 import { type HttpLoad, http } from './http.ts'
 import { type PostgresLoad, postgres } from './postgres.ts'
 import { type RedisLoad, redis } from './redis.ts'
+import { sshCopy } from './ssh.ts'
+
+type Round = (path: PathInLab, seconds: number) => Promise<RoundFigures>
 
 const HTTP_PROGRAMS = ['nginx', 'wrk']
 const SMALL_FILE: HttpLoad = { fileBytes: 1000, connections: 64, keepAlive: true }
@@ -42,11 +45,15 @@ export const CLIENT_MEASURES = {
   'redis-4k': ofRedis('redis SET 4 kB, 50 clients', { command: 'set', valueBytes: 4000 }),
 }
 
-function application(
-  title: string,
-  programs: readonly string[],
-  round: (path: PathInLab, seconds: number) => Promise<RoundFigures>,
-): Measure {
+/** Programs that fill a link of 100 Mbit/s. The link decides their rate, so their figure is the CPU time. */
+export const SLOW_LINK_MEASURES = {
+  'ssh-100mbit': onSlowLink('SSH copy on 100 Mbit/s', 'cpuPerGbit', ['sshd', 'ssh', 'ssh-keygen'], sshCopy),
+  'http-100mbit': onSlowLink('HTTP 100 kB, 4 clients on 100 Mbit/s', 'cpuPerRequest', HTTP_PROGRAMS, (path, seconds) =>
+    http(path, seconds, { ...LARGE_FILE, connections: 4 }),
+  ),
+}
+
+function application(title: string, programs: readonly string[], round: Round): Measure {
   return {
     title,
     figure: 'requestsPerSecond',
@@ -54,6 +61,11 @@ function application(
     needsLab: true,
     round: (path, seconds) => round({ ...path, lab: path.lab! }, seconds),
   }
+}
+
+function onSlowLink(title: string, figure: Figure, programs: readonly string[], round: Round): Measure {
+  const limited: Round = (path, seconds) => onLimitedLink(path.lab, '100mbit', () => round(path, seconds))
+  return { ...application(title, programs, limited), figure }
 }
 
 function ofHttp(title: string, load: HttpLoad): Measure {

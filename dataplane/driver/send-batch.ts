@@ -131,6 +131,20 @@ export class SendBatch {
     return true
   }
 
+  /** Adds up to `maxFrames` frames like the last one, whose bytes follow it directly, to its message. Returns how many. */
+  extend(maxFrames: number): number {
+    const message = this.#current
+    if (this.#open[this.#slot[message]!] !== message) return 0
+    const length = this.frameBytes[message]!
+    const room = ((MAX_MESSAGE_BYTES - this.bytes[message]!) / length) | 0
+    const count = Math.min(maxFrames, room, this.#maxSegments - this.packets[message]!)
+    this.packets[message]! += count
+    this.bytes[message]! += count * length
+    this.#memory.growIovec(this.iovecs, this.firstIovec[message]! + this.iovecCount[message]! - 1, count * length)
+    this.#end += count * length
+    return count
+  }
+
   #fits(open: number, peer: number, port: number, tos: number, length: number, sender: number): boolean {
     return (
       length <= this.frameBytes[open]! &&

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const here = fileURLToPath(new URL('.', import.meta.url))
-const sources = ['checksum.as.ts', 'identical-headers.as.ts'].map((name) => join(here, name))
+const sources = ['checksum.as.ts', 'identical-headers.as.ts', 'segments.as.ts'].map((name) => join(here, name))
 const target = join(here, 'kernels.generated.ts')
 
 /** Modification time in milliseconds, 0 for a missing file. */

@@ -46,6 +46,23 @@ export function countIdenticalHeaders(
   return most
 }
 
+/**
+ * Counts how many of the `most` IP packets behind the one at `at` belong to its flow and have its length, up to the first that does
+ * not. Packets lie every `stride` bytes. The one at `at` is unfragmented TCP or UDP, with `ipBytes` of IP header.
+ */
+export function countSameFlow(at: usize, stride: u32, most: u32, ipBytes: u32): u32 {
+  const isIpv4 = load<u8>(at) >> 4 == 4
+  for (let count: u32 = 0; count < most; count++) {
+    const next = at + (count + 1) * stride
+    // In IPv4 all but the identification and the checksum; in both versions up to the ports.
+    const isSameFlow = isIpv4
+      ? load<u32>(at) == load<u32>(next) && load<u32>(at, 6) == load<u32>(next, 6) && isSame(at + 12, next + 12, ipBytes - 8)
+      : isSame(at, next, ipBytes + 4)
+    if (!isSameFlow) return count
+  }
+  return most
+}
+
 /** Unfolded sum of the IP header's fields in the pseudo-header. */
 function addressesAndProtocol(ip: usize, isIpv4: bool): u32 {
   return isIpv4 ? sum(ip + 12, 8) + <u32>load<u8>(ip, 9) : sum(ip + 8, 32) + <u32>load<u8>(ip, 6)

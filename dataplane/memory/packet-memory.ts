@@ -22,6 +22,19 @@ export type CountIdenticalHeaders = (
   length: number,
 ) => number
 
+/** Offsets and lengths in bytes; see continueSegments in segments.as.ts. */
+type ContinueSegments = (
+  at: number,
+  count: number,
+  from: number,
+  ipAt: number,
+  transportAt: number,
+  payloadAt: number,
+  payloadBytes: number,
+  ipSum: number,
+  transportSum: number,
+) => void
+
 /**
  * Memory within one 4 GiB range of addresses, so that an iovec base is one addition without carry. The probability of
  * crossing a 4 GiB boundary is about size / 4 GiB; another allocation then lies elsewhere.
@@ -61,6 +74,10 @@ export class PacketMemory {
   readonly move: (to: number, from: number, length: number) => void
   /** Counts the frames behind the one at `at` with identical headers. */
   readonly countIdenticalHeaders: CountIdenticalHeaders
+  /** Counts the packets behind the one at `at` that belong to its flow; see identical-headers.as.ts. */
+  readonly countSameFlow: (at: number, stride: number, most: number, ipBytes: number) => number
+  /** Builds the segments of a super-packet that follow the one at `at`. */
+  readonly continueSegments: ContinueSegments
   #reserved = FIRST_OFFSET
 
   constructor(sizeBytes: number, addressOf: AddressOf = () => 0) {
@@ -76,6 +93,8 @@ export class PacketMemory {
     this.copy = kernels.copy as PacketMemory['copy']
     this.move = kernels.move as PacketMemory['move']
     this.countIdenticalHeaders = kernels.countIdenticalHeaders as CountIdenticalHeaders
+    this.countSameFlow = kernels.countSameFlow as PacketMemory['countSameFlow']
+    this.continueSegments = kernels.continueSegments as ContinueSegments
   }
 
   /** Reserves a region until {@link reset}, aligned to 64 bytes. @throws Error when the memory is too small */

@@ -68,7 +68,7 @@ export class ScheduledReceiver implements Receiver {
     let keptBytes = 0
     for (let start = 0, end = 0; start < length; start = end) {
       const flow = this.#flowOf(at + start, Math.min(step, length - start))
-      do end = Math.min(end + step, length)
+      do end += this.#bytesOfSameFlow(at + end, step, length - end)
       while (end < length && this.#flowOf(at + end, Math.min(step, length - end)) === flow)
       if (this.backlog.tryToPass(flow, end - start)) {
         if (keptBytes < start) this.#memory.move(at + keptBytes, at + start, end - start)
@@ -76,6 +76,16 @@ export class ScheduledReceiver implements Receiver {
       } else this.#hold(slots, slot, flow, at + start, end - start)
     }
     slots.length[slot] = keptBytes
+  }
+
+  /** Returns the bytes of the frame at `at`, and of the next frames that evidently belong to its flow and so need no hash. */
+  #bytesOfSameFlow(at: number, frameBytes: number, leftBytes: number): number {
+    if (leftBytes < 2 * frameBytes) return Math.min(frameBytes, leftBytes)
+    const packet = this.#packet
+    const flaw = packet.read(this.#memory.view, at + this.#encapBytes, frameBytes - this.#encapBytes)
+    if (flaw !== null || packet.headerBytes === 0) return frameBytes
+    const following = ((leftBytes / frameBytes) | 0) - 1
+    return frameBytes * (1 + this.#memory.countSameFlow(packet.at, frameBytes, following, packet.ipBytes))
   }
 
   #flowOf(frameAt: number, frameBytes: number): number {

@@ -132,6 +132,33 @@ export class Segmenter {
     else this.#finishUdp(at + this.#ipBytes, total - this.#ipBytes, payloadSum)
   }
 
+  /** Returns how many packets behind the one with that index have its length and flags. Only the first and the last differ. */
+  similarAfter(index: number): number {
+    return index === 0 ? 0 : Math.max(this.count - 2 - index, 0)
+  }
+
+  /** Builds `count` of these, each with its tunnel header, directly behind the packet with that index at `at`. */
+  buildSimilar(index: number, at: number, count: number): void {
+    const { headerBytes, payloadBytes } = this
+    const ipAt = this.#encapBytes
+    const total = headerBytes + payloadBytes
+    const length = total - this.#ipBytes
+    const flagsOrLength = this.#isTcp ? tcp.getFlags(this.#memory.view, at + this.#ipBytes) : length
+    const from = this.#payload + (index + 1) * payloadBytes
+    const transportSum = this.#transportSum + length + flagsOrLength
+    this.#memory.continueSegments(
+      at - ipAt,
+      count,
+      from,
+      ipAt,
+      ipAt + this.#ipBytes,
+      ipAt + headerBytes,
+      payloadBytes,
+      this.#ipSum + total,
+      transportSum,
+    )
+  }
+
   #finishTcp(transport: number, index: number, length: number, payloadSum: number): void {
     const { view } = this.#memory
     const sequence = (this.#sequence + index * this.payloadBytes) >>> 0

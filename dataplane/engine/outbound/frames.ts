@@ -128,12 +128,24 @@ export class OutboundFrames {
         this.#addFrame(bytes, entry, alone)
         batch.add(frame, bytes)
       }
-      if (id !== 0) this.#traceSegment(id, index, frame + encapBytes)
       this.#cursor += bytes
+      if (id === 0) index += this.#addSimilar(index, bytes)
+      else this.#traceSegment(id, index, frame + encapBytes)
     }
     if (!batch.isOpen) this.flush()
     this.hasTail = batch.isOpen && this.#sender.sendAllButLast()
     if (this.hasTail) this.#changeArea()
+  }
+
+  /** Adds as many more segments like the last one, which has that index, as its message and the area hold. Returns how many. */
+  #addSimilar(index: number, bytes: number): number {
+    const similar = this.#segmenter.similarAfter(index)
+    if (similar === 0) return 0
+    const room = ((this.#area + AREA_BYTES - this.#cursor) / bytes) | 0
+    const count = this.#batch.extend(Math.min(similar, room))
+    this.#segmenter.buildSimilar(index, this.#cursor - bytes + this.#encapBytes, count)
+    this.#cursor += count * bytes
+    return count
   }
 
   /** Sends the batch, after which all memory is free. */

@@ -6,6 +6,8 @@ import type { Pacer, ThreadScheduler, Traffic, Waits } from './waiting.ts'
 const POLL_MS = 1
 /** A smaller gain is not worth the CPU time. */
 const MIN_GAIN = 1.2
+/** A window of the comparison with fewer waits has too little traffic to gain anything. */
+const MIN_WAITS = 6
 
 export class AdaptivePacer implements Pacer {
   readonly #scheduler: ThreadScheduler
@@ -15,7 +17,7 @@ export class AdaptivePacer implements Pacer {
   constructor(scheduler: ThreadScheduler, traffic: Traffic) {
     this.#scheduler = scheduler
     this.#traffic = traffic
-    this.#comparison = new RateComparison(traffic.meter, MIN_GAIN)
+    this.#comparison = new RateComparison(traffic.meter, MIN_GAIN, MIN_WAITS)
   }
 
   wait(waits: Waits, timeoutMs: number): number {

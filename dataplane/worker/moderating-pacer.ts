@@ -1,7 +1,6 @@
 // Interrupt moderation. A link delivers a transfer packet by packet, and a fast worker would wake for each. So it pauses before
 // it waits, and its next turn moves a batch.
 import { RateComparison } from './rate-comparison.ts'
-import { INTERACTIVE_MS } from './turns.ts'
 import type { Pacer, ThreadScheduler, Traffic, Waits } from './waiting.ts'
 
 /** A pause lasts until so much has arrived, but no longer than MAX_PAUSE_MS. */
@@ -34,11 +33,11 @@ export class ModeratingPacer implements Pacer {
   }
 
   wait(waits: Waits, timeoutMs: number): number {
-    const { nowMs, bytes, lastRequestMs, lastTransferMs, lastLossMs } = this.#meter
+    const { nowMs, bytes, hasOnlyTransfers, lastLossMs } = this.#meter
     this.#rate = (this.#rate * AVERAGE_MS + bytes - this.#lastBytes) / (AVERAGE_MS + nowMs - this.#lastWaitMs)
     this.#lastWaitMs = nowMs
     this.#lastBytes = bytes
-    if (lastTransferMs < lastRequestMs + INTERACTIVE_MS) return this.#forRequests.wait(waits, timeoutMs)
+    if (!hasOnlyTransfers) return this.#forRequests.wait(waits, timeoutMs)
     if (timeoutMs === 0 || this.#rate < MIN_RATE || this.#rate > MAX_RATE) return waits.wait(timeoutMs)
     const maxPauseMs = MAX_PAUSE_MS * Math.sqrt(Math.min((nowMs - lastLossMs) / RECOVERY_MS, 1))
     const isSkipped = this.#withoutPauses.nextWait()

@@ -3,8 +3,6 @@
 import type { TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
 
 const WINDOW_MS = 10
-/** A window with fewer waits has too little traffic to gain anything. */
-const MIN_WAITS = 6
 /** The mean time between two comparisons. It varies, so that two nodes do not keep comparing at the same moment. */
 const REST_MS = 600
 /** A win adds 1 to the score, and a loss takes 2. The choice changes at 0 and at this score. */
@@ -13,6 +11,7 @@ const MAX_SCORE = 5
 export class RateComparison {
   readonly #meter: TrafficMeter
   readonly #minRatio: number
+  readonly #minWaits: number
   #phase: 'rest' | 'without' | 'with' = 'rest'
   #score = 0
   #rateWithout = 0
@@ -22,8 +21,9 @@ export class RateComparison {
   #startBytes = 0
   #waits = 0
 
-  /** The way of waiting wins if it reaches `minRatio` times the rate without it. */
-  constructor(meter: TrafficMeter, minRatio: number) {
+  /** The way of waiting wins if it reaches `minRatio` times the rate without it, in windows with at least `minWaits`. */
+  constructor(meter: TrafficMeter, minRatio: number, minWaits = 0) {
+    this.#minWaits = minWaits
     this.#meter = meter
     this.#minRatio = minRatio
   }
@@ -37,7 +37,7 @@ export class RateComparison {
 
   #nextPhase(): void {
     const { nowMs, bytes } = this.#meter
-    const rate = this.#waits < MIN_WAITS ? 0 : (bytes - this.#startBytes) / (nowMs - this.#startMs)
+    const rate = this.#waits < this.#minWaits ? 0 : (bytes - this.#startBytes) / (nowMs - this.#startMs)
     if (this.#phase === 'rest') {
       this.#phase = 'without'
     } else if (this.#phase === 'without' && rate > 0) {

@@ -4,12 +4,10 @@ import type { Engine } from '../engine/engine.ts'
 import type { ScheduledReceiver } from '../engine/inbound/scheduled-receiver.ts'
 import type { ScheduledDevice } from '../engine/outbound/scheduled-device.ts'
 import { QUANTUM_BYTES, SHORT_QUANTUM_BYTES } from '../engine/scheduler/backlog.ts'
-import type { TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
+import { INTERACTIVE_MS, type TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
 
 /** The backlog ends a turn, and not the engine. */
 const ALL_PACKETS = 2 ** 20
-/** Data that crosses in both directions within this time counts as requests and responses, milliseconds. */
-export const INTERACTIVE_MS = 2
 
 interface TurnsOptions {
   readonly engine: Engine
@@ -43,15 +41,13 @@ export class Turns {
     return !this.device.backlog.isEmpty || !this.receiver.backlog.isEmpty
   }
 
-  /** True while requests and responses pass. A transfer has only acknowledgments in one direction. */
+  /** True while data crosses in both directions. */
   get isInteractive(): boolean {
     return this.meter.nowMs - Math.min(this.#outboundDataMs, this.#inboundDataMs) < INTERACTIVE_MS
   }
 
-  /** Transfers in both directions only look like requests and responses. */
   get #quantumBytes(): number {
-    const isOneWay = this.device.backlog.isEmpty || this.receiver.backlog.isEmpty
-    return isOneWay && this.isInteractive ? SHORT_QUANTUM_BYTES : QUANTUM_BYTES
+    return this.meter.hasRequests && this.isInteractive ? SHORT_QUANTUM_BYTES : QUANTUM_BYTES
   }
 
   /** Returns the number of packets and super-packets that have moved. */

@@ -7,12 +7,14 @@
 // see EngineSettings.mergePastPush.
 import { isRefusedShape } from '../../driver/errno.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
+import type { EngineSettings } from '../../settings.ts'
 import type { StepSink } from '../../step.ts'
 import * as ipv4 from '../../wire/ipv4.ts'
 import * as ipv6 from '../../wire/ipv6.ts'
 import * as tcp from '../../wire/tcp.ts'
 import * as udp from '../../wire/udp.ts'
 import * as virtioNet from '../../wire/virtio-net.ts'
+import { isBulk } from '../inner/bulk.ts'
 import { InnerPacket, sameHosts } from '../inner/inner-packet.ts'
 import { packetId } from '../inner/packet-id.ts'
 import {
@@ -30,6 +32,8 @@ import type { TunWriter } from './tun-writer.ts'
 const MAX_IP_BYTES = 65535
 /** TCP flags of packets that are coalesced; a packet with another flag passes alone. */
 const MERGEABLE_FLAGS = tcp.FLAG_ACK | tcp.FLAG_PSH | tcp.FLAG_ECE
+/** Fewer small datagrams of one flow in a batch are no flood; see EngineSettings.mergeOnlyUdpFloods. */
+const MIN_FLOOD_DATAGRAMS = 5
 
 export class Coalescer {
   sink: StepSink | null = null
@@ -38,18 +42,20 @@ export class Coalescer {
   readonly #writer: TunWriter
   readonly #support: TunGsoSupport
   readonly #mergesPastPush: boolean
+  readonly #mergesOnlyFloods: boolean
   readonly #member = new InnerPacket()
   readonly #table: RunTable
   /** The run of the latest packet, while it is open, and the offset of that packet. */
   #tail: Run | null = null
   #tailAt = 0
 
-  constructor(memory: PacketMemory, writer: TunWriter, support: TunGsoSupport, mergesPastPush: boolean) {
+  constructor(memory: PacketMemory, writer: TunWriter, support: TunGsoSupport, settings: EngineSettings) {
     this.#memory = memory
     this.#view = memory.view
     this.#writer = writer
     this.#support = support
-    this.#mergesPastPush = mergesPastPush
+    this.#mergesPastPush = settings.mergePastPush === true
+    this.#mergesOnlyFloods = settings.mergeOnlyUdpFloods === true
     this.#table = new RunTable(memory.view, () => writer.reserveIovecs(MAX_PACKETS))
   }
 
@@ -211,9 +217,15 @@ export class Coalescer {
   #flush(run: Run): void {
     if (run.packets === 0) return
     if (run.packets === 1) this.#writeAlone(run.id, run.head, run.frameBytes, run.partial)
-    else this.#writeCoalesced(run)
+    else if (this.#isWorthMerging(run)) this.#writeCoalesced(run)
+    else for (let index = 0; index < run.packets; index++) this.#writeMember(run.id, run, index)
     run.packets = 0
     this.#tail = null
+  }
+
+  #isWorthMerging({ head, packets }: Run): boolean {
+    if (!this.#mergesOnlyFloods || head.protocol === ipv4.PROTOCOL_TCP) return true
+    return packets >= MIN_FLOOD_DATAGRAMS || isBulk(this.#view, head, false)
   }
 
   #writeCoalesced(run: Run): void {
@@ -231,21 +243,29 @@ export class Coalescer {
 
   /** The kernel refused the super-packet: the head gets its own header back, and the packets are written one by one. */
   #writeSeparately(run: Run, gsoType: number): void {
-    const { head } = run
-    const member = this.#member
     this.#restoreHeader(run)
     let anyPassed = false
-    let length = 0
     for (let index = 0; index < run.packets; index++) {
-      const payloadAt = this.#memory.iovecAt(run.iovecs, index + 1)
-      const at = index === 0 ? head.at : payloadAt - head.headerBytes
-      length = head.headerBytes + (index === 0 ? run.payloadBytes : this.#memory.iovecLength(run.iovecs, index + 1))
-      member.read(this.#view, at, length)
-      const partial = verifyTransport(this.#memory, member) === CHECKSUM_PARTIAL
+      const { at, length } = this.#readMember(run, index)
       const id = run.id === 0 ? 0 : packetId(this.#view, at, length)
-      if (this.#writeAlone(id, member, run.frameBytesOf[index]!, partial) >= 0) anyPassed = true
+      if (this.#writeMember(id, run, index) >= 0) anyPassed = true
     }
-    if (anyPassed) this.#support.onRefused(gsoType, length < head.headerBytes + run.payloadBytes)
+    const hasShortTail = run.payloadTotal < run.packets * run.payloadBytes
+    if (anyPassed) this.#support.onRefused(gsoType, hasShortTail)
+  }
+
+  /** Parses a packet of the run. Its headers still lie in front of its payload. */
+  #readMember({ head, iovecs }: Run, index: number): InnerPacket {
+    if (index === 0) return head
+    const at = this.#memory.iovecAt(iovecs, index + 1) - head.headerBytes
+    this.#member.read(this.#view, at, head.headerBytes + this.#memory.iovecLength(iovecs, index + 1))
+    return this.#member
+  }
+
+  #writeMember(id: number, run: Run, index: number): number {
+    const member = this.#readMember(run, index)
+    const partial = verifyTransport(this.#memory, member) === CHECKSUM_PARTIAL
+    return this.#writeAlone(id, member, run.frameBytesOf[index]!, partial)
   }
 
   /** Undoes {@link #patchHeader}, and the PSH flag copied from a later packet. */

@@ -118,7 +118,7 @@ export class Inbound {
     this.#drops = options.drops
     this.#meter = options.meter
     this.#writer.drops = options.drops
-    this.#coalescer = new Coalescer(memory, this.#writer, support, settings.mergePastPush === true)
+    this.#coalescer = new Coalescer(memory, this.#writer, support, settings)
     const own = new OwnSubnets(settings.subnet, settings.ipv6Subnet)
     this.#peerAddresses = peerAddresses
     this.rejectedSources = new RejectedSources(options.nowMs, peerAddresses)
@@ -204,12 +204,12 @@ export class Inbound {
     let frames = 1
     if (segmentSize === 0 || segmentSize >= length || this.#isOneFrame(at, length)) {
       passed = this.#forward(slot, at, length, segmentSize)
-      if (passed > 0) this.#meter?.add(this.#packet, 1)
+      if (passed > 0) this.#meter?.add(this.#packet, 1, 'inbound', passed > 1)
     } else {
       for (let done = 0; done < length; done += segmentSize) {
         const first = this.#forward(slot, at + done, Math.min(segmentSize, length - done), 0)
         const more = first > 0 && this.#mayExtend ? this.#extend(at + done, segmentSize, length - done) : 0
-        if (first > 0) this.#meter?.add(this.#packet, 1 + more)
+        if (first > 0) this.#meter?.add(this.#packet, 1 + more, 'inbound')
         passed += first + more
         done += segmentSize * more
       }

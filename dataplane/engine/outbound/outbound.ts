@@ -25,6 +25,7 @@ import { type Counters, cellOf } from '../accounting/counters.ts'
 import type { PeerActivity } from '../accounting/peer-activity.ts'
 import type { DropRecorder } from '../flight-recorder/drop-recorder.ts'
 import { IcmpAnswer } from '../icmp/icmp-answer.ts'
+import { isBulk } from '../inner/bulk.ts'
 import { FlowHasher } from '../inner/flow-hasher.ts'
 import { InnerPacket } from '../inner/inner-packet.ts'
 import { OwnSubnets } from '../inner/own-subnets.ts'
@@ -254,7 +255,7 @@ export class Outbound {
     this.movedPackets += segments - 1
     if (packet.length > packet.headerBytes) this.hasMovedData = true
     this.requests?.add(this.#view, packet)
-    this.#meter?.add(packet, 1)
+    this.#meter?.add(packet, 1, 'outbound', segments > 1)
     if (!this.#own.containsSource(this.#view, packet)) this.#counters.add(FOREIGN_SOURCE, segments)
     if (this.#size > this.#limit) this.#counters.add(OVERSIZED, segments)
   }
@@ -275,7 +276,8 @@ export class Outbound {
     if (this.#ports === null && (isShared || senders <= 1)) return 0
     const hash = this.#hasher.hashOf(this.#packet)
     if (this.#ports === null) return choiceOf(hash, senders)
-    const sender = this.#ports.choose(this.#packet, hash, isShared && this.#gsoSize === 0)
+    const mayShare = isShared && !isBulk(this.#view, this.#packet, this.#gsoSize !== 0)
+    const sender = this.#ports.choose(this.#packet, hash, mayShare)
     if (this.#ports.hasMoved) this.#frames.flush()
     return sender
   }
@@ -297,7 +299,7 @@ export class Outbound {
     packet.addressesAt += at - packet.at
     packet.at = at
     this.requests?.add(this.#view, packet)
-    this.#meter?.add(packet, 1)
+    this.#meter?.add(packet, 1, 'outbound')
     this.#frames.repeat(this.#entry)
   }
 

@@ -1,10 +1,9 @@
 // Counts the outbound packets that are probably requests or answers: small, and neither an ACK nor the tail of a transfer.
 import * as ipv4 from '../../wire/ipv4.ts'
 import * as tcp from '../../wire/tcp.ts'
+import { LARGE_PACKET_BYTES } from '../inner/bulk.ts'
 import type { InnerPacket } from '../inner/inner-packet.ts'
 
-/** Packets below this size are seldom part of a transfer. */
-const SMALL_BYTES = 1000
 /** A connection that has sent a super-packet of this size carries a transfer. */
 const TRANSFER_BYTES = 32_768
 const SLOT_BITS = 10
@@ -18,7 +17,7 @@ export class RequestCounter {
   /** `packet` has passed its checks. */
   add(view: DataView, packet: InnerPacket): void {
     const { length } = packet
-    if (length >= SMALL_BYTES && length < TRANSFER_BYTES) return
+    if (length >= LARGE_PACKET_BYTES && length < TRANSFER_BYTES) return
     if (packet.protocol === ipv4.PROTOCOL_TCP && packet.headerBytes > 0) {
       if (length === packet.headerBytes) return
       const ports = tcp.getPorts(view, packet.at + packet.ipBytes) | 0
@@ -26,6 +25,6 @@ export class RequestCounter {
       if (length >= TRANSFER_BYTES) this.#transfers[slot] = ports
       if (this.#transfers[slot] === ports) return
     }
-    if (length < SMALL_BYTES) this.count = (this.count + 1) & 0xffff
+    if (length < LARGE_PACKET_BYTES) this.count = (this.count + 1) & 0xffff
   }
 }

@@ -60,14 +60,12 @@ export class SourcePorts {
     const event = this.#connections.track(packet, hash)
     const { slot } = this.#connections
     const previous = port[slot]!
-    // A segment without PSH is not the last of its write. Unlike a full size, this holds for every MTU.
-    const isBulk = packet.length > packet.headerBytes && (tcp.getFlags(this.#view, header) & tcp.FLAG_PSH) === 0
 
     if (event === 'timeout' && previous === this.#common) this.#common = this.#nextPort()
     if (event === 'new' || event === 'timeout') {
       port[slot] = this.#common
       hasOwnPort[slot] = 0
-    } else if (event === 'progress' && hasOwnPort[slot] === 0 && (isBulk || !mayShare)) {
+    } else if (event === 'progress' && hasOwnPort[slot] === 0 && !mayShare) {
       port[slot] = this.#nextPort()
       hasOwnPort[slot] = 1
       this.hasMoved = true

@@ -3,13 +3,11 @@ import type { PacketMemory } from '../../memory/packet-memory.ts'
 import type { Direction } from '../../step.ts'
 import * as ipv4 from '../../wire/ipv4.ts'
 import { type Counters, cellOf } from '../accounting/counters.ts'
+import { LARGE_PACKET_BYTES } from '../inner/bulk.ts'
 import { CE, ECN_MASK, setEcn } from '../inner/ecn.ts'
 import type { InnerPacket } from '../inner/inner-packet.ts'
 import type { Backlog } from './backlog.ts'
 import { HeavyFlows } from './heavy-flows.ts'
-
-/** Smaller packets are requests and ACKs, which build no queue, and whose loss may cost a timeout. */
-export const MIN_BULK_BYTES = 1000
 
 export class CongestionSignal {
   /** How many of the next packets of bulk are to be marked or dropped, whatever their flow. */
@@ -38,8 +36,9 @@ export class CongestionSignal {
   markOrDrop(packet: InnerPacket): 'standing-queue' | 'backlog-full' | null {
     if (!this.isActive) return null
     const hasEcn = (packet.tos & ECN_MASK) !== 0
-    const isBulk = packet.length >= MIN_BULK_BYTES && packet.headerBytes > 0
-    const canCarrySignal = isBulk && (hasEcn || packet.protocol === ipv4.PROTOCOL_TCP)
+    // Small packets build no queue, and the loss of one may cost a timeout.
+    const isLarge = packet.length >= LARGE_PACKET_BYTES && packet.headerBytes > 0
+    const canCarrySignal = isLarge && (hasEcn || packet.protocol === ipv4.PROTOCOL_TCP)
     if (this.due > 0) {
       if (!canCarrySignal) return null
       this.due -= 1

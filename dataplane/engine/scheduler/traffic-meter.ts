@@ -1,11 +1,15 @@
-// Measures the data of both directions, and tells transfers from requests and responses. The pacer of a worker reads it.
+// Measures the data of both directions, and tells transfers, which a pause does not slow, from requests and responses, for which
+// a program waits. The pacer and the turns of a worker read it. docs/design/dataplane.md has the rules.
+import type { Direction } from '../../step.ts'
 import { PROTOCOL_TCP } from '../../wire/ipv4.ts'
 import * as tcp from '../../wire/tcp.ts'
+import { isBulk } from '../inner/bulk.ts'
 import type { InnerPacket } from '../inner/inner-packet.ts'
-import { MIN_BULK_BYTES } from './congestion-signal.ts'
 
-/** A flow is a transfer once it has carried so much without any data in the other direction. */
-export const TRANSFER_BYTES = 256 * 1024
+/** A response within this time has met no queue, so a pause would be a large part of its latency. Milliseconds. */
+export const INTERACTIVE_MS = 2
+/** A response that lasts longer is a transfer: a pause adds only a few per cent to it. Milliseconds. */
+export const TRANSFER_MS = 50
 /** A power of two. Flows that alternate in one slot count as requests. */
 const SLOTS = 1024
 
@@ -14,43 +18,108 @@ export class TrafficMeter {
   nowMs = 0
   /** Bytes of payload since the start. */
   bytes = 0
-  lastRequestMs = 0
-  lastTransferMs = 0
+  /** When a flow without bulk last carried data. */
+  lastRequestMs = Number.NEGATIVE_INFINITY
+  /** When bulk last began as the direct response to data of its receiver. */
+  lastResponseMs = Number.NEGATIVE_INFINITY
   /** When a segment of a transfer was last out of sequence. */
-  lastLossMs = 0
+  lastLossMs = Number.NEGATIVE_INFINITY
+  /** True if the last data was a part of a long write, but not its end. */
+  isMidWrite = false
+  #lastDataMs = 0
+  #lastBulkDirection: Direction = 'inbound'
+  /** The length of the last single packet of bulk. */
+  #fullLength = 0
   readonly #view: DataView
-  /** For each slot: the end of a flow that has sent the last data, how much in a row, and up to which sequence number. */
-  readonly #senders = new Int32Array(SLOTS)
-  readonly #runBytes = new Int32Array(SLOTS)
-  readonly #sequences = new Int32Array(SLOTS)
+  /** For each slot: the end of a flow that has sent the last data, up to which sequence number, and when. */
+  readonly #sender = new Int32Array(SLOTS)
+  readonly #nextSequence = new Int32Array(SLOTS)
+  readonly #dataMs = new Float64Array(SLOTS)
+  /** For each slot: when an end last began to send after it had waited for the other. */
+  readonly #startMs = new Float64Array(SLOTS)
+  /** For each slot: when it last had bulk, in either direction. */
+  readonly #bulkMs = new Float64Array(SLOTS).fill(Number.NEGATIVE_INFINITY)
+  /** For each slot: 1 if the present sender began before it had received all data of the other end. */
+  readonly #hasCrossed = new Uint8Array(SLOTS)
+  /** For each slot: 1 if the present sender responds directly, and has sent no bulk yet. */
+  readonly #isResponding = new Uint8Array(SLOTS)
 
   constructor(view: DataView) {
     this.#view = view
   }
 
-  /** Counts `count` consecutive packets, of which this is the first. */
-  add(packet: InnerPacket, count: number): void {
-    const bytes = (packet.length - packet.headerBytes) * count
-    if (bytes === 0) return
-    this.bytes += bytes
-    if (packet.headerBytes > 0 && this.#extendRun(packet, bytes)) this.lastTransferMs = this.nowMs
-    else this.lastRequestMs = this.nowMs
+  /** True while a program probably waits for each packet of some flow. */
+  get hasRequests(): boolean {
+    return this.nowMs - Math.max(this.lastRequestMs, this.lastResponseMs) < INTERACTIVE_MS
   }
 
-  /** Returns whether the packet belongs to a transfer. A batch of small datagrams could overflow the socket of their pod. */
-  #extendRun({ at, length, protocol, ipBytes, addressesAt, addressBytes }: InnerPacket, bytes: number): boolean {
-    const ports = tcp.getPorts(this.#view, at + ipBytes) | 0
+  /** True while more bulk is on its way, and no program waits for it to end soon. */
+  get hasOnlyTransfers(): boolean {
+    return this.isMidWrite && !this.hasRequests && this.nowMs - this.lastResponseMs >= TRANSFER_MS
+  }
+
+  /** Counts `count` consecutive packets with the same headers, of which this is the first. */
+  add(packet: InnerPacket, count: number, direction: Direction, isSuperPacket = false): void {
+    const bytes = (packet.length - packet.headerBytes) * count
+    if (bytes === 0) return
+    const hasBulk = isBulk(this.#view, packet, isSuperPacket)
+    if (packet.headerBytes === 0) this.lastRequestMs = this.nowMs
+    else this.#trackFlow(packet, bytes, hasBulk)
+    if (hasBulk) this.#trackBulk(direction)
+    if (hasBulk && !isSuperPacket) this.#fullLength = packet.length
+    // Linux also sets PSH within a write, on the last segment of each super-packet. That segment is full.
+    this.isMidWrite = hasBulk || packet.length === this.#fullLength
+    this.#lastDataMs = this.nowMs
+    this.bytes += bytes
+  }
+
+  /** Finds the responses that a single flow does not show, as where each direction has its own connection. */
+  #trackBulk(direction: Direction): void {
+    const turnsAround = direction !== this.#lastBulkDirection && !this.isMidWrite
+    const endsSilence = this.nowMs - this.#lastDataMs >= TRANSFER_MS
+    if (turnsAround || endsSilence) this.lastResponseMs = this.nowMs
+    this.#lastBulkDirection = direction
+  }
+
+  #trackFlow(packet: InnerPacket, bytes: number, hasBulk: boolean): void {
+    const view = this.#view
+    const header = packet.at + packet.ipBytes
+    const isTcp = packet.protocol === PROTOCOL_TCP
+    const ports = tcp.getPorts(view, header) | 0
     // Both directions of a flow have the same slot. The end of the destination tells them apart where the ports are equal.
     const slot = (ports ^ (ports >>> 16)) & (SLOTS - 1)
-    const sender = ports ^ this.#view.getInt32(addressesAt + addressBytes - Int32Array.BYTES_PER_ELEMENT)
-    const earlierBytes = this.#senders[slot] === sender ? this.#runBytes[slot]! : 0
-    const isTransfer = earlierBytes >= TRANSFER_BYTES
-    this.#senders[slot] = sender
-    if (!isTransfer) this.#runBytes[slot] = earlierBytes + bytes
-    if (protocol !== PROTOCOL_TCP) return isTransfer && length >= MIN_BULK_BYTES
-    const sequence = tcp.getSequence(this.#view, at + ipBytes) | 0
-    if (isTransfer && sequence !== this.#sequences[slot]) this.lastLossMs = this.nowMs
-    this.#sequences[slot] = sequence + bytes
-    return isTransfer
+    const sender = ports ^ view.getInt32(packet.addressesAt + packet.addressBytes - Int32Array.BYTES_PER_ELEMENT)
+    const hadBulk = this.nowMs - this.#bulkMs[slot]! < TRANSFER_MS
+    const sequence = isTcp ? tcp.getSequence(view, header) | 0 : 0
+
+    if (sender !== this.#sender[slot]) {
+      const hasReceivedAll = !isTcp || (tcp.getAcknowledgment(view, header) | 0) === this.#nextSequence[slot]
+      this.#changeSender(slot, sender, hadBulk && !hasReceivedAll)
+    } else if (isTcp && sequence !== this.#nextSequence[slot] && this.nowMs - this.#startMs[slot]! >= TRANSFER_MS) {
+      this.lastLossMs = this.nowMs
+    }
+    this.#nextSequence[slot] = sequence + bytes
+    this.#dataMs[slot] = this.nowMs
+
+    if (hasBulk) {
+      if (this.#isResponding[slot] === 1) this.lastResponseMs = this.nowMs
+      this.#isResponding[slot] = 0
+      this.#bulkMs[slot] = this.nowMs
+    } else if (!hadBulk) {
+      this.lastRequestMs = this.nowMs
+    }
+  }
+
+  /**
+   * Data is no direct response if it crosses that of the other end, as the window updates of SSH do, or if it has waited behind the
+   * data of other flows.
+   */
+  #changeSender(slot: number, sender: number, crosses: boolean): void {
+    const hasQueued = this.#lastDataMs - this.#dataMs[slot]! >= INTERACTIVE_MS
+    const hasWaited = !crosses && this.#hasCrossed[slot] === 0
+    if (hasWaited) this.#startMs[slot] = this.nowMs
+    this.#isResponding[slot] = hasWaited && !hasQueued ? 1 : 0
+    this.#hasCrossed[slot] = crosses ? 1 : 0
+    this.#sender[slot] = sender
   }
 }

@@ -170,7 +170,10 @@ class WorkerPackets {
       const packet = [this.#refused, this.#current].find((candidate) => candidate?.id === step.id)
       return packet ? [packet] : []
     }
-    const { packets } = this.#runs.splice(index, 1)[0]!
+    // The engine writes a short run of small datagrams one by one, each with the ID of the run.
+    const waiting = this.#runs[index]!.packets
+    const packets = waiting.splice(0, step.packets === 1 ? 1 : waiting.length)
+    if (waiting.length === 0) this.#runs.splice(index, 1)
     if (step.errno !== 0 && step.packets > 1 && isRefusedShape(step.errno)) {
       // The engine writes the packets of a refused super-packet one by one.
       this.#runs.unshift(...packets.map((packet) => ({ id: packet.id, packets: [packet] })))

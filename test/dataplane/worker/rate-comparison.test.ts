@@ -7,13 +7,13 @@ const TURN_MS = 0.02
 const DEFAULTS = { adaptivePolling: true, interruptModeration: true }
 
 /** With `isClosedLoop` the next packet follows `gapMs` after the worker has moved the last one, else after that has arrived. */
-const ONE_CLIENT = { kind: 'lastRequestMs', bytes: 1000, gapMs: 0.1, isClosedLoop: true }
-const VIDEO_WITH_ACKS = { kind: 'lastRequestMs', bytes: 1200, gapMs: 0.6, isClosedLoop: false }
-const transferAt = (mbit) => ({ kind: 'lastTransferMs', bytes: 1500, gapMs: 12 / mbit, isClosedLoop: false })
+const ONE_CLIENT = { isTransfer: false, bytes: 1000, gapMs: 0.1, isClosedLoop: true }
+const VIDEO_WITH_ACKS = { isTransfer: false, bytes: 1200, gapMs: 0.6, isClosedLoop: false }
+const transferAt = (mbit) => ({ isTransfer: true, bytes: 1500, gapMs: 12 / mbit, isClosedLoop: false })
 
 function simulated(settings = DEFAULTS) {
-  const cpu = { wakeUpMs: 0.005, yieldMs: 0 }
-  const meter = { nowMs: 1000, bytes: 0, lastRequestMs: 0, lastTransferMs: 0, lastLossMs: 0 }
+  const cpu = { wakeUpMs: 0.005, yieldMs: 0, tickMs: 0 }
+  const meter = { nowMs: 1000, bytes: 0, hasOnlyTransfers: false, lastLossMs: 0 }
   const traffic = { isInteractive: false, meter }
   let { nowMs } = meter
   let arrivalMs = 0
@@ -24,7 +24,7 @@ function simulated(settings = DEFAULTS) {
       nowMs += cpu.yieldMs
     },
     sleep: (microseconds) => {
-      nowMs += microseconds / 1000
+      nowMs += Math.max(microseconds / 1000, cpu.tickMs)
       counts.pauses += 1
     },
   }
@@ -36,13 +36,13 @@ function simulated(settings = DEFAULTS) {
     return Number(nowMs >= arrivalMs)
   }
   const pacer = pacerFor(settings, scheduler, traffic, () => undefined)
-  const serve = ({ kind, bytes, gapMs, isClosedLoop, isLossy }, durationMs = 2000) => {
+  const serve = ({ isTransfer, bytes, gapMs, isClosedLoop, isLossy }, durationMs = 2000) => {
     counts = { packets: 0, turns: 0, pauses: 0, polledMs: 0 }
     arrivalMs = nowMs
     for (const endMs = nowMs + durationMs; nowMs < endMs; pacer.wait({ wait }, 1000)) {
       const packets = isClosedLoop ? 1 : Math.floor((nowMs - arrivalMs) / gapMs) + 1
-      traffic.isInteractive = kind === 'lastRequestMs'
-      Object.assign(meter, { nowMs, [kind]: nowMs, bytes: meter.bytes + packets * bytes })
+      traffic.isInteractive = !isTransfer
+      Object.assign(meter, { nowMs, hasOnlyTransfers: isTransfer, bytes: meter.bytes + packets * bytes })
       if (isLossy) meter.lastLossMs = nowMs - 50
       counts.packets += packets
       counts.turns += 1
@@ -116,8 +116,15 @@ describe('interrupt moderation', () => {
     expect(serve({ ...ONE_CLIENT, bytes: 10_000 }).pauses).toBe(0)
   })
 
+  test('ends where a timer tick of 4 ms leaves a window of 64 kB few turns', () => {
+    const window = { isTransfer: true, bytes: 64_000, gapMs: 0.6, isClosedLoop: true }
+    const { cpu, adaptTo } = simulated()
+    cpu.tickMs = 4
+    expect(adaptTo(window).packets).toBeGreaterThan(0.95 * simulated({}).serve(window).packets)
+  })
+
   test('ends for a transfer that its window limits', () => {
-    const smallWindow = { kind: 'lastTransferMs', bytes: 16_000, gapMs: 0.2, isClosedLoop: true }
+    const smallWindow = { isTransfer: true, bytes: 16_000, gapMs: 0.2, isClosedLoop: true }
     const { adaptTo } = simulated()
     adaptTo(transferAt(100))
     expect(adaptTo(smallWindow).packets).toBeGreaterThan(0.95 * simulated({}).serve(smallWindow).packets)

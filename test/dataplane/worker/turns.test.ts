@@ -7,9 +7,11 @@ import { ScheduledReceiver } from '../../../dataplane/engine/inbound/scheduled-r
 import { ScheduledDevice } from '../../../dataplane/engine/outbound/scheduled-device.ts'
 import { Backlog, FLOOD_TURNS, QUANTUM_BYTES } from '../../../dataplane/engine/scheduler/backlog.ts'
 import { ReadyQueues } from '../../../dataplane/engine/scheduler/ready-queues.ts'
+import { TrafficMeter } from '../../../dataplane/engine/scheduler/traffic-meter.ts'
 import { MemoryUnderlay } from '../../../dataplane/io/memory/memory-socket.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import { CHUNK_BYTES } from '../../../dataplane/memory/record-queue.ts'
+import { FLAG_ACK, FLAG_PSH } from '../../../dataplane/wire/tcp.ts'
 import { Turns } from '../../../dataplane/worker/turns.ts'
 import { entryFor, MemoryNode, NODE_A, NODE_B, PORT } from '../../support/engine/engine-pair.ts'
 import { countingBytes, fromTun, ip, superFromTun, tcpPacket, udpPacket, viewOf } from '../../support/engine/packets.ts'
@@ -61,7 +63,9 @@ function worker(direction, chunks = 16, { signals = false } = {}) {
   const write = (iovecs, count) => node.device.write(iovecs, count)
   const device = new ScheduledDevice(memory, { read, write }, ready(), backlog())
   const receiver = new ScheduledReceiver(memory, { receive }, ready(), backlog(), TUNNEL_BYTES)
+  const meter = new TrafficMeter(memory.view)
   const node = new MemoryNode(underlay, NODE_A, {
+    meter,
     backlogs: signals ? { outbound: device.backlog, inbound: receiver.backlog } : undefined,
     wrapDevice: () => device,
     wrapSocket: (own) => ({
@@ -75,7 +79,7 @@ function worker(direction, chunks = 16, { signals = false } = {}) {
   const onFailed = (errno) => state.failures.push(errno)
   const turns = new Turns({
     engine: node.engine,
-    meter: { nowMs: 0 },
+    meter,
     device,
     receiver,
     onDeviceFailed: onFailed,
@@ -263,7 +267,7 @@ test('a download moves one super-packet in a turn while requests come back, but 
   const { node, peer, turns, queue, turn } = worker('outbound')
   const superPacketsBeside = (bytes) => {
     peer.learn(entryFor({ ...NODE_A, underlay: '192.0.2.10' }))
-    peer.send(tcpPacket({ ...PATHS.inbound, payload: payloadAt(0, bytes) }))
+    peer.send(tcpPacket({ ...PATHS.inbound, flags: FLAG_ACK | FLAG_PSH, payload: payloadAt(0, bytes) }))
     turns.inbound()
     expect(node.takeWritten()).toHaveLength(1)
     const before = node.counters.get('outbound.super-packets')
@@ -272,6 +276,7 @@ test('a download moves one super-packet in a turn while requests come back, but 
   }
   queue(download(20))
   turn()
+  turns.meter.nowMs += 10
   expect(superPacketsBeside(0)).toBe(3)
   expect(superPacketsBeside(100)).toBe(1)
   expect(turns.isInteractive).toBe(true)

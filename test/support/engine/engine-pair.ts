@@ -85,6 +85,7 @@ export interface NodeOptions {
   readonly wrapDevice?: (device: PacketDevice) => PacketDevice
   /** Wraps the socket of node A, or replaces it. */
   readonly wrapSocket?: (socket: UnderlaySocket, memory: PacketMemory) => UnderlaySocket
+  readonly meter?: EngineOptions['meter']
   readonly backlogs?: EngineOptions['backlogs']
   readonly dropLog?: SharedArrayBuffer
   readonly nowMs?: () => number
@@ -123,6 +124,7 @@ export class MemoryNode {
       encapsulation: encapsulationOf({ encapsulation, vni: VNI, mac: facts.mac }),
       counters: this.counters,
       dropLog: this.dropLog,
+      ...(options.meter && { meter: options.meter }),
       ...(options.backlogs && { backlogs: options.backlogs }),
       settings: {
         ...DEFAULT_ENGINE_SETTINGS,

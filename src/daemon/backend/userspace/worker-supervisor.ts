@@ -195,6 +195,7 @@ export function nodeSettings(local: LocalVtep, features: readonly Feature[]) {
     mtuBytes: local.mtuBytes,
     mergeTcp: isOn('tun-gso-tcp4'),
     mergePastPush: true,
+    mergeOnlyUdpFloods: true,
     mergeUdp: isOn('tun-gso-udp'),
   }
 }

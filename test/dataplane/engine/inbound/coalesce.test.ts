@@ -37,6 +37,28 @@ function expectWrites(packets: readonly Uint8Array[], lengths: readonly number[]
   return written
 }
 
+describe.each(FAMILIES)('where only floods of UDP are coalesced, $name', ({ datagram, segment }) => {
+  const options = { settings: { mergeOnlyUdpFloods: true } }
+  const datagrams = (...sizes) => sizes.map((size, index) => datagram(index, { payload: countingBytes(size) }))
+
+  it.for([[[60, 60]], [[72, 60]], [[60, 60, 60, 44]]])(
+    'DNS responses of %j bytes are written one by one',
+    ([sizes]) => {
+      const packets = datagrams(...sizes)
+      expectSeparate(packets, options)
+      expect(receiveBatch(packets, options).written).toEqual(packets.map(plainWrite))
+    },
+  )
+
+  it.for([
+    ['a flood of small datagrams', datagrams(...Array(16).fill(60))],
+    ['a pair of large datagrams', datagrams(1200, 1200)],
+    ['a pair of TCP segments', [segment(0), segment(1)]],
+  ])('%s takes one write', ([, packets]) => {
+    expect(receivePackets(packets, options).written.map(resplit)).toEqual([packets])
+  })
+})
+
 describe.each(FAMILIES)('consecutive segments of a flow, $name', ({ segment, ipBytes, gsoTcp }) => {
   const headers = ipBytes + tcp.HEADER_LEN
   const segments = [segment(0), segment(1), segment(2)]

@@ -24,6 +24,16 @@ test('packets that share a send, a write and an ID each get their own steps', ()
   expect(onA.traces().flatMap(outerPacketsOf)).toEqual(onB.traces().flatMap(outerPacketsOf))
 })
 
+test('datagrams of a run that is written one by one each get their own write', () => {
+  const { a, b, onB } = tracedPair(enginePair({ settings: { mergeOnlyUdpFloods: true } }))
+  a.send(...[72, 60].map((size) => udpPacket({ ...IPV6, payload: countingBytes(size) })))
+  expect(b.receive()).toHaveLength(2)
+  expect(onB.traces().map(({ steps }) => steps.at(-1).step)).toMatchObject([
+    { kind: 'tun-write', packets: 1, bytes: 120 },
+    { kind: 'tun-write', packets: 1, bytes: 108 },
+  ])
+})
+
 test.each([1, 2, 7, 100])('batches of %i steps give the same traces, and as many packets as the counters', (size) => {
   const { a, b, onA, onB } = tracedPair()
   a.sendFromTun(stream(300), stream(3))

@@ -159,7 +159,12 @@ const SOCKET_ROWS: readonly ErrorRow[] = [
     expect(openUdpSockets(LOOPBACK, 8472, '6.18.0', 2)).toEqual({ step: 'bind', errno })
     expect(closes()).toBe(3)
   }),
-  ...rowsOf('bind', 'a sending port', { EADDRINUSE, EADDRNOTAVAIL }, 'fewer ports, none left open', (errno) => {
+  ...rowsOf('bind', 'a sending port', { EADDRINUSE }, 'the next port, none left open', (errno) => {
+    refuseCall('bind', errno, 2)
+    expect(openSenders(LOOPBACK, 4)).toHaveLength(4)
+    expect(closes()).toBe(1)
+  }),
+  ...rowsOf('bind', 'a sending port', { EADDRNOTAVAIL }, 'fewer ports, none left open', (errno) => {
     refuseCall('bind', errno, 2)
     expect(openSenders(LOOPBACK, 4)).toHaveLength(1)
     expect(closes()).toBe(1)

@@ -34,11 +34,14 @@ export class ModeratingPacer implements Pacer {
 
   wait(waits: Waits, timeoutMs: number): number {
     const { nowMs, bytes, hasOnlyTransfers, lastLossMs } = this.#meter
-    this.#rate = (this.#rate * AVERAGE_MS + bytes - this.#lastBytes) / (AVERAGE_MS + nowMs - this.#lastWaitMs)
+    const turnBytes = bytes - this.#lastBytes
+    this.#rate = (this.#rate * AVERAGE_MS + turnBytes) / (AVERAGE_MS + nowMs - this.#lastWaitMs)
     this.#lastWaitMs = nowMs
     this.#lastBytes = bytes
     if (!hasOnlyTransfers) return this.#forRequests.wait(waits, timeoutMs)
-    if (timeoutMs === 0 || this.#rate < MIN_RATE || this.#rate > MAX_RATE) return waits.wait(timeoutMs)
+    // A worker that lacks CPU time finds large batches at any rate.
+    const isBehind = timeoutMs === 0 || turnBytes > 2 * BATCH_BYTES
+    if (isBehind || this.#rate < MIN_RATE || this.#rate > MAX_RATE) return waits.wait(timeoutMs)
     const maxPauseMs = MAX_PAUSE_MS * Math.sqrt(Math.min((nowMs - lastLossMs) / RECOVERY_MS, 1))
     const isSkipped = this.#withoutPauses.nextWait()
     if (!isSkipped) this.#scheduler.sleep(Math.round(1000 * Math.min(BATCH_BYTES / this.#rate, maxPauseMs)))

@@ -94,7 +94,7 @@ export class TrafficMeter {
 
     if (sender !== this.#sender[slot]) {
       const hasReceivedAll = !isTcp || (tcp.getAcknowledgment(view, header) | 0) === this.#nextSequence[slot]
-      this.#changeSender(slot, sender, hadBulk && !hasReceivedAll)
+      this.#changeSender(slot, sender, hadBulk && !hasReceivedAll, hasBulk)
     } else if (isTcp && sequence !== this.#nextSequence[slot] && this.nowMs - this.#startMs[slot]! >= TRANSFER_MS) {
       this.lastLossMs = this.nowMs
     }
@@ -114,12 +114,17 @@ export class TrafficMeter {
    * Data is no direct response if it crosses that of the other end, as the window updates of SSH do, or if it has waited behind the
    * data of other flows.
    */
-  #changeSender(slot: number, sender: number, crosses: boolean): void {
+  #changeSender(slot: number, sender: number, crosses: boolean, hasBulk: boolean): void {
     const hasQueued = this.#lastDataMs - this.#dataMs[slot]! >= INTERACTIVE_MS
     const hasWaited = !crosses && this.#hasCrossed[slot] === 0
     if (hasWaited) this.#startMs[slot] = this.nowMs
     this.#isResponding[slot] = hasWaited && !hasQueued ? 1 : 0
     this.#hasCrossed[slot] = crosses ? 1 : 0
     this.#sender[slot] = sender
+    if (hasWaited && hasQueued && hasBulk) {
+      // Other flows keep the link busy, whatever an earlier response or loss has suggested.
+      this.lastResponseMs = Number.NEGATIVE_INFINITY
+      this.lastLossMs = Number.NEGATIVE_INFINITY
+    }
   }
 }

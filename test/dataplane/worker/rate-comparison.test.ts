@@ -110,6 +110,10 @@ describe('interrupt moderation', () => {
     expect(simulated().adaptTo(transferAt(mbit)).pauses).toBe(0)
   })
 
+  test('leaves a transfer alone that arrives in large batches, as on a busy host', () => {
+    expect(simulated().adaptTo({ isTransfer: true, bytes: 200_000, gapMs: 4 }).pauses).toBe(0)
+  })
+
   test('delays no request, not even directly after a transfer', () => {
     const { adaptTo, serve } = simulated()
     adaptTo(transferAt(100))

@@ -110,7 +110,7 @@ test('responses that wait behind each other are transfers', () => {
   const { pass } = metering()
   const clients = times(4, (_, index) => flow(40_000 + index))
   const round = () => pass(...clients.flatMap(({ request, bulk, pushed }) => [...bulk(30), pushed(), request()]))
-  times(3, round)
+  round()
   expect(round()).toBe(4 * 30)
 })
 

@@ -91,7 +91,8 @@ test('a lone client with a connection for each request meets no pause', () => {
 
 test('with one connection for each direction, requests meet no pause, and transfers do', () => {
   const { pass } = metering()
-  const [{ upload, request }, { bulk, pushed }] = [flow(40_000), flow(50_000)]
+  const { upload, request } = flow(40_000)
+  const { bulk, pushed } = flow(50_000)
   expect(pass(...times(30, () => [...upload(12), request(), ...bulk(12), pushed()]).flat())).toBe(0)
   const bothWays = (count) => pass(...times(count, () => [...upload(1), ...bulk(1)]).flat())
   bothWays(LONG)

@@ -16,6 +16,8 @@ export const BUILT_MODULES = {
   resolveId(specifier, importer) {
     if (importer === undefined || !/^\..*\.ts$/.test(specifier)) return null
     const source = relative(ROOT, resolve(dirname(importer), specifier))
+    // Benchmarks bring some fixtures into dist/, where those would not find the files beside their sources.
+    if (source.startsWith('test/')) return null
     const built = `${ROOT}dist/${source.replace(/\.ts$/, '.js')}`
     return existsSync(ROOT + source) && existsSync(built) && !BUNDLED.includes(source) ? built : null
   },

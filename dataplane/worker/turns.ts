@@ -3,7 +3,7 @@
 import type { Engine } from '../engine/engine.ts'
 import type { ScheduledReceiver } from '../engine/inbound/scheduled-receiver.ts'
 import type { ScheduledDevice } from '../engine/outbound/scheduled-device.ts'
-import { QUANTUM_BYTES, SHORT_QUANTUM_BYTES } from '../engine/scheduler/backlog.ts'
+import { QUANTUM_BYTES, SUPER_PACKET_BYTES } from '../engine/scheduler/backlog.ts'
 import { INTERACTIVE_MS, type TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
 
 /** The backlog ends a turn, and not the engine. */
@@ -47,7 +47,7 @@ export class Turns {
   }
 
   get #quantumBytes(): number {
-    return this.meter.hasRequests && this.isInteractive ? SHORT_QUANTUM_BYTES : QUANTUM_BYTES
+    return this.meter.hasRequests && this.isInteractive ? SUPER_PACKET_BYTES : QUANTUM_BYTES
   }
 
   /** Returns the number of packets and super-packets that have moved. */

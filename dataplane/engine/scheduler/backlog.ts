@@ -7,10 +7,10 @@ import { RecordQueue } from '../../memory/record-queue.ts'
 import { FlowHasher } from '../inner/flow-hasher.ts'
 import { InnerPacket } from '../inner/inner-packet.ts'
 
-/** Three super-packets. A request waits for so much of a download; with less, the download needs more system calls. */
-export const QUANTUM_BYTES = 180_000
-/** One super-packet, while requests pass. */
-export const SHORT_QUANTUM_BYTES = 60_000
+/** The unit of the scheduler, a little less than a full super-packet. It is also the quantum while requests pass. */
+export const SUPER_PACKET_BYTES = 60_000
+/** A request waits for so much of a download; with less, the download needs more system calls. */
+export const QUANTUM_BYTES = 3 * SUPER_PACKET_BYTES
 /** A turn reads no more than this, so that the other direction runs as well. */
 const TURN_BYTES = 1_500_000
 const TURN_READS = 1024

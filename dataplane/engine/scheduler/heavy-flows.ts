@@ -3,10 +3,8 @@
 import * as ipv4 from '../../wire/ipv4.ts'
 import { FlowHasher } from '../inner/flow-hasher.ts'
 import type { InnerPacket } from '../inner/inner-packet.ts'
-import { type Backlog, FLOWS } from './backlog.ts'
+import { type Backlog, FLOWS, SUPER_PACKET_BYTES } from './backlog.ts'
 
-/** Two super-packets. */
-const HEAVY_BYTES = 128_000
 /** A sender's reaction shows after its waiting packets have left, so the backlog turns over twice between two signals. */
 const SPARED_BACKLOGS = 2
 
@@ -25,7 +23,7 @@ export class HeavyFlows {
   evaluate(packet: InnerPacket, canCarrySignal: boolean): 'pass' | 'signal' | 'shed' {
     const { backlog } = this
     const flow = this.#hasher.hashOf(packet) & (FLOWS - 1)
-    if (backlog.waitingBytesOf(flow) < HEAVY_BYTES) return 'pass'
+    if (backlog.waitingBytesOf(flow) < 2 * SUPER_PACKET_BYTES) return 'pass'
     if (packet.protocol !== ipv4.PROTOCOL_TCP && backlog.isFlooded) {
       backlog.countShed(packet.length)
       return 'shed'

@@ -20,33 +20,28 @@ interface Family<A extends number | bigint> {
   readonly first: A
   /** One past the last address. */
   readonly end: A
-  lastOf(prefix: { readonly address: A; readonly length: number }): A
-  next(address: A): A
+  /** Returns the address behind the prefix. */
+  endOf(prefix: { readonly address: A; readonly length: number }): A
 }
 
 const IPV4: Family<number> = {
   first: 0,
   end: 2 ** 32,
-  lastOf: ({ address, length }: Ipv4Prefix) => (address | ~maskOf(length)) >>> 0,
-  next: (a) => a + 1,
+  endOf: ({ address, length }: Ipv4Prefix) => ((address | ~maskOf(length)) >>> 0) + 1,
 }
 const IPV6: Family<bigint> = {
   first: 0n,
   end: 1n << 128n,
-  lastOf: (prefix: Ipv6Prefix) => lastAddress(prefix),
-  next: (a) => a + 1n,
+  endOf: (prefix: Ipv6Prefix) => lastAddress(prefix) + 1n,
 }
-
-/** Returns the owner of the prefix with that index. */
-export type OwnerOf = (index: number) => number
 
 /**
  * Converts prefixes, which may be nested and in any order, to ascending ranges for each family. Each address belongs to its
- * longest prefix; of two equal prefixes the later one wins.
+ * longest prefix; of two equal prefixes the later one wins. `owners` has the owner of each prefix.
  */
 export function addressRanges(
   prefixes: readonly Prefix[],
-  ownerOf: OwnerOf,
+  owners: readonly number[],
 ): { ipv4: AddressRanges<number>; ipv6: AddressRanges<bigint> } {
   const ipv4: number[] = []
   const ipv6: number[] = []
@@ -56,8 +51,8 @@ export function addressRanges(
   }
   const inOrder = (a: number, b: number) => byPrefix(prefixes[a]!, prefixes[b]!)
   return {
-    ipv4: flatten(prefixes as readonly Ipv4Prefix[], ipv4.sort(inOrder), ownerOf, IPV4),
-    ipv6: flatten(prefixes as readonly Ipv6Prefix[], ipv6.sort(inOrder), ownerOf, IPV6),
+    ipv4: flatten(prefixes as readonly Ipv4Prefix[], ipv4.sort(inOrder), owners, IPV4),
+    ipv6: flatten(prefixes as readonly Ipv6Prefix[], ipv6.sort(inOrder), owners, IPV6),
   }
 }
 
@@ -72,32 +67,30 @@ export function byPrefix(a: Prefix, b: Prefix): number {
 function flatten<A extends number | bigint>(
   prefixes: readonly { readonly address: A; readonly length: number }[],
   indexes: readonly number[],
-  ownerOf: OwnerOf,
+  owners: readonly number[],
   family: Family<A>,
 ): AddressRanges<A> {
-  const starts = [family.first]
-  const owners = [NO_OWNER]
-  /** Starts a range; a range that starts at the same address is replaced. */
-  const begin = (start: A, owner: number): void => {
-    if (start >= family.end) return
-    if (starts[starts.length - 1] !== start) starts.push(start)
-    owners[starts.length - 1] = owner
-  }
+  const ranges = { starts: [family.first], owners: [NO_OWNER] }
   const open: number[] = [] // prefixes around the present address, outermost first
-  const closeBefore = (address: A): void => {
+  // A last step at the end of all addresses closes what is still open.
+  for (let step = 0; step <= indexes.length; step++) {
+    const index = indexes[step]
+    const address = index === undefined ? family.end : prefixes[index]!.address
     while (open.length > 0) {
-      const last = family.lastOf(prefixes[open[open.length - 1]!]!)
-      if (last >= address) return
+      const end = family.endOf(prefixes[open[open.length - 1]!]!)
+      if (end > address) break
       open.pop()
-      begin(family.next(last), open.length === 0 ? NO_OWNER : ownerOf(open[open.length - 1]!))
+      if (end < family.end) beginRange(ranges, end, open.length === 0 ? NO_OWNER : owners[open[open.length - 1]!]!)
     }
-  }
-  for (const index of indexes) {
-    const { address } = prefixes[index]!
-    closeBefore(address)
+    if (index === undefined) break
     open.push(index)
-    begin(address, ownerOf(index))
+    beginRange(ranges, address, owners[index]!)
   }
-  closeBefore(family.end)
-  return { starts, owners }
+  return ranges
+}
+
+/** A range that starts at the same address is replaced. */
+function beginRange<A extends number | bigint>({ starts, owners }: AddressRanges<A>, start: A, owner: number): void {
+  if (starts[starts.length - 1] !== start) starts.push(start)
+  owners[starts.length - 1] = owner
 }

@@ -22,11 +22,32 @@ export function encodeAdmissions(
   { sources, destinations }: Pick<TableAdditions, 'sources' | 'destinations'>,
   entries: readonly ForwardingEntry[],
 ): Uint32Array {
+  const entryOf = entriesByPeer(sources.length > 0 ? entries : [])
+  const sorted = sources.filter(({ peer }) => peer === null || entryOf.has(keyOf(peer))).sort(outermostFirst)
+  const ofDestinations = encodePrefixMap(
+    destinations.map(({ prefix }) => prefix),
+    destinations.map(({ isAdmitted }) => (isAdmitted ? ADMITTED : NO_OWNER)),
+  )
+  const ofSources = encodePrefixMap(
+    sorted.map(({ prefix }) => prefix),
+    sorted.map((_, row) => row),
+  )
+  return joinWords([ofDestinations, ofSources, encodeRows(sorted, entryOf)])
+}
+
+/** V8 hashes a signed 32-bit number far faster than a larger one. */
+function keyOf(address: UnderlayAddress): UnderlayAddress {
+  return typeof address === 'number' ? address | 0 : address
+}
+
+/** Returns the index of an entry for the key of each peer. */
+function entriesByPeer(entries: readonly ForwardingEntry[]): Map<UnderlayAddress, number> {
   const entryOf = new Map<UnderlayAddress, number>()
-  if (sources.length > 0) {
-    for (let index = 0; index < entries.length; index++) entryOf.set(entries[index]!.vtep.underlayAddress, index)
-  }
-  const sorted = sources.filter(({ peer }) => peer === null || entryOf.has(peer)).sort(outermostFirst)
+  for (let index = 0; index < entries.length; index++) entryOf.set(keyOf(entries[index]!.vtep.underlayAddress), index)
+  return entryOf
+}
+
+function encodeRows(sorted: readonly AdmittedSource[], entryOf: ReadonlyMap<UnderlayAddress, number>): Uint32Array {
   const rows = new Uint32Array(1 + sorted.length * ROW_WORDS)
   rows[0] = sorted.length
   const around: number[] = []
@@ -34,20 +55,12 @@ export function encodeAdmissions(
     const { prefix, peer } = sorted[row]!
     while (around.length > 0 && !containsPrefix(sorted[around.at(-1)!]!.prefix, prefix)) around.pop()
     const at = 1 + row * ROW_WORDS
-    rows[at + ENTRY] = peer === null ? NO_OWNER : entryOf.get(peer)!
+    rows[at + ENTRY] = peer === null ? NO_OWNER : entryOf.get(keyOf(peer))!
     rows[at + PREFIX_LENGTH] = prefix.length
     rows[at + NEXT_ROW] = peer === null ? NO_OWNER : (around.at(-1) ?? NO_OWNER)
     around.push(row)
   }
-  const ofDestinations = encodePrefixMap(
-    destinations.map(({ prefix }) => prefix),
-    (index) => (destinations[index]!.isAdmitted ? ADMITTED : NO_OWNER),
-  )
-  const ofSources = encodePrefixMap(
-    sorted.map(({ prefix }) => prefix),
-    (row) => row,
-  )
-  return joinWords([ofDestinations, ofSources, rows])
+  return rows
 }
 
 /** Of rows with one prefix, the one without a peer is the outermost: it must not hide the other rows. */

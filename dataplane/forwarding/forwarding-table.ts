@@ -50,9 +50,8 @@ export function encodeForwardingTable(
   const entries = leased.concat(additions.routes)
   const { unrouted } = additions
   const prefixes = unrouted.concat(entries.map(({ prefix }) => prefix))
-  const { ipv4, ipv6 } = addressRanges(prefixes, (index) =>
-    index < unrouted.length ? NO_ENTRY : index - unrouted.length,
-  )
+  const owners = prefixes.map((_, index) => (index < unrouted.length ? NO_ENTRY : index - unrouted.length))
+  const { ipv4, ipv6 } = addressRanges(prefixes, owners)
   const ipv4Starts = new Uint32Array(ipv4.starts)
   const ipv6Starts = new Uint32Array(ipv6.starts.flatMap(wordsOfIpv6))
   const peers = encodePeers(new Set(entries.map((entry) => entry.vtep.underlayAddress)), peerIds)

@@ -1,15 +1,15 @@
 // Longest-prefix match from an address of either family to a number, by a plain binary search. It serves the lookups that
 // few packets need; the forwarding table has an index for its own. A section of words, which may lie in shared memory.
 import type { Prefix } from '../wire/prefix.ts'
-import { addressRanges, type OwnerOf } from './address-ranges.ts'
+import { addressRanges } from './address-ranges.ts'
 import { IPV6_WORDS, joinWords, lastAtMost, lastIpv6AtMost, wordsOfIpv6 } from './address-words.ts'
 
 // Layout in words: the number of ranges of each family; IPv4 starts and owners; IPv6 starts and owners.
 const HEADER_WORDS = 2
 
 /** Encodes a section. Of two owners of one prefix the later one wins. */
-export function encodePrefixMap(prefixes: readonly Prefix[], ownerOf: OwnerOf): Uint32Array {
-  const { ipv4, ipv6 } = addressRanges(prefixes, ownerOf)
+export function encodePrefixMap(prefixes: readonly Prefix[], owners: readonly number[]): Uint32Array {
+  const { ipv4, ipv6 } = addressRanges(prefixes, owners)
   const header = [ipv4.starts.length, ipv6.starts.length]
   return joinWords([header, ipv4.starts, ipv4.owners, ipv6.starts.flatMap(wordsOfIpv6), ipv6.owners])
 }

@@ -115,6 +115,14 @@ export class TablePeers {
     }
   }
 
+  /** Returns whether a peer has that address. Allocates: off the hot path. */
+  has(address: UnderlayAddress): boolean {
+    if (typeof address === 'number') return this.#slots.length === 0 && this.indexOf(address) !== NO_OWNER
+    const view = new DataView(new ArrayBuffer(IPV6_WORDS * 4))
+    for (const [word, value] of wordsOfIpv6(address).entries()) view.setUint32(word * 4, value)
+    return this.indexOfIpv6(view, 0) !== NO_OWNER
+  }
+
   #isAt(words: number, view: DataView, at: number): boolean {
     for (let word = 0; word < IPV6_WORDS; word++) {
       if ((this.#addresses[words + word]! | 0) !== view.getInt32(at + word * 4)) return false

@@ -128,8 +128,8 @@ export class WorkerGroup {
 
   /** Traffic of each peer, by underlay address; times are those of monotonicClock. */
   traffic(): Map<UnderlayAddress, PeerTraffic> {
-    const total = new Map<UnderlayAddress, PeerTraffic>()
-    for (const worker of this.workers) mergeTraffic(total, worker.traffic())
+    const [total = new Map(), ...others] = this.workers.map((worker) => worker.traffic())
+    for (const more of others) mergeTraffic(total, more)
     return total
   }
 

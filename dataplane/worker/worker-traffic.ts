@@ -3,9 +3,9 @@
 import {
   activityMemory,
   addTraffic,
-  mergeTraffic,
   type PeerTraffic,
   pathLimits,
+  trafficOfPeers,
 } from '../engine/accounting/peer-activity.ts'
 import { ForwardingTable } from '../forwarding/forwarding-table.ts'
 import type { UnderlayAddress } from '../forwarding/remote-vtep.ts'
@@ -18,7 +18,7 @@ interface TableTraffic {
 export class WorkerTraffic {
   /** In the order of their generations. The engine may still write to all of them. */
   #tables: TableTraffic[] = []
-  /** Sums of tables that the engine no longer uses. */
+  /** Sums of tables that the engine no longer uses, for the peers that had traffic. */
   #past = new Map<UnderlayAddress, PeerTraffic>()
 
   /** Allocates the memory for the peers of a table that is about to be handed over. */
@@ -37,18 +37,15 @@ export class WorkerTraffic {
       if (table.generation < generation) addTraffic(this.#past, table, activity)
     }
     this.#tables = this.#tables.filter(({ table }) => table.generation >= generation)
-    retainPeersOf(this.#past, latest)
+    for (const address of this.#past.keys()) if (!latest.table.peers.has(address)) this.#past.delete(address)
   }
 
   /** Of the latest table's peers, by underlay address. */
   traffic(): Map<UnderlayAddress, PeerTraffic> {
-    const total = new Map<UnderlayAddress, PeerTraffic>()
+    const total = new Map(this.#past)
     for (const { table, activity } of this.#tables) addTraffic(total, table, activity)
     const latest = this.#tables.at(-1)
-    if (latest === undefined) return this.#past
-    retainPeersOf(total, latest)
-    mergeTraffic(total, this.#past)
-    return total
+    return latest === undefined ? total : trafficOfPeers(latest.table, total)
   }
 
   /** Limits of the paths to the latest table's peers. */
@@ -56,9 +53,4 @@ export class WorkerTraffic {
     const latest = this.#tables.at(-1)
     return latest === undefined ? new Map() : pathLimits(latest.table, latest.activity)
   }
-}
-
-function retainPeersOf(traffic: Map<UnderlayAddress, PeerTraffic>, { table }: TableTraffic): void {
-  const present = new Set(table.peers.addresses())
-  for (const address of traffic.keys()) if (!present.has(address)) traffic.delete(address)
 }

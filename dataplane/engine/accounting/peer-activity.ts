@@ -124,17 +124,27 @@ const NOTHING: PeerTraffic = Object.freeze({
   lastReceivedMs: 0,
 })
 
-/** Adds the traffic of a table's peers to `total`, by underlay address. Safe on any thread. */
+/** Adds the traffic of a table's peers to `total`, by underlay address, and skips idle peers. Safe on any thread. */
 export function addTraffic(
   total: Map<UnderlayAddress, PeerTraffic>,
   table: ForwardingTable,
   memory: SharedArrayBuffer,
 ): void {
   const cells = new Float64Array(memory)
-  for (const [peer, address] of table.peers.addresses().entries()) {
+  for (let peer = 0; peer < table.peers.count; peer++) {
     const at = peer * CELLS
-    add(total, address, isSilent(cells, at) ? NOTHING : trafficAt(cells, at))
+    if (!isSilent(cells, at)) add(total, table.peers.address(peer), trafficAt(cells, at))
   }
+}
+
+/** Returns an entry for each peer of the table: the one in `known`, or else zeros. */
+export function trafficOfPeers(
+  { peers }: ForwardingTable,
+  known: ReadonlyMap<UnderlayAddress, PeerTraffic>,
+): Map<UnderlayAddress, PeerTraffic> {
+  const traffic = new Map<UnderlayAddress, PeerTraffic>()
+  for (const address of peers.addresses()) traffic.set(address, known.get(address) ?? NOTHING)
+  return traffic
 }
 
 /** Largest inner packets of the paths to peers, where a limit is known. Safe on any thread. */

@@ -36,7 +36,7 @@ export class SourceCheck {
     rejectedSources: RejectedSources,
   ) {
     this.#mode = settings.sourceCheck
-    this.#allowed = new PrefixMap(encodePrefixMap(settings.sourceAllow, (index) => index))
+    this.#allowed = new PrefixMap(encodePrefixMap(settings.sourceAllow, [...settings.sourceAllow.keys()]))
     this.#rejectedSources = rejectedSources
     this.#own = own
     this.#table = table

@@ -33,6 +33,7 @@ describe('peers with IPv6 addresses', () => {
         }
         const found = table.peers.indexOfIpv6(viewOf(other), 0)
         expect(found !== NO_ENTRY).toBe(peers.includes(other))
+        for (const one of [...peers, other]) expect(table.peers.has(one)).toBe(peers.includes(one))
       }),
     )
   })

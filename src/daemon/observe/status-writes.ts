@@ -4,6 +4,7 @@
 // the first reader back until the file is written: tar and grep -r open it with O_NONBLOCK, and would fail.
 import { statfsSync } from 'node:fs'
 import { orNull } from '../../base/or-null.ts'
+import { READER_MS } from '../../base/read-watch.ts'
 import type { DaemonStatus, PeerStatus } from '../../model/status/daemon-status.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
 
@@ -15,8 +16,6 @@ const USUAL_BYTES = 32 * 1024
 const MAX_EVENT_WRITES = 100
 /** Pauses of the traffic that are written without a rest. */
 const MAX_PAUSE_WRITES = 20
-/** Time after a read in which every change is written, milliseconds. */
-const READER_MS = 900_000
 /** With more peers, the file has hundreds of kilobytes, and a peer that joins or leaves is no event. */
 const MAX_USUAL_PEERS = 500
 /** The types of tmpfs and ramfs in statfs(2). */

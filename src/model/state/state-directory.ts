@@ -3,6 +3,7 @@
 // store is unreachable. Files are replaced as a whole; an unreadable one is warned about and counts as absent. So does
 // a file that was written for another store or key prefix. A file of a newer version is named, and is never replaced.
 
+import { lutimesSync } from 'node:fs'
 import { formatAddress, formatMac, parseIpAddress, parseMac, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { sweepTemporaryFiles, writeFileAtomically, writeFileInBackground } from '../../base/atomic-file.ts'
 import { isDirectory, makeDirectory } from '../../base/directories.ts'
@@ -37,7 +38,7 @@ export const STATE_VERSION = 1
 const MAX_FORMER_ADDRESSES = 64
 
 /** Up to this number of leases, each change rewrites leases.json. */
-const MAX_REWRITTEN_LEASES = 500
+export const MAX_REWRITTEN_LEASES = 500
 
 /** MACs by the family of the tunnel's underlay addresses. */
 const MAC_FILES: Readonly<Record<IpFamily, string>> = { ipv4: 'mac', ipv6: 'mac-v6' }
@@ -227,6 +228,10 @@ export class StateDirectory {
       .slice(0, MAX_FORMER_ADDRESSES)
   }
 
+  get leasesPath(): string {
+    return `${this.path}/leases.json`
+  }
+
   /** The last set of leases, own one included; empty when there is none. */
   readLeases(): readonly Lease[] {
     if (this.#isNewer('leases.json')) return []
@@ -242,7 +247,7 @@ export class StateDirectory {
   /** Resolves when they are on disk, or a warning is written. Of several concurrent calls any may win. */
   async writeLeases(leases: readonly Lease[]): Promise<void> {
     if (this.#isNewer('leases.json')) return
-    const path = `${this.path}/leases.json`
+    const path = this.leasesPath
     this.#leaseBase = null
     try {
       const content = `${JSON.stringify({ Version: STATE_VERSION, Store: this.#store, Leases: leases.map(toWritten) })}\n`
@@ -260,8 +265,10 @@ export class StateDirectory {
     if (content === null) return false
     const path = `${this.path}/${LEASE_CHANGES_FILE}`
     try {
-      if (kindAt(`${this.path}/leases.json`) === null) return false
+      if (kindAt(this.leasesPath) === null) return false
       await writeFileInBackground(path, content, { mode: 0o644, durable: true })
+      // Programs such as flannelette-names learn of a change from the time of that file.
+      lutimesSync(this.leasesPath, new Date(), new Date())
       return true
     } catch (error) {
       this.#warnUnwritable(path, error)

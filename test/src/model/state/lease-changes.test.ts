@@ -1,6 +1,6 @@
 // A large set of leases is saved as its changes, and is read whole.
-import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
-import { expect, test } from 'vitest'
+import { existsSync, readFileSync, statSync, utimesSync, writeFileSync } from 'node:fs'
+import { expect, onTestFinished, test } from 'vitest'
 import { silentLog } from '../../../../src/base/log.ts'
 import { MERGE_MS, PersistedLeases, REST_MS } from '../../../../src/model/state/persisted-leases.ts'
 import { StateDirectory, toWritten } from '../../../../src/model/state/state-directory.ts'
@@ -26,9 +26,11 @@ async function withChanges() {
   const base = `${directory}/leases.json`
   const changes = `${directory}/lease-changes.json`
   await persisted.offer(BEFORE)
+  onTestFinished(() => persisted.close())
+  utimesSync(base, 0, 0)
   await persisted.offer(AFTER)
   await clock.advance(REST_MS)
-  await until(() => existsSync(changes))
+  await until(() => existsSync(changes) && statSync(base).mtimeMs > 0)
   const read = () => new StateDirectory(directory, silentLog).readLeases()
   return { clock, state, persisted, base, changes, read }
 }
@@ -46,6 +48,21 @@ test.each(['close', 'flush', 'time'] as const)('%s merges the changes', async (c
   else await until(() => clock.advance(MERGE_MS).then(() => !existsSync(changes)))
   expect(existsSync(changes)).toBe(false)
   expect(read()).toEqual(AFTER)
+})
+
+test('a program that reads leases.json gets the changes there, and each later one', async () => {
+  const { clock, persisted, base, changes } = await withChanges()
+  const whole = () => JSON.parse(readFileSync(base, 'utf8')).Leases
+  const begunMs = clock.bootMs()
+  whole()
+  await until(() => clock.advance(REST_MS / 10).then(() => !existsSync(changes)))
+  expect(whole()).toEqual(AFTER.map(toWritten))
+
+  const { ino } = statSync(base)
+  await persisted.offer(ALL)
+  await until(() => clock.advance(REST_MS / 10).then(() => statSync(base).ino !== ino))
+  expect(whole()).toEqual(ALL.map(toWritten))
+  expect(clock.bootMs() - begunMs).toBeLessThan(MERGE_MS)
 })
 
 test('changes are ignored if they are damaged or newer, or if an earlier release has replaced their base', async () => {

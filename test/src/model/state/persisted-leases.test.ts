@@ -24,7 +24,7 @@ function onSlowDisk() {
   const clock = new VirtualClock()
   return {
     clock,
-    persisted: new PersistedLeases({ writeLeases, writeLeaseChanges: async () => false }, clock),
+    persisted: new PersistedLeases({ leasesPath: '', writeLeases, writeLeaseChanges: async () => false }, clock),
     begun,
     done,
   }

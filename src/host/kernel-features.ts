@@ -72,7 +72,7 @@ const FEATURES = {
     options: ['CONFIG_IP_ADVANCED_ROUTER', 'CONFIG_IP_MULTIPLE_TABLES'],
     module: null,
     packages: {},
-    lost: 'guard routes keep the tunnel off the default route only if it runs in a VPN',
+    lost: 'tunnel packets may take the default route when their interface loses its own route, unless that interface is a VPN',
   },
   'bridge-netfilter': {
     feature: 'bridge netfilter',

@@ -23,7 +23,7 @@ testCheck('kernel-features', [
   ['no nf_tables', neverRun(without('nftables')), 'warning', 'its masquerade and forward rules with iptables-legacy'],
   ['no NAT', without('nat'), 'warning', 'no NAT for IPv4'],
   ['no veth', without('veth'), 'warning', 'cannot connect pods'],
-  ['no policy routing', without('policy-routing'), 'note', 'only if it runs in a VPN'],
+  ['no policy routing', without('policy-routing'), 'note', 'unless that interface is a VPN'],
   ['no IPv6', without('ipv6'), 'note', 'no IPv6'],
   ['no IPv6 in a network with it', { ...without('ipv6'), start: DUAL_STACK_START }, 'error', 'no IPv6'],
   ['no namespace', UNTRIED, 'note', 'were not tried'],

@@ -1,5 +1,9 @@
 // A second way to the underlay, beside the socket: it takes a TCP super-packet whole, and the kernel or the network card
 // segments it inside its tunnel headers (docs/design/dataplane.md#tunnel-gso).
+//
+// Redirecting these packets with nftables instead of routing them is hardly faster, bypasses the firewall and IPsec policies,
+// and leaves a table behind after a crash. An unused vxlan device would make the kernel coalesce received frames too, but
+// that slows traffic from daemons with default settings, and cannot be chosen for each peer.
 
 /** A super-packet of two or more segments, with a partial checksum. The engine fills it again for each send. */
 export class TunnelSuperPacket {

@@ -1,5 +1,9 @@
 // How a worker waits for packets: asleep at normal priority, asleep at real-time priority, or polling before it sleeps.
 // Real-time priority and fixed polling both end when the thread has used its CPU budget, so neither can starve the host.
+//
+// The kernel's limits cannot replace that budget: RLIMIT_RTTIME kills the process, and SCHED_DEADLINE stops the worker even
+// on an idle CPU. A worker that hangs cannot lower its priority, and is left to the watchdog. A real-time worker never polls,
+// because its yield would not let a pod run.
 import type { OperatorSettings } from '../settings.ts'
 import { AdaptivePacer } from './adaptive-pacer.ts'
 import { ModeratingPacer } from './moderating-pacer.ts'

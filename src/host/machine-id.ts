@@ -1,5 +1,8 @@
 // What tells this machine from one that runs a copy of its disk. The MAC of an interface does not: many boards and all
 // containers get another one at each boot, which is a common cause of another DHCP address.
+//
+// A different ID reveals a clone even while the original is off. An equal one proves nothing, because containers share the
+// UUID of their host, and some boards have none.
 import { createHmac } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { orNull } from '../base/or-null.ts'

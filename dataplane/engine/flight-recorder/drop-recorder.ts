@@ -1,5 +1,7 @@
 // Writes the facts about each dropped packet into the drop log, from which drop-steps.ts restores its steps. It runs only
 // after a drop, so that a packet that passes costs nothing, and it allocates nothing per packet.
+//
+// It is always on, because the drop that an operator asks about has usually happened before any trace was started.
 import { EINPROGRESS, reasonForSendErrno } from '../../driver/errno.ts'
 import type { ReceiveSlots } from '../../driver/receive-slots.ts'
 import type { SendBatch } from '../../driver/send-batch.ts'

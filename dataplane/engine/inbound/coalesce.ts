@@ -5,6 +5,9 @@
 // Every packet offered here has a verified (or partial) checksum, so that the coalesced packet may carry a partial one
 // (NEEDS_CSUM) without hiding damage. The rules are those of the kernel's GRO (net/ipv4/tcp_offload.c), except for PSH:
 // see EngineSettings.mergePastPush.
+//
+// The outer checksum cannot replace that verification: it does not reveal damage from before the peer wrapped the packet, and
+// the pod's kernel does not check a coalesced packet again.
 import { isRefusedShape } from '../../driver/errno.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import type { EngineSettings } from '../../settings.ts'

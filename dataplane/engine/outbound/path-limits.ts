@@ -2,6 +2,10 @@
 // ICMP of the underlay and forgets it again (10 minutes, ip-sysctl.rst: mtu_expires). The engine queries it when a send
 // was refused, keeps the answer by peer, and queries again from time to time, so that it notices when a path has grown.
 // While no path has a limit nothing is done per packet.
+//
+// A super-packet whose segments do not fit gets ICMP too: with smaller segments its sender would never learn the MTU. An IPv4
+// packet without DF leaves through a separate socket for the kernel to fragment; the first one is lost, because the limit is
+// not known yet. A limit below 576 bytes, or 1280 with IPv6, is not reported, so that forged ICMP cannot slow pods down.
 import type { UnderlayPaths } from '../../driver/underlay-socket.ts'
 import { type ForwardingTable, NO_ENTRY } from '../../forwarding/forwarding-table.ts'
 import type { EngineSettings } from '../../settings.ts'

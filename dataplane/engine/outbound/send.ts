@@ -1,4 +1,6 @@
 // The step "send": the batch of messages that wait for their send, and what is counted and traced when they have left.
+//
+// There is one message for each source port and peer, so flows whose packets alternate still share sends, each in its order.
 import { SendBatch } from '../../driver/send-batch.ts'
 import type { CompletedSend, UnderlaySocket } from '../../driver/underlay-socket.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'

@@ -1,6 +1,7 @@
 // The scheduler of one direction. In a turn the worker empties the kernel's queue. Each flow may move one quantum at once, and
 // the rest of it waits in the backlog, of which the turn then moves a part. So a request overtakes a download, and no packet
 // overtakes its own flow. While the backlog is full, all packets wait in the kernel; heavy-flows.ts prevents that.
+// A worker empties its backlog before it stops, changes its MTU, or hands over to a successor.
 
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import { RecordQueue } from '../../memory/record-queue.ts'

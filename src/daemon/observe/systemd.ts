@@ -1,5 +1,7 @@
 // Notifies systemd by the protocol of sd_notify(3): lines in a datagram to the socket that NOTIFY_SOCKET names. Does
 // nothing without that variable. Failures are logged only.
+//
+// READY=1 is sent even if a peer is pending: it cannot be taken back, and one peer must not block the units that wait.
 import { type DatagramSender, openDatagramSender } from '../../../dataplane/internal.ts'
 import { LONGEST_TIMER_MS } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'

@@ -1,5 +1,13 @@
 // The running daemon's side of a takeover (channel.ts). Its control plane pauses from the offer on, its workers
 // once the successor has started. Both resume if it fails, ends or hangs.
+//
+// The successor inherits the descriptors. With its own queues and SO_REUSEPORT sockets, the kernel would discard the packets
+// that wait in the old ones, and would send flows to a successor that hangs. Other queues would also reorder flows. If the
+// successor uses fewer queues, this daemon first directs all packets to those; packets that wait in the others may be lost or
+// overtaken. Only the driver `dgram` also receives in standby.
+//
+// A takeover that could not be undone is refused, such as one that would run the commands of `extension`. A hanging successor
+// in another PID namespace cannot be killed; it exits as soon as it runs again.
 import type { UnixStream } from '../../../dataplane/internal.ts'
 import type { PausableClock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'

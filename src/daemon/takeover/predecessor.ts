@@ -1,4 +1,7 @@
 // The successor's side of a takeover (channel.ts): the running daemon as `flannelette run --take-over` sees it.
+//
+// The successor inherits the lease and the config. During its trial it removes nothing, and writes to the store only if the
+// lease is due for renewal.
 import { closeSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { getSystemErrorName } from 'node:util'

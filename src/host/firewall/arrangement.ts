@@ -1,5 +1,8 @@
 // Finds out by trying which programs can write the rules of one family on this kernel, and which parts of the rules they must
 // leave out. The daemon tries its real rules once the usual way has failed; `doctor` tries them in an empty namespace.
+//
+// A list of modules cannot tell: a part may be built in, a container sees no modules, and the two variants of iptables need
+// different ones. Nor can `iptables-restore --test`, which passes no rule to the kernel.
 import { FlanneletteError } from '../../base/errors.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { type InNamespace, isInstalled } from '../command.ts'

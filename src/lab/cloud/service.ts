@@ -1,5 +1,8 @@
 // What the stand-ins of both clouds share: a call and its answer, their view of the lab, credentials, and the faults that
 // refuse a call.
+//
+// They share no code with the daemon's clients. The lab does not use moto, which needs Python and lacks quotas, throttling,
+// blackhole routes and metadata for each instance.
 import { randomBytes } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Fault } from '../lab-state.ts'

@@ -1,5 +1,7 @@
 // The members of the store of `init` as a node knows them. Root publishes one key for each, because newer versions of etcd
 // let no other user list them. A node keeps their URLs in its state directory, for a start while its own endpoints are away.
+//
+// The file is read before each connection, so a running daemon uses an address that `join ADDRESS` has added.
 import { isIP } from 'node:net'
 import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'

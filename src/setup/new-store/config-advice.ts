@@ -1,4 +1,6 @@
 // The commands by which the first host gives a new store the network config that a node remembers.
+//
+// The node may not write the config itself, because a config can name programs that all nodes run as root.
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { orNull } from '../../base/or-null.ts'
 import { shellCommand } from '../../base/shell-command.ts'

@@ -1,4 +1,6 @@
 // `flannelette backup`: writes the secrets of the first host, and a snapshot that etcd takes while it runs.
+//
+// A list of keys would not do, because etcd returns no hashes of passwords.
 import { once } from 'node:events'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'

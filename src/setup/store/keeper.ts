@@ -2,6 +2,9 @@
 // The daemon cannot do this, because its sandbox keeps it from the files of the store, and from restarting etcd.
 //
 // Each step compares what is with what should be, so the keeper may be killed anywhere.
+//
+// A member that has moved can vote once its certificate has the new address, because it opens its own connections to the
+// others. So the first host signs a new certificate for itself, and then tells the cluster its new URL.
 import type { Etcd3 } from 'etcd3'
 import { delay, systemClock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'

@@ -1,14 +1,13 @@
-// Generates docs/commands.md: prose from here, commands and flags from the definitions of the command line.
+// Generates docs/commands.md: prose from here, the flags of `run` from the definitions of the command line.
 import type { Option } from 'commander'
-import type { CliCommand } from '../../../src/cli/usage/command.ts'
 import { defaultOf } from '../../../src/cli/usage/page.ts'
 import { FLAGS } from '../../../src/config/flag-table.ts'
 import { program } from '../../../src/main.ts'
 
 const INTRODUCTION = `# Commands
 
-\`flannelette COMMAND --help\` and the man pages explain each flag, with examples and [exit codes](configuration.md#exit-codes).
-Many commands share these flags:
+\`flannelette --help\` lists the commands by task. \`flannelette COMMAND --help\` and the man pages explain each flag, with examples
+and [exit codes](configuration.md#exit-codes). Many commands share these flags:
 
 - \`-o text|json|yaml\` selects the form of a result, and \`--json\` is \`-o json\`. Each document is an object with \`version\`.
   Results go to standard output, everything else to standard error.
@@ -36,15 +35,6 @@ const row = (...cells: string[]): string => `| ${cells.map((cell) => cell.replac
 const table = (titles: string[], rows: string[]): string =>
   [row(...titles), `|${'---|'.repeat(titles.length)}`, ...rows].join('\n')
 
-/** Returns the rows of a command and of its subcommands. Those of the lab share one row. */
-function commandRows(command: CliCommand): string[] {
-  const path = command.path.slice(1).join(' ')
-  if (path === 'lab') return [row(code('lab <command>'), 'build, break and inspect a [lab](lab.md) on this machine')]
-  if (command.listedCommands.length > 0) return command.listedCommands.flatMap(commandRows)
-  const words = command.registeredArguments.map((word) => (word.required ? `<${word.name()}>` : `[${word.name()}]`))
-  return [row(code([path, ...words].join(' ')), command.description())]
-}
-
 function runFlagRow(option: Option): string {
   const choices = option.argChoices === undefined ? '' : ` (${option.argChoices.map(code).join(', ')})`
   const flags = option.flags.replace(' [true|false]', '')
@@ -60,14 +50,6 @@ export async function commandsPage(): Promise<string> {
     const rows = flags.map(({ name }) => runFlagRow(run.options.find(({ long }) => long === `--${name}`)!))
     return table(['flag', 'default', 'meaning'], rows)
   }
-  const parts = [
-    INTRODUCTION,
-    table(['command', 'purpose'], commandRows(root)),
-    RUN,
-    "### flannel's flags",
-    runFlags(true),
-    "### flannelette's flags",
-    runFlags(false),
-  ]
+  const parts = [INTRODUCTION, RUN, "### flannel's flags", runFlags(true), "### flannelette's flags", runFlags(false)]
   return `${parts.join('\n\n')}\n`
 }

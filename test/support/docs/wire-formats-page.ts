@@ -15,9 +15,7 @@ interface Section {
 }
 
 const SECTIONS: readonly Section[] = [
-  { title: 'UDP', file: 'udp.ts', source: 'RFC 768', fields: udp.FIELDS },
   { title: 'VXLAN', file: 'vxlan.ts', source: 'RFC 7348', fields: vxlan.FIELDS },
-  { title: 'Ethernet', file: 'ethernet.ts', source: 'IEEE 802.3', fields: ethernet.FIELDS },
   {
     title: 'virtio-net header',
     file: 'virtio-net.ts',
@@ -29,8 +27,10 @@ const SECTIONS: readonly Section[] = [
 
 /** The headers that the page only names, with their files. */
 const OTHER_HEADERS: Readonly<Record<string, readonly string[]>> = {
+  Ethernet: ['ethernet.ts'],
   IPv4: ['ipv4.ts'],
   'IPv6, with up to 8 extension headers': ['ipv6.ts', 'ipv6-extension.ts', 'ipv6-fragment.ts'],
+  UDP: ['udp.ts'],
   TCP: ['tcp.ts'],
   ICMP: ['icmpv4.ts', 'icmpv6.ts'],
   ARP: ['arp.ts'],

@@ -1,6 +1,8 @@
 // Finds the route tables that packets of peers follow. Each node writes its route into its own table, so these are the
 // tables with the route of a peer. Its destination alone proves nothing: another cluster with the same Network may have
 // the same subnets in its own tables. So the instance behind the route must have the address of the peer's lease.
+//
+// This needs no permission beyond those of flannel, and leaves alone the tables that no node uses.
 import { formatPrefix } from '../../../../dataplane/index.ts'
 import { identityInWords, type Lease, nameOf } from '../../../model/lease/lease.ts'
 import type { CheckCalls } from './check-calls.ts'

@@ -1,5 +1,9 @@
 // Reasons against tunnel GSO, each as a clause for the status, or `null`. The kernel drops a forwarded packet without an
 // error to the writer, so firewall and routes are judged before the TAP is used (docs/design/dataplane.md).
+//
+// On an interface that offloads checksums but cannot segment tunnels, a receiving daemon would get no GRO batches, and
+// throughput would halve. Where the kernel segments in software, the TAP is faster only towards kernel peers. A lease does
+// not name the dataplane, so a userspace node chooses a MAC that starts with `fa`. A wrong guess costs only speed.
 
 import { accessSync, constants, readFileSync } from 'node:fs'
 import {

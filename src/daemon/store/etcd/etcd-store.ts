@@ -7,6 +7,10 @@
 //
 // A transaction whose response is lost is repeated at the next endpoint. If no endpoint responds, the daemon does not revoke its
 // etcd lease, because that could delete the key.
+//
+// A key begins with its IPv4 subnet, so a condition on that prefix keeps two nodes from claiming the same one. No condition
+// can do that for IPv6. The transaction therefore also reads the leases written since the listing, and the later node gives
+// up.
 import { delay } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { nameOperand } from '../../../base/shell-command.ts'

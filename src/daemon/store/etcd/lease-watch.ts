@@ -2,10 +2,15 @@
 //
 // Theory of operation. A listing yields a table at a revision, and a stream delivers the later changes. Consumers receive
 // whole tables. Every stream begins with a listing: behind a new connection there may be a cluster that was restored from
-// a backup, where the known revision stands for other keys (docs/design/stores.md). Every listing is reported, also one
+// a backup, where the known revision stands for other keys. Every listing is reported, also one
 // whose stream cannot be opened. A stream that gives no sign of life is compared with a listing, and replaced if they differ.
 //
 // The pause between streams grows while they fail, and grows further when a listing succeeds and its stream breaks at once.
+//
+// A restored etcd may have its previous ID and a higher revision, so no response would reveal the restore. The price of
+// listing is that values which a key had only during an outage are not seen. etcd3's watcher is not used: it throws at
+// progress responses, hides the revision of a compaction, skips events when it resumes, and keeps a frozen member in
+// rotation.
 
 import { Backoff } from '../../../base/backoff.ts'
 import { type Clock, delay } from '../../../base/clock.ts'

@@ -1,5 +1,7 @@
 // Errors of calls to the API server for operators: what failed, why, and the remedy. All are retryable, because the
 // cluster changes without the daemon: a role is granted, a token is renewed, a clock is set.
+//
+// The daemon must also keep running so that `status` and `doctor` can show the error.
 import { FlanneletteError } from '../../../base/errors.ts'
 import { sanitize } from '../../../base/text.ts'
 

@@ -5,6 +5,8 @@
 // listing. After any error the next attempt lists: the events may be gone (410), or etcd may have been restored. Only a server
 // that asks for a wait gets no listing, which would add to its load. The pause between attempts grows until a stream has
 // lasted, and is never shorter than the server has asked.
+//
+// Streams are short because only its end proves that a quiet stream was alive. A thousand daemons open about twenty a second.
 
 import { Backoff } from '../../../base/backoff.ts'
 import { type Clock, delay } from '../../../base/clock.ts'

@@ -3,7 +3,7 @@
 //   out:  pod → kernel → TUN → findPeer → wrap → UDP socket → other host
 //   in:   other host → UDP socket → unwrap → TUN → kernel → pod
 //
-// Run it in place of a lab's daemon:  flannelette lab tunnel host1 tunnel.ts
+// Run it in place of a lab's daemon:  flannelette lab tunnel host1 tunnel.ts --verbose
 //
 // It leaves out what a real node also needs:
 // - It takes no lease and renews none. It reads the leases once, so it misses hosts that come or go later.
@@ -78,6 +78,11 @@ function isIpv4(packet: Buffer): boolean {
   return packet.length >= IPV4_BYTES && packet.readUInt8(0) >> 4 === 4
 }
 
+/** Bytes 12-15 of an IPv4 header are the source address, and bytes 16-19 the destination. */
+function describe(packet: Buffer): string {
+  return `${packet.subarray(12, 16).join('.')} > ${packet.subarray(16, 20).join('.')}, ${packet.length} bytes`
+}
+
 function wrap(packet: Buffer, from: Lease, to: Lease): Buffer {
   const vxlan = Buffer.alloc(VXLAN_BYTES) // bytes 1-3 and 7 are reserved, and stay zero
   vxlan.writeUInt8(FLAG_VNI_VALID, 0) // byte 0: flags
@@ -91,17 +96,17 @@ function wrap(packet: Buffer, from: Lease, to: Lease): Buffer {
   return Buffer.concat([vxlan, ethernet, packet])
 }
 
-/** Returns the IP packet in a datagram, or undefined if the datagram is not for this end of the tunnel. */
-function unwrap(datagram: Buffer, own: Lease): Buffer | undefined {
+/** Returns the IP packet in a datagram, or the reason why this end of the tunnel refuses it. */
+function unwrap(datagram: Buffer, own: Lease): Buffer | string {
   const vxlan = datagram.subarray(0, VXLAN_BYTES)
   const ethernet = datagram.subarray(VXLAN_BYTES, VXLAN_BYTES + ETHERNET_BYTES)
   const packet = datagram.subarray(VXLAN_BYTES + ETHERNET_BYTES)
 
-  if (!isIpv4(packet)) return undefined
-  if (vxlan.readUInt8(0) !== FLAG_VNI_VALID) return undefined
-  if (vxlan.readUIntBE(4, 3) !== VNI) return undefined
-  if (!ethernet.subarray(0, 6).equals(own.mac)) return undefined
-  if (ethernet.readUInt16BE(12) !== ETHERTYPE_IPV4) return undefined
+  if (!isIpv4(packet)) return 'it holds no IPv4 packet'
+  if (vxlan.readUInt8(0) !== FLAG_VNI_VALID) return 'wrong VXLAN flags'
+  if (vxlan.readUIntBE(4, 3) !== VNI) return 'wrong VNI'
+  if (!ethernet.subarray(0, 6).equals(own.mac)) return 'wrong destination MAC'
+  if (ethernet.readUInt16BE(12) !== ETHERTYPE_IPV4) return 'wrong Ethernet type'
   return packet
 }
 
@@ -109,6 +114,7 @@ function unwrap(datagram: Buffer, own: Lease): Buffer | undefined {
 
 const [leaseDirectory, hostAddress] = process.argv.slice(2)
 if (!leaseDirectory || !hostAddress) throw new Error('give two arguments: the directory of leases, and a host address')
+const isVerbose = process.argv.includes('--verbose')
 
 const leases = readLeases(leaseDirectory)
 const own = leases.find((lease) => lease.hostAddress === hostAddress)
@@ -131,17 +137,37 @@ console.log(`forwarding on ${hostAddress}:${UDP_PORT}`)
 
 // 4. In: the kernel routes a packet that is written to the TUN as if a cable had delivered it.
 
-socket.on('message', (datagram) => {
+socket.on('message', (datagram, sender) => {
   const packet = unwrap(datagram, own)
-  if (packet !== undefined) tun.write(packet)
+  if (typeof packet === 'string') {
+    console.log(`drop a datagram from ${sender.address}: ${packet}`)
+    return
+  }
+  if (isVerbose) console.log(`in   ${describe(packet)}, from ${sender.address}`)
+  tun.write(packet)
 })
 
 // 5. Out: each packet from the TUN becomes one datagram.
 
+function send(datagram: Buffer, address: string): void {
+  // Without an address, Node would send to 127.0.0.1 and report no error.
+  if (!address) throw new Error(`cannot send to the address ${address}; is a field misspelt?`)
+  socket.send(datagram, UDP_PORT, address, (error) => {
+    if (error) console.log(`drop a datagram to ${address}: ${error.message}`)
+  })
+}
+
 for await (const packet of tun.packets()) {
-  if (!isIpv4(packet)) continue
+  if (!isIpv4(packet)) {
+    console.log(`drop ${packet.length} bytes from the TUN: not IPv4 (the kernel itself sends some IPv6)`)
+    continue
+  }
   const destination = packet.readUInt32BE(16) // bytes 16-19 of the IPv4 header
   const peer = findPeer(peers, destination)
-  if (peer === undefined) continue
-  socket.send(wrap(packet, own, peer), UDP_PORT, peer.hostAddress)
+  if (peer === undefined) {
+    console.log(`drop ${describe(packet)}: no lease contains the destination`)
+    continue
+  }
+  if (isVerbose) console.log(`out  ${describe(packet)}, to ${peer.hostAddress}`)
+  send(wrap(packet, own, peer), peer.hostAddress)
 }

@@ -6,12 +6,14 @@ import { endProcesses } from '../../host/process.ts'
 import { Lab } from '../../lab/lab.ts'
 import { DAEMON_GRACE_MS, impliedLab } from '../../lab/lifecycle.ts'
 import { compileTunnel, exampleTunnelFile, readTunnelSource } from '../../lab/tunnel/program.ts'
+import { findTypeErrors } from '../../lab/tunnel/type-check.ts'
 import { interruption } from '../interruption.ts'
 import { CliCommand } from '../usage/command.ts'
 
 interface TunnelFlags {
   readonly name?: string
   readonly print?: true
+  readonly verbose?: true
 }
 
 export function tunnelCommand(): CliCommand {
@@ -19,12 +21,15 @@ export function tunnelCommand(): CliCommand {
     .description("run a tunnel of one short TypeScript file in place of a host's daemon, until Ctrl-C")
     .example('flannelette lab tunnel host1', 'run the example')
     .example('flannelette lab tunnel --print > tunnel.ts', 'copy the example')
-    .example('flannelette lab tunnel host1 tunnel.ts', 'run your copy')
-    .note("A copy may import Node's modules and flannelette's library, but no other file. Its types are not checked.")
+    .example('flannelette lab tunnel host1 tunnel.ts -v', 'run your copy, and see its packets')
+    .note(
+      "A copy may import Node's modules and flannelette's library, but no other file. Its types are checked only in a clone.",
+    )
     .argument('[host]', 'host1, host2, …')
     .argument('[file]', 'a copy of the example; the example itself when absent')
     .option('--name <lab>', 'name of the lab; needed only if several are up')
     .option('--print', 'print the source of the example, and run nothing')
+    .option('-v, --verbose', 'print a line for each packet, not only for each drop')
     .action(async (host: string | undefined, file: string | undefined, flags: TunnelFlags) => {
       if (flags.print) {
         if (host !== undefined) throw usageError('--print takes no host and no file', 'leave them out')
@@ -32,14 +37,16 @@ export function tunnelCommand(): CliCommand {
         return
       }
       if (host === undefined) throw usageError('the tunnel needs a host', 'name one: flannelette lab tunnel host1')
-      await runTunnel(Lab.enter(flags.name ?? impliedLab()), host, file ?? exampleTunnelFile())
+      await runTunnel(Lab.enter(flags.name ?? impliedLab()), host, file ?? exampleTunnelFile(), flags)
     })
 }
 
-async function runTunnel(lab: Lab, host: string, file: string): Promise<void> {
+async function runTunnel(lab: Lab, host: string, file: string, { verbose }: TunnelFlags): Promise<void> {
   const program = await compileTunnel(file)
+  const typeErrors = file === exampleTunnelFile() ? '' : await findTypeErrors(file)
+  if (typeErrors !== '') process.stderr.write(`${typeErrors}the tunnel starts in spite of these errors\n`)
   const interrupted = interruption()
-  const tunnel = await lab.startTunnel(host, program)
+  const tunnel = await lab.startTunnel(host, { ...program, flags: verbose ? ['--verbose'] : [] })
   process.stderr.write(`${file} runs in place of the daemon of ${host}; Ctrl-C ends it\n`)
   addAbortListener(interrupted, () => void endProcesses([tunnel.process], DAEMON_GRACE_MS))
   const { exitCode, signal } = await tunnel.ended

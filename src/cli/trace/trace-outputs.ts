@@ -22,6 +22,7 @@ export interface OutputFlags {
   readonly verbose?: number
   readonly diagram?: keyof typeof DIAGRAM_FORMS
   readonly html?: string
+  readonly lastDrops?: boolean
 }
 
 /** `selection` is as in `Coverage`. After `signal` no write waits for the reader of standard output. */
@@ -36,9 +37,11 @@ export function standardOutput(
   const terminal = terminalOf(process.stdout)
   const print = (text: string) => printOut(text, signal)
   if (diagram !== undefined) return collecting((all) => print(DIAGRAM_FORMS[diagram](diagramOf(all, names), terminal)))
-  if (output === 'line') return { write: (journey) => print(journeyLine(journey, names, terminal)), end() {} }
+  // A kept drop may be days old, and have nothing to do with the fault at hand.
+  const nowMs = flags.lastDrops ? Date.now() : undefined
+  if (output === 'line') return { write: (journey) => print(journeyLine(journey, names, terminal, nowMs)), end() {} }
   if (output === 'text')
-    return { write: (journey) => print(journeyTree(journey, { names, verbosity }, terminal)), end() {} }
+    return { write: (journey) => print(journeyTree(journey, { names, verbosity, nowMs }, terminal)), end() {} }
   const printData = (data: ResultData) => print(dataLine(output, data))
   void printData(startLine(source, selection))
   return { write: (journey) => printData(packetLine(journey)), end: () => printData(lastTraceLine(source)) }

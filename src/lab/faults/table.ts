@@ -137,7 +137,9 @@ function reshape(lab: FaultTarget, faults: readonly Fault[]): Promise<void> {
 async function awaitSeen(lab: FaultTarget, fault: Fault, wanted: boolean): Promise<void> {
   const { isSeen } = rowOf(fault)
   if (isSeen === undefined) return
-  const waits = lab.hosts.map(({ name }) =>
+  // The program of `lab tunnel` writes no status.
+  const observers = lab.hosts.filter(({ name }) => lab.host(name).tunnelFile === undefined)
+  const waits = observers.map(({ name }) =>
     awaitStatus(lab.name, lab.host(name), SEEN_LIMIT_MS, (status) => {
       const cannotSee = !status.store.reachable && !isOnHost(fault, name)
       return cannotSee || (isSeen(fault, lab, name, status) ?? wanted) === wanted

@@ -36,7 +36,8 @@ export async function spawnTunnel(lab: string, host: LabHost, program: TunnelPro
   await deleteDaemonDevices(host)
   const command = installTunnel(program, `${files.directory}/tunnel`)
   const leases = `${labFiles(lab).store}/subnets`
-  const [file = '', ...words] = inNamespace(host.namespace, [...command, leases, host.underlayAddress])
+  const { flags = [] } = program
+  const [file = '', ...words] = inNamespace(host.namespace, [...command, leases, host.underlayAddress, ...flags])
   const child = spawn(file, words, { stdio: ['ignore', 'inherit', 'inherit'] })
   await once(child, 'spawn')
   const identity = identify(child.pid!)

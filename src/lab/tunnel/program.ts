@@ -11,9 +11,11 @@ export interface TunnelProgram {
   /** The absolute path of the source. */
   readonly file: string
   readonly javaScript: string
+  /** Follow the directory of leases and the host's address on its command line. */
+  readonly flags?: readonly string[]
 }
 
-function packageDirectory(): string {
+export function packageDirectory(): string {
   return join(dirname(mainProgram()), '../..')
 }
 
@@ -48,12 +50,17 @@ export async function compileTunnel(path: string): Promise<TunnelProgram> {
   }
 }
 
-/** Writes the program into a directory in which `flannelette` is this package, and returns its command line. */
+/** Writes the program into a directory, and returns its command line. */
 export function installTunnel({ javaScript }: TunnelProgram, directory: string): string[] {
   const script = `${directory}/tunnel.mjs`
   rmSync(directory, { recursive: true, force: true })
   writeFileAtomically(script, javaScript, { mode: 0o600, durable: false })
+  linkLibrary(directory)
+  return [process.execPath, script]
+}
+
+/** Lets the files of a directory import this package as `flannelette`. */
+export function linkLibrary(directory: string): void {
   mkdirSync(`${directory}/node_modules`)
   symlinkSync(packageDirectory(), `${directory}/node_modules/flannelette`)
-  return [process.execPath, script]
 }

@@ -25,6 +25,7 @@ const ping = () => lab().ping('pod1.1', 'pod2.1')
 const lostPing = () => lab().ping('pod1.1', 'pod2.1', { waitMs: 1000 })
 
 const VOLATILE = [
+  /\(\w+ ago\)/g,
   /(?:[0-9a-f]{2}:){5}[0-9a-f]{2}/g,
   /[\dT:.-]{15,}Z|[\d.]+ [µm]s|(?:packet|generation) \d+|(?<=\.1[13]:)\d{4,5}|\d{5}(?= → 8472)/g,
   /^.*\b(?:checksum|identification|identifier|sourcePort) +(?:0x)?[\da-f]+\b.*|(?: +[0-9a-f]{2}\b){6,}(?: +\|.*)?/gm,

@@ -36,6 +36,8 @@ test('the example carries ping and TCP to our daemon and to the kernel, and Ctrl
     await expectTransfer(lab().endpoint(peer), lab().endpoint('pod1.1'), 2)
   }
   expect(await terminal.pressCtrlC(), terminal.output()).toBe(0)
+  expect(terminal.output()).toContain('drop a datagram from 192.168.56.12: it holds no IPv4 packet')
+  expect(terminal.output()).not.toMatch(/^(in|out) /m)
   expect(current('host1').status?.state).toBe('ready')
   expect(await offloads()).toBe(before)
   await expectPodsReachEachOther(lab(), 1)
@@ -50,17 +52,21 @@ test('a syntax error is shown with its line, and the daemon keeps running', asyn
   expect(current('host1').daemonPid).toBe(daemonPid)
 })
 
-test('a crash at the first packet is shown with its line, and a kernel host gets its device back', async () => {
-  const { file, line } = changedCopy('(VNI, 4, 3)', '(VNI, 40, 3)')
+test('a misspelt field is shown with its line, also at the first packet, and a kernel host gets its device back', async () => {
+  const { file, line } = changedCopy('peer), peer.hostAddress', 'peer), peer.hostAdress')
   const terminal = await openTunnelTerminal(labCommand('tunnel', 'host3', file))
   await lab().ping('pod3.1', 'pod2.1', { waitMs: 1000 })
   expect(await terminal.ended).toBe(1)
-  expect(terminal.output()).toMatch(new RegExp(`RangeError.*at wrap \\(\\S+copy\\.ts:${line}:`, 's'))
+  expect(terminal.output()).toMatch(new RegExp(`my copy\\.ts\\(${line},.*Did you mean 'hostAddress'`))
+  expect(terminal.output()).toMatch(new RegExp(`Error: cannot send.*copy\\.ts:${line}:`, 's'))
   await expectPodsReachEachOther(lab(), 1)
 })
 
-test('no daemon is started when another command ends the tunnel', async () => {
-  const terminal = await openTunnelTerminal(labCommand('tunnel', 'host1'))
+test('--verbose prints each packet, and no daemon is started when another command ends the tunnel', async () => {
+  const terminal = await openTunnelTerminal(labCommand('tunnel', 'host1', '--verbose'))
+  await lab().ping('pod1.1', 'pod2.1')
+  await expect.poll(terminal.output).toContain('in   10.244.2.2 > 10.244.1.2, 84 bytes, from 192.168.56.12')
+  expect(terminal.output()).toContain('out  10.244.1.2 > 10.244.2.2, 84 bytes, to 192.168.56.12')
   await lab().fault({ kind: 'crash', host: 'host1' })
   expect(await terminal.ended).toBe(1)
   expect(terminal.output()).toContain('another process has ended the tunnel of host1')

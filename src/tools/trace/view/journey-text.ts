@@ -2,7 +2,7 @@
 
 import { formatAddress } from '../../../../dataplane/index.ts'
 import { mark, paint, shownLine, type Terminal } from '../../../base/terminal.ts'
-import { withPort } from '../../../base/text.ts'
+import { formatSpan, withPort } from '../../../base/text.ts'
 import { paragraph } from '../../../base/wrap.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { ipLayerByVersion, summarizePacket } from '../../capture/packet-summary.ts'
@@ -19,6 +19,8 @@ export interface TreeOptions {
   readonly names: AddressNames
   /** 0: the first segment of a super-packet and the first dropped one; 1: every segment; 2: bytes too; 3: meanings too. */
   readonly verbosity: number
+  /** The time of day. With it, a journey is shown with its age. */
+  readonly nowMs?: number | undefined
 }
 
 /** `pod1.1 10.244.1.2 → pod2.1 10.244.2.2  ICMP echo request seq 1, 84 bytes`. */
@@ -71,9 +73,14 @@ export function markedVerdict(journey: Journey, names: AddressNames, terminal: T
   return `${sign} ${journeyVerdictText(journey, names)}`
 }
 
+function ageSuffix({ traces: [first] }: Journey, nowMs: number | undefined): string {
+  if (nowMs === undefined) return ''
+  return ` (${formatSpan(nowMs - Number(first.timeNs / 1_000_000n))} ago)`
+}
+
 /** Returns one line with its line feed, whatever the width of the terminal. */
-export function journeyLine(journey: Journey, names: AddressNames, terminal: Terminal): string {
-  const time = isoMicroseconds(journey.traces[0].timeNs).split('T')[1]
+export function journeyLine(journey: Journey, names: AddressNames, terminal: Terminal, nowMs?: number): string {
+  const time = isoMicroseconds(journey.traces[0].timeNs).split('T')[1] + ageSuffix(journey, nowMs)
   const line = `${time}  ${journeyTitle(journey, names)}  ${markedVerdict(journey, names, terminal)}`
   return `${shownLine(line, terminal)}\n`
 }
@@ -98,11 +105,14 @@ export function journeyBytes({ traces: [first] }: Journey): { caption: string; f
 }
 
 /** Returns lines with line feeds, and an empty line behind them. */
-export function journeyTree(journey: Journey, { names, verbosity }: TreeOptions, terminal: Terminal): string {
+export function journeyTree(journey: Journey, { names, verbosity, nowMs }: TreeOptions, terminal: Terminal): string {
   const { id, timeNs } = journey.traces[0]
   const lines = [
     paragraph(paint('bold', journeyTitle(journey, names), terminal), terminal),
-    paragraph(paint('dim', `packet ${id} at ${isoMicroseconds(timeNs)}`, terminal), terminal),
+    paragraph(
+      paint('dim', `packet ${id} at ${isoMicroseconds(timeNs)}${ageSuffix(journey, nowMs)}`, terminal),
+      terminal,
+    ),
   ]
   for (const trace of verbosity > 0 ? journey.traces : leadingTraces(journey)) {
     lines.push(paragraph(paint('blue', trace.node.name, terminal), terminal))

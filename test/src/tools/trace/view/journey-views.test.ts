@@ -141,3 +141,10 @@ test('a later IPv6 fragment is named by its offset', () => {
   const bytes = icmpEcho({ ...IPV6, extensions: [fragmentHeader(1232, 0)] })
   expect(summarizePacket({ bytes, length: bytes.length })?.text).toBe('IPv6 fragment at 1232')
 })
+
+test('with the time of day, a line and a tree give the age of the packet', () => {
+  const journey = ALL[0]!
+  const nowMs = Number(journey.traces[0].timeNs / 1_000_000n) + 125_000
+  expect(journeyLine(journey, NAMES, PIPE, nowMs)).toContain('Z (2m5s ago)  ')
+  expect(journeyTree(journey, { names: NAMES, verbosity: 0, nowMs }, PIPE)).toContain('Z (2m5s ago)\n')
+})

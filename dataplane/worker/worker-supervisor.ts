@@ -1,5 +1,7 @@
 // Restarts a worker that dies of an error: at once the first time, then with growing delays while it keeps dying.
 // Descriptors, counters and the wake-up fd belong to the process and outlive the worker.
+//
+// Only the packets in the worker's memory are lost. Until the new worker has its table, packets wait in the kernel's queues.
 import type { WorkerCommand, WorkerReport, WorkerSetup } from './messages.ts'
 import { type RunningLoop, type StartLoop, startInThread } from './running-loop.ts'
 

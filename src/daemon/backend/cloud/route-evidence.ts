@@ -3,6 +3,8 @@
 // its next hop (docs/design/host.md, "Ownership"):
 //   - the instance has the address of the last lease that this daemon saw for exactly that subnet, or
 //   - a lease can have had the subnet, and the route leads to this instance or to one that no longer exists.
+//
+// A route to a stopped instance therefore stays unless the daemon saw its lease end: the instance may start again.
 import { formatAddress, formatPrefix } from '../../../../dataplane/index.ts'
 import { fitsRange } from '../../../model/lease/allocate.ts'
 import { type Lease, tunnelFor } from '../../../model/lease/lease.ts'

@@ -1,5 +1,8 @@
 // A lease as flannel writes it on a Node: the subnets are the podCIDRs, and the attributes are annotations. No other file
 // knows their names.
+//
+// If the annotations of its own Node change, a program has edited them, and the daemon restores them. With etcd the same
+// change would mean that another host uses this node's address.
 
 import {
   formatIpv4,

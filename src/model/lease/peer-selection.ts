@@ -90,11 +90,23 @@ export const MOST_CONFLICTS = 1000
 
 /** Splits the leases, own one included, into peers that can be forwarded to and those that cannot. */
 export function selectPeers(leases: readonly Lease[], own: Lease, config: SelectionConfig): PeerSelection {
-  const candidates: Lease[] = []
-  const leftOut: LeftOutPeer[] = []
-  const claims: Readonly<Record<IpFamily, Claim[]>> = { ipv4: [], ipv6: [] }
-  const assess = assessorFor(config)(own)
-  for (const lease of sortedLeases(leases)) {
+  const { candidates, leftOut, claims } = classifyLeases(sortedLeases(leases), assessorFor(config)(own))
+  const unusable = unusableTunnels(candidates, own, config, leftOut)
+  const peers = unusable.size === 0 ? candidates : withoutTunnels(candidates, unusable)
+  return { peers, leftOut, conflicts: findConflicts(claims) }
+}
+
+interface ClassifiedLeases {
+  readonly candidates: Lease[]
+  readonly leftOut: LeftOutPeer[]
+  readonly claims: Readonly<Record<IpFamily, Claim[]>>
+}
+
+/** Judges each lease as a whole. They are in address order. */
+function classifyLeases(leases: readonly Lease[], assess: (lease: Lease) => Assessment): ClassifiedLeases {
+  const classified: ClassifiedLeases = { candidates: [], leftOut: [], claims: { ipv4: [], ipv6: [] } }
+  const { candidates, leftOut, claims } = classified
+  for (const lease of leases) {
     const { ipv4, ipv6, isIgnored, verdict } = assess(lease)
     if (ipv4 !== null) claims.ipv4.push(ipv4)
     if (ipv6 !== null) claims.ipv6.push(ipv6)
@@ -111,9 +123,7 @@ export function selectPeers(leases: readonly Lease[], own: Lease, config: Select
     }
     candidates.push(lease)
   }
-  const unusable = unusableTunnels(candidates, own, config, leftOut)
-  const peers = unusable.size === 0 ? candidates : withoutTunnels(candidates, unusable)
-  return { peers, leftOut, conflicts: findConflicts(claims) }
+  return classified
 }
 
 type Verdict = Pick<LeftOutPeer, 'reason' | 'detail'>

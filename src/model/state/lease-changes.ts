@@ -32,7 +32,8 @@ export class LeaseBase {
       if (index === undefined) added.push(lease)
       else isKept[index] = 1
     }
-    const removed = [...isKept.keys()].filter((index) => isKept[index] === 0)
+    const removed: number[] = []
+    for (let at = isKept.indexOf(0); at >= 0; at = isKept.indexOf(0, at + 1)) removed.push(at)
     if (added.length + removed.length > MAX_CHANGES) return null
     return `${JSON.stringify({ Version: VERSION, Base: this.#digest, Removed: removed, Added: added.map(toWritten) })}\n`
   }

@@ -47,32 +47,36 @@ export function planTable(
   routing: HostRouting,
   { peerTransit = true }: TablePolicy = {},
 ): PlannedTable {
-  const entries: ForwardingEntry[] = []
-  const ofHosts: AdmittedSource[] = []
-  const ofPeers: TableAdditions['destinations'][number][] = []
-  for (const rows of peers.map(rowsFor(local))) {
-    for (const entry of rows.entries) entries.push(entry)
-    for (const source of rows.sources) ofHosts.push(source)
-    for (const destination of rows.destinations) ofPeers.push(destination)
-  }
+  const rows = peers.map(rowsFor(local))
+  const entries = joinLists(rows.map((row) => row.entries))
   const networks = local.networks.map(({ network }) => network)
   const overlay = { encapsulation: local.encapsulation, deviceName: local.deviceName, networks, leased: entries }
   const { routes, unrouted, conditions, ...followed } = followRoutes(routing, overlay)
-  const sources = [
+  const sources = joinLists<AdmittedSource>([
     // A gateway to all addresses must not send from those of pods.
-    ...networks.map((prefix) => ({ prefix, peer: null })),
-    ...ofHosts,
-    ...followed.sources,
-  ]
-  const transit = [
-    ...networks.map(({ address }) => admitted(prefixAround(address, 0))),
+    networks.map((prefix) => ({ prefix, peer: null })),
+    joinLists(rows.map((row) => row.sources)),
+    followed.sources,
+  ])
+  const transit = joinLists([
+    networks.map(({ address }) => admitted(prefixAround(address, 0))),
     // Packets to a part of the pod network that leads nowhere show an outdated lease.
-    ...[...NOT_TUNNELLED, ...networks].map((prefix) => ({ prefix, isAdmitted: false })),
-    ...ofPeers,
-    ...routedInside(routing, local).map(admitted),
-  ]
+    [...NOT_TUNNELLED, ...networks].map((prefix) => ({ prefix, isAdmitted: false })),
+    joinLists(rows.map((row) => row.destinations)),
+    routedInside(routing, local).map(admitted),
+  ])
   const destinations = peerTransit ? transit : []
   return { entries, additions: { routes, unrouted, sources, destinations }, conditions }
+}
+
+/** Faster than `flat`. With a spread over thousands of rows, V8 would compile all of `planTable` again and again. */
+function joinLists<Item>(lists: readonly (readonly Item[])[]): Item[] {
+  const joined: Item[] = []
+  for (let list = 0; list < lists.length; list++) {
+    const items = lists[list]!
+    for (let index = 0; index < items.length; index++) joined.push(items[index]!)
+  }
+  return joined
 }
 
 function admitted(prefix: Prefix) {

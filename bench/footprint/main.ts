@@ -1,8 +1,7 @@
-// `npm run bench:footprint`: the memory of a daemon, and the conntrack entries that its tunnel needs, in labs of two hosts.
+// `npm run bench:footprint`: the memory of a daemon, in labs of two hosts.
 import { writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../src/base/errors.ts'
-import { run } from '../../src/host/command.ts'
 import { addSbinToPath } from '../../src/host/search-path.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import { labFiles } from '../../src/lab/lab-state.ts'
@@ -10,7 +9,6 @@ import type { LabOptions } from '../../src/lab/plan.ts'
 import { memoryMiB } from '../memory.ts'
 
 const NAME = 'footprint'
-const FLOWS = 1000
 /** With the other host, 250 peers: nearly all subnets of a /16. */
 const MORE_PEERS = 249
 /** V8 returns the memory of the start within this time. */
@@ -19,23 +17,11 @@ const SETTLE_MS = 30_000
 const SETUPS: Readonly<Record<string, Partial<LabOptions>>> = {
   userspace: {},
   '`--workers 2`': { daemonArguments: ['--workers=2'] },
-  '`--source-ports 16`': { daemonArguments: ['--source-ports=16'] },
   '`--dataplane kernel`': { kernel: ['host1', 'host2'] },
 }
 
 function memory(lab: Lab, field: 'VmRSS' | 'VmHWM'): string {
   return `${Math.round(memoryMiB(lab.host('host1').daemonPid!, field))} MiB`
-}
-
-/** Opens TCP connections to a closed port of a pod: each is a flow with one packet in each direction. */
-async function tunnelEntries(lab: Lab): Promise<number> {
-  const host = { namespace: lab.namespace('host1') }
-  // The kernel tracks connections only while a rule needs that.
-  await run(['nft', 'table inet tracked { chain in { type filter hook input priority 0; ct state new; }; }'], host)
-  const connect = `for _ in {1..${FLOWS}}; do true </dev/tcp/${lab.endpoint('pod2.1').address}/1; done`
-  await lab.exec('pod1.1', ['bash', '-c', connect])
-  const entries = await run(['conntrack', '--dump', '--proto', 'udp', '--dport', '8472'], host)
-  return entries.split('\n').filter(Boolean).length
 }
 
 async function addPeers(lab: Lab): Promise<void> {
@@ -54,15 +40,14 @@ async function peakUnderLoad(lab: Lab): Promise<string> {
   return memory(lab, 'VmHWM')
 }
 
-async function measure(options: Partial<LabOptions>): Promise<(string | number)[]> {
+async function measure(options: Partial<LabOptions>): Promise<string[]> {
   const lab = await Lab.up({ name: NAME, hosts: 2, pods: 1, ...options })
   try {
     await pause(SETTLE_MS)
     const idle = memory(lab, 'VmRSS')
-    const entries = await tunnelEntries(lab)
     const peak = await peakUnderLoad(lab)
     await addPeers(lab)
-    return [idle, peak, await peakUnderLoad(lab), entries]
+    return [idle, peak, await peakUnderLoad(lab)]
   } finally {
     await lab.down()
   }
@@ -72,9 +57,7 @@ addSbinToPath()
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => void Lab.down(NAME).finally(() => process.exit(EXIT.interrupted)))
 }
-console.log(
-  `| daemon | idle, 1 peer | peak, 1 peer | peak, ${MORE_PEERS + 1} peers | tunnel entries for ${FLOWS} flows |`,
-)
-console.log('|---|---|---|---|---|')
+console.log(`| daemon | idle, 1 peer | peak, 1 peer | peak, ${MORE_PEERS + 1} peers |`)
+console.log('|---|---|---|---|')
 for (const [name, options] of Object.entries(SETUPS))
   console.log(`| ${[name, ...(await measure(options))].join(' | ')} |`)

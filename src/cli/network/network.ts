@@ -95,10 +95,7 @@ function undoCommand(writers: Writers): CliCommand {
 
 function addChangeFlags(command: CliCommand): CliCommand {
   command
-    .exitCodes({
-      ok: 'written, or nothing to change',
-      failed: 'refused, or etcd does not answer; with --dry-run also if this host closes the new port',
-    })
+    .exitCodes({ ok: 'written, or nothing to change' })
     .option('-n, --dry-run', 'check and say what would change, but write nothing')
     .option('-y, --yes', 'do not ask on a terminal')
     .outputForms()
@@ -133,18 +130,17 @@ async function runChange(
     throw usageError('this change removes the IPv6 subnets, and there is no terminal to ask on', 'use --yes')
   }
   const result = await withNetwork(givenFlags(command), 'write', (network) => change({ ...network, agrees }))
-  const { changes, effects, restartNeeded, rawConfig } = result
+  const { changes, effects, restartNeeded, isClosedHere, rawConfig } = result
   const outcome = result.outcome === 'declined' && flags.dryRun ? 'dry-run' : result.outcome
-  const data = { outcome, changes, effects, restartNeeded, config: configData(rawConfig).config }
+  const data = { outcome, changes, effects, restartNeeded, isClosedHere, config: configData(rawConfig).config }
   const isConfirmation = outcome === 'unchanged' && effects.length > 0
   const text = isConfirmation
     ? 'Confirmed the network config.\n'
     : outcomeText(outcome, command.name() === 'undo', terminalOf(process.stdout))
   out(resultText(flags.output, data, text))
-  if (outcome === 'dry-run' && result.isClosedHere) {
-    throw new FlanneletteError('setup-failed', 'the firewall of this host drops the packets of the new tunnel', {
-      remedy: 'add the rule above before you make the change',
-    })
+  // The exit code stays that of the real change, which is not refused. Scripts take the missing rule from a dry run.
+  if (outcome === 'dry-run' && isClosedHere) {
+    err('warning: this change would fail, because the firewall of this host drops the new tunnel; add the rule first\n')
   }
   const isOwnStore = !givenFlags(command).has('etcd-endpoints') && hasStore(STORE_DIRECTORY)
   if (outcome === 'changed' && isOwnStore) noteOutdatedBackup(err)

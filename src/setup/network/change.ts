@@ -1,5 +1,4 @@
 // `flannelette network set` and `undo`: check a new network config, say what it means, and write it.
-
 import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
 import { pluralize } from '../../base/text.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'

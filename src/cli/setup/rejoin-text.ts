@@ -21,5 +21,6 @@ export function rejoinText(awaited: readonly Lease[], join: string | null, termi
     text += paragraph('Invite the nodes of the old store, and add --same-host to each join:', terminal)
     text += `\n${lines.join('')}\n`
   }
+  text += paragraph('In flannelette nodes, those that have yet to join have no name.', terminal)
   return `${text}Remove a host that is lost for good:\n\n  flannelette remove-node ADDRESS\n\n`
 }

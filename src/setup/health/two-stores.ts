@@ -35,8 +35,10 @@ async function findOtherCa(
   if (url === undefined) return null
   const address = hostIn(url)
   if (hasQuorum && (await isAwaited(address, options))) {
-    const message = `${address} still runs the store that this network had before`
-    return { about: 'members', severity: 'warning', message, remedy: 'flannelette doctor there says how it joins' }
+    // Two nodes that became the first host at the same moment each wait for the other.
+    const message = `${address} has not joined this store, and runs another one`
+    const remedy = 'to keep this store, run flannelette token here, and there the join that it prints, with --same-host'
+    return { about: 'members', severity: 'warning', message, remedy }
   }
   const remedy = joinNewStore(url, options.etcd.username)
   return { about: 'members', severity: 'error', message: `${address} ${RUNS_ANOTHER_STORE}`, remedy }

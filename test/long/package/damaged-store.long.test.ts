@@ -13,7 +13,7 @@ import { ROOT } from '../../support/rules/source-tree.ts'
 const DATA = `${storePaths(STORE_DIRECTORY).data}/member`
 const DAMAGES = [`truncate -s 100 ${DATA}/snap/db`, `rm -r ${DATA}/wal`]
 
-test('damaged data are set aside, and the running node keeps its subnet', { timeout: 600_000 }, async (context) => {
+test('damaged data are set aside, and the running node keeps its subnet', async (context) => {
   const root = CONTAINER_ROOTS[12]
   const obstacle = packageObstacle(root)
   if (obstacle !== null) context.skip(obstacle)

@@ -81,7 +81,7 @@ test("the README's patterns name one file each, and arm64 gets a .deb too", asyn
   expect(contents.match(/\w+\/koffi\.node/g)).toEqual(['linux_arm64/koffi.node'])
 })
 
-test('a node follows an upgrade of nodejs, and changes between both kinds of .deb', { timeout: 900_000 }, async () => {
+test('a node follows an upgrade of nodejs, and changes between both kinds of .deb', async () => {
   const host = await CleanMachine.boot(new Switch().connect(1), release, { root: NODE_ROOT })
   const fromTarball = 'tar -xzf flannelette-*.tar.gz -C /tmp && /tmp/flannelette-*/bin/flannelette --version'
   expect(await host.run(fromTarball)).toBe(packageVersion())

@@ -5,9 +5,7 @@ import { MANAGER_ROOTS, Switch, startDocker } from '../../support/package/contai
 import { packageObstacle, packInto } from '../../support/package/release.ts'
 import { BUSYBOX_IMAGE, containersStep } from '../../support/package/web-container.ts'
 
-test('why knows containers by name, and the sandbox gives the page no false finding', {
-  timeout: 900_000,
-}, async (context) => {
+test('why knows containers by name, and the sandbox gives the page no false finding', async (context) => {
   const obstacle = packageObstacle(MANAGER_ROOTS[13])
   if (obstacle !== null) context.skip(obstacle)
   const release = temporaryDirectory()

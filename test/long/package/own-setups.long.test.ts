@@ -10,7 +10,6 @@ import { packageObstacle, packDeb } from '../../support/package/release.ts'
 import { HOST_POLL, JOIN_LINE } from '../../support/package/web-container.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
-const LIMIT = { timeout: 900_000 }
 /** Each setup writes this file at a start. */
 const PROOF = '/run/docker_opts.env'
 const OWN_SCRIPT = `#!/bin/sh -e
@@ -74,7 +73,7 @@ const CASES = [SIXTH_RELEASE, SEVENTH_RELEASE].flatMap((release, row) =>
 
 test.for(CASES)(
   '$release.version with $name forwards after an upgrade, a restart and a boot of Debian $debian',
-  LIMIT,
+
   async ({ release, script, debian }, context) => {
     const { host, peer, join, reboot } = await bootPair(context, debian, requireBuild(release, context))
     if (script === EXTENSION && release === SEVENTH_RELEASE) {
@@ -112,7 +111,7 @@ test.for(CASES)(
 
 test.for([12, 13] as const)(
   'on Debian %i the limits follow a later drop-in, and its removal',
-  LIMIT,
+
   async (debian, context) => {
     const { host } = await bootPair(context, debian, ROOT)
     const restart = `rm -f ${PROOF}; systemctl restart flannelette`

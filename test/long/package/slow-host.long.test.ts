@@ -33,7 +33,7 @@ async function expectBooted(host: CleanMachine, restarts: number): Promise<void>
 
 test.for([1, 2, 3, 4, 5])(
   'init and a boot succeed on a tenth of a core, round %i',
-  { timeout: 900_000 },
+
   async (_, context) => {
     const cgroup = makeCpuCgroup(context)
     const setQuota = (quotaUs: number) => writeFileSync(`${cgroup}/cpu.cfs_quota_us`, String(quotaUs))

@@ -94,9 +94,7 @@ async function tryDocker(lan: Switch, port: number, host: CleanMachine, peer: We
   return web
 }
 
-test('containers of two hosts see each other, also after reboots, until the hosts leave', {
-  timeout: 900_000,
-}, async (context) => {
+test('containers of two hosts see each other, also after reboots, until the hosts leave', async (context) => {
   const obstacle = packageObstacle(...Object.values(CONTAINER_ROOTS))
   if (obstacle !== null) context.skip(obstacle)
   const release = temporaryDirectory()

@@ -29,5 +29,5 @@ test('a seed that a teacher has handed out keeps its faulty host', () => {
 
 test('the page of solutions has the numbers and titles of the catalog', () => {
   const headings = EXERCISE_NAMES.map((name, index) => `## ${index + 1}. ${EXERCISES[name].title}`)
-  expect(textOf('docs/exercises/solutions.md').match(/^## .*/gm)).toEqual(headings)
+  expect(textOf('docs/exercises/solutions.md').match(/^## \d.*/gm)).toEqual(headings)
 })

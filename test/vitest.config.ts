@@ -89,8 +89,6 @@ const PROJECTS: Record<string, Project> = {
   measured: { include: [MEASURED], exclude: LOSSLESS, maxWorkers: 2, testTimeout: 1_200_000 },
   // Each needs both cores, because it counts the packets that are lost under load.
   lossless: { include: LOSSLESS, maxWorkers: 1, testTimeout: 1_200_000 },
-  // Real devices and kernel peers in network namespaces. Files share their process, which saves a second for each.
-  netns: { ...KERNEL, isolate: false, include: [NETNS], exclude: [SLOW, ...LONG] },
   // Unit tests with a process for each file.
   isolated: { ...UNIT, include: ISOLATED, exclude: [...NOT_UNIT, ...MOCKED] },
   mocked: { ...UNIT, importsBuild: false, include: MOCKED, exclude: NOT_UNIT },
@@ -103,6 +101,8 @@ const PROJECTS: Record<string, Project> = {
   },
   // Unit tests of the second tier.
   'slow-unit': { ...UNIT, isolate: false, include: [SLOW_UNIT], exclude: [...ISOLATED, ...MOCKED] },
+  // Real devices and kernel peers in network namespaces. Files share their process, which saves a second for each.
+  netns: { ...KERNEL, isolate: false, include: [NETNS], exclude: [SLOW, ...LONG] },
   // Tests in network namespaces of the second tier.
   slow: { ...POOL, include: [SLOW] },
   // A second kernel in QEMU, which is slow.

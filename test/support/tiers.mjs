@@ -1,14 +1,19 @@
 // What each npm script runs: projects of test/vitest.config.ts, and of these only the files that match a filter, if the tier
 // has filters.
 
+const QUICK_UNIT = ['unit', 'isolated', 'mocked']
 /** The projects that need no privilege. */
-export const UNIT = ['unit', 'slow-unit', 'isolated', 'mocked']
+export const UNIT = [...QUICK_UNIT, 'slow-unit']
 
 export const TIERS = {
   // `npm test`. It has a test of every guard whose failure would harm a user.
-  test: { projects: ['unit', 'isolated', 'mocked', 'netns'], hasFewRounds: true },
-  // `npm run test:unit`.
-  unit: { projects: UNIT },
+  test: {
+    projects: [...QUICK_UNIT, 'netns'],
+    hasFewRounds: true,
+    leavesOut: 'the slow and long tests: npm run test:all runs them',
+  },
+  // `npm run test:unit`: the first part of `npm test`.
+  unit: { projects: QUICK_UNIT, hasFewRounds: true, leavesOut: 'the tests on the real kernel: npm test runs them' },
   // `npm run test:ci`: what .ci/run adds to `npm test`.
   ci: {
     projects: ['slow-unit', 'slow', 'compat', 'long'],

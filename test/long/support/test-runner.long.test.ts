@@ -159,7 +159,12 @@ test('without TUN a test that needs it is skipped with its hooks and a remedy, a
         test.each([1, 2])('d', () => {})
       })`,
   })
-  expect(runFolder(folder, [], { prefix }).lines.slice(-2)).toEqual([
+  const { lines } = runFolder(folder, [], { prefix })
+  expect(lines.slice(0, 2)).toEqual([
+    expect.stringMatching(/^left out the slow and long tests/),
+    expect.stringMatching(/^left out tests in planted.test.mjs: .* modprobe tun/),
+  ])
+  expect(lines.slice(-2)).toEqual([
     expect.stringMatching(/^skipped {2}2 tests in planted.test.mjs: \/dev\/net\/tun .* modprobe tun/),
     '1 passed, 0 failed, 3 skipped',
   ])
@@ -171,6 +176,7 @@ test('without TUN a test that needs it is skipped with its hooks and a remedy, a
 test('without a sandbox a file for the real kernel is not even loaded', () => {
   const prefix = ['setpriv', '--bounding-set=-all,+dac_override', '--inh-caps=-all']
   const { lines } = runFolder(suiteOf({ planted: `throw new Error('loaded')` }), [], { prefix })
+  expect(lines[1]).toMatch(/^left out planted.test.mjs: .*cannot create namespaces/)
   expect(lines).toContainEqual(expect.stringMatching(/^skipped {2}planted.test.mjs: .*cannot create namespaces/))
   expect(lines.at(-1)).toBe('0 passed, 0 failed, 1 skipped')
 })

@@ -36,10 +36,12 @@ function parse(args) {
   })
   if (!Object.hasOwn(TIERS, values.tier)) throw new Error(`--tier must be one of ${Object.keys(TIERS).join(', ')}`)
   const tier = TIERS[values.tier]
+  const isWholeTier = positionals.length === 0 && values.project === undefined
   return {
     ...values,
     filters: positionals.length > 0 ? positionals : (tier.filters ?? []),
     projects: values.project ?? tier.projects,
+    leavesOut: isWholeTier ? tier.leavesOut : undefined,
     seed: readSeed(values, tier),
     rounds: readRounds(tier),
     minutes: readMinutes(values.minutes),

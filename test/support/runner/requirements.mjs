@@ -61,6 +61,17 @@ export function unmetRequirement(tags) {
   return null
 }
 
+/**
+ * Returns why tests of a file will be skipped. Vitest knows their tags only when it has loaded the file, so this reads the text.
+ * @param {string} path
+ * @returns {string[]}
+ */
+export function unmetRequirementsOfFile(path) {
+  const declarations = readFileSync(path, 'utf8').match(/@module-tag .*|\btags: \[.*?\]/g) ?? []
+  const words = declarations.flatMap((declaration) => declaration.match(/[\w-]+/g))
+  return words.filter((word) => Object.hasOwn(CHECKS, word)).flatMap((tag) => unmetRequirement([tag]) ?? [])
+}
+
 /** Returns the option `tags` of Vitest. Options of a later tag win, so one that is met must not say `skip: false`. */
 export function requirementTags() {
   return Object.keys(CHECKS).map((name) => (unmetRequirement([name]) === null ? { name } : { name, skip: true }))

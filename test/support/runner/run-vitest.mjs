@@ -6,10 +6,10 @@ import { UNIT } from '../tiers.mjs'
 import { WATCHED_POOL } from './hang-limit.mjs'
 import { watchLeftovers } from './leftovers.mjs'
 import { ProgressReporter } from './progress-reporter.mjs'
-import { checkSandbox, requirementTags } from './requirements.mjs'
+import { checkSandbox, requirementTags, unmetRequirementsOfFile } from './requirements.mjs'
 import { Results } from './results.mjs'
 import { isInSandbox } from './sandbox.mjs'
-import { printSummary } from './summary.mjs'
+import { printOmissions, printSummary } from './summary.mjs'
 
 const CONFIG = fileURLToPath(new URL('../../vitest.config.ts', import.meta.url))
 
@@ -32,6 +32,10 @@ export async function runVitest(options) {
     if (reason === null) due.push(file)
     else results.leaveOut(pathOf(file.moduleId), reason)
   }
+  const unmet = due.flatMap(({ moduleId }) =>
+    unmetRequirementsOfFile(moduleId).map((reason) => [reason, pathOf(moduleId)]),
+  )
+  printOmissions(results.leftOut, unmet, options)
   const { unhandledErrors } = await vitest.runTestSpecifications(due)
   await vitest.close()
 

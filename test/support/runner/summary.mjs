@@ -1,9 +1,23 @@
-// The last lines of a run: the slowest files, the commits of resumed results, skips by reason, failures, and the sums.
+// The first and last lines of a run. The first say what it leaves out. The last give the slowest files, the commits of resumed
+// results, skips by reason, failures, and the sums.
 const SLOWEST_FILES = 5
 /** A reason with this beginning names nothing that the machine lacks, so `--strict` accepts it. */
 const NOT_APPLICABLE = 'not applicable: '
 
-/** Prints them, and returns the exit code. `otherFailures` belong to no file. */
+/**
+ * Prints the first lines. Both lists have pairs of a reason and a path.
+ * @param {[string, string][]} wholeFiles
+ * @param {[string, string][]} someTests
+ */
+export function printOmissions(wholeFiles, someTests, { leavesOut, verbose }) {
+  if (leavesOut !== undefined) console.log(`left out ${leavesOut}`)
+  for (const [reason, paths] of groupPaths(wholeFiles)) console.log(`left out ${nameFiles(paths, verbose)}: ${reason}`)
+  for (const [reason, paths] of groupPaths(someTests)) {
+    console.log(`left out tests in ${nameFiles(paths, verbose)}: ${reason}`)
+  }
+}
+
+/** Prints the last lines, and returns the exit code. `otherFailures` belong to no file. */
 export function printSummary({ kept, fresh, leftOut }, otherFailures, { strict, verbose }) {
   const files = [...kept, ...fresh]
   printSlowest(fresh, verbose ? fresh.length : SLOWEST_FILES)

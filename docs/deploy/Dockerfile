@@ -10,15 +10,7 @@ WORKDIR /src
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund
 
-FROM modules AS build
-COPY . .
-# Node.js comes with a symbol table that only a debugger reads. Each node also keeps a copy of it for the CNI plugin.
-RUN npm run dist -- --out /release --node "$(node -p process.execPath)" \
- && mkdir /tree && tar -xzf /release/*.tar.gz -C /tree --strip-components=1 \
- && rm -r /tree/install /tree/share /tree/lib/systemd \
- && strip /tree/lib/flannelette/node
-
-FROM ${BASE_IMAGE}
+FROM ${BASE_IMAGE} AS system
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
     iproute2 iptables nftables ethtool iputils-ping conntrack libpcap0.8t64 wireguard-tools wireguard-go \
@@ -26,6 +18,19 @@ RUN apt-get update \
  && mkdir -p /opt/iptables-legacy \
  && for name in iptables ip6tables; do for verb in '' -save -restore; do \
       ln -s /usr/sbin/xtables-legacy-multi /opt/iptables-legacy/$name$verb; done; done
+
+FROM modules AS build
+COPY . .
+# Node.js comes with a symbol table that only a debugger reads. Each node also keeps a copy of it for the CNI plugin.
+RUN npm run dist -- --out /release --node "$(node -p process.execPath)" \
+ && mkdir /tree && tar -xzf /release/*.tar.gz -C /tree --strip-components=1 \
+ && rm -r /tree/install /tree/share /tree/lib/systemd \
+ && strip /tree/lib/flannelette/node
+# The bill of materials also lists Debian's packages.
+COPY --from=system /var/lib/dpkg/status /usr/lib/os-release /system/
+RUN node src/build/sbom/main.mjs image /tree/lib/flannelette /system
+
+FROM system
 COPY --from=build /tree /opt/flannelette
 COPY --chmod=755 docs/deploy/image-launcher.sh /usr/local/bin/flannelette
 ENV LANG=C.UTF-8

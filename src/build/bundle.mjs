@@ -1,10 +1,11 @@
-// Last step of the build: replaces dist/src/main.js and the script of the workers by bundles of everything that they
+// Build step: replaces dist/src/main.js and the script of the workers by bundles of everything that they
 // import. Node needs about a millisecond for each module, which is most of the time of a short command.
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { dirname, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
 import { parsedEtcdProtocol } from './etcd-protocol.mjs'
+import { recordPackages } from './sbom/bundled-packages.mjs'
 
 const MAIN = fileURLToPath(new URL('../../dist/src/main.js', import.meta.url))
 const DIRECTORY = dirname(MAIN)
@@ -57,14 +58,14 @@ function listModules({ moduleIds }) {
   return own.map((path) => `// module ${relative(dirname(DIRECTORY), path)}`).join('\n')
 }
 
-const { output } = await build({
+await build({
   input: MAIN,
   platform: 'node',
   // The bundler cannot follow the imports of this package's main file, which has the format UMD.
   resolve: { alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' } },
   external: (name, importer) => !importer?.includes('/node_modules/') && INSTALLED.includes(packageOf(name)),
   treeshake: { moduleSideEffects: (path, isExternal) => !isExternal && MAY_HAVE_EFFECTS.test(path) },
-  plugins: [keepModuleUrls(DIRECTORY), parsedEtcdProtocol],
+  plugins: [keepModuleUrls(DIRECTORY), parsedEtcdProtocol, recordPackages('main')],
   output: {
     dir: DIRECTORY,
     chunkFileNames: 'main-[name].js',
@@ -75,21 +76,12 @@ const { output } = await build({
   },
 })
 
-const modules = output.flatMap(({ moduleIds = [] }) => moduleIds)
-const bundled = new Set(modules.flatMap((path) => /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []))
-const licenses = [...bundled].sort().map((directory) => {
-  const { name, version, license } = JSON.parse(readFileSync(`${directory}/package.json`, 'utf8'))
-  const file = readdirSync(directory).find((one) => /^licen[cs]e/i.test(one))
-  return `${name} ${version}: ${license}\n\n${file === undefined ? '' : readFileSync(`${directory}/${file}`, 'utf8')}`
-})
-writeFileSync(`${DIRECTORY}/BUNDLED-LICENSES`, licenses.join('\n\n'))
-
 // Each worker thread loads its script anew. The warm-up is a chunk of its own, which not every worker needs.
 await build({
   input: WORKER,
   platform: 'node',
   external: INSTALLED,
-  plugins: [keepModuleUrls(dirname(WORKER))],
+  plugins: [keepModuleUrls(dirname(WORKER)), recordPackages('worker')],
   output: {
     dir: dirname(WORKER),
     chunkFileNames: 'worker-main-[name].js',
@@ -103,5 +95,6 @@ await build({
   input: `${DIRECTORY}/cni/main.js`,
   platform: 'node',
   treeshake: { moduleSideEffects: false },
+  plugins: [recordPackages('cni')],
   output: { file: `${DIRECTORY}/flannelette-cni.cjs`, format: 'cjs', banner: '#!/usr/bin/env node' },
 })

@@ -3,6 +3,7 @@
 import { copyFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { build } from 'vite'
+import { recordPackages } from './sbom/bundled-packages.mjs'
 
 const path = (relative) => fileURLToPath(new URL(relative, import.meta.url))
 
@@ -21,7 +22,7 @@ for (const name of process.argv.slice(2)) {
     configFile: false,
     root: path(`../web/${name}`),
     logLevel: 'error',
-    plugins: [refuseNode],
+    plugins: [refuseNode, recordPackages(name)],
     build: {
       outDir,
       emptyOutDir: true,

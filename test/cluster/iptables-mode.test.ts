@@ -4,5 +4,6 @@ import { LifeCycle } from '../support/cluster/life-cycle.ts'
 
 const cluster = new LifeCycle('kustomize', { proxyMode: 'iptables' })
 cluster.pathsWork('on')
+cluster.imageIsComplete()
 cluster.newRegistrationLeavesNothing()
 cluster.uninstallLeavesNothing()

@@ -136,6 +136,7 @@ pack_deb() { # tree, architecture, folder in the output with its slash, or nothi
 }
 
 pack() { # as for pack_tarball; adds to `files`
+  node "$HERE/../sbom/main.mjs" package "$1/lib/flannelette"
   files+=("$(pack_tarball "$@")")
   [[ $2 == *-musl ]] || files+=("$(pack_deb "$@")")
 }

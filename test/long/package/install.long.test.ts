@@ -14,6 +14,7 @@ import { makePlainVtep, setPlainPeer } from '../../support/lab/plain-vtep.ts'
 import { SteadyPing } from '../../support/lab/steady-ping.ts'
 import { CLEAN_ROOT, CleanMachine } from '../../support/package/clean-machine.ts'
 import { packageObstacle, packInto } from '../../support/package/release.ts'
+import { purlsOfValidSbom, SBOM_FILE } from '../../support/package/sbom.ts'
 import { textOf } from '../../support/rules/source-tree.ts'
 
 /** The metrics have the version of the running daemon. */
@@ -73,6 +74,15 @@ async function daemonOf(machine: CleanMachine) {
   return { version: /build_info\{version="(.*?)"/.exec(metrics)?.[1], subnet: lease!.subnet, mac: node!.mac }
 }
 
+async function expectSbom(machine: CleanMachine, root: string): Promise<void> {
+  const purls = purlsOfValidSbom(await machine.run(`cat ${root}/${SBOM_FILE}`))
+  const nodeVersion = await machine.run(`${root}/node -p process.versions.node`)
+  expect(purls).toContain(`pkg:generic/node@${nodeVersion.trim()}`)
+  const names = purls.map((purl) => purl.split('@')[0])
+  expect(names).toEqual(expect.arrayContaining(['pkg:npm/etcd3', 'pkg:npm/koffi']))
+  expect(names).not.toContain('pkg:npm/raw-socket')
+}
+
 test.for([
   { kind: '.deb', block: 0, prefix: '/usr' },
   { kind: 'tarball', block: 1, prefix: '/usr/local' },
@@ -85,6 +95,7 @@ test.for([
   await machine.run(step('Install', block))
   await machine.run(`cd ${prefix}/share; ls man/man1/flannelette-run.1.gz {bash-completion,zsh,fish}/*/*flannelette*`)
   await machine.run(`ls ${prefix}/lib/flannelette/dist/web/{live,playground}/{index.html,app.js,app.css}`)
+  await expectSbom(machine, `${prefix}/lib/flannelette`)
   await machine.run('flannelette playground --write /dev/null')
   expect(await machine.attempt('systemctl is-active flannelette')).toMatchObject({ stdout: 'inactive\n' })
   const preflight = await machine.attempt('flannelette doctor --preflight')

@@ -2,6 +2,7 @@
 // Each step starts where the one before it ended, because a new cluster costs more than most steps.
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { purlsOfValidSbom, SBOM_FILE } from '../package/sbom.ts'
 import { NODE_NETWORK, NODES, type NodeName } from './addresses.ts'
 import type { Cluster, ClusterOptions } from './cluster.ts'
 import { clusterUnderTest } from './cluster-under-test.ts'
@@ -59,6 +60,16 @@ export class LifeCycle {
       this.#masquerade = masquerade
       await expectAllPaths(cluster, masquerade)
       for (const node of NODES) await inDaemonPod(cluster, node, ['flannelette', 'doctor'])
+    })
+  }
+
+  imageIsComplete(): void {
+    test('the image captures connections, and lists its software', async () => {
+      const inImage = (...argv: string[]) => inDaemonPod(this.#cluster(), 'node1', argv)
+      expect(await inImage('sh', '-c', 'flannelette trace --connections --for 1s 2>&1')).toContain('tracing')
+      const purls = purlsOfValidSbom(await inImage('cat', `/opt/flannelette/lib/flannelette/${SBOM_FILE}`))
+      const names = purls.map((purl) => purl.split('@')[0])
+      expect(names).toEqual(expect.arrayContaining(['pkg:npm/etcd3', 'pkg:generic/node', 'pkg:deb/debian/nftables']))
     })
   }
 

@@ -10,6 +10,8 @@ cd "$work"
 umask 022
 
 install -D /bin/true placeholder/bin/node
+# The bill of materials takes the version from this URL.
+echo "/download/release/$("$conda/bin/node" --version)/" >>placeholder/bin/node
 touch placeholder/LICENSE
 bash "$dist" --out packed --node placeholder/bin/node "${@:4}"
 

@@ -8,7 +8,9 @@ const BIG_ENDIAN_ARCHITECTURES = ['s390x']
 
 /** Returns the reason for which this Node on this platform cannot run the program; empty if it can. */
 function refusal(version: string, platform: string, arch: string): string {
-  if (platform !== 'linux') return `this is ${platform}, and flannelette runs on Linux only; use a Linux machine`
+  if (platform !== 'linux') {
+    return `this is ${platform}, and flannelette runs on Linux only; use a Linux machine, or the playground in a browser (in a clone: npm run playground:build)`
+  }
   if (ARCHITECTURES_OF_32_BITS.indexOf(arch) >= 0) {
     return `this Node is a 32-bit program (${arch}), and flannelette needs 64-bit pointers for its system calls; use a 64-bit Node on a 64-bit kernel`
   }
@@ -17,7 +19,7 @@ function refusal(version: string, platform: string, arch: string): string {
   }
   const [major = 0, minor = 0] = version.split('.').map(Number)
   if (major > OLDEST_NODE[0] || (major === OLDEST_NODE[0] && minor >= OLDEST_NODE[1])) return ''
-  return `Node ${version} is too old for flannelette; use Node ${OLDEST_NODE.join('.')} or newer`
+  return `Node ${version} is too old for flannelette; use Node ${OLDEST_NODE.join('.')} or newer, from https://nodejs.org/en/download`
 }
 
 function fail(why: string, exitCode: number): void {

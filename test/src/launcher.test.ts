@@ -29,12 +29,12 @@ async function launch(
 }
 
 test.each(['18.20.1', '20.18.3', '8.17.0', '0.12.18'])('Node %s is refused by name', async (version) => {
-  const stderr = `flannelette: Node ${version} is too old for flannelette; use Node 20.19 or newer\n`
+  const stderr = `flannelette: Node ${version} is too old for flannelette; use Node 20.19 or newer, from https://nodejs.org/en/download\n`
   expect(await launch(version)).toEqual({ status: 2, stdout: '', stderr })
 })
 
 test.each(['darwin', 'win32', 'freebsd'])('%s is refused by name', async (platform) => {
-  const stderr = `flannelette: this is ${platform}, and flannelette runs on Linux only; use a Linux machine\n`
+  const stderr = `flannelette: this is ${platform}, and flannelette runs on Linux only; use a Linux machine, or the playground in a browser (in a clone: npm run playground:build)\n`
   expect(await launch('20.19.0', platform)).toEqual({ status: 2, stdout: '', stderr })
 })
 

@@ -17,6 +17,12 @@
 #   all        everything, with the large packages that only long tests need
 #
 # Depends on nothing but bash, coreutils and Node; quick when nothing is lacking.
+#
+# With CRLF bash can run only a line that ends in a comment, so this check stands before all others, and before any empty line.
+if [[ $(head -n 1 "$0") = *$'\r' ]]; then #
+  echo 'setup: the files of this clone have CRLF line endings; clone it again: git -c core.autocrlf=false clone URL' >&2 #
+  exit 1 #
+fi #
 set -euo pipefail
 
 MODE=${1:-}
@@ -45,6 +51,8 @@ CONTAINER_HOST_PACKAGES='docker.io podman crun netavark aardvark-dns iptables nf
 MANAGER_PACKAGES='firewalld ufw network-manager docker-compose podman-compose redis-server'
 KUBERNETES='kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm'
 NODE_VERSIONS='20 22 24 26'
+# The oldest and the newest that docs/install.md names.
+NPM_VERSIONS='9.2.0 12'
 # Referees for the clients of AWS and GCE: test/support/cloud-referees/python.ts.
 CLOUD_REFEREES=('moto[ec2]==5.2.7' flask flask-cors google-api-python-client==2.204.1)
 # A guest runs this machine's programs on a kernel for x86-64. Elsewhere its tests are skipped, with that reason.
@@ -68,12 +76,14 @@ report() { printf 'setup: %s\n' "$*" >&2; }
 is_root() { [ "$(id -u)" = 0 ]; }
 
 check_machine() {
-  [ "$(uname -s)" = Linux ] || fail "this is $(uname -s), and flannelette runs on Linux only" 'use a Debian 12 or 13 machine'
-  command -v node >/dev/null || fail 'no node in PATH' "install Node $NEED_NODE or newer"
+  [ "$(uname -s)" = Linux ] || fail "this is $(uname -s), and flannelette runs on Linux only" \
+    'use Debian 12 or 13, or try the simulated network in a browser: npm run playground:build'
+  local get_node="install Node $NEED_NODE or newer from https://nodejs.org/en/download; on Debian 13: apt-get install nodejs npm"
+  command -v node >/dev/null || fail 'no node in PATH' "$get_node"
   local found
   found=$(node -p process.versions.node)
   if [ "$(printf '%s\n%s\n' "$NEED_NODE" "$found" | sort -V | head -n 1)" != "$NEED_NODE" ]; then
-    fail "Node $found is too old" "install Node $NEED_NODE or newer"
+    fail "Node $found is too old" "$get_node"
   fi
 }
 
@@ -251,6 +261,12 @@ cache_dependencies() {
   [ "$answer" = 0 ] || fail 'npm could not fetch the dependencies' 'see its words above; is there a network?'
 }
 
+install_npm() { # version
+  [ ! -x "$CACHE/npm-$1/node_modules/.bin/npm" ] || return 0
+  npm install --prefix "$CACHE/npm-$1" --ignore-scripts --no-audit --no-fund --loglevel=error "npm@$1" </dev/null >/dev/null ||
+    fail "npm $1 could not be fetched" 'see the words above; is there a network?'
+}
+
 install_from_conda() { # folder in the cache, a program that it must hold, packages…
   local folder=$CACHE/$1 program=$2
   shift 2
@@ -318,7 +334,7 @@ flock 9
 # shellcheck disable=SC2086 — the list is split on purpose
 install_packages $commands
 install_modules
-[ "$MODE" = demo ] || try_raw_socket
+case $MODE in demo | unit) ;; *) try_raw_socket ;; esac
 # This and the roots below each use one core.
 case $MODE in compat | ci | cluster | all) bash test/support/compat/build-releases.sh ;; esac &
 building_releases=$!
@@ -333,6 +349,7 @@ case $MODE in boards | all) [ "$(uname -m)" != "$GUEST_MACHINE" ] || make_amd64_
 [ "$MODE" != boards ] || make_arm64_board
 case $MODE in package | all) unpack_name_servers ;; esac
 case $MODE in package | all) cache_dependencies ;; esac
+case $MODE in package | all) for version in $NPM_VERSIONS; do install_npm "$version"; done ;; esac
 case $MODE in package | all) make_root trixie-node trixie --include='nodejs npm' ;; esac
 case $MODE in package) for version in 24 26; do install_from_conda "node-$version" node "nodejs=$version"; done ;; esac
 case $MODE in boards | cluster | ci) can_bundle_node || install_from_conda node-24 node nodejs=24 ;; esac

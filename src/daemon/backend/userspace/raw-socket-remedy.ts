@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { shellCommand } from '../../../base/shell-command.ts'
 
 /**
- * raw-socket asks for a version of nan that does not compile with Node 24. Our package.json overrides it, which npm
- * obeys only when it runs in that directory.
+ * raw-socket asks for a version of nan that does not compile with Node 24. Our package.json overrides it, and
+ * allows the build, which npm 12 otherwise skips. npm obeys both only when it runs in that directory.
  * @param root the directory of that package.json
  */
 export function rawSocketRemedy(root: string): string {
@@ -15,7 +15,9 @@ export function rawSocketRemedy(root: string): string {
   const isClone = existsSync(join(root, 'src'))
   const selection = isClone ? ['--include=dev'] : ['--omit=dev', '--legacy-peer-deps']
   const install = shellCommand('npm', 'install', '--prefix', root, '--no-save', '--ignore-scripts', ...selection)
-  const build = shellCommand(...withOwnHeaders(), 'npm', 'rebuild', '--prefix', root, 'raw-socket')
+  // With ignore-scripts in its configuration, npm would build nothing and report success.
+  const rebuild = ['npm', 'rebuild', '--prefix', root, 'raw-socket', '--ignore-scripts=false']
+  const build = shellCommand(...withOwnHeaders(), ...rebuild)
   return `install python3, make and g++, and build it: ${install} && ${build}`
 }
 

@@ -36,7 +36,7 @@ export class RequestExchange {
   }
 
   addResponse(packet: Observation): void {
-    this.response = this.response?.add(packet) ?? new Transmissions(packet)
+    this.response = this.response?.add(packet, this.request) ?? new Transmissions(packet)
     if (this.hasReturned || !this.#isBack(packet)) return
     this.hasReturned = true
     this.roundTripMs = elapsedMs(this.request.counted, packet)

@@ -26,10 +26,12 @@ export class Transmissions {
     this.hasWrongChecksum = packet.wrongChecksum !== null
   }
 
-  add(packet: Observation): this {
+  /** A response follows its `request` at once, so a repeated request tells it from a copy where the time cannot. */
+  add(packet: Observation, request?: Transmissions): this {
     this.last = packet
     const gapMs = elapsedMs(this.counted, packet) ?? Infinity
-    if (isSamePoint(this.first, packet) && gapMs >= MIN_RETRANSMISSION_GAP_MS) {
+    const wasRequestedAgain = request !== undefined && request.counted.number > this.counted.number
+    if (isSamePoint(this.first, packet) && (gapMs >= MIN_RETRANSMISSION_GAP_MS || wasRequestedAgain)) {
       this.count++
       this.#copies = 0
       this.counted = packet

@@ -80,12 +80,13 @@ async function traceConnections(lab: Lab, words: string, namespace?: string) {
   }
 }
 
-async function captureOn(lab: Lab, pod: string): Promise<() => Promise<string>> {
+async function captureOn(lab: Lab, pod: string, ports: readonly number[]): Promise<() => Promise<string>> {
   const file = captureFile()
   const [program, ...args] = inNamespace(lab.namespace(pod), [
     ...'tcpdump -Z root -B 16384 -s 128 -i eth0 -w'.split(' '),
     file,
-    'tcp',
+    // Connections of the previous test may still be closing.
+    `tcp portrange ${Math.min(...ports)}-${Math.max(...ports)}`,
   ])
   const child = spawn(program!, args)
   onTestFinished(() => void child.kill('SIGKILL'))
@@ -170,7 +171,11 @@ describe.each(LABS)('in the lab $name', (options) => {
     for (const family of ['ipv4', 'ipv6'] as const) await lab().pingAll({ family })
     const ports = cases.filter(({ fault }) => fault !== 'closed').map(({ port }) => port)
     const servers = await Promise.all(SERVERS.map((pod) => startDownloadServer(lab(), pod, ports)))
-    const endCapture = await captureOn(lab(), 'pod2.1')
+    const endCapture = await captureOn(
+      lab(),
+      'pod2.1',
+      cases.map(({ port }) => port),
+    )
     const traces = await Promise.all([
       traceConnections(lab(), `--lab ${options.name}`),
       traceConnections(lab(), '', lab().namespace('host1')),

@@ -130,6 +130,13 @@ test.each([
   ])
 })
 
+test('a slow SERVFAIL, and a quick one to the repeated request, are no loss', () => {
+  const request = { ...echo(7), kind: 'dns' } as const
+  const response = { ...echo(7, true), kind: 'dns', failure: 'SERVFAIL' } as const
+  const packets = [client(0, request), server(300, response), client(301, request), server(302, response)]
+  expect(tableOf(packets).verdicts()).toMatchObject([{ outcome: 'refused' }])
+})
+
 test.each([
   ['the end of iperf3', '>37 >60000 >60000 <RST', 'not-known'],
   ['an unread close_notify', '>517 <2000 >80 >100 <5000 >24 <RST', 'in-order'],

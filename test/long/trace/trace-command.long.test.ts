@@ -263,7 +263,7 @@ describe('in a dual-stack lab with a kernel host', () => {
   test("a drop on the IPv6 underlay is kept for --last-drops and for doctor's bundle", async () => {
     await lab().fault({ kind: 'vni', host: 'host2' })
     const words = '-c 1 --reason vni-unknown --peer host1 --outer ip6 src host pod1.1'
-    const live = await inLab(words, () => lab().ping('pod1.1', 'pod2.1', { family: 'ipv6', waitMs: 500 }))
+    const live = await inLab(`--for 2m ${words}`, inPod('ping -c 3 -W 1 fd00:10:244:2::2'))
     for (const { stdout } of [live, await inLab(`--last-drops ${words}`)])
       expect(stdout).toMatch(/126 bytes from \[fd00:192:168:56::11\].*dropped on host2: vni-unknown/s)
     const archive = `${temporaryDirectory()}/bundle.tar.gz`

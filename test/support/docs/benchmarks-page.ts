@@ -71,8 +71,11 @@ function applicationsBlock(result: BenchResult): string {
     const rate = entry === kernel ? medianText(kernel, name) : shortRatio(entry, kernel, name)
     return `${rate} (${p99Text(entry, name)})`
   }
-  const heading = ['load', ...entries.map(({ contestant }) => contestant)]
-  const loads = [...CLIENT_LOADS, ...APPLICATION_LOADS, 'udp-64', 'tcp-gigabit', 'sockperf'] as const
+  const heading = [
+    'load',
+    ...entries.map(({ contestant }) => (contestant === 'release' ? 'previous release' : contestant)),
+  ]
+  const loads = [...CLIENT_LOADS, ...APPLICATION_LOADS, 'tcp', 'udp-64', 'tcp-gigabit', 'sockperf'] as const
   const rows = loads.map((name) => [loadTitle(name), ...entries.map((entry) => cell(entry, name))])
   return `${markdownTable([heading, ...rows])}\n${factsOf(result)}`
 }

@@ -11,7 +11,7 @@ import { followStoreAddress } from '../new-address.ts'
 import { setupError } from '../record.ts'
 import { clientOptions, type NodeAccess } from '../store/access.ts'
 import { acceptConfig, type ConfigWrite, copyLeases, readConfigWrite } from '../store/carry-over.ts'
-import { type NewStore, planStoreChange, type RememberedNetwork } from './plan.ts'
+import { type NewStore, planStoreChange, type RememberedNetwork, refuseUnfitStore } from './plan.ts'
 import { readNewStore, readRememberedNetwork } from './read-networks.ts'
 
 /** @throws FlanneletteError `setup-failed`, and those of the store; the node then keeps its previous store */
@@ -22,7 +22,9 @@ export async function changeStore(setup: HostSetup, access: NodeAccess): Promise
   const config = await readConfigWrite(login)
   const store = await readNewStore(access, config.text)
   const remembered = await readRememberedNetwork(stateDirectory, store.first?.lease ?? null)
-  // This refusal comes first: at its earlier address the plan recognises the first host, and can name its subnet.
+  // A store that must be created again would lose the other corrections, so that advice comes first.
+  refuseUnfitStore(remembered, store)
+  // The underlay is next: at its earlier address the plan recognises the first host, and can name its subnet.
   if (flags.iface === undefined) await refuseOtherUnderlay(remembered, store)
   const { peers, warnings } = planStoreChange(remembered, store)
   await setup.check(config.text)

@@ -57,8 +57,7 @@ const GIVE_UP_SUBNET = 'to get a new subnet instead, run flannelette leave, and 
 
 /** @throws FlanneletteError `setup-failed` */
 export function planStoreChange(remembered: RememberedNetwork, store: NewStore): StoreChange {
-  refuseUnrelatedStore(remembered, store)
-  refuseOtherRanges(remembered, store)
+  refuseUnfitStore(remembered, store)
   refuseTakenSubnet(remembered, store)
   refuseOtherInvitation(remembered, store)
   refuseWeakerConfig(remembered, store)
@@ -77,6 +76,12 @@ export function planStoreChange(remembered: RememberedNetwork, store: NewStore):
   // An invited host may write only its own lease.
   const peers = store.invitee === null ? remembered.peers.filter((peer) => isAvailable(peer, store)) : []
   return { peers, warnings }
+}
+
+/** Refuses a store of another network, or with other ranges. @throws FlanneletteError `setup-failed` */
+export function refuseUnfitStore(remembered: RememberedNetwork, store: NewStore): void {
+  refuseUnrelatedStore(remembered, store)
+  refuseOtherRanges(remembered, store)
 }
 
 /** A first host that joins stops its store. With the token of another network, its nodes would be left without one. */

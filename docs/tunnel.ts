@@ -119,7 +119,7 @@ const isVerbose = process.argv.includes('--verbose')
 const leases = readLeases(leaseDirectory)
 const own = leases.find((lease) => lease.hostAddress === hostAddress)
 if (own === undefined) throw new Error(`${leaseDirectory} has no lease of ${hostAddress}`)
-const peers = leases.filter((lease) => lease !== own)
+const peers = leases.filter((lease) => lease.hostAddress !== hostAddress)
 
 // A TUN is a network device without a cable. This program reads the packets that the kernel routes to it.
 const tun = await openPlainTun(DEVICE)
@@ -159,7 +159,7 @@ function send(datagram: Buffer, address: string): void {
 
 for await (const packet of tun.packets()) {
   if (!isIpv4(packet)) {
-    console.log(`drop ${packet.length} bytes from the TUN: not IPv4 (the kernel itself sends some IPv6)`)
+    console.log(`drop ${packet.length} bytes from the TUN: not IPv4 (harmless: the kernel itself sends some IPv6)`)
     continue
   }
   const destination = packet.readUInt32BE(16) // bytes 16-19 of the IPv4 header

@@ -7,9 +7,9 @@
 //
 // It leaves out what a real node also needs:
 // - It takes no lease and renews none. It reads the leases once, so it misses hosts that come or go later.
-// - It trusts every sender, and does not check that a packet comes from the host that leases its source address.
 // - It sends no ICMP errors, passes on no congestion marks, sets no firewall rules, and knows only IPv4.
 // - It makes a system call for each packet, and sends all flows from one UDP port.
+// - It trusts every sender, and does not check that a packet comes from the host that leases its source address.
 import { execFileSync } from 'node:child_process'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'

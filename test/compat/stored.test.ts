@@ -10,6 +10,7 @@ import { hostFiles, labFiles } from '../../src/lab/lab-state.ts'
 import type { Action } from '../../src/web/simulation/scenario.ts'
 import { labOfBuild, whilePinging } from '../support/compat/lab-script.ts'
 import {
+  EIGHTH_RELEASE,
   FIRST_RELEASE,
   FOURTH_RELEASE,
   isSince,
@@ -21,8 +22,9 @@ import {
   THIRD_RELEASE,
   withLastRelease,
 } from '../support/compat/releases.ts'
-import { callPluginOf, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
+import { callPluginOf, expectOpens, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
 import { PAUSED_UNITS, runServiceScript } from '../support/compat/stored-by-package.ts'
+import { LEASE_FILES, saveLeaseChanges, stateOfBuild } from '../support/compat/stored-lease-changes.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 import {
   CONFIG,
@@ -172,6 +174,18 @@ describe.each(withLastRelease(THIRD_RELEASE))('what version $version has just wr
     const shared = linkContent(await page.evaluate<string>('location.hash')).scenario
     expect(shared).toEqual({ ...scenario, actions: [...scenario.actions, added] })
   })
+})
+
+test('after a rollback, 0.7.0 reads a large leases.json, and what it writes outdates the changes', async (context) => {
+  const directory = temporaryDirectory()
+  const earlier = await stateOfBuild(requireBuild(EIGHTH_RELEASE, context), directory)
+  const current = await stateOfBuild(ROOT, directory)
+  const base = await saveLeaseChanges(current)
+  await expectOpens('changes of the leases', filesIn(directory, LEASE_FILES))
+
+  expect(earlier.readLeases()).toEqual(base)
+  await earlier.writeLeases(base.slice(0, -1))
+  expect(current.readLeases()).toEqual(base.slice(0, -1))
 })
 
 // These tests do no more than open what they record. For earlier releases test/releases.test.ts does that with the samples.

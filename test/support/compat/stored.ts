@@ -21,6 +21,7 @@ import { SUBNET_ENV, stubDelegate } from '../kubernetes/cni-runtime.ts'
 import { ROOT } from '../rules/source-tree.ts'
 import type { Files, FormatCheck } from './format-check.ts'
 import {
+  EIGHTH_RELEASE,
   FIFTH_RELEASE,
   FIRST_RELEASE,
   FOURTH_RELEASE,
@@ -38,6 +39,7 @@ import { PACKAGE_CHECKS } from './stored-by-package.ts'
 import { SETUP_CHECKS } from './stored-by-setup.ts'
 import { DECISION_CHECKS } from './stored-decisions.ts'
 import { IDENTITY_CHECKS } from './stored-identities.ts'
+import { LEASE_CHANGES_CHECKS } from './stored-lease-changes.ts'
 
 /** In the order of the releases with which the formats began. */
 const CHECKS = {
@@ -101,6 +103,7 @@ const CHECKS = {
   ...DECISION_CHECKS,
   ...IDENTITY_CHECKS,
   ...PACKAGE_CHECKS,
+  ...LEASE_CHANGES_CHECKS,
 } satisfies Record<string, FormatCheck>
 
 function expectLinkOpens(hash: string, scenario: Scenario): void {
@@ -145,6 +148,7 @@ export function formatsOf(release: Release): StoredFormat[] {
   if (release === FOURTH_RELEASE || release === FIFTH_RELEASE) return before('last config seen')
   if (release === SIXTH_RELEASE) return before('last leases seen')
   if (release === SEVENTH_RELEASE) return before('paused units')
+  if (release === EIGHTH_RELEASE) return before('changes of the leases')
   return STORED_FORMATS
 }
 

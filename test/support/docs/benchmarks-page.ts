@@ -13,21 +13,24 @@ import {
 } from '../../../src/lab/bench/result.ts'
 import { sectionsMarkdown } from '../../../src/lab/bench/sections.ts'
 
-/** The loads of the README. More is better for each. */
+/** The loads of the README. */
 const HEADLINES: Partial<Record<MeasureName, string>> = {
   tcp: 'one TCP stream',
   'http-gigabit': 'web server on a 1 Gbit/s link',
   'http-1k': 'web server, 64 clients',
   'postgres-1': 'PostgreSQL, one client',
   'beside-8': 'web server beside 8 downloads',
+  'ssh-100mbit': 'SSH copy on a 100 Mbit/s link',
+  'http-100mbit': 'web server on a 100 Mbit/s link',
 }
+const OTHER_LOADS = ['ssh-100mbit', 'http-100mbit', 'tcp', 'udp-64', 'tcp-gigabit', 'sockperf'] as const
 
 function markdownTable(rows: readonly (readonly string[])[]): string {
   return sectionsMarkdown([{ title: '', rows }]).replace(/^#.*\n\n/, '')
 }
 
-function loadTitle(name: MeasureName): string {
-  const { title, figure } = MEASURES[name]
+function loadTitle(name: MeasureName, title = MEASURES[name].title): string {
+  const { figure } = MEASURES[name]
   return `${title}, ${FIGURES[figure]}${isRate(figure) ? '' : ' (less is better)'}`
 }
 
@@ -50,9 +53,9 @@ function shortRatio(entry: BenchEntry, kernel: BenchEntry, name: MeasureName): s
 function readmeBlock(result: BenchResult): string {
   const kernel = findEntry(result, 'wire', 'kernel')!
   const ours = findEntry(result, 'wire', 'ours')!
-  const heading = ['load', 'kernel', 'flannelette', 'ratio, more is better']
+  const heading = ['load', 'kernel', 'flannelette', 'ratio']
   const rows = (Object.keys(HEADLINES) as MeasureName[]).map((name) => [
-    `${HEADLINES[name]}, ${FIGURES[MEASURES[name].figure]}`,
+    loadTitle(name, HEADLINES[name]),
     medianText(kernel, name),
     medianText(ours, name),
     shortRatio(ours, kernel, name),
@@ -75,7 +78,7 @@ function applicationsBlock(result: BenchResult): string {
     'load',
     ...entries.map(({ contestant }) => (contestant === 'release' ? 'previous release' : contestant)),
   ]
-  const loads = [...CLIENT_LOADS, ...APPLICATION_LOADS, 'tcp', 'udp-64', 'tcp-gigabit', 'sockperf'] as const
+  const loads = [...CLIENT_LOADS, ...APPLICATION_LOADS, ...OTHER_LOADS]
   const rows = loads.map((name) => [loadTitle(name), ...entries.map((entry) => cell(entry, name))])
   return `${markdownTable([heading, ...rows])}\n${factsOf(result)}`
 }

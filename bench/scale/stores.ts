@@ -2,9 +2,10 @@
 import { writeFileSync } from 'node:fs'
 import { makeCertificates } from '../../test/support/etcd/certificates.ts'
 import { EtcdServer, freePort } from '../../test/support/etcd/etcd-server.ts'
+import { numberedPeer } from '../../test/support/host/peer-lease.ts'
 import { ADMIN_TOKEN } from '../../test/support/kubernetes/api-model.ts'
 import { API_ADDRESS, ApiServer } from '../../test/support/kubernetes/api-server.ts'
-import { largeNode, nodeObject, numberedPeer } from '../../test/support/kubernetes/objects.ts'
+import { largeNode, nodeObject } from '../../test/support/kubernetes/objects.ts'
 import { realServer } from '../../test/support/kubernetes/real-server.ts'
 
 export const OWN_NODE = 'bench'

@@ -3,17 +3,11 @@ import { expect } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import type { Lease } from '../../../src/model/lease/lease.ts'
 import { MAX_REWRITTEN_LEASES, StateDirectory, toWritten } from '../../../src/model/state/state-directory.ts'
-import { peerLease } from '../host/peer-lease.ts'
+import { numberedLease } from '../host/peer-lease.ts'
 import { RecordingLog } from '../host/recording-log.ts'
-import { numberedPeer } from '../kubernetes/objects.ts'
 import type { FormatCheck } from './format-check.ts'
 
 export const LEASE_FILES = ['leases.json', 'lease-changes.json']
-
-function numberedLease(number: number): Lease {
-  const { subnet, publicIp, mac } = numberedPeer(number)
-  return peerLease(subnet, publicIp, mac)
-}
 
 /** Imports the state directory of a build. */
 export async function stateOfBuild(build: string, directory: string): Promise<StateDirectory> {

@@ -31,6 +31,19 @@ export function hostLease(host: number, subnet = `10.244.${host}.0/24`, ipv6Subn
   return peerLease(subnet, `192.0.2.${host}`, `0a:00:00:00:00:0${host}`, ipv6Subnet)
 }
 
+/** The addresses of one of up to 65,535 peers in the network 10.0.0.0/8. */
+export function numberedPeer(index: number): { subnet: string; publicIp: string; mac: string } {
+  const bytes = [index >> 8, index & 255]
+  const mac = `0a:00:00:00:${bytes.map((byte) => byte.toString(16).padStart(2, '0')).join(':')}`
+  return { subnet: `10.${bytes.join('.')}.0/24`, publicIp: `198.18.${bytes.join('.')}`, mac }
+}
+
+/** The vxlan lease of such a peer. */
+export function numberedLease(index: number): Lease {
+  const { subnet, publicIp, mac } = numberedPeer(index)
+  return peerLease(subnet, publicIp, mac)
+}
+
 const IPV6_MAC = (host: number) => `0a:06:00:00:00:0${host}`
 
 /** A vxlan lease of node 1 to 9 whose IPv6 has its own tunnel, with its own MAC. */

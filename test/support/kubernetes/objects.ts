@@ -1,6 +1,7 @@
 // Nodes and annotations for tests, and the objects of docs/deploy/kubernetes.
 import { readFileSync } from 'node:fs'
 import { parse, parseAllDocuments } from 'yaml'
+import { numberedPeer } from '../host/peer-lease.ts'
 import { ROOT } from '../rules/source-tree.ts'
 import type { AccessRule, ApiObject } from './api-model.ts'
 
@@ -50,13 +51,6 @@ export function nodeObject(name: string, podCIDRs: readonly string[], annotation
 export function flannelNode(host: number): ApiObject {
   const mac = `0a:00:00:00:00:${host.toString(16).padStart(2, '0')}`
   return nodeObject(`node${host}`, [`10.244.${host}.0/24`], vxlanAnnotations(`192.0.2.${host}`, mac))
-}
-
-/** The addresses of one of up to 65,535 peers in the network 10.0.0.0/8. */
-export function numberedPeer(index: number): { subnet: string; publicIp: string; mac: string } {
-  const bytes = [index >> 8, index & 255]
-  const mac = `0a:00:00:00:${bytes.map((byte) => byte.toString(16).padStart(2, '0')).join(':')}`
-  return { subnet: `10.${bytes.join('.')}.0/24`, publicIp: `198.18.${bytes.join('.')}`, mac }
 }
 
 /** A Node of 12 kB. As in a real one, most of that is the list of 50 images. */

@@ -4,16 +4,12 @@ import { expect, onTestFinished, test } from 'vitest'
 import { silentLog } from '../../../../src/base/log.ts'
 import { MERGE_MS, PersistedLeases, REST_MS } from '../../../../src/model/state/persisted-leases.ts'
 import { StateDirectory, toWritten } from '../../../../src/model/state/state-directory.ts'
-import { peerLease } from '../../../support/host/peer-lease.ts'
+import { numberedLease } from '../../../support/host/peer-lease.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 import { VirtualClock } from '../../../support/host/virtual-clock.ts'
-import { numberedPeer } from '../../../support/kubernetes/objects.ts'
 import { until } from '../../../support/until.ts'
 
-const ALL = Array.from({ length: 600 }, (_, index) => {
-  const { subnet, publicIp, mac } = numberedPeer(index + 1)
-  return peerLease(subnet, publicIp, mac)
-})
+const ALL = Array.from({ length: 600 }, (_, index) => numberedLease(index + 1))
 const BEFORE = ALL.toSpliced(7, 1)
 /** One peer has joined, one has changed, and one has left. */
 const AFTER = ALL.with(20, { ...ALL[20]!, revision: 9 }).toSpliced(300, 1)

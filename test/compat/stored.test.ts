@@ -202,6 +202,12 @@ describe(`what the last release, ${LAST_RELEASE.version}, has just written`, () 
     await recordAndOpen(LAST_RELEASE, 'paused units', filesIn(hostRoot, [PAUSED_UNITS]))
   })
 
+  test('changes of the leases', async (context) => {
+    const directory = temporaryDirectory()
+    await saveLeaseChanges(await stateOfBuild(requireBuild(LAST_RELEASE, context), directory))
+    await recordAndOpen(LAST_RELEASE, 'changes of the leases', filesIn(directory, LEASE_FILES))
+  })
+
   test('trace file and lab state', async (context) => {
     const root = requireBuild(LAST_RELEASE, context)
     await labOfBuild(root, 'traced')

@@ -20,7 +20,7 @@ export const FIFTH_RELEASE: Release = { version: '0.4.1', commit: 'e0ff9d5e' }
 export const SIXTH_RELEASE: Release = { version: '0.5.0', commit: '0b792ab4' }
 export const SEVENTH_RELEASE: Release = { version: '0.6.0', commit: 'e701a530' }
 export const EIGHTH_RELEASE: Release = { version: '0.7.0', commit: '005a4b46' }
-export const NINTH_RELEASE: Release = { version: '0.8.0', commit: '8c1426e6' }
+const NINTH_RELEASE: Release = { version: '0.8.0', commit: '8c1426e6' }
 /** Oldest first. */
 export const RELEASES: readonly Release[] = [
   FIRST_RELEASE,

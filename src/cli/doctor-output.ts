@@ -9,8 +9,8 @@ import { paragraph } from '../base/wrap.ts'
 import type { BundledFile } from '../tools/doctor/bundle.ts'
 import type { ConnectionRow } from '../tools/doctor/connection.ts'
 import { type DoctorDiagnosis, diagnoseHost } from '../tools/doctor/diagnosis.ts'
-import type { ReportedFinding, Severity } from '../tools/doctor/finding.ts'
 import type { MatrixRow, TunnelRow } from '../tools/doctor/ping/peer-matrix.ts'
+import type { ReportedFinding, Severity } from '../tools/node/finding.ts'
 import { connectionsText } from './doctor-connections.ts'
 
 export interface DoctorReport {

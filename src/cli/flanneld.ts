@@ -7,8 +7,8 @@ import type { GivenFlags } from '../config/flag-values.ts'
 import { runningFlannel } from '../model/instances/flanneld-process.ts'
 import { readPodCrash } from '../model/instances/pod-log.ts'
 import { listInstances } from '../model/instances/registry.ts'
-import type { NodeView } from '../tools/doctor/node-view.ts'
 import type { FlanneldView } from '../tools/flanneld/view.ts'
+import type { NodeView } from '../tools/node/node-view.ts'
 import type { OutputForm } from './usage/result.ts'
 
 export interface DiagnosisFlags {

@@ -3,7 +3,7 @@
 import { familyOf } from '../base/ip-family.ts'
 import { linkWithAddress } from '../host/links.ts'
 import { EMPTY_HOST, HOST_PARTS, readHost } from '../host/snapshot.ts'
-import { askNodeView } from '../tools/doctor/node-view.ts'
+import { askNodeView } from '../tools/node/node-view.ts'
 import { enterKernel } from '../tools/why/hops/forwarding.ts'
 import type { Followed } from '../tools/why/hops/hop.ts'
 import type { PathNode } from '../tools/why/hops/hop-list.ts'

@@ -2,7 +2,7 @@
 import type { Diagnosis } from '../base/diagnosis.ts'
 import type { OverviewRow } from '../tools/connections/overview-data.ts'
 import type { ConnectionRow } from '../tools/doctor/connection.ts'
-import type { FaultPlace, ReportedFinding } from '../tools/doctor/finding.ts'
+import type { FaultPlace, ReportedFinding } from '../tools/node/finding.ts'
 
 /** The used fields of `doctor -o json`. */
 export interface DoctorJson {

@@ -15,7 +15,7 @@ import type { EngineState } from '../../model/api/engine-state.ts'
 import { networkOf, type Tunnel } from '../../model/lease/lease.ts'
 import { selectPeers } from '../../model/lease/peer-selection.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
-import { askNodeView, type NodeView, socketOfView } from '../../tools/doctor/node-view.ts'
+import { askNodeView, type NodeView, socketOfView } from '../../tools/node/node-view.ts'
 import { chooseStateDirectory } from '../option-values.ts'
 
 const ASSUMED_UNDERLAY_MTU_BYTES = 1500

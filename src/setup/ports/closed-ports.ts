@@ -10,7 +10,7 @@ import { type Flow, storeFlows } from '../../host/flows.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
 import { judgedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
-import { askNodeView, type NodeView } from '../../tools/doctor/node-view.ts'
+import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
 import { storePorts } from '../store/layout.ts'
 
 /** Peers that are probed at the same time. */

@@ -1,8 +1,8 @@
 // Doctor reads the status before it sends its probes. The daemon may call a peer silent after a one-way flow, if it
 // sends no keepalives. A peer that has answered a probe since is not silent.
 
+import type { PeerView } from '../node/node-view.ts'
 import type { Facts } from './facts.ts'
-import type { PeerView } from './node-view.ts'
 import { type TunnelRow, tunnelRows } from './ping/peer-matrix.ts'
 import type { PodSide } from './ping/ping-run.ts'
 

@@ -16,9 +16,9 @@ import { askHistory } from '../../model/api/daemon-tables.ts'
 import { historyText } from '../../model/api/history.ts'
 import { wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { LEASE_CHANGES_FILE } from '../../model/state/file-names.ts'
+import { socketOfView } from '../node/node-view.ts'
 import type { Facts } from './facts.ts'
 import { lastDropsText } from './last-drops.ts'
-import { socketOfView } from './node-view.ts'
 
 interface BundleOptions {
   /** Path of the archive; mode 0600. Only a regular file is replaced. */

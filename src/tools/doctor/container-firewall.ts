@@ -2,10 +2,10 @@
 import { readMisplacedBridges, zoneConflict } from '../../host/firewall/remedy/docker-zone.ts'
 import { dnsFlows, localFlows, outsideFlow } from '../../host/flows.ts'
 import { readHost } from '../../host/snapshot.ts'
-import { carriedNetworks } from './family.ts'
-import { error, type Finding } from './finding.ts'
+import { carriedNetworks } from '../node/family.ts'
+import { error, type Finding } from '../node/finding.ts'
+import { askNodeView } from '../node/node-view.ts'
 import { defaultDeviceIn, flowsAlong, flowsOfAnyPeer, judgedPaths, localPods } from './node-flows.ts'
-import { askNodeView } from './node-view.ts'
 import { firewallObstacles } from './obstacles.ts'
 
 /** A few peers show whether the node has direct routes beside its tunnel. */

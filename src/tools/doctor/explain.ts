@@ -1,5 +1,5 @@
 // Relates findings to their causes, so that the operator reads the cause first and no warning that it explains.
-import type { ReportedFinding } from './finding.ts'
+import type { ReportedFinding } from '../node/finding.ts'
 
 /** Checks whose errors stop the packets between this node and its peers. */
 export const PATH_CHECKS: readonly string[] = [

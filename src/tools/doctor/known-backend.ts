@@ -2,7 +2,7 @@
 import { BACKENDS, type BackendRow } from '../../config/backend-rows.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
-import type { NodeView } from './node-view.ts'
+import type { NodeView } from '../node/node-view.ts'
 
 interface KnownNode {
   readonly view: NodeView

@@ -4,9 +4,9 @@ import { describeLayers, type RecordedStep } from '../../../dataplane/index.ts'
 import { inOneLine } from '../../base/errors.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import { ipLayerByVersion } from '../capture/packet-summary.ts'
+import { type NodeView, socketOfView } from '../node/node-view.ts'
 import { stepFields } from '../trace/journey/json-lines.ts'
 import { readLastDrops } from '../trace/trace-stream.ts'
-import { type NodeView, socketOfView } from './node-view.ts'
 
 const NO_BYTES = new Uint8Array(0)
 const FLOW_FIELDS = /^(source|destination)(Port)?$|^(protocol|nextHeader|vni)$/

@@ -9,7 +9,7 @@ import { covers } from '../../host/routes/policy-rules.ts'
 import type { HostSnapshot } from '../../host/snapshot.ts'
 import type { Launch } from '../../model/status/launch.ts'
 import type { LeaseStatus } from '../../model/status/lease-status.ts'
-import { error, type Finding, warning } from './finding.ts'
+import { error, type Finding, warning } from '../node/finding.ts'
 
 type NodeLease = Pick<LeaseStatus, 'publicIp' | 'nodeName' | 'nodeAddresses' | 'hasAddressOverwrite'>
 

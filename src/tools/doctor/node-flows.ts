@@ -19,9 +19,9 @@ import type { Hop } from '../../host/routes/route-lookup.ts'
 import type { HostSnapshot } from '../../host/snapshot.ts'
 import { isLoopback } from '../../host/underlay/topology.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
-import { carriedNetworks } from './family.ts'
-import type { NodeView } from './node-view.ts'
-import { type Path, pathOriginOf, pathsTo } from './path.ts'
+import { carriedNetworks } from '../node/family.ts'
+import type { NodeView } from '../node/node-view.ts'
+import { type Path, pathOriginOf, pathsTo } from '../node/path.ts'
 
 export const FLOW_PARTS = ['links', 'rules', 'ruleset', 'configuredBridges'] as const
 

@@ -11,7 +11,7 @@ import { type Flow, reversed } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers, rulesFor } from '../../host/routes/policy-rules.ts'
 import type { RouteDecision } from '../../host/routes/route-lookup.ts'
-import { error, type Finding, note, unreadable, warning } from './finding.ts'
+import { error, type Finding, note, unreadable, warning } from '../node/finding.ts'
 
 /**
  * Returns an error where the firewall stops packets, a warning where that is not known, and a note where a rule drops

@@ -4,7 +4,7 @@ import { namedFew, sanitize } from '../../base/text.ts'
 import type { PodPort } from '../../host/pod-ports.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { nodeNamed } from '../../model/status/node-names.ts'
-import type { NodeView } from '../doctor/node-view.ts'
+import type { NodeView } from '../node/node-view.ts'
 
 type NamedPod = Pick<PodPort, 'name' | 'addresses'>
 

@@ -6,7 +6,7 @@ import type { HostSnapshot } from '../../host/snapshot.ts'
 import { askEngines, askHistory } from '../../model/api/daemon-tables.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import type { History } from '../../model/api/history.ts'
-import { type NodeView, socketOfView } from '../doctor/node-view.ts'
+import { type NodeView, socketOfView } from '../node/node-view.ts'
 import type { PathNode } from './hops/hop-list.ts'
 
 export interface Stack extends HostSnapshot {

@@ -18,7 +18,7 @@ import {
   type PeerEndpoint,
   sessionOn,
   silenceCauses,
-} from '../doctor/wireguard-session.ts'
+} from '../node/wireguard-session.ts'
 import { checkDevice } from './devices.ts'
 import { encryptFor, enterWireguard, leaveKernelTunnel, reachTunnel, wrapAsReceived } from './hops/tunnels.ts'
 import { missingLease, peerHolding } from './leases.ts'

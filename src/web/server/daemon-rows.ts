@@ -1,7 +1,7 @@
 // The rows that only a daemon can list, in the kernel's form: the tables of its engines, or the peers of WireGuard.
 import { askEngines } from '../../model/api/daemon-tables.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
-import { endpointOf, sessionOn } from '../../tools/doctor/wireguard-session.ts'
+import { endpointOf, sessionOn } from '../../tools/node/wireguard-session.ts'
 import type { RouteRow } from '../../tools/why/hops/tables.ts'
 import { engineRows } from '../cluster.ts'
 import type { NetworkHost } from '../way/network.ts'

@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest'
 import { type DoctorReport, doctorData, doctorText, summaryOf } from '../../../src/cli/doctor-output.ts'
 import { nodePingText, pingStepText } from '../../../src/cli/ping-node.ts'
 import { resultText } from '../../../src/cli/usage/result.ts'
-import type { Finding, ReportedFinding } from '../../../src/tools/doctor/finding.ts'
-import { error, note, ok, unreadable, warning } from '../../../src/tools/doctor/finding.ts'
+import type { Finding, ReportedFinding } from '../../../src/tools/node/finding.ts'
+import { error, note, ok, unreadable, warning } from '../../../src/tools/node/finding.ts'
 
 const TERMINAL = { colour: false, unicode: true }
 const ASCII = { colour: false, unicode: false }

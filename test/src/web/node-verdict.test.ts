@@ -1,7 +1,7 @@
 // What the page makes of doctor's report.
 import { expect, test } from 'vitest'
 import { CHECKS } from '../../../src/tools/doctor/checks/all.ts'
-import { error, type ReportedFinding } from '../../../src/tools/doctor/finding.ts'
+import { error, type ReportedFinding } from '../../../src/tools/node/finding.ts'
 import { CHECKS_OF_PARTS, nodeVerdict } from '../../../src/web/node-verdict.ts'
 
 function finding(check: string, more: Partial<ReportedFinding> = {}): ReportedFinding {

@@ -3,7 +3,7 @@
 import { expect, type TestContext } from 'vitest'
 import { EXIT } from '../../../src/base/errors.ts'
 import { KERNEL_FEATURES, type KernelFeatureName, lackInWords } from '../../../src/host/kernel-features.ts'
-import type { ReportedFinding } from '../../../src/tools/doctor/finding.ts'
+import type { ReportedFinding } from '../../../src/tools/node/finding.ts'
 import { BoardNode, boardObstacle } from './board-node.ts'
 import { type Board, UDP_OFFLOADS } from './boards.ts'
 

@@ -3,7 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { attempt, run } from '../../../src/host/command.ts'
 import type { ConnectionRow } from '../../../src/tools/doctor/connection.ts'
-import type { ReportedFinding } from '../../../src/tools/doctor/finding.ts'
+import type { ReportedFinding } from '../../../src/tools/node/finding.ts'
 import { PREFIX, startOnEtcd, Underlay } from '../etcd/etcd-network.ts'
 import { type EtcdServer, freePort } from '../etcd/etcd-server.ts'
 import { FlanneldHost } from '../flanneld/flanneld-host.ts'

@@ -1,11 +1,11 @@
 // Every check of `flannelette doctor`.
 
 import { inOneLine } from '../../../base/errors.ts'
+import { type Finding, GROUPS, type Group, note, type ReportedFinding, unreadable } from '../../node/finding.ts'
 import { withProbeAnswers } from '../answering-peers.ts'
 import { weighEvidence } from '../evidence.ts'
 import { explain } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
-import { type Finding, GROUPS, type Group, note, type ReportedFinding, unreadable } from '../finding.ts'
 import { knownBackend } from '../known-backend.ts'
 import { DAEMON_CHECKS } from './daemon.ts'
 import { checkForFlanneld } from './flanneld.ts'

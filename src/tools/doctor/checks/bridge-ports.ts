@@ -4,8 +4,8 @@ import { linkSetCommand } from '../../../base/shell-command.ts'
 import { portFault } from '../../../host/faults/ports.ts'
 import { type PodPort, podAddressIn } from '../../../host/pod-ports.ts'
 import { hasCarrier } from '../../../host/underlay/topology.ts'
+import { error, type Finding, ok, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
-import { error, type Finding, ok, warning } from '../finding.ts'
 import { ownSubnets, podBridges } from './pod-bridges.ts'
 
 export function bridgePorts(facts: Facts): Finding[] {

@@ -1,6 +1,7 @@
 // The check of the backends `aws-vpc` and `gce`. Only the daemon calls the cloud, so its conditions are the evidence.
+
+import { error, type Finding, note, ok, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
-import { error, type Finding, note, ok, warning } from '../finding.ts'
 
 const FINDINGS = { 'not-ready': error, degraded: warning, notice: note, normal: note } as const
 

@@ -2,11 +2,11 @@
 import { duplicateAddressFault } from '../../../host/faults/devices.ts'
 import { linkWithAddress } from '../../../host/links.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
+import { type Finding, note, ok, warning } from '../../node/finding.ts'
 import { answersBy, probedPodSides } from '../answering-peers.ts'
 import type { ConnectionRow } from '../connection.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import type { Facts } from '../facts.ts'
-import { type Finding, note, ok, warning } from '../finding.ts'
 import { stopsTcp } from '../ping/forwarding.ts'
 
 /** Checks whose errors name a fault that stops connections. */

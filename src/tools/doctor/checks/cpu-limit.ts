@@ -1,7 +1,7 @@
 // The check of CPU limits. They matter to the userspace dataplane only, where every packet takes CPU time of the daemon.
 import { cpuLimitRemedy, describeCpuLimit } from '../../../model/status/conditions/cpu.ts'
+import { type Finding, note, ok, unreadable, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
-import { type Finding, note, ok, unreadable, warning } from '../finding.ts'
 
 export function cpuLimit({ view: { alive, status }, cpuLimits }: Facts): Finding[] {
   if (!alive || status?.dataplane !== 'userspace') return []

@@ -1,8 +1,8 @@
 // Adapts the checks to a node of flanneld. Those of the host and the network stay as they are.
 import { commandsOf } from '../../../model/status/launch.ts'
+import { type Finding, oneForAllPeers } from '../../node/finding.ts'
+import type { FlanneldReport } from '../../node/flanneld-report.ts'
 import type { Check, Facts } from '../facts.ts'
-import { type Finding, oneForAllPeers } from '../finding.ts'
-import type { FlanneldReport } from '../flanneld-report.ts'
 import { IPIP_CHECKS } from './ipip.ts'
 import { SYSTEM_CHECKS } from './system.ts'
 import { WIREGUARD_CHECKS } from './wireguard.ts'

@@ -4,8 +4,8 @@ import { linkSetCommand } from '../../../base/shell-command.ts'
 import type { BackendRow } from '../../../config/backend-rows.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { featureRemedy } from '../../../host/kernel-features.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../../node/finding.ts'
 import type { Check, Facts } from '../facts.ts'
-import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 
 const appliesTo = ({ protocol }: BackendRow): boolean => protocol === 'ipip'
 

@@ -2,8 +2,8 @@
 import { withRemedy } from '../../../base/errors.ts'
 import { featureRemedy, KERNEL_FEATURES, type KernelFeatureName, lackInWords } from '../../../host/kernel-features.ts'
 import type { KernelTrial } from '../../../host/kernel-trial.ts'
+import { error, type Finding, note, ok, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
-import { error, type Finding, note, ok, warning } from '../finding.ts'
 
 /** A node forwards without them, so their lack is a note that says what is lost. */
 const UNNEEDED: readonly KernelFeatureName[] = ['ipv6', 'policy-routing', 'filter', 'ipv6-filter']

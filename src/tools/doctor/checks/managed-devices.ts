@@ -3,8 +3,8 @@ import { linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
 import { namedFew } from '../../../base/text.ts'
 import { DOCKER_BRIDGE } from '../../../host/engine-bridges.ts'
 import { globalAddresses } from '../../../host/links.ts'
+import { type Finding, ok, unreadable, warning } from '../../node/finding.ts'
 import { type Facts, overlayNames } from '../facts.ts'
-import { type Finding, ok, unreadable, warning } from '../finding.ts'
 import { podBridges } from './pod-bridges.ts'
 
 const USUAL_PREFIXES = ['flannel', 'cni', 'veth']

@@ -1,8 +1,8 @@
 // The check of the unit's environment file: flags with which the daemon cannot start, and lines that systemd reads otherwise
 // than their author expects.
 import { withRemedy } from '../../../base/errors.ts'
+import { error, type Finding, ok, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
-import { error, type Finding, ok, warning } from '../finding.ts'
 
 const MAX_SHOWN = 5
 

@@ -1,9 +1,9 @@
 // Reports the peers that only a share of the packets, or only some flows, reach.
 
 import { addressAndName } from '../../../model/status/node-names.ts'
+import { error, type Finding, note, oneForAllPeers, type PeerFinding, warning } from '../../node/finding.ts'
 import { probedTunnels } from '../answering-peers.ts'
 import type { Facts } from '../facts.ts'
-import { error, type Finding, note, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
 import { describeLoss, isSevereLoss, lossAdvice } from '../ping/loss.ts'
 import type { PacketLoss } from '../ping/outcome.ts'
 import { PEERS_ASKED } from '../ping/peer-survey.ts'

@@ -1,9 +1,9 @@
 // Checks whether this node or a silent peer has published an address that does not lead to it.
 import { shellCommand } from '../../../base/shell-command.ts'
 import { linkWithAddress } from '../../../host/links.ts'
+import { error, type Finding, ok, oneForAllPeers, type PeerFinding, warning } from '../../node/finding.ts'
 import { hasAnsweredProbe, silentPeers } from '../answering-peers.ts'
 import type { Facts } from '../facts.ts'
-import { error, type Finding, ok, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
 import { ownAddressFinding, peerAddressFinding } from '../node-addresses.ts'
 import { firstHostDoubt, sharedAddressFault } from '../ping/published-address.ts'
 

@@ -6,17 +6,26 @@ import { withNetworkSet } from '../../../config/network-set-advice.ts'
 import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
+import {
+  atMostWarning,
+  error,
+  type Finding,
+  note,
+  ok,
+  oneForAllPeers,
+  type PeerFinding,
+  warning,
+} from '../../node/finding.ts'
+import { askPeerAdvice, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
+import { natCause, silenceCauses } from '../../node/wireguard-session.ts'
 import { probedPodSides, probedTunnels } from '../answering-peers.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
-import { atMostWarning, error, type Finding, note, ok, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
-import { askPeerAdvice, type PathOrigin, type TunnelDevice } from '../path.ts'
 import { stopsTcp } from '../ping/forwarding.ts'
 import type { StepResult } from '../ping/outcome.ts'
 import { isBlackHole, type TunnelRow, tunnelRows } from '../ping/peer-matrix.ts'
 import type { PeerReport } from '../ping/peer-survey.ts'
 import { DIRECTION_ADVICE, holeAdvice, sizeRange } from '../ping/sizes.ts'
-import { natCause, silenceCauses } from '../wireguard-session.ts'
 
 export const PEER_CHECKS: readonly Check[] = [
   { id: 'peer-matrix', judge: peerMatrix },

@@ -3,8 +3,8 @@ import type { Prefix } from '../../../../dataplane/index.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { bridgesIn, isBridge } from '../../../host/pod-bridge.ts'
 import { parseSubnetFile } from '../../../model/state/subnet-file.ts'
+import { carriedNetworks } from '../../node/family.ts'
 import type { Facts } from '../facts.ts'
-import { carriedNetworks } from '../family.ts'
 
 /** The subnets for pods of this host, one for each family: those of the lease, else those of subnet.env. */
 export function ownSubnets(facts: Facts): Prefix[] {

@@ -5,8 +5,8 @@ import { familyOf } from '../../../base/ip-family.ts'
 import { countReserved, describeUse, podAddressesOf, remedyForUse, type SubnetUse } from '../../../host/reservations.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { storeTermsOf } from '../../../model/status/store-terms.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
-import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { ownSubnets, podBridges } from './pod-bridges.ts'
 
 export function podReservations(facts: Facts): Finding[] {

@@ -3,9 +3,9 @@
 import { formatSpan } from '../../../base/text.ts'
 import { sysctlRemedy } from '../../../host/faults/fault.ts'
 import { acceptAdvertisements, dependentOnAdvertisements } from '../../../host/faults/forwarding.ts'
+import { tunnelFamilies } from '../../node/family.ts'
+import { error, type Finding, ok, unreadable, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
-import { tunnelFamilies } from '../family.ts'
-import { error, type Finding, ok, unreadable, warning } from '../finding.ts'
 
 /** Reports routes and addresses that are not renewed; as a warning where no tunnel depends on IPv6. */
 export function routerAdvertisements(facts: Facts): Finding[] {

@@ -4,8 +4,8 @@ import { existsSync } from 'node:fs'
 import { orNull } from '../../../base/or-null.ts'
 import { readOwnFile } from '../../../base/own-file.ts'
 import { sanitize } from '../../../base/text.ts'
+import { type Finding, note, ok } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
-import { type Finding, note, ok } from '../finding.ts'
 
 const DROP_IN = 'systemd/system/flannelette.service.d/00-sandbox.conf'
 const MAX_REASON_CHARACTERS = 200

@@ -1,10 +1,10 @@
 // The check that the underlay passes the source addresses of pods along direct routes. With `--peers` the steps of ping
 // report the same.
 import { shellCommand } from '../../../base/shell-command.ts'
+import { error, type Finding, ok, oneForAllPeers, type PeerFinding, warning } from '../../node/finding.ts'
+import { askPeerAdvice } from '../../node/path.ts'
 import { probedPodSides, probedTunnels } from '../answering-peers.ts'
 import type { Facts } from '../facts.ts'
-import { error, type Finding, ok, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
-import { askPeerAdvice } from '../path.ts'
 import { droppedSourceAdvice, droppedSourceText, type PodSourceProbe, sourceFilterAdvice } from '../ping/pod-source.ts'
 
 export function sourceFilter(facts: Facts): Finding[] {

@@ -1,8 +1,8 @@
 // The check of `--preflight` that concerns the next start itself: its store, its network config and its TCP ports.
 import { withRemedy } from '../../../base/errors.ts'
 import { answerInWords, outageInWords } from '../../../model/status/status-line.ts'
+import { error, type Finding, ok, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
-import { error, type Finding, ok, warning } from '../finding.ts'
 
 const OTHER_FLAGS =
   'to check other flags, give them as to run: flannelette doctor --preflight --etcd-endpoints URL; --host-only leaves the store out'

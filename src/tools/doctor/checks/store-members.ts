@@ -1,7 +1,7 @@
 // Checks of the members of the store of `init`: their health, their versions, and what their etcd cannot enforce.
 import { membersInWords, type StoreHealth, type StoreProblem } from '../../../model/status/store-health.ts'
+import { type Finding, note, ok } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
-import { type Finding, note, ok } from '../finding.ts'
 
 export function storeMembers({ storeHealth }: Facts): Finding[] {
   if (!storeHealth) return []

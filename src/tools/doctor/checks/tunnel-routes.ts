@@ -1,6 +1,7 @@
 // The check of routes that other programs have added into the TUN. The daemon follows them, and reports those that it cannot.
+
+import { error, type Finding, ok, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
-import { error, type Finding, ok, warning } from '../finding.ts'
 
 export function tunnelRoutes({ view }: Facts): Finding[] {
   const { status, alive } = view

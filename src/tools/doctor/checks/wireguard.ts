@@ -9,12 +9,27 @@ import { isAttached } from '../../../host/overlay-link.ts'
 import { installCommand } from '../../../host/packages.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { WireguardDeviceStatus } from '../../../model/status/wireguard-status.ts'
+import {
+  error,
+  type Finding,
+  note,
+  ok,
+  oneForAllPeers,
+  type PeerFinding,
+  unreadable,
+  warning,
+} from '../../node/finding.ts'
+import type { PeerView } from '../../node/node-view.ts'
+import {
+  endpointOf,
+  handshakeInWords,
+  KEEPALIVE_ADVICE,
+  natEndpointOf,
+  silenceCauses,
+} from '../../node/wireguard-session.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import type { Check, Facts, PortSocket } from '../facts.ts'
-import { error, type Finding, note, ok, oneForAllPeers, type PeerFinding, unreadable, warning } from '../finding.ts'
 import { tunnelPorts } from '../known-backend.ts'
-import type { PeerView } from '../node-view.ts'
-import { endpointOf, handshakeInWords, KEEPALIVE_ADVICE, natEndpointOf, silenceCauses } from '../wireguard-session.ts'
 
 const appliesTo = ({ nextHop }: BackendRow): boolean => nextHop === 'key'
 

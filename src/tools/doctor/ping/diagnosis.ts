@@ -1,9 +1,9 @@
 // The result of `ping` in one plain sentence, from the first step that did not pass.
 
 import type { Diagnosis } from '../../../base/diagnosis.ts'
+import type { Target } from '../../node/target.ts'
 import { describeLoss } from './loss.ts'
 import type { StepName, StepResult } from './outcome.ts'
-import type { Target } from './target.ts'
 
 /** Returns the step that decides the verdict: the first that failed, else one that has measured loss, else the first with a warning. */
 function decidingStep(steps: readonly StepResult[]): StepResult | undefined {

@@ -1,11 +1,11 @@
 // What `ping` knows of a peer before any probe, on a node of flanneld.
 import { formatAddress } from '../../../../dataplane/index.ts'
 import type { Diagnosis } from '../../../base/diagnosis.ts'
-import { type FlanneldFinding, findingsThatBlock } from '../flanneld-report.ts'
-import type { NodeView } from '../node-view.ts'
-import { leaseSubnets } from '../path.ts'
+import { type FlanneldFinding, findingsThatBlock } from '../../node/flanneld-report.ts'
+import type { NodeView } from '../../node/node-view.ts'
+import { leaseSubnets } from '../../node/path.ts'
+import type { Target } from '../../node/target.ts'
 import { type Outcome, outcome } from './outcome.ts'
-import type { Target } from './target.ts'
 
 /** Returns the outcome of the step `store` if the store was not read; otherwise `null`. */
 export function flanneldStoreStep(target: Target, { flanneld, status }: NodeView): Outcome | null {

@@ -12,7 +12,7 @@ import type { HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
 import { askUdpPort } from '../../../host/udp-refusal.ts'
-import { engineBridgeIp, hopsToPeer, type Path } from '../path.ts'
+import { engineBridgeIp, hopsToPeer, type Path } from '../../node/path.ts'
 import { isAnswer, isFromPeer, sendProbe } from './send-probe.ts'
 
 const BLOCKING_CAUSES = {

@@ -3,7 +3,7 @@
 
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { EchoOptions } from '../../../host/echo.ts'
-import type { Path } from '../path.ts'
+import type { Path } from '../../node/path.ts'
 import type { PacketLoss } from './outcome.ts'
 import type { Ask, Probes } from './probes.ts'
 

@@ -2,7 +2,7 @@
 
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { EchoResult } from '../../../host/echo.ts'
-import type { Path, StepKind } from '../path.ts'
+import type { Path, StepKind } from '../../node/path.ts'
 
 /**
  * `unproven`: no answer, which alone proves nothing (ICMP may be blocked). `warning`: works with a problem. `skipped`:

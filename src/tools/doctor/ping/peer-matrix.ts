@@ -1,7 +1,7 @@
 // The measurements of a run of `ping` as one row, which `doctor --peers` prints. checks/peers.ts makes the findings.
 
 import type { EchoResult } from '../../../host/echo.ts'
-import type { Path } from '../path.ts'
+import type { Path } from '../../node/path.ts'
 import { despiteLoss } from './loss.ts'
 import type { PacketLoss } from './outcome.ts'
 import { askOnce, type PingRun } from './ping-run.ts'

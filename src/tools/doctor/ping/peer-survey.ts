@@ -1,8 +1,8 @@
 // Takes the steps of `flannelette ping` for many peers. All that `doctor` knows of the paths to them comes from here.
 import { mapConcurrently, SerialQueue } from '../../../base/serial-queue.ts'
 import type { HostFlows } from '../../../host/flows.ts'
-import type { NodeView, PeerView } from '../node-view.ts'
-import { type Path, type PathOrigin, probedPaths } from '../path.ts'
+import type { NodeView, PeerView } from '../../node/node-view.ts'
+import { type Path, type PathOrigin, probedPaths } from '../../node/path.ts'
 import { startRun, storeStep, takeSteps } from './check-paths.ts'
 import type { StepResult } from './outcome.ts'
 import { type MatrixRow, matrixRowOf } from './peer-matrix.ts'

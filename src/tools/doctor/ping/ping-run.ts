@@ -1,7 +1,7 @@
 // What the steps of one run of `ping` share. `doctor` makes such a run for each peer.
 
 import type { EchoResult } from '../../../host/echo.ts'
-import type { Path } from '../path.ts'
+import type { Path } from '../../node/path.ts'
 import type { PeerForwarding } from './forwarding.ts'
 import type { Outcome, PacketLoss } from './outcome.ts'
 import type { PodSourceProbe } from './pod-source.ts'

@@ -3,8 +3,8 @@
 
 import { shellCommand } from '../../../base/shell-command.ts'
 import { type EchoResult, forwardedBy } from '../../../host/echo.ts'
-import { FAMILY_TOOLS } from '../family.ts'
-import { askPeerAdvice, engineBridgeIp, hopsToPeer, type Path } from '../path.ts'
+import { FAMILY_TOOLS } from '../../node/family.ts'
+import { askPeerAdvice, engineBridgeIp, hopsToPeer, type Path } from '../../node/path.ts'
 import type { PeerForwarding } from './forwarding.ts'
 import { answered, type Outcome, outcome, silent } from './outcome.ts'
 import { askOnce, type PingRun, type PodSide } from './ping-run.ts'

@@ -6,7 +6,7 @@ import { parseIpPrefix } from '../../../../dataplane/index.ts'
 import { configAdvice } from '../../../config/network-set-advice.ts'
 import { podAddress } from '../../../config/subnet-addresses.ts'
 import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
-import { hopsToPeer, type Path } from '../path.ts'
+import { hopsToPeer, type Path } from '../../node/path.ts'
 import type { Probes } from './probes.ts'
 
 /** The fate of packets that this host sends to a peer's subnet from an address of its own subnet. */

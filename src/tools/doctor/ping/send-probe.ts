@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { formatAddress } from '../../../../dataplane/index.ts'
 import { connectionProbes, type ProbeResponse, type ProbeTarget } from '../../../../dataplane/internal.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
-import type { Path } from '../path.ts'
+import type { Path } from '../../node/path.ts'
 
 export interface ProbeRound {
   readonly waitMs: number

@@ -4,7 +4,7 @@
 
 import { shellCommand } from '../../../base/shell-command.ts'
 import { configAdvice } from '../../../config/network-set-advice.ts'
-import { leastUnderlayBytes, type Path, type PathOrigin, type TunnelDevice } from '../path.ts'
+import { leastUnderlayBytes, type Path, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
 import { type Outcome, outcome } from './outcome.ts'
 
 /** Probe result of one packet size. */

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { hasControls } from '../../../../src/base/text.ts'
 import { failureLine } from '../../../../src/cli/failure-line.ts'
 import { type PodCrash, readPodCrash } from '../../../../src/model/instances/pod-log.ts'
-import { crashFinding } from '../../../../src/tools/doctor/pod-crash.ts'
+import { crashFinding } from '../../../../src/tools/node/pod-crash.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
 const NO_CIDR = 'Error registering network: failed to acquire lease: node "node1" pod cidr not assigned'

@@ -4,9 +4,9 @@ import { parseNetworkConfig } from '../../../../src/config/network-config.ts'
 import type { LinkInfo } from '../../../../src/host/ip.ts'
 import { makeLease, parseLeaseValue, parseSubnetKey } from '../../../../src/model/lease/flannel-json.ts'
 import type { Lease } from '../../../../src/model/lease/lease.ts'
-import { findingsThatBlock } from '../../../../src/tools/doctor/flanneld-report.ts'
 import { type Evidence, type StoreContent, UNKNOWN_STORE } from '../../../../src/tools/flanneld/evidence.ts'
 import { viewOfEvidence } from '../../../../src/tools/flanneld/view.ts'
+import { findingsThatBlock } from '../../../../src/tools/node/flanneld-report.ts'
 import { CONFIG, flannelValue } from '../../../support/etcd/etcd-network.ts'
 
 const macOf = (host: number): string => `02:00:00:00:00:0${host}`

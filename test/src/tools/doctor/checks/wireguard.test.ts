@@ -7,8 +7,8 @@ import type { StartFacts } from '../../../../../src/model/status/start-facts.ts'
 import type { SessionStatus } from '../../../../../src/model/status/wireguard-status.ts'
 import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
-import { pathOriginOf, pathsTo } from '../../../../../src/tools/doctor/path.ts'
-import { findTarget } from '../../../../../src/tools/doctor/ping/target.ts'
+import { pathOriginOf, pathsTo } from '../../../../../src/tools/node/path.ts'
+import { findTarget } from '../../../../../src/tools/node/target.ts'
 import { stepOf, stepsTo } from '../../../../support/commands/described-network.ts'
 import {
   findingsOf,

@@ -1,8 +1,8 @@
 // Pings over a network that is only described: which step fails, and what it says to do.
 import { describe, expect, test } from 'vitest'
-import type { NodeView } from '../../../../../src/tools/doctor/node-view.ts'
 import { checkPaths } from '../../../../../src/tools/doctor/ping/check-paths.ts'
-import { findTarget } from '../../../../../src/tools/doctor/ping/target.ts'
+import type { NodeView } from '../../../../../src/tools/node/node-view.ts'
+import { findTarget } from '../../../../../src/tools/node/target.ts'
 import {
   into,
   LOCAL,

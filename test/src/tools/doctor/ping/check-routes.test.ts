@@ -5,7 +5,7 @@ import { BACKENDS } from '../../../../../src/config/backend-rows.ts'
 import type { Hop } from '../../../../../src/host/routes/route-lookup.ts'
 import { type Condition, condition } from '../../../../../src/model/status/conditions.ts'
 import { reasonStatus } from '../../../../../src/model/status/peer-paths.ts'
-import type { PathOrigin } from '../../../../../src/tools/doctor/path.ts'
+import type { PathOrigin } from '../../../../../src/tools/node/path.ts'
 import {
   HOST_GW,
   into,

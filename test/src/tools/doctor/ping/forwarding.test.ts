@@ -1,7 +1,7 @@
 // The addresses that are tried behind the bridge of a peer. test/long/host/peer-faults.long.test.ts sends the packets.
 import { expect, test } from 'vitest'
-import { pathsTo } from '../../../../../src/tools/doctor/path.ts'
 import { addressesToTry } from '../../../../../src/tools/doctor/ping/forwarding.ts'
+import { pathsTo } from '../../../../../src/tools/node/path.ts'
 import { LOCAL } from '../../../../support/commands/described-network.ts'
 import { peer } from '../../../../support/commands/doctor-facts.ts'
 import { savedRules } from '../../../../support/firewall/described-host.ts'

@@ -4,13 +4,13 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { BACKENDS } from '../../../../../src/config/backend-rows.ts'
-import type { PathOrigin } from '../../../../../src/tools/doctor/path.ts'
 import {
   findLargest,
   holeAdvice,
   judgeTunnelSizes,
   type SizeAnswer,
 } from '../../../../../src/tools/doctor/ping/sizes.ts'
+import type { PathOrigin } from '../../../../../src/tools/node/path.ts'
 import { LOCAL, WITH_DF } from '../../../../support/commands/described-network.ts'
 
 /** A path with a limit: `named` when a router reports it. */

@@ -1,9 +1,9 @@
 // Tries one connection. If it gets no response, further probes show whether the path or only a firewall at its end is at fault.
-import { formatAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
-import { connectionProbes, type ProbeResponse, type ProbeTarget } from '../../../dataplane/internal.ts'
-import { podAddress } from '../../config/subnet-addresses.ts'
-import { hopsToPeer, type Path } from '../doctor/path.ts'
-import { isAnswer, isFromPeer, sendProbe } from '../doctor/ping/send-probe.ts'
+import { formatAddress, parseIpAddress, parseIpPrefix } from '../../../../dataplane/index.ts'
+import { connectionProbes, type ProbeResponse, type ProbeTarget } from '../../../../dataplane/internal.ts'
+import { podAddress } from '../../../config/subnet-addresses.ts'
+import { hopsToPeer, type Path } from '../../node/path.ts'
+import { isAnswer, isFromPeer, sendProbe } from '../ping/send-probe.ts'
 import type { PlannedConnection } from './plan.ts'
 
 export interface ProbeResults {

@@ -1,9 +1,9 @@
 // The part of this host at which `why` has found the cause of a failed connection.
-import { linkNamed } from '../../host/links.ts'
-import { isBridge } from '../../host/pod-bridge.ts'
-import type { ConnectionFault } from '../doctor/connection.ts'
-import type { FaultPlace } from '../doctor/finding.ts'
-import type { Decision } from '../why/path.ts'
+import { linkNamed } from '../../../host/links.ts'
+import { isBridge } from '../../../host/pod-bridge.ts'
+import type { FaultPlace } from '../../node/finding.ts'
+import type { Decision } from '../../why/path.ts'
+import type { ConnectionFault } from '../connection.ts'
 import type { TestedNode } from './plan.ts'
 
 const PLACES_OF_STEPS: Readonly<Record<string, FaultPlace>> = {

@@ -2,31 +2,31 @@
 
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import { parseIpAddress } from '../../../../dataplane/index.ts'
-import { blockingQdiscFault } from '../../../../src/host/faults/devices.ts'
-import type { KernelQueries } from '../../../../src/host/kernel-queries.ts'
-import { linkWithAddress } from '../../../../src/host/links.ts'
-import type { DescribedPacket } from '../../../../src/host/packet.ts'
-import type { PodPort } from '../../../../src/host/pod-ports.ts'
-import { covers, type RouteQuery } from '../../../../src/host/routes/policy-rules.ts'
-import type { UsualPath } from '../../../../src/tools/doctor/connection.ts'
-import type { Facts } from '../../../../src/tools/doctor/facts.ts'
-import type { PeerForwarding } from '../../../../src/tools/doctor/ping/forwarding.ts'
-import { withPeerSurvey } from '../../../../src/tools/probes/peer-verdict.ts'
-import { planConnections, podsByBridge, type TestedNode } from '../../../../src/tools/probes/plan.ts'
-import type { ProbeResults } from '../../../../src/tools/probes/probe.ts'
-import { checkPublishedPorts } from '../../../../src/tools/probes/published-ports.ts'
-import { findServices } from '../../../../src/tools/probes/services.ts'
+import { parseIpAddress } from '../../../../../dataplane/index.ts'
+import { blockingQdiscFault } from '../../../../../src/host/faults/devices.ts'
+import type { KernelQueries } from '../../../../../src/host/kernel-queries.ts'
+import { linkWithAddress } from '../../../../../src/host/links.ts'
+import type { DescribedPacket } from '../../../../../src/host/packet.ts'
+import type { PodPort } from '../../../../../src/host/pod-ports.ts'
+import { covers, type RouteQuery } from '../../../../../src/host/routes/policy-rules.ts'
+import type { UsualPath } from '../../../../../src/tools/doctor/connection.ts'
+import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
+import type { PeerForwarding } from '../../../../../src/tools/doctor/ping/forwarding.ts'
+import { withPeerSurvey } from '../../../../../src/tools/doctor/probes/peer-verdict.ts'
+import { planConnections, podsByBridge, type TestedNode } from '../../../../../src/tools/doctor/probes/plan.ts'
+import type { ProbeResults } from '../../../../../src/tools/doctor/probes/probe.ts'
+import { checkPublishedPorts } from '../../../../../src/tools/doctor/probes/published-ports.ts'
+import { findServices } from '../../../../../src/tools/doctor/probes/services.ts'
 import {
   type FailureEvidence,
   failureVerdict,
   probedVerdict,
   untranslatedVerdict,
-} from '../../../../src/tools/probes/verdict.ts'
-import { kernelStack } from '../../../../src/tools/why/question.ts'
-import { LOCAL, type Network, probesOf, surveyed } from '../../../support/commands/described-network.ts'
-import { address, healthy, link, peer, withPeers } from '../../../support/commands/doctor-facts.ts'
-import { savedRules } from '../../../support/firewall/described-host.ts'
+} from '../../../../../src/tools/doctor/probes/verdict.ts'
+import { kernelStack } from '../../../../../src/tools/why/question.ts'
+import { LOCAL, type Network, probesOf, surveyed } from '../../../../support/commands/described-network.ts'
+import { address, healthy, link, peer, withPeers } from '../../../../support/commands/doctor-facts.ts'
+import { savedRules } from '../../../../support/firewall/described-host.ts'
 
 const SERVICES = [
   { path: 'dns', to: 'DNS', destination: '10.96.0.10', port: 53 },

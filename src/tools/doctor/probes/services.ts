@@ -1,12 +1,12 @@
 // Finds the addresses of the two Services that nearly all pods need. The API server is not asked, because flannel's account
 // may not read Services.
 import { statSync } from 'node:fs'
-import { orNull } from '../../base/or-null.ts'
-import { readRegularFile } from '../../base/own-file.ts'
-import { reachableRules } from '../../host/firewall/verdict/reachable-rules.ts'
-import type { HostRuleset, RuleName } from '../../host/firewall/verdict/ruleset.ts'
-import { namesIn } from '../../host/reservations.ts'
-import { addressIn } from '../why/question.ts'
+import { orNull } from '../../../base/or-null.ts'
+import { readRegularFile } from '../../../base/own-file.ts'
+import { reachableRules } from '../../../host/firewall/verdict/reachable-rules.ts'
+import type { HostRuleset, RuleName } from '../../../host/firewall/verdict/ruleset.ts'
+import { namesIn } from '../../../host/reservations.ts'
+import { addressIn } from '../../why/question.ts'
 
 export interface ClusterService {
   readonly path: 'dns' | 'api'

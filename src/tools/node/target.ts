@@ -1,18 +1,12 @@
 // Finds the node for a word on the command line: by public address, by subnet, by any address in the subnet, or by the
 // name of a node or of a lab's host.
-import {
-  containsAddress,
-  formatPrefix,
-  parseIpAddress,
-  parseIpPrefix,
-  samePrefix,
-} from '../../../../dataplane/index.ts'
-import { familyOf } from '../../../base/ip-family.ts'
-import { hasPublicAddress, type LeaseStatus } from '../../../model/status/lease-status.ts'
-import { addressAndName, nodeNamed } from '../../../model/status/node-names.ts'
-import type { NodeView, PeerView } from '../node-view.ts'
-import { leaseSubnets, type Subnets } from '../path.ts'
-import { endpointOf } from '../wireguard-session.ts'
+import { containsAddress, formatPrefix, parseIpAddress, parseIpPrefix, samePrefix } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
+import { hasPublicAddress, type LeaseStatus } from '../../model/status/lease-status.ts'
+import { addressAndName, nodeNamed } from '../../model/status/node-names.ts'
+import type { NodeView, PeerView } from './node-view.ts'
+import { leaseSubnets, type Subnets } from './path.ts'
+import { endpointOf } from './wireguard-session.ts'
 
 /** Name → public address, as text. */
 type NodeNames = ReadonlyMap<string, string>

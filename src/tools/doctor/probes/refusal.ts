@@ -1,9 +1,9 @@
 // A refused probe proves its path only if the destination has sent the reset, and if a whole connection would pass too. Pure.
-import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
-import { linkWithAddress } from '../../host/links.ts'
-import { DISCARD_PORT } from '../../host/tcp-probe.ts'
-import { hasPublicAddress } from '../../model/status/lease-status.ts'
-import type { ConnectionVerdict } from '../doctor/connection.ts'
+import { describeRule } from '../../../host/firewall/verdict/ruleset.ts'
+import { linkWithAddress } from '../../../host/links.ts'
+import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
+import { hasPublicAddress } from '../../../model/status/lease-status.ts'
+import type { ConnectionVerdict } from '../connection.ts'
 import { describeStop, type FirewallStop, type RoundTrip, ruleAdvice, stopOf } from './firewall.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 

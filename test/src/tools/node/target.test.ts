@@ -1,7 +1,7 @@
 // Finds the node that the argument of `ping` names.
 import { expect, test } from 'vitest'
-import { findTarget } from '../../../../../src/tools/doctor/ping/target.ts'
-import { healthy, peer, withPeers } from '../../../../support/commands/doctor-facts.ts'
+import { findTarget } from '../../../../src/tools/node/target.ts'
+import { healthy, peer, withPeers } from '../../../support/commands/doctor-facts.ts'
 
 test('a node is found by public address, subnet, any address in it, and by name', () => {
   const { view } = healthy()

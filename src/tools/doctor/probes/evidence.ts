@@ -1,11 +1,11 @@
 // Reads what may explain a failed connection: the answer of `why`, and the filters inside its pods.
-import { memoizeByObject } from '../../base/memoize.ts'
-import { attempt } from '../../host/command.ts'
-import { globalAddresses, linkNamed } from '../../host/links.ts'
-import { inPodNamespace } from '../../host/pod-namespaces.ts'
-import type { Decision } from '../why/path.ts'
-import { askStack, nodeStack, packetOf } from '../why/question.ts'
-import { causeOfFailure } from '../why/verdict.ts'
+import { memoizeByObject } from '../../../base/memoize.ts'
+import { attempt } from '../../../host/command.ts'
+import { globalAddresses, linkNamed } from '../../../host/links.ts'
+import { inPodNamespace } from '../../../host/pod-namespaces.ts'
+import type { Decision } from '../../why/path.ts'
+import { askStack, nodeStack, packetOf } from '../../why/question.ts'
+import { causeOfFailure } from '../../why/verdict.ts'
 import type { TestedNode, TestedPod } from './plan.ts'
 import type { FailureEvidence, TriedConnection } from './verdict.ts'
 

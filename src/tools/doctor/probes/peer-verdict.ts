@@ -1,12 +1,12 @@
 // Joins the verdict on a connection to a peer's own address with what the steps of ping have found on that path. One response
 // of the peer shows neither loss, nor an MTU black hole, nor that it forwards packets to its pods. Pure.
-import { shellCommand } from '../../base/shell-command.ts'
-import type { ConnectionVerdict } from '../doctor/connection.ts'
-import { askPeerAdvice, type Path } from '../doctor/path.ts'
-import type { PeerForwarding } from '../doctor/ping/forwarding.ts'
-import { describeLoss, isSevereLoss, lossAdvice } from '../doctor/ping/loss.ts'
-import { isBlackHole, tunnelRows } from '../doctor/ping/peer-matrix.ts'
-import type { PeerReport, PeerSurvey } from '../doctor/ping/peer-survey.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
+import { askPeerAdvice, type Path } from '../../node/path.ts'
+import type { ConnectionVerdict } from '../connection.ts'
+import type { PeerForwarding } from '../ping/forwarding.ts'
+import { describeLoss, isSevereLoss, lossAdvice } from '../ping/loss.ts'
+import { isBlackHole, tunnelRows } from '../ping/peer-matrix.ts'
+import type { PeerReport, PeerSurvey } from '../ping/peer-survey.ts'
 import type { TriedConnection } from './verdict.ts'
 
 const IF_PODS = 'if it has pods, run doctor there'

@@ -4,7 +4,7 @@ import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { API_SOCKET } from '../../../../src/model/state/file-names.ts'
-import { askNodeView, socketAnswers } from '../../../../src/tools/doctor/node-view.ts'
+import { askNodeView, socketAnswers } from '../../../../src/tools/node/node-view.ts'
 import { HEALTHY } from '../../../support/docs/status-example.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 

@@ -1,7 +1,7 @@
 // Which paths lead to a peer, from the status and its lease: a table over what both nodes have.
 import { describe, expect, test } from 'vitest'
-import type { PeerView } from '../../../../src/tools/doctor/node-view.ts'
-import { type PathOrigin, pathsTo, probedPaths } from '../../../../src/tools/doctor/path.ts'
+import type { PeerView } from '../../../../src/tools/node/node-view.ts'
+import { type PathOrigin, pathsTo, probedPaths } from '../../../../src/tools/node/path.ts'
 import { HOST_GW, LOCAL, ONE_TUNNEL, TWO_TUNNELS } from '../../../support/commands/described-network.ts'
 import { peer, withIpv6, withIpv6Alone } from '../../../support/commands/doctor-facts.ts'
 

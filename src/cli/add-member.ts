@@ -6,7 +6,7 @@ import { terminalOf } from '../base/terminal.ts'
 import { shellWord } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import { WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
-import { readStoreRecord, STORE_DIRECTORY } from '../setup/store/layout.ts'
+import { readStoreRecord, STORE_DIRECTORY } from '../setup/store/etcd/layout.ts'
 import { printedProgress } from './setup/progress.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
@@ -24,7 +24,7 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
     .example('flannelette add-member 192.0.2.12 third --json', 'add a third, and print its ID for a script')
     .exitCodes({ failed: 'etcd does not answer, or refuses the member', notPermitted: 'not run as root' })
     .action(async (address: string, given: string, flags: { output: OutputForm }) => {
-      const { addMember } = await import('../setup/store/add-member.ts')
+      const { addMember } = await import('../setup/store/first-host/add-member.ts')
       const { refuseReplacedHost } = await import('../setup/replaced-host.ts')
       await refuseReplacedHost(directory)
       const target = resolve(given)

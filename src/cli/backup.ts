@@ -2,7 +2,7 @@
 import { usageError } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { sanitize } from '../base/text.ts'
-import { STORE_DIRECTORY } from '../setup/store/layout.ts'
+import { STORE_DIRECTORY } from '../setup/store/etcd/layout.ts'
 import { interruption } from './interruption.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
@@ -20,8 +20,8 @@ export function backupCommand(output: Writers, directory = STORE_DIRECTORY): Cli
     .action(async (given: string, flags: { output: OutputForm }) => {
       const { refuseReplacedHost } = await import('../setup/replaced-host.ts')
       await refuseReplacedHost(directory)
-      const { writeBackup } = await import('../setup/store/backup.ts')
-      const { isStandardOutput } = await import('../setup/store/backup-file.ts')
+      const { writeBackup } = await import('../setup/store/backup/backup.ts')
+      const { isStandardOutput } = await import('../setup/store/backup/backup-file.ts')
       if (isStandardOutput(given) && flags.output !== 'text') {
         throw usageError(
           'standard output cannot take both the backup and the result',

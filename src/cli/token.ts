@@ -2,7 +2,7 @@
 import { Option } from 'commander'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
-import { STORE_DIRECTORY } from '../setup/store/layout.ts'
+import { STORE_DIRECTORY } from '../setup/store/etcd/layout.ts'
 import { noteOutdatedBackup } from './outdated-backup.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
@@ -45,7 +45,7 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
       await refuseReplacedHost(directory)
       if (flags.disable) return (await import('./hosts/disable-token.ts')).disableToken(flags, output, directory)
       if (flags.force) throw usageError('--force has no effect without --disable', 'leave it out')
-      const { readJoinLine, replaceToken } = await import('../setup/store/provision.ts')
+      const { readJoinLine, replaceToken } = await import('../setup/store/first-host/provision.ts')
       await refuseDisabled(directory)
       if (flags.replace) {
         await replaceToken(directory)
@@ -59,8 +59,8 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
 }
 
 async function refuseDisabled(directory: string): Promise<void> {
-  const { asRoot, rootOptions } = await import('../setup/store/provision.ts')
-  const { hasSharedLogin } = await import('../setup/store/accounts.ts')
+  const { asRoot, rootOptions } = await import('../setup/store/first-host/provision.ts')
+  const { hasSharedLogin } = await import('../setup/store/logins/accounts.ts')
   const root = rootOptions(directory)
   // The token can be printed while etcd is stopped.
   if (await asRoot(root, hasSharedLogin).catch(() => true)) return

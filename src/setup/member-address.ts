@@ -14,7 +14,7 @@ import { interfaceWith } from '../host/underlay/own-address.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
 import { lastUnderlay, StateDirectory } from '../model/state/state-directory.ts'
 import { setupError } from './record.ts'
-import { writePrivateFile } from './store/layout.ts'
+import { writePrivateFile } from './store/etcd/layout.ts'
 
 type Family = 'ipv4' | 'ipv6'
 

@@ -14,7 +14,12 @@ import { refuseBusyPorts } from './preflight.ts'
 import { setupError } from './record.ts'
 import type { Report } from './report.ts'
 import { STORE_SERVICE } from './services/service.ts'
-import { isWrongPassword, retrying, withEtcd } from './store/access.ts'
+import { isWrongPassword, retrying, withEtcd } from './store/etcd/client.ts'
+import { hasStore, STORE_DIRECTORY, storePaths, storePorts } from './store/etcd/layout.ts'
+import { readMembers } from './store/etcd/member-keys.ts'
+import { findEtcd } from './store/first-host/prepare.ts'
+import { rootOptions } from './store/first-host/provision.ts'
+import { keyIdOf, memberOptions, readMemberCertificate } from './store/logins/member-login.ts'
 import {
   checkMember,
   installMember,
@@ -27,14 +32,9 @@ import {
   readMemberFolder,
   removeMemberFiles,
   unknownMember,
-} from './store/further-member.ts'
-import { hasStore, STORE_DIRECTORY, storePaths, storePorts } from './store/layout.ts'
-import { detectClone, recordMemberHost } from './store/member-host.ts'
-import { keyIdOf, memberOptions, readMemberCertificate } from './store/member-login.ts'
-import { readMembers } from './store/members.ts'
-import { promoteMember, warnOfTwoMembers } from './store/membership.ts'
-import { findEtcd } from './store/prepare.ts'
-import { rootOptions } from './store/provision.ts'
+} from './store/members/further-member.ts'
+import { detectClone, recordMemberHost } from './store/members/member-host.ts'
+import { promoteMember, warnOfTwoMembers } from './store/members/membership.ts'
 import { isOwnAddress, nodeEtcd, recordMember, startStoreServices } from './store-services.ts'
 
 /** Starts the member of a host that has one. The store need not answer. */

@@ -25,7 +25,7 @@ import { editConfig, keysOverIpv4, parseAssignments } from './network/edit-confi
 import { findOverlap, readUsedPrefixes } from './pod-network.ts'
 import { setupError } from './record.ts'
 import { NODE_SERVICE, type ServiceManager } from './services/service.ts'
-import { storePorts } from './store/layout.ts'
+import { storePorts } from './store/etcd/layout.ts'
 
 const MIGRATE = 'to replace flanneld and keep its network, see docs/migrating-from-flannel.md'
 

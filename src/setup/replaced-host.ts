@@ -3,13 +3,13 @@
 import { orNull } from '../base/or-null.ts'
 import { KnownMembers } from '../model/state/store-members.ts'
 import { SetupRecord, setupError } from './record.ts'
-import { withEtcd } from './store/access.ts'
-import { hasStore, STORE_DIRECTORY } from './store/layout.ts'
-import { refuseClone } from './store/member-host.ts'
-import { keyIdOf, readMemberCertificate } from './store/member-login.ts'
-import { readMembers } from './store/members.ts'
-import { answers } from './store/membership.ts'
-import { rootOptions } from './store/root-login.ts'
+import { withEtcd } from './store/etcd/client.ts'
+import { hasStore, STORE_DIRECTORY } from './store/etcd/layout.ts'
+import { readMembers } from './store/etcd/member-keys.ts'
+import { keyIdOf, readMemberCertificate } from './store/logins/member-login.ts'
+import { rootOptions } from './store/logins/root-login.ts'
+import { refuseClone } from './store/members/member-host.ts'
+import { answers } from './store/members/membership.ts'
 
 /** Resolves with the address of the present first host; with `null` unless a member confirms that this host was replaced. */
 export async function findSuccessor(): Promise<string | null> {

@@ -16,10 +16,10 @@ import { Foreground } from './services/foreground.ts'
 import { KEEPER_SERVICE, type Service, STORE_SERVICE } from './services/service.ts'
 import { hasSystemd, Systemd } from './services/systemd.ts'
 import { isOwnUnit, keeperUnit, storeUnit, unitPath, withCommandOf, withStoreProtections } from './services/units.ts'
-import { isFurtherMember } from './store/further-member.ts'
+import { hasStore, STORE_DIRECTORY, storePaths } from './store/etcd/layout.ts'
+import { etcdArguments } from './store/etcd/member-config.ts'
 import { type KeeperHost, keepMember } from './store/keeper.ts'
-import { hasStore, STORE_DIRECTORY, storePaths } from './store/layout.ts'
-import { etcdArguments } from './store/member-config.ts'
+import { isFurtherMember } from './store/members/further-member.ts'
 
 /** Debian's etcd-server creates this user. */
 const STORE_USER = 'etcd'

@@ -1,6 +1,6 @@
 // A command of this build leaves the files, devices, members and users that the same command of a release leaves.
 import { expect, test } from 'vitest'
-import { STORE_DIRECTORY, storePaths } from '../../src/setup/store/layout.ts'
+import { STORE_DIRECTORY, storePaths } from '../../src/setup/store/etcd/layout.ts'
 import { askEtcd } from '../support/compat/host-samples.ts'
 import { FIFTH_RELEASE, programOf, requireBuild, withLastRelease } from '../support/compat/releases.ts'
 import { linesOf } from '../support/host/own-namespace.ts'

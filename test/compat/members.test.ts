@@ -1,6 +1,6 @@
 // The members of version 0.3.0, which the operator started by hand from a folder of `add-member`.
 import { expect, onTestFinished, type TestContext, test } from 'vitest'
-import { STORE_DIRECTORY, storePaths } from '../../src/setup/store/layout.ts'
+import { STORE_DIRECTORY, storePaths } from '../../src/setup/store/etcd/layout.ts'
 import { programOf, requireBuild, THIRD_RELEASE } from '../support/compat/releases.ts'
 import { ETCDCTL, expectSuccess, membersAt, PATIENCE } from '../support/host/member-steps.ts'
 import { joinLineIn, twoPrivateHosts } from '../support/host/setup-steps.ts'

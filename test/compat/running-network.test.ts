@@ -1,7 +1,7 @@
 // The formats that began with version 0.4.0. A release writes them, and this build opens them and continues the network.
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { STORE_DIRECTORY } from '../../src/setup/store/layout.ts'
+import { STORE_DIRECTORY } from '../../src/setup/store/etcd/layout.ts'
 import type { Files } from '../support/compat/format-check.ts'
 import { askEtcd, filesBelow, keysBelow, withStandIn } from '../support/compat/host-samples.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'

@@ -1,8 +1,8 @@
 // `flannelette invite`: prints the command with which one host joins under its own login.
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { STORE_DIRECTORY } from '../../setup/store/layout.ts'
-import { formatToken, parseToken } from '../../setup/store/token.ts'
+import { STORE_DIRECTORY } from '../../setup/store/etcd/layout.ts'
+import { formatToken, parseToken } from '../../setup/store/logins/token.ts'
 import { noteOutdatedBackup } from '../outdated-backup.ts'
 import { printedProgress } from '../setup/progress.ts'
 import { parseSubnetFlag } from '../setup/subnet-flag.ts'
@@ -34,9 +34,9 @@ export function inviteCommand({ out, err }: Writers, directory = STORE_DIRECTORY
     )
     .exitCodes({ failed: 'etcd does not answer, or no subnet is free', notPermitted: 'not run as root' })
     .action(async (name: string, flags: Flags) => {
-      const { inviteHost } = await import('../../setup/store/invite.ts')
-      const { nodeInWords } = await import('../../setup/store/node-list.ts')
-      const { readJoinLine } = await import('../../setup/store/provision.ts')
+      const { inviteHost } = await import('../../setup/store/first-host/invite.ts')
+      const { nodeInWords } = await import('../../setup/store/network/node-list.ts')
+      const { readJoinLine } = await import('../../setup/store/first-host/provision.ts')
       const { noteLimitation } = await import('../../setup/health/read-health.ts')
       const { refuseReplacedHost } = await import('../../setup/replaced-host.ts')
       await refuseReplacedHost(directory)

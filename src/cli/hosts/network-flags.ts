@@ -9,8 +9,8 @@ import { type RunOptions, runOptions } from '../../config/options.ts'
 import { wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { instanceOf } from '../../model/instances/registry.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
-import { STORE_DIRECTORY } from '../../setup/store/layout.ts'
-import type { NetworkHandle } from '../../setup/store/node-list.ts'
+import { STORE_DIRECTORY } from '../../setup/store/etcd/layout.ts'
+import type { NetworkHandle } from '../../setup/store/network/node-list.ts'
 import { chooseStateDirectory } from '../option-values.ts'
 import { addRunFlags, givenFlags } from '../run.ts'
 import { startRequestOf } from '../start-flags.ts'
@@ -37,7 +37,7 @@ export async function networkOfCommand(command: CliCommand): Promise<NetworkHand
   const kubernetes = found.kubernetes && { ...found.kubernetes, node: found.kubernetes.node ?? hostname() }
   const options = { ...found, kubernetes, stateDirectory }
   if (role === null || role === 'external') return { options, isMadeByInit: false, directory: null }
-  const { storeAccess } = await import('../../setup/store/store-access.ts')
+  const { storeAccess } = await import('../../setup/store/command-access.ts')
   const { etcd, isRoot } = storeAccess(options)
   return { options: { ...options, etcd }, isMadeByInit: true, directory: isRoot ? STORE_DIRECTORY : null }
 }

@@ -3,7 +3,7 @@
 import { resolve } from 'node:path'
 import { usageError } from '../../base/errors.ts'
 import { joinNetwork } from '../../setup/join.ts'
-import { readToken } from '../../setup/store/token.ts'
+import { readToken } from '../../setup/store/logins/token.ts'
 import { CliCommand } from '../usage/command.ts'
 import type { Writers } from '../usage/result.ts'
 import { addNewNodeFlags, finishSetup, type NewNodeFlags, setupRequestOf } from './new-node.ts'

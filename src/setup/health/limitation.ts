@@ -1,7 +1,7 @@
 // Whether the members enforce the rights of their users. Without the fix of CVE-2026-33343, etcd checks no rights inside a
 // nested transaction. The verdict comes from version numbers alone.
 import type { MemberHealth } from '../../model/status/store-health.ts'
-import { isAtLeast, minorsAhead } from '../store/etcd-version.ts'
+import { isAtLeast, minorsAhead } from '../store/etcd/version.ts'
 
 /** The first release of each line with the fix, from etcd's changelog. Later lines have it from their start. */
 const FIXED_UPSTREAM = ['3.4.42', '3.5.28', '3.6.9']

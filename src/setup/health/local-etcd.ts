@@ -5,9 +5,9 @@ import { orNull } from '../../base/or-null.ts'
 import { attempt, isInstalled } from '../../host/command.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { wordsOf } from '../../model/instances/daemon-arguments.ts'
-import { readEtcdVersion } from '../store/etcd-version.ts'
-import { storePaths } from '../store/layout.ts'
-import { findEtcd } from '../store/prepare.ts'
+import { storePaths } from '../store/etcd/layout.ts'
+import { readEtcdVersion } from '../store/etcd/version.ts'
+import { findEtcd } from '../store/first-host/prepare.ts'
 
 export interface LocalEtcd {
   /** `null` while the member does not run. */

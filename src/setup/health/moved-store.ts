@@ -4,8 +4,8 @@ import { orNull } from '../../base/or-null.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { KnownMembers } from '../../model/state/store-members.ts'
-import { STORE_DIRECTORY } from '../store/layout.ts'
-import { readJoinLine } from '../store/provision.ts'
+import { STORE_DIRECTORY } from '../store/etcd/layout.ts'
+import { readJoinLine } from '../store/first-host/provision.ts'
 
 /** Returns the address for `join`, if this host has the only member and has had another address. */
 export function readMovedStoreAddress(stateDirectory: string): string | undefined {

@@ -15,7 +15,7 @@ import {
   type StoreProblem,
 } from '../../model/status/store-health.ts'
 import { STORE_SERVICE } from '../services/service.ts'
-import { isAtLeast, minorsAhead } from '../store/etcd-version.ts'
+import { isAtLeast, minorsAhead } from '../store/etcd/version.ts'
 import { limitationOf } from './limitation.ts'
 import type { LocalEtcd } from './local-etcd.ts'
 

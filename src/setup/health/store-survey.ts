@@ -6,11 +6,11 @@ import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
 import type { MemberHealth } from '../../model/status/store-health.ts'
-import type { TlsMaterial } from '../store/access.ts'
-import { LOOPBACK_NAMES } from '../store/certificates.ts'
-import { MAX_ASKED_NODES, RESPONSE_MS } from '../store/find-members.ts'
-import { httpsUrl } from '../store/layout.ts'
-import { probeMember } from '../store/member-http.ts'
+import type { TlsMaterial } from '../store/etcd/client.ts'
+import { httpsUrl } from '../store/etcd/layout.ts'
+import { probeMember } from '../store/etcd/member-http.ts'
+import { LOOPBACK_NAMES } from '../store/logins/certificates.ts'
+import { MAX_ASKED_NODES, RESPONSE_MS } from '../store/members/find-members.ts'
 
 export interface StoreProbe extends Pick<MemberHealth, 'state' | 'version' | 'otherStore'> {
   readonly url: string

@@ -8,7 +8,7 @@ import { identityInWords } from '../../model/lease/lease.ts'
 import { hostIn } from '../../model/state/store-members.ts'
 import { joinNewStore, RUNS_ANOTHER_STORE } from '../../model/status/setup-remedies.ts'
 import type { StoreHealth, StoreProblem } from '../../model/status/store-health.ts'
-import { readTlsMaterial, withCalls } from '../store/access.ts'
+import { readTlsMaterial, withCalls } from '../store/etcd/client.ts'
 import { type StoreProbe, surveyStores } from './store-survey.ts'
 
 /** Asks all nodes, which may take seconds. @param options those of the node */
@@ -46,7 +46,7 @@ async function findOtherCa(
 
 /** Tells which store is the newer one: its host has been a node of the older, but not the reverse. */
 async function isAwaited(address: string, options: RunOptions): Promise<boolean> {
-  const { readAwaitedLeases } = await import('../store/awaited-nodes.ts')
+  const { readAwaitedLeases } = await import('../store/network/awaited-nodes.ts')
   const leases = await readAwaitedLeases(options)
   return leases.some(({ attributes }) => identityInWords(attributes) === address)
 }

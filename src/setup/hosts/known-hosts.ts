@@ -2,10 +2,10 @@
 import { keyUnder } from '../../config/etcd-options.ts'
 import { collide } from '../../model/lease/diff.ts'
 import { hasKey, leaseKey } from '../../model/lease/lease.ts'
-import { isPermissionDenied, withEtcd } from '../store/access.ts'
-import { LAST_HOLDERS_PREFIX } from '../store/accounts.ts'
-import { type HolderRecord, readHolders } from '../store/last-holders.ts'
-import { type NetworkHandle, nodeAddress, readNodes } from '../store/node-list.ts'
+import { isPermissionDenied, withEtcd } from '../store/etcd/client.ts'
+import { type HolderRecord, readHolders } from '../store/first-host/last-holders.ts'
+import { LAST_HOLDERS_PREFIX } from '../store/logins/accounts.ts'
+import { type NetworkHandle, nodeAddress, readNodes } from '../store/network/node-list.ts'
 import type { KnownHost } from './predecessor.ts'
 
 /** Resolves with the holders of leases first, and within both groups with the latest first. */

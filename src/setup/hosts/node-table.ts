@@ -8,8 +8,8 @@ import { identityOf, type Lease } from '../../model/lease/lease.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { leaseStatus } from '../../model/status/lease-status.ts'
 import type { Report } from '../report.ts'
-import { withEtcd } from '../store/access.ts'
-import { readMembers } from '../store/members.ts'
+import { withEtcd } from '../store/etcd/client.ts'
+import { readMembers } from '../store/etcd/member-keys.ts'
 import {
   type Admission,
   isOwnNode,
@@ -18,7 +18,7 @@ import {
   nodeAddress,
   readNodes,
   readOwnLease,
-} from '../store/node-list.ts'
+} from '../store/network/node-list.ts'
 import { askAddresses } from './answers.ts'
 
 export interface NodeRow {

@@ -8,8 +8,8 @@ import { inviteAgain } from '../../model/status/setup-remedies.ts'
 import { HostSetup, type SetupRequest } from '../host-setup.ts'
 import { exclusively, setupError } from '../record.ts'
 import { Systemd } from '../services/systemd.ts'
-import type { Login } from '../store/access.ts'
-import { readOwnLease } from '../store/node-list.ts'
+import type { Login } from '../store/etcd/client.ts'
+import { readOwnLease } from '../store/network/node-list.ts'
 
 /** @throws FlanneletteError `setup-failed` if the user is that of an invitation that would strand the containers of this host */
 export function refuseOtherSubnet(username: string, stateDirectory: string): void {

@@ -14,12 +14,13 @@ import { noteLimitation } from '../health/read-health.ts'
 import { setupError } from '../record.ts'
 import { refuseReplacedHost } from '../replaced-host.ts'
 import type { Report } from '../report.ts'
-import { withCalls, withEtcd } from '../store/access.ts'
-import { deleteAccount } from '../store/accounts.ts'
-import { readCertificateAt } from '../store/first-member.ts'
-import { type Invitation, invitationKeys } from '../store/invitations.ts'
-import { type PublishedMember, readMembers } from '../store/members.ts'
-import { removeMember, warnOfTwoMembers } from '../store/membership.ts'
+import { withCalls, withEtcd } from '../store/etcd/client.ts'
+import { type PublishedMember, readMembers } from '../store/etcd/member-keys.ts'
+import { asRoot, withAccountsLock } from '../store/first-host/provision.ts'
+import { deleteAccount } from '../store/logins/accounts.ts'
+import { type Invitation, invitationKeys } from '../store/logins/invitations.ts'
+import { readCertificateAt } from '../store/members/first-member.ts'
+import { removeMember, warnOfTwoMembers } from '../store/members/membership.ts'
 import {
   findNode,
   isOwnNode,
@@ -29,8 +30,7 @@ import {
   nodeInWords,
   readNodes,
   readOwnLease,
-} from '../store/node-list.ts'
-import { asRoot, withAccountsLock } from '../store/provision.ts'
+} from '../store/network/node-list.ts'
 import { readKnownHosts } from './known-hosts.ts'
 import { endOpenWatches } from './store-restart.ts'
 

@@ -10,10 +10,11 @@ import { leaseKey } from '../../model/lease/lease.ts'
 import { noteLimitation } from '../health/read-health.ts'
 import { setupError } from '../record.ts'
 import type { Report } from '../report.ts'
-import type { Login } from '../store/access.ts'
-import { deleteNodePassword, deleteSharedUsers, hasNodePassword, hasSharedLogin } from '../store/accounts.ts'
-import { inviteHost } from '../store/invite.ts'
-import { readStoreRecord, writeStoreRecord } from '../store/layout.ts'
+import type { Login } from '../store/etcd/client.ts'
+import { readStoreRecord, writeStoreRecord } from '../store/etcd/layout.ts'
+import { inviteHost } from '../store/first-host/invite.ts'
+import { asRoot, type JoinLine, rootOptions } from '../store/first-host/provision.ts'
+import { deleteNodePassword, deleteSharedUsers, hasNodePassword, hasSharedLogin } from '../store/logins/accounts.ts'
 import {
   isOwnNode,
   type ListedNode,
@@ -21,8 +22,7 @@ import {
   nodeInWords,
   nodeWithSubnet,
   readOwnLease,
-} from '../store/node-list.ts'
-import { asRoot, type JoinLine, rootOptions } from '../store/provision.ts'
+} from '../store/network/node-list.ts'
 import type { KnownHost } from './predecessor.ts'
 import { endOpenWatches } from './store-restart.ts'
 

@@ -4,10 +4,10 @@ import { run } from '../../host/command.ts'
 import type { Report } from '../report.ts'
 import { STORE_SERVICE } from '../services/service.ts'
 import { Systemd } from '../services/systemd.ts'
-import { retrying } from '../store/access.ts'
-import { STORE_DIRECTORY } from '../store/layout.ts'
-import { ETCD_START_MS } from '../store/prepare.ts'
-import { asRoot, rootOptions } from '../store/provision.ts'
+import { retrying } from '../store/etcd/client.ts'
+import { STORE_DIRECTORY } from '../store/etcd/layout.ts'
+import { ETCD_START_MS } from '../store/first-host/prepare.ts'
+import { asRoot, rootOptions } from '../store/first-host/provision.ts'
 
 /** Longer than the 90 s after which systemd kills a service that does not stop. */
 const RESTART_LIMIT_MS = 120_000

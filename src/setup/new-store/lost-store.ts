@@ -8,7 +8,7 @@ import { isServing } from '../../model/status/store-health.ts'
 import { surveyStores } from '../health/store-survey.ts'
 import { setupError } from '../record.ts'
 import { STORE_SERVICE } from '../services/service.ts'
-import { readTlsMaterial } from '../store/access.ts'
+import { readTlsMaterial } from '../store/etcd/client.ts'
 
 const STOP_MEMBER = `systemctl stop ${STORE_SERVICE}`
 

@@ -21,7 +21,7 @@ import { strandedSubnets } from '../../model/lease/stranded.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { inviteAgain } from '../../model/status/setup-remedies.ts'
 import { setupError } from '../record.ts'
-import { type ListedNode, nodeInWords } from '../store/node-list.ts'
+import { type ListedNode, nodeInWords } from '../store/network/node-list.ts'
 import { commandToInit, commandToSet, lacksPresharedKey } from './config-advice.ts'
 
 /** What a node has kept of its lost store. */

@@ -9,9 +9,9 @@ import { readSetupRole } from '../../model/state/setup-record.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
 import { setupError } from '../record.ts'
-import { clientOptions, type NodeAccess, withEtcd } from '../store/access.ts'
-import { readMembers } from '../store/members.ts'
-import { listAdmittedNodes, nodeAddress } from '../store/node-list.ts'
+import { clientOptions, type NodeAccess, withEtcd } from '../store/etcd/client.ts'
+import { readMembers } from '../store/etcd/member-keys.ts'
+import { listAdmittedNodes, nodeAddress } from '../store/network/node-list.ts'
 import type { NewStore, RememberedNetwork } from './plan.ts'
 
 export async function readNewStore(access: NodeAccess, config: string): Promise<NewStore> {

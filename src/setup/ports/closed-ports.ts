@@ -11,7 +11,7 @@ import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
 import { judgedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
 import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
-import { storePorts } from '../store/layout.ts'
+import { storePorts } from '../store/etcd/layout.ts'
 
 /** Peers that are probed at the same time. */
 const MAX_PROBED_PEERS = 3

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { FlanneletteError } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import { setupError } from '../record.ts'
-import { storePorts } from '../store/layout.ts'
+import { storePorts } from '../store/etcd/layout.ts'
 import { closedStorePorts, type PortFacts } from './closed-ports.ts'
 
 /** The check of doctor whose name `--ignore-check` takes. */

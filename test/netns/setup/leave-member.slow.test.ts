@@ -1,6 +1,6 @@
 // `leave` on a further member whose first host has version 0.3.0, which gives members no login.
 import { expect, test } from 'vitest'
-import { STORE_DIRECTORY } from '../../../src/setup/store/layout.ts'
+import { STORE_DIRECTORY } from '../../../src/setup/store/etcd/layout.ts'
 import { joinLineIn, twoPrivateHosts } from '../../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 

@@ -1,8 +1,9 @@
 // The part of `init --restore` that concerns the store, for a store in a temporary directory.
-import { findEtcd } from '../../../src/setup/store/prepare.ts'
-import { restoreStore } from '../../../src/setup/store/restore.ts'
-import type { RestorePlan } from '../../../src/setup/store/restore-plan.ts'
-import { withBackup } from '../../../src/setup/store/restore-snapshot.ts'
+
+import { restoreStore } from '../../../src/setup/store/backup/restore.ts'
+import type { RestorePlan } from '../../../src/setup/store/backup/restore-plan.ts'
+import { withBackup } from '../../../src/setup/store/backup/restore-snapshot.ts'
+import { findEtcd } from '../../../src/setup/store/first-host/prepare.ts'
 
 /** Resolves with all that the restore has reported. */
 export async function restoreFrom(

@@ -3,11 +3,11 @@ import { expect, test, vi } from 'vitest'
 import { run } from '../../../../src/host/command.ts'
 import { endOpenWatches } from '../../../../src/setup/hosts/store-restart.ts'
 import { Systemd } from '../../../../src/setup/services/systemd.ts'
-import { STORE_DIRECTORY } from '../../../../src/setup/store/layout.ts'
-import { asRoot } from '../../../../src/setup/store/provision.ts'
+import { STORE_DIRECTORY } from '../../../../src/setup/store/etcd/layout.ts'
+import { asRoot } from '../../../../src/setup/store/first-host/provision.ts'
 
 vi.mock('../../../../src/host/command.ts')
-vi.mock('../../../../src/setup/store/provision.ts', () => ({ asRoot: vi.fn(), rootOptions: vi.fn() }))
+vi.mock('../../../../src/setup/store/first-host/provision.ts', () => ({ asRoot: vi.fn(), rootOptions: vi.fn() }))
 
 test.each([
   [1, []],

@@ -4,7 +4,7 @@ import { FlanneletteError } from '../../../../src/base/errors.ts'
 import { configData } from '../../../../src/cli/network/output.ts'
 import { type ChangeRequest, setKeys, undoLastChange } from '../../../../src/setup/network/change.ts'
 import { parseAssignments } from '../../../../src/setup/network/edit-config.ts'
-import { StoredConfig } from '../../../../src/setup/store/stored-config.ts'
+import { StoredConfig } from '../../../../src/setup/store/network/stored-config.ts'
 import { StubEtcd } from '../../../support/etcd/stub-etcd.ts'
 import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 

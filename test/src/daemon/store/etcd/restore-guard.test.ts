@@ -6,7 +6,7 @@ import { StateDirectory } from '../../../../../src/model/state/state-directory.t
 import { condition, remedyOf } from '../../../../../src/model/status/conditions.ts'
 import { setKeys, undoLastChange } from '../../../../../src/setup/network/change.ts'
 import { parseAssignments } from '../../../../../src/setup/network/edit-config.ts'
-import { StoredConfig } from '../../../../../src/setup/store/stored-config.ts'
+import { StoredConfig } from '../../../../../src/setup/store/network/stored-config.ts'
 import { etcdOptionsFor } from '../../../../support/etcd/etcd-harness.ts'
 import { stubStore } from '../../../../support/etcd/stub-etcd.ts'
 import { CONFIG } from '../../../../support/host/agent-host.ts'

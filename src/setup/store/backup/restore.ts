@@ -1,0 +1,159 @@
+// Makes the directory of a store that of the first host, from a backup. A surviving member keeps its data, which are newer,
+// and takes only the secrets. A host without data, or with damaged data, gets a store of one member from the snapshot.
+
+import { existsSync, rmSync } from 'node:fs'
+import { FlanneletteError } from '../../../base/errors.ts'
+import { parseJsonObject } from '../../../base/json-object.ts'
+import { orNull } from '../../../base/or-null.ts'
+import { readOwnFile } from '../../../base/own-file.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
+import type { EtcdOptions } from '../../../config/etcd-options.ts'
+import { setupError } from '../../record.ts'
+import type { Report } from '../../report.ts'
+import { retrying, withEtcd } from '../etcd/client.ts'
+import { parseStoreRecord, readStoreRecord, storePaths, writePrivateFile, writeStoreRecord } from '../etcd/layout.ts'
+import { etcdArguments, memberConfig, readMemberConfig } from '../etcd/member-config.ts'
+import { publishMembers, readMembers } from '../etcd/member-keys.ts'
+import { EtcdEndedError, type EtcdProcess, startEtcd } from '../etcd/process.ts'
+import { ETCD_START_MS } from '../first-host/prepare.ts'
+import { replaceToken, rootOptions } from '../first-host/provision.ts'
+import { hasSharedLogin, STORE_USERS } from '../logins/accounts.ts'
+import { answersPeers, refuseLearner } from '../members/learner.ts'
+import { answeringId, answers, removeMember, warnOfTwoMembers } from '../members/membership.ts'
+import { DatabaseCopy } from './database-copy.ts'
+import { backupAge } from './restore-effects.ts'
+import { askToRestore, type RestorePlan, refuseWorkingStore, rootLoginIn } from './restore-plan.ts'
+import { restoreSnapshot, writeSecrets } from './restore-snapshot.ts'
+
+/** Milliseconds after which a member counts as without a quorum. An election takes one or two seconds. */
+const QUORUM_MS = 15_000
+
+/** Can be repeated. @throws FlanneletteError `setup-failed`, `interrupted`, `host-command`, `store-unreadable` */
+export async function restoreStore(plan: RestorePlan): Promise<void> {
+  const { directory, backup, report } = plan
+  report.note(backupAge(backup, Date.now()))
+  if (!existsSync(directory)) return restoreSnapshot(plan)
+  const { data, memberCa, ca, config } = storePaths(directory)
+  const caFile = [memberCa, ca].find((path) => existsSync(path))
+  const hasData = existsSync(`${data}/member/wal`)
+  if (caFile === undefined || (hasData && !existsSync(config))) {
+    throw setupError(`${directory} exists without the files of a member`, 'move it away, then repeat this command')
+  }
+  if (readOwnFile(caFile, 'certificate') !== backup.ca) {
+    const move = shellCommand('mv', directory, `${directory}.old`)
+    const remedy = `give the backup of this network; or set its store aside, and repeat this command: ${move}`
+    throw setupError(`${directory} belongs to another network than the backup`, remedy)
+  }
+  if (!hasData) return restoreSnapshot(plan)
+  const copy = new DatabaseCopy(directory, report)
+  try {
+    await takeFirstPlace(plan, copy)
+  } catch (error) {
+    if (!(error instanceof EtcdEndedError)) throw error
+    if (!error.isDamage) {
+      throw new FlanneletteError(error.code, error.message, {
+        remedy: 'its data stay; remove the cause, and repeat this command',
+      })
+    }
+    copy.putBack()
+    report.warn(`the data in ${data} are damaged (${error.message})`)
+    await restoreSnapshot(plan)
+  } finally {
+    copy.discard()
+  }
+}
+
+async function takeFirstPlace(plan: RestorePlan, copy: DatabaseCopy): Promise<void> {
+  const { directory, backup, etcd, service, report, signal } = plan
+  const root = rootLoginIn(backup)
+  const paths = storePaths(directory)
+  const start = (config: string): EtcdProcess => {
+    copy.take()
+    return startEtcd(etcdArguments(etcd, config), paths.member)
+  }
+  // Without this member the others may lack their quorum.
+  let server = (await service.isRunning()) ? null : start(paths.config)
+  const read = () => withEtcd(root, readMembers)
+  const awaitAnswer = (limitMs: number) => retrying(limitMs, signal, () => server?.call(read) ?? read())
+  const awaitQuorum = () => awaitAnswer(QUORUM_MS).then(() => true, falseIfUnreachable)
+  try {
+    let hasQuorum = await awaitQuorum()
+    if (!hasQuorum) await refuseWorkingStore(plan)
+    if (!hasQuorum && server === null && !(await answersPeers(directory))) {
+      // systemd starts an etcd that crashes again and again. As a child of this command it shows the cause.
+      await service.stop()
+      report.changed('stopped etcd, which does not answer')
+      server = start(paths.config)
+      hasQuorum = await awaitQuorum()
+    }
+    if (hasQuorum) {
+      await removeLostFirstMember(plan, root)
+    } else {
+      await refuseLearner(directory)
+      report.warn('changes that this member has missed are lost, so a host or a token that they removed may come back')
+      const consequence = 'The store has no quorum. This will remove all other members, which must never start again.'
+      await askToRestore(plan, consequence, 'required')
+      await server?.stop()
+      await service.stop()
+      // The setting is in a file of its own: in the member's file it would remove the members at each start.
+      writePrivateFile(paths.aloneConfig, `${memberConfig(readMemberConfig(directory))}force-new-cluster: true\n`)
+      server = start(paths.aloneConfig)
+      await awaitAnswer(ETCD_START_MS)
+      await withEtcd(root, publishMembers)
+      report.changed('made this host the only member of the store')
+    }
+    restoreSecrets(plan)
+    await replaceStaleToken(directory, report)
+    report.note('the store keeps its data, which are newer than those of the backup')
+  } finally {
+    await server?.stop()
+    rmSync(paths.aloneConfig, { force: true })
+  }
+}
+
+/** Writes the secrets that the host lacks, or that are damaged. A sound record stays, because its token may be newer. */
+function restoreSecrets({ directory, backup, report }: RestorePlan): void {
+  const paths = storePaths(directory)
+  const read = (path: string): string => orNull(() => readOwnFile(path)) ?? ''
+  const hasRecord = parseJsonObject(read(paths.record)) !== null
+  if (hasRecord && read(paths.caKey) === backup.caKey && read(paths.ca) === backup.ca) return
+  const record = hasRecord ? readStoreRecord(directory) : parseStoreRecord(backup.record, 'the backup')
+  writeSecrets(directory, backup, { ...record, address: readMemberConfig(directory).address })
+  report.changed(`wrote the key of the CA and the password of root to ${directory}`)
+}
+
+function falseIfUnreachable(error: unknown): false {
+  if (error instanceof FlanneletteError && error.retryable) return false
+  throw error
+}
+
+async function removeLostFirstMember(plan: RestorePlan, root: EtcdOptions): Promise<void> {
+  const ownId = await withEtcd(root, answeringId)
+  const lost = (await withEtcd(root, readMembers)).find(({ id, isFirst }) => isFirst && id !== ownId)
+  if (lost === undefined) return
+  if (await answers(root, [lost.url])) {
+    const remedy = 'a network has one first host; to retire it, run there: flannelette leave --force --delete-store'
+    throw setupError(`the first host still answers at ${lost.url}`, remedy)
+  }
+  await askToRestore(plan, `This will remove the first host, ${lost.address}, from the store for good.`, 'required')
+  const staying = await removeMember(root, lost.id)
+  plan.report.changed(`removed the member ${lost.address}`)
+  warnOfTwoMembers(staying, plan.report)
+}
+
+/** The token in the backup may have been replaced or disabled since, and must not come back. */
+async function replaceStaleToken(directory: string, report: Report): Promise<void> {
+  const root = rootOptions(directory)
+  if (!(await withEtcd(root, hasSharedLogin))) {
+    writeStoreRecord(directory, { ...readStoreRecord(directory), isTokenDisabled: true })
+    return
+  }
+  const join = { ...root, username: STORE_USERS.join, password: readStoreRecord(directory).joinPassword }
+  try {
+    await withEtcd(join, async () => {})
+  } catch (error) {
+    if (!(error instanceof FlanneletteError) || error.code !== 'store-refused') throw error
+    await replaceToken(directory)
+    report.changed('replaced the token, which is newer than the backup; nodes that have joined continue')
+  }
+}

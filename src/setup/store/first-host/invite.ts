@@ -1,0 +1,174 @@
+// `flannelette invite`: gives one host a login that can write only its own lease. A node that has joined keeps its subnet.
+
+import { formatPrefix, overlaps, type Prefix } from '../../../../dataplane/index.ts'
+import { FlanneletteError, usageError } from '../../../base/errors.ts'
+import { isHostName } from '../../../base/host-name.ts'
+import { formatLimit } from '../../../base/input-limits.ts'
+import { familyOf } from '../../../base/ip-family.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
+import { sanitize } from '../../../base/text.ts'
+import { type EtcdOptions, keyUnder } from '../../../config/etcd-options.ts'
+import { invitedUser } from '../../../config/invited-user.ts'
+import { type NetworkConfig, parseNetworkConfig } from '../../../config/network-config.ts'
+import { type Change, type EtcdCalls, keysUnder } from '../../../daemon/store/etcd/calls.ts'
+import { allocate, fitsRange, lowestSubnet } from '../../../model/lease/allocate.ts'
+import { formatLeaseValue, formatSubnetKey } from '../../../model/lease/flannel-json.ts'
+import { type LeaseKey, leaseKey } from '../../../model/lease/lease.ts'
+import { VACANT_ATTRIBUTES } from '../../../model/lease/vacant-lease.ts'
+import { NETWORK_PREFIX, withCalls } from '../etcd/client.ts'
+import { deleteAccount, hasUser } from '../logins/accounts.ts'
+import {
+  createInvitedUser,
+  formatInvitation,
+  type Invitation,
+  invitationKeys,
+  invitationPassword,
+  newInvitation,
+} from '../logins/invitations.ts'
+import { atOldestMember } from '../logins/passwords.ts'
+import { newPassword } from '../logins/token.ts'
+import { findNode, type ListedNode, listAdmittedNodes, nodeInWords, nodeWithSubnet } from '../network/node-list.ts'
+import { repairLogin } from './login-repair.ts'
+import { asRoot, rootOptions, withAccountsLock } from './provision.ts'
+import { upgradeStore } from './upgrade.ts'
+
+export interface InviteRequest {
+  /** The directory of the store on this host. */
+  readonly directory: string
+  readonly name: string
+  /** The subnets that the host has already, IPv4 first. Empty: those of the node with that name, else free ones. */
+  readonly subnets: readonly Prefix[]
+}
+
+export interface InvitedHost {
+  readonly invitation: Invitation
+  readonly password: string
+  /** The node that had the subnet before this call; `null` if it was free. */
+  readonly node: ListedNode | null
+  /** False if the invitation existed. */
+  readonly isNew: boolean
+  /** True if the network had no invitation before this one. */
+  readonly isFirst: boolean
+}
+
+/** Attempts after which other nodes have changed the chosen lease too often. */
+const MAX_ATTEMPTS = 5
+
+/** @throws FlanneletteError `usage`, `out-of-subnets`, `lease-conflict`, and those of the store */
+export async function inviteHost(request: InviteRequest): Promise<InvitedHost> {
+  if (!isHostName(request.name)) {
+    const remedy = `give at most ${formatLimit('hostName')}: letters, digits, dots and hyphens, and not an address`
+    throw usageError(`"${sanitize(request.name)}" cannot be the name of a host`, remedy)
+  }
+  const root = rootOptions(request.directory)
+  for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt++) {
+    const invited = await withAccountsLock(request.directory, () => tryToInvite(request, root))
+    if (invited !== null) return invited
+  }
+  const message = `other nodes changed the chosen lease ${MAX_ATTEMPTS} times in a row`
+  throw new FlanneletteError('lease-conflict', message, { remedy: 'repeat the command' })
+}
+
+/** Resolves with `null` if the lease has changed meanwhile. The record is written last: without it no token is known. */
+async function tryToInvite(request: InviteRequest, root: EtcdOptions): Promise<InvitedHost | null> {
+  const nodes = await listAdmittedNodes(root)
+  const node = chooseNode(request, nodes)
+  const passwordOf = (invitation: Invitation) => invitationPassword(invitation, root.password ?? '')
+  const existing = node?.invitation ?? null
+  // An interrupted `remove-node` leaves a record without a user, and the token of that record must stay invalid.
+  if (existing !== null && (await asRoot(root, (etcd) => hasUser(etcd, invitedUser(existing))))) {
+    if (node?.lease.revision === 0) await restoreReservation(existing, root)
+    await repairLogin(root, invitedUser(existing), passwordOf(existing))
+    return { invitation: existing, password: passwordOf(existing), node, isNew: false, isFirst: false }
+  }
+  const subnets = node === null ? freeSubnets(await readConfig(root), request.subnets, nodes) : leaseKey(node.lease)
+  const invitation = newInvitation(existing?.name ?? request.name, subnets, newPassword())
+  const password = passwordOf(invitation)
+  await asRoot(await atOldestMember(root), async (etcd) => {
+    await upgradeStore(etcd)
+    await createInvitedUser(etcd, invitation, password)
+  })
+  const { done } = await withCalls(root, async (calls) => calls.commit(await reservation(calls, invitation, node)))
+  if (done)
+    return { invitation, password, node, isNew: true, isFirst: nodes.every((other) => other.invitation === null) }
+  await asRoot(root, (etcd) => deleteAccount(etcd, invitedUser(invitation)))
+  return null
+}
+
+/** Writes the vacant lease where the key of an invitation is gone. */
+async function restoreReservation(invitation: Invitation, root: EtcdOptions): Promise<void> {
+  const key = invitationKeys(invitation).lease
+  const range = { from: key, to: null }
+  const puts = [{ key, value: formatLeaseValue(VACANT_ATTRIBUTES), leaseId: null }]
+  await withCalls(root, (calls) => calls.commit({ when: [{ ...range, version: 0 }], puts, readOtherwise: range }))
+}
+
+/** Returns the node or the earlier invitation that the request means; `null` for a new host. */
+function chooseNode({ name, subnets: [subnet] }: InviteRequest, nodes: readonly ListedNode[]): ListedNode | null {
+  if (subnet === undefined) return findNodeToInvite(name, nodes)
+  const holder = nodeWithSubnet(subnet, nodes)
+  const namesake = nodes.find(({ invitation }) => invitation?.name.toLowerCase() === name.toLowerCase())
+  if (namesake !== undefined && namesake !== holder) {
+    const remedy = `use another name, or withdraw it first: ${shellCommand('flannelette', 'remove-node', name)}`
+    throw usageError(`${nodeInWords(namesake)} has an invitation for another subnet`, remedy)
+  }
+  if (holder?.invitation && holder !== namesake) {
+    const remedy = `print that invitation: ${shellCommand('flannelette', 'invite', holder.invitation.name)}`
+    throw usageError(`${formatPrefix(subnet)} is the subnet of the invited host ${holder.name}`, remedy)
+  }
+  return holder
+}
+
+function findNodeToInvite(name: string, nodes: readonly ListedNode[]): ListedNode | null {
+  try {
+    return findNode(name, nodes)
+  } catch (error) {
+    const remedy = 'give each a name of its own, and its subnet from `flannelette nodes`: invite NAME --subnet CIDR'
+    throw usageError((error as Error).message, remedy)
+  }
+}
+
+async function readConfig(root: EtcdOptions): Promise<NetworkConfig> {
+  const key = { from: keyUnder(NETWORK_PREFIX, 'config'), to: null }
+  const [config] = (await withCalls(root, (calls) => calls.range(key))).pairs
+  if (config !== undefined) return parseNetworkConfig(config.value)
+  throw new FlanneletteError('config-missing', 'the store has no network config', { remedy: 'repeat flannelette init' })
+}
+
+/** Returns a subnet of each family: the wanted one, else any free one. */
+function freeSubnets({ ipv4, ipv6 }: NetworkConfig, wanted: readonly Prefix[], nodes: readonly ListedNode[]): LeaseKey {
+  const taken = nodes.flatMap(({ lease }) => leaseKey(lease))
+  const ranges = [ipv4, ipv6].filter((range) => range !== null)
+  for (const subnet of wanted) {
+    if (ranges.some((range) => fitsRange(range, subnet)) && !taken.some((other) => overlaps(other, subnet))) continue
+    throw usageError(`${formatPrefix(subnet)} is not a free subnet of this network`, 'see flannelette nodes')
+  }
+  const subnets = ranges.map((range): Prefix => {
+    const given = wanted.find(({ address }) => familyOf(address) === familyOf(range.subnetMin))
+    const subnet = given ?? allocate(range, taken, nodes.length === 0 ? lowestSubnet : Math.random)
+    if (subnet !== null) return subnet
+    const remedy = 'free one with flannelette remove-node'
+    throw new FlanneletteError('out-of-subnets', `all subnets of ${formatPrefix(range.network)} are taken`, { remedy })
+  })
+  return subnets as [Prefix, ...Prefix[]]
+}
+
+/**
+ * Returns the transaction that writes the record, and the lease without an expiry. A lease that expired would give another node
+ * a subnet that this user may write.
+ */
+async function reservation(calls: EtcdCalls, invitation: Invitation, node: ListedNode | null): Promise<Change> {
+  const keys = invitationKeys(invitation)
+  const record = { key: keys.record, value: formatInvitation(invitation), leaseId: null }
+  const readOtherwise = { from: keys.lease, to: null }
+  if (node === null) {
+    const rivals = keysUnder(keyUnder(NETWORK_PREFIX, `subnets/${formatSubnetKey([invitation.subnet])}`))
+    const vacant = { key: keys.lease, value: formatLeaseValue(VACANT_ATTRIBUTES), leaseId: null }
+    return { when: [{ ...rivals, version: 0 }], puts: [record, vacant], deletes: [keys.name], readOtherwise }
+  }
+  const lease = { key: keys.lease, value: formatLeaseValue(node.lease.attributes), leaseId: null }
+  const { pairs } = await calls.range({ from: keys.name, to: null })
+  const names = pairs.map(({ key, value }) => ({ key, value, leaseId: null }))
+  const unchanged = { from: keys.lease, to: null, modRevision: node.lease.revision }
+  return { when: [unchanged], puts: [record, lease, ...names], readOtherwise }
+}

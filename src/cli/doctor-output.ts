@@ -4,14 +4,13 @@ import { diagnosisText } from '../base/diagnosis.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { table } from '../base/table.ts'
 import { mark, markColumn, paint, type Terminal } from '../base/terminal.ts'
-import { escapeControls, pluralize } from '../base/text.ts'
+import { escapeControls, namedFew, pluralize } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import type { BundledFile } from '../tools/doctor/bundle.ts'
 import type { ConnectionRow } from '../tools/doctor/connection.ts'
 import { type DoctorDiagnosis, diagnoseHost } from '../tools/doctor/diagnosis.ts'
 import type { MatrixRow, TunnelRow } from '../tools/doctor/ping/peer-matrix.ts'
 import type { ReportedFinding, Severity } from '../tools/node/finding.ts'
-import { connectionsText } from './doctor-connections.ts'
 
 export interface DoctorReport {
   /** ISO 8601. */
@@ -184,4 +183,49 @@ export function bundleText(path: string | null, files: readonly BundledFile[]): 
   const rows = files.map(({ name, bytes }) => `  ${String(bytes).padStart(9)}  ${escapeControls(name)}\n`).join('')
   const read = `read it before you send it: ${shellCommand('tar', '-xOzf', path ?? 'FILE')} | less`
   return `\n${escapeControls(path ?? 'the bundle')} contains, with secrets masked:\n${rows}${read}\n`
+}
+
+const RESULTS: Readonly<Record<ConnectionRow['result'], string>> = {
+  works: 'works',
+  fails: 'fails',
+  denied: 'denied',
+  unknown: 'not known',
+  'not-checked': 'not checked',
+}
+const MAX_DESTINATIONS = 8
+
+/** Connections from the same side with the same result share a line. The findings have the causes of failures. */
+function connectionsText(connections: readonly ConnectionRow[], terminal: Terminal): string {
+  if (connections.length === 0) return ''
+  const lines = new Map<string, { from: string; destinations: Set<string>; result: string }>()
+  for (const connection of connections) {
+    const from = sourceOf(connection)
+    const result = resultOf(connection, terminal)
+    const line = lines.get(from + result) ?? { from, destinations: new Set(), result }
+    line.destinations.add(escapeControls(destinationOf(connection)))
+    lines.set(from + result, line)
+  }
+  const rows = [...lines.values()].map(({ from, destinations, result }) => [
+    escapeControls(from),
+    namedFew([...destinations], MAX_DESTINATIONS),
+    result,
+  ])
+  return table(['FROM', { title: 'TO', wrap: true }, { title: 'CONNECTION', wrap: true }], rows, terminal)
+}
+
+function sourceOf({ path, bridge, from, destination }: ConnectionRow): string {
+  const isFromPods = bridge !== null && path !== 'host' && path !== 'published'
+  return (isFromPods ? `pod on ${bridge}` : from) + (destination?.includes(':') ? ', IPv6' : '')
+}
+
+function destinationOf({ path, bridge, to, result }: ConnectionRow): string {
+  const pod = result === 'works' ? 'local pod' : to
+  const byPath = { gateway: 'gateway', pod, host: `pod on ${bridge}`, peer: to, dns: 'DNS', api: 'API', published: to }
+  return byPath[path]
+}
+
+function resultOf({ result, reason }: ConnectionRow, terminal: Terminal): string {
+  if (result === 'fails') return paint('bold', RESULTS.fails, terminal)
+  if (reason === null) return RESULTS[result]
+  return `${RESULTS[result]}${result === 'works' ? '' : ':'} ${escapeControls(reason)}`
 }

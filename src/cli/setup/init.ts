@@ -4,12 +4,14 @@ import { InvalidArgumentError, Option } from 'commander'
 import { formatPrefix, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { terminalOf } from '../../base/terminal.ts'
+import { type Terminal, terminalOf } from '../../base/terminal.ts'
+import { namedFew } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { backendsWith } from '../../config/backend-rows.ts'
 import { ETCD_FLAGS } from '../../config/flag-table.ts'
 import { FlagValues } from '../../config/flag-values.ts'
-import type { LeaseKey } from '../../model/lease/lease.ts'
+import { identityInWords, type Lease, type LeaseKey, subnetTexts } from '../../model/lease/lease.ts'
+import { inviteAgain } from '../../model/status/setup-remedies.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import { type FirstNode, initWithEtcd, initWithOwnStore } from '../../setup/init.ts'
 import type { NodeFlags } from '../../setup/node-options.ts'
@@ -23,7 +25,6 @@ import { addRunFlags, givenFlags } from '../run.ts'
 import { CliCommand } from '../usage/command.ts'
 import type { Writers } from '../usage/result.ts'
 import { addNewNodeFlags, finishSetup, type NewNodeFlags, setupRequestOf } from './new-node.ts'
-import { rejoinText } from './rejoin-text.ts'
 import { parseSubnetFlag } from './subnet-flag.ts'
 
 interface Flags extends NewNodeFlags {
@@ -162,4 +163,27 @@ function parsePort(text: string): number {
   const port = wholeNumber(text)
   if (port >= STORE_PORTS.min && port <= STORE_PORTS.max) return port
   throw new InvalidArgumentError(`It must be a port from ${STORE_PORTS.min} to ${STORE_PORTS.max}.`)
+}
+
+/**
+ * Returns what `init --same-host` tells the nodes that have yet to join the new store.
+ * @param join the command with the shared token; `null` without one
+ */
+function rejoinText(awaited: readonly Lease[], join: string | null, terminal: Terminal): string {
+  if (awaited.length === 0) return ''
+  const addressOf = ({ attributes }: Lease): string => identityInWords(attributes)
+  const invited = awaited.filter(({ expiresAtMs }) => expiresAtMs === null || join === null)
+  const others = awaited.filter((lease) => !invited.includes(lease)).map(addressOf)
+  let text = ''
+  if (others.length > 0) {
+    text += paragraph(`Within 24 hours, run this on each node of the old store (${namedFew(others)}):`, terminal)
+    text += `\n  ${join} --same-host\n\n`
+  }
+  if (invited.length > 0) {
+    const lines = invited.map((lease) => `  ${inviteAgain('NAME', subnetTexts(lease))}  # ${addressOf(lease)}\n`)
+    text += paragraph('Invite the nodes of the old store, and add --same-host to each join:', terminal)
+    text += `\n${lines.join('')}\n`
+  }
+  text += paragraph('In flannelette nodes, those that have yet to join have no name.', terminal)
+  return `${text}Remove a host that is lost for good:\n\n  flannelette remove-node ADDRESS\n\n`
 }

@@ -2,12 +2,16 @@
 
 import { resolve } from 'node:path'
 import { usageError } from '../../base/errors.ts'
+import { terminalOf } from '../../base/terminal.ts'
+import { paragraph } from '../../base/wrap.ts'
+import type { ReadyNode, SetupRequest } from '../../setup/host-setup.ts'
 import { joinNetwork } from '../../setup/join.ts'
+import { NodeOptions } from '../../setup/node-options.ts'
 import { readToken } from '../../setup/store/logins/token.ts'
+import { proveTunnel } from '../../setup/tunnel-proof.ts'
 import { CliCommand } from '../usage/command.ts'
 import type { Writers } from '../usage/result.ts'
 import { addNewNodeFlags, finishSetup, type NewNodeFlags, setupRequestOf } from './new-node.ts'
-import { tunnelEnding } from './tunnel-ending.ts'
 
 interface Flags extends NewNodeFlags {
   readonly token?: string
@@ -48,4 +52,15 @@ export function joinCommand(writers: Writers): CliCommand {
       })
     },
   )
+}
+
+/** Probes the tunnel. A failed probe is a warning: the host has joined, and most cures need its node. */
+async function tunnelEnding({ status }: ReadyNode, { report, signal, readUnitStart }: SetupRequest) {
+  const tunnel = await proveTunnel(status, new NodeOptions(readUnitStart).run.stateDirectory, signal)
+  const { outcome, peer, cause } = tunnel
+  if (outcome === 'fails') report.warn(`no packet passes through the tunnel to ${peer}: ${cause}`)
+  if (outcome === 'unproven') report.note(`sent no probe to a peer: ${cause}`)
+  const proof = `A packet has passed through the tunnel to ${peer} and back.`
+  const text = outcome === 'passes' ? paragraph(proof, terminalOf(process.stdout)) : ''
+  return { data: { tunnel }, text, isCutOff: outcome === 'fails' }
 }

@@ -1,7 +1,14 @@
 // Serves /trace and /drops of the local socket: moves records from the workers' shared memory to each reader's connection.
 // Nothing is taken for a reader whose connection is full, so that its ring fills and the worker counts the losses.
 import type { ServerResponse } from 'node:http'
-import type { Recording, WorkerTraces } from '../../../dataplane/index.ts'
+import type { Writable } from 'node:stream'
+import {
+  decodeSteps,
+  formatAddress,
+  type RecordedStep,
+  type Recording,
+  type WorkerTraces,
+} from '../../../dataplane/index.ts'
 import {
   encodeChunk,
   HEARTBEAT,
@@ -12,7 +19,6 @@ import {
 } from '../../model/api/trace-protocol.ts'
 import type { Tracer } from '../backend/backend.ts'
 import { refuseRequest } from './http-server.ts'
-import { parseStepCount, STEP_LINES_TYPE, stepLineWriter } from './step-lines.ts'
 
 /** Each reader of steps has a ring of 4 MiB in each worker, and as much may wait for its connection. */
 const MAX_READERS = 8
@@ -174,4 +180,36 @@ function wallOffsetNs(): bigint {
     before = offset
   }
   return best
+}
+
+const STEP_LINES_TYPE = 'application/jsonl'
+/** `GET /trace?steps=N` gives curl and scripts JSON lines. The daemon decodes those records itself, so their number is limited. */
+const MAX_STEPS = 100_000
+
+/** Returns the number of steps, or a sentence that says what is wrong with it. */
+function parseStepCount(text: string | null): number | string {
+  const count = Number(text)
+  return Number.isInteger(count) && count >= 1 && count <= MAX_STEPS
+    ? count
+    : `steps is a whole number from 1 to ${MAX_STEPS}`
+}
+
+/** Returns a function that writes the steps of records, and ends the stream after `count` of them. */
+function stepLineWriter(count: number, stream: Writable): (chunks: readonly RecordChunk[]) => void {
+  let left = count
+  return (chunks) => {
+    for (const { worker, words } of chunks.filter((chunk) => chunk.worker !== HEARTBEAT)) {
+      for (const recorded of decodeSteps(words, worker)) {
+        stream.write(`${stepLine(recorded)}\n`)
+        left -= 1
+        if (left === 0) return void stream.end()
+      }
+    }
+  }
+}
+
+/** Nanoseconds and IPv6 addresses are text, because they do not fit a JSON number. */
+function stepLine({ timeNs, bytes, step }: RecordedStep): string {
+  const line = { timeNs: String(timeNs), snap: Buffer.from(bytes).toString('hex'), ...step }
+  return JSON.stringify(line, (_, value) => (typeof value === 'bigint' ? formatAddress(value) : value))
 }

@@ -8,11 +8,10 @@ import { LAB_BACKEND_ROWS } from '../backends.ts'
 import type { UnderlayKind } from '../plan.ts'
 import { postgresProgram } from './applications/postgres.ts'
 import { type BenchSetting, CONTESTANTS, type Contestant, type OpenContestant, openInLab } from './contestants.ts'
-import { MEASURE_NAMES, MEASURES, type MeasureName } from './measures.ts'
+import { APPLICATION_LOADS, CLIENT_LOADS, MEASURE_NAMES, MEASURES, type MeasureName } from './measures.ts'
 import type { OtherOverlay } from './peers/replace-daemons.ts'
 import { type BenchServer, openRemote } from './remote.ts'
 import { SHORT_MEASURES } from './short-set.ts'
-import { standardMeasures } from './standard-set.ts'
 
 type WantedMeasures = readonly MeasureName[] | 'all' | 'short'
 
@@ -154,4 +153,40 @@ function planBetween(servers: readonly BenchServer[], measures: readonly Measure
     }),
   )
   return new Map([['two hosts', entries]])
+}
+
+const BULK: readonly MeasureName[] = ['tcp', 'tcp-64', 'tcp-both']
+const SMALL: readonly MeasureName[] = ['udp-64', 'udp-flows']
+const DELAYS: readonly MeasureName[] = ['rtt-bulk', 'rtt-cubic', 'rtt-64', 'sockperf']
+const OTHERS: readonly MeasureName[] = [
+  'tcp-busy',
+  'tcp-gigabit',
+  'tcp-100mbit',
+  'ssh-100mbit',
+  'http-100mbit',
+  'udp-512',
+  'udp-1400',
+  'udp-lossless',
+  'connections',
+]
+
+/** What `bench` measures when no flag selects, beside one TCP stream of every contestant on `wire`. `build` is each `--build`. */
+const STANDARD_SET: Readonly<Record<UnderlayKind, Readonly<Record<string, readonly MeasureName[]>>>> = {
+  wire: {
+    kernel: [...BULK, ...SMALL, ...DELAYS, ...APPLICATION_LOADS, ...CLIENT_LOADS, ...OTHERS],
+    ours: [...BULK, ...SMALL, ...DELAYS, ...APPLICATION_LOADS, ...CLIENT_LOADS, ...OTHERS, 'udp-loss', 'idle'],
+    build: [...BULK, ...SMALL, ...DELAYS, ...APPLICATION_LOADS, ...CLIENT_LOADS],
+    'four-workers': ['rtt-bulk'],
+    realtime: ['tcp-busy'],
+    'busy-poll': ['sockperf'],
+    flanneld: BULK,
+    ovs: ['udp-64'],
+  },
+  uso: { kernel: ['tcp'], ours: ['tcp'] },
+  veth: { kernel: ['tcp', ...SMALL], ours: ['tcp', ...SMALL], flanneld: ['tcp'] },
+}
+
+function standardMeasures(contestant: string, underlay: UnderlayKind): MeasureName[] {
+  const measures = STANDARD_SET[underlay][contestant] ?? []
+  return MEASURE_NAMES.filter((name) => measures.includes(name) || (name === 'tcp' && underlay === 'wire'))
 }

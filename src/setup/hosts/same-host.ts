@@ -2,6 +2,8 @@
 // replacement needs `--same-host`. Without that flag it becomes a new node, and is told the command.
 import { hostname, networkInterfaces } from 'node:os'
 import { formatAddress, formatPrefix, samePrefix } from '../../../dataplane/index.ts'
+import { usageError } from '../../base/errors.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { namedFew } from '../../base/text.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
@@ -10,8 +12,9 @@ import { parseNetworkConfig } from '../../config/network-config.ts'
 import { withStore } from '../../daemon/with-store.ts'
 import { answersPing } from '../../host/address-in-use.ts'
 import { readMachineId } from '../../host/machine-id.ts'
+import { fitsRange, type NetworkRanges } from '../../model/lease/allocate.ts'
 import { identifyHost } from '../../model/lease/host-identity.ts'
-import { identityOf, leaseKey } from '../../model/lease/lease.ts'
+import { identityOf, type LeaseKey, leaseKey } from '../../model/lease/lease.ts'
 import { ANSWER_LIMIT_MS } from '../../model/lease/lease-store.ts'
 import { repeatedSetup } from '../../model/status/setup-remedies.ts'
 import type { HostSetup, ReadyNode } from '../host-setup.ts'
@@ -22,10 +25,11 @@ import { readMembers } from '../store/etcd/member-keys.ts'
 import { isFurtherMember } from '../store/members/further-member.ts'
 import { type NetworkHandle, readOwnLease } from '../store/network/node-list.ts'
 import { readKnownHosts } from './known-hosts.ts'
-import { predecessorWith } from './named-subnet.ts'
 import { startWithSubnets } from './next-subnet.ts'
 import {
+  compareHosts,
   findPredecessors,
+  type KnownHost,
   knownHostInWords,
   otherLoginRemedy,
   type PredecessorHost,
@@ -198,4 +202,31 @@ async function readFurtherMembers(login: EtcdOptions): Promise<string[]> {
   // A first host with version 0.3.0 publishes no members, which costs only a hint.
   const members = await withEtcd(login, readMembers).catch(() => [])
   return members.filter(({ isFirst }) => !isFirst).map(({ address }) => address)
+}
+
+/**
+ * Returns the predecessor that `--subnet` names, of which a new store may know nothing; `null` if this host has the subnets.
+ * @throws FlanneletteError `usage`, `setup-failed`
+ */
+function predecessorWith(
+  subnets: LeaseKey,
+  own: ThisHost,
+  known: readonly KnownHost[],
+  ranges: NetworkRanges,
+): PredecessorHost | null {
+  for (const subnet of subnets) {
+    const range = ranges[familyOf(subnet.address)]
+    if (range !== null && fitsRange(range, subnet)) continue
+    throw usageError(`${formatPrefix(subnet)} is not a subnet of this network`, 'check --subnet and --network')
+  }
+  if (own.subnets !== null && samePrefix(own.subnets[0], subnets[0])) return null
+  const holder = known.find(
+    (host) => (host.lease ?? host.invitation) !== null && samePrefix(host.subnets[0], subnets[0]),
+  )
+  const host = holder ?? { subnets, name: null, address: null, machine: null, lease: null, invitation: null }
+  const evidence = compareHosts(own, host)
+  if (host.name === null) return { ...host, evidence: { ...evidence, hasName: true } }
+  if (evidence.hasName || evidence.hasAddress) return { ...host, evidence }
+  const remove = shellCommand('flannelette', 'remove-node', formatPrefix(subnets[0]))
+  throw setupError(`${knownHostInWords(host)} has that subnet`, `if that host is gone for good, run first: ${remove}`)
 }

@@ -1,12 +1,18 @@
 // `flannelette network set` and `undo`: check a new network config, say what it means, and write it.
+
+import { formatPrefix } from '../../../dataplane/index.ts'
 import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
-import { pluralize } from '../../base/text.ts'
+import { namedFew, pluralize } from '../../base/text.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import { type ConfigChange, configChanges } from '../../config/config-changes.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
 import { isEncrypted } from '../../config/encryption.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
+import { fitsNetwork, type NetworkRanges } from '../../model/lease/allocate.ts'
+import { holderOf, type Lease, nameOf } from '../../model/lease/lease.ts'
+import { keepsSubnets, strandedSubnets } from '../../model/lease/stranded.ts'
+import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { publicKeyOf } from '../../model/lease/wireguard-lease.ts'
 import type { HostChoice } from '../../model/status/start-facts.ts'
 import type { PortCheck } from '../ports/new-tunnel-port.ts'
@@ -14,7 +20,6 @@ import { setupError } from '../record.ts'
 import type { LastChange, ReadConfig, StoredConfig } from '../store/network/stored-config.ts'
 import { editConfig, type KeyAssignment } from './edit-config.ts'
 import { type DecodedConfig, effectsOf } from './effects.ts'
-import { refuseStranding } from './stranded-leases.ts'
 
 /** The MTU for which effects are given on a host that is no node. */
 const ETHERNET_MTU_BYTES = 1500
@@ -166,4 +171,47 @@ async function tryOnHost(rawConfig: string, kind: 'set' | 'undo', { checkStart, 
     const message = `this host cannot use the new config: ${cause.message}`
     throw new FlanneletteError(cause.code, message, { remedy: cause.remedy, cause })
   }
+}
+
+interface RangeChange {
+  /** `null` for a config that is not valid. */
+  readonly before: NetworkRanges | null
+  readonly after: NetworkRanges
+  /** True if nodes may lose the IPv6 subnet that they have beside an IPv4 one. */
+  readonly mayDropIpv6: boolean
+}
+
+/**
+ * Refuses a config under which a node would lose its lease, and its containers their addresses. A lease that does not fit the
+ * present config either does not count.
+ * @throws FlanneletteError `setup-failed`
+ */
+function refuseStranding(leases: readonly Lease[], { before, after, mayDropIpv6 }: RangeChange): void {
+  const inUse = leases.filter((lease) => before === null || strandedSubnets(before, lease).length === 0)
+  const isKept = (lease: Lease) =>
+    mayDropIpv6 ? keepsSubnets(after, lease) : strandedSubnets(after, lease).length === 0
+  const stranded = inUse.filter((lease) => !isKept(lease))
+  if (stranded.length > 0) {
+    const listed = stranded.map((lease) =>
+      described(lease, strandedSubnets(after, lease).map(formatPrefix).join(' and ')),
+    )
+    throw setupError(
+      `the change would strand ${pluralize(stranded.length, 'lease')}: ${namedFew(listed)}`,
+      'choose values that keep these subnets, or free them first with flannelette remove-node',
+    )
+  }
+  // A lease has all its subnets in its key. Its node writes the new key with an expiry, and an invited host may not write it.
+  const isReplaced = (lease: Lease) => !fitsNetwork(after, lease) && (before === null || fitsNetwork(before, lease))
+  const reservations = inUse.filter((lease) => lease.expiresAtMs === null && isReplaced(lease))
+  if (reservations.length === 0) return
+  const listed = reservations.map((lease) => described(lease, nameOf(lease)))
+  throw setupError(
+    `other address families would strand ${pluralize(reservations.length, 'reservation')}: ${namedFew(listed)}`,
+    'free them with flannelette remove-node, and invite or reserve these hosts again after the change',
+  )
+}
+
+function described(lease: Lease, subnets: string): string {
+  if (isVacant(lease)) return `${subnets} reserved for an invited host`
+  return `${subnets} ${lease.expiresAtMs === null ? 'reserved for' : 'of'} ${holderOf(lease)}`
 }

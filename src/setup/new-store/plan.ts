@@ -1,8 +1,10 @@
 // Decides whether a node can change to the store that `init` has made after the loss of the first host. The node must keep its
 // subnets and its encryption. It may not write the network config, so each refusal names commands for the first host.
 import { formatPrefix, samePrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { orNull } from '../../base/or-null.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { encryptionLoss } from '../../config/encryption.ts'
+import { configChanges } from '../../config/config-changes.ts'
+import { encryptionLoss, isEncrypted, presharedKeyOf } from '../../config/encryption.ts'
 import type { Invitee } from '../../config/invited-user.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { fitsNetwork } from '../../model/lease/allocate.ts'
@@ -22,7 +24,6 @@ import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { inviteAgain } from '../../model/status/setup-remedies.ts'
 import { setupError } from '../record.ts'
 import { type ListedNode, nodeInWords } from '../store/network/node-list.ts'
-import { commandToInit, commandToSet, lacksPresharedKey } from './config-advice.ts'
 
 /** What a node has kept of its lost store. */
 export interface RememberedNetwork {
@@ -182,4 +183,41 @@ function hasOtherNodes(remembered: RememberedNetwork, store: NewStore): boolean 
 
 function isAvailable(peer: Lease, { config, nodes }: NewStore): boolean {
   return fitsNetwork(parseNetworkConfig(config), peer) && !nodes.some(({ lease }) => collide(lease, leaseKey(peer)))
+}
+
+/**
+ * Returns the command by which the first host gives a new store the config that this node remembers; `null` if no key differs.
+ * The node may not write the config itself, because a config can name programs that all nodes run as root. The command never
+ * weakens the encryption of `stored`. It makes a new PSK in place of the remembered one, which must not be printed.
+ */
+function commandToSet(stored: string, remembered: string): string | null {
+  const keepsBackend = encryptionLoss(stored, remembered) === 'encryption'
+  const hasOtherType = parseNetworkConfig(stored).backendType !== parseNetworkConfig(remembered).backendType
+  const words = configChanges(stored, remembered).flatMap(({ key, after }) => {
+    if (/^backend\./i.test(key)) {
+      if (keepsBackend || /\.psk$/i.test(key)) return []
+      // `network set` drops the keys of the previous backend by itself.
+      if (hasOtherType && after === null) return []
+    }
+    // A long value is cut off, and is no JSON then.
+    const value = after === null ? '' : (orNull(() => String(JSON.parse(after))) ?? 'VALUE')
+    return `${key}=${value}`
+  })
+  const set = shellCommand('flannelette', 'network', 'set', ...words)
+  if (lacksPresharedKey(stored, remembered)) return `openssl rand -base64 32 | ${set} Backend.PSK=-`
+  return words.length === 0 ? null : set
+}
+
+function lacksPresharedKey(stored: string, remembered: string): boolean {
+  return presharedKeyOf(remembered) !== null && presharedKeyOf(stored) === null
+}
+
+/** Returns the `init` of a store with the remembered pod networks. */
+function commandToInit(stored: string, remembered: string): string {
+  const { ipv4, ipv6 } = parseNetworkConfig(remembered)
+  const flags: string[] = []
+  if (ipv4 !== null) flags.push('--network', formatPrefix(ipv4.network))
+  if (ipv6 !== null) flags.push('--ipv6-network', formatPrefix(ipv6.network))
+  if (isEncrypted(stored) || isEncrypted(remembered)) flags.push('--backend', 'wireguard')
+  return shellCommand('flannelette', 'init', ...flags)
 }

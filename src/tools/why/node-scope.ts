@@ -4,6 +4,8 @@ import { formatAddress } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import { bridgeVerdict, firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
+import type { LinkInfo } from '../../host/ip.ts'
 import { linkNamed, linkWithAddress } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
@@ -12,23 +14,24 @@ import { isSilent } from '../../model/status/peer-watch.ts'
 import type { PeerView } from '../node/node-view.ts'
 import { leaseSubnets } from '../node/path.ts'
 import { checkCloudRoutes, leavesForCloud } from './cloud.ts'
-import { checkDevice, receiveOn } from './devices.ts'
+import { checkDevice, filtersBridge, receiveOn } from './devices.ts'
+import { recordVerdict } from './firewall.ts'
 import { checkFlanneld } from './flanneld.ts'
-import { askNeighbour, crossUnderlay, enterKernel, send } from './hops/forwarding.ts'
+import { askNeighbour, crossUnderlay, enterKernel, send, switchFrame } from './hops/forwarding.ts'
 import { ethernetHeader } from './hops/headers.ts'
 import { passKernel, routeBack } from './kernel.ts'
 import { bridgeFaultFor, isInOwnSubnet, missingLease, peerHolding } from './leases.ts'
-import { checkNextHop } from './neighbours.ts'
+import { replyTranslation, restoreBridged } from './nat.ts'
+import { checkArpRules, checkNextHop } from './neighbours.ts'
 import { arriveByOverlay } from './overlay.ts'
 import { forwarded, type ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
-import { checkEndpointExists, checkPodAddress, checkPodGateway, passPodPort, podWith } from './pods.ts'
+import { checkEndpointExists, checkIsolation, checkPodAddress, checkPodGateway, passPodPort, podWith } from './pods.ts'
 import { type Departure, isDeparture, type Position } from './position.ts'
 import { checkPeerPath, checkPodRoute, routingFault } from './routing.ts'
 import { deviceIn, neighbourRow } from './rows.ts'
 import { isPodOrNode } from './services.ts'
 import type { Stack } from './stack.ts'
-import { commonBridge, switchBetweenPods } from './switching.ts'
 import { isOverlayDevice } from './tunnel.ts'
 import type { Scope } from './walk.ts'
 
@@ -187,4 +190,40 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
     path.at(stack.name, 'lease').mayDrop(message, { isSymptom: true, ...(remedy !== null && { remedy }) })
   }
   return record.outOfSight(`${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}${nodeNote('to', peer)}`)
+}
+
+/** The hooks for IP to which br_netfilter shows a switched frame. */
+const BRIDGED_HOOKS = ['prerouting', 'forward', 'postrouting']
+
+/** Returns the bridge on which both ends of the packet are pods. */
+function commonBridge(stack: Stack, { source, destination }: ImaginedPacket): LinkInfo | undefined {
+  const bridge = podWith(stack, source)?.port.master
+  return bridge === podWith(stack, destination)?.port.master ? linkNamed(stack, bridge) : undefined
+}
+
+/**
+ * Follows a frame between two pods on one bridge, which needs no route, no address of the bridge and no forwarding.
+ * Returns a position if NAT may change the packet, which is then followed like a routed one.
+ */
+function switchBetweenPods(path: PacketPath, { stack, packet, link }: Departure): Position | null {
+  const { ruleset } = stack
+  switchFrame(path.hopList, stack.pathNode.host, link.ifname)
+  path.hopList.leaveSight()
+  checkIsolation(path, stack, packet)
+  checkArpRules(path, stack, packet)
+  const frame = { ...packet, direction: 'forward' } as const
+  recordVerdict(path, stack, frame, bridgeVerdict(ruleset, frame))
+  if (filtersBridge(stack, link, packet)) {
+    const chains = ruleset.chains.filter(({ hook }) => BRIDGED_HOOKS.includes(hook))
+    const nat = replyTranslation(path, stack, packet)
+    const bridged = { ...frame, ...nat, inputDevice: link.ifname, outputDevice: link.ifname, hasReversePath: true }
+    const verdict = firewallVerdict({ ...ruleset, chains }, bridged)
+    const isUnchanged = verdict.kind === 'dropped' || (verdict.kind === 'accepted' && verdict.source.kind === 'kept')
+    if (!isUnchanged || nat.original !== undefined) return receiveOn(path, stack, link, packet)
+    path.lastFiltered = bridged
+    recordVerdict(path, stack, bridged, verdict)
+  }
+  restoreBridged(path, stack, link, packet)
+  passPodPort(path, stack, packet, 'destination')
+  return path.at(stack.name, 'leave').outOfSight(`${link.ifname} switches the frame to ${packet.destination}`)
 }

@@ -3,7 +3,7 @@
 import { readFileSync, statSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { API_SOCKET, WEB_URL_FILE } from '../../../src/model/state/file-names.ts'
-import { lastDropsText } from '../../../src/tools/doctor/last-drops.ts'
+import { lastDropsText } from '../../../src/tools/doctor/bundle.ts'
 import type { RecentJourneys } from '../../../src/web/source.ts'
 import { enterNetwork, NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { execIn, ip, linesOf } from '../../support/host/own-namespace.ts'

@@ -2,7 +2,7 @@
 // computed by pure functions; ensureKernelDevice runs it.
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { formatMac } from '../../../../dataplane/index.ts'
+import { formatAddress, formatMac } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { IP_FAMILIES } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
@@ -26,9 +26,25 @@ import { lostRoutesClause } from '../../../host/routes/host-routing.ts'
 import { DEVICE_ALIAS } from '../../../host/routes/route-entry.ts'
 import { kernelHasIpv6 } from '../../../host/sysctl.ts'
 import { isOverIpv6, type LocalVtep, networkFor, type VtepPlan } from '../node.ts'
-import { IPIP_LINK } from './ipip-device.ts'
 import type { LinkProperty, TunnelLink } from './tunnel-link.ts'
 import { VXLAN_LINK } from './vxlan-device.ts'
+
+/** As in flannel, one device serves all peers. It sends each packet to the gateway of its route, with that packet's TTL and DF. */
+const IPIP_LINK: TunnelLink = {
+  properties(link, { underlayAddress }) {
+    const { local, remote = 'any', ttl = 0, pmtudisc = false, link: lower = 'none' } = link.linkinfo?.info_data ?? {}
+    return [
+      ['local address', local, formatAddress(underlayAddress)],
+      ['remote address', remote, 'any'],
+      ['lower device', lower, 'none'],
+      ['TTL', ttl === 0 ? 'inherit' : ttl, 'inherit'],
+      ['DF on all packets', pmtudisc, false],
+    ]
+  },
+  creationArguments: (local) => `mtu ${local.mtuBytes} ${ipipArguments(local)}`,
+  moveArguments: ipipArguments,
+  duplicate: (local) => `another ipip device already has the local address ${formatAddress(local.underlayAddress)}`,
+}
 
 /** WireGuard's device has a backend of its own. */
 const LINKS: Readonly<Record<Encapsulation, TunnelLink | null>> = {
@@ -240,4 +256,9 @@ export function explainDeviceFailure(error: unknown, local: VtepPlan): unknown {
     })
   }
   return error
+}
+
+/** The local address tells the device from `tunl0`, which the module creates. */
+function ipipArguments({ underlayAddress }: VtepPlan): string {
+  return `type ipip local ${formatAddress(underlayAddress)} nopmtudisc ttl inherit`
 }

@@ -14,9 +14,11 @@ import {
   adoptUnderlaySockets,
   closeDescriptor,
   errno,
+  type IpipSockets,
   limitUnderlaySockets,
   type OpenUdpSocket,
   openSendingSockets,
+  openUnderlayIpip,
   openUnderlayPaths,
   openUnderlaySockets,
   type PathFds,
@@ -32,7 +34,6 @@ import { withPort } from '../../../base/text.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { localPortRange } from '../../../host/sysctl.ts'
 import type { VtepPlan } from '../node.ts'
-import { openRawSockets } from './ipip-sockets.ts'
 import { maxReceiveBytes, type QueueMemory } from './queue-memory.ts'
 import { rawSocketRemedy } from './raw-socket-remedy.ts'
 
@@ -256,4 +257,33 @@ function socketError(underlayAddress: UnderlayAddress, port: number, failure: nu
   return new FlanneletteError('not-permitted', `${where} cannot be opened (errno ${failure})`, {
     remedy: 'run as root or with CAP_NET_ADMIN',
   })
+}
+
+/**
+ * Opens all raw sockets that the backend `ipip` has in place of UDP sockets, or none.
+ * @throws FlanneletteError driver-unavailable, interface-unsuitable, not-permitted
+ */
+async function openRawSockets(
+  underlayAddress: UnderlayAddress,
+  { driver, workers }: Pick<OperatorSettings, 'driver' | 'workers'>,
+): Promise<IpipSockets> {
+  if (driver !== 'offload' && driver !== 'plain') {
+    throw new FlanneletteError('driver-unavailable', `--driver ${driver} sends UDP, and the backend ipip does not`, {
+      remedy: 'leave --driver out, or use --driver plain',
+    })
+  }
+  const opened = await openUnderlayIpip(Number(underlayAddress), workers)
+  if (!('step' in opened)) return opened
+  const what = `a raw socket for ipip on ${formatAddress(underlayAddress)}`
+  if (opened.errno === errno.EADDRNOTAVAIL) {
+    const message = `${what} cannot be bound: the address is in a VRF, or no longer on this host`
+    throw new FlanneletteError('interface-unsuitable', message, { remedy: 'choose another interface with --iface' })
+  }
+  const message = `${what} cannot be opened (errno ${opened.errno})`
+  const useKernel = 'load the module ipip and use --dataplane kernel'
+  if (opened.errno === errno.EPERM || opened.errno === errno.EACCES) {
+    throw new FlanneletteError('not-permitted', message, { remedy: `run as root or with CAP_NET_RAW, or ${useKernel}` })
+  }
+  const remedy = opened.errno === errno.EMFILE ? 'raise the limit of open files' : useKernel
+  throw new FlanneletteError('driver-unavailable', message, { remedy })
 }

@@ -1,11 +1,11 @@
 // Makes the directory of a store that of the first host, from a backup. A surviving member keeps its data, which are newer,
 // and takes only the secrets. A host without data, or with damaged data, gets a store of one member from the snapshot.
 
-import { existsSync, rmSync } from 'node:fs'
+import { chownSync, constants, copyFileSync, existsSync, lstatSync, renameSync, rmSync } from 'node:fs'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { parseJsonObject } from '../../../base/json-object.ts'
 import { orNull } from '../../../base/or-null.ts'
-import { readOwnFile } from '../../../base/own-file.ts'
+import { fileProblem, readOwnFile } from '../../../base/own-file.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import { setupError } from '../../record.ts'
@@ -20,7 +20,6 @@ import { replaceToken, rootOptions } from '../first-host/provision.ts'
 import { hasSharedLogin, STORE_USERS } from '../logins/accounts.ts'
 import { answersPeers, refuseLearner } from '../members/learner.ts'
 import { answeringId, answers, removeMember, warnOfTwoMembers } from '../members/membership.ts'
-import { DatabaseCopy } from './database-copy.ts'
 import { backupAge } from './restore-effects.ts'
 import { askToRestore, type RestorePlan, refuseWorkingStore, rootLoginIn } from './restore-plan.ts'
 import { restoreSnapshot, writeSecrets } from './restore-snapshot.ts'
@@ -155,5 +154,48 @@ async function replaceStaleToken(directory: string, report: Report): Promise<voi
     if (!(error instanceof FlanneletteError) || error.code !== 'store-refused') throw error
     await replaceToken(directory)
     report.changed('replaced the token, which is newer than the backup; nodes that have joined continue')
+  }
+}
+
+/**
+ * A restore starts etcd to learn whether its data are damaged, and etcd may write to a damaged database before it crashes. So
+ * the restore copies the file first, and the operator keeps it as it was, for a repair with other tools.
+ */
+class DatabaseCopy {
+  readonly #database: string
+  readonly #copy: string
+  readonly #report: Report
+  #isTaken = false
+
+  constructor(directory: string, report: Report) {
+    this.#database = `${storePaths(directory).data}/member/snap/db`
+    this.#copy = `${directory}/db.copy`
+    this.#report = report
+  }
+
+  /** Call it while etcd is stopped. A full or failing disk costs only the copy, because the restore may still succeed. */
+  take(): void {
+    this.discard()
+    try {
+      const stats = lstatSync(this.#database, { throwIfNoEntry: false })
+      if (!stats?.isFile()) return
+      copyFileSync(this.#database, this.#copy, constants.COPYFILE_FICLONE)
+      chownSync(this.#copy, stats.uid, stats.gid)
+      this.#isTaken = true
+    } catch (cause) {
+      this.discard()
+      this.#report.warn(`cannot copy ${this.#database} before etcd opens it: ${fileProblem(cause)}`)
+    }
+  }
+
+  /** Call it after etcd has ended. */
+  putBack(): void {
+    if (this.#isTaken) renameSync(this.#copy, this.#database)
+    this.#isTaken = false
+  }
+
+  discard(): void {
+    rmSync(this.#copy, { force: true })
+    this.#isTaken = false
   }
 }

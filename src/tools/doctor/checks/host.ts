@@ -1,11 +1,19 @@
 // Checks of this host's forwarding of pod packets: forwarding settings, filters, programs that manage its devices.
 
 import type { IpFamily } from '../../../base/ip-family.ts'
-import { bridgeNetfilterFault, closedSettings, forwardingFault } from '../../../host/faults/forwarding.ts'
+import { formatSpan } from '../../../base/text.ts'
+import { sysctlRemedy } from '../../../host/faults/fault.ts'
+import {
+  acceptAdvertisements,
+  bridgeNetfilterFault,
+  closedSettings,
+  dependentOnAdvertisements,
+  forwardingFault,
+} from '../../../host/faults/forwarding.ts'
 import { zoneConflict } from '../../../host/firewall/remedy/docker-zone.ts'
 import { filtersBridged } from '../../../host/flows.ts'
 import { KERNEL_FEATURES } from '../../../host/kernel-features.ts'
-import { carriedNetworks, FAMILY_TOOLS } from '../../node/family.ts'
+import { carriedNetworks, FAMILY_TOOLS, tunnelFamilies } from '../../node/family.ts'
 import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
 import { isInCluster } from '../../node/in-cluster.ts'
 import { type Check, type Facts, overlayNames } from '../facts.ts'
@@ -13,7 +21,6 @@ import { hasTunnel } from '../known-backend.ts'
 import { forwardPolicy } from './flows.ts'
 import { managedDevice } from './managed-devices.ts'
 import { podBridges } from './pod-bridges.ts'
-import { routerAdvertisements } from './router-advertisements.ts'
 
 export const HOST_CHECKS: readonly Check[] = [
   { id: 'ip-forward', preflight: true, judge: ipForward },
@@ -63,4 +70,19 @@ function bridgeNetfilter(facts: Facts): Finding[] {
   const { cause, remedy } = fault
   if (!isInCluster(facts)) return [note(`${cause}, which matters only for the Services of Kubernetes`)]
   return [warning(`${cause}: ${KERNEL_FEATURES['bridge-netfilter'].lost}`, remedy)]
+}
+
+/** Reports routes and addresses that are not renewed; as a warning where no tunnel depends on IPv6. */
+function routerAdvertisements(facts: Facts): Finding[] {
+  if (facts.unread.links) return [unreadable(`interfaces: ${facts.unread.links}`)]
+  const ignoring = dependentOnAdvertisements(facts).filter(({ name }) => {
+    return facts.settings.get(`net/ipv6/conf/${name}/forwarding`) === '1'
+  })
+  if (ignoring.length === 0) return [ok('no route or address depends on router advertisements that are ignored')]
+  const finding = tunnelFamilies(facts).includes('ipv6') ? error : warning
+  return ignoring.map(({ name, what, seconds }) => {
+    const end = seconds === undefined ? 'is not renewed' : `expires in ${formatSpan(seconds * 1000)}`
+    const message = `${name} ignores router advertisements because it forwards: its ${what} ${end}`
+    return finding(message, sysctlRemedy(acceptAdvertisements(name)))
+  })
 }

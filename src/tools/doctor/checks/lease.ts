@@ -12,6 +12,7 @@ import { commandsOf } from '../../../model/status/launch.ts'
 import type { LeaseStatus } from '../../../model/status/lease-status.ts'
 import { repeatedSetup } from '../../../model/status/setup-remedies.ts'
 import { answerInWords, outageInWords } from '../../../model/status/status-line.ts'
+import { membersInWords, type StoreHealth, type StoreProblem } from '../../../model/status/store-health.ts'
 import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
 import { unreadableCondition } from '../../../model/status/unreadable-leases.ts'
 import { carriedNetworks } from '../../node/family.ts'
@@ -21,7 +22,6 @@ import { storePortsOpen } from './flows.ts'
 import { optionsFile } from './options-file.ts'
 import { sandbox } from './sandbox.ts'
 import { nextStart } from './start.ts'
-import { storeMembers, storeVersions } from './store-members.ts'
 
 export const LEASE_CHECKS: readonly Check[] = [
   { id: 'start', preflight: 'only', judge: nextStart },
@@ -236,4 +236,29 @@ function inspectionAdvice({ store, setupRole }: DaemonStatus, key: string): stri
   if (!isPlain) return `look at it: ${etcdctl('get', '-w', 'fields', '--prefix', 'PREFIX/subnets/')}; ${owner}`
   const operand = nameOperand(key)
   return `look at it: ${etcdctl('get', '-w', 'fields', ...operand)}; ${owner}: ${etcdctl('del', ...operand)}`
+}
+
+function storeMembers({ storeHealth }: Facts): Finding[] {
+  if (!storeHealth) return []
+  const { members } = storeHealth
+  const problems = findingsAbout('members', storeHealth)
+  return [...problems, alwaysShown(`members of the store: ${membersInWords(members)}`)]
+}
+
+function storeVersions({ storeHealth }: Facts): Finding[] {
+  if (!storeHealth?.members.some(({ version }) => version !== null)) return []
+  const findings = findingsAbout('versions', storeHealth)
+  // Debian's stable releases have no fixed package, so a warning would fail `--strict` on every host.
+  if (storeHealth.limitation !== null) findings.push(alwaysShown(storeHealth.limitation))
+  return findings.length > 0 ? findings : [ok('the members that answer run one minor version of etcd')]
+}
+
+function findingsAbout(subject: StoreProblem['about'], { problems }: StoreHealth): Finding[] {
+  return problems
+    .filter(({ about }) => about === subject)
+    .map(({ severity, message, remedy }) => ({ severity, message, remedy }))
+}
+
+function alwaysShown(message: string): Finding {
+  return { ...note(message), isAlwaysShown: true }
 }

@@ -33,11 +33,9 @@ import { leaseSubnets } from '../../node/path.ts'
 import { type Check, type Facts, overlayNames, tunnelPort } from '../facts.ts'
 import { hasTunnel, hasUdpEngine } from '../known-backend.ts'
 import { RETRY_REMEDY } from '../ping/steps.ts'
-import { cloudRoutes } from './cloud-routes.ts'
 import { routeLookup } from './flows.ts'
 import { peerAddresses } from './peer-address.ts'
 import { podBridges } from './pod-bridges.ts'
-import { tunnelRoutes } from './tunnel-routes.ts'
 
 export const OVERLAY_CHECKS: readonly Check[] = [
   { id: 'overlay-device', appliesTo: hasTunnel, judge: overlayDevice },
@@ -226,4 +224,23 @@ function rpFilter(facts: Facts): Finding[] {
     return [error(message, `${shellCommand('sysctl', '-w', `${setting}=2`)} # and see network-route`)]
   }
   return [ok(`rp_filter: ${text}${isStrict ? ' (strict, and the route exists)' : ''}`)]
+}
+
+/** The daemon follows the routes that other programs add into the TUN, and reports those that it cannot follow. */
+function tunnelRoutes({ view }: Facts): Finding[] {
+  const { status, alive } = view
+  if (status?.conditions === undefined || !alive || status.dataplane !== 'userspace') return []
+  const found = status.conditions.filter(({ about }) => about === 'route')
+  if (found.length === 0) return [ok('the daemon reports no route into the tunnel that it cannot follow')]
+  return found.map(({ severity, message, remedy }) => (severity === 'notice' ? warning : error)(message, remedy ?? ''))
+}
+
+const FINDINGS = { 'not-ready': error, degraded: warning, notice: note, normal: note } as const
+
+/** For `aws-vpc` and `gce`. Only the daemon calls the cloud, so its conditions are the evidence. */
+function cloudRoutes({ view: { status, alive } }: Facts): Finding[] {
+  if (status?.dataplane !== 'cloud' || status.lease === null || !alive) return []
+  const found = (status.conditions ?? []).filter(({ about }) => about === 'cloud')
+  if (found.length > 0) return found.map(({ severity, message, remedy }) => FINDINGS[severity](message, remedy ?? ''))
+  return [ok(`the cloud routes ${status.lease.subnet} to this node; its firewall is not checked`)]
 }

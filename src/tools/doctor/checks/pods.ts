@@ -10,19 +10,22 @@ import {
   samePrefix,
 } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
+import { linkSetCommand } from '../../../base/shell-command.ts'
 import { sanitize } from '../../../base/text.ts'
 import { isFlannelPlugin } from '../../../host/cni-config.ts'
 import { podBridgeFaults } from '../../../host/faults/pod-links.ts'
+import { portFault } from '../../../host/faults/ports.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { globalAddresses, linkNamed } from '../../../host/links.ts'
 import { isBridge } from '../../../host/pod-bridge.ts'
+import { type PodPort, podAddressIn } from '../../../host/pod-ports.ts'
+import { hasCarrier } from '../../../host/underlay/topology.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../../node/family.ts'
 import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
 import { type Check, type CniConfig, type Facts, overlayNames } from '../facts.ts'
-import { bridgePorts } from './bridge-ports.ts'
 import { connectionFindings } from './connections.ts'
 import { podsDns, podsMasqueraded, podsOutside } from './flows.ts'
-import { ownSubnets } from './pod-bridges.ts'
+import { ownSubnets, podBridges } from './pod-bridges.ts'
 import { podReservations } from './reservations.ts'
 
 export const POD_CHECKS: readonly Check[] = [
@@ -163,4 +166,36 @@ function engineBridge({ links }: Facts, subnet: Prefix): Finding[] {
     const message = `docker0 has ${text}, but the subnet of this node is ${formatPrefix(subnet)}`
     return warning(message, 'restart the container engine: it was started with older options')
   })
+}
+
+/** Checks the veth pair of each pod of this node. */
+function bridgePorts(facts: Facts): Finding[] {
+  if (facts.unread.links || ownSubnets(facts).length === 0) return []
+  const findings = facts.podPorts.flatMap((pod) => {
+    const finding = checkPort(pod, facts)
+    return finding === null ? [] : [{ ...finding, device: pod.port.ifname }]
+  })
+  return findings.length > 0 ? findings : [ok('no veth of a pod is down or off its bridge')]
+}
+
+function checkPort(pod: PodPort, facts: Facts): Finding | null {
+  const { port, podLink } = pod
+  const [address] = ownSubnets(facts).flatMap((subnet) => podAddressIn(formatPrefix(subnet), pod) ?? [])
+  const isOnPodBridge = podBridges(facts).some(({ ifname }) => ifname === port.master)
+  if (address === undefined && !isOnPodBridge) return checkUnknownPort(pod)
+  const fault = portFault(port, address, facts.links)
+  // A pod without an address may be starting.
+  if (fault !== null) return (address === undefined ? warning : error)(fault.cause, fault.remedy)
+  if (podLink === undefined || podLink.mtu <= port.mtu) return null
+  const message = `the veth ${port.ifname} has MTU ${port.mtu} and its pod ${podLink.mtu}: large packets of that pod are lost`
+  const fitsOverlay = podLink.mtu <= (facts.view.status?.node?.mtu ?? 0)
+  return error(message, fitsOverlay ? linkSetCommand(port.ifname, 'mtu', podLink.mtu) : 'create the pod again')
+}
+
+/** CNI plugins and container engines name their ports `veth…`. Such a port may be of another network, so it gets no command. */
+function checkUnknownPort({ port, podLink }: PodPort): Finding | null {
+  const isDetached = port.master === undefined && hasCarrier(port)
+  if (podLink !== undefined || !isDetached || !port.ifname.startsWith('veth')) return null
+  const message = `${port.ifname} is on no bridge: if it belongs to a pod, that pod is cut off`
+  return warning(message, 'run doctor as root on the host itself, where it can read the addresses of pods')
 }

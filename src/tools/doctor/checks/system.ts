@@ -4,11 +4,11 @@ import { isKernelAtLeast } from '../../../../dataplane/linux.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../../config/flag-table.ts'
 import { featureRemedy, KERNEL_FEATURES } from '../../../host/kernel-features.ts'
 import { installCommand } from '../../../host/packages.ts'
+import { cpuLimitRemedy, describeCpuLimit } from '../../../model/status/conditions/cpu.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../../node/finding.ts'
 import type { Check, Facts } from '../facts.ts'
 import { hasEngine, hasTunnel, hasUdpEngine, knownBackend } from '../known-backend.ts'
-import { cpuLimit } from './cpu-limit.ts'
 import { kernelFeatures } from './kernel-features.ts'
 
 export const SYSTEM_CHECKS: readonly Check[] = [
@@ -176,4 +176,24 @@ function features({ view: { status } }: Facts): Finding[] {
   })
   if (status.driver !== 'dgram') return found
   return [...found, note("outer ECN is neither sent nor seen: Node's sockets have no TOS (--driver dgram)")]
+}
+
+/** CPU limits matter only to the userspace dataplane, where every packet takes CPU time of the daemon. */
+function cpuLimit({ view: { alive, status }, cpuLimits }: Facts): Finding[] {
+  if (!alive || status?.dataplane !== 'userspace') return []
+  const throttled = (status.conditions ?? []).filter(({ code }) => code === 'cpu-throttled')
+  if (throttled.length > 0) return throttled.map(({ message, remedy }) => warning(message, remedy ?? ''))
+  if (!cpuLimits.readable) {
+    return [
+      unreadable(`CPU limits of the daemon: ${cpuLimits.why}`, 'run doctor as root, where /sys/fs/cgroup is mounted'),
+    ]
+  }
+  if (cpuLimits.value.length === 0) return [ok('no CPU limit is visible on the cgroups of the daemon')]
+  // A start uses up a small limit too, so earlier throttling alone is not a fault.
+  return cpuLimits.value.map(({ cgroup, millicores, throttledPeriods }) =>
+    note(
+      `the daemon has ${describeCpuLimit(cgroup, millicores)}, which delays packets under load; throttled periods so far: ${throttledPeriods}`,
+      cpuLimitRemedy(cgroup, status.launch?.by),
+    ),
+  )
 }

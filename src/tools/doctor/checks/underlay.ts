@@ -9,17 +9,32 @@ import { engineNetworkRemedy } from '../../../host/engine-bridges.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { installCommand } from '../../../host/packages.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
+import { addressAndName } from '../../../model/status/node-names.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
-import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
+import {
+  error,
+  type Finding,
+  faultFinding,
+  note,
+  ok,
+  oneForAllPeers,
+  type PeerFinding,
+  unreadable,
+  warning,
+} from '../../node/finding.ts'
 import { nodeUnderlayFault, underlayAddressesOf } from '../../node/node-underlay.ts'
+import { askPeerAdvice } from '../../node/path.ts'
+import { probedPodSides, probedTunnels } from '../answering-peers.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import { type Check, type Facts, overlayNames, type PortSocket, tunnelPort } from '../facts.ts'
 import { hasTunnel, hasUdpEngine, knownBackend } from '../known-backend.ts'
+import { describeLoss, isSevereLoss, lossAdvice } from '../ping/loss.ts'
+import type { PacketLoss } from '../ping/outcome.ts'
+import { PEERS_ASKED } from '../ping/peer-survey.ts'
+import { droppedSourceAdvice, droppedSourceText, type PodSourceProbe, sourceFilterAdvice } from '../ping/pod-source.ts'
 import { firewallPort } from './flows.ts'
-import { packetLoss } from './packet-loss.ts'
 import { largePackets } from './peers.ts'
 import { podBridges } from './pod-bridges.ts'
-import { sourceFilter } from './source-filter.ts'
 
 export const UNDERLAY_CHECKS: readonly Check[] = [
   { id: 'underlay-interface', preflight: true, judge: underlayInterface },
@@ -180,4 +195,57 @@ function portOwner(facts: Facts): Finding[] {
   if (!root) return [unreadable(`processes that hold UDP port ${port}: only root can read them`)]
   const remedy = 'ip -d link show type vxlan; delete the device if no program needs it'
   return [error(`UDP port ${port} is held by the kernel, not by the daemon`, remedy)]
+}
+
+/** Checks that the underlay passes the source addresses of pods along direct routes. With `--peers`, ping's steps report that. */
+function sourceFilter(facts: Facts): Finding[] {
+  if (!facts.survey?.isBrief) return []
+  // A peer that ignores pings would look like a filter.
+  const answering = probedTunnels(facts).flatMap(({ subnet, vtepMs }) => (vtepMs === null ? [] : subnet))
+  const podSources = probedPodSides(facts).flatMap(
+    ({ path, source }) => (answering.includes(path.subnet) && source) || [],
+  )
+  const faults = podSources.flatMap((probe) => faultOf(probe, podSources))
+  if (faults.length > 0) return oneForAllPeers(faults)
+  const reached = podSources.filter(({ fate }) => fate === 'passes').map(({ path }) => path.publicIp)
+  return reached.length === 0 ? [] : [ok(`packets from addresses of pods reach ${reached.join(', ')} without a tunnel`)]
+}
+
+function faultOf(probe: PodSourceProbe, all: readonly PodSourceProbe[]): PeerFinding[] {
+  const { path, fate } = probe
+  const about = { key: `${fate} ${path.family}`, peer: path.publicIp }
+  if (fate === 'dropped') {
+    const reachesOthers = all.some((other) => other.fate === 'passes' && other.path.family === path.family)
+    const ofPeer = `other peers answer that address, so this one may lack its route back; ${askPeerAdvice(path)}`
+    return [{ ...about, finding: error(droppedSourceText(probe), reachesOthers ? ofPeer : droppedSourceAdvice(path)) }]
+  }
+  if (fate !== 'silent') return []
+  // A filter of destinations looks like this, and so does a peer that has a blackhole route and no pod yet.
+  const message = `${path.publicIp} answers, but no address in its subnet ${path.subnet} does`
+  const remedy = `if pods run there, ${sourceFilterAdvice(path)}; see ${shellCommand('flannelette', 'ping', path.publicIp)}`
+  return [{ ...about, finding: warning(message, remedy) }]
+}
+
+/** Reports the peers that only a share of the packets, or only some flows, reach. */
+function packetLoss(facts: Facts): Finding[] {
+  const findings = probedTunnels(facts).flatMap(({ publicIp, direct, loss }): PeerFinding[] => {
+    if (loss === undefined) return []
+    const peer = facts.view.peers.find((candidate) => candidate.publicIp === publicIp)
+    const message = describeLoss(loss, peer === undefined ? publicIp : addressAndName(peer))
+    const finding = findingFor(loss, message, lossAdvice(loss, { kind: direct ? 'route' : 'tunnel', publicIp }))
+    return [{ key: `${loss.kind} ${finding.severity}`, peer: `${publicIp} (${loss.lost} of ${loss.sent})`, finding }]
+  })
+  return [...oneForAllPeers(findings), ...unprobedPeers(facts)]
+}
+
+/** A healthy host may still have a broken path to a peer that was left out. */
+function unprobedPeers({ survey, view: { peers } }: Facts): Finding[] {
+  if (!survey?.isBrief || survey.reports.length === 0 || peers.length <= PEERS_ASKED) return []
+  const message = `only ${PEERS_ASKED} of ${peers.length} peers were probed`
+  return [{ ...note(message, 'add --peers to probe all'), isAlwaysShown: true }]
+}
+
+function findingFor(loss: PacketLoss, message: string, remedy: string): Finding {
+  if (loss.kind === 'icmp-filtered') return { ...note(message, remedy), isAlwaysShown: true }
+  return isSevereLoss(loss) ? error(message, remedy) : warning(message, remedy)
 }

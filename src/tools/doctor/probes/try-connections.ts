@@ -1,19 +1,30 @@
 // Tries the usual paths of a node's pods, all at the same time, and returns the rows of doctor's table.
 import { inOneLine } from '../../../base/errors.ts'
+import { memoizeByObject } from '../../../base/memoize.ts'
+import { attempt } from '../../../host/command.ts'
 import { deviceColumns } from '../../../host/interface.ts'
 import { countersSince, type KernelCounters, readKernelCounters } from '../../../host/kernel-counters.ts'
+import { globalAddresses, linkNamed } from '../../../host/links.ts'
+import { inPodNamespace } from '../../../host/pod-namespaces.ts'
 import type { HostSnapshot } from '../../../host/snapshot.ts'
 import type { NodeView } from '../../node/node-view.ts'
-import { kernelStack } from '../../why/question.ts'
+import type { Decision } from '../../why/path.ts'
+import { askStack, kernelStack, nodeStack, packetOf } from '../../why/question.ts'
+import { causeOfFailure } from '../../why/verdict.ts'
 import type { ConnectionRow, ConnectionVerdict } from '../connection.ts'
 import type { PeerSurvey } from '../ping/peer-survey.ts'
-import { readFailureEvidence } from './evidence.ts'
 import { forwardingAlong, withPeerSurvey } from './peer-verdict.ts'
-import { type PlannedConnection, planConnections, podsByBridge, type TestedNode } from './plan.ts'
+import { type PlannedConnection, planConnections, podsByBridge, type TestedNode, type TestedPod } from './plan.ts'
 import { probeConnection, probeRemotePod } from './probe.ts'
 import { checkPublishedPorts } from './published-ports.ts'
 import { findServices } from './services.ts'
-import { failureVerdict, probedVerdict, type TriedConnection, untranslatedVerdict } from './verdict.ts'
+import {
+  type FailureEvidence,
+  failureVerdict,
+  probedVerdict,
+  type TriedConnection,
+  untranslatedVerdict,
+} from './verdict.ts'
 
 interface ProbedConnection {
   readonly tried: TriedConnection
@@ -126,4 +137,38 @@ function withoutPods({ podPorts }: TestedNode): ConnectionRow {
   const reason = isHidden ? NEEDS_ROOT : "no pod on a bridge has an address in this node's subnet"
   const ends = { from: 'pods', to: 'any destination', source: null, destination: null }
   return { path: 'pod', bridge: null, ...ends, result: 'not-checked', reason }
+}
+
+/** Listing legacy tables that do not exist would load their module. */
+const LIST_FILTERS = `nft list ruleset || { iptables-nft-save; ip6tables-nft-save; }; tc qdisc show
+for ip in ip ip6; do grep -qs . /proc/net/"$ip"_tables_names && "$ip"tables-legacy-save; done`
+/** A VPN client or a service mesh has such rules. Kata Containers passes all frames to its virtual machine by a qdisc. */
+const FILTER = /\b(drop|reject|redirect|tproxy|queue|nfqueue)\b|^qdisc (ingress|clsact)/im
+
+const stackFor = memoizeByObject((node: TestedNode) => nodeStack(node.view, node))
+
+const hasFilter = memoizeByObject(async ({ netns }: TestedPod): Promise<boolean> => {
+  const { stdout } = await attempt(inPodNamespace(netns, ['sh', '-c', LIST_FILTERS]))
+  return FILTER.test(stdout)
+})
+
+/** Asks `why`, and reads the filters inside the pods. Never rejects: the connection has failed, whatever its cause. */
+async function readFailureEvidence(
+  node: TestedNode,
+  tried: TriedConnection,
+): Promise<Omit<FailureEvidence, 'counters'>> {
+  const obstacle = await findObstacle(node, tried).catch(() => null)
+  if (obstacle?.result === 'stopped') return { obstacle, hasPodFilter: false }
+  const pods = [tried.client, tried.server].filter((pod) => pod !== undefined)
+  const filters = await Promise.all(pods.map((pod) => hasFilter(pod).catch(() => false)))
+  return { obstacle, hasPodFilter: filters.includes(true) }
+}
+
+async function findObstacle(node: TestedNode, tried: TriedConnection): Promise<Decision | null> {
+  const { destination, port, server, peer } = tried
+  const source = tried.source ?? server?.gateway ?? globalAddresses(linkNamed(node, peer?.tunnel.device))[0]?.local
+  if (source === undefined) return null
+  const stack = await stackFor(node)
+  const cause = causeOfFailure(await askStack(stack, packetOf(source, destination, { tcp: port })))
+  return cause?.isSymptom ? null : cause
 }

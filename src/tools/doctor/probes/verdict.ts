@@ -7,13 +7,14 @@ import { destinationTargets } from '../../../host/firewall/verdict/destination-n
 import type { KernelCounters } from '../../../host/kernel-counters.ts'
 import { linkNamed, linkWithAddress } from '../../../host/links.ts'
 import type { DescribedPacket } from '../../../host/packet.ts'
+import { isBridge } from '../../../host/pod-bridge.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
+import type { FaultPlace } from '../../node/finding.ts'
 import { askPeerAdvice, type Path, pathOriginOf, pathsTo } from '../../node/path.ts'
 import type { Decision } from '../../why/path.ts'
 import type { ConnectionFault, ConnectionVerdict } from '../connection.ts'
 import { isAnswer } from '../ping/send-probe.ts'
-import { locateFault } from './fault-place.ts'
 import {
   bypassVerdict,
   type ConnectionEnds,
@@ -256,4 +257,28 @@ function symptomOf({ tcp, source, destination, answersPing }: TriedConnection): 
 function risen(counters: KernelCounters, isWanted: (name: string) => boolean): string {
   const found = [...counters].filter(([name, rise]) => rise >= MIN_RISE && isWanted(name))
   return found.map(([name, rise]) => `${name} rose by ${rise}`).join(', ')
+}
+
+const PLACES_OF_STEPS: Readonly<Record<string, FaultPlace>> = {
+  firewall: 'firewall',
+  nat: 'firewall',
+  route: 'route',
+  fdb: 'fdb',
+}
+
+/** Returns the part of this host at which `why` has found the cause of a failed connection. */
+function locateFault(node: TestedNode, obstacle: Decision | null): Pick<ConnectionFault, 'place' | 'device'> {
+  if (obstacle === null) return {}
+  const { step, device } = obstacle
+  return { device, place: PLACES_OF_STEPS[step] ?? placeOfDevice(node, obstacle) }
+}
+
+function placeOfDevice(node: TestedNode, { step, device }: Decision): FaultPlace | undefined {
+  const link = linkNamed(node, device)
+  const own = node.view.status?.node
+  if (link === undefined) return undefined
+  if (device === own?.underlayInterface) return 'nic'
+  if (device === own?.device || device === own?.ipv6Device?.device) return step === 'neighbour' ? 'arp' : 'tunnel'
+  if (isBridge(link)) return 'bridge'
+  return link.linkinfo?.info_kind === 'veth' ? 'veth' : undefined
 }

@@ -1,9 +1,10 @@
 // A symptom is one thing that is wrong in a capture. This file has its type, and the advice for a lost packet.
 
+import { BlockList, isIP } from 'node:net'
+import { familyOf } from '../../../base/ip-family.ts'
 import { lossPlace } from '../../connections/connection-text.ts'
 import { hostAndPort, type Observation } from '../../connections/observation.ts'
 import { NETWORK_FAULTS } from '../../connections/verdict.ts'
-import { addressScope } from './address-scope.ts'
 
 /** An earlier kind says more about the cause than a later one, and so becomes the verdict. */
 export const SYMPTOM_KINDS = ['bad-checksum', ...NETWORK_FAULTS, 'icmp-error', 'bad-packet'] as const
@@ -58,4 +59,27 @@ export function pathHints(packet: Observation, whyCommand: string): string[] {
     )
   }
   return hints
+}
+
+/** Private, shared, loopback, link-local, benchmark, multicast and reserved ranges (RFC 6890). */
+const LOCAL_RANGES = [
+  ['0.0.0.0', 8],
+  ['10.0.0.0', 8],
+  ['100.64.0.0', 10],
+  ['127.0.0.0', 8],
+  ['169.254.0.0', 16],
+  ['172.16.0.0', 12],
+  ['192.168.0.0', 16],
+  ['198.18.0.0', 15],
+  ['224.0.0.0', 3],
+  ['::', 127],
+  ['fc00::', 6],
+] as const
+
+/** Tells the addresses of the internet from those that only a site uses. Returns `null` for a host name. */
+function addressScope(host: string): 'site' | 'internet' | null {
+  if (isIP(host) === 0) return null
+  const local = new BlockList()
+  for (const [address, length] of LOCAL_RANGES) local.addSubnet(address, length, familyOf(address))
+  return local.check(host, familyOf(host)) ? 'site' : 'internet'
 }

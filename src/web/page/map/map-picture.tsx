@@ -1,9 +1,11 @@
 // The picture of the map: the hosts of a plan, and a packet at one of its stops.
 import { useContext, useMemo } from 'preact/hooks'
-import type { Network } from '../../way/network.ts'
+import type { BrokenPart, NodePart } from '../../node-verdict.ts'
+import type { Network, NetworkHost } from '../../way/network.ts'
 import type { Way } from '../../way/trip.ts'
 import { useHidesVni } from '../hooks.ts'
 import { useTexts } from '../language.tsx'
+import { boxesIn, boxId } from '../picture/box.ts'
 import { Envelopes } from '../picture/envelopes.tsx'
 import { type EnvelopeFace, type EnvelopeField, envelopeFields, envelopeTitle } from '../picture/header-fields.ts'
 import { HostPicture } from '../picture/host-picture.tsx'
@@ -12,7 +14,6 @@ import { BoxMarks, type PictureMarks } from '../picture/part-box.tsx'
 import { boxRowOf } from '../picture/table-rows.ts'
 import { ValueHues } from '../picture/value.tsx'
 import { LatestVerdict } from '../verdict.tsx'
-import { brokenBoxes } from './broken-boxes.ts'
 import { compareHeaders, hasNewMacs, type ShownHeader, ttlChange } from './header-changes.ts'
 import { type MapPlan, planMap } from './map-plan.ts'
 
@@ -118,4 +119,24 @@ function macOwners({ hosts, router }: Network): Map<string, string> {
     for (const { mac } of devices) if (mac) owners.set(mac, name)
   }
   return owners
+}
+
+/** The rules for tunnel packets act at the network interface. */
+const PLACES: Partial<Record<NodePart, string>> = { tunnelFirewall: 'nic' }
+
+/** Returns the broken parts by the id of their box. A part without a box, such as a deleted device, has the name of the host. */
+function brokenBoxes(plan: MapPlan, own: NetworkHost, broken: readonly BrokenPart[]): Map<string, NodePart[]> {
+  const drawn = new Set(plan.hosts.flatMap(boxesIn).map(({ id }) => id))
+  const idOf = ({ part, device }: BrokenPart): string => {
+    if (part === 'underlay') return plan.underlay[0]!.id
+    const pod = part === 'veth' ? own.pods.find(({ port }) => port === device) : undefined
+    const id = boxId(pod?.name ?? own.name, PLACES[part] ?? part)
+    return drawn.has(id) ? id : own.name
+  }
+  const boxes = new Map<string, NodePart[]>()
+  for (const fault of broken) {
+    const id = idOf(fault)
+    boxes.set(id, [...new Set([...(boxes.get(id) ?? []), fault.part])])
+  }
+  return boxes
 }

@@ -19,7 +19,7 @@ import {
   recordsContentType,
 } from '../../../../src/model/api/trace-protocol.ts'
 import { API_SOCKET } from '../../../../src/model/state/file-names.ts'
-import { lastDropsText } from '../../../../src/tools/doctor/last-drops.ts'
+import { lastDropsText } from '../../../../src/tools/doctor/bundle.ts'
 import { openTrace, readLastDrops, type TraceBatch } from '../../../../src/tools/trace/trace-stream.ts'
 import { enginePair } from '../../../support/engine/engine-pair.ts'
 import { countingBytes, IPV6, icmpEcho, udpPacket } from '../../../support/engine/packets.ts'

@@ -1,11 +1,12 @@
 // The command line of QEMU for every guest and board. It uses KVM where that works, and else emulates the processor.
+import { spawnSync } from 'node:child_process'
 import { ip } from '../host/own-namespace.ts'
 
 export const ARCHITECTURES = {
   amd64: {
     program: 'qemu-system-x86_64',
-    // QEMU takes the first accelerator that works. Newer processors have instructions that are slow to emulate.
-    machine: '-accel kvm -accel tcg -cpu Nehalem,+rdrand',
+    // Newer processors have instructions that are slow to emulate.
+    machine: '-cpu Nehalem,+rdrand',
     // On a busy machine the kernel's tests of its timers would fail.
     kernelArguments: 'console=ttyS0 no_timer_check tsc=reliable',
     busModule: 'virtio_pci',
@@ -29,12 +30,24 @@ const LESS_WORK = 'mitigations=off nokaslr norandmaps init_on_alloc=0 cryptomgr.
 /** The kernel reboots at once after a panic, which ends QEMU because of `-no-reboot`. */
 const END_ON_PANIC = 'oops=panic panic=-1'
 
-export interface QemuOptions {
+/** The last message of a kernel without a root, after it has started all of its drivers. */
+const END_OF_BOOT = 'VFS: Unable to mount root fs'
+/** KVM needs about a second. If a busy machine needs longer, its guests are emulated, which only costs time. */
+const KVM_BOOT_LIMIT_MS = 6000
+
+type Accelerator = 'kvm' | 'tcg'
+
+const acceleratorByKernel = new Map<string, Accelerator>()
+
+interface BootOptions {
   readonly architecture: Architecture
   readonly memoryMebibytes: number
   readonly kernel: string
-  readonly initramfs: string
   readonly kernelArguments: readonly string[]
+}
+
+export interface QemuOptions extends BootOptions {
+  readonly initramfs: string
   /** The other ends of the guest's links, in the namespace in which QEMU runs. */
   readonly taps: readonly string[]
   /** Arguments of QEMU for the device that holds the root. */
@@ -43,18 +56,40 @@ export interface QemuOptions {
 
 /** Returns a command whose standard streams are the console, and which ends when the kernel panics. */
 export function qemuCommand(options: QemuOptions): string[] {
-  const { program, machine, kernelArguments, networkDevice } = ARCHITECTURES[options.architecture]
+  const { networkDevice } = ARCHITECTURES[options.architecture]
   const links = options.taps.flatMap((tap) => [
     ...['-netdev', `tap,id=${tap},ifname=${tap},script=no,downscript=no`],
     ...['-device', `${networkDevice},netdev=${tap}`],
   ])
+  const accelerator = options.architecture === 'amd64' ? chooseAccelerator(options.kernel) : 'tcg'
+  return [...bootCommand(accelerator, options), '-initrd', options.initramfs, ...options.rootDevice, ...links]
+}
+
+/** On some machines /dev/kvm opens, but the guest stops with "KVM internal error" while QEMU stays alive. */
+function chooseAccelerator(kernel: string): Accelerator {
+  const accelerator = acceleratorByKernel.get(kernel) ?? (canBoot('kvm', kernel, KVM_BOOT_LIMIT_MS) ? 'kvm' : 'tcg')
+  acceleratorByKernel.set(kernel, accelerator)
+  return accelerator
+}
+
+/** Returns whether a kernel for amd64 boots in time, up to the point at which it needs a root. Leaves no process. */
+export function canBoot(accelerator: Accelerator, kernel: string, limitMs: number): boolean {
+  const command = bootCommand(accelerator, { architecture: 'amd64', memoryMebibytes: 512, kernel, kernelArguments: [] })
+  const { status, stdout } = spawnSync('setpriv', ['--pdeathsig', 'KILL', ...command], {
+    stdio: ['ignore', 'pipe', 'ignore'],
+    timeout: limitMs,
+    killSignal: 'SIGKILL',
+  })
+  return status === 0 && stdout.includes(END_OF_BOOT)
+}
+
+function bootCommand(accelerator: Accelerator, options: BootOptions): string[] {
+  const { program, machine, kernelArguments } = ARCHITECTURES[options.architecture]
   return [
-    program,
+    ...[program, '-accel', accelerator],
     ...`${machine} -m ${options.memoryMebibytes} -nodefaults -display none -no-reboot -serial stdio`.split(' '),
-    ...['-kernel', options.kernel, '-initrd', options.initramfs],
+    ...['-kernel', options.kernel],
     ...['-append', [kernelArguments, 'loglevel=1', END_ON_PANIC, LESS_WORK, ...options.kernelArguments].join(' ')],
-    ...options.rootDevice,
-    ...links,
   ]
 }
 

@@ -1,4 +1,4 @@
-// docs/deploy/: every file can be parsed and uses metrics and flags that exist, and systemd accepts the units.
+// docs/deploy/ and the units: every file can be parsed and uses metrics and flags that exist, and systemd accepts the units.
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,8 +9,9 @@ import { METRIC_NAMES } from './support/docs/metric-names.ts'
 import { temporaryDirectory } from './support/host/temporary-directory.ts'
 import { textOf } from './support/rules/source-tree.ts'
 
-const read = (name: string): string => textOf(`docs/${name}`)
-const UNITS = ['deploy/flannelette.service', 'deploy/flanneld.service.d/flannelette.conf']
+const UNITS = ['flannelette.service', 'flanneld.service.d/flannelette.conf'].map(
+  (name) => `src/build/package/systemd/${name}`,
+)
 
 /** Names of metrics in a text that the daemon does not have; a histogram has three series. */
 function unknownMetrics(text: string): string[] {
@@ -31,7 +32,7 @@ function settingsOf(text: string): Map<string, string[]> {
 }
 
 describe('the dashboard', () => {
-  const dashboard = JSON.parse(read('deploy/grafana.json')) as {
+  const dashboard = JSON.parse(textOf('docs/deploy/grafana.json')) as {
     panels: { id: number; targets: { expr: string }[] }[]
   }
 
@@ -49,7 +50,7 @@ describe('the dashboard', () => {
 
 test('alert rules are complete, query metrics that exist, and have a description', () => {
   type Rule = { alert: string; expr: string; labels: { severity: string }; annotations: Record<string, string> }
-  const { groups } = parse(read('deploy/alerts.yaml')) as { groups: { name: string; rules: Rule[] }[] }
+  const { groups } = parse(textOf('docs/deploy/alerts.yaml')) as { groups: { name: string; rules: Rule[] }[] }
   const rules = groups.flatMap((group) => group.rules)
   expect(rules.length).toBeGreaterThan(5)
   for (const { alert, expr, labels, annotations } of rules) {
@@ -62,11 +63,11 @@ test('alert rules are complete, query metrics that exist, and have a description
 
 test('docs/monitoring.md names only metrics of its table', () => {
   expect(METRIC_NAMES.length).toBeGreaterThan(15)
-  expect(unknownMetrics(read('monitoring.md'))).toEqual([])
+  expect(unknownMetrics(textOf('monitoring.md'))).toEqual([])
 })
 
 describe.each(UNITS)('%s', (name) => {
-  const settings = settingsOf(read(name))
+  const settings = settingsOf(textOf(name))
   const command = settings.get('Service.ExecStart')!.at(-1)!
 
   test('has readiness notification from the daemon only, and a watchdog', () => {
@@ -106,7 +107,7 @@ describe.each(UNITS)('%s', (name) => {
 })
 
 test('the unit grants only the two capabilities of the network, and a read-only file system', () => {
-  const settings = settingsOf(read(UNITS[0]!))
+  const settings = settingsOf(textOf(UNITS[0]!))
   for (const name of ['CapabilityBoundingSet', 'AmbientCapabilities']) {
     expect(settings.get(`Service.${name}`)).toEqual(['CAP_NET_ADMIN CAP_NET_RAW'])
   }
@@ -127,7 +128,7 @@ test('the unit grants only the two capabilities of the network, and a read-only 
 })
 
 test('the unit filters system calls, and has no setting that would keep /run writable beside its drop-in', () => {
-  const settings = settingsOf(read(UNITS[0]!))
+  const settings = settingsOf(textOf(UNITS[0]!))
   expect(settings.get('Service.SystemCallFilter')).toEqual(['@system-service @mount'])
   expect(settings.get('Service.SystemCallErrorNumber')).toEqual(['EPERM'])
   for (const name of ['ProtectKernelTunables', 'ProtectProc', 'ProcSubset', 'MountAPIVFS']) {
@@ -136,14 +137,14 @@ test('the unit filters system calls, and has no setting that would keep /run wri
 })
 
 test('the unit has no shell program, and supervises the daemon with the same text as the drop-in for flanneld', () => {
-  const [unit, dropIn] = UNITS.map(read)
+  const [unit, dropIn] = UNITS.map(textOf)
   expect(unit).not.toContain('/bin/sh')
   expect(unit).toContain(/^Type=notify$.*/ms.exec(dropIn!)![0])
 })
 
 test('the drop-in removes the old command before it sets the new one', () => {
-  expect(settingsOf(read(UNITS[1]!)).get('Service.ExecStart')).toHaveLength(2)
-  expect(settingsOf(read(UNITS[1]!)).get('Service.ExecStart')![0]).toBe('')
+  expect(settingsOf(textOf(UNITS[1]!)).get('Service.ExecStart')).toHaveLength(2)
+  expect(settingsOf(textOf(UNITS[1]!)).get('Service.ExecStart')![0]).toBe('')
 })
 
 test('systemd accepts the unit, and flanneld’s unit with the drop-in', (context) => {
@@ -151,14 +152,14 @@ test('systemd accepts the unit, and flanneld’s unit with the drop-in', (contex
     context.skip('systemd-analyze is missing; on Debian: apt-get install systemd')
   const directory = temporaryDirectory()
   const own = join(directory, 'flannelette.service')
-  writeFileSync(own, read(UNITS[0]!))
+  writeFileSync(own, textOf(UNITS[0]!))
   expect(verify(own)).toBe('')
   const flanneld = join(directory, 'flanneld.service')
   mkdirSync(`${flanneld}.d`)
-  writeFileSync(`${flanneld}.d/flannelette.conf`, read(UNITS[1]!))
+  writeFileSync(`${flanneld}.d/flannelette.conf`, textOf(UNITS[1]!))
   writeFileSync(flanneld, '[Service]\nType=simple\nExecStart=/bin/true --old\n')
   expect(verify(flanneld)).toBe('')
-  writeFileSync(own, read(UNITS[0]!).replace('Type=notify', 'Type=planted'))
+  writeFileSync(own, textOf(UNITS[0]!).replace('Type=notify', 'Type=planted'))
   expect(verify(own)).toContain('planted')
 })
 

@@ -8,19 +8,17 @@ const SOURCES = projectFiles().filter(({ path }) =>
 )
 /** The scripts that run on a node. Those of the build may use any program of Debian. */
 const SCRIPTS = [
-  ...[
-    'flannelette.sh',
-    'install.sh',
-    'service.sh',
-    'uninstall.sh',
-    'debian/postinst',
-    'debian/postrm',
-    'debian/prerm',
-  ].map((name) => `src/build/package/${name}`),
-  'docs/deploy/flannelette-unit',
-  'docs/deploy/image-launcher.sh',
-]
-const UNIT = 'docs/deploy/flannelette.service'
+  'flannelette.sh',
+  'install.sh',
+  'service.sh',
+  'uninstall.sh',
+  'debian/postinst',
+  'debian/postrm',
+  'debian/prerm',
+  'systemd/flannelette-unit',
+  'image-launcher.sh',
+].map((name) => `src/build/package/${name}`)
+const UNIT = 'src/build/package/systemd/flannelette.service'
 
 /** Where TypeScript names a program: first in a call that runs or looks for it, or in a list of arguments. */
 const CALLS = [

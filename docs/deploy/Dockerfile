@@ -32,7 +32,7 @@ RUN node src/build/sbom/main.mjs image /tree/lib/flannelette /system
 
 FROM system
 COPY --from=build /tree /opt/flannelette
-COPY --chmod=755 docs/deploy/image-launcher.sh /usr/local/bin/flannelette
+COPY --chmod=755 src/build/package/image-launcher.sh /usr/local/bin/flannelette
 ENV LANG=C.UTF-8
 ENTRYPOINT ["flannelette"]
 CMD ["--help"]

@@ -1,4 +1,4 @@
-// `flannelette __backend`: tells docs/deploy/flannelette-unit which backend the daemon of its unit is about to start.
+// `flannelette __backend`: tells the script flannelette-unit which backend the daemon of its unit is about to start.
 import { FlagValues } from '../config/flag-values.ts'
 import { runOptions } from '../config/options.ts'
 import { decodeStartConfig } from '../daemon/node/start-config.ts'

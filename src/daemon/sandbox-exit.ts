@@ -1,5 +1,5 @@
 // A daemon that has changed to the backend `extension` still has the limits on paths with which its unit started it. If a command
-// then fails, the daemon ends once, and docs/deploy/flannelette-unit starts the next one without those limits.
+// then fails, the daemon ends once, and the script flannelette-unit starts the next one without those limits.
 import { writeFileSync } from 'node:fs'
 import { inOneLine } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'

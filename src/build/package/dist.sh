@@ -71,11 +71,11 @@ lay_out() { # directory
   mv "$doc"/{dist,package.json} "$lib"
   cp LICENSE "$doc/copyright"
   install -D "$HERE/flannelette.sh" "$1/bin/flannelette"
-  install docs/deploy/flannelette-unit "$1/bin"
+  install "$HERE/systemd/flannelette-unit" "$1/bin"
   install "$HERE/service.sh" "$lib/service"
-  install -D -m 644 -t "$1/lib/systemd/system" docs/deploy/flannelette.service
+  install -D -m 644 -t "$1/lib/systemd/system" "$HERE/systemd/flannelette.service"
   # Small systems tell dpkg to leave out share/doc.
-  cp -r docs/deploy/{k3s-board,flanneld.service.d} "$lib"
+  cp -r "$HERE"/{k3s-board,systemd/flanneld.service.d} "$lib"
   install -D -m 644 -t "$lib/docs" docs/tunnel.ts
   flannelette man-pages "$1/share/man/man1" >/dev/null
   gzip -9n "$1"/share/man/man1/*
@@ -119,7 +119,7 @@ depend_on_nodejs() { # root of the package
 
 pack_deb() { # tree, architecture, folder in the output with its slash, or nothing
   local name=${3:-}flannelette_${version}_$2 root=$1-deb size_kib
-  install -D -m 600 docs/deploy/flannelette.default "$root/etc/default/flannelette"
+  install -D -m 600 "$HERE/systemd/flannelette.default" "$root/etc/default/flannelette"
   cp -al "$1" "$root/usr"
   install -D -m 644 "$work/completion.zsh" "$root/usr/share/zsh/vendor-completions/_flannelette"
   size_kib=$(find "$root" -type f -printf '%s\n' | awk '{ sum += int(($1 + 1023) / 1024) } END { print sum }')

@@ -1,7 +1,7 @@
 #!/bin/sh
 # npm's `prepare`, the only script that it runs on a package from a git URL: builds a tree that has no build.
 set -eu
-[ ! -e dist/web/playground/app.js ] || exit 0
+[ ! -e dist/web/playground/app.js ] || [ ! -e docs/deploy/flannelette-unit ] || exit 0
 if [ ! -e node_modules/typescript ]; then
   # With --omit=dev nothing can be built.
   [ "${npm_config_global:-}" = true ] || [ "${npm_config_location:-}" = global ] || exit 0

@@ -79,7 +79,7 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
 test('it contains the program and its pages, and nothing that only development needs', () => {
   const ours =
-    /^(dist\/web\/(live|playground)\/(index\.html|app\.js|app\.css)|docs\/(trace|bench)\.schema\.json|dist\/(src|dataplane)\/.+\.c?js|dist\/dataplane\/.+\.d\.ts|dataplane\/README\.md|docs\/.+\.(md|svg|png|cast)|docs\/status\.schema\.json|docs\/tunnel\.ts|docs\/exercises\/.+\.patch|dist\/flannelette\.cdx\.json|docs\/deploy\/.+|README\.md|CHANGELOG\.md|LICENSE|dist\/src\/BUNDLED-LICENSES|package\.json)$/
+    /^(dist\/web\/(live|playground)\/(index\.html|app\.js|app\.css)|docs\/(trace|bench)\.schema\.json|dist\/(src|dataplane)\/.+\.c?js|dist\/dataplane\/.+\.d\.ts|dataplane\/README\.md|docs\/.+\.(md|svg|png|cast)|docs\/status\.schema\.json|docs\/tunnel\.ts|docs\/exercises\/.+\.patch|dist\/flannelette\.cdx\.json|docs\/deploy\/.+|src\/build\/package\/(systemd|k3s-board)\/.+|README\.md|CHANGELOG\.md|LICENSE|dist\/src\/BUNDLED-LICENSES|package\.json)$/
   expect(packed.filter((path) => !ours.test(path))).toEqual([])
   expect(packed).toContain('dist/web/playground/app.js')
   expect(packed).toContain('dist/flannelette.cdx.json')

@@ -29,7 +29,7 @@ async function bootedMachine(context: TestContext): Promise<CleanMachine> {
   writeFileSync(join(shared, 'flannelette'), STAND_IN)
   writeFileSync(join(shared, 'flanneld.service'), FLANNELD_UNIT)
   for (const path of ['flannelette.service', 'flannelette-unit', 'flanneld.service.d/flannelette.conf']) {
-    writeFileSync(join(shared, basename(path)), textOf(`docs/deploy/${path}`))
+    writeFileSync(join(shared, basename(path)), textOf(`src/build/package/systemd/${path}`))
   }
   const machine = await CleanMachine.boot(ownNamespace(), shared)
   await machine.run(`

@@ -29,8 +29,8 @@ function onHost(script: string): Promise<string> {
   for (const [name, text] of Object.entries(STAND_INS)) {
     writeFileSync(`${directory}/${name}`, `#!/bin/sh\n${text}\n`, { mode: 0o755 })
   }
-  writeFileSync(`${directory}/script`, textOf('docs/deploy/flannelette-unit'), { mode: 0o755 })
-  writeFileSync(`${directory}/unit`, textOf('docs/deploy/flannelette.service'))
+  writeFileSync(`${directory}/script`, textOf('src/build/package/systemd/flannelette-unit'), { mode: 0o755 })
+  writeFileSync(`${directory}/unit`, textOf('src/build/package/systemd/flannelette.service'))
   writeFileSync(`${directory}/unit-of-init`, nodeUnit('/my tools/node', `${ROOT}/dist/src/main.js`))
   return run(['unshare', '--mount', 'sh', '-ec', `${EMPTY_HOST}\n${script}`, directory])
 }

@@ -23,7 +23,7 @@ NODE_IMAGE=localhost/node:$(node -p process.versions.node)
 IMAGE=docker.io/library/flannelette:$(node -p 'require("./package.json").version')
 # The pages of docs/ are left out: the image does not contain them.
 FINGERPRINT=$(find src dataplane package.json package-lock.json tsconfig.json .dockerignore \
-  docs/deploy/{Dockerfile,image-launcher.sh} -type f ! -name '*.generated.ts' ! -name '*.md' -print0 |
+  docs/deploy/Dockerfile -type f ! -name '*.generated.ts' ! -name '*.md' -print0 |
   LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum | cut -c 1-16)
 ARCHIVE=$IMAGES/flannelette-$FINGERPRINT.tar
 QUICK_ARCHIVE=$IMAGES/flannelette-$FINGERPRINT-quick.tar
@@ -126,7 +126,7 @@ build_quick() {
   root=$(buildah mount "$container")
   rm "$root"/opt/flannelette/lib/flannelette/dist/src/main*.js
   cp -r --parents dist/{dataplane,web} dist/src/{*.cjs,main*.js} "$root/opt/flannelette/lib/flannelette"
-  install docs/deploy/image-launcher.sh "$root/usr/local/bin/flannelette"
+  install src/build/package/image-launcher.sh "$root/usr/local/bin/flannelette"
   commit "$container" localhost/quick
   save localhost/quick "$QUICK_ARCHIVE" "$IMAGE"
   echo "$QUICK_ARCHIVE"

@@ -24,7 +24,8 @@ export interface SyntaxNode {
 const FOLDERS = ['src', 'dataplane', 'bench', 'test', 'docs', '.ci']
 const ROOT_FILES = /^(?!package-lock).*\.(md|json|ts)$|^\.gitignore$/
 /** Written by the build or by a capture, not by a person. */
-const GENERATED = /\.generated\.ts$|^(bench\/results|test\/golden\/releases)\/|\.(pcapng|pcap|bin|png|cast)$/
+const GENERATED =
+  /^docs\/deploy\/(flanne|image-launcher|k3s-board)|\.generated\.ts$|^(bench\/results|test\/golden\/releases)\/|\.(pcapng|pcap|bin|png|cast)$/
 
 /** Every file of the project that a person wrote. */
 export function projectFiles(): SourceFile[] {

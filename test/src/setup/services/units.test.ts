@@ -7,10 +7,14 @@ import { keeperUnit, nodeUnit, storeUnit, withStoreProtections } from '../../../
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 import { ROOT } from '../../../support/rules/source-tree.ts'
 
+/** Lays out the units as the build does, and returns the path of the program. */
+function installIn(directory: string): string {
+  cpSync(`${ROOT}/src/build/package/systemd`, `${directory}/docs/deploy`, { recursive: true })
+  return `${directory}/dist/src/main.js`
+}
+
 test('the unit names this Node and this program, and its sandbox shows them', () => {
-  const directory = `${temporaryDirectory()}/100% $mine`
-  cpSync(`${ROOT}/docs/deploy`, `${directory}/docs/deploy`, { recursive: true })
-  const unit = nodeUnit('/tmp/node', `${directory}/dist/src/main.js`)
+  const unit = nodeUnit('/tmp/node', installIn(`${temporaryDirectory()}/100% $mine`))
   const command = '/tmp/node "[^"]*/100%% \\$\\$mine/dist/src/main.js" run'
   expect(unit.match(new RegExp(`^Exec(Start|Reload)=${command} `, 'gm'))).toHaveLength(2)
   expect(unit).toMatch(/\/docs\/deploy\/flannelette-unit" sandbox %n \/tmp\/node "[^"]*main.js"$/m)
@@ -21,8 +25,8 @@ test('the unit names this Node and this program, and its sandbox shows them', ()
 })
 
 test('a program outside the hidden directories gets no further right', () => {
-  // The clone itself may be in a home directory.
-  const unit = nodeUnit('/usr/bin/node', relative('.', `${ROOT}/dist/src/main.js`))
+  // The absolute path of a temporary directory is hidden.
+  const unit = nodeUnit('/usr/bin/node', relative('.', installIn(temporaryDirectory())))
   expect(unit).toMatch(/^CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_RAW$.*^ProtectHome=yes\nPrivateTmp=yes$/ms)
 })
 

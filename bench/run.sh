@@ -8,6 +8,6 @@ packages=$(node dist/bench/packages/main.js "$@")
 if [ -n "$packages" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
   echo "setup: installing Debian packages: $packages" >&2
   # shellcheck disable=SC2086 — the list is split on purpose
-  bash test/support/debian-packages.sh $packages || echo 'setup: apt-get has failed' >&2
+  bash src/build/debian-packages.sh $packages || echo 'setup: apt-get has failed' >&2
 fi
 exec node dist/src/main.js bench "$@"

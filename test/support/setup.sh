@@ -110,11 +110,11 @@ install_packages() { # pairs…
   elif ! is_root; then
     remedy="ask the administrator: apt-get install $packages"
     # apt-get alone would start etcd.
-    [[ $MODE = demo || $MODE = lab ]] || remedy="ask the administrator: bash test/support/debian-packages.sh $packages"
+    [[ $MODE = demo || $MODE = lab ]] || remedy="ask the administrator: bash src/build/debian-packages.sh $packages"
   else
     report "installing Debian packages: $packages"
     # shellcheck disable=SC2086 — the list is split on purpose
-    bash test/support/debian-packages.sh $packages || report 'apt-get has failed'
+    bash src/build/debian-packages.sh $packages || report 'apt-get has failed'
     packages=$(missing_packages "$@")
     [ -n "$packages" ] || return 0
     remedy='see the words of apt-get above; is there a network?'

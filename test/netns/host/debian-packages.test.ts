@@ -23,7 +23,7 @@ test.each([0, 100])('new services neither start nor stay enabled when apt-get en
     rm -rf /usr/sbin/policy-rc.d ${WANTS} /etc/rc2.d
     mkdir -p ${WANTS} /etc/rc2.d ${enable('own')}`)
 
-  const install = `PATH="${programs}:$PATH" bash "${ROOT}/test/support/debian-packages.sh" added || echo failed`
+  const install = `PATH="${programs}:$PATH" bash "${ROOT}/src/build/debian-packages.sh" added || echo failed`
   expect(await host.sh(install)).toBe(exitCode === 0 ? '' : 'failed\n')
   expect(await host.sh(`ls ${WANTS}; ls /etc/rc2.d`)).toBe('own.service\nK01added\nS01own\n')
   expect(await host.sh('cat /run/policy')).toBe('101\n')

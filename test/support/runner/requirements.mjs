@@ -93,7 +93,7 @@ function checkPrograms(...programs) {
   if (programs.every(isInstalled)) return null
   const missing = Object.keys(PACKAGES).filter((program) => !isInstalled(program))
   const packages = missing.map((program) => PACKAGES[program]).join(' ')
-  return `programs are missing; on Debian, as root: bash test/support/debian-packages.sh ${packages}`
+  return `programs are missing; on Debian, as root: bash src/build/debian-packages.sh ${packages}`
 }
 
 function checkRoot() {

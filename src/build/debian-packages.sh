@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs Debian packages for setup.sh. Tests start their own servers, so no service of these packages or of their
+# Installs Debian packages for setup.sh. Labs and tests start their own servers, so no service of these packages or of their
 # dependencies starts, neither now nor at the next boot. Services that were enabled before stay so.
 #
 #   debian-packages.sh PACKAGE…

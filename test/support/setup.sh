@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
-# Makes a fresh Debian ready: Debian packages, npm packages, build. Each npm script that runs the product starts with it.
+# Makes a fresh Debian ready: Debian packages, npm packages, build. Each npm script of a test or benchmark starts with it.
 #
-#   demo       what a lab needs. Without root it names the missing Debian packages
-#   lab        the same, and the raw driver; bench/run.sh adds the programs of its measures
+#   lab        what the demo has, and the raw driver; bench/run.sh adds the programs of its measures
 #   unit       only the npm packages and the build
 #   test       what `npm test` needs, as far as this user can install it. All further modes insist on all of it, and on root
 #   bench      the programs that generate the loads of `flannelette bench`
@@ -18,18 +17,11 @@
 #
 # Depends on nothing but bash, coreutils and Node; quick when nothing is lacking.
 #
-# With CRLF bash can run only a line that ends in a comment, so this check stands before all others, and before any empty line.
-if [[ $(head -n 1 "$0") = *$'\r' ]]; then #
-  echo 'setup: the files of this clone have CRLF line endings; clone it again: git -c core.autocrlf=false clone URL' >&2 #
-  exit 1 #
-fi #
-set -euo pipefail
+# This comes first and ends in a comment, because the sourced file refuses a clone with CRLF.
+source "$(dirname "${BASH_SOURCE[0]}")/../../src/build/setup.sh" #
 
 MODE=${1:-}
-NEED_NODE='20.19.0'
-# command or file:Debian package that brings it; the names are the same in Debian 12 and 13
-LAB_COMMANDS='ip:iproute2 bridge:iproute2 ping:iputils-ping nft:nftables'
-DEMO_COMMANDS="$LAB_COMMANDS iperf3:iperf3 ethtool:ethtool"
+# Each list has the form of LAB_COMMANDS.
 TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
 TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl groff:groff-base conntrack:conntrack"
 TEST_COMMANDS="$TEST_COMMANDS /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox ps:procps"
@@ -63,94 +55,11 @@ BOARD_COMMANDS='gcc:gcc /usr/include/stdio.h:libc6-dev mke2fs:e2fsprogs'
 ARM64_COMMANDS='qemu-system-aarch64:qemu-system-arm'
 BOARD_PACKAGES='busybox-static kmod iproute2 iptables nftables iputils-ping libstdc++6'
 
-# PATH may lack the folders in which ip, nft and ethtool live.
-PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
-cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-
-fail() { # message, remedy
-  printf 'setup: %s; %s\n' "$1" "$2" >&2
-  exit 1
-}
-report() { printf 'setup: %s\n' "$*" >&2; }
-
-is_root() { [ "$(id -u)" = 0 ]; }
-
-check_machine() {
-  [ "$(uname -s)" = Linux ] || fail "this is $(uname -s), and flannelette runs on Linux only" \
-    'use Debian 12 or 13, or try the simulated network in a browser: npm run playground:build'
-  local get_node="install Node $NEED_NODE or newer from https://nodejs.org/en/download; on Debian 13: apt-get install nodejs npm"
-  command -v node >/dev/null || fail 'no node in PATH' "$get_node"
-  local found
-  found=$(node -p process.versions.node)
-  if [ "$(printf '%s\n%s\n' "$NEED_NODE" "$found" | sort -V | head -n 1)" != "$NEED_NODE" ]; then
-    fail "Node $found is too old" "$get_node"
-  fi
-}
-
 check_privileges() {
   is_root || fail 'not root' "run it as root: sudo npm run ${npm_lifecycle_event:-$MODE}"
   [ -c /dev/net/tun ] || fail 'no /dev/net/tun' \
     'modprobe tun; or mkdir -p /dev/net && mknod /dev/net/tun c 10 200; or start the container with --privileged'
   unshare --net true 2>/dev/null || fail 'no network namespace can be made' 'start the container with --privileged'
-}
-
-missing_packages() { # pairs… → the packages of those commands that are not there, once each
-  local pair
-  for pair in "$@"; do
-    command -v "${pair%%:*}" >/dev/null || [[ $pair = /* && -e ${pair%%:*} ]] || printf '%s\n' "${pair##*:}"
-  done | sort -u | paste -s -d ' '
-}
-
-install_packages() { # pairs…
-  local packages remedy
-  packages=$(missing_packages "$@")
-  [ -n "$packages" ] || return 0
-  if ! command -v apt-get >/dev/null; then
-    remedy="there is no apt-get, so install the equivalents of these Debian packages: $packages"
-  elif ! is_root; then
-    remedy="ask the administrator: apt-get install $packages"
-    # apt-get alone would start etcd.
-    [[ $MODE = demo || $MODE = lab ]] || remedy="ask the administrator: bash src/build/debian-packages.sh $packages"
-  else
-    report "installing Debian packages: $packages"
-    # shellcheck disable=SC2086 — the list is split on purpose
-    bash src/build/debian-packages.sh $packages || report 'apt-get has failed'
-    packages=$(missing_packages "$@")
-    [ -n "$packages" ] || return 0
-    remedy='see the words of apt-get above; is there a network?'
-  fi
-  can_run_without_packages || fail "missing: $packages (Debian package names)" "$remedy"
-  report "going on without some programs; $remedy"
-}
-
-can_run_without_packages() {
-  # shellcheck disable=SC2086 — the list is split on purpose
-  case $MODE in
-    test) true ;;
-    demo | lab) [ -z "$(missing_packages $LAB_COMMANDS)" ] ;;
-    *) false ;;
-  esac
-}
-
-modules_complete() { # what is installed is what the lock file names, and koffi loads its machine code
-  node --input-type=commonjs -e '
-    const want = JSON.parse(fs.readFileSync("package-lock.json")).packages
-    const have = JSON.parse(fs.readFileSync("node_modules/.package-lock.json")).packages
-    for (const [path, { version, optional }] of Object.entries(want)) {
-      if (path !== "" && !optional && have[path]?.version !== version) process.exit(1)
-    }
-    require("koffi")
-  ' 2>/dev/null
-}
-
-install_modules() {
-  modules_complete && return 0
-  report 'installing npm packages'
-  # koffi's machine code is an optional dependency of koffi: never leave those out.
-  npm ci --include=dev --include=optional --no-audit --no-fund --loglevel=error </dev/null >&2 ||
-    fail 'npm ci failed' 'see its words above; is there a network?'
-  modules_complete || fail "the npm packages do not work here (koffi, $(uname -m))" \
-    'use an x86-64 or arm64 machine with glibc, and no omit=optional in the npm configuration'
 }
 
 has_raw_socket() { # the optional package is there, and its machine code loads
@@ -178,10 +87,6 @@ try_raw_socket() { # where it cannot be built, the tests of the raw driver are l
   has_raw_socket && return 0
   touch "$refused"
   report 'raw-socket could not be built: the tests of the raw driver are left out'
-}
-
-build() {
-  node src/build/if-stale.mjs --announce </dev/null >&2 || fail 'the build failed' 'see the words of the compiler above'
 }
 
 make_root() { # folder in the cache, suite, options of mmdebstrap…; the packages of a plain debootstrap
@@ -305,7 +210,7 @@ build_images() {
 }
 
 case $MODE in
-  demo | lab) commands=$DEMO_COMMANDS ;;
+  lab) commands=$DEMO_COMMANDS ;;
   unit) commands='' ;;
   test | uml) commands=$TEST_COMMANDS ;;
   bench) commands="$TEST_COMMANDS $BENCH_COMMANDS" ;;
@@ -317,7 +222,7 @@ case $MODE in
   ci) commands="$TEST_COMMANDS $PACKAGE_COMMANDS git:git g++:g++ make:make $BROWSER_COMMANDS" ;;
   pictures) commands="$TEST_COMMANDS $BROWSER_COMMANDS pngquant:pngquant" ;;
   all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $K8S_COMMANDS $CLUSTER_COMMANDS $LONG_COMMANDS" ;;
-  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | lab | unit | test | bench | uml | boards | k8s | cluster | compat | package | ci | pictures | all' ;;
+  *) fail "unknown mode '$MODE'" 'use: setup.sh lab | unit | test | bench | uml | boards | k8s | cluster | compat | package | ci | pictures | all' ;;
 esac
 if [ "$(uname -m)" = "$GUEST_MACHINE" ]; then
   case $MODE in uml | boards | ci | all) commands="$commands $GUEST_COMMANDS" ;; esac
@@ -327,14 +232,15 @@ elif [ "$MODE" = uml ] || [ "$MODE" = boards ]; then
 fi
 check_machine
 # The lab names what it lacks itself, and the runner skips the tests that the machine does not allow.
-case $MODE in demo | lab | unit | test) ;; *) check_privileges ;; esac
-# One at a time in one tree: two runs started together must not install into each other's folders.
-exec 9<package.json
-flock 9
-# shellcheck disable=SC2086 — the list is split on purpose
-install_packages $commands
-install_modules
-case $MODE in demo | unit) ;; *) try_raw_socket ;; esac
+case $MODE in lab | unit | test) ;; *) check_privileges ;; esac
+# apt-get alone would start etcd.
+installer='bash src/build/debian-packages.sh'
+case $MODE in
+  lab) install_dependencies "$commands" "$LAB_COMMANDS" 'apt-get install' ;;
+  test) install_dependencies "$commands" '' "$installer" ;;
+  *) install_dependencies "$commands" "$commands" "$installer" ;;
+esac
+[ "$MODE" = unit ] || try_raw_socket
 # This and the roots below each use one core.
 case $MODE in compat | ci | cluster | all) bash test/support/compat/build-releases.sh ;; esac &
 building_releases=$!

@@ -165,7 +165,7 @@ test('a TMPDIR that is too long for sockets is named', async () => {
 
 test('the setup of the demo names missing packages, and the command for the administrator', async () => {
   const withoutSbin = ['unshare', '--mount', 'sh', '-c', 'mount -t tmpfs tmpfs /usr/sbin && exec "$@"', 'sh']
-  const setup = labUser().command(['bash', `${process.cwd()}/test/support/setup.sh`, 'demo'])
+  const setup = labUser().command(['bash', `${process.cwd()}/src/build/setup.sh`])
   expect(await attempt([...withoutSbin, ...setup], USER_LIMIT)).toMatchObject({
     exitCode: 1,
     stderr: expect.stringMatching(/ask the administrator: apt-get install .*nftables\n$/),

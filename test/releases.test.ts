@@ -38,8 +38,8 @@ test('this build enables the units again that it has paused', async () => {
   await expectOpens('paused units', filesIn(hostRoot, [PAUSED_UNITS]))
 })
 
-test('each release has a folder of recordings, by which it is built', () => {
-  expect(readdirSync(`${ROOT}/test/golden/releases`).sort()).toEqual(RELEASES.map(({ commit }) => commit).sort())
+test('each release has a folder of recordings', () => {
+  expect(readdirSync(`${ROOT}/test/golden/releases`).sort()).toEqual(RELEASES.map(({ version }) => version).sort())
 })
 
 test('the manual lists each stored format with its version', () => {

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Builds each released commit from the history of this clone, once. test/support/setup.sh runs it, because the tests
-# themselves have no network. The releases are the folders of test/golden/releases.
+# themselves have no network. The commits are those of releases.ts.
 set -euo pipefail
 
 BUILDS=/var/cache/flannelette-test/releases
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 
-for folder in test/golden/releases/*/; do
-  commit=$(basename "$folder")
+commits=$(grep -oP "commit: '\K[0-9a-f]+" test/support/compat/releases.ts)
+for commit in $commits; do
   [ ! -d "$BUILDS/$commit" ] || continue
   if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
     echo "setup: this clone lacks the commit $commit: the tests against that release are left out" >&2

@@ -7,6 +7,7 @@ import { ROOT } from '../rules/source-tree.ts'
 
 export interface Release {
   readonly version: string
+  /** build-releases.sh reads it from this file. */
   readonly commit: string
 }
 
@@ -86,12 +87,12 @@ export async function outputOfBuild(root: string, ...words: string[]): Promise<s
 }
 
 /** Returns a recording of test/golden/releases. */
-export function recorded({ commit }: Release, name: string): string {
-  return readFileSync(join(ROOT, 'test/golden/releases', commit, name), 'utf8')
+export function recorded({ version }: Release, name: string): string {
+  return readFileSync(join(ROOT, 'test/golden/releases', version, name), 'utf8')
 }
 
 /** Writes a recording that does not exist yet, as those of a new release. A release never changes, so neither do they. */
-export function recordOnce({ commit }: Release, name: string, text: string): void {
-  const path = join(ROOT, 'test/golden/releases', commit, name)
+export function recordOnce({ version }: Release, name: string, text: string): void {
+  const path = join(ROOT, 'test/golden/releases', version, name)
   if (!existsSync(path)) writeFileSync(path, text)
 }

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { LAB_STATE_VERSION } from '../src/lab/lab-state.ts'
 import { STATE_VERSION } from '../src/model/state/state-directory.ts'
 import { offeredByThisTree } from './support/compat/offered.ts'
-import { FIRST_RELEASE, RELEASES, recorded, releasesSince, SECOND_RELEASE } from './support/compat/releases.ts'
+import { RELEASE_0_1_0, RELEASE_0_2_0, RELEASES, recorded, releasesSince } from './support/compat/releases.ts'
 import { expectOpens, filesIn, formatsOf, STORED_FORMATS, sampleName } from './support/compat/stored.ts'
 import { PAUSED_UNITS, runServiceScript } from './support/compat/stored-by-package.ts'
 import { brokenPromises } from './support/compat/upgrade-steps.ts'
@@ -21,8 +21,8 @@ test('this build has the commands, flags, variables, exports, fields, metrics an
 
 test('only an upgrade step excuses a missing fact, and only one of the first release', () => {
   const facts = ['alert FlanneletteStoreAway', 'alert FlannelettePlanted', 'flag flannelette ping -n VALUE']
-  expect(brokenPromises(FIRST_RELEASE, facts, [])).toEqual(facts.slice(1))
-  for (const release of releasesSince(SECOND_RELEASE)) expect(brokenPromises(release, facts, [])).toEqual(facts)
+  expect(brokenPromises(RELEASE_0_1_0, facts, [])).toEqual(facts.slice(1))
+  for (const release of releasesSince(RELEASE_0_2_0)) expect(brokenPromises(release, facts, [])).toEqual(facts)
 })
 
 describe.each(RELEASES)('this build opens what version $version has stored', (release) => {

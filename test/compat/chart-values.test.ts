@@ -2,7 +2,7 @@
 import { copyFileSync, cpSync, readFileSync } from 'node:fs'
 import { describe, expect, type TestContext, test } from 'vitest'
 import { parse } from 'yaml'
-import { FIRST_RELEASE, RELEASES, requireBuild } from '../support/compat/releases.ts'
+import { RELEASE_0_1_0, RELEASES, requireBuild } from '../support/compat/releases.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 import type { ApiObject } from '../support/kubernetes/api-model.ts'
 import { CHART, needsHelm, type Rendered, renderChart } from '../support/kubernetes/helm.ts'
@@ -65,7 +65,7 @@ function decided({ daemonSet, pod, daemon, network, cniConfig }: Rendered): obje
 }
 
 // The first release has no chart.
-describe.for(RELEASES.filter((release) => release !== FIRST_RELEASE))('the chart of $version', (release) => {
+describe.for(RELEASES.filter((release) => release !== RELEASE_0_1_0))('the chart of $version', (release) => {
   const releasedChart = (context: TestContext) => `${requireBuild(release, context)}/docs/deploy/helm`
 
   /** `--reuse-values` renders the new templates with the installed values in the place of values.yaml. */

@@ -1,12 +1,12 @@
 // The formats that began with version 0.5.0. A node of a release writes them, and this build opens them.
 import { expect, test } from 'vitest'
 import { withStandIn } from '../support/compat/host-samples.ts'
-import { programOf, requireBuild, SIXTH_RELEASE, withLastRelease } from '../support/compat/releases.ts'
+import { programOf, RELEASE_0_5_0, requireBuild, withLastRelease } from '../support/compat/releases.ts'
 import { filesIn, recordAndOpen } from '../support/compat/stored.ts'
 import { EMPTY_DOCKER } from '../support/compat/stored-by-network.ts'
 import { twoPrivateHosts } from '../support/host/setup-steps.ts'
 
-test.for(withLastRelease(SIXTH_RELEASE))('the decisions that a node of $version keeps', async (release, context) => {
+test.for(withLastRelease(RELEASE_0_5_0))('the decisions that a node of $version keeps', async (release, context) => {
   const program = programOf(requireBuild(release, context))
   const [host] = await twoPrivateHosts()
   const released = host.withProgram(program)

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { STORE_DIRECTORY, storePaths } from '../../src/setup/store/etcd/layout.ts'
 import { askEtcd } from '../support/compat/host-samples.ts'
-import { FIFTH_RELEASE, programOf, requireBuild, withLastRelease } from '../support/compat/releases.ts'
+import { programOf, RELEASE_0_4_1, requireBuild, withLastRelease } from '../support/compat/releases.ts'
 import { linesOf } from '../support/host/own-namespace.ts'
 import type { PrivateHost } from '../support/host/private-host.ts'
 import { joinLineIn, twoPrivateHosts } from '../support/host/setup-steps.ts'
@@ -78,7 +78,7 @@ async function effectsOfScript(root: string): Promise<Effects> {
 /** This build runs the script once for all releases. */
 let effectsOfThisBuild: Promise<Effects> | undefined
 
-test.for(withLastRelease(FIFTH_RELEASE))(
+test.for(withLastRelease(RELEASE_0_4_1))(
   'the commands have the effects of version $version',
   async (release, context) => {
     const root = requireBuild(release, context)

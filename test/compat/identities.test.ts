@@ -3,11 +3,11 @@ import { expect, test } from 'vitest'
 import { STORE_DIRECTORY } from '../../src/setup/store/etcd/layout.ts'
 import { LAST_HOLDERS_PREFIX } from '../../src/setup/store/logins/accounts.ts'
 import { keysBelow } from '../support/compat/host-samples.ts'
-import { programOf, requireBuild, SEVENTH_RELEASE, withLastRelease } from '../support/compat/releases.ts'
+import { programOf, RELEASE_0_6_0, requireBuild, withLastRelease } from '../support/compat/releases.ts'
 import { filesIn, recordAndOpen } from '../support/compat/stored.ts'
 import { twoPrivateHosts } from '../support/host/setup-steps.ts'
 
-test.for(withLastRelease(SEVENTH_RELEASE))('the identities that version $version records', async (release, context) => {
+test.for(withLastRelease(RELEASE_0_6_0))('the identities that version $version records', async (release, context) => {
   const program = programOf(requireBuild(release, context))
   const [host] = await twoPrivateHosts()
   await host.withProgram(program).startNode('init')

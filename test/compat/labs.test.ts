@@ -5,12 +5,12 @@ import { Lab } from '../../src/lab/lab.ts'
 import { LAB_STATE_VERSION, labFiles, readLabState } from '../../src/lab/lab-state.ts'
 import { labOfBuild } from '../support/compat/lab-script.ts'
 import {
-  FIRST_RELEASE,
   outputOfBuild,
+  RELEASE_0_1_0,
+  RELEASE_0_2_0,
+  RELEASE_0_3_0,
   requireBuild,
   runBuild,
-  SECOND_RELEASE,
-  THIRD_RELEASE,
   withLastRelease,
 } from '../support/compat/releases.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
@@ -26,7 +26,7 @@ const daemonPids = () =>
     .hosts.map(({ daemonPid }) => daemonPid)
 
 // Each of the first three releases has its own layout of the lab state.
-test.for(withLastRelease(FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE))(
+test.for(withLastRelease(RELEASE_0_1_0, RELEASE_0_2_0, RELEASE_0_3_0))(
   'a lab of version $version is diagnosed, healed fault by fault, and restarted',
   async (release, context) => {
     const root = requireBuild(release, context)
@@ -57,7 +57,7 @@ test.for(withLastRelease(FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE))(
 )
 
 test('heal serves a direct link and a killed daemon of version 0.1.0', async (context) => {
-  const root = requireBuild(FIRST_RELEASE, context)
+  const root = requireBuild(RELEASE_0_1_0, context)
   await labOfBuild(root, NAME, '--direct')
   await lab(root, 'fault cut host1')
   await lab(root, 'fault crash host2')
@@ -66,7 +66,7 @@ test('heal serves a direct link and a killed daemon of version 0.1.0', async (co
 })
 
 test('the migration keeps a store fault of version 0.2.0 in effect', async (context) => {
-  const root = requireBuild(SECOND_RELEASE, context)
+  const root = requireBuild(RELEASE_0_2_0, context)
   await labOfBuild(root, NAME)
   await lab(root, 'fault lease-expired host2')
   await lab(ROOT, 'heal loss')

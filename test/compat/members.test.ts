@@ -1,14 +1,14 @@
 // The members of version 0.3.0, which the operator started by hand from a folder of `add-member`.
 import { expect, onTestFinished, type TestContext, test } from 'vitest'
 import { STORE_DIRECTORY, storePaths } from '../../src/setup/store/etcd/layout.ts'
-import { programOf, requireBuild, THIRD_RELEASE } from '../support/compat/releases.ts'
+import { programOf, RELEASE_0_3_0, requireBuild } from '../support/compat/releases.ts'
 import { ETCDCTL, expectSuccess, membersAt, PATIENCE } from '../support/host/member-steps.ts'
 import { joinLineIn, twoPrivateHosts } from '../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 
 /** The release writes the folder, and then this build runs the first host. */
 async function folderOfRelease(context: TestContext) {
-  const program = programOf(requireBuild(THIRD_RELEASE, context))
+  const program = programOf(requireBuild(RELEASE_0_3_0, context))
   const [first, second] = await twoPrivateHosts()
   const folder = `${temporaryDirectory()}/second`
   const init = await first.withProgram(program).startNode('init')

@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url'
 import type { Page } from 'playwright-core'
 import { expect, type TestContext, test } from 'vitest'
 import { SIMULATED_EXERCISES } from '../../src/web/simulation/exercises.ts'
-import { requireBuild, SECOND_RELEASE } from '../support/compat/releases.ts'
+import { RELEASE_0_2_0, requireBuild } from '../support/compat/releases.ts'
 import { browserUnderTest, PLAYGROUND_URL } from '../support/web/browser.ts'
 import { openPanel, perform, press } from '../support/web/playground-controls.ts'
 
@@ -12,7 +12,7 @@ const open = browserUnderTest()
 const RANDOM_LINKS = 20
 
 function releasedUrl(context: TestContext): string {
-  return pathToFileURL(join(requireBuild(SECOND_RELEASE, context), 'dist/web/playground/index.html')).href
+  return pathToFileURL(join(requireBuild(RELEASE_0_2_0, context), 'dist/web/playground/index.html')).href
 }
 
 /** Returns the position, and the time, addresses, size and end of each listed packet. */
@@ -50,7 +50,7 @@ test('links of the exercises have the same fault', async (context) => {
 
 test('links of random scenarios have the same packets, times and losses', async (context) => {
   const url = releasedUrl(context)
-  const root = requireBuild(SECOND_RELEASE, context)
+  const root = requireBuild(RELEASE_0_2_0, context)
   const { randomScenario } = await import(join(root, 'test/support/simulation/random-scenario.ts'))
   const earlier = await open(url)
   const page = await open(PLAYGROUND_URL)

@@ -8,8 +8,8 @@ import { jsonFacts, runScript } from '../support/compat/lab-script.ts'
 import { offeredBy } from '../support/compat/offered.ts'
 import { linksPrintedBy } from '../support/compat/printed-links.ts'
 import {
-  FIRST_RELEASE,
   LAST_RELEASE,
+  RELEASE_0_1_0,
   RELEASES,
   type Release,
   recorded,
@@ -26,7 +26,7 @@ const factsByScript = new Map<Release, Promise<string[]>>()
 
 /** The script of the last release contains those of all but the first, so this build runs it once for them. */
 function factsOfThisBuild(release: Release): Promise<string[]> {
-  const script = release === FIRST_RELEASE ? FIRST_RELEASE : LAST_RELEASE
+  const script = release === RELEASE_0_1_0 ? RELEASE_0_1_0 : LAST_RELEASE
   const facts = factsByScript.get(script) ?? runScript(script, ROOT, 'now')
   factsByScript.set(script, facts)
   return facts
@@ -57,7 +57,7 @@ describe.each(RELEASES)('version $version', (release) => {
   })
 })
 
-describe.each(withLastRelease(FIRST_RELEASE))('version $version', (release) => {
+describe.each(withLastRelease(RELEASE_0_1_0))('version $version', (release) => {
   test('has a script whose exit codes, JSON fields, routes and metrics are the same with this build', async (context) => {
     const root = requireBuild(release, context)
     const offered = await factsOfThisBuild(release)
@@ -86,7 +86,7 @@ describe('the benchmark', () => {
   oneBenchmarkAtATime()
 
   test('takes the flags of version 0.1.0, and prints its fields', async (context) => {
-    const root = requireBuild(FIRST_RELEASE, context)
+    const root = requireBuild(RELEASE_0_1_0, context)
     const words = '--match ours,two-workers --load small-packets --underlay veth --rounds 1 --seconds 1 -o json'.split(
       ' ',
     )
@@ -94,7 +94,7 @@ describe('the benchmark', () => {
     const { exitCode, stdout, stderr } = await runBuild(ROOT, ['bench', ...words])
     expect(exitCode, stderr).toBe(0)
     expect(stderr).not.toContain('wrote')
-    expect(brokenPromises(FIRST_RELEASE, jsonFacts(promised), jsonFacts(stdout))).toEqual([])
+    expect(brokenPromises(RELEASE_0_1_0, jsonFacts(promised), jsonFacts(stdout))).toEqual([])
     const { seconds, comparisons, entries } = JSON.parse(stdout)
     const median = entries[1].measures['udp-64'].kiloPacketsPerSecond.median * 1000
     expect([seconds, entries[1].about]).toEqual([1, 'flannelette --workers=2'])

@@ -5,7 +5,7 @@ import { STORE_DIRECTORY } from '../../src/setup/store/etcd/layout.ts'
 import type { Files } from '../support/compat/format-check.ts'
 import { askEtcd, filesBelow, keysBelow, withStandIn } from '../support/compat/host-samples.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'
-import { FOURTH_RELEASE, programOf, requireBuild, withLastRelease } from '../support/compat/releases.ts'
+import { programOf, RELEASE_0_4_0, requireBuild, withLastRelease } from '../support/compat/releases.ts'
 import { filesIn, recordAndOpen, type StoredFormat } from '../support/compat/stored.ts'
 import { EMPTY_DOCKER, MOVED_ADDRESS } from '../support/compat/stored-by-network.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
@@ -67,7 +67,7 @@ END`)
   return { 'request.json': request, 'answer.json': answer }
 }
 
-test.for(withLastRelease(FOURTH_RELEASE))('a change that version $version has on trial', async (release, context) => {
+test.for(withLastRelease(RELEASE_0_4_0))('a change that version $version has on trial', async (release, context) => {
   const root = requireBuild(release, context)
   const [host] = twoHosts()
   const copies = temporaryDirectory()
@@ -83,7 +83,7 @@ test.for(withLastRelease(FOURTH_RELEASE))('a change that version $version has on
   await recordAndOpen(release, 'change on trial', filesIn(copies, ['change.json', 'lease.json']))
 })
 
-test.for(withLastRelease(FOURTH_RELEASE))(
+test.for(withLastRelease(RELEASE_0_4_0))(
   'this build continues a network of $version with an invited host from its backup',
   async (release, context) => {
     const root = requireBuild(release, context)

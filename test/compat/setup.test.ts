@@ -4,7 +4,7 @@ import { STORE_DIRECTORY } from '../../src/setup/store/etcd/layout.ts'
 import type { Files } from '../support/compat/format-check.ts'
 import { askEtcd, decoded, filesBelow, keysBelow, withStandIn } from '../support/compat/host-samples.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'
-import { programOf, requireBuild, THIRD_RELEASE, withLastRelease } from '../support/compat/releases.ts'
+import { programOf, RELEASE_0_3_0, requireBuild, withLastRelease } from '../support/compat/releases.ts'
 import { recordAndOpen, type StoredFormat } from '../support/compat/stored.ts'
 import { OPERATOR_LINE, permissionText } from '../support/compat/stored-by-setup.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
@@ -31,7 +31,7 @@ async function dumpOfEtcd(host: PrivateHost): Promise<string> {
   return JSON.stringify({ keys, roles })
 }
 
-test.for(withLastRelease(THIRD_RELEASE))(
+test.for(withLastRelease(RELEASE_0_3_0))(
   'this build continues a network of $version with its token and containers, and `leave` restores the hosts',
   async (release, context) => {
     const record = (format: StoredFormat, files: Files) => recordAndOpen(release, format, files)

@@ -10,16 +10,16 @@ import { hostFiles, labFiles } from '../../src/lab/lab-state.ts'
 import type { Action } from '../../src/web/simulation/scenario.ts'
 import { labOfBuild, whilePinging } from '../support/compat/lab-script.ts'
 import {
-  EIGHTH_RELEASE,
-  FIRST_RELEASE,
-  FOURTH_RELEASE,
   isSince,
   LAST_RELEASE,
   outputOfBuild,
   programOf,
+  RELEASE_0_1_0,
+  RELEASE_0_3_0,
+  RELEASE_0_4_0,
+  RELEASE_0_5_0,
+  RELEASE_0_7_0,
   requireBuild,
-  SIXTH_RELEASE,
-  THIRD_RELEASE,
   withLastRelease,
 } from '../support/compat/releases.ts'
 import { callPluginOf, expectOpens, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
@@ -51,7 +51,7 @@ async function runAndStop(root: string, hosts: readonly Host[]) {
   return status!
 }
 
-describe.each(withLastRelease(FIRST_RELEASE))('version $version', (release) => {
+describe.each(withLastRelease(RELEASE_0_1_0))('version $version', (release) => {
   test('state directory and file store: the node keeps subnet, MAC and peers, also without its store', async (context) => {
     const hosts = twoHosts()
     const [host] = hosts
@@ -95,7 +95,7 @@ describe.each(withLastRelease(FIRST_RELEASE))('version $version', (release) => {
   })
 })
 
-describe.each(withLastRelease(THIRD_RELEASE))('what version $version has just written', (release) => {
+describe.each(withLastRelease(RELEASE_0_3_0))('what version $version has just written', (release) => {
   const open = browserUnderTest()
 
   test('WireGuard key and supervisor claims: the node keeps its key, and the new supervisor ranks higher', async (context) => {
@@ -143,7 +143,7 @@ describe.each(withLastRelease(THIRD_RELEASE))('what version $version has just wr
 
   test('playground link', async (context) => {
     const root = requireBuild(release, context)
-    const opensOnTour = isSince(release, FOURTH_RELEASE)
+    const opensOnTour = isSince(release, RELEASE_0_4_0)
     const url = pathToFileURL(join(root, 'dist/web/playground/index.html')).href
     const earlier = await open(opensOnTour ? `${url}#view=map` : url)
     const actions: Action[] = [
@@ -154,7 +154,7 @@ describe.each(withLastRelease(THIRD_RELEASE))('what version $version has just wr
       { kind: 'pod-source', pod: 'pod2.2', address: '10.9.9.9' },
       { kind: 'link', from: 'host3', to: '*', lossPercent: 1, isBlocked: true },
     ]
-    const performInRelease = isSince(release, SIXTH_RELEASE) ? perform : performInSidebar
+    const performInRelease = isSince(release, RELEASE_0_5_0) ? perform : performInSidebar
     for (const action of actions) await performInRelease(earlier, action)
     await press(earlier, 'Copy link')
     const hash = await earlier.evaluate<string>('location.hash')
@@ -178,7 +178,7 @@ describe.each(withLastRelease(THIRD_RELEASE))('what version $version has just wr
 
 test('after a rollback, 0.7.0 reads a large leases.json, and what it writes outdates the changes', async (context) => {
   const directory = temporaryDirectory()
-  const earlier = await stateOfBuild(requireBuild(EIGHTH_RELEASE, context), directory)
+  const earlier = await stateOfBuild(requireBuild(RELEASE_0_7_0, context), directory)
   const current = await stateOfBuild(ROOT, directory)
   const base = await saveLeaseChanges(current)
   await expectOpens('changes of the leases', filesIn(directory, LEASE_FILES))

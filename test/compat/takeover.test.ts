@@ -1,12 +1,12 @@
 // Takeovers and restarts between this build and the releases. Version 0.1.0 has no takeover.
 import { expect, type TestContext, test } from 'vitest'
 import {
-  FIRST_RELEASE,
   programOf,
+  RELEASE_0_1_0,
+  RELEASE_0_2_0,
+  RELEASE_0_3_0,
   type Release,
   requireBuild,
-  SECOND_RELEASE,
-  THIRD_RELEASE,
   withLastRelease,
 } from '../support/compat/releases.ts'
 import { untilAnswered } from '../support/lab/answered.ts'
@@ -37,7 +37,7 @@ test.for([1, 2])(
   async (count, context) => {
     const workers = `--workers=${count}`
     const [host, peer] = twoHosts()
-    const old = released(context, SECOND_RELEASE)(host, workers)
+    const old = released(context, RELEASE_0_2_0)(host, workers)
     await readyDaemon(peer, 1)
     await old.ready(1)
     await untilAnswered(peer.namespace, old.overlayAddress, 10_000)
@@ -55,7 +55,7 @@ test.for([1, 2])(
   },
 )
 
-test.for([FIRST_RELEASE, SECOND_RELEASE])(
+test.for([RELEASE_0_1_0, RELEASE_0_2_0])(
   'a restart rolls back to version $version, which replaces the device',
   async (release, context) => {
     const start = released(context, release)
@@ -69,7 +69,7 @@ test.for([FIRST_RELEASE, SECOND_RELEASE])(
   },
 )
 
-test.for(withLastRelease(THIRD_RELEASE))(
+test.for(withLastRelease(RELEASE_0_3_0))(
   'version $version takes over from this build and hands the node back, and every flow continues',
   async (release, context) => {
     const start = released(context, release)
@@ -78,7 +78,7 @@ test.for(withLastRelease(THIRD_RELEASE))(
     const other = { namespace: peer.namespace, address: first.status!.peers[0]!.subnet.replace(/\/\d+$/, '') }
     const old = await replace(first, start(host, '--take-over'))
     const last = await replace(old, successor())
-    expect((await lost()).length).toBeLessThanOrEqual(release === THIRD_RELEASE ? MAX_LOST_PINGS : 0)
+    expect((await lost()).length).toBeLessThanOrEqual(release === RELEASE_0_3_0 ? MAX_LOST_PINGS : 0)
     expect(flowQueuesOf(last)?.on).toBe(true)
     expect(last.status?.entropy).toBe('128 source ports')
     await new NumberedFlows(own, other).settle()
@@ -86,7 +86,7 @@ test.for(withLastRelease(THIRD_RELEASE))(
   },
 )
 
-test.for(withLastRelease(THIRD_RELEASE))(
+test.for(withLastRelease(RELEASE_0_3_0))(
   'this build reads all queues and sockets that version $version has opened, and hands them back',
   async (release, context) => {
     const start = released(context, release)

@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
 import { mainProgram } from '../../src/base/own-program.ts'
-import { programOf, releaseBuild, THIRD_RELEASE } from '../support/compat/releases.ts'
+import { programOf, RELEASE_0_3_0, releaseBuild } from '../support/compat/releases.ts'
 import { untilAnswered } from '../support/lab/answered.ts'
 import { daemonArguments, type Host, RunningDaemon, readyDaemon, twoHosts } from '../support/lab/daemon-under-test.ts'
 import { FULL_RATE, SteadyPing } from '../support/lab/steady-ping.ts'
@@ -51,7 +51,7 @@ test(`${TAKEOVERS} takeovers under load lose at most 1 ping in 1000, and a TCP s
 })
 
 const THIS = mainProgram()
-const RELEASE_ROOT = releaseBuild(THIRD_RELEASE)
+const RELEASE_ROOT = releaseBuild(RELEASE_0_3_0)
 const RELEASED = RELEASE_ROOT && programOf(RELEASE_ROOT)
 const OLDER = process.env.OLDER_BUILD === undefined ? RELEASED : `${process.env.OLDER_BUILD}/src/main.js`
 

@@ -4,7 +4,7 @@
 import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { requireBuild, THIRD_RELEASE } from '../../support/compat/releases.ts'
+import { RELEASE_0_3_0, requireBuild } from '../../support/compat/releases.ts'
 import { TaskPage } from '../../support/docs/task-page.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { CONTAINER_ROOTS, Switch } from '../../support/package/container-host.ts'
@@ -239,14 +239,14 @@ class Life {
 
 test.for([
   { origin: 'this build', debian: 13, other: 12 },
-  { origin: THIRD_RELEASE.version, debian: 12, other: 13 },
+  { origin: RELEASE_0_3_0.version, debian: 12, other: 13 },
 ] as const)(
   'a network that $origin has made on Debian $debian keeps its containers for life',
   { timeout: 1_200_000 },
   async ({ origin, debian, other }, context) => {
     const obstacle = packageObstacle(...Object.values(CONTAINER_ROOTS))
     if (obstacle !== null) context.skip(obstacle)
-    const release = origin === THIRD_RELEASE.version ? requireBuild(THIRD_RELEASE, context) : null
+    const release = origin === RELEASE_0_3_0.version ? requireBuild(RELEASE_0_3_0, context) : null
     const shared = temporaryDirectory()
     const lan = new Switch()
     const boot = (name: string, port: number, address: string, root: string = CONTAINER_ROOTS[debian]) =>

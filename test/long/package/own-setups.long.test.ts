@@ -1,7 +1,7 @@
 // Hosts whose operator has added commands or paths to the service: apt upgrades them from a release, and they restart and boot.
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
-import { requireBuild, SEVENTH_RELEASE, SIXTH_RELEASE } from '../../support/compat/releases.ts'
+import { RELEASE_0_5_0, RELEASE_0_6_0, requireBuild } from '../../support/compat/releases.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { CleanMachine } from '../../support/package/clean-machine.ts'
 import { CONTAINER_ROOTS, Switch } from '../../support/package/container-host.ts'
@@ -67,7 +67,7 @@ async function expectForwarding(host: CleanMachine, peer: CleanMachine): Promise
   await expect.poll(() => peer.run(ping), HOST_POLL).toContain('1 received')
 }
 
-const CASES = [SIXTH_RELEASE, SEVENTH_RELEASE].flatMap((release, row) =>
+const CASES = [RELEASE_0_5_0, RELEASE_0_6_0].flatMap((release, row) =>
   SETUPS.map((setup, column) => ({ ...setup, release, debian: (row + column) % 2 ? (13 as const) : (12 as const) })),
 )
 
@@ -76,7 +76,7 @@ test.for(CASES)(
 
   async ({ release, script, debian }, context) => {
     const { host, peer, join, reboot } = await bootPair(context, debian, requireBuild(release, context))
-    if (script === EXTENSION && release === SEVENTH_RELEASE) {
+    if (script === EXTENSION && release === RELEASE_0_6_0) {
       // Without this drop-in of its manual, 0.6.0 rolls the change of the backend back.
       await host.run(`${dropIn('ReadWritePaths=/run', 'InaccessiblePaths=')}; systemctl restart flannelette`)
     }
@@ -84,14 +84,14 @@ test.for(CASES)(
       await host.run(script)
       // The sandbox of 0.6.0 lets the Exec lines fail, so there the upgrade is a repair.
       await host.attempt('systemctl restart flannelette')
-      if (release === SIXTH_RELEASE) await host.run(`test -s ${PROOF}`)
+      if (release === RELEASE_0_5_0) await host.run(`test -s ${PROOF}`)
     }
     await peer.run(join)
 
     const printed = await host.run(install('new'))
     // The commands of extension cannot run in two daemons, so that backend has no takeover.
     if (script !== EXTENSION) expect(printed).not.toContain('takeover failed')
-    if (release === SIXTH_RELEASE) expect(printed.includes('on this host the sandbox')).toBe(script !== null)
+    if (release === RELEASE_0_5_0) expect(printed.includes('on this host the sandbox')).toBe(script !== null)
     await expectForwarding(host, peer)
 
     for (const start of [() => host.run(`rm -f ${PROOF}; systemctl restart flannelette`), reboot]) {
@@ -105,7 +105,7 @@ test.for(CASES)(
 
     await host.run(`${install('old')}; systemctl restart flannelette`)
     await expectForwarding(host, peer)
-    expect(await hasPathLimits(host)).toBe(release === SEVENTH_RELEASE)
+    expect(await hasPathLimits(host)).toBe(release === RELEASE_0_6_0)
   },
 )
 

@@ -7,19 +7,19 @@ import { Lab } from '../../../src/lab/lab.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import {
-  EIGHTH_RELEASE,
-  FIRST_RELEASE,
-  FOURTH_RELEASE,
   isSince,
   outputOfBuild,
   programOf,
+  RELEASE_0_1_0,
+  RELEASE_0_3_0,
+  RELEASE_0_4_0,
+  RELEASE_0_7_0,
   type Release,
   runBuild,
-  THIRD_RELEASE,
 } from './releases.ts'
 
 /** Lines with `lab` get the name of the lab; the other lines run on host1. `TMP` is an empty directory. */
-const FIRST_COMMANDS = `
+const COMMANDS_0_1_0 = `
 --version
 lab status -o json
 lab ping pod1.1 pod2.1 -c 2 -o json
@@ -44,7 +44,7 @@ lab ping all -o json
 lab heal duplicate -o json
 lab heal`
 
-const SECOND_COMMANDS = `
+const COMMANDS_0_2_0 = `
 version -o json
 lab list -o json
 lab logs host1 -c 1 -o json
@@ -61,13 +61,13 @@ lab heal -o json
 lab restart host2 -o json`
 
 /** These change nothing, so the facts of the second script are the same with them. */
-const THIRD_COMMANDS = `
+const COMMANDS_0_3_0 = `
 detach TMP/none --subnet-file SUBNET_FILE -o json
 podman-network --remove --state-dir TMP -o json
 doctor --peers -o json`
 
 /** These change nothing either. test/compat/running-network.test.ts has the commands that need the store of `init`. */
-const FOURTH_COMMANDS = `
+const COMMANDS_0_4_0 = `
 nodes -o json
 remove-node host9 --yes -o json
 status -o table
@@ -75,11 +75,11 @@ doctor --preflight --host-only -o json
 docker-network --remove --state-dir TMP -o json`
 
 /** Runs while pods send pings. */
-const EIGHTH_COMMAND = 'trace --connections -c 1 --for 60s -o json icmp'
+const COMMAND_0_7_0 = 'trace --connections -c 1 --for 60s -o json icmp'
 
 const PROBES = ['/healthz', '/readyz', '/readyz?format=json', '/metrics', '/none']
-const FIRST_ROUTES = ['/status', '/counters', '/health', '/none', '/trace?steps=0']
-const SECOND_ROUTES = ['/engines', '/history', '/drops', '/trace?snap=0']
+const ROUTES_0_1_0 = ['/status', '/counters', '/health', '/none', '/trace?steps=0']
+const ROUTES_0_2_0 = ['/engines', '/history', '/drops', '/trace?snap=0']
 
 /** Prints status, content type and body of an HTTP request. Arguments: the options of `http.get` as JSON. */
 const HTTP_CLIENT = `
@@ -96,7 +96,7 @@ export async function labOfBuild(root: string, name: string, ...flags: string[])
 
 /** Runs the script of a release on the build in `root`. */
 export async function runScript(release: Release, root: string, lab: string): Promise<string[]> {
-  const isFirst = release === FIRST_RELEASE
+  const isFirst = release === RELEASE_0_1_0
   await labOfBuild(root, lab, '--daemon-arg=--healthz-port=8081', '--daemon-arg=--metrics-address=:9401')
   await outputOfBuild(root, 'lab', 'ping', 'all', '--name', lab)
   const socketPath = `${hostFiles(lab, 'host1').stateDirectory}/api.sock`
@@ -107,16 +107,16 @@ export async function runScript(release: Release, root: string, lab: string): Pr
   const headers = { host: 'node1.example.org:8081' }
   if (isFirst)
     facts.push(...(await request(lab, 'by name', { port: 8081, host: '127.0.0.1', path: '/readyz', headers })))
-  for (const path of [...FIRST_ROUTES, ...(isFirst ? [] : SECOND_ROUTES)]) {
+  for (const path of [...ROUTES_0_1_0, ...(isFirst ? [] : ROUTES_0_2_0)]) {
     facts.push(...(await request(lab, `socket ${path}`, { socketPath, path })))
   }
   if (isFirst) facts.push(...(await whilePinging(lab, request(lab, 'steps', { socketPath, path: '/trace?steps=40' }))))
-  if (isSince(release, EIGHTH_RELEASE)) facts.push(...(await whilePinging(lab, command(root, lab, EIGHTH_COMMAND))))
+  if (isSince(release, RELEASE_0_7_0)) facts.push(...(await whilePinging(lab, command(root, lab, COMMAND_0_7_0))))
   // The second release refuses two flags of the first script.
-  const lines = isFirst ? FIRST_COMMANDS : FIRST_COMMANDS.replace(/^.*( -n |exec -o).*\n/gm, '') + SECOND_COMMANDS
-  const third = isSince(release, THIRD_RELEASE) ? THIRD_COMMANDS : ''
-  const fourth = isSince(release, FOURTH_RELEASE) ? FOURTH_COMMANDS : ''
-  for (const line of (lines + third + fourth).trim().split('\n')) facts.push(...(await command(root, lab, line)))
+  const lines = isFirst ? COMMANDS_0_1_0 : COMMANDS_0_1_0.replace(/^.*( -n |exec -o).*\n/gm, '') + COMMANDS_0_2_0
+  const since030 = isSince(release, RELEASE_0_3_0) ? COMMANDS_0_3_0 : ''
+  const since040 = isSince(release, RELEASE_0_4_0) ? COMMANDS_0_4_0 : ''
+  for (const line of (lines + since030 + since040).trim().split('\n')) facts.push(...(await command(root, lab, line)))
   facts.push(...(await command(root, lab, 'lab down -o json')))
   return [...new Set(facts)]
 }

@@ -11,28 +11,28 @@ export interface Release {
   readonly commit: string
 }
 
-export const FIRST_RELEASE: Release = { version: '0.1.0', commit: 'eccc24e' }
-export const SECOND_RELEASE: Release = { version: '0.2.0', commit: 'fb2bf816' }
+export const RELEASE_0_1_0: Release = { version: '0.1.0', commit: 'eccc24e' }
+export const RELEASE_0_2_0: Release = { version: '0.2.0', commit: 'fb2bf816' }
 /** Its build prints the version 0.2.0. */
-export const THIRD_RELEASE: Release = { version: '0.3.0', commit: '5076d425' }
-export const FOURTH_RELEASE: Release = { version: '0.4.0', commit: 'fea39b09' }
+export const RELEASE_0_3_0: Release = { version: '0.3.0', commit: '5076d425' }
+export const RELEASE_0_4_0: Release = { version: '0.4.0', commit: 'fea39b09' }
 /** Its build prints the version 0.5.0-dev. */
-export const FIFTH_RELEASE: Release = { version: '0.4.1', commit: 'e0ff9d5e' }
-export const SIXTH_RELEASE: Release = { version: '0.5.0', commit: '0b792ab4' }
-export const SEVENTH_RELEASE: Release = { version: '0.6.0', commit: 'e701a530' }
-export const EIGHTH_RELEASE: Release = { version: '0.7.0', commit: '005a4b46' }
-const NINTH_RELEASE: Release = { version: '0.8.0', commit: '8c1426e6' }
+export const RELEASE_0_4_1: Release = { version: '0.4.1', commit: 'e0ff9d5e' }
+export const RELEASE_0_5_0: Release = { version: '0.5.0', commit: '0b792ab4' }
+export const RELEASE_0_6_0: Release = { version: '0.6.0', commit: 'e701a530' }
+export const RELEASE_0_7_0: Release = { version: '0.7.0', commit: '005a4b46' }
+const RELEASE_0_8_0: Release = { version: '0.8.0', commit: '8c1426e6' }
 /** Oldest first. */
 export const RELEASES: readonly Release[] = [
-  FIRST_RELEASE,
-  SECOND_RELEASE,
-  THIRD_RELEASE,
-  FOURTH_RELEASE,
-  FIFTH_RELEASE,
-  SIXTH_RELEASE,
-  SEVENTH_RELEASE,
-  EIGHTH_RELEASE,
-  NINTH_RELEASE,
+  RELEASE_0_1_0,
+  RELEASE_0_2_0,
+  RELEASE_0_3_0,
+  RELEASE_0_4_0,
+  RELEASE_0_4_1,
+  RELEASE_0_5_0,
+  RELEASE_0_6_0,
+  RELEASE_0_7_0,
+  RELEASE_0_8_0,
 ]
 /** For a test that means whichever release is the newest. */
 export const LAST_RELEASE: Release = RELEASES.at(-1)!

@@ -21,17 +21,17 @@ import { SUBNET_ENV, stubDelegate } from '../kubernetes/cni-runtime.ts'
 import { ROOT } from '../rules/source-tree.ts'
 import type { Files, FormatCheck } from './format-check.ts'
 import {
-  EIGHTH_RELEASE,
-  FIFTH_RELEASE,
-  FIRST_RELEASE,
-  FOURTH_RELEASE,
   outputOfBuild,
+  RELEASE_0_1_0,
+  RELEASE_0_2_0,
+  RELEASE_0_3_0,
+  RELEASE_0_4_0,
+  RELEASE_0_4_1,
+  RELEASE_0_5_0,
+  RELEASE_0_6_0,
+  RELEASE_0_7_0,
   type Release,
   recordOnce,
-  SECOND_RELEASE,
-  SEVENTH_RELEASE,
-  SIXTH_RELEASE,
-  THIRD_RELEASE,
 } from './releases.ts'
 import { NETWORK_CHECKS } from './stored-by-network.ts'
 import { NODE_CHECKS } from './stored-by-node.ts'
@@ -142,13 +142,13 @@ export const STORED_FORMATS = Object.keys(CHECKS) as StoredFormat[]
 /** Returns the formats that a release has. */
 export function formatsOf(release: Release): StoredFormat[] {
   const before = (format: StoredFormat) => STORED_FORMATS.slice(0, STORED_FORMATS.indexOf(format))
-  if (release === FIRST_RELEASE) return before('CNI data')
-  if (release === SECOND_RELEASE) return before('WireGuard key')
-  if (release === THIRD_RELEASE) return before('change on trial')
-  if (release === FOURTH_RELEASE || release === FIFTH_RELEASE) return before('last config seen')
-  if (release === SIXTH_RELEASE) return before('last leases seen')
-  if (release === SEVENTH_RELEASE) return before('paused units')
-  if (release === EIGHTH_RELEASE) return before('changes of the leases')
+  if (release === RELEASE_0_1_0) return before('CNI data')
+  if (release === RELEASE_0_2_0) return before('WireGuard key')
+  if (release === RELEASE_0_3_0) return before('change on trial')
+  if (release === RELEASE_0_4_0 || release === RELEASE_0_4_1) return before('last config seen')
+  if (release === RELEASE_0_5_0) return before('last leases seen')
+  if (release === RELEASE_0_6_0) return before('paused units')
+  if (release === RELEASE_0_7_0) return before('changes of the leases')
   return STORED_FORMATS
 }
 

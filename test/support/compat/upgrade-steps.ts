@@ -2,7 +2,7 @@
 // words by which the upgrade steps of the changelog name it.
 import { UPGRADE_STEPS } from '../docs/docs-rules.ts'
 import { textOf } from '../rules/source-tree.ts'
-import { FIRST_RELEASE, type Release } from './releases.ts'
+import { RELEASE_0_1_0, type Release } from './releases.ts'
 
 /** `$1` in the words is the first group of the pattern. */
 const SUPERSEDED: readonly (readonly [fact: RegExp, words: string])[] = [
@@ -24,7 +24,7 @@ export function brokenPromises(release: Release, promised: readonly string[], of
   const isExplained = (fact: string) =>
     fact in CHANGED_DEFAULTS
       ? steps.includes(CHANGED_DEFAULTS[fact]!)
-      : release === FIRST_RELEASE &&
+      : release === RELEASE_0_1_0 &&
         SUPERSEDED.some(([pattern, words]) => pattern.test(fact) && steps.includes(fact.replace(pattern, words)))
   const present = new Set([...offered, ...CORRECTED_DEFAULTS])
   return promised.filter((fact) => !present.has(fact) && !isExplained(fact))

@@ -1,19 +1,20 @@
 // The commands of docs/install.md, word for word, with the packages of `npm run dist` on a fresh Debian. The machine has
 // no Node, and reaches only an etcd and a kernel VTEP.
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { packageVersion } from '../../../src/base/version.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
+import { LAST_RELEASE, requireBuild } from '../../support/compat/releases.ts'
 import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { EtcdServer } from '../../support/etcd/etcd-server.ts'
 import { execIn, ip, joinedNamespaces } from '../../support/host/own-namespace.ts'
 import { makePlainVtep, setPlainPeer } from '../../support/lab/plain-vtep.ts'
 import { SteadyPing } from '../../support/lab/steady-ping.ts'
 import { CLEAN_ROOT, CleanMachine } from '../../support/package/clean-machine.ts'
-import { packageObstacle, packInto } from '../../support/package/release.ts'
+import { packageObstacle, packDeb, packInto } from '../../support/package/release.ts'
 import { purlsOfValidSbom, SBOM_FILE } from '../../support/package/sbom.ts'
 import { textOf } from '../../support/rules/source-tree.ts'
 
@@ -127,6 +128,23 @@ test.for([
   await machine.run(step('Remove', block))
   // Every user of iptables-legacy shares this lock, so no package may remove it. It is gone after a boot.
   expect(await machine.inventory()).toEqual([...fresh, '/run/xtables.lock f 600 0:0'].sort())
+})
+
+test('an upgrade from the .deb of the last release loses no ping', async (context) => {
+  if (obstacle() !== null) context.skip(obstacle()!)
+  copyFileSync(await packDeb(requireBuild(LAST_RELEASE, context)), join(release, 'last-release'))
+  const { machine, peer } = await machineInNetwork()
+  await machine.run(`dpkg -i last-release\n${step('Configure', 1)}${ENABLE_METRICS}${step('Start')}`)
+  const daemon = await daemonOf(machine)
+  expect(daemon.version).toBe(LAST_RELEASE.version)
+  const overlayAddress = daemon.subnet.split('/')[0]!
+  setPlainPeer(peer, { ...daemon, overlayAddress, underlayAddress: '192.0.2.1' })
+
+  const ping = new SteadyPing(peer.namespace, overlayAddress)
+  await ping.nextAnswer()
+  await machine.run(step('Install'))
+  await expect.poll(() => daemonOf(machine), { timeout: 60_000 }).toEqual({ ...daemon, version: packageVersion() })
+  expect((await ping.end()).lost).toEqual([])
 })
 
 test('the demo runs from the .deb, on a machine without Node and iperf3', async (context) => {

@@ -23,6 +23,7 @@ export const TIERS = {
       'test/long/support/test-runner.long.test.ts',
       'test/long/web/server.long.test.ts',
       'test/long/package/install.long.test.ts',
+      'test/long/package/paths.long.test.ts',
       'test/long/package/managers/docker-zone.long.test.ts',
     ],
   },

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { codeBlocks } from '../../support/docs/code-blocks.ts'
+import { missingIn, npmListing } from '../../support/package/listing.ts'
 import { NEWEST_NPM, type NpmUser, npmUser, OLDEST_NPM } from '../../support/package/npm-user.ts'
 import { ROOT, textOf } from '../../support/rules/source-tree.ts'
 
@@ -28,10 +29,17 @@ async function expectDemo(user: NpmUser, command: string): Promise<void> {
   expect(await user.succeeds(`${command} lab demo --once --name fromnpm`)).toContain('Wrapped for host3')
 }
 
+/** The files that the build copies to docs/deploy are not in the commit. */
+async function expectBuiltFiles(user: NpmUser): Promise<void> {
+  expect(missingIn(`${user.directory}/global/lib/node_modules/flannelette`, await npmListing(ROOT))).toEqual([])
+  expect((await user.tries('global/bin/flannelette-unit')).stderr).toContain('usage: flannelette-unit')
+}
+
 describe.for([OLDEST_NPM, NEWEST_NPM])('with npm $npm', (toolchain) => {
   test('a git URL gives a command whose demo runs', async (context) => {
     const user = npmUser(toolchain, context)
     await user.succeeds(GLOBAL)
+    await expectBuiltFiles(user)
     await expectDemo(user, 'global/bin/flannelette')
   })
 
@@ -47,6 +55,7 @@ describe.for([OLDEST_NPM, NEWEST_NPM])('with npm $npm', (toolchain) => {
     const user = npmUser(toolchain, context)
     await user.succeeds(`git clone --quiet ${origin} clone; cd clone; ${FROM_TARBALL}`)
     rmSync(`${user.directory}/clone`, { recursive: true })
+    await expectBuiltFiles(user)
     await expectDemo(user, 'global/bin/flannelette')
   })
 })

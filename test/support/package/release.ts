@@ -39,9 +39,9 @@ export async function packDeb(root: string): Promise<string> {
   return join(directory, readdirSync(directory).find((name) => name.endsWith('.deb'))!)
 }
 
-/** Resolves with the path of the tarball of this build. */
-export async function packTarball(): Promise<string> {
-  const directory = await packagesOf(ROOT)
+/** Resolves with the path of the tarball of the build in `root`. */
+export async function packTarball(root = ROOT): Promise<string> {
+  const directory = await packagesOf(root)
   return join(directory, readdirSync(directory).find((name) => name.endsWith('.tar.gz'))!)
 }
 

@@ -25,7 +25,7 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
     .exitCodes({ failed: 'etcd does not answer, or refuses the member', notPermitted: 'not run as root' })
     .action(async (address: string, given: string, flags: { output: OutputForm }) => {
       const { addMember } = await import('../setup/store/first-host/add-member.ts')
-      const { refuseReplacedHost } = await import('../setup/replaced-host.ts')
+      const { refuseReplacedHost } = await import('../setup/store/first-host/replaced-host.ts')
       await refuseReplacedHost(directory)
       const target = resolve(given)
       for (const warning of await closedPortWarnings(address, directory)) output.err(warning)
@@ -44,7 +44,7 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
 /** A store of one member has not needed its second port. */
 async function closedPortWarnings(address: string, directory: string): Promise<string[]> {
   const { closedPortText, closedStorePorts, readPortFacts } = await import('../setup/ports/closed-ports.ts')
-  const { NodeOptions } = await import('../setup/node-options.ts')
+  const { NodeOptions } = await import('../setup/changes/node-options.ts')
   const { unitStartOf } = await import('./start-flags.ts')
   const memberPort = readStoreRecord(directory).port
   const facts = await readPortFacts(new NodeOptions(unitStartOf).run.stateDirectory)

@@ -9,7 +9,7 @@ import { runOptions } from '../config/options.ts'
 import type { StartRequest } from '../daemon/preflight.ts'
 import { parseUnitEnvironment, readUnitEnvironment } from '../host/unit-environment.ts'
 import { withSetupRole } from '../model/state/setup-record.ts'
-import type { UnitStart } from '../setup/node-options.ts'
+import type { UnitStart } from '../setup/changes/node-options.ts'
 import { addRunFlags, givenFlags } from './run.ts'
 import { CliCommand } from './usage/command.ts'
 

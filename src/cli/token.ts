@@ -41,7 +41,7 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
       notPermitted: 'not run as root',
     })
     .action(async (flags: Flags) => {
-      const { refuseReplacedHost } = await import('../setup/replaced-host.ts')
+      const { refuseReplacedHost } = await import('../setup/store/first-host/replaced-host.ts')
       await refuseReplacedHost(directory)
       if (flags.disable) return (await import('./hosts/disable-token.ts')).disableToken(flags, output, directory)
       if (flags.force) throw usageError('--force has no effect without --disable', 'leave it out')

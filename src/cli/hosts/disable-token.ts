@@ -1,8 +1,9 @@
 // `flannelette token --disable`: ends the shared login, after it has given the node of this host an invitation.
+
+import { NodeOptions } from '../../setup/changes/node-options.ts'
+import { SetupRecord } from '../../setup/changes/record.ts'
 import { changeFirstNodeLogin } from '../../setup/hosts/own-login.ts'
 import { type DisableOutcome, disableSharedLogin } from '../../setup/hosts/shared-login.ts'
-import { NodeOptions } from '../../setup/node-options.ts'
-import { SetupRecord } from '../../setup/record.ts'
 import type { Login } from '../../setup/store/etcd/client.ts'
 import { readStoreRecord, STORE_DIRECTORY } from '../../setup/store/etcd/layout.ts'
 import { agreement } from '../confirm.ts'

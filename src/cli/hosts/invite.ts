@@ -38,7 +38,7 @@ export function inviteCommand({ out, err }: Writers, directory = STORE_DIRECTORY
       const { nodeInWords } = await import('../../setup/store/network/node-list.ts')
       const { readJoinLine } = await import('../../setup/store/first-host/provision.ts')
       const { noteLimitation } = await import('../../setup/health/read-health.ts')
-      const { refuseReplacedHost } = await import('../../setup/replaced-host.ts')
+      const { refuseReplacedHost } = await import('../../setup/store/first-host/replaced-host.ts')
       await refuseReplacedHost(directory)
       const { invitation, password, node, isNew, isFirst } = await inviteHost({
         directory,

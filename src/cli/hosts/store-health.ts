@@ -1,9 +1,9 @@
 // The health of the store of `init` for `doctor`, which also searches for a second store.
 import { orNull } from '../../base/or-null.ts'
 import type { StoreHealth } from '../../model/status/store-health.ts'
+import { NodeOptions } from '../../setup/changes/node-options.ts'
 import { readHealthAsNode } from '../../setup/health/read-health.ts'
 import { withSecondStore } from '../../setup/health/two-stores.ts'
-import { NodeOptions } from '../../setup/node-options.ts'
 import { unitStartOf } from '../start-flags.ts'
 
 export async function readStoreHealth(stateDirectory: string): Promise<StoreHealth | null> {

@@ -1,7 +1,8 @@
 // `flannelette keep-store`: the program of flannelette-etcd-keeper.service. The package calls it with `--upgrade`.
+
+import { runKeeper, upgradeKeeper } from '../../setup/member/store-services.ts'
 import { STORE_SERVICE } from '../../setup/services/service.ts'
 import { Systemd } from '../../setup/services/systemd.ts'
-import { runKeeper, upgradeKeeper } from '../../setup/store-services.ts'
 import { interruption } from '../interruption.ts'
 import { unitStartOf } from '../start-flags.ts'
 import { CliCommand } from '../usage/command.ts'

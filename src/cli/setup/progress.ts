@@ -1,7 +1,7 @@
 // Prints what `init`, `join` and `leave` do, line by line on standard error, and keeps it for their result.
 import { markColumn, terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
-import type { Report } from '../../setup/report.ts'
+import type { Report } from '../../setup/changes/report.ts'
 
 export interface Progress extends Report {
   readonly changes: readonly string[]

@@ -2,7 +2,7 @@
 import { parseIpAddress, parseIpPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
-import type { Report } from '../report.ts'
+import type { Report } from '../changes/report.ts'
 import { askAddresses } from './answers.ts'
 import type { NodeRow } from './node-table.ts'
 

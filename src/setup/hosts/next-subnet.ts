@@ -10,8 +10,8 @@ import { makeLease } from '../../model/lease/flannel-json.ts'
 import { type LeaseKey, leaseKey } from '../../model/lease/lease.ts'
 import { type PersistedLease, StateDirectory } from '../../model/state/state-directory.ts'
 import { formatSubnetFile } from '../../model/state/subnet-file-text.ts'
-import type { HostSetup } from '../host-setup.ts'
-import { releaseLease } from '../node-removal.ts'
+import { releaseLease } from '../changes/node-removal.ts'
+import type { HostSetup } from '../node/host-setup.ts'
 import type { PredecessorHost } from './predecessor.ts'
 
 /** The least of IPv6. The daemon writes the real MTU before it is ready. */

@@ -7,7 +7,7 @@ import { withStore } from '../../daemon/with-store.ts'
 import { identityOf, type Lease } from '../../model/lease/lease.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { leaseStatus } from '../../model/status/lease-status.ts'
-import type { Report } from '../report.ts'
+import type { Report } from '../changes/report.ts'
 import { withEtcd } from '../store/etcd/client.ts'
 import { readMembers } from '../store/etcd/member-keys.ts'
 import {

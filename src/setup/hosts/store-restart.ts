@@ -1,7 +1,7 @@
 // Restarts the etcd of the first host. etcd checks the rights of a watch only when it is opened, and has no call that ends the
 // watch of another client. So a deleted user reads on until its connection breaks.
 import { run } from '../../host/command.ts'
-import type { Report } from '../report.ts'
+import type { Report } from '../changes/report.ts'
 import { STORE_SERVICE } from '../services/service.ts'
 import { Systemd } from '../services/systemd.ts'
 import { retrying } from '../store/etcd/client.ts'

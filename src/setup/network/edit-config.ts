@@ -7,7 +7,7 @@ import { backendNamed } from '../../config/backend-rows.ts'
 import { BACKEND_DECODERS } from '../../config/decode-backend.ts'
 import type { FieldKind, FieldKinds } from '../../config/json-fields.ts'
 import { NETWORK_KEYS } from '../../config/network-config.ts'
-import { setupError } from '../record.ts'
+import { setupError } from '../changes/record.ts'
 
 export interface KeyAssignment {
   /** True for a key of `Backend`. */

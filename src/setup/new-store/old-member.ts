@@ -3,14 +3,14 @@ import { existsSync, mkdtempSync, renameSync } from 'node:fs'
 import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { CA_FILE, type HostSetup } from '../host-setup.ts'
+import { undoChange } from '../changes/undo.ts'
+import { recordMember } from '../member/store-services.ts'
+import { CA_FILE, type HostSetup } from '../node/host-setup.ts'
 import { KEEPER_SERVICE, STORE_SERVICE } from '../services/service.ts'
 import { unitPath } from '../services/units.ts'
 import { hasStore, STORE_DIRECTORY, storePaths } from '../store/etcd/layout.ts'
 import { pinOf } from '../store/logins/token.ts'
 import { isFurtherMember } from '../store/members/further-member.ts'
-import { recordMember } from '../store-services.ts'
-import { undoChange } from '../undo.ts'
 
 export async function hasMemberOfOtherStore({ record, services }: HostSetup): Promise<boolean> {
   // A store that `leave` has kept for a later `init` is not in service.

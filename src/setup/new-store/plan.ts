@@ -22,7 +22,7 @@ import { sameTunnelEnd } from '../../model/lease/own-lease.ts'
 import { strandedSubnets } from '../../model/lease/stranded.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { inviteAgain } from '../../model/status/setup-remedies.ts'
-import { setupError } from '../record.ts'
+import { setupError } from '../changes/record.ts'
 import { type ListedNode, nodeInWords } from '../store/network/node-list.ts'
 
 /** What a node has kept of its lost store. */

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { FlanneletteError } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
-import { setupError } from '../record.ts'
+import { setupError } from '../changes/record.ts'
 import { storePorts } from '../store/etcd/layout.ts'
 import { closedStorePorts, type PortFacts } from './closed-ports.ts'
 

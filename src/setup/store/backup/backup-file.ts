@@ -9,7 +9,7 @@ import { isDirectory } from '../../../base/directories.ts'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { orNull } from '../../../base/or-null.ts'
 import { fileProblem, kindAt } from '../../../base/own-file.ts'
-import { SECRET_MODE } from '../../files.ts'
+import { SECRET_MODE } from '../../changes/files.ts'
 import { type Backup, damagedBackupError, decodeBackup } from './backup-format.ts'
 
 /** The name of a backup for which the operator gives only a folder. */

@@ -9,7 +9,7 @@ import { namedFew } from '../../../base/text.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'
 import { run } from '../../../host/command.ts'
 import { hostIn } from '../../../model/state/store-members.ts'
-import { setupError } from '../../record.ts'
+import { setupError } from '../../changes/record.ts'
 import { retrying, withEtcd } from '../etcd/client.ts'
 import {
   parseStoreRecord,

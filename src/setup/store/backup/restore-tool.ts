@@ -2,7 +2,7 @@
 
 import { isInstalled, MissingProgramError, run } from '../../../host/command.ts'
 import { installCommand } from '../../../host/packages.ts'
-import { setupError } from '../../record.ts'
+import { setupError } from '../../changes/record.ts'
 import { isAtLeast, minorsAhead } from '../etcd/version.ts'
 
 export interface RestoreTool {

@@ -3,7 +3,7 @@
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import { readTlsMaterial } from '../../../daemon/store/etcd/credentials.ts'
 import { hostIn } from '../../../model/state/store-members.ts'
-import { setupError } from '../../record.ts'
+import { setupError } from '../../changes/record.ts'
 import { readVersions } from '../etcd/member-http.ts'
 import { clientUrlOf } from '../etcd/member-keys.ts'
 import { minorsAhead } from '../etcd/version.ts'

@@ -5,7 +5,7 @@ import { json } from 'node:stream/consumers'
 import { isJsonObject } from '../../../base/json-object.ts'
 import { readOwnFile } from '../../../base/own-file.ts'
 import { tlsTrust } from '../../../daemon/store/tls-trust.ts'
-import { setupError } from '../../record.ts'
+import { setupError } from '../../changes/record.ts'
 import { storePaths } from '../etcd/layout.ts'
 import { peerUrl, readMemberConfig } from '../etcd/member-config.ts'
 

@@ -3,8 +3,8 @@
 import type { Etcd3, IMember } from 'etcd3'
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
-import { setupError } from '../../record.ts'
-import type { Report } from '../../report.ts'
+import { setupError } from '../../changes/record.ts'
+import type { Report } from '../../changes/report.ts'
 import { isPermissionDenied, isWrongPassword, retrying, withEtcd } from '../etcd/client.ts'
 import { decimalId, hexId, type PublishedMember, publishMembers, readMembers } from '../etcd/member-keys.ts'
 

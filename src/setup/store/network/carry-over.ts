@@ -8,7 +8,7 @@ import { openEtcdStore } from '../../../daemon/store/etcd/etcd-store.ts'
 import { type ConfigWrite, RestoreGuard } from '../../../daemon/store/etcd/restore-guard.ts'
 import { LEASE_TTL_MS } from '../../../model/lease/allocations.ts'
 import { identityInWords, type Lease, nameOf } from '../../../model/lease/lease.ts'
-import type { Report } from '../../report.ts'
+import type { Report } from '../../changes/report.ts'
 import { withCalls } from '../etcd/client.ts'
 
 export type { ConfigWrite }

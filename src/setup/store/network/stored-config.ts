@@ -11,7 +11,7 @@ import { holderKey } from '../../../daemon/store/etcd/name-keys.ts'
 import { parseHolder } from '../../../model/lease/holder.ts'
 import { identityInWords, type Lease, leaseKey } from '../../../model/lease/lease.ts'
 import { isVacant } from '../../../model/lease/vacant-lease.ts'
-import { setupError } from '../../record.ts'
+import { setupError } from '../../changes/record.ts'
 
 /** See docs/formats.md. */
 const UNDO_VERSION = 1

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { readSetupRole } from '../../../../src/model/state/setup-record.ts'
 import { SETUP_ROLES } from '../../../../src/model/status/setup-role.ts'
-import { SetupRecord } from '../../../../src/setup/record.ts'
+import { SetupRecord } from '../../../../src/setup/changes/record.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
 const STATE = '/var/lib/flannelette'

@@ -1,6 +1,6 @@
 // The cause of a service's end, from the results that systemd has logged.
 import { expect, test } from 'vitest'
-import { serviceFailure } from '../../../../src/setup/host-setup.ts'
+import { serviceFailure } from '../../../../src/setup/node/host-setup.ts'
 import { Systemd } from '../../../../src/setup/services/systemd.ts'
 import { endCauseIn } from '../../../../src/setup/services/unit-result.ts'
 

@@ -1,17 +1,17 @@
 // The record of what `init` or `join` has changed on this host. A change is stored before it is made, with what its
 // undoing needs. The same record serves a command that fails, and `leave` after any number of boots.
 import { dirname } from 'node:path'
-import { sweepTemporaryFiles, writeFileAtomically } from '../base/atomic-file.ts'
-import { removeEmptyDirectory } from '../base/directories.ts'
-import { FlanneletteError } from '../base/errors.ts'
-import { holdFileLock } from '../base/file-lock.ts'
-import { isJsonObject, parseJsonObject } from '../base/json-object.ts'
-import { readOwnFileIfPresent, removeOwnFile } from '../base/own-file.ts'
-import { jsonText, sanitize } from '../base/text.ts'
-import { SETUP_RECORD_FILE } from '../model/state/setup-record.ts'
-import { SETUP_ROLES, type SetupRole } from '../model/status/setup-role.ts'
+import { sweepTemporaryFiles, writeFileAtomically } from '../../base/atomic-file.ts'
+import { removeEmptyDirectory } from '../../base/directories.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { holdFileLock } from '../../base/file-lock.ts'
+import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
+import { readOwnFileIfPresent, removeOwnFile } from '../../base/own-file.ts'
+import { jsonText, sanitize } from '../../base/text.ts'
+import { SETUP_RECORD_FILE } from '../../model/state/setup-record.ts'
+import { SETUP_ROLES, type SetupRole } from '../../model/status/setup-role.ts'
 
-export { SETUP_DIRECTORY } from '../model/state/setup-record.ts'
+export { SETUP_DIRECTORY } from '../../model/state/setup-record.ts'
 
 const LOCK_FILE = '/run/flannelette-setup.lock'
 

@@ -1,8 +1,8 @@
 // Keeps the WireGuard key of a node on disk. The daemon's default is flannel's, in /run: after a boot the node would have
 // a new key, which peers cannot learn while the store is away.
 import { join } from 'node:path'
-import { kindAt, readOwnFile } from '../base/own-file.ts'
-import { keyFileOf } from '../config/wireguard-options.ts'
+import { kindAt, readOwnFile } from '../../base/own-file.ts'
+import { keyFileOf } from '../../config/wireguard-options.ts'
 import type { NodeOptions } from './node-options.ts'
 
 const KEY_MODE = 0o400

@@ -1,10 +1,10 @@
 // Chooses the pod network of a new network, and finds what a pod network overlaps on this host.
 import { existsSync } from 'node:fs'
-import { containsPrefix, formatPrefix, type Prefix, parsePrefix } from '../../dataplane/index.ts'
-import { readRegularFile } from '../base/own-file.ts'
-import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
-import { parseDestination } from '../host/routes/network-overlap.ts'
-import { setupError } from './record.ts'
+import { containsPrefix, formatPrefix, type Prefix, parsePrefix } from '../../../dataplane/index.ts'
+import { readRegularFile } from '../../base/own-file.ts'
+import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
+import { parseDestination } from '../../host/routes/network-overlap.ts'
+import { setupError } from '../changes/record.ts'
 
 interface UsedPrefix {
   readonly prefix: Prefix

@@ -1,15 +1,15 @@
 // A first host that returns after `init --restore` has put another host in its place. It still has the key of the CA and the
 // password of root, so only the other members can tell it.
-import { orNull } from '../base/or-null.ts'
-import { KnownMembers } from '../model/state/store-members.ts'
-import { SetupRecord, setupError } from './record.ts'
-import { withEtcd } from './store/etcd/client.ts'
-import { hasStore, STORE_DIRECTORY } from './store/etcd/layout.ts'
-import { readMembers } from './store/etcd/member-keys.ts'
-import { keyIdOf, readMemberCertificate } from './store/logins/member-login.ts'
-import { rootOptions } from './store/logins/root-login.ts'
-import { refuseClone } from './store/members/member-host.ts'
-import { answers } from './store/members/membership.ts'
+import { orNull } from '../../../base/or-null.ts'
+import { KnownMembers } from '../../../model/state/store-members.ts'
+import { SetupRecord, setupError } from '../../changes/record.ts'
+import { withEtcd } from '../etcd/client.ts'
+import { hasStore, STORE_DIRECTORY } from '../etcd/layout.ts'
+import { readMembers } from '../etcd/member-keys.ts'
+import { keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
+import { rootOptions } from '../logins/root-login.ts'
+import { refuseClone } from '../members/member-host.ts'
+import { answers } from '../members/membership.ts'
 
 /** Resolves with the address of the present first host; with `null` unless a member confirms that this host was replaced. */
 export async function findSuccessor(): Promise<string | null> {

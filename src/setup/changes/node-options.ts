@@ -1,11 +1,11 @@
 // The options of the node in the environment file of the unit. `init` and `join` keep theirs as variables in a block, so
 // that FLANNELETTE_OPTS and every other line remain the operator's.
-import { usageError } from '../base/errors.ts'
-import { hasControls } from '../base/text.ts'
-import { DEFAULT_ENVIRONMENT_FILE, flagOf, variablesOf } from '../config/flag-table.ts'
-import type { FlagValues } from '../config/flag-values.ts'
-import { type RunOptions, runOptions } from '../config/options.ts'
-import { parseUnitEnvironment } from '../host/unit-environment.ts'
+import { usageError } from '../../base/errors.ts'
+import { hasControls } from '../../base/text.ts'
+import { DEFAULT_ENVIRONMENT_FILE, flagOf, variablesOf } from '../../config/flag-table.ts'
+import type { FlagValues } from '../../config/flag-values.ts'
+import { type RunOptions, runOptions } from '../../config/options.ts'
+import { parseUnitEnvironment } from '../../host/unit-environment.ts'
 import { putBlock, readAroundBlock } from './options-block.ts'
 import { type SetupRecord, setupError } from './record.ts'
 

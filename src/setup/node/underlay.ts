@@ -2,14 +2,14 @@
 // leads to the first host, a restored first host that of the lost one, and a host without a default route its only interface.
 import { lookup } from 'node:dns/promises'
 import { isIPv4 } from 'node:net'
-import { isDockerBridge, isPodmanBridge } from '../host/engine-bridges.ts'
-import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
-import { DEVICE_ALIAS } from '../host/routes/route-entry.ts'
-import { usableAddresses } from '../host/underlay/addresses.ts'
-import { interfaceWith } from '../host/underlay/own-address.ts'
-import { selectUnderlay } from '../host/underlay/select.ts'
-import { defaultRoutes, hasCarrier, isLoopback } from '../host/underlay/topology.ts'
-import type { NodeOptions } from './node-options.ts'
+import { isDockerBridge, isPodmanBridge } from '../../host/engine-bridges.ts'
+import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
+import { DEVICE_ALIAS } from '../../host/routes/route-entry.ts'
+import { usableAddresses } from '../../host/underlay/addresses.ts'
+import { interfaceWith } from '../../host/underlay/own-address.ts'
+import { selectUnderlay } from '../../host/underlay/select.ts'
+import { defaultRoutes, hasCarrier, isLoopback } from '../../host/underlay/topology.ts'
+import type { NodeOptions } from '../changes/node-options.ts'
 
 /** Returns the interfaces with a carrier, each with its IPv4 addresses. */
 export async function readInterfaces(): Promise<{ name: string; addresses: string[] }[]> {

@@ -1,6 +1,6 @@
 // Removes the empty tables and chains that a node leaves in nf_tables: iptables-nft creates a built-in chain for its first
 // rule, and keeps it after the last one.
-import { attempt, isInstalled, parseToolJson } from '../host/command.ts'
+import { attempt, isInstalled, parseToolJson } from '../../host/command.ts'
 
 interface Named {
   readonly family: string

@@ -1,11 +1,11 @@
 // Switches forwarding on, now and for every boot, and restores the settings that the switch changes.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { DEFAULT_BRIDGE } from '../config/subnet-addresses.ts'
-import { DOCKER_BRIDGE } from '../host/engine-bridges.ts'
-import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
-import { isBridge } from '../host/pod-bridge.ts'
-import { advertisedInterfaces } from '../host/router-advertisements.ts'
-import { deviceSysctl, kernelHasIpv6, writeSetting } from '../host/sysctl.ts'
+import { DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
+import { DOCKER_BRIDGE } from '../../host/engine-bridges.ts'
+import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
+import { isBridge } from '../../host/pod-bridge.ts'
+import { advertisedInterfaces } from '../../host/router-advertisements.ts'
+import { deviceSysctl, kernelHasIpv6, writeSetting } from '../../host/sysctl.ts'
 import { putFile } from './files.ts'
 import type { HostChange, SetupRecord } from './record.ts'
 

@@ -1,9 +1,9 @@
 // The probe after `join`: whom it asks, and the cause that it names.
 import { expect, test } from 'vitest'
-import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
-import { probePeers } from '../../../src/setup/tunnel-proof.ts'
-import { LOCAL, type Network, probesOf } from '../../support/commands/described-network.ts'
-import { peer, status } from '../../support/commands/doctor-facts.ts'
+import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
+import { probePeers } from '../../../../src/setup/node/tunnel-proof.ts'
+import { LOCAL, type Network, probesOf } from '../../../support/commands/described-network.ts'
+import { peer, status } from '../../../support/commands/doctor-facts.ts'
 
 const HOST_ONLY = { answers: ['192.0.2.2'] }
 

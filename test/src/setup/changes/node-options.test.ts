@@ -1,10 +1,10 @@
 // The options of `init` and `join` beside those of the operator.
 import { writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { unitStartOf } from '../../../src/cli/start-flags.ts'
-import { NodeOptions } from '../../../src/setup/node-options.ts'
-import { SetupRecord } from '../../../src/setup/record.ts'
-import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { unitStartOf } from '../../../../src/cli/start-flags.ts'
+import { NodeOptions } from '../../../../src/setup/changes/node-options.ts'
+import { SetupRecord } from '../../../../src/setup/changes/record.ts'
+import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
 function optionsIn(text: string) {
   const path = `${temporaryDirectory()}/options`

@@ -1,16 +1,16 @@
 // Proves after `join` that a packet passes through the tunnel. A node is ready without that: it has only talked to the store.
-import { containsAddress, parseIpAddress, parseIpPrefix } from '../../dataplane/index.ts'
-import { inOneLine, withRemedy } from '../base/errors.ts'
-import { shellCommand } from '../base/shell-command.ts'
-import { type RouteInfo, showJson } from '../host/ip.ts'
-import { tunnelTransport } from '../host/tunnel-transport.ts'
-import type { DaemonStatus, PeerStatus } from '../model/status/daemon-status.ts'
-import { addressAndName } from '../model/status/node-names.ts'
-import { checkPaths } from '../tools/doctor/ping/check-paths.ts'
-import type { StepResult } from '../tools/doctor/ping/outcome.ts'
-import { networkProbes, type Probes, readPathOrigin } from '../tools/doctor/ping/probes.ts'
-import type { NodeView } from '../tools/node/node-view.ts'
-import { type Path, type PathOrigin, pathsTo } from '../tools/node/path.ts'
+import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
+import { inOneLine, withRemedy } from '../../base/errors.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { type RouteInfo, showJson } from '../../host/ip.ts'
+import { tunnelTransport } from '../../host/tunnel-transport.ts'
+import type { DaemonStatus, PeerStatus } from '../../model/status/daemon-status.ts'
+import { addressAndName } from '../../model/status/node-names.ts'
+import { checkPaths } from '../../tools/doctor/ping/check-paths.ts'
+import type { StepResult } from '../../tools/doctor/ping/outcome.ts'
+import { networkProbes, type Probes, readPathOrigin } from '../../tools/doctor/ping/probes.ts'
+import type { NodeView } from '../../tools/node/node-view.ts'
+import { type Path, type PathOrigin, pathsTo } from '../../tools/node/path.ts'
 
 export interface TunnelProof {
   /** `unproven`: the backend has no tunnel, or the probe could not be sent. */

@@ -1,7 +1,7 @@
 // The choice of a pod network that the host does not use.
 import { expect, test } from 'vitest'
-import type { LinkInfo, RouteInfo } from '../../../src/host/ip.ts'
-import { choosePodNetwork, usedPrefixes } from '../../../src/setup/pod-network.ts'
+import type { LinkInfo, RouteInfo } from '../../../../src/host/ip.ts'
+import { choosePodNetwork, usedPrefixes } from '../../../../src/setup/node/pod-network.ts'
 
 const linkWith = (local: string, prefixlen: number): LinkInfo => ({
   ...{ ifindex: 2, ifname: 'eth0', flags: [], mtu: 1500 },

@@ -2,9 +2,9 @@
 // encoding.
 import { statSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { writeFileAtomically } from '../base/atomic-file.ts'
-import { missingDirectories } from '../base/directories.ts'
-import { readOwnBytes, removeOwnFile } from '../base/own-file.ts'
+import { writeFileAtomically } from '../../base/atomic-file.ts'
+import { missingDirectories } from '../../base/directories.ts'
+import { readOwnBytes, removeOwnFile } from '../../base/own-file.ts'
 import type { HostChange, SetupRecord } from './record.ts'
 
 /** For files with a password or a key. */

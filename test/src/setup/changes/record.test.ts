@@ -2,8 +2,8 @@
 import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { expect, test } from 'vitest'
-import { type HostChange, SetupRecord } from '../../../src/setup/record.ts'
-import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { type HostChange, SetupRecord } from '../../../../src/setup/changes/record.ts'
+import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
 const KIND = { role: 'joined', manager: 'systemd' } as const
 const file = (target: string, text: string): HostChange => ({ kind: 'file', target, previous: { text, mode: 0o644 } })

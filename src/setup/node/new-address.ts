@@ -1,14 +1,14 @@
 // `flannelette join ADDRESS` without a token: tells a host that has joined where its store is now.
-import { formatAddress } from '../../dataplane/index.ts'
-import { FlanneletteError } from '../base/errors.ts'
-import { hasOtherCa } from '../daemon/store/tls-trust.ts'
-import { hostIn } from '../model/state/store-members.ts'
-import { joinNewStore, PUBLISH_STORE_ADDRESS, RUNS_ANOTHER_STORE } from '../model/status/setup-remedies.ts'
+import { formatAddress } from '../../../dataplane/index.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { hasOtherCa } from '../../daemon/store/tls-trust.ts'
+import { hostIn } from '../../model/state/store-members.ts'
+import { joinNewStore, PUBLISH_STORE_ADDRESS, RUNS_ANOTHER_STORE } from '../../model/status/setup-remedies.ts'
+import type { NodeOptions } from '../changes/node-options.ts'
+import { isWrongPassword, withEtcd } from '../store/etcd/client.ts'
+import { otherEndpoints } from '../store/etcd/member-keys.ts'
+import { joinEndpoint } from '../store/logins/redeem-token.ts'
 import type { HostSetup } from './host-setup.ts'
-import type { NodeOptions } from './node-options.ts'
-import { isWrongPassword, withEtcd } from './store/etcd/client.ts'
-import { otherEndpoints } from './store/etcd/member-keys.ts'
-import { joinEndpoint } from './store/logins/redeem-token.ts'
 
 /** The node's CA verifies the server before the node's password is sent. @throws FlanneletteError `usage`, `store-*` */
 export async function useStoreAt(setup: HostSetup, address: string): Promise<void> {

@@ -2,7 +2,7 @@
 // so the marks are recognised loosely, and the password of the store goes even without them. Text is Latin-1, as in files.ts.
 import { existsSync, realpathSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { removeOwnFile } from '../base/own-file.ts'
+import { removeOwnFile } from '../../base/own-file.ts'
 import { fromLatin1, readWithMode, recordDirectories, replaceFile, SECRET_MODE, toLatin1 } from './files.ts'
 import { type HostChange, type SetupRecord, setupError } from './record.ts'
 

@@ -1,7 +1,10 @@
 // Undoes one recorded change. A change is recorded before it is made, so each case also works if it was not made.
 import { existsSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { removeEmptyDirectory } from '../base/directories.ts'
+import { removeEmptyDirectory } from '../../base/directories.ts'
+import type { ServiceManager } from '../services/service.ts'
+import { Systemd } from '../services/systemd.ts'
+import { removeSandboxFiles, UNIT_DIRECTORY } from '../services/units.ts'
 import { restoreFile } from './files.ts'
 import { bridgesThatNeed, restoreSettings } from './forwarding.ts'
 import { NodeOptions, type ReadUnitStart } from './node-options.ts'
@@ -9,9 +12,6 @@ import { removeNode } from './node-removal.ts'
 import { restoreBlock } from './options-block.ts'
 import type { HostChange } from './record.ts'
 import type { Report } from './report.ts'
-import type { ServiceManager } from './services/service.ts'
-import { Systemd } from './services/systemd.ts'
-import { removeSandboxFiles, UNIT_DIRECTORY } from './services/units.ts'
 
 interface UndoContext {
   readonly services: ServiceManager

@@ -1,6 +1,6 @@
 // Which tables and chains of iptables `leave` deletes.
 import { expect, test } from 'vitest'
-import { emptyBuiltIns, type NftObject } from '../../../src/setup/netfilter.ts'
+import { emptyBuiltIns, type NftObject } from '../../../../src/setup/changes/netfilter.ts'
 
 const table = (name: string): NftObject => ({ table: { family: 'ip', name } })
 const chain = (table: string, name: string, policy = 'accept'): NftObject => ({

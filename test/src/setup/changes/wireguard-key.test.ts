@@ -1,10 +1,10 @@
 // The copy of a node's WireGuard key that `init` and `join` put into the state directory, which every user can enter.
 import { writeFileSync } from 'node:fs'
 import { expect, test, vi } from 'vitest'
-import { unitStartOf } from '../../../src/cli/start-flags.ts'
-import { NodeOptions } from '../../../src/setup/node-options.ts'
-import { keepKeyOnDisk } from '../../../src/setup/wireguard-key.ts'
-import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { unitStartOf } from '../../../../src/cli/start-flags.ts'
+import { NodeOptions } from '../../../../src/setup/changes/node-options.ts'
+import { keepKeyOnDisk } from '../../../../src/setup/changes/wireguard-key.ts'
+import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
 test('only root can read the copy', () => {
   const directory = temporaryDirectory()

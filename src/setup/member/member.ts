@@ -1,25 +1,25 @@
 // The parts of `join` and `leave` for a host that runs a further member of the store.
 import { existsSync } from 'node:fs'
-import { formatAddress } from '../../dataplane/index.ts'
-import { removeEmptyDirectory } from '../base/directories.ts'
-import { inOneLine } from '../base/errors.ts'
-import { shellCommand } from '../base/shell-command.ts'
-import type { EtcdOptions } from '../config/etcd-options.ts'
-import type { RunOptions } from '../config/options.ts'
-import { KnownMembers } from '../model/state/store-members.ts'
-import type { HostSetup } from './host-setup.ts'
-import { readPortFacts } from './ports/closed-ports.ts'
-import { refuseClosedStorePorts, requireConnectedMember, STORE_PORTS_CHECK } from './ports/new-member-ports.ts'
-import { refuseBusyPorts } from './preflight.ts'
-import { setupError } from './record.ts'
-import type { Report } from './report.ts'
-import { STORE_SERVICE } from './services/service.ts'
-import { isWrongPassword, retrying, withEtcd } from './store/etcd/client.ts'
-import { hasStore, STORE_DIRECTORY, storePaths, storePorts } from './store/etcd/layout.ts'
-import { readMembers } from './store/etcd/member-keys.ts'
-import { findEtcd } from './store/first-host/prepare.ts'
-import { rootOptions } from './store/first-host/provision.ts'
-import { keyIdOf, memberOptions, readMemberCertificate } from './store/logins/member-login.ts'
+import { formatAddress } from '../../../dataplane/index.ts'
+import { removeEmptyDirectory } from '../../base/directories.ts'
+import { inOneLine } from '../../base/errors.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import type { EtcdOptions } from '../../config/etcd-options.ts'
+import type { RunOptions } from '../../config/options.ts'
+import { KnownMembers } from '../../model/state/store-members.ts'
+import { setupError } from '../changes/record.ts'
+import type { Report } from '../changes/report.ts'
+import type { HostSetup } from '../node/host-setup.ts'
+import { refuseBusyPorts } from '../node/preflight.ts'
+import { readPortFacts } from '../ports/closed-ports.ts'
+import { refuseClosedStorePorts, requireConnectedMember, STORE_PORTS_CHECK } from '../ports/new-member-ports.ts'
+import { STORE_SERVICE } from '../services/service.ts'
+import { isWrongPassword, retrying, withEtcd } from '../store/etcd/client.ts'
+import { hasStore, STORE_DIRECTORY, storePaths, storePorts } from '../store/etcd/layout.ts'
+import { readMembers } from '../store/etcd/member-keys.ts'
+import { findEtcd } from '../store/first-host/prepare.ts'
+import { rootOptions } from '../store/first-host/provision.ts'
+import { keyIdOf, memberOptions, readMemberCertificate } from '../store/logins/member-login.ts'
 import {
   checkMember,
   installMember,
@@ -32,9 +32,9 @@ import {
   readMemberFolder,
   removeMemberFiles,
   unknownMember,
-} from './store/members/further-member.ts'
-import { detectClone, recordMemberHost } from './store/members/member-host.ts'
-import { promoteMember, warnOfTwoMembers } from './store/members/membership.ts'
+} from '../store/members/further-member.ts'
+import { detectClone, recordMemberHost } from '../store/members/member-host.ts'
+import { promoteMember, warnOfTwoMembers } from '../store/members/membership.ts'
 import { isOwnAddress, nodeEtcd, recordMember, startStoreServices } from './store-services.ts'
 
 /** Starts the member of a host that has one. The store need not answer. */

@@ -1,9 +1,9 @@
 // A block in a file of the operator, and its removal.
 import { appendFileSync, existsSync, lstatSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { putBlock, readAroundBlock, restoreBlock } from '../../../src/setup/options-block.ts'
-import { SetupRecord } from '../../../src/setup/record.ts'
-import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { putBlock, readAroundBlock, restoreBlock } from '../../../../src/setup/changes/options-block.ts'
+import { SetupRecord } from '../../../../src/setup/changes/record.ts'
+import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
 function place() {
   const directory = temporaryDirectory()

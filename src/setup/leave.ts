@@ -1,18 +1,22 @@
 // `flannelette leave`: undoes what `init` or `join` has recorded. A further member leaves the store first, and its
 // data go. The data of the first host, and a member that the operator has started by hand, go only on request.
+//
+// A step has its place and its condition in `planLeave`, and its code in `STEPS`.
 import { existsSync } from 'node:fs'
 import { inOneLine } from '../base/errors.ts'
 import { pluralize } from '../base/text.ts'
 import { refuseContainersInUse, removeContainerNetworks } from '../cni/containers/removal.ts'
+import type { RunOptions } from '../config/options.ts'
+import type { SetupRole } from '../model/status/setup-role.ts'
 import { NodeOptions, type ReadUnitStart } from './changes/node-options.ts'
 import { otherNodes } from './changes/node-removal.ts'
-import { exclusively, SetupRecord, setupError } from './changes/record.ts'
-import type { Report } from './changes/report.ts'
+import { exclusively, type HostChange, SetupRecord, setupError } from './changes/record.ts'
+import { firstNodes, type Report } from './changes/report.ts'
 import { undoChange } from './changes/undo.ts'
 import { withdrawMember } from './member/member.ts'
 import { recordMember } from './member/store-services.ts'
 import { Foreground } from './services/foreground.ts'
-import { KEEPER_SERVICE, STORE_SERVICE } from './services/service.ts'
+import { KEEPER_SERVICE, type ServiceManager, STORE_SERVICE } from './services/service.ts'
 import { Systemd } from './services/systemd.ts'
 import { unitPath } from './services/units.ts'
 import { hasStore, STORE_DIRECTORY } from './store/etcd/layout.ts'
@@ -20,7 +24,7 @@ import { findSuccessor } from './store/first-host/replaced-host.ts'
 import { isFurtherMember } from './store/members/further-member.ts'
 import { detectClone } from './store/members/member-host.ts'
 
-const MAX_NAMED_NODES = 3
+const STORE: HostChange = { kind: 'store', target: STORE_DIRECTORY }
 /** What a further member needs to run without a node, as the record names it. */
 const MEMBER_TARGETS: readonly string[] = [STORE_DIRECTORY, STORE_SERVICE, unitPath(STORE_SERVICE)]
 const KEEPER_TARGETS: readonly string[] = [KEEPER_SERVICE, unitPath(KEEPER_SERVICE)]
@@ -38,65 +42,135 @@ interface LeaveRequest {
 
 type LeaveOutcome = 'left' | 'declined' | 'nothing-to-do'
 
+/** What `leave` finds on the host before its first change. */
+export interface LeaveFacts {
+  /** `null` on a host without a record. */
+  readonly role: SetupRole | null
+  readonly hasNode: boolean
+  /** True if the host has the files of a first host, or a store in its record. */
+  readonly hasOwnStore: boolean
+  readonly hasFurtherMember: boolean
+  readonly isStartedByHand: boolean
+  /** True if another host is the first host now. */
+  readonly isReplaced: boolean
+}
+
+/** Returns the steps in their order. Those before `ask` change nothing; a plan without `ask` has nothing to do. */
+export function planLeave(host: LeaveFacts, request: Pick<LeaveRequest, 'deletesStore' | 'isForced'>): LeaveStep[] {
+  const isMember = host.role === 'joined' && host.hasFurtherMember
+  const deletesStore = request.deletesStore && host.hasOwnStore && !isMember
+  const servesNodes = host.hasNode && host.role === 'first' && !host.isReplaced
+  const steps: LeaveStep[] = []
+  if (host.role === null && host.hasFurtherMember) steps.push('warn-of-stray-member')
+  if (host.role === null && !deletesStore) return steps
+  if (servesNodes && !request.isForced) steps.push('refuse-used-store')
+  if (host.hasNode) steps.push('refuse-used-containers')
+  steps.push('ask')
+  if (isMember) steps.push(host.isStartedByHand && !request.deletesStore ? 'keep-member' : 'withdraw-member')
+  if (deletesStore && !host.isReplaced) steps.push('withdraw-first-member')
+  if (host.hasNode) steps.push('remove-container-networks')
+  if (host.role !== null) steps.push('undo-changes')
+  steps.push(deletesStore ? 'delete-store' : 'note-kept-store')
+  return steps
+}
+
+interface LeaveRun extends LeaveRequest {
+  readonly record: SetupRecord | null
+  /** `null` on a host without a node. */
+  readonly options: RunOptions | null
+  readonly services: ServiceManager
+  /** True once a step has found that the further member must stay. */
+  keepsMember: boolean
+}
+
+/** A plan has a step that needs `options` or `record` only if the host has them. */
+const STEPS = {
+  'warn-of-stray-member'({ report }) {
+    const message = 'this host runs a member of a store, and only a node can reach the store to take it out'
+    report.warn(`${message}; ${TO_REMOVE_MEMBER}`)
+  },
+  async 'refuse-used-store'({ options }) {
+    const nodes = await otherNodes(options!)
+    if (nodes.length === 0) return
+    const message = `this host runs the store of ${pluralize(nodes.length, 'other node')} (${firstNodes(nodes)})`
+    throw setupError(message, 'let them leave first, or add --force: they keep forwarding, but no node can join')
+  },
+  'refuse-used-containers': ({ options }) => refuseContainersInUse(options!.stateDirectory),
+  'keep-member'(run) {
+    run.keepsMember = true
+    run.report.warn(`kept the member of the store that was started by hand; to remove it, ${TO_REMOVE_MEMBER}`)
+  },
+  async 'withdraw-member'(run) {
+    run.keepsMember = (await withdrawMember(run.options, run.isForced, run.report)) === 'keep'
+    if (run.keepsMember) return
+    recordMember(run.record!)
+    // A member that was started by hand may have no unit.
+    if (!run.record!.has('store')) run.record!.add(STORE)
+  },
+  async 'withdraw-first-member'({ record, options, isForced, report }) {
+    // A host that has joined may have kept the store of an earlier network.
+    const node = record?.kind.role === 'first' ? options : null
+    if (hasStore(STORE_DIRECTORY)) await withdrawMember(node, isForced, report)
+  },
+  async 'remove-container-networks'({ options, report }) {
+    const { changes, failures } = await removeContainerNetworks(options!)
+    for (const line of changes) report.changed(line)
+    for (const failure of failures) report.warn(inOneLine(failure))
+  },
+  'undo-changes': (run) =>
+    run.record!.undo('all', async (change) => {
+      if (run.keepsMember && MEMBER_TARGETS.includes(change.target)) return
+      // The record outlives the data of a member, so that the next `leave` finds what a killed one has left.
+      if (change.kind !== 'store' || (run.record!.kind.role === 'joined' && !hasStore(STORE_DIRECTORY)))
+        await undoChange(change, { ...run, sparesBridges: true })
+    }),
+  'delete-store': (run) => undoChange(STORE, run),
+  'note-kept-store'({ report }) {
+    // The removal of the package runs this command too, so the advice must work without flannelette.
+    const note = `kept the store for a later init; to delete it with its secrets: rm -r ${STORE_DIRECTORY}`
+    if (hasStore(STORE_DIRECTORY)) report.note(note)
+  },
+} satisfies Record<string, (run: LeaveRun) => Promise<void> | void>
+
+type LeaveStep = keyof typeof STEPS | 'ask'
+
 export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
   return exclusively(async () => {
     const record = SetupRecord.read()
-    const isMember = record?.kind.role === 'joined' && isFurtherMember(STORE_DIRECTORY)
-    const hasOwnStore = hasStore(STORE_DIRECTORY) || record?.has('store') === true
-    const deletesStore = request.deletesStore && hasOwnStore && !isMember
-    if (record === null && isFurtherMember(STORE_DIRECTORY)) {
-      const message = 'this host runs a member of a store, and only a node can reach the store to take it out'
-      request.report.warn(`${message}; ${TO_REMOVE_MEMBER}`)
-    }
-    if (record === null && !deletesStore) return 'nothing-to-do'
     // Options that cannot be read end the command here, before its first change.
     const options = record?.has('node') ? new NodeOptions(request.readUnitStart).run : null
-    // A store whose files are damaged must not keep its host from leaving.
-    const isReplaced = record?.kind.role === 'first' && (await hasOtherFirstHost().catch(() => false))
-    if (options !== null && record?.kind.role === 'first' && !isReplaced && !request.isForced)
-      refuseWhileUsed(await otherNodes(options))
-    if (options !== null) await refuseContainersInUse(options.stateDirectory)
-    const sparesMember = isMember && !request.deletesStore && (await isStartedByHand(record))
-    const parts = [
-      ...(record === null ? [] : ['cut the containers of this host off the network']),
-      ...(isMember && !sparesMember
-        ? ['remove this host from the members of the store, with its copy of the data']
-        : []),
-      ...(deletesStore ? ['delete the store with all leases and its CA'] : []),
-    ]
-    if (!(await request.agrees(`This will ${parts.join(', and ')}. Go on?`))) return 'declined'
-    let keepsMember = sparesMember
-    if (sparesMember)
-      request.report.warn(`kept the member of the store that was started by hand; to remove it, ${TO_REMOVE_MEMBER}`)
-    else if (isMember) keepsMember = (await withdrawMember(options, request.isForced, request.report)) === 'keep'
-    if (isMember && !keepsMember) {
-      recordMember(record)
-      // A member that was started by hand may have no unit.
-      if (!record.has('store')) record.add({ kind: 'store', target: STORE_DIRECTORY })
-    } else if (deletesStore && hasStore(STORE_DIRECTORY) && !isReplaced) {
-      // A host that has joined may have kept the store of an earlier network.
-      await withdrawMember(record?.kind.role === 'first' ? options : null, request.isForced, request.report)
-    }
-    if (options !== null) {
-      const { changes, failures } = await removeContainerNetworks(options)
-      for (const line of changes) request.report.changed(line)
-      for (const failure of failures) request.report.warn(inOneLine(failure))
-    }
+    const steps = planLeave(await readFacts(record), request)
     const services = record?.kind.manager === 'systemd' ? new Systemd() : new Foreground()
-    const context = { ...request, deletesStore, services, sparesBridges: true }
-    await record?.undo('all', async (change) => {
-      if (keepsMember && MEMBER_TARGETS.includes(change.target)) return
-      // The record outlives the data of a member, so that the next `leave` finds what a killed one has left.
-      if (change.kind !== 'store' || (record.kind.role === 'joined' && !hasStore(STORE_DIRECTORY)))
-        await undoChange(change, context)
-    })
-    if (deletesStore) await undoChange({ kind: 'store', target: STORE_DIRECTORY }, context)
-    else if (hasStore(STORE_DIRECTORY)) {
-      // The removal of the package runs this command too, so the advice must work without flannelette.
-      request.report.note(`kept the store for a later init; to delete it with its secrets: rm -r ${STORE_DIRECTORY}`)
+    const deletesStore = steps.includes('delete-store')
+    const run: LeaveRun = { ...request, deletesStore, record, options, services, keepsMember: false }
+    for (const step of steps) {
+      if (step !== 'ask') await STEPS[step](run)
+      else if (!(await request.agrees(questionOf(steps)))) return 'declined'
     }
-    return 'left'
+    return steps.includes('ask') ? 'left' : 'nothing-to-do'
   })
+}
+
+async function readFacts(record: SetupRecord | null): Promise<LeaveFacts> {
+  const hasFurtherMember = isFurtherMember(STORE_DIRECTORY)
+  return {
+    role: record?.kind.role ?? null,
+    hasNode: record?.has('node') === true,
+    hasOwnStore: hasStore(STORE_DIRECTORY) || record?.has('store') === true,
+    hasFurtherMember,
+    isStartedByHand: record?.kind.role === 'joined' && hasFurtherMember && (await isStartedByHand(record)),
+    // A store whose files are damaged must not keep its host from leaving.
+    isReplaced: record?.kind.role === 'first' && (await hasOtherFirstHost().catch(() => false)),
+  }
+}
+
+function questionOf(steps: readonly LeaveStep[]): string {
+  const effects: string[] = []
+  if (steps.includes('undo-changes')) effects.push('cut the containers of this host off the network')
+  if (steps.includes('withdraw-member'))
+    effects.push('remove this host from the members of the store, with its copy of the data')
+  if (steps.includes('delete-store')) effects.push('delete the store with all leases and its CA')
+  return `This will ${effects.join(', and ')}. Go on?`
 }
 
 /** Ends the member of this host. Its node, with subnet and containers, stays. */
@@ -123,7 +197,7 @@ export function leaveMembers(request: LeaveRequest): Promise<LeaveOutcome> {
     const context = { ...request, services }
     await record.undoTargets([...MEMBER_TARGETS, ...KEEPER_TARGETS], (change) => undoChange(change, context))
     // The record lacks a store that `init` has found or restored, and a member without a unit.
-    await undoChange({ kind: 'store', target: STORE_DIRECTORY }, context)
+    await undoChange(STORE, context)
     if (isFirst) record.changeRole('joined')
     return 'left'
   })
@@ -139,11 +213,4 @@ async function isStartedByHand(record: SetupRecord): Promise<boolean> {
   const store = record.find('store')
   if (store !== undefined) return store.isAdopted === true
   return !(await new Foreground().isRunning(STORE_SERVICE))
-}
-
-function refuseWhileUsed(nodes: readonly string[]): void {
-  if (nodes.length === 0) return
-  const named = [...nodes.slice(0, MAX_NAMED_NODES), ...(nodes.length > MAX_NAMED_NODES ? ['…'] : [])].join(', ')
-  const message = `this host runs the store of ${pluralize(nodes.length, 'other node')} (${named})`
-  throw setupError(message, 'let them leave first, or add --force: they keep forwarding, but no node can join')
 }

@@ -7,3 +7,10 @@ export interface Report {
   /** Neither a change nor a problem. */
   note(sentence: string): void
 }
+
+const MAX_NAMED_NODES = 3
+
+/** `a, b, c, …` */
+export function firstNodes(names: readonly string[]): string {
+  return names.slice(0, MAX_NAMED_NODES).join(', ') + (names.length > MAX_NAMED_NODES ? ', …' : '')
+}

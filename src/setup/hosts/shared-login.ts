@@ -8,7 +8,7 @@ import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { leaseKey } from '../../model/lease/lease.ts'
 import { setupError } from '../changes/record.ts'
-import type { Report } from '../changes/report.ts'
+import { firstNodes, type Report } from '../changes/report.ts'
 import { noteLimitation } from '../health/read-health.ts'
 import type { Login } from '../store/etcd/client.ts'
 import { readStoreRecord, writeStoreRecord } from '../store/etcd/layout.ts'
@@ -25,8 +25,6 @@ import {
 } from '../store/network/node-list.ts'
 import type { KnownHost } from './predecessor.ts'
 import { endOpenWatches } from './store-restart.ts'
-
-const MAX_NAMED_NODES = 3
 
 interface DisableRequest {
   readonly directory: string
@@ -68,9 +66,7 @@ export async function disableSharedLogin(request: DisableRequest): Promise<Disab
 }
 
 function nodesInWords(nodes: readonly ListedNode[]): string {
-  const named = nodes.slice(0, MAX_NAMED_NODES).map(nodeInWords)
-  if (nodes.length > MAX_NAMED_NODES) named.push('…')
-  return `${pluralize(nodes.length, 'node')}: ${named.join(', ')}`
+  return `${pluralize(nodes.length, 'node')}: ${firstNodes(nodes.map(nodeInWords))}`
 }
 
 /**

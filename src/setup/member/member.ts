@@ -168,28 +168,37 @@ export async function withdrawMember(
     if (staying === null) return 'delete'
     report.changed('removed this host from the members of the store')
     warnOfTwoMembers(staying, report)
+    return 'delete'
   } catch (error) {
-    const known = node === null ? [] : new KnownMembers(node.stateDirectory).read().members
-    // The only member need not run to be deleted.
-    if (isFirst && known.length < 2) return 'delete'
-    const message = `this host stays a member of the store: ${(error as Error).message}`
-    // A first host with version 0.3.0 gives a member no login, and publishes no members. Its store may need this vote.
+    const knownMembers = node === null ? 0 : new KnownMembers(node.stateDirectory).read().members.length
     const hasNoLogin = !isFirst && isWrongPassword(error) && (await lacksLogin(STORE_DIRECTORY, loginToLeave(node)))
-    if (hasNoLogin || (!isFirst && known.length === 0 && !isForced)) {
-      const cure =
-        'upgrade flannelette on the first host, then run flannelette join with a token and flannelette leave --delete-store here'
-      report.warn(`${message}; its etcd and ${STORE_DIRECTORY} are kept; to remove them, ${cure}`)
-      return 'keep'
-    }
-    if (!isForced)
-      throw setupError(message, 'start the other members, or add --force, which may cost the store its quorum')
-    if (isFirst) report.warn(`${message}; flannelette init --restore on a member removes it`)
-    else
-      report.warn(
-        `${message}; if the first host still lists it, remove it there with flannelette remove-node ADDRESS, or replace it with flannelette add-member`,
-      )
+    const { data, warning } = planFailedWithdrawal(error as Error, { isFirst, knownMembers, hasNoLogin, isForced })
+    if (warning !== undefined) report.warn(warning)
+    return data
   }
-  return 'delete'
+}
+
+/** Decides what happens to the data of a member that could not leave. @throws FlanneletteError `setup-failed` */
+export function planFailedWithdrawal(
+  cause: Error,
+  member: Readonly<{ isFirst: boolean; knownMembers: number; hasNoLogin: boolean; isForced: boolean }>,
+): { data: 'delete' | 'keep'; warning?: string } {
+  const { isFirst, knownMembers, hasNoLogin, isForced } = member
+  // The only member need not run to be deleted.
+  if (isFirst && knownMembers < 2) return { data: 'delete' }
+  const message = `this host stays a member of the store: ${cause.message}`
+  // A first host with version 0.3.0 gives a member no login, and publishes no members. Its store may need this vote.
+  if (hasNoLogin || (!isFirst && knownMembers === 0 && !isForced)) {
+    const cure =
+      'upgrade flannelette on the first host, then run flannelette join with a token and flannelette leave --delete-store here'
+    return { data: 'keep', warning: `${message}; its etcd and ${STORE_DIRECTORY} are kept; to remove them, ${cure}` }
+  }
+  if (!isForced)
+    throw setupError(message, 'start the other members, or add --force, which may cost the store its quorum')
+  const remedy = isFirst
+    ? 'flannelette init --restore on a member removes it'
+    : 'if the first host still lists it, remove it there with flannelette remove-node ADDRESS, or replace it with flannelette add-member'
+  return { data: 'delete', warning: `${message}; ${remedy}` }
 }
 
 /** A copy may have the address that its original had when the disk was copied. */

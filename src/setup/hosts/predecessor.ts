@@ -1,11 +1,12 @@
 // Chooses, among the hosts that a store knows, the one whose place this host may be taking.
 import { formatPrefix, samePrefix } from '../../../dataplane/index.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { sanitize } from '../../base/text.ts'
+import { namedFew, sanitize } from '../../base/text.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import { type IdentityEvidence, identifyHost } from '../../model/lease/host-identity.ts'
 import type { Lease, LeaseKey } from '../../model/lease/lease.ts'
 import { inviteAgain } from '../../model/status/setup-remedies.ts'
+import { setupError } from '../changes/record.ts'
 
 export interface KnownHost {
   readonly subnets: LeaseKey
@@ -77,4 +78,39 @@ export function otherLoginRemedy({ subnets, invitation, name }: KnownHost, usern
   const commands = [inviteAgain(invitation ?? name ?? 'NAME', subnets.map(formatPrefix))]
   if (invitee !== null) commands.unshift(shellCommand('flannelette', 'remove-node', invitee.name))
   return `run flannelette leave, and join with --same-host and the token that this prints on the first host: ${commands.join(' && ')}`
+}
+
+/**
+ * Chooses the only candidate that does not run. @param best the candidate that fits best, whether it runs or not
+ * @throws FlanneletteError `setup-failed` if `--same-host` needs a predecessor
+ */
+export function planSuccession(
+  best: PredecessorHost | undefined,
+  stopped: readonly PredecessorHost[],
+  { isSameHost, hasSubnet, namesSubnets }: Readonly<Record<'isSameHost' | 'hasSubnet' | 'namesSubnets', boolean>>,
+): { predecessor?: PredecessorHost; note?: string; warning?: string } {
+  if (stopped.length === 1) return { predecessor: stopped[0]! }
+  if (stopped.length > 1) {
+    const message = `several hosts have had the name of this one: ${namedFew(stopped.map(knownHostInWords))}`
+    const remedy =
+      'to get the subnet of one, join with the token of flannelette invite NAME --subnet CIDR, and --same-host'
+    if (isSameHost) throw setupError(message, remedy)
+    return { note: `${message}; ${remedy}` }
+  }
+  if (!isSameHost) return {}
+  const warning = '--same-host has no effect: no earlier host has had the name or the address of this one'
+  if (best === undefined) return hasSubnet ? {} : { warning }
+  const refusal = stillRunning(best)
+  // A namesake that runs must not make a repetition fail.
+  if (!hasSubnet || best.evidence.hasState || namesSubnets) throw refusal
+  return { note: `this node keeps its subnet: ${refusal.message}` }
+}
+
+function stillRunning({ address, subnets, invitation }: PredecessorHost): Error {
+  const subnet = formatPrefix(subnets[0])
+  const remedy =
+    invitation === null
+      ? `switch that host off; if another device has its address, run first on the first host: ${shellCommand('flannelette', 'remove-node', subnet)}`
+      : 'switch that host off; a copy that runs beside it needs its own invitation'
+  return setupError(`the host at ${address} still runs with the lease ${subnet}`, remedy)
 }

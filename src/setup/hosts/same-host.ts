@@ -5,7 +5,6 @@ import { formatAddress, formatPrefix, samePrefix } from '../../../dataplane/inde
 import { usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { namedFew } from '../../base/text.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
@@ -33,6 +32,7 @@ import {
   knownHostInWords,
   otherLoginRemedy,
   type PredecessorHost,
+  planSuccession,
   type ThisHost,
 } from './predecessor.ts'
 
@@ -134,7 +134,7 @@ async function chooseStopped(
   setup: HostSetup,
   network: NetworkHandle,
 ): Promise<PredecessorHost | null> {
-  const { isSameHost = false, isAfterRestore = false, report } = setup.request
+  const { isSameHost = false, isAfterRestore = false, subnets, report } = setup.request
   const [first] = candidates
   // This host has the address, so the holder is hardly running, and nothing is taken from it.
   if (!isSameHost && !isAfterRestore && first?.evidence.hasAddress) return first
@@ -145,35 +145,11 @@ async function chooseStopped(
   }
   const results = await Promise.all(candidates.map(isStopped))
   const stopped = candidates.filter((_, index) => results[index])
-  if (stopped.length === 1) return stopped[0]!
-  if (stopped.length > 1) {
-    const message = `several hosts have had the name of this one: ${namedFew(stopped.map(knownHostInWords))}`
-    const remedy =
-      'to get the subnet of one, join with the token of flannelette invite NAME --subnet CIDR, and --same-host'
-    if (isSameHost) throw setupError(message, remedy)
-    report.note(`${message}; ${remedy}`)
-  }
-  if (!isSameHost) return null
   const hasSubnet = setup.isRepeated || parseInvitedUser(setup.options.run.etcd.username) !== null
-  if (first === undefined) {
-    if (!hasSubnet)
-      report.warn('--same-host has no effect: no earlier host has had the name or the address of this one')
-    return null
-  }
-  const refusal = stillRunning(first)
-  // A namesake that runs must not make a repetition fail.
-  if (!hasSubnet || first.evidence.hasState || setup.request.subnets !== undefined) throw refusal
-  report.note(`this node keeps its subnet: ${refusal.message}`)
-  return null
-}
-
-function stillRunning({ address, subnets, invitation }: PredecessorHost): Error {
-  const subnet = formatPrefix(subnets[0])
-  const remedy =
-    invitation === null
-      ? `switch that host off; if another device has its address, run first on the first host: ${shellCommand('flannelette', 'remove-node', subnet)}`
-      : 'switch that host off; a copy that runs beside it needs its own invitation'
-  return setupError(`the host at ${address} still runs with the lease ${subnet}`, remedy)
+  const plan = planSuccession(first, stopped, { isSameHost, hasSubnet, namesSubnets: subnets !== undefined })
+  if (plan.note !== undefined) report.note(plan.note)
+  if (plan.warning !== undefined) report.warn(plan.warning)
+  return plan.predecessor ?? null
 }
 
 async function isRunning(

@@ -1,11 +1,14 @@
 // Which of the hosts in a store a new host may be replacing.
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { parsePrefix } from '../../../../dataplane/index.ts'
 import { invitedUser } from '../../../../src/config/invited-user.ts'
 import {
+  compareHosts,
   findPredecessors,
   type KnownHost,
   otherLoginRemedy,
+  type PredecessorHost,
+  planSuccession,
   type ThisHost,
 } from '../../../../src/setup/hosts/predecessor.ts'
 
@@ -46,4 +49,42 @@ test('the subnet of an invitation needs its login, which gets no other subnet', 
   expect(otherLoginRemedy(invited, user)).toBeNull()
   expect(otherLoginRemedy(invited, 'node')).toContain('invite pi --subnet 10.244.2.0/24')
   expect(otherLoginRemedy(namesake, user)).toContain('invite pi --subnet 10.244.3.0/24')
+})
+
+describe('the plan of a succession', () => {
+  type Request = Parameters<typeof planSuccession>[2]
+  const candidate = (host: KnownHost, own = OWN): PredecessorHost => ({ ...host, evidence: compareHosts(own, host) })
+  const one = candidate(byName)
+  const other = candidate(namesake)
+  const original = candidate(byName, { ...OWN, subnets: byName.subnets })
+  const NEW: Request = { isSameHost: false, hasSubnet: false, namesSubnets: false }
+  const SAME: Request = { ...NEW, isSameHost: true }
+  const REPEATED: Request = { ...SAME, hasSubnet: true }
+
+  test.for<[string, PredecessorHost | undefined, PredecessorHost[], Request, object]>([
+    ['takes the only stopped host', one, [other], SAME, { predecessor: other }],
+    ['names that host without --same-host too', one, [one], NEW, { predecessor: one }],
+    ['notes several stopped hosts', one, [one, other], NEW, { note: expect.stringContaining('several hosts') }],
+    ['ignores a running host', one, [], NEW, {}],
+    [
+      'warns of --same-host without a candidate',
+      undefined,
+      [],
+      SAME,
+      { warning: expect.stringContaining('no effect') },
+    ],
+    ['does not warn in a repetition', undefined, [], REPEATED, {}],
+    ['lets a repetition pass a running namesake', one, [], REPEATED, { note: expect.stringContaining('keeps its') }],
+  ])('%s', ([, best, stopped, request, plan]) => {
+    expect(planSuccession(best, stopped, request)).toEqual(plan)
+  })
+
+  test.for<[string, PredecessorHost, PredecessorHost[], Request, string]>([
+    ['several stopped hosts', one, [one, other], SAME, 'several hosts'],
+    ['a running host', one, [], SAME, 'still runs'],
+    ['the running original of this disk', original, [], REPEATED, 'still runs'],
+    ['the running holder of --subnet', one, [], { ...REPEATED, namesSubnets: true }, 'still runs'],
+  ])('refuses --same-host for %s', ([, best, stopped, request, message]) => {
+    expect(() => planSuccession(best, stopped, request)).toThrow(message)
+  })
 })

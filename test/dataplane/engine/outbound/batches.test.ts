@@ -1,7 +1,8 @@
 // Super-packets and single packets in one run: whether they share a send, wait for the next read or fill the memory,
 // every packet is sent once, whole and in the order in which it was read.
 import fc from 'fast-check'
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { PacketMemory } from '../../../../dataplane/memory/packet-memory.ts'
 import type { Step } from '../../../../dataplane/step.ts'
 import { recordSteps, wrappedPair } from '../../../support/engine/engine-pair.ts'
 import {
@@ -31,14 +32,19 @@ const segments = (count: number, rest = 0, n = 0): Uint8Array =>
     MSS,
   )
 
-function run(reads: readonly Uint8Array[]) {
+/** The engine builds the segments of a traced packet one by one, and those of other packets in batches. */
+const MODES = ['traced', 'untraced'] as const
+
+function runIn(mode: (typeof MODES)[number], reads: readonly Uint8Array[]) {
   const pair = tappedPair({ queueLength: 256 })
-  const steps = recordSteps(pair.a)
+  const steps = mode === 'traced' ? recordSteps(pair.a) : []
   pair.a.sendFromTun(...reads)
   return { ...pair, steps }
 }
 
-describe('super-packets of a flow that follow each other', () => {
+describe.each(MODES)('%s super-packets of a flow that follow each other', (mode) => {
+  const run = (reads: readonly Uint8Array[]) => runIn(mode, reads)
+
   it('share messages until they are full', () => {
     const { tap } = run([segments(30, 0, 0), segments(30, 0, 1), segments(30, 0, 2)])
     expect(tap.messages.map(({ frames }) => frames.length)).toEqual([44, 44, 2])
@@ -57,6 +63,22 @@ describe('super-packets of a flow that follow each other', () => {
     expect(tap.messages.map(({ frames }) => frames.length)).toEqual([2, 2])
   })
 
+  it('are fewer bytes than the memory holds, or are sent before it is full', () => {
+    const reads = Array.from({ length: 40 }, (_, n) => segments(46, 0, n))
+    const { tap } = run(reads)
+    expect(sameBytes(tap.takePackets(), reads.flatMap(packetsOf))).toBe(true)
+  })
+
+  it('of tiny segments may need more headers than the memory holds', () => {
+    const tiny = (n: number) =>
+      superFromTun(udpPacket({ payload: countingBytes(n === 1 ? 8000 : 300, n), checksum: 'partial' }), 1)
+    const reads = [tiny(0), tiny(1), fromTun(icmpEcho()), tiny(2), tiny(3)]
+    const { tap } = run(reads)
+    expect(sameBytes(tap.takePackets(), reads.flatMap(packetsOf))).toBe(true)
+  })
+})
+
+describe('super-packets of a flow', () => {
   it('share messages across turns that hold the tail, until a turn reads nothing', () => {
     const { tap, a } = tappedPair()
     const turn = (...reads: Uint8Array[]) => {
@@ -72,12 +94,6 @@ describe('super-packets of a flow that follow each other', () => {
     expect(turn(fromTun(icmpEcho()))[0]).toBe(false)
   })
 
-  it('are fewer bytes than the memory holds, or are sent before it is full', () => {
-    const reads = Array.from({ length: 40 }, (_, n) => segments(46, 0, n))
-    const { tap } = run(reads)
-    expect(sameBytes(tap.takePackets(), reads.flatMap(packetsOf))).toBe(true)
-  })
-
   it('need one iovec in each message', () => {
     const iovecs: number[] = []
     const { a, socket } = wrappedPair((socket) => socket)
@@ -86,12 +102,29 @@ describe('super-packets of a flow that follow each other', () => {
     expect(iovecs).toEqual([1, 1])
   })
 
-  it('of tiny segments may need more headers than the memory holds', () => {
-    const tiny = (n: number) =>
-      superFromTun(udpPacket({ payload: countingBytes(n === 1 ? 8000 : 300, n), checksum: 'partial' }), 1)
-    const reads = [tiny(0), tiny(1), fromTun(icmpEcho()), tiny(2), tiny(3)]
-    const { tap } = run(reads)
-    expect(sameBytes(tap.takePackets(), reads.flatMap(packetsOf))).toBe(true)
+  // The bytes behind an area belong to other parts of the engine, so the packets themselves can arrive whole.
+  it.each(MODES)('are built within one reserved region of the memory if %s', (mode) => {
+    const reserve = vi.spyOn(PacketMemory.prototype, 'reserve')
+    onTestFinished(() => reserve.mockRestore())
+    const overruns: number[] = []
+    let memory!: PacketMemory
+    const { a, socket } = wrappedPair((socket, ofNode) => {
+      memory = ofNode
+      return socket
+    })
+    const starts = reserve.mock.results.filter((_, call) => reserve.mock.contexts[call] === memory)
+    const send = vi.spyOn(socket, 'send').mockImplementation((batch) => {
+      for (let message = 0; message < batch.count; message++) {
+        const at = memory.iovecAt(batch.iovecAt(message), 0)
+        const end = at + memory.iovecLength(batch.iovecAt(message), 0)
+        if (starts.some(({ value }) => at < value && value < end)) overruns.push(at)
+      }
+    })
+    if (mode === 'traced') recordSteps(a)
+    a.sendFromTun(superFromTun(udpPacket({ payload: countingBytes(8000), checksum: 'partial' }), 1))
+    expect(starts).not.toEqual([])
+    expect(send).toHaveBeenCalled()
+    expect(overruns).toEqual([])
   })
 })
 
@@ -109,12 +142,12 @@ describe('any run', () => {
     return segments(one.count, one.rest, n)
   }
 
-  it('sends every packet once, whole and in order', () => {
+  it.each(MODES)('sends every %s packet once, whole and in order', (mode) => {
     fc.assert(
       fc.property(fc.array(read, { maxLength: 25 }), (plan) => {
         const reads = plan.map(bytesOf)
         const expected = reads.filter((_, n) => !('dropped' in plan[n]!)).flatMap(packetsOf)
-        expect(sameBytes(run(reads).tap.takePackets(), expected)).toBe(true)
+        expect(sameBytes(runIn(mode, reads).tap.takePackets(), expected)).toBe(true)
       }),
       { numRuns: rounds(60) },
     )
@@ -123,7 +156,7 @@ describe('any run', () => {
   it('has a step for each packet with the message in which it was sent', () => {
     fc.assert(
       fc.property(fc.array(read, { maxLength: 12 }), (plan) => {
-        const { steps } = run(plan.map(bytesOf))
+        const { steps } = runIn('traced', plan.map(bytesOf))
         const counted = new Map<number, number>()
         for (const step of steps)
           if (step.kind === 'encap') counted.set(step.message, (counted.get(step.message) ?? 0) + 1)

@@ -1,9 +1,11 @@
 // `--same-host` takes no subnet from a host that runs, and replaces no store that runs. A node takes no other store without that flag.
+// A new store admits hosts in the same way as the lost one.
 // @module-tag root
 // @module-tag daemon
 // @module-tag etcd
 
 import { expect, test } from 'vitest'
+import { STORE_DIRECTORY } from '../../../src/setup/store/etcd/layout.ts'
 import { ip } from '../../support/host/own-namespace.ts'
 import { expectPing, expectRefusal, joinLineIn, statusOf, twoPrivateHosts } from '../../support/host/setup-steps.ts'
 
@@ -46,4 +48,20 @@ test('a subnet stays with its running host, also when the store is lost', { time
     node: { network: '10.244.0.0/15' },
     peers: [{ publicIp: '198.51.100.1' }],
   })
+})
+
+test('a network of invited hosts gets no shared token when its store is lost', { timeout: 400_000 }, async () => {
+  const [first, second] = await twoPrivateHosts()
+  const init = await first.startNode('init --invite-only')
+  const { address, token } = JSON.parse((await first.command('invite db1 --json')).stdout)
+  await second.startNode(`join ${address} --token ${token}`)
+  await expectPing(second, first)
+  await init.interrupt()
+
+  const { output } = await second.startNode('init --same-host')
+  expect(output.stdout).not.toContain('--token')
+  expect(output.stdout).toContain('Run this here for each new host')
+  const users = await second.sh(`. ${STORE_DIRECTORY}/etcdctl.env && etcdctl --command-timeout 20s user list`)
+  expect(users).toContain('db1')
+  expect(users).not.toMatch(/^(join|node)$/m)
 })

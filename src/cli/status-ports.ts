@@ -2,7 +2,7 @@
 import { terminalOf } from '../base/terminal.ts'
 import { paragraph } from '../base/wrap.ts'
 import { closedPortsOf, closedPortText, isCutOffByFirewall, readPortFacts } from '../setup/ports/closed-ports.ts'
-import { readMemberPort } from '../setup/ports/store-ports.ts'
+import { readMemberPort } from '../setup/store/etcd/layout.ts'
 
 /** Resolves with the rules that this host needs if its firewall cuts the tunnel, and else with an empty text. */
 export async function cutOffText(stateDirectory: string): Promise<string> {

@@ -33,7 +33,7 @@ import { findEtcd, prepareStore, type StorePlan } from './store/first-host/prepa
 import { provisionStore, rootOptions } from './store/first-host/provision.ts'
 import { refuseReplacedHost } from './store/first-host/replaced-host.ts'
 import { recordMemberHost } from './store/members/member-host.ts'
-import { readAwaitedLeases } from './store/network/awaited-nodes.ts'
+import { readAwaitedLeases } from './store/network/node-list.ts'
 
 /** What is not given is chosen for a new network, and taken as it is from an existing one. */
 export interface InitRequest extends SetupRequest {

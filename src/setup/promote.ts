@@ -5,16 +5,21 @@
 // repetition either begins again, or is the usual `init` of a first host.
 import { existsSync } from 'node:fs'
 import { formatAddress } from '../../dataplane/index.ts'
+import { namedFew } from '../base/text.ts'
 import { parseInvitedUser } from '../config/invited-user.ts'
+import type { RunOptions } from '../config/options.ts'
+import { interfaceWith } from '../host/underlay/own-address.ts'
 import { type Lease, leaseKey } from '../model/lease/lease.ts'
-import { WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
+import { hostIn } from '../model/state/store-members.ts'
+import { joinNewStore, RUNS_ANOTHER_STORE, WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
+import { isServing } from '../model/status/store-health.ts'
 import type { NodeOptions } from './changes/node-options.ts'
-import { exclusively, SetupRecord } from './changes/record.ts'
+import { exclusively, SetupRecord, setupError } from './changes/record.ts'
+import { surveyStores } from './health/store-survey.ts'
 import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
 import { type FirstNode, type InitRequest, refuseOtherConfig, startStore, storeAddresses } from './init.ts'
 import { selectNodeUnderlay } from './member/member-address.ts'
 import { restartWithStore } from './new-store/change-store.ts'
-import { refuseRunningStores } from './new-store/lost-store.ts'
 import { retireMember } from './new-store/old-member.ts'
 import type { RememberedNetwork } from './new-store/plan.ts'
 import { readRememberedNetwork } from './new-store/read-networks.ts'
@@ -22,12 +27,14 @@ import { HostSetup } from './node/host-setup.ts'
 import { refuseBusyPorts } from './node/preflight.ts'
 import { preferNetworkOf, preferOnlyInterface } from './node/underlay.ts'
 import { STORE_SERVICE } from './services/service.ts'
-import type { Login } from './store/etcd/client.ts'
+import { type Login, readTlsMaterial } from './store/etcd/client.ts'
 import { STORE_DIRECTORY, storePorts } from './store/etcd/layout.ts'
 import { inviteHost } from './store/first-host/invite.ts'
 import { findEtcd } from './store/first-host/prepare.ts'
 import { provisionStore, rootOptions } from './store/first-host/provision.ts'
 import { copyLeases, readConfigWrite } from './store/network/carry-over.ts'
+
+const STOP_MEMBER = `systemctl stop ${STORE_SERVICE}`
 
 /** `--subnet` implies `--same-host`, but asks for the subnet of another host. */
 export function isPromotion({ isSameHost, subnets }: InitRequest): boolean {
@@ -67,6 +74,27 @@ async function promote(setup: HostSetup, request: InitRequest): Promise<FirstNod
   report.changed('made this host the first host of the network')
   report.note(WHAT_A_BACKUP_ADDS)
   return { ...node, join: { address: store.address, token, port }, awaited: remembered.peers }
+}
+
+/** Checks that the node's store is lost, and not replaced yet. A second store would split the network. */
+async function refuseRunningStores(options: RunOptions): Promise<void> {
+  const all = await surveyStores(options, readTlsMaterial(options.etcd))
+  // This host may have a member without a quorum, or the store of a command that was killed.
+  const found = all.filter((probe) => interfaceWith(hostIn(probe.url)) === undefined || isServing(probe))
+  const newStore = found.find(({ otherStore }) => otherStore !== undefined)
+  if (newStore !== undefined && !found.some(isServing)) {
+    throw setupError(
+      `${hostIn(newStore.url)} ${RUNS_ANOTHER_STORE}`,
+      `if that store is obsolete, stop it there with ${STOP_MEMBER}; ${joinNewStore(newStore.url, options.etcd.username)}`,
+    )
+  }
+  const members = found.filter(({ state }) => state !== 'unreachable').map(({ url }) => hostIn(url))
+  if (members.length === 0) return
+  throw setupError(
+    `the store of this node still responds at ${namedFew(members)}`,
+    'to stay a node, use flannelette join; if the first host is lost and you have a backup, run flannelette init --restore BACKUP on a member; ' +
+      `to replace the store and its CA, repeat this command after you have run on each member: ${STOP_MEMBER}`,
+  )
 }
 
 /** The lease of an invited host does not expire. */

@@ -46,7 +46,7 @@ async function findOtherCa(
 
 /** Tells which store is the newer one: its host has been a node of the older, but not the reverse. */
 async function isAwaited(address: string, options: RunOptions): Promise<boolean> {
-  const { readAwaitedLeases } = await import('../store/network/awaited-nodes.ts')
+  const { readAwaitedLeases } = await import('../store/network/node-list.ts')
   const leases = await readAwaitedLeases(options)
   return leases.some(({ attributes }) => identityInWords(attributes) === address)
 }

@@ -4,6 +4,7 @@ import { basename, dirname } from 'node:path'
 import { writeFileAtomically } from '../../../base/atomic-file.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { parseJsonObject } from '../../../base/json-object.ts'
+import { orNull } from '../../../base/or-null.ts'
 import { fileProblem, readOwnFile } from '../../../base/own-file.ts'
 import { jsonText, withPort } from '../../../base/text.ts'
 import { ON_FIRST_HOST } from '../../../model/status/setup-remedies.ts'
@@ -61,6 +62,14 @@ export function storePaths(directory: string) {
 /** Returns whether `init` has created a store in the directory. */
 export function hasStore(directory: string): boolean {
   return existsSync(storePaths(directory).record)
+}
+
+/** Returns the port for clients; `null` on a host without a member. Every member has this file, also a further one. */
+export function readMemberPort(directory = STORE_DIRECTORY): number | null {
+  // There may be no such file. A user who may not read it cannot read the firewall either.
+  const config = orNull(() => readOwnFile(storePaths(directory).config)) ?? ''
+  const port = /^listen-client-urls: .*:(\d+)"$/m.exec(config)?.[1]
+  return port === undefined ? null : Number(port)
 }
 
 /** Writes a file that only its owner can read, and that survives a power cut. In `member/` that is the user of etcd. */

@@ -116,6 +116,17 @@ export async function readSnapshot(
   }
 }
 
+/** Resolves with the leases that a new store has only from another node: a node publishes its holder once it uses the store. */
+export function readAwaitedLeases(options: RunOptions): Promise<Lease[]> {
+  const reading = withStore(options, async (store) => {
+    const leases = (await readSnapshot(store)).leases.filter((lease) => !isVacant(lease))
+    const holders = await Promise.all(leases.map((lease) => store.readHolder?.(lease)))
+    return leases.filter((_, index) => !holders[index])
+  })
+  // The result serves only advice, and the daemon reports a store that cannot be read.
+  return reading.catch(() => [])
+}
+
 /** Returns the lease that the daemon of this host has last held, unless it has lost it. */
 export function readOwnLease(stateDirectory: string): Lease | null {
   const persisted = new StateDirectory(stateDirectory, silentLog).readLease()

@@ -1,12 +1,9 @@
 // Adds a member to the store of `init`, and writes the files with which another host runs it.
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import type { Etcd3, IMember } from 'etcd3'
-import { systemClock } from '../../../base/clock.ts'
 import { usageError } from '../../../base/errors.ts'
-import { silentLog } from '../../../base/log.ts'
 import { kindAt } from '../../../base/own-file.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
-import { openEtcdStore } from '../../../daemon/store/etcd/etcd-store.ts'
 import { identityInWords } from '../../../model/lease/lease.ts'
 import { hostIn } from '../../../model/state/store-members.ts'
 import { retrying } from '../etcd/client.ts'
@@ -18,7 +15,7 @@ import { certifyMember, LOOPBACK_NAMES } from '../logins/certificates.ts'
 import { createMemberUser, keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
 import { actAsFirstMember, readCertificateAt } from '../members/first-member.ts'
 import { SETTLE_MS } from '../members/membership.ts'
-import { readSnapshot } from '../network/node-list.ts'
+import { readSnapshot, withLeaseStore } from '../network/node-list.ts'
 import { asRoot, rootOptions } from './provision.ts'
 import { upgradeStore } from './upgrade.ts'
 
@@ -125,15 +122,12 @@ async function addLearner({ cluster }: Etcd3, url: string, directory: string): P
 /** Resolves with whether a node runs at the address of a member, and no etcd does. A host that is just off keeps its member. */
 async function hasLostMember(url: string, directory: string): Promise<boolean> {
   if ((await readCertificateAt(clientUrlFor(url), directory)) !== null) return false
-  const store = openEtcdStore(rootOptions(directory), { clock: systemClock(), log: silentLog, random: Math.random })
-  try {
+  return withLeaseStore(rootOptions(directory), async (store) => {
     const { leases } = await readSnapshot(store)
     const atAddress = leases.filter(({ attributes }) => identityInWords(attributes) === hostIn(url))
     const [latest] = atAddress.toSorted((a, b) => b.revision - a.revision)
     return latest !== undefined && (await store.askHolder?.(latest, new AbortController().signal)) === 'running'
-  } finally {
-    await store.close()
-  }
+  })
 }
 
 function removal({ ID, isLearner, peerURLs: [url = ''] }: IMember): string {

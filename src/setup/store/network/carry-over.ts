@@ -4,12 +4,12 @@ import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { silentLog } from '../../../base/log.ts'
 import { namedFew } from '../../../base/text.ts'
 import { type EtcdOptions, keyUnder } from '../../../config/etcd-options.ts'
-import { openEtcdStore } from '../../../daemon/store/etcd/etcd-store.ts'
 import { type ConfigWrite, RestoreGuard } from '../../../daemon/store/etcd/restore-guard.ts'
 import { LEASE_TTL_MS } from '../../../model/lease/allocations.ts'
 import { identityInWords, type Lease, nameOf } from '../../../model/lease/lease.ts'
 import type { Report } from '../../changes/report.ts'
 import { withCalls } from '../etcd/client.ts'
+import { withLeaseStore } from './node-list.ts'
 
 export type { ConfigWrite }
 
@@ -38,9 +38,8 @@ export async function copyLeases(
 ): Promise<void> {
   if (peers.length === 0) return
   const clock = systemClock()
-  const store = openEtcdStore(login, { clock, log: silentLog, random: Math.random })
   const copied: string[] = []
-  try {
+  await withLeaseStore(login, async (store) => {
     for (const peer of peers) {
       const expiresAtMs = keepsReservations && peer.expiresAtMs === null ? null : clock.wallMs() + LEASE_TTL_MS
       try {
@@ -52,9 +51,7 @@ export async function copyLeases(
         report.note(`left out the lease ${nameOf(peer)}: ${inOneLine(error)}`)
       }
     }
-  } finally {
-    await store.close()
-  }
+  })
   const duration = keepsReservations ? '' : ' for 24 hours'
   if (copied.length > 0) report.changed(`gave the new store the leases of ${namedFew(copied)}${duration}`)
 }

@@ -7,7 +7,6 @@ import { sanitize } from '../../../base/text.ts'
 import { type EtcdOptions, keyUnder } from '../../../config/etcd-options.ts'
 import type { RunOptions } from '../../../config/options.ts'
 import { type KeyValue, keysUnder } from '../../../daemon/store/etcd/calls.ts'
-import { EtcdConnection } from '../../../daemon/store/etcd/connection.ts'
 import { openEtcdStore } from '../../../daemon/store/etcd/etcd-store.ts'
 import { holderKey } from '../../../daemon/store/etcd/name-keys.ts'
 import { withStore } from '../../../daemon/with-store.ts'
@@ -19,6 +18,7 @@ import type { LeaseStore, UnreadableEntry } from '../../../model/lease/lease-sto
 import { canonicalNodeWord } from '../../../model/lease/node-word.ts'
 import { isVacant, VACANT_ATTRIBUTES } from '../../../model/lease/vacant-lease.ts'
 import { StateDirectory } from '../../../model/state/state-directory.ts'
+import { withCalls } from '../etcd/client.ts'
 import { type Invitation, readInvitations } from '../logins/invitations.ts'
 
 /** `invitation-unused`: the host has not joined yet, or has left. */
@@ -55,12 +55,20 @@ export function readNodes({ options, isMadeByInit }: NetworkHandle): Promise<Lis
   })
 }
 
+/** Runs `use` with the lease store of a login, and closes the store. */
+export async function withLeaseStore<T>(login: EtcdOptions, use: (store: LeaseStore) => Promise<T>): Promise<T> {
+  const store = openEtcdStore(login, { clock: systemClock(), log: silentLog, random: Math.random })
+  try {
+    return await use(store)
+  } finally {
+    await store.close()
+  }
+}
+
 /** Lists the nodes and the invitations of the store of `init`. @throws FlanneletteError of the store */
 export async function listAdmittedNodes(etcd: EtcdOptions): Promise<ListedNode[]> {
-  const store = openEtcdStore(etcd, { clock: systemClock(), log: silentLog, random: Math.random })
-  const calls = new EtcdConnection(etcd, silentLog)
-  try {
-    const named = await readNamedLeases(store)
+  const named = await withLeaseStore(etcd, readNamedLeases)
+  return withCalls(etcd, async (calls) => {
     const invitations = await readInvitations(calls).catch(noneIfUnreadable)
     const { pairs } = await calls.range(keysUnder(keyUnder(etcd.prefix, 'names/')))
     const nameKeys = new Map(pairs.map((pair) => [pair.key, pair]))
@@ -75,10 +83,7 @@ export async function listAdmittedNodes(etcd: EtcdOptions): Promise<ListedNode[]
       .map((node): ListedNode => ({ ...node, invitation: null, admitted: 'shared-token' }))
     const nodes = [...invited, ...others]
     return nodes.sort((a, b) => inAddressOrder(a.lease, b.lease))
-  } finally {
-    calls.close()
-    await store.close()
-  }
+  })
 }
 
 /** `invite` lets nodes read the invitations before it makes one, so a store that refuses this has none. */

@@ -82,16 +82,8 @@ export function writePrivateFile(path: string, content: string | Uint8Array): vo
 export function writeStoreRecord(directory: string, record: StoreRecord): void {
   // A fixed order of the keys: a repeated `init` must write the same bytes.
   const { address, port, clientSeed, rootPassword, joinPassword, isTokenDisabled } = record
-  const text = jsonText({
-    version: RECORD_VERSION,
-    address,
-    port,
-    clientSeed,
-    rootPassword,
-    joinPassword,
-    isTokenDisabled,
-  })
-  writePrivateFile(storePaths(directory).record, text)
+  const fields = { address, port, clientSeed, rootPassword, joinPassword, isTokenDisabled }
+  writePrivateFile(storePaths(directory).record, jsonText({ version: RECORD_VERSION, ...fields }))
 }
 
 /** @throws FlanneletteError `usage` without a store, `not-permitted`, `store-unreadable` */
@@ -110,14 +102,8 @@ export function parseStoreRecord(text: string, path: string): StoreRecord {
   }
   const hasPasswords = typeof rootPassword === 'string' && typeof joinPassword === 'string'
   if (hasPasswords && typeof clientSeed === 'string' && typeof address === 'string' && typeof port === 'number') {
-    return {
-      address,
-      port,
-      clientSeed,
-      rootPassword,
-      joinPassword,
-      ...(isTokenDisabled === true && { isTokenDisabled }),
-    }
+    const record = { address, port, clientSeed, rootPassword, joinPassword }
+    return isTokenDisabled === true ? { ...record, isTokenDisabled } : record
   }
   throw new FlanneletteError('store-unreadable', `${path} is damaged`, { remedy: 'restore it from a backup' })
 }

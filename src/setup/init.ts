@@ -13,7 +13,7 @@ import type { Lease } from '../model/lease/lease.ts'
 import { WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
 import { SECRET_MODE } from './changes/files.ts'
 import type { NodeFlags } from './changes/node-options.ts'
-import { exclusively, SETUP_DIRECTORY, setupError } from './changes/record.ts'
+import { SETUP_DIRECTORY, setupError } from './changes/record.ts'
 import { explainLostQuorum } from './health/read-health.ts'
 import { type HostSuccession, reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
 import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
@@ -21,7 +21,7 @@ import { selectNodeUnderlay } from './member/member-address.ts'
 import { startStoreServices } from './member/store-services.ts'
 import { keysOverIpv4 } from './network/edit-config.ts'
 import { hasIpv6Underlay, newConfigText } from './network/new-config.ts'
-import { HostSetup, type ReadyNode, type SetupRequest } from './node/host-setup.ts'
+import { type HostSetup, type ReadyNode, type SetupRequest, setUpHost } from './node/host-setup.ts'
 import { choosePodNetwork, readUsedPrefixes } from './node/pod-network.ts'
 import { refuseBusyPorts } from './node/preflight.ts'
 import { preferNetworkOf, preferOnlyInterface, readInterfaces, readIpv6Addresses } from './node/underlay.ts'
@@ -54,46 +54,43 @@ export interface FirstNode extends ReadyNode {
 }
 
 export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
-  return exclusively(async () => {
-    const setup = new HostSetup('first', request)
-    return setup.run(async () => {
-      const etcd = findEtcd()
-      const isNew = !hasStore(STORE_DIRECTORY)
-      if (!isNew) await refuseReplacedHost(STORE_DIRECTORY, request.isSameHost || request.isAfterRestore)
-      const port = isNew ? newStorePort(setup, request) : keptStorePort(request)
-      await prepareFirstHost(setup, port, isNew ? null : readStoreRecord(STORE_DIRECTORY).address)
-      const addresses = await storeAddresses(setup, request, isNew)
-      const wanted = await newConfig(setup, request, isNew)
-      if (isNew) await setup.check(wanted, false)
-      await startStore(setup, request, { etcd, addresses, port }, isNew)
-      let succession: HostSuccession | null = null
-      const invitedLogin = async () => {
-        // The login depends on the subnet.
-        if (!isNew || request.subnets !== undefined)
-          succession = await succeedPredecessor(setup, rootOptions(STORE_DIRECTORY))
-        return firstNodeInvitation(
-          STORE_DIRECTORY,
-          setup.options.run,
-          succession?.isTaken ? succession.predecessor : null,
-        )
-      }
-      const provision = (signal: AbortSignal) =>
-        provisionStore({ directory: STORE_DIRECTORY, networkConfig: wanted, invitedLogin, signal })
-      const store = await setup
-        .awaiting(STORE_SERVICE, provision, () => 'it does not answer')
-        .catch(async (error: unknown) => {
-          throw await explainLostQuorum(error, setup.options.run.stateDirectory)
-        })
-      refuseOtherConfig(store.networkConfig, request, 'leave it out: the addresses of containers depend on it')
-      const token = await sharedTokenOf(store, STORE_DIRECTORY, request.isInviteOnly === true)
-      setup.useStore(store.access)
-      if (!isNew) await setup.check(store.networkConfig)
-      const node = await setup.startNode()
-      reportSuccession(succession, node, setup)
-      if (isNew) request.report.note(WHAT_A_BACKUP_ADDS)
-      const awaited = request.isSameHost && !request.isAfterRestore ? await readAwaitedLeases(setup.options.run) : []
-      return { ...node, join: { address: store.address, token, port }, awaited }
-    })
+  return setUpHost('first', request, async (setup) => {
+    const etcd = findEtcd()
+    const isNew = !hasStore(STORE_DIRECTORY)
+    if (!isNew) await refuseReplacedHost(STORE_DIRECTORY, request.isSameHost || request.isAfterRestore)
+    const port = isNew ? newStorePort(setup, request) : keptStorePort(request)
+    await prepareFirstHost(setup, port, isNew ? null : readStoreRecord(STORE_DIRECTORY).address)
+    const addresses = await storeAddresses(setup, request, isNew)
+    const wanted = await newConfig(setup, request, isNew)
+    if (isNew) await setup.check(wanted, false)
+    await startStore(setup, request, { etcd, addresses, port }, isNew)
+    let succession: HostSuccession | null = null
+    const invitedLogin = async () => {
+      // The login depends on the subnet.
+      if (!isNew || request.subnets !== undefined)
+        succession = await succeedPredecessor(setup, rootOptions(STORE_DIRECTORY))
+      return firstNodeInvitation(
+        STORE_DIRECTORY,
+        setup.options.run,
+        succession?.isTaken ? succession.predecessor : null,
+      )
+    }
+    const provision = (signal: AbortSignal) =>
+      provisionStore({ directory: STORE_DIRECTORY, networkConfig: wanted, invitedLogin, signal })
+    const store = await setup
+      .awaiting(STORE_SERVICE, provision, () => 'it does not answer')
+      .catch(async (error: unknown) => {
+        throw await explainLostQuorum(error, setup.options.run.stateDirectory)
+      })
+    refuseOtherConfig(store.networkConfig, request, 'leave it out: the addresses of containers depend on it')
+    const token = await sharedTokenOf(store, STORE_DIRECTORY, request.isInviteOnly === true)
+    setup.useStore(store.access)
+    if (!isNew) await setup.check(store.networkConfig)
+    const node = await setup.startNode()
+    reportSuccession(succession, node, setup)
+    if (isNew) request.report.note(WHAT_A_BACKUP_ADDS)
+    const awaited = request.isSameHost && !request.isAfterRestore ? await readAwaitedLeases(setup.options.run) : []
+    return { ...node, join: { address: store.address, token, port }, awaited }
   })
 }
 
@@ -109,29 +106,26 @@ export async function prepareFirstHost(setup: HostSetup, port: number, storeAddr
 
 /** @param etcd the flags of `run` that lead to the operator's etcd */
 export function initWithEtcd(request: InitRequest, etcd: NodeFlags): Promise<FirstNode> {
-  return exclusively(async () => {
-    const setup = new HostSetup('external', request)
-    return setup.run(async () => {
-      const { options } = setup
-      const endpointsOf = () => options.run.etcd.endpoints
-      const previous = endpointsOf()
-      options.set(etcd)
-      if (setup.isRepeated && !endpointsOf().some((endpoint) => previous.includes(endpoint))) {
-        throw setupError(`this host is a node of the network in ${previous.join(',')}`, 'run flannelette leave first')
-      }
-      await preferOnlyInterface(options)
-      const stored = await readStoredConfig(options.run).catch(nullIfMissing)
-      const wanted = stored ?? (await newConfig(setup, request, true))
-      await setup.check(wanted, stored !== null)
-      const inForce = stored ?? (await putConfigIfAbsent(options.run.etcd, wanted))
-      if (stored === null) request.report.note('wrote the network config to etcd, where it stays')
-      refuseOtherConfig(inForce, request, 'leave it out, or start another network with --etcd-prefix')
-      options.set(reachableFiles(setup, etcd))
-      const succession = await succeedPredecessor(setup, options.run.etcd)
-      const node = await setup.startNode()
-      reportSuccession(succession, node, setup)
-      return { ...node, join: null }
-    })
+  return setUpHost('external', request, async (setup) => {
+    const { options } = setup
+    const endpointsOf = () => options.run.etcd.endpoints
+    const previous = endpointsOf()
+    options.set(etcd)
+    if (setup.isRepeated && !endpointsOf().some((endpoint) => previous.includes(endpoint))) {
+      throw setupError(`this host is a node of the network in ${previous.join(',')}`, 'run flannelette leave first')
+    }
+    await preferOnlyInterface(options)
+    const stored = await readStoredConfig(options.run).catch(nullIfMissing)
+    const wanted = stored ?? (await newConfig(setup, request, true))
+    await setup.check(wanted, stored !== null)
+    const inForce = stored ?? (await putConfigIfAbsent(options.run.etcd, wanted))
+    if (stored === null) request.report.note('wrote the network config to etcd, where it stays')
+    refuseOtherConfig(inForce, request, 'leave it out, or start another network with --etcd-prefix')
+    options.set(reachableFiles(setup, etcd))
+    const succession = await succeedPredecessor(setup, options.run.etcd)
+    const node = await setup.startNode()
+    reportSuccession(succession, node, setup)
+    return { ...node, join: null }
   })
 }
 

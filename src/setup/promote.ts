@@ -14,7 +14,7 @@ import { hostIn } from '../model/state/store-members.ts'
 import { joinNewStore, RUNS_ANOTHER_STORE, WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
 import { isServing } from '../model/status/store-health.ts'
 import type { NodeOptions } from './changes/node-options.ts'
-import { exclusively, SetupRecord, setupError } from './changes/record.ts'
+import { SetupRecord, setupError } from './changes/record.ts'
 import { surveyStores } from './health/store-survey.ts'
 import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
 import { type FirstNode, type InitRequest, refuseOtherConfig, startStore, storeAddresses } from './init.ts'
@@ -23,7 +23,7 @@ import { restartWithStore } from './new-store/change-store.ts'
 import { retireMember } from './new-store/old-member.ts'
 import type { RememberedNetwork } from './new-store/plan.ts'
 import { readRememberedNetwork } from './new-store/read-networks.ts'
-import { HostSetup } from './node/host-setup.ts'
+import { type HostSetup, setUpHost } from './node/host-setup.ts'
 import { refuseBusyPorts } from './node/preflight.ts'
 import { preferNetworkOf, preferOnlyInterface } from './node/underlay.ts'
 import { STORE_SERVICE } from './services/service.ts'
@@ -45,10 +45,7 @@ export function isPromotion({ isSameHost, subnets }: InitRequest): boolean {
 
 /** @throws FlanneletteError `setup-failed`, and those of the store; the host is then still a node of its previous store */
 export function promoteNode(request: InitRequest): Promise<FirstNode> {
-  return exclusively(() => {
-    const setup = new HostSetup('joined', request)
-    return setup.run(() => promote(setup, request))
-  })
+  return setUpHost('joined', request, (setup) => promote(setup, request))
 }
 
 async function promote(setup: HostSetup, request: InitRequest): Promise<FirstNode> {

@@ -5,8 +5,8 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import { subnetTexts } from '../../model/lease/lease.ts'
 import { inviteAgain } from '../../model/status/setup-remedies.ts'
-import { exclusively, setupError } from '../changes/record.ts'
-import { HostSetup, type SetupRequest } from '../node/host-setup.ts'
+import { setupError } from '../changes/record.ts'
+import { type SetupRequest, setUpHost } from '../node/host-setup.ts'
 import { Systemd } from '../services/systemd.ts'
 import type { Login } from '../store/etcd/client.ts'
 import { readOwnLease } from '../store/network/node-list.ts'
@@ -25,17 +25,12 @@ export function refuseOtherSubnet(username: string, stateDirectory: string): voi
 
 /** Gives the node of the first host another login, and restarts its daemon. A failure leaves the node as it was. */
 export function changeFirstNodeLogin({ username, password }: Login, request: SetupRequest): Promise<void> {
-  return exclusively(async () => {
-    const setup = new HostSetup('first', request)
-    await setup.run(async () => {
-      setup.options.set({ 'etcd-username': username, 'etcd-password': password })
-      if (setup.services instanceof Systemd) {
-        await setup.startNode()
-      } else if (setup.options.save(setup.record)) {
-        request.report.warn(
-          'the daemon of this host uses its invitation after a restart: Ctrl-C, then flannelette init',
-        )
-      }
-    })
+  return setUpHost('first', request, async (setup) => {
+    setup.options.set({ 'etcd-username': username, 'etcd-password': password })
+    if (setup.services instanceof Systemd) {
+      await setup.startNode()
+    } else if (setup.options.save(setup.record)) {
+      request.report.warn('the daemon of this host uses its invitation after a restart: Ctrl-C, then flannelette init')
+    }
   })
 }

@@ -24,7 +24,7 @@ import { enableForwarding } from '../changes/forwarding.ts'
 import { readBuiltIns } from '../changes/netfilter.ts'
 import { type NodeFlags, NodeOptions, type ReadUnitStart } from '../changes/node-options.ts'
 import { endSuccessor } from '../changes/node-removal.ts'
-import { type SetupKind, SetupRecord, setupError } from '../changes/record.ts'
+import { exclusively, type SetupKind, SetupRecord, setupError } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
 import { undoChange } from '../changes/undo.ts'
 import { keepKeyOnDisk } from '../changes/wireguard-key.ts'
@@ -323,6 +323,18 @@ export class HostSetup {
     }
     return Promise.race([wait(ending), watch()]).finally(() => done.abort())
   }
+}
+
+/** Runs the steps as the only command that changes this host. If they fail, undoes what they have changed. */
+export function setUpHost<T>(
+  role: SetupKind['role'],
+  request: SetupRequest,
+  steps: (setup: HostSetup) => Promise<T>,
+): Promise<T> {
+  return exclusively(() => {
+    const setup = new HostSetup(role, request)
+    return setup.run(() => steps(setup))
+  })
 }
 
 function otherRole(present: SetupKind['role'], wanted: SetupKind['role']): FlanneletteError {

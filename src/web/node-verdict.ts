@@ -1,7 +1,7 @@
 // What the page of a node shows of doctor's report: the verdict, and the parts of the picture that are broken.
 import type { Diagnosis } from '../base/diagnosis.ts'
 import type { OverviewRow } from '../tools/connections/overview-data.ts'
-import type { ConnectionRow } from '../tools/doctor/connection.ts'
+import type { ConnectionRow } from '../tools/doctor/probes/connection-row.ts'
 import type { FaultPlace, ReportedFinding } from '../tools/node/finding.ts'
 
 /** The used fields of `doctor -o json`. */

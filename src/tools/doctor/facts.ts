@@ -14,9 +14,9 @@ import type { StartFacts } from '../../model/status/start-facts.ts'
 import type { StoreHealth } from '../../model/status/store-health.ts'
 import type { Finding } from '../node/finding.ts'
 import type { NodeView } from '../node/node-view.ts'
-import type { ConnectionRow } from './connection.ts'
 import { tunnelPorts } from './known-backend.ts'
 import type { PeerSurvey } from './ping/peer-survey.ts'
+import type { ConnectionRow } from './probes/connection-row.ts'
 import type { ReservationFolder } from './read-reservations.ts'
 
 /** A value of the host, or the reason for which it could not be read. */

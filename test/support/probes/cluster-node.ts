@@ -2,7 +2,7 @@
 // it, or it is laid out as flanneld does it.
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { attempt, run } from '../../../src/host/command.ts'
-import type { ConnectionRow } from '../../../src/tools/doctor/connection.ts'
+import type { ConnectionRow } from '../../../src/tools/doctor/probes/connection-row.ts'
 import type { ReportedFinding } from '../../../src/tools/node/finding.ts'
 import { PREFIX, startOnEtcd, Underlay } from '../etcd/etcd-network.ts'
 import { type EtcdServer, freePort } from '../etcd/etcd-server.ts'

@@ -4,10 +4,10 @@ import { linkWithAddress } from '../../../host/links.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { type Finding, note, ok, warning } from '../../node/finding.ts'
 import { answersBy, probedPodSides } from '../answering-peers.ts'
-import type { ConnectionRow } from '../connection.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import type { Facts } from '../facts.ts'
 import { stopsTcp } from '../ping/forwarding.ts'
+import type { ConnectionRow } from '../probes/connection-row.ts'
 
 /** Checks whose errors name a fault that stops connections. */
 const CAUSES: readonly string[] = [

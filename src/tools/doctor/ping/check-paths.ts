@@ -14,10 +14,10 @@ import { type Path, type PathOrigin, pathsTo, type StepKind } from '../../node/p
 import type { Target } from '../../node/target.ts'
 import { flanneldStoreStep } from './flanneld.ts'
 import { despiteLoss, measureLoss } from './loss.ts'
+import { type Ask, askUnderlay, largestTo, type Probes } from './network.ts'
 import { type Outcome, outcome, type StepName, type StepResult } from './outcome.ts'
 import { askOnce, type PingRun } from './ping-run.ts'
 import { askPodSide } from './pod-side.ts'
-import { type Ask, askUnderlay, largestTo, type Probes } from './probes.ts'
 import { withAddressAdvice } from './published-address.ts'
 import { hostOutcome, STEPS } from './steps.ts'
 

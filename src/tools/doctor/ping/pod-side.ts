@@ -6,6 +6,7 @@ import { type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import { FAMILY_TOOLS } from '../../node/family.ts'
 import { askPeerAdvice, engineBridgeIp, hopsToPeer, type Path } from '../../node/path.ts'
 import type { PeerForwarding } from './forwarding.ts'
+import { askUntilResponse } from './network.ts'
 import { answered, type Outcome, outcome, silent } from './outcome.ts'
 import { askOnce, type PingRun, type PodSide } from './ping-run.ts'
 import {
@@ -15,7 +16,6 @@ import {
   probePodSource,
   sourceFilterAdvice,
 } from './pod-source.ts'
-import { askUntilResponse } from './probes.ts'
 
 const CLOUD_ADVICE =
   "the cloud's firewall must admit the pod network and the hosts; run flannelette doctor on the peer; "

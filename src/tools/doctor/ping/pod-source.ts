@@ -7,7 +7,7 @@ import { configAdvice } from '../../../config/network-set-advice.ts'
 import { podAddress } from '../../../config/subnet-addresses.ts'
 import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import { hopsToPeer, type Path } from '../../node/path.ts'
-import type { Probes } from './probes.ts'
+import type { Probes } from './network.ts'
 
 /** The fate of packets that this host sends to a peer's subnet from an address of its own subnet. */
 export interface PodSourceProbe {

@@ -12,9 +12,9 @@ import type { Path, StepKind } from '../../node/path.ts'
 import { handshakeInWords, natCause, silenceCauses } from '../../node/wireguard-session.ts'
 import { firewallObstacles, routeObstacles } from '../obstacles.ts'
 import { describeLoss, despiteLoss, lossAdvice } from './loss.ts'
+import { askSize, largestTo, type PeerHost, type UnderlayResponse } from './network.ts'
 import { answered, type Outcome, outcome, silent } from './outcome.ts'
 import { askOnce, type PingRun } from './ping-run.ts'
-import { askSize, largestTo, type PeerHost, type UnderlayResponse } from './probes.ts'
 import { judgeLinkSizes, judgeTunnelSizes } from './sizes.ts'
 
 type Step = (path: Path, run: PingRun) => Promise<Outcome>

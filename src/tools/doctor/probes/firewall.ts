@@ -13,7 +13,7 @@ import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
 import { carriedNetworks } from '../../node/family.ts'
 import { firewallPassages } from '../../why/firewall-passage.ts'
 import { packetOf } from '../../why/question.ts'
-import type { ConnectionVerdict } from '../connection.ts'
+import type { ConnectionVerdict } from './connection-row.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 
 export interface ConnectionEnds {

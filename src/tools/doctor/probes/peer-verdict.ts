@@ -2,11 +2,11 @@
 // of the peer shows neither loss, nor an MTU black hole, nor that it forwards packets to its pods. Pure.
 import { shellCommand } from '../../../base/shell-command.ts'
 import { askPeerAdvice, type Path } from '../../node/path.ts'
-import type { ConnectionVerdict } from '../connection.ts'
 import type { PeerForwarding } from '../ping/forwarding.ts'
 import { describeLoss, isSevereLoss, lossAdvice } from '../ping/loss.ts'
 import { isBlackHole, tunnelRows } from '../ping/peer-matrix.ts'
 import type { PeerReport, PeerSurvey } from '../ping/peer-survey.ts'
+import type { ConnectionVerdict } from './connection-row.ts'
 import type { TriedConnection } from './verdict.ts'
 
 const IF_PODS = 'if it has pods, run doctor there'

@@ -11,8 +11,8 @@ import { carriedNetworks } from '../../node/family.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import { type Path, pathOriginOf, pathsTo } from '../../node/path.ts'
 import type { Stack } from '../../why/stack.ts'
-import type { UsualPath } from '../connection.ts'
 import { PEERS_ASKED, peersToAsk } from '../ping/peer-survey.ts'
+import type { UsualPath } from './connection-row.ts'
 import type { ClusterService } from './services.ts'
 
 /** The tables of the daemon are not among its parts. They are read only to explain a failure. */

@@ -11,7 +11,7 @@ import { covers } from '../../../host/routes/policy-rules.ts'
 import { carriedNetworks } from '../../node/family.ts'
 import { routeBack } from '../../why/kernel.ts'
 import { packetOf } from '../../why/question.ts'
-import type { ConnectionRow, ConnectionVerdict } from '../connection.ts'
+import type { ConnectionRow, ConnectionVerdict } from './connection-row.ts'
 import {
   bypassVerdict,
   type ConnectionEnds,

@@ -3,7 +3,7 @@ import { describeRule } from '../../../host/firewall/verdict/ruleset.ts'
 import { linkWithAddress } from '../../../host/links.ts'
 import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
 import { hasPublicAddress } from '../../../model/status/lease-status.ts'
-import type { ConnectionVerdict } from '../connection.ts'
+import type { ConnectionVerdict } from './connection-row.ts'
 import { describeStop, type FirewallStop, type RoundTrip, ruleAdvice, stopOf } from './firewall.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 

@@ -13,8 +13,8 @@ import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
 import type { FaultPlace } from '../../node/finding.ts'
 import { askPeerAdvice, type Path, pathOriginOf, pathsTo } from '../../node/path.ts'
 import type { Decision } from '../../why/path.ts'
-import type { ConnectionFault, ConnectionVerdict } from '../connection.ts'
 import { isAnswer } from '../ping/send-probe.ts'
+import type { ConnectionFault, ConnectionVerdict } from './connection-row.ts'
 import {
   bypassVerdict,
   type ConnectionEnds,

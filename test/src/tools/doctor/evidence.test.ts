@@ -1,6 +1,6 @@
 // Which probes overrule a finding that follows from the rules alone.
 import { expect, test } from 'vitest'
-import type { ConnectionRow } from '../../../../src/tools/doctor/connection.ts'
+import type { ConnectionRow } from '../../../../src/tools/doctor/probes/connection-row.ts'
 import { LOCAL, probesOf, surveyed } from '../../../support/commands/described-network.ts'
 import { briefSurvey, findingsOf, healthy, iptables, peerRow } from '../../../support/commands/doctor-facts.ts'
 

@@ -1,6 +1,6 @@
 // The findings for connections that fail.
 import { expect, test } from 'vitest'
-import type { ConnectionRow } from '../../../../../src/tools/doctor/connection.ts'
+import type { ConnectionRow } from '../../../../../src/tools/doctor/probes/connection-row.ts'
 import { briefSurvey, findingsOf, healthy, peerRow, sysctl } from '../../../../support/commands/doctor-facts.ts'
 
 const FAILED: ConnectionRow = {

@@ -4,7 +4,7 @@ import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
 import { silentHosts } from '../../../../../src/tools/doctor/diagnosis.ts'
 import { diagnosePing } from '../../../../../src/tools/doctor/ping/diagnosis.ts'
 import { measureLoss } from '../../../../../src/tools/doctor/ping/loss.ts'
-import type { Probes } from '../../../../../src/tools/doctor/ping/probes.ts'
+import type { Probes } from '../../../../../src/tools/doctor/ping/network.ts'
 import { HOST_GW, LOCAL, probesOf, stepOf, stepsTo, surveyed } from '../../../../support/commands/described-network.ts'
 import { peer, withPeers } from '../../../../support/commands/doctor-facts.ts'
 

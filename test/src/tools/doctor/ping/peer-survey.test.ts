@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
-import type { Probes } from '../../../../../src/tools/doctor/ping/probes.ts'
+import type { Probes } from '../../../../../src/tools/doctor/ping/network.ts'
 import {
   HOST_GW,
   LOCAL,

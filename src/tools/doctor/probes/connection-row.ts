@@ -1,5 +1,5 @@
-// A row of doctor's table of connections, and of the field `connections` in its JSON. probes/ makes the rows.
-import type { FaultPlace } from '../node/finding.ts'
+// A row of doctor's table of connections, and of the field `connections` in its JSON.
+import type { FaultPlace } from '../../node/finding.ts'
 
 /** `pod`: between two pods of this node. `host`: from this host to a pod. `peer`: to another node. */
 export type UsualPath = 'gateway' | 'pod' | 'host' | 'peer' | 'dns' | 'api' | 'published'

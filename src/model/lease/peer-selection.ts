@@ -18,7 +18,6 @@ import {
   type UnderlayAddress,
 } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
-import { memoizeByObject, memoizeLast } from '../../base/memoize.ts'
 import { sanitize } from '../../base/text.ts'
 import { backendNamed } from '../../config/backend-rows.ts'
 import { byAddress, byPrecedence, sortedLeases } from './diff.ts'
@@ -90,7 +89,7 @@ export const MOST_CONFLICTS = 1000
 
 /** Splits the leases, own one included, into peers that can be forwarded to and those that cannot. */
 export function selectPeers(leases: readonly Lease[], own: Lease, config: SelectionConfig): PeerSelection {
-  const { candidates, leftOut, claims } = classifyLeases(sortedLeases(leases), assessorFor(config)(own))
+  const { candidates, leftOut, claims } = classifyLeases(sortedLeases(leases), own, config)
   const unusable = unusableTunnels(candidates, own, config, leftOut)
   const peers = unusable.size === 0 ? candidates : withoutTunnels(candidates, unusable)
   return { peers, leftOut, conflicts: findConflicts(claims) }
@@ -103,11 +102,11 @@ interface ClassifiedLeases {
 }
 
 /** Judges each lease as a whole. They are in address order. */
-function classifyLeases(leases: readonly Lease[], assess: (lease: Lease) => Assessment): ClassifiedLeases {
+function classifyLeases(leases: readonly Lease[], own: Lease, config: SelectionConfig): ClassifiedLeases {
   const classified: ClassifiedLeases = { candidates: [], leftOut: [], claims: { ipv4: [], ipv6: [] } }
   const { candidates, leftOut, claims } = classified
   for (const lease of leases) {
-    const { ipv4, ipv6, isIgnored, verdict } = assess(lease)
+    const { ipv4, ipv6, isIgnored, verdict } = assessLease(lease, own, config)
     if (ipv4 !== null) claims.ipv4.push(ipv4)
     if (ipv6 !== null) claims.ipv6.push(ipv6)
     if (isIgnored) continue
@@ -135,19 +134,21 @@ interface Assessment extends Readonly<Record<IpFamily, Claim | null>> {
   readonly verdict: Verdict | null
 }
 
-/** Memoized, because all three are immutable, and a change affects one of thousands of leases. */
-const assessorFor = memoizeByObject((config: SelectionConfig) =>
-  memoizeLast((own: Lease) => memoizeByObject((lease: Lease) => assessLease(lease, own, config))),
-)
+/** All three are immutable, and a change affects one of thousands of leases, so the others keep their assessment. */
+const LAST_ASSESSED = new WeakMap<Lease, { own: Lease; config: SelectionConfig; assessment: Assessment }>()
 
 function assessLease(lease: Lease, own: Lease, config: SelectionConfig): Assessment {
+  const last = LAST_ASSESSED.get(lease)
+  if (last?.own === own && last.config === config) return last.assessment
   const claimIn = (family: IpFamily): Claim | null => {
     const subnet = tunnelFor(lease, family)?.subnet
     return subnet !== undefined && whyOutside(networkOf(config, family), subnet) === null ? { lease, subnet } : null
   }
   const isIgnored = isVacant(lease) || (sameSubnet(lease, own) && sameHolder(lease, own))
   const verdict = isIgnored ? null : whyNotLease(lease, own, config)
-  return { ipv4: claimIn('ipv4'), ipv6: claimIn('ipv6'), isIgnored, verdict }
+  const assessment = { ipv4: claimIn('ipv4'), ipv6: claimIn('ipv6'), isIgnored, verdict }
+  LAST_ASSESSED.set(lease, { own, config, assessment })
+  return assessment
 }
 
 /** Returns the reason for which a lease as a whole is unusable, or `null`. */

@@ -17,8 +17,7 @@ import type { LinkInfo } from './ip.ts'
 import { linkNamed } from './links.ts'
 import type { DescribedPacket, NeededPacket } from './packet.ts'
 import { type BridgedPod, bridgedPods, type ConfiguredBridge } from './pod-bridge.ts'
-import type { RouteQuery } from './routes/policy-rules.ts'
-import type { Hop, RouteDecision } from './routes/route-lookup.ts'
+import type { Hop, PacketRoute, RouteDecision } from './routes/route-lookup.ts'
 import type { HostSnapshot } from './snapshot.ts'
 import { tunnelTransport } from './tunnel-transport.ts'
 
@@ -30,16 +29,8 @@ export interface Flow extends NeededPacket {
   readonly expected?: Hop | undefined
   /** True if every interface that the ordinary tables choose is as right as the one in `packet` and `expected`. */
   readonly usesAnyUplink?: boolean
-  /** Set by `routeFlows`. */
-  readonly routing?: FlowRouting
-}
-
-export interface FlowRouting extends RouteDecision {
-  readonly query: RouteQuery
-  /** The route of replies to an arriving packet; `null` for a packet of this host. */
-  readonly reverse: RouteDecision | null
-  /** True if a policy rule reads a mark that is not known; the route is then that of mark 0. */
-  readonly isMarkUnknown: boolean
+  /** Set by `routeFlows` of `why`. */
+  readonly routing?: PacketRoute
 }
 
 /** Flows with their routes, and the firewall that they pass. */
@@ -305,6 +296,21 @@ export function reversed(packet: DescribedPacket): DescribedPacket {
     inputDevice: outputDevice,
     outputDevice: inputDevice,
   }
+}
+
+/** The mark of a reply depends on its connection, so only first packets are routed. */
+export function hasExpectedRoute({ expected, packet }: Flow): boolean {
+  return expected !== undefined && packet.state === 'new'
+}
+
+/** Completes the packet of a flow with what the route to its source shows. */
+export function arrivalOf({ packet, usesAnyUplink }: Flow, reverse: RouteDecision | null): DescribedPacket {
+  const devices = reverse?.hops.map(({ device }) => device) ?? []
+  if (devices.length === 0) return packet
+  // Packets to an address on the loopback device arrive on the interface that leads to their sender.
+  const followsRoute = packet.inputDevice === 'lo' || (usesAnyUplink && reverse?.rule === null)
+  const inputDevice = followsRoute ? devices[0] : packet.inputDevice
+  return { ...packet, inputDevice, hasReversePath: devices.includes(inputDevice ?? '') }
 }
 
 /** Returns a subnet of the network that is not this node's. */

@@ -2,9 +2,12 @@
 
 import { batched } from '../base/serial-queue.ts'
 import { type InNamespace, run } from './command.ts'
+import { routingMark } from './firewall/verdict/verdict.ts'
 import type { RouteInfo } from './ip.ts'
+import type { DescribedPacket } from './packet.ts'
 import type { PolicyRule, RouteQuery } from './routes/policy-rules.ts'
 import { lookUpRouteDetails, lookUpRoutes, type RouteDecision } from './routes/route-lookup.ts'
+import type { HostSnapshot } from './snapshot.ts'
 
 export interface KernelQueries {
   route(query: RouteQuery): Promise<RouteDecision>
@@ -24,4 +27,13 @@ export function kernelQueries(rules: readonly PolicyRule[], where: InNamespace =
       return listing.split('\n').flatMap((line) => line.split(/\s+/)[3] ?? [])
     },
   }
+}
+
+/** Returns the query for the route of a packet, with the mark that the firewall gives it if a policy rule reads marks. */
+export function routeQueryOf(
+  { rules, ruleset }: Pick<HostSnapshot, 'rules' | 'ruleset'>,
+  packet: DescribedPacket,
+): RouteQuery {
+  const readsMark = rules.some(({ family, fwmark }) => family === packet.family && fwmark !== undefined)
+  return { packet: { ...packet, destination: packet.destination! }, mark: readsMark ? routingMark(ruleset, packet) : 0 }
 }

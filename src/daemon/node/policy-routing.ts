@@ -8,12 +8,25 @@ import { FAMILY_NAMES, familyOf } from '../../base/ip-family.ts'
 import type { Log } from '../../base/log.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS, type Watch } from '../../base/reconciler.ts'
 import { hostFailureOf } from '../../host/command.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
+import { misroutingFault, reversePathFault } from '../../host/faults/routes.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
-import { misroutingOf, routeFlows } from '../../host/flow-routing.ts'
-import { type Flow, type LocalPods, MAX_JUDGED_PEERS, podFlows, tunnelFlows } from '../../host/flows.ts'
+import {
+  arrivalOf,
+  type Flow,
+  hasExpectedRoute,
+  type LocalPods,
+  MAX_JUDGED_PEERS,
+  podFlows,
+  reversed,
+  tunnelFlows,
+} from '../../host/flows.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
+import { kernelQueries, routeQueryOf } from '../../host/kernel-queries.ts'
 import { bridgedPods } from '../../host/pod-bridge.ts'
-import { isOrdinary, readPolicyRules } from '../../host/routes/policy-rules.ts'
+import { isOrdinary, type PolicyRule, readPolicyRules } from '../../host/routes/policy-rules.ts'
+import { leadsTo, type PacketRoute } from '../../host/routes/route-lookup.ts'
+import type { HostSnapshot } from '../../host/snapshot.ts'
 import { ConditionLog } from '../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
 import type { LocalNetwork, LocalNode } from '../backend/node.ts'
@@ -67,7 +80,7 @@ export class PolicyRoutingWatch {
   async #check(): Promise<CheckResult> {
     let hasRules = true
     try {
-      this.#conditionLog.replace(conditionsOf(await this.#routedFlows()))
+      this.#conditionLog.replace(await this.#findConflicts())
       hasRules = this.#generation !== null
     } catch (error) {
       // The backend raises the condition of a host on which `ip` cannot be started.
@@ -79,7 +92,7 @@ export class PolicyRoutingWatch {
     return hasRules ? { retryInMs: CHECKS.intervalMs } : 'in-sync'
   }
 
-  async #routedFlows(): Promise<Flow[]> {
+  async #findConflicts(): Promise<Condition[]> {
     const rules = await readPolicyRules()
     this.#generation = null
     if (rules.every(isOrdinary)) return []
@@ -88,20 +101,42 @@ export class PolicyRoutingWatch {
     const links = await showJson<LinkInfo>('ip', ['address', 'show'])
     const report = this.#options.report()
     this.#generation = report.peers.generation
-    return report.node === null ? [] : routeFlows(flowsOf(report.node, report, links), rules, ruleset)
+    return report.node === null ? [] : findRuleConflicts({ rules, ruleset }, flowsOf(report.node, report, links))
   }
 }
 
-/** One for each rule. A detour of tunnel packets may be intended; the peer's state shows whether it works. */
-function conditionsOf(flows: readonly Flow[]): Condition[] {
-  const byRule = new Map<string, Condition>()
-  for (const found of flows.map(misroutingOf)) {
-    if (found?.effect !== 'lost' || found.rule === null) continue
-    const { rule, cause, remedy } = found
+/** Returns one condition for each policy rule that loses packets of the flows. @throws FlanneletteError `host-command` */
+export async function findRuleConflicts(
+  host: Pick<HostSnapshot, 'rules' | 'ruleset'>,
+  flows: readonly Flow[],
+): Promise<Condition[]> {
+  const kernel = kernelQueries(host.rules)
+  const conflicts = await Promise.all(
+    flows.filter(hasExpectedRoute).map(async (flow) => {
+      const reverse =
+        flow.packet.direction === 'output' ? null : await kernel.route(routeQueryOf(host, reversed(flow.packet)))
+      const query = routeQueryOf(host, arrivalOf(flow, reverse))
+      return conflictOf(flow, { ...(await kernel.route(query)), query, reverse })
+    }),
+  )
+  const bySubject = new Map<string, Condition>()
+  for (const [rule, { cause, remedy }] of conflicts.filter((conflict) => conflict !== null)) {
     const subject = `${FAMILY_NAMES[rule.family]} rule ${rule.priority}`
-    if (!byRule.has(subject)) byRule.set(subject, condition('policy-rule-conflict', subject, { cause, remedy }))
+    if (!bySubject.has(subject)) bySubject.set(subject, condition('policy-rule-conflict', subject, { cause, remedy }))
   }
-  return [...byRule.values()]
+  return [...bySubject.values()]
+}
+
+function conflictOf(flow: Flow, routing: PacketRoute): [PolicyRule, HostFault] | null {
+  const { query, hops, rule, reverse } = routing
+  // With an unknown mark the route is a guess, and a source that is an address of this host is no fault of a rule.
+  if (query.mark === undefined || (hops.length === 0 && reverse?.entry?.type === 'local')) return null
+  const filtered = reversePathFault(routing)
+  if (filtered !== null) return reverse?.rule ? [reverse.rule, filtered] : null
+  // A detour of tunnel packets may be intended; the peer's state shows whether it works.
+  const isDetour = flow.kind === 'tunnel' && reverse === null && hops.length > 0
+  if (rule === null || isDetour || leadsTo(routing, flow.expected!)) return null
+  return [rule, misroutingFault(routing, flow.expected!, flow.network)]
 }
 
 /** Returns the pods of one of the node's networks. */

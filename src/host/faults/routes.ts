@@ -4,10 +4,19 @@ import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { LinkInfo, RouteInfo } from '../ip.ts'
 import { globalAddresses } from '../links.ts'
+import { describePacket } from '../packet.ts'
 import { isConnected } from '../routes/network-overlap.ts'
 import { covers, type PolicyRule, type RouteQuery } from '../routes/policy-rules.ts'
 import { describeRoute, hasDefaultMetric, isOurRoute } from '../routes/route-entry.ts'
-import { queryWords, type RouteDecision } from '../routes/route-lookup.ts'
+import {
+  describeDecision,
+  describeHop,
+  type Hop,
+  type PacketRoute,
+  queryWords,
+  type RouteDecision,
+} from '../routes/route-lookup.ts'
+import { deviceSysctl } from '../sysctl.ts'
 import { type HostFault, removalRemedy } from './fault.ts'
 
 /** The priorities of the rules with which the kernel starts (ip-rule(8)). */
@@ -67,19 +76,43 @@ export function missingLocalRouteFault(address: string, device: string): HostFau
   }
 }
 
+/** Returns the fault if the kernel discards an IPv4 packet whose reply would leave by a different device. */
+export function reversePathFault({ hops, query: { packet }, reverse }: PacketRoute): HostFault | null {
+  if (hops.length > 0 || packet.hasReversePath !== false || packet.family !== 'ipv4' || reverse === null) return null
+  const setting = deviceSysctl('ipv4', packet.inputDevice ?? 'all', 'rp_filter')
+  return {
+    cause: `rp_filter discards ${describePacket(packet)} on ${packet.inputDevice}: the reply ${describeDecision(reverse)}`,
+    remedy: `correct the route of the reply, or: ${shellCommand('sysctl', '-w', `${setting}=2`)}`,
+  }
+}
+
+/** For a packet that the kernel discards, or routes wrongly. `expected` is the hop that it misses, if there is one. */
+export function misroutingFault(routing: PacketRoute, expected: Hop | null, podNetwork?: string): HostFault {
+  const instead = routing.hops.length === 0 || expected === null ? '' : `, not to ${describeHop(expected)}`
+  return {
+    cause: `${describePacket(routing.query.packet)} ${describeDecision(routing)}${instead}`,
+    remedy: misroutingRemedy(routing, routing.query, podNetwork),
+  }
+}
+
+/** Returns the command that asks the kernel for the route. It leaves out ports that only stand for any ports. */
+export function routeGetCommand({ packet, ...query }: RouteQuery, ...more: string[]): string {
+  const shown = packet.hasSamplePorts ? { ...packet, sourcePort: undefined, destinationPort: undefined } : packet
+  return shellCommand(...ipFor(packet.destination), 'route', 'get', ...queryWords({ ...query, packet: shown }), ...more)
+}
+
 /**
  * Returns the remedy for a packet that the kernel discards or sends to the wrong hop.
  * @param podNetwork present if the destination lies in it
  */
 export function misroutingRemedy({ rule, entry }: RouteDecision, query: RouteQuery, podNetwork?: string): string {
   const { destination } = query.packet
-  const ip = ipFor(destination)
   if (rule !== null) {
     const exception = ['to', podNetwork ?? destination, 'lookup', 'main', 'priority', Math.max(0, rule.priority - 1)]
-    return `delete the rule, or put an exception before it: ${shellCommand(...ip, 'rule', 'add', ...exception)}`
+    return `delete the rule, or put an exception before it: ${shellCommand(...ipFor(destination), 'rule', 'add', ...exception)}`
   }
   const removal = entry && routeRemoval(entry, podNetwork ?? destination)
-  return removal ?? `correct the route; check it with: ${shellCommand(...ip, 'route', 'get', ...queryWords(query))}`
+  return removal ?? `correct the route; check it with: ${routeGetCommand(query)}`
 }
 
 /** Returns `null` unless another program has added the route, and it leads to a single address or a part of `range`. */

@@ -1,5 +1,6 @@
 // The route of a described packet as the kernel decides it (`ip route get`): with policy rules, all tables, source, mark,
 // ports, the device of arrival, the reverse-path filter, and every next hop of a multipath route.
+import { parseIpv6 } from '../../../dataplane/index.ts'
 import { attempt, commandFailure, type InNamespace } from '../command.ts'
 import { explainFailures, parseIpJson, type RouteInfo, showJson, toolCommand } from '../ip.ts'
 import { parseDestination } from './network-overlap.ts'
@@ -23,6 +24,13 @@ export interface RouteDecision {
   readonly entry?: RouteInfo | undefined
   /** The policy rule that has decided or has selected the table; `null` for the ordinary tables. */
   readonly rule: PolicyRule | null
+}
+
+export interface PacketRoute extends RouteDecision {
+  /** Its mark is absent if a policy rule reads a mark that is not known; the route is then that of mark 0. */
+  readonly query: RouteQuery
+  /** The route of replies to an arriving packet; `null` for a packet of this host. */
+  readonly reverse: RouteDecision | null
 }
 
 /**
@@ -129,6 +137,14 @@ function decision(hops: readonly Hop[], route: RouteInfo | undefined, rule: Poli
     entry: route,
     rule: rule === undefined || isOrdinary(rule) ? null : rule,
   }
+}
+
+/** Returns whether a packet that takes the route always reaches this hop; without a gateway, any gateway will do. */
+export function leadsTo({ hops }: RouteDecision, expected: Hop): boolean {
+  const valueIn = (address: string | null) => parseIpv6(address ?? '') ?? address
+  const isExpected = ({ device, gateway }: Hop) =>
+    device === expected.device && (expected.gateway === null || valueIn(gateway) === valueIn(expected.gateway))
+  return hops.length > 0 && hops.every(isExpected)
 }
 
 /** Returns `eth0` or `192.0.2.9 on eth0`. */

@@ -2,7 +2,6 @@
 
 import { parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { routeFlows } from '../../host/flow-routing.ts'
 import {
   type Flow,
   type HostFlows,
@@ -14,6 +13,7 @@ import {
   tunnelFlows,
 } from '../../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
+import { kernelQueries } from '../../host/kernel-queries.ts'
 import type { ConfiguredBridge } from '../../host/pod-bridge.ts'
 import type { Hop } from '../../host/routes/route-lookup.ts'
 import type { HostSnapshot } from '../../host/snapshot.ts'
@@ -22,17 +22,18 @@ import { backendOf } from '../../model/status/status-backend.ts'
 import { carriedNetworks } from '../node/family.ts'
 import type { NodeView } from '../node/node-view.ts'
 import { type Path, pathOriginOf, pathsTo } from '../node/path.ts'
+import { routeFlows } from '../why/passage.ts'
 
 export const FLOW_PARTS = ['links', 'rules', 'ruleset', 'configuredBridges'] as const
 
-/** Asks the kernel for the routes of the flows. @throws FlanneletteError `host-command` */
+/** Asks `why` for the routes of the flows. @throws FlanneletteError `host-command` */
 export async function routeHostFlows(
   view: NodeView,
   { links, rules, ruleset, configuredBridges }: Pick<HostSnapshot, (typeof FLOW_PARTS)[number]>,
   paths = judgedPaths(view),
 ): Promise<HostFlows> {
-  const flows = await routeFlows(flowsAlong(paths, view, links, configuredBridges), rules, ruleset)
-  return { ruleset, flows }
+  const host = { rules, ruleset, kernel: kernelQueries(rules) }
+  return { ruleset, flows: await routeFlows(host, flowsAlong(paths, view, links, configuredBridges)) }
 }
 
 /** Returns the paths to at most {@link MAX_JUDGED_PEERS} peers; those from which packets arrive are left out first. */

@@ -1,26 +1,23 @@
-// What stops flows on this host, as findings for `doctor` and `ping`: one for each rule or route, however many flows meet it.
+// Turns what `why` finds for flows into findings of `doctor` and `ping`: one for each rule or route, however many flows meet it.
 
 import { isDeepStrictEqual } from 'node:util'
 import { shellCommand } from '../../base/shell-command.ts'
 import { pluralize } from '../../base/text.ts'
-import { findObstacles, type Obstacle } from '../../host/firewall/remedy/obstacles.ts'
+import type { Obstacle } from '../../host/firewall/remedy/obstacles.ts'
 import { describeRule, type HostRuleset, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
-import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
-import { misroutingOf } from '../../host/flow-routing.ts'
 import { type Flow, reversed } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers, rulesFor } from '../../host/routes/policy-rules.ts'
 import type { RouteDecision } from '../../host/routes/route-lookup.ts'
 import { error, type Finding, note, unreadable, warning } from '../node/finding.ts'
+import { firewallStops, misroutingOf, stopOf } from '../why/passage.ts'
 
 /**
  * Returns an error where the firewall stops packets, a warning where that is not known, and a note where a rule drops
  * some packets on purpose.
  */
 export function firewallObstacles(flows: readonly Flow[], ruleset: HostRuleset): Finding[] {
-  // The kernel chooses the source of a packet from this host to a pod: such a flow has only its route judged.
-  const judged = flows.filter(({ kind, packet }) => kind !== 'pods' || packet.direction === 'forward')
-  return findObstacles(judged, ruleset).flatMap((obstacle) =>
+  return firewallStops(flows, ruleset).flatMap((obstacle) =>
     onePerCause(obstacle.flows, () => ['', findingOf(obstacle, ruleset)]),
   )
 }
@@ -48,8 +45,8 @@ function findingOf(
 
 /** A redirected probe may get a response from elsewhere, so only a drop can be refuted. */
 function isDroppedBy(rule: RuleName | undefined, ruleset: HostRuleset, packet: DescribedPacket): boolean {
-  const verdict = firewallVerdict(ruleset, packet)
-  return verdict.kind === 'dropped' && isDeepStrictEqual(verdict.rule, rule)
+  const stop = stopOf(ruleset, [packet])
+  return stop?.kind === 'dropped' && isDeepStrictEqual(stop.rule, rule)
 }
 
 /** Returns whether the rules and routes that have decided for a flow select the packet too. */

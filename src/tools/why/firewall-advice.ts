@@ -2,7 +2,6 @@
 // other packet no command.
 
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
-import { findObstacles } from '../../host/firewall/remedy/obstacles.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type Flow, flowsBetween, networkOfAddress } from '../../host/flows.ts'
@@ -10,6 +9,7 @@ import { type DescribedPacket, describePacket } from '../../host/packet.ts'
 import { tunnelTransport, usesTransport } from '../../host/tunnel-transport.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
+import { firewallStops } from './passage.ts'
 import type { Stack } from './stack.ts'
 
 /** The notes name all obstacles between the ends of the packet on this host, and the remedy removes those that are faults. */
@@ -19,7 +19,7 @@ export function firewallAdvice(
   rule: RuleName,
 ): { notes: string[]; remedy: string } {
   const flows = overlayFlows(stack, packet)
-  const obstacles = findObstacles(flows, stack.ruleset).filter(
+  const obstacles = firewallStops(flows, stack.ruleset).filter(
     ({ kind, flows: stopped }) => kind === 'fault' || (kind === 'intended' && stopped.includes(flows[0]!)),
   )
   if (obstacles.length === 0) {

@@ -4,14 +4,13 @@ import { duplicateAddressFault } from '../../host/faults/devices.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { sysctlRemedy } from '../../host/faults/fault.ts'
 import { closedSettings, forwardingFault } from '../../host/faults/forwarding.ts'
-import { firewallVerdict, routingMark, verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
-import { misroutingOf } from '../../host/flow-routing.ts'
+import { firewallVerdict, verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import type { IpsecPolicy } from '../../host/ipsec-policies.ts'
 import { linkNamed, linkWithAddress } from '../../host/links.ts'
 import { effectiveSetting, settingValue } from '../../host/network-settings.ts'
 import { covers, type RouteQuery } from '../../host/routes/policy-rules.ts'
-import { describeDecision, type Hop, type RouteDecision } from '../../host/routes/route-lookup.ts'
+import { describeDecision, type Hop, type PacketRoute, type RouteDecision } from '../../host/routes/route-lookup.ts'
 import { passFirewall, recordVerdict, sourceChangeIn, withSourceKept } from './firewall.ts'
 import { checkFlanneld } from './flanneld.ts'
 import { enterKernel, route } from './hops/forwarding.ts'
@@ -20,6 +19,7 @@ import type { RouteRow } from './hops/tables.ts'
 import { isInPodNetwork, missingLease, peerHolding } from './leases.ts'
 import { changeSource, checkSameBridge, restoreSource, translateDestination } from './nat.ts'
 import { forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './packet.ts'
+import { arrivalFault, routePacket } from './passage.ts'
 import type { PacketPath } from './path.ts'
 import { podWith } from './pods.ts'
 import type { Departure, Position } from './position.ts'
@@ -104,16 +104,9 @@ async function lookUp(path: PacketPath, arrival: Position) {
   const isLocal = linkWithAddress(stack, packet.destination) !== undefined
   const direction = inputDevice === undefined ? 'output' : isLocal ? 'input' : 'forward'
   const described = { ...packet, ...nat, direction, inputDevice, hasReversePath } as const
-  const readsMark = stack.rules.some(({ family, fwmark }) => family === packet.family && fwmark !== undefined)
-  const newSource = inputDevice === undefined ? undefined : verdictBeforeRouting(stack.ruleset, described).source
-  const query = {
-    packet: { ...described, source: newSource ?? packet.source },
-    boundDevice,
-    mark: readsMark ? routingMark(stack.ruleset, described) : 0,
-  }
-  const decision = await stack.kernel.route(query)
-  const routed = { ...described, outputDevice: decision.hops[0]?.device }
-  return { ...decision, query, reverse, translated, isLocal, routed, verdict: firewallVerdict(stack.ruleset, routed) }
+  const source = inputDevice === undefined ? undefined : verdictBeforeRouting(stack.ruleset, described).source
+  const { packet: routed, routing } = await routePacket(stack, described, { reverse, source, boundDevice })
+  return { ...routing, translated, isLocal, routed, verdict: firewallVerdict(stack.ruleset, routed) }
 }
 
 /**
@@ -231,9 +224,7 @@ function checkForwarding(path: PacketPath, { stack, packet, inputDevice }: Posit
   path.at(stack.name, 'route', 'not-forwarding').fault('drop', closed && forwardingFault(stack, packet.family, closed))
 }
 
-type Routing = RouteDecision & { readonly query: RouteQuery; readonly reverse: RouteDecision | null }
-
-function checkRoute(path: PacketPath, stack: Stack, routing: Routing): Hop | null {
+function checkRoute(path: PacketPath, stack: Stack, routing: PacketRoute): Hop | null {
   const { query, hops, route, rule } = routing
   const { packet } = query
   const text = `${packet.destination} ${describeDecision(routing)}`
@@ -249,8 +240,7 @@ function checkRoute(path: PacketPath, stack: Stack, routing: Routing): Hop | nul
       .fault('drop', routingFault(stack, packet.source!, routing.reverse!))
   }
   if (isMarkUnknown || (hops.length === 0 && isFiltered)) {
-    const expected = { device: 'lo', gateway: null }
-    const { cause, remedy } = misroutingOf({ kind: 'pods', packet, expected, routing: { ...routing, isMarkUnknown } })!
+    const { cause, remedy } = arrivalFault(routing, 'a pod')!
     return isMarkUnknown ? record.cannotFollow(cause, { remedy }) : record.drop(cause, { remedy })
   }
   if (hops.length === 0) {
@@ -267,7 +257,7 @@ function checkRoute(path: PacketPath, stack: Stack, routing: Routing): Hop | nul
 }
 
 /** The kernel refuses an arriving packet whose source is an address of this host. */
-function refusedSourceFault(stack: Stack, { query, route, rule }: Routing): HostFault | null {
+function refusedSourceFault(stack: Stack, { query, route, rule }: PacketRoute): HostFault | null {
   const { source = '', direction } = query.packet
   const holder = linkWithAddress(stack, source)
   if (route !== null || rule !== null || holder === undefined || direction === 'output') return null

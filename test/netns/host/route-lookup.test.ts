@@ -5,12 +5,14 @@
 import { expect, test } from 'vitest'
 import { parseIpPrefix } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
+import { findRuleConflicts } from '../../../src/daemon/node/policy-routing.ts'
 import { run } from '../../../src/host/command.ts'
 import { echo } from '../../../src/host/echo.ts'
 import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
-import { misroutingOf, routeFlows } from '../../../src/host/flow-routing.ts'
 import { podFlows, tunnelFlows } from '../../../src/host/flows.ts'
+import { kernelQueries } from '../../../src/host/kernel-queries.ts'
 import { readPolicyRules } from '../../../src/host/routes/policy-rules.ts'
+import { misroutingOf, routeFlows } from '../../../src/tools/why/passage.ts'
 import { savedRules } from '../../support/firewall/described-host.ts'
 import { ADDRESSES } from '../../support/firewall/firewall-host.ts'
 import { readyHost } from '../../support/firewall/kernel-comparison.ts'
@@ -39,11 +41,16 @@ async function hostOf(family: IpFamily) {
   ]
   const ip = (...lines: string[]) =>
     run(['ip', family === 'ipv4' ? '-4' : '-6', '-batch', '-'], { input: `${lines.join('\n')}\n` })
-  /** Returns the first misrouting while this rule exists. */
+  /** Returns the first misrouting while this rule exists, and checks that the daemon reports the same losses. */
   const under = async (rule: string, ruleset = savedRules(family)) => {
     await ip(`rule add priority 100 ${rule}`)
-    const found = (await routeFlows(flows, await readPolicyRules(), ruleset)).map(misroutingOf).find(Boolean)
+    const rules = await readPolicyRules()
+    const all = (await routeFlows({ rules, ruleset, kernel: kernelQueries(rules) }, flows)).map(misroutingOf)
+    const conflicts = await findRuleConflicts({ rules, ruleset }, flows)
     await ip('rule delete priority 100')
+    const loss = all.find((one) => one?.effect === 'lost' && one.rule !== null)
+    expect(conflicts).toMatchObject(loss ? [{ message: expect.stringContaining(loss.cause), remedy: loss.remedy }] : [])
+    const found = all.find(Boolean)
     return found && `${found.effect}: ${found.cause}`
   }
   await ip(`route add default via ${peer} table 52`, 'route add default dev cni0 table 53')

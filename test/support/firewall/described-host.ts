@@ -15,9 +15,9 @@ export function savedRules(family: IpFamily, ...lines: string[]): HostRuleset {
 
 /** Returns the flow with this decision of the kernel. */
 export function routed(flow: Flow, decision: Partial<RouteDecision>): Flow {
-  const query = { packet: { ...flow.packet, destination: flow.packet.destination! } }
+  const query = { packet: { ...flow.packet, destination: flow.packet.destination! }, mark: 0 }
   return {
     ...flow,
-    routing: { hops: [], route: null, rule: null, reverse: null, isMarkUnknown: false, query, ...decision },
+    routing: { hops: [], route: null, rule: null, reverse: null, query, ...decision },
   }
 }

@@ -9,7 +9,7 @@ import { missingLocalRouteFault, missingRuleFault } from '../../../host/faults/r
 import { findMasquerading } from '../../../host/firewall/remedy/masquerading.ts'
 import { reachableRules, ruleMatches } from '../../../host/firewall/verdict/reachable-rules.ts'
 import { type BaseChain, describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
-import { firewallVerdict, routingMark } from '../../../host/firewall/verdict/verdict.ts'
+import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
 import {
   dnsFlows,
   type Flow,
@@ -24,6 +24,7 @@ import {
   storeFlows,
   tunnelFlows,
 } from '../../../host/flows.ts'
+import { routeQueryOf } from '../../../host/kernel-queries.ts'
 import { linkWithAddress } from '../../../host/links.ts'
 import { describePacket } from '../../../host/packet.ts'
 import { describePolicyRule, discardingRule } from '../../../host/routes/policy-rules.ts'
@@ -31,6 +32,7 @@ import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
 import { FAMILY_TOOLS } from '../../node/family.ts'
 import { atMostWarning, error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
+import { stopOf } from '../../why/passage.ts'
 import { answersBy } from '../answering-peers.ts'
 import { type Facts, overlayName, tunnelPort } from '../facts.ts'
 import { knownBackend, tunnelPorts } from '../known-backend.ts'
@@ -142,7 +144,7 @@ export function podsOutside(facts: Facts): Finding[] {
 
 /** A rule for a single pod or port is only a note, which is shown if packets are certain to be dropped. */
 function outsideObstacles(flows: readonly Flow[], ruleset: HostRuleset): Finding[] {
-  const isDropped = flows.some(({ packet }) => firewallVerdict(ruleset, packet).kind === 'dropped')
+  const isDropped = flows.some(({ packet }) => stopOf(ruleset, [packet])?.kind === 'dropped')
   return firewallObstacles(flows, ruleset).map((found) =>
     found.severity === 'note' && isDropped ? { ...found, isAlwaysShown: true } : atMostWarning(found),
   )
@@ -155,10 +157,9 @@ function discardedByRule(flows: readonly Flow[], facts: Facts, ruleset: HostRule
       .filter(({ port }) => port.master === flow.packet.inputDevice)
       .map(({ address }) => ({ ...flow, packet: { ...flow.packet, source: address.local } })),
   )
-  const readsMark = facts.rules.some(({ fwmark }) => fwmark !== undefined)
   return onePerCause([...ofEachPod, ...flows], ({ packet }) => {
     const rule = discardingRule({ packet: { ...packet, destination: packet.destination! } }, facts.rules)
-    if (rule === undefined || (readsMark && routingMark(ruleset, packet) !== 0)) return null
+    if (rule === undefined || routeQueryOf({ rules: facts.rules, ruleset }, packet).mark !== 0) return null
     const name = describePolicyRule(rule)
     const listing = shellCommand('ip', packet.family === 'ipv6' ? '-6' : '-4', 'rule', 'show')
     const message = `${describePacket(packet)} is discarded by rule "${name}"`

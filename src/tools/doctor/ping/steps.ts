@@ -4,12 +4,12 @@
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { EchoOptions } from '../../../host/echo.ts'
-import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
 import type { Flow } from '../../../host/flows.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import type { Finding } from '../../node/finding.ts'
 import type { Path, StepKind } from '../../node/path.ts'
 import { handshakeInWords, natCause, silenceCauses } from '../../node/wireguard-session.ts'
+import { stopOf } from '../../why/passage.ts'
 import { firewallObstacles, routeObstacles } from '../obstacles.ts'
 import { describeLoss, despiteLoss, lossAdvice } from './loss.ts'
 import { askSize, largestTo, type PeerHost, type UnderlayResponse } from './network.ts'
@@ -125,8 +125,7 @@ const TRACED_SERIES: EchoOptions = { count: 10, waitMs: 300, anyAnswer: true }
 /** Where the rules do not decide the fate of tunnel packets, the kernel is asked; `null` if it drops none. */
 async function tracedDrop(path: Path, { probes, signal }: PingRun): Promise<string | null> {
   const { flows, ruleset } = await probes.flowsAlong(path)
-  if (!flows.some(({ kind, packet }) => kind === 'tunnel' && firewallVerdict(ruleset, packet).kind === 'unknown'))
-    return null
+  if (!flows.some(({ kind, packet }) => kind === 'tunnel' && stopOf(ruleset, [packet])?.kind === 'unknown')) return null
   const { publicIp, answeringIp, local, tunnel } = path
   const transport = tunnelTransport(local.backend, tunnel.port ?? local.port)
   const rule = await probes.traceDrop(publicIp, transport, () => probes.echo(answeringIp, { ...TRACED_SERIES, signal }))

@@ -1,17 +1,16 @@
 // What the firewall of this host does to a connection, according to `why`, and the remedy if it stops one.
 import { formatPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
-import { findObstacles } from '../../../host/firewall/remedy/obstacles.ts'
 import { ownerOf } from '../../../host/firewall/remedy/owners.ts'
 import { reachableRules, ruleMatches } from '../../../host/firewall/verdict/reachable-rules.ts'
 import { describeRule, type RuleName } from '../../../host/firewall/verdict/ruleset.ts'
-import { judgePacket } from '../../../host/firewall/verdict/verdict.ts'
 import { LOCAL_PORTS, POD_PORT, reversed } from '../../../host/flows.ts'
 import { linkWithAddress } from '../../../host/links.ts'
 import type { DescribedPacket, NeededPacket } from '../../../host/packet.ts'
 import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
 import { carriedNetworks } from '../../node/family.ts'
 import { firewallPassages } from '../../why/firewall-passage.ts'
+import { type FirewallStop, firewallStops, stopOf } from '../../why/passage.ts'
 import { packetOf } from '../../why/question.ts'
 import type { ConnectionVerdict } from './connection-row.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
@@ -22,15 +21,6 @@ export interface ConnectionEnds {
   readonly destination: string
   /** `undefined` for any port. */
   readonly port: number | undefined
-}
-
-export interface FirewallStop {
-  readonly rule: RuleName
-  /** `unknown` if the rule may or may not stop the packet. */
-  readonly kind: 'dropped' | 'redirected' | 'unknown'
-  readonly isReply: boolean
-  /** True if the client gets a TCP response where the rule applies: a reset, or that of another destination. */
-  readonly responds: boolean
 }
 
 /** A request and its reply as the firewall sees them. It is empty if the request does not meet the firewall. */
@@ -77,20 +67,9 @@ function expectedReply({ original, ...request }: DescribedPacket): DescribedPack
   return { ...reversed(request), ...ports, state: 'established', restored }
 }
 
-/** Returns the first rule that is certain to stop one of the packets, else one that may. */
-export function stopOf({ ruleset }: TestedNode, packets: readonly DescribedPacket[]): FirewallStop | undefined {
-  const stops = packets.flatMap((packet): FirewallStop[] => {
-    const { verdict, stop, isRedirection } = judgePacket(ruleset, packet)
-    if (stop === null || verdict.kind === 'accepted' || verdict.kind === 'unread') return []
-    const responds = isRedirection || /tcp.reset/.test(stop.rule.text)
-    return [{ rule: stop.rule, kind: verdict.kind, isReply: packet.state === 'established', responds }]
-  })
-  return stops.find(({ kind }) => kind !== 'unknown') ?? stops[0]
-}
-
 /** Returns what stops the connection at each of its endpoints. */
 export function findStop(node: TestedNode, trips: readonly RoundTrip[]): FirewallStop | undefined {
-  const stops = trips.map((packets) => stopOf(node, packets))
+  const stops = trips.map((packets) => stopOf(node.ruleset, packets))
   if (stops.includes(undefined)) return undefined
   return stops.find((stop) => stop?.kind === 'unknown') ?? stops[0]
 }
@@ -147,7 +126,7 @@ export async function stoppedVerdict(
   if (isOptional && !stop.isReply) return { result: 'denied', reason }
   const isService = ends.port !== DISCARD_PORT
   const packets = (await roundTrips(node, isService ? ends : { ...ends, port: undefined })).flat()
-  if (!isService && (stopOf(node, packets)?.kind ?? 'unknown') === 'unknown') {
+  if (!isService && (stopOf(node.ruleset, packets)?.kind ?? 'unknown') === 'unknown') {
     return { result: 'unknown', reason: `${reason} of the probe, but not those of all ports` }
   }
   const isForPods = client !== undefined && !isOptional
@@ -172,7 +151,7 @@ export function openingCommand(
   const flows = requests
     .flatMap((request) => [request, expectedReply(request)])
     .map((packet) => ({ kind, network: carried && formatPrefix(carried.network), packet }))
-  const faults = findObstacles(flows, node.ruleset).filter((obstacle) => obstacle.kind === 'fault')
+  const faults = firewallStops(flows, node.ruleset).filter((obstacle) => obstacle.kind === 'fault')
   return faults.flatMap(({ command }) => command ?? []).join('; ') || null
 }
 

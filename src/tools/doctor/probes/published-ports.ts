@@ -10,19 +10,18 @@ import type { DescribedPacket } from '../../../host/packet.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { carriedNetworks } from '../../node/family.ts'
 import { routeBack } from '../../why/kernel.ts'
+import { type FirewallStop, stopOf } from '../../why/passage.ts'
 import { packetOf } from '../../why/question.ts'
 import type { ConnectionRow, ConnectionVerdict } from './connection-row.ts'
 import {
   bypassVerdict,
   type ConnectionEnds,
   describeStop,
-  type FirewallStop,
   firstPacket,
   openingCommand,
   policyVerdict,
   roundTrips,
   ruleAdvice,
-  stopOf,
 } from './firewall.ts'
 import type { TestedNode } from './plan.ts'
 
@@ -95,7 +94,7 @@ async function checkPort(
 
 function unreachedVerdict(node: TestedNode, packet: DescribedPacket): ConnectionVerdict | null {
   const chains = node.ruleset.chains.filter(({ hook }) => hook !== 'input')
-  const stop = stopOf({ ...node, ruleset: { ...node.ruleset, chains } }, [packet])
+  const stop = stopOf({ ...node.ruleset, chains }, [packet])
   if (stop === undefined) return bypassVerdict(node, [packet])
   return intendedVerdict(stop, packet.protocol) ?? closed(describeStop(stop, packet.protocol), ruleAdvice(stop.rule))
 }
@@ -117,7 +116,7 @@ async function portVerdict(node: TestedNode, ends: ConnectionEnds): Promise<Conn
   if (familyOf(ends.destination) === 'ipv4' && node.settings.get(setting) === '0') {
     return closed(`forwarding is off for ${device}`, shellCommand('sysctl', '-w', `${setting}=1`))
   }
-  const stop = stopOf(node, packets)
+  const stop = stopOf(node.ruleset, packets)
   if (stop === undefined) return { result: 'works', reason: 'according to the rules' }
   const intended = intendedVerdict(stop, ends.protocol)
   if (intended !== null) return intended

@@ -3,8 +3,9 @@ import { describeRule } from '../../../host/firewall/verdict/ruleset.ts'
 import { linkWithAddress } from '../../../host/links.ts'
 import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
 import { hasPublicAddress } from '../../../model/status/lease-status.ts'
+import { type FirewallStop, stopOf } from '../../why/passage.ts'
 import type { ConnectionVerdict } from './connection-row.ts'
-import { describeStop, type FirewallStop, type RoundTrip, ruleAdvice, stopOf } from './firewall.ts'
+import { describeStop, type RoundTrip, ruleAdvice } from './firewall.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 
 /** Returns `null` if the refusal proves the path. `stop` is what the model of the firewall expects for the probe. */
@@ -32,7 +33,7 @@ export function refusalDoubt(
   // The model is no evidence where the probe has just passed a rule that should stop it.
   if (isService || stop?.kind === 'dropped') return null
   const later = stopOf(
-    node,
+    node.ruleset,
     requests.map((request) => ({ ...request, state: 'established' })),
   )
   if (later?.kind !== 'dropped') return null

@@ -12,6 +12,7 @@ import { covers } from '../../../host/routes/policy-rules.ts'
 import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
 import type { FaultPlace } from '../../node/finding.ts'
 import { askPeerAdvice, type Path, pathOriginOf, pathsTo } from '../../node/path.ts'
+import type { FirewallStop } from '../../why/passage.ts'
 import type { Decision } from '../../why/path.ts'
 import { isAnswer } from '../ping/send-probe.ts'
 import type { ConnectionFault, ConnectionVerdict } from './connection-row.ts'
@@ -19,7 +20,6 @@ import {
   bypassVerdict,
   type ConnectionEnds,
   describeStop,
-  type FirewallStop,
   findStop,
   firstPacket,
   policyVerdict,

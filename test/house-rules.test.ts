@@ -21,9 +21,10 @@ import {
   offsetsLiveInWire,
   oneNameAtATime,
   type Rule,
+  ruleListingsAreNotSearched,
   sentencesAreNotRead,
 } from './support/rules/house-rules.ts'
-import { importsPointOneWay, noCycleOfFolders } from './support/rules/import-rules.ts'
+import { importsPointOneWay, noCycleOfFolders, toolsAskWhy } from './support/rules/import-rules.ts'
 import { commandsAreWordLists } from './support/rules/shell-rules.ts'
 import { projectFiles, textOf } from './support/rules/source-tree.ts'
 
@@ -37,6 +38,8 @@ test.for<[string, Rule]>([
   ['a name says what is inside', namesSayWhatIsInside],
   ['an exported name stands for one thing', aNameStandsForOneThing],
   ['no code compares or parses a message', sentencesAreNotRead],
+  ['no code searches the listing of a firewall rule', ruleListingsAreNotSearched],
+  ['the tools ask why whether a packet would pass', toolsAskWhy],
   ['code asks a backend for a property, not for its name, port 0 or VNI 0', backendsAreAskedForProperties],
   ['a module of the sources has no variable', modulesHaveNoVariables],
   ['each name is assigned by itself', oneNameAtATime],
@@ -47,6 +50,17 @@ test.for<[string, Rule]>([
   ['events, flags, fields and reasons named in documents exist', unknownNames],
 ])('%s', ([, rule]) => {
   expect(rule(FILES)).toEqual([])
+})
+
+test.for<[string, Rule]>([
+  ["ruleset.chains.some(({ name }) => name.text.includes('KUBE'))", ruleListingsAreNotSearched],
+  ['ruleset.find(({ chain, text }) => /drop/.test(chain + text))', ruleListingsAreNotSearched],
+  ["ruleset.first?.name.text === '-j DROP'", ruleListingsAreNotSearched],
+  ['findObstacles(flows, ruleset)', toolsAskWhy],
+  ["import { examine } from '../doctor/checks/all.ts'", importsPointOneWay],
+  ["import { findRuleConflicts } from '../../daemon/node/policy-routing.ts'", importsPointOneWay],
+])('a tool may not have %s', ([text, rule]) => {
+  expect(rule([{ path: 'src/tools/trace/example.ts', text }])).toHaveLength(1)
 })
 
 describe('the documents agree with the code', () => {

@@ -65,7 +65,7 @@ export async function checkFirewallChange(
 
 function withoutForwardRules(ruleset: HostRuleset): HostRuleset {
   const chains = ruleset.chains.map((chain) => {
-    return { ...chain, rules: chain.rules.filter(({ name }) => !name.text.includes('FLANNEL-FWD')) }
+    return { ...chain, rules: chain.rules.filter(({ name }) => !name.jumpTarget?.startsWith('FLANNEL-FWD')) }
   })
   return { ...ruleset, chains }
 }

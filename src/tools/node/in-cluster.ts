@@ -10,7 +10,7 @@ export function isInCluster({
   readonly ruleset: HostRuleset
 }): boolean {
   const { launch, store } = view?.status ?? {}
-  const hasKubelet = ruleset.chains.some(({ rules }) => rules.some(({ name }) => name.text.includes('-j KUBE-')))
+  const hasKubelet = ruleset.chains.some(({ rules }) => rules.some(({ name }) => name.jumpTarget?.startsWith('KUBE-')))
   return (
     hasKubelet ||
     launch?.by === 'kubernetes' ||

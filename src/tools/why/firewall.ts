@@ -39,7 +39,7 @@ export function recordVerdict(path: PacketPath, stack: Stack, packet: DescribedP
 function checkTracking(path: PacketPath, { name, ruleset }: Stack, packet: DescribedPacket): void {
   if (packet.state === 'new' || (packet.original === undefined && packet.restored === undefined)) return
   for (const chain of ruleset.chains) {
-    for (const rule of chain.rules.filter((candidate) => /\bnotrack$/i.test(candidate.name.text))) {
+    for (const rule of chain.rules.filter((candidate) => candidate.name.actions?.at(-1) === 'notrack')) {
       // The rule matches the packet if it drops the packet with that verdict in place of its last statement.
       const dropping = { ...rule, statements: [...rule.statements.slice(0, -1), always('drop')] }
       const chains = [{ ...chain, policy: 'accept' as const, rules: [dropping] }]

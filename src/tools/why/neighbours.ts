@@ -6,6 +6,7 @@ import {
   staticNeighbourFault,
   wrongNeighbourFault,
 } from '../../host/faults/neighbours.ts'
+import type { RuleMatch } from '../../host/firewall/verdict/rule-terms.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { neighbourEntry } from '../../host/links.ts'
 import type { ImaginedPacket } from './packet.ts'
@@ -43,11 +44,17 @@ export function checkArpRules(path: PacketPath, stack: Stack, { family }: Imagin
   for (const { name, rules, policy } of stack.ruleset.chains) {
     const isOfArp = name.table.startsWith('arp ')
     const names = rules.map((rule) => rule.name)
-    if (policy === 'drop') names.push({ ...name, position: null, text: 'policy drop' })
-    const rule = names.find(({ text }) => /\bdrop\b/.test(text) && (isOfArp || /\barp\b/.test(text)))
+    if (policy === 'drop') names.push({ ...name, position: null, text: 'policy drop', actions: ['drop'] })
+    const rule = names.find(
+      ({ actions, matches }) => actions?.includes('drop') && (isOfArp || matches?.some(selectsArp)),
+    )
     if (rule === undefined) continue
     const remedy = 'change that rule so that it spares the ARP of pods and nodes'
     path.at(stack.name, 'neighbour').suspect(`${describeRule(rule)} may drop ARP`, { remedy })
     return
   }
+}
+
+function selectsArp({ field, op, values }: RuleMatch): boolean {
+  return field === 'arp' || (field === 'etherType' && op !== '!=' && values.includes('arp'))
 }

@@ -116,7 +116,7 @@ export function stopOf(ruleset: HostRuleset, packets: readonly DescribedPacket[]
   const stops = packets.flatMap((packet): FirewallStop[] => {
     const { verdict, stop, isRedirection } = judgePacket(ruleset, packet)
     if (stop === null || verdict.kind === 'accepted' || verdict.kind === 'unread') return []
-    const responds = isRedirection || /tcp.reset/.test(stop.rule.text)
+    const responds = isRedirection || stop.rule.rejectsWithReset === true
     return [{ rule: stop.rule, kind: verdict.kind, isReply: packet.state === 'established', responds }]
   })
   return stops.find(({ kind }) => kind !== 'unknown') ?? stops[0]

@@ -89,7 +89,7 @@ function hasKubeProxy(ruleset: HostRuleset, packet: Request): boolean {
   return chainsBeforeRouting(ruleset, packet)
     .filter(({ type }) => type === 'nat')
     .some(({ rules }) =>
-      rules.some(({ name }) => name.table.endsWith(' kube-proxy') || name.text.endsWith('KUBE-SERVICES')),
+      rules.some(({ name }) => name.table.endsWith(' kube-proxy') || name.jumpTarget === 'KUBE-SERVICES'),
     )
 }
 

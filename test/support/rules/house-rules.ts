@@ -142,6 +142,44 @@ function isWords(node: SyntaxNode): boolean {
   return node.type === 'Literal' && typeof node.value === 'string' && !CODE.test(node.value)
 }
 
+/** Files that know rules of a firewall. The others have many fields called `text`. */
+const KNOWS_RULES = /firewall\/|\.\.\/verdict\/|\bruleset\b/
+/** Files that turn listings into rules, or compare the daemon's own rules with their listing. */
+const READS_LISTINGS = /^src\/host\/firewall\/([\w-]+|verdict\/(iptables-\w+|nft-listing|read-ruleset))\.ts$/
+const SEARCHES_TEXT = /^(startsWith|endsWith|includes|(lastI|i)ndexOf|match|matchAll|search|split)$/
+
+/** The text of a firewall rule is for display. Its terms are in src/host/firewall/verdict/rule-terms.ts. */
+export const ruleListingsAreNotSearched: Rule = (files) =>
+  eachNode(
+    files.filter((file) => {
+      const { path, text } = file
+      return path.startsWith('src/') && isParsed(file) && KNOWS_RULES.test(path + text) && !READS_LISTINGS.test(path)
+    }),
+    (node) => (searchedParts(node).some(isRuleText) ? 'searches the listing of a rule: ask its terms' : undefined),
+  )
+
+/** Returns the expressions that the node compares with a literal, or searches. */
+function searchedParts(node: SyntaxNode): SyntaxNode[] {
+  if (node.type === 'BinaryExpression' && /^[!=]==?$/.test(String(node.operator))) {
+    const sides = [node.left, node.right] as SyntaxNode[]
+    return sides.some(isWords) ? sides : []
+  }
+  const callee = node.callee as SyntaxNode | undefined
+  if (node.type !== 'CallExpression' || callee?.type !== 'MemberExpression') return []
+  const method = nameOf(callee.property)
+  if (/^(test|exec)$/.test(method)) return node.arguments as SyntaxNode[]
+  return SEARCHES_TEXT.test(method) ? [callee.object as SyntaxNode] : []
+}
+
+/** Also finds the text as a part of a longer one. */
+function isRuleText(expression: SyntaxNode): boolean {
+  let isFound = false
+  walk(expression, (node) => {
+    if (node.type === 'Identifier' && node.name === 'text') isFound = true
+  })
+  return isFound
+}
+
 /** A value that changes belongs to an object: two daemons of one process, and two tests, would share a variable of a module. */
 export const modulesHaveNoVariables: Rule = (files) =>
   eachNode(

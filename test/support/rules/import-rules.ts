@@ -63,6 +63,9 @@ const FLOORS: readonly (readonly string[])[] = [
   ['config'],
   ['base'],
 ]
+/** These work out what the kernel does with a packet. Among the tools only `why` asks them, and the others ask `why`. */
+const EVALUATES_PACKETS = /\b(lookUpRoutes|findObstacles|routingMark|judgePacket)\(|\bkernel\.route\(/
+const DOCTOR = 'src/tools/doctor/'
 const DATAPLANE_PACKAGES = /^(node:|koffi$)/
 
 export const importsPointOneWay: Rule = (files) =>
@@ -98,9 +101,16 @@ function fromControlPlane(from: string, to: string): string | undefined {
   if (floorOf(from) < 0) return 'a folder or file without a floor'
   if (to.startsWith('src/') && entryOf(to) !== entryOf(from) && floorOf(to) <= floorOf(from))
     return `${entryOf(to)} is not below ${entryOf(from)}`
+  if (to.startsWith(DOCTOR) && entryOf(from) === 'tools' && !from.startsWith(DOCTOR))
+    return 'doctor stands on top of the other tools'
   if (CONCRETE_STORE.test(to) && !NAMES_STORES.test(from)) return 'only the daemon names a concrete store'
   return undefined
 }
+
+export const toolsAskWhy: Rule = (files) =>
+  files
+    .filter(({ path, text }) => /^src\/tools\/(?!why\/)/.test(path) && EVALUATES_PACKETS.test(text))
+    .map(({ path }) => `${path}: evaluates a packet itself: ask src/tools/why/passage.ts`)
 
 /** Cycles among the entries of one folder: its files, and each of its subfolders as a whole. */
 export const noCycleOfFolders: Rule = (files) => cyclesIn(folderGraph(files))

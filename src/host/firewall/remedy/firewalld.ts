@@ -59,13 +59,13 @@ function portCommands(passages: readonly Passage[], rule: RuleName): string[] {
  * Returns the option, as text for a shell, that selects the zone of the rule; none for the default zone. firewalld 1
  * rejects in a chain of the zone, and firewalld 2 with a rule that names only the interface or the source.
  */
-function zoneOption({ chain, text }: RuleName): string[] {
+function zoneOption({ program, chain, matches: [match] = [] }: RuleName): string[] {
   const zone = /^(?:filter_)?IN_(?!policy_)(.+?)(?:_(?:pre|deny|post))?$/.exec(chain)?.[1]
   if (zone !== undefined) return [shellCommand(`--zone=${zone}`)]
-  const [, device, source] = /^(?:iifname "([^"]+)"|ip6? saddr ([\da-f.:/]+)) /.exec(text) ?? []
-  if (device === undefined && source === undefined) return []
+  const value = program === 'nft' && match?.op === '==' && match.values.length === 1 ? match.values[0] : undefined
+  if (value === undefined || (match?.field !== 'inputDevice' && match?.field !== 'source')) return []
   const query =
-    device === undefined ? `--get-zone-of-source=${source}` : `--get-zone-of-interface=${device.replace('*', '+')}`
+    match.field === 'source' ? `--get-zone-of-source=${value}` : `--get-zone-of-interface=${value.replace('*', '+')}`
   return [`--zone="$(${shellCommand('firewall-cmd', query)})"`]
 }
 

@@ -77,11 +77,12 @@ function dockerCommands({ passages, rule, position, packet }: Blockage): string[
     })
   }
   const earlier = position.rules.slice(0, position.index)
-  const jump = earlier.findLast(({ name }) => !/ DOCKER-(?!USER)/.test(name.text))
-  const [effect] = jump?.name.text === '-j DOCKER-USER' ? jump.statements.at(-1)!(fieldsOf(packet)) : []
+  const jump = earlier.findLast(({ name }) => !/^DOCKER-(?!USER)/.test(name.jumpTarget ?? ''))
+  const takesAll = jump?.name.jumpTarget === 'DOCKER-USER' && jump.name.matches?.length === 0
+  const [effect] = takesAll ? jump.statements.at(-1)!(fieldsOf(packet)) : []
   if (effect?.kind !== 'jump') return acceptCommands(passages, position)
   const { rules } = effect
-  const end = rules.findIndex(({ name }) => name.text.endsWith('-j RETURN'))
+  const end = rules.findIndex(({ name }) => name.actions?.includes('return'))
   const name = { ...position.name, chain: 'DOCKER-USER' }
   return acceptCommands(passages, { ...position, name, rules, index: end < 0 ? rules.length : end })
 }

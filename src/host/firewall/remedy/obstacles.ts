@@ -302,7 +302,9 @@ function obstacleOf({ chain, owner, verdict, rule, index, flows: stopped }: Open
     flows,
   }
   if (known.length === 0) return { ...obstacle, command: null }
-  const hasPodmanRules = ruleset.chains.some(({ rules }) => rules.some(({ name }) => name.text.includes('NETAVARK')))
+  const hasPodmanRules = ruleset.chains.some(({ rules }) =>
+    rules.some(({ name }) => name.jumpTarget?.startsWith('NETAVARK')),
+  )
   const blockage = {
     passages: passagesOf(known).map((passage) => withoutOwnAddress(passage, chain.hook)),
     rule,

@@ -1,10 +1,13 @@
 // The programs that write firewall rules, recognized by the names of their tables and chains.
+import { matchedValues } from '../verdict/rule-terms.ts'
 import type { BaseChain, RuleName } from '../verdict/ruleset.ts'
 
 export interface Owner {
   readonly name: string
-  /** Matches `TABLE CHAIN RULE`, where the table of nft begins with its family. */
-  readonly pattern: RegExp
+  /** Matches `TABLE CHAIN `, where the table of nft begins with its family. */
+  readonly pattern?: RegExp
+  /** Recognizes its rules in other chains. */
+  readonly hasWritten?: (rule: RuleName) => boolean | undefined
   /** Present if the program drops packets on purpose, so that no remedy may accept them. */
   readonly purpose?: Purpose
   /** How the program stops masquerading packets between pods. */
@@ -28,16 +31,41 @@ const NETWORK_POLICY: Purpose = {
 
 const ban = (advice: string): Purpose => ({ meaning: 'bans addresses', advice })
 
-/** Docker 28 and later drop what is routed to a container, with one rule for each container. */
-const DIRECT_ACCESS = [
-  /^raw PREROUTING -d (\S+)\/(?:32|128) ! -i (?!cni\d)(\S+) (?:-p .*)?-j DROP$/,
-  /^ip6? docker-bridges \S+ ip6? daddr (\S+) iifname != (?:\{ )?"([^"]+)".* drop/,
-]
+const usesIpset = (prefix: string) => (rule: RuleName) =>
+  rule.matches?.some(({ field, values }) => field === 'ipset' && values[0]?.startsWith(prefix))
+
+const DOCKER_TABLE = /^ip6? docker-bridges$/
+
+function separatesContainers(rule: RuleName): boolean {
+  const { table, chain, matches = [], actions = [], comment } = rule
+  if (!actions.includes('drop')) return false
+  if (DOCKER_TABLE.test(table)) return comment === 'ICC'
+  const [bridge = ''] = matchedValues(rule, 'inputDevice')
+  const isWithinBridge = matches.length === 2 && matchedValues(rule, 'outputDevice')[0] === bridge
+  return (
+    /^filter (DOCKER-)?FORWARD$/.test(`${table} ${chain}`) &&
+    isWithinBridge &&
+    /^(docker\S+|br-[\da-f]{12})$/.test(bridge)
+  )
+}
+
+function masqueradesContainers(rule: RuleName): boolean {
+  const [bridge = ''] = matchedValues(rule, 'outputDevice', '!=')
+  const isFromNetwork = rule.matches?.length === 2 && matchedValues(rule, 'source').length > 0
+  return (
+    rule.table === 'nat' && rule.chain === 'POSTROUTING' && isFromNetwork && /^(docker\d|br-[\da-f]{12})$/.test(bridge)
+  )
+}
 
 /** The first match counts. */
 const OWNERS: readonly Owner[] = [
   { name: 'kube-router (k3s)', pattern: /^(\S+ ){1,2}KUBE-(ROUTER|POD-FW|NWPLCY)-/, purpose: NETWORK_POLICY },
-  { name: 'Calico', pattern: /^(\S+ ){1,2}cali-|^\S+ calico |--comment "?cali:/, purpose: NETWORK_POLICY },
+  {
+    name: 'Calico',
+    pattern: /^(\S+ ){1,2}cali-|^\S+ calico /,
+    hasWritten: ({ comment }) => comment?.startsWith('cali:'),
+    purpose: NETWORK_POLICY,
+  },
   { name: 'Cilium', pattern: /^(\S+ ){1,2}(OLD_)?CILIUM_/, purpose: NETWORK_POLICY },
   { name: 'Weave Net', pattern: /^(\S+ ){1,2}WEAVE-NPC/, purpose: NETWORK_POLICY },
   { name: 'kube-network-policies', pattern: /^\S+ (kube|kindnet)-network-policies /, purpose: NETWORK_POLICY },
@@ -53,12 +81,14 @@ const OWNERS: readonly Owner[] = [
   },
   {
     name: 'fail2ban',
-    pattern: /^(\S+ ){1,2}(f2b|fail2ban)-|--match-set f2b-/,
+    pattern: /^(\S+ ){1,2}(f2b|fail2ban)-/,
+    hasWritten: usesIpset('f2b-'),
     purpose: ban('lift the ban of that address with fail2ban-client, and add the nodes to ignoreip in jail.local'),
   },
   {
     name: 'CrowdSec',
-    pattern: /^(\S+ ){1,2}(crowdsec|CROWDSEC)|--match-set crowdsec/,
+    pattern: /^(\S+ ){1,2}(crowdsec|CROWDSEC)/,
+    hasWritten: usesIpset('crowdsec'),
     purpose: ban('delete the decision on that address with cscli'),
   },
   { name: 'SSHGuard', pattern: /^(\S+ ){1,2}sshguard /, purpose: ban('add the nodes to the whitelist of SSHGuard') },
@@ -94,8 +124,7 @@ const OWNERS: readonly Owner[] = [
   },
   {
     name: 'Docker (icc=false)',
-    pattern:
-      /^filter (DOCKER-)?FORWARD -i (docker\S+|br-[\da-f]{12}) -o \2 -j DROP$|^ip6? docker-bridges .* drop comment "ICC"/,
+    hasWritten: separatesContainers,
     purpose: {
       meaning: 'keeps the containers of a network apart',
       advice: 'if these packets should pass, create that network with com.docker.network.bridge.enable_icc=true',
@@ -105,8 +134,8 @@ const OWNERS: readonly Owner[] = [
   {
     name: 'Docker',
     // DOCKER-USER holds the rules of the operator.
-    pattern:
-      /^(\S+ ){1,2}DOCKER(?!-USER)[- ]|^ip6? docker-bridges |^nat POSTROUTING -s \S+ ! -o (docker\d|br-[\da-f]{12}) -j /,
+    pattern: /^(\S+ ){1,2}DOCKER(?!-USER)[- ]|^ip6? docker-bridges /,
+    hasWritten: masqueradesContainers,
     withoutMasquerading:
       'start Docker with --ip-masq=false, or create its network with --opt com.docker.network.bridge.enable_ip_masquerade=false',
   },
@@ -115,9 +144,6 @@ const OWNERS: readonly Owner[] = [
   { name: 'ufw', pattern: /^filter ufw6?-/ },
 ]
 
-/** Programs that also write the policy or the last rule of a built-in chain, by the jumps that they put into it. */
-const CHAIN_OWNERS = { ufw: /^-j ufw6?-/, firewalld: /^-j (INPUT|FORWARD)(_IN)?_ZONES$/ }
-
 /**
  * Returns the program that has written a rule; `undefined` for the operator's own rules and unknown programs.
  * @param base the base chain from which the rule is reached
@@ -125,20 +151,25 @@ const CHAIN_OWNERS = { ufw: /^-j ufw6?-/, firewalld: /^-j (INPUT|FORWARD)(_IN)?_
 export function ownerOf(rule: RuleName, base?: BaseChain): Owner | undefined {
   const named = (wanted: string) => OWNERS.find(({ name }) => name === wanted)
   if (guardedContainer(rule) !== null) return named('Docker')
-  const owner = OWNERS.find(({ pattern }) => pattern.test(`${rule.table} ${rule.chain} ${rule.text}`))
+  const owner = OWNERS.find(
+    ({ pattern, hasWritten }) => pattern?.test(`${rule.table} ${rule.chain} `) || hasWritten?.(rule),
+  )
   if (owner !== undefined || base === undefined) return owner
-  const jumpsTo = (pattern: RegExp) => base.rules.some(({ name }) => pattern.test(name.text))
-  if (rule.position === null && jumpsTo(CHAIN_OWNERS.ufw)) return named('ufw')
+  // These programs also write the policy or the last rule of a built-in chain, and put their jumps into it.
+  const jumpsTo = (chain: RegExp) =>
+    base.rules.some(({ name }) => name.matches?.length === 0 && chain.test(name.jumpTarget ?? ''))
+  if (rule.position === null && jumpsTo(/^ufw6?-/)) return named('ufw')
   const isOfZones = rule === base.rules.at(-1)?.name || /^(IN|FWDI?)_/.test(rule.chain)
-  return isOfZones && jumpsTo(CHAIN_OWNERS.firewalld) ? named('firewalld') : undefined
+  return isOfZones && jumpsTo(/^(INPUT|FORWARD)(_IN)?_ZONES$/) ? named('firewalld') : undefined
 }
 
-/** Returns the container that a rule of Docker guards against routed packets; `null` for any other rule. */
-export function guardedContainer({
-  table,
-  chain,
-  text,
-}: RuleName): { readonly address: string; readonly bridge: string } | null {
-  const [, address, bridge] = DIRECT_ACCESS.map((form) => form.exec(`${table} ${chain} ${text}`)).find(Boolean) ?? []
-  return address === undefined || bridge === undefined ? null : { address, bridge }
+/** Docker 28 and later drop what is routed to a container. Returns the container of such a rule; `null` for any other rule. */
+export function guardedContainer(rule: RuleName): { readonly address: string; readonly bridge: string } | null {
+  const { table, chain, actions = [], matches = [] } = rule
+  const [address] = matchedValues(rule, 'destination')
+  const [bridge] = matchedValues(rule, 'inputDevice', '!=')
+  if (address === undefined || address.includes('/') || bridge === undefined || !actions.includes('drop')) return null
+  const isPlain = matches[0]?.field === 'destination' && (matches[2]?.field ?? 'protocol') === 'protocol'
+  const isOfIptables = table === 'raw' && chain === 'PREROUTING' && isPlain && !/^cni\d/.test(bridge)
+  return isOfIptables || DOCKER_TABLE.test(table) ? { address, bridge } : null
 }

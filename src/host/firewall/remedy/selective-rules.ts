@@ -1,28 +1,44 @@
 // Rules that spare the ordinary traffic of a node: they single out one pod or port, or packets that are unusual.
 import { formatAddress, parseIpAddress } from '../../../../dataplane/index.ts'
 import type { DescribedPacket } from '../../packet.ts'
+import type { RuleMatch } from '../verdict/rule-terms.ts'
 import type { RuleName } from '../verdict/ruleset.ts'
 
-/** Matches that hold for floods, fragments, options, certain contents, a TTL below 20 and sizes that no packet has. */
-const UNUSUAL = [
-  /limit rate over |--hashlimit-above |--connlimit-above |ct count over |--hitcount /,
-  /ip frag-off & \S+ != 0|ip hdrlength (>|!=) 5\b|(exthdr|ip option) \S+ exists|-m ipv4options /,
-  /(?<!! )(?<!\S)-f /,
-  /tcp option maxseg size |-m tcpmss |-m string --(hex-)?string /,
-  /(?<!! )--(ttl|hl)-(lt|eq) 1?\d |(ip ttl|ip6 hoplimit) (<=? )?1?\d /,
-  /(?<!! )--length (0:[12]?\d|[1-9]\d{4}(:\d+)?) |length (<=? [12]?\d|>=? [1-9]\d{4}) /,
-]
-
-/** A chain against floods returns while the rate is low, and drops the rest. */
-const WITHIN_RATE = /(-m limit |--hashlimit-upto |limit rate \d).*(-j RETURN|\breturn\b)/
+/** Returns whether the match holds only for floods, fragments, options, certain contents, a low TTL or a rare size. */
+function isUnusual({ field, op, values }: RuleMatch): boolean {
+  const [first = Number.NaN, last = first] = values.map(Number)
+  switch (field) {
+    case 'rate':
+      return op === '>'
+    case 'fragment':
+      return op === '!=' && first === 0
+    case 'headerLength':
+      return (op === '>' || op === '!=') && first === 5
+    case 'ipOption':
+      return op === '==' && values[0] === 'true'
+    case 'content':
+      return op === '=='
+    case 'ttl':
+      return ['==', '<', '<='].includes(op) && last < 20
+    case 'length':
+      return (['==', '<', '<='].includes(op) && last < 30) || (['==', '>', '>='].includes(op) && first >= 10_000)
+    default:
+      return field === 'mss'
+  }
+}
 
 /**
  * Returns whether a rule that may drop a packet does so only if the packet is unusual.
  * @param undecided the rule on which the verdict depends
  */
 export function dropsOnlyUnusual(rule: RuleName, undecided: RuleName): boolean {
+  if (rule.matches?.some(isUnusual)) return true
+  // A chain against floods returns while the rate is low, and drops the rest.
+  const { chain, actions = [], matches = [] } = undecided
   return (
-    UNUSUAL.some((form) => form.test(rule.text)) || (undecided.chain === rule.chain && WITHIN_RATE.test(undecided.text))
+    chain === rule.chain &&
+    actions.includes('return') &&
+    matches.some(({ field, op }) => field === 'rate' && op === '<=')
   )
 }
 

@@ -19,20 +19,13 @@ import {
   unionOf,
   untrack,
 } from './fields.ts'
+import { iptablesTerms, type RuleOption, type RuleTerms } from './rule-terms.ts'
 import { always, matching, type RulesOf, type Statement, setting, translatingFrom, translatingTo } from './ruleset.ts'
 
-interface RuleOption {
-  /** `-s`, `--dport` */
-  readonly flag: string
-  readonly values: string[]
-  readonly isNegated: boolean
-  /** The long options that follow `-m` or `-j`. */
-  readonly options: RuleOption[]
-}
-
 /** @param text a line of iptables-save after `-A CHAIN` */
-export function parseIptablesRule(text: string, rulesOf: RulesOf): Statement[] {
-  return optionsIn(text).flatMap((option) => {
+export function parseIptablesRule(text: string, rulesOf: RulesOf): { statements: Statement[]; terms: RuleTerms } {
+  const all = optionsIn(text)
+  const statements = all.flatMap((option): Statement[] => {
     const { flag, values, options } = option
     const [name = ''] = values
     if (flag === '-m') return moduleTests(name, options).map(matching)
@@ -41,6 +34,7 @@ export function parseIptablesRule(text: string, rulesOf: RulesOf): Statement[] {
     if (rules === undefined) return [iptablesTarget(name, options)]
     return [() => [{ kind: flag === '-j' ? 'jump' : 'goto', rules }]]
   })
+  return { statements, terms: iptablesTerms(all, (name) => rulesOf(name) !== undefined) }
 }
 
 /** Options whose value is free text, which is not quoted if it is one word such as `-j`. */

@@ -43,7 +43,8 @@ export function iptablesChains(saved: readonly SavedChain[]): BaseChain[] {
     const rulesOf = (chain: string) => all.get(`${name.table} ${chain}`)
     const rules = rulesOf(name.chain)!
     for (const text of lines) {
-      rules.push({ name: { ...name, position: rules.length + 1, text }, statements: parseIptablesRule(text, rulesOf) })
+      const { statements, terms } = parseIptablesRule(text, rulesOf)
+      rules.push({ name: { ...name, ...terms, position: rules.length + 1, text }, statements })
     }
     if (policy === '-') return []
     const hook = name.chain.toLowerCase()

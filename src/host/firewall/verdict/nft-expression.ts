@@ -32,6 +32,7 @@ interface NftObject extends Partial<Record<keyof typeof OPERATORS, NftExpression
   readonly ct?: { readonly key: string }
   readonly fib?: { readonly result: string; readonly flags?: string | string[] }
   readonly exthdr?: { readonly field?: string }
+  readonly 'tcp option'?: { readonly name?: string; readonly field?: string }
   readonly numgen?: Generator
   readonly jhash?: Generator
   readonly symhash?: Generator
@@ -117,7 +118,7 @@ const OPERATORS = {
   '^': (a: bigint, b: bigint) => a ^ b,
 }
 
-function objectOf(expression: NftExpression): NftObject {
+export function objectOf(expression: NftExpression): NftObject {
   return typeof expression === 'object' && !Array.isArray(expression) ? expression : {}
 }
 

@@ -8,6 +8,7 @@ import { parseIptablesRule } from './iptables-rule.ts'
 import type { SavedChain } from './iptables-save.ts'
 import type { NftExpression } from './nft-expression.ts'
 import { type NftStatement, parseNftStatement, type TableScope } from './nft-statement.ts'
+import { nftTerms } from './rule-terms.ts'
 import type { BaseChain, ChainName, ParsedRule } from './ruleset.ts'
 
 export interface NftListing {
@@ -31,6 +32,7 @@ interface NftChain extends InTable, Partial<Pick<BaseChain, 'hook' | 'type' | 'p
 interface NftRule extends InTable {
   readonly chain: string
   readonly expr: readonly NftStatement[]
+  readonly comment?: string
 }
 
 interface NftSet extends InTable {
@@ -73,14 +75,16 @@ export function nftChains({ json, text }: NftListing, saved: readonly SavedChain
     const table = `${chain.family} ${chain.table}`
     const same = ofIptables.get(id)?.lines.length === listed.length ? ofIptables.get(id) : undefined
     const name: ChainName = same?.name ?? { program: 'nft', table, chain: chain.name }
-    for (const [index, { handle, expr }] of listed.entries()) {
+    for (const [index, { handle, expr, comment }] of listed.entries()) {
       const line = same?.lines[index]
+      const ofLine = line === undefined ? undefined : parseIptablesRule(line, scope.rulesOf)
+      const terms = ofLine?.terms ?? nftTerms(expr, comment)
       const statements =
-        line !== undefined && expr.some(({ xt }) => xt !== undefined)
-          ? parseIptablesRule(line, scope.rulesOf)
+        ofLine !== undefined && expr.some(({ xt }) => xt !== undefined)
+          ? ofLine.statements
           : expr.flatMap((statement) => parseNftStatement(statement, scope))
       const text = line ?? texts.rules.get(idOf(chain, handle)) ?? JSON.stringify(expr)
-      rules.push({ name: { ...name, position: same ? index + 1 : handle, text }, statements })
+      rules.push({ name: { ...name, ...terms, position: same ? index + 1 : handle, text }, statements })
     }
     if (chain.hook === undefined || texts.dormantTables.has(table)) return []
     const { family, type = 'filter', prio: priority = 0, policy = 'accept' } = chain

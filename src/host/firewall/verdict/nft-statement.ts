@@ -10,11 +10,11 @@ import {
   keyOf,
   matchTest,
   type NftExpression,
-  type NftMatch,
   partsOf,
   selectorName,
   selectorOf,
 } from './nft-expression.ts'
+import type { NftTerms } from './rule-terms.ts'
 import {
   always,
   type Effect,
@@ -27,17 +27,10 @@ import {
 } from './ruleset.ts'
 
 /** An object with one key; only the statements whose arguments are read are declared. */
-export interface NftStatement {
-  readonly match?: NftMatch
-  readonly jump?: { readonly target: string }
-  readonly goto?: { readonly target: string }
-  readonly vmap?: { readonly key: NftExpression; readonly data: NftExpression }
+export interface NftStatement extends NftTerms {
   readonly mangle?: { readonly key: NftExpression; readonly value: NftExpression }
-  readonly reject?: { readonly type?: string } | null
   readonly snat?: Translation
   readonly dnat?: Translation
-  /** An extension of iptables, whose options nft does not list; `null` before nft 1.0.6. */
-  readonly xt?: { readonly type: string; readonly name: string } | null
 }
 
 interface Translation {

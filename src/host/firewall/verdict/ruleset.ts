@@ -4,6 +4,7 @@
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { sanitize } from '../../../base/text.ts'
 import { numberOf, type PacketFields, type Truth } from './fields.ts'
+import type { RuleTerms } from './rule-terms.ts'
 
 export interface HostRuleset {
   readonly chains: readonly BaseChain[]
@@ -36,11 +37,11 @@ export interface BaseChain {
   readonly rules: readonly ParsedRule[]
 }
 
-/** A rule or a policy, as an operator finds it. */
-export interface RuleName extends ChainName {
+/** A rule or a policy, as an operator finds it. A policy has no terms. */
+export interface RuleName extends ChainName, Partial<RuleTerms> {
   /** The rule's handle (nft) or its number in the chain, from 1 (iptables); `null` for the chain itself. */
   readonly position: number | null
-  /** As its program lists it. */
+  /** As its program lists it; only for display. */
   readonly text: string
 }
 

@@ -176,8 +176,8 @@ function explainOutsideAddress(finding: Finding): Finding {
 function hasMasqueradeRule(packet: Flow['packet'], ruleset: HostRuleset): boolean {
   const chains = ruleset.chains.filter(({ families }) => families.includes(packet.family))
   return reachableRules({ ...ruleset, chains }).some((rule) => {
-    const { chain, text } = rule.name
-    return /^(flannel|post)/i.test(chain) && /masquerade/i.test(text) && ruleMatches(rule, packet) !== false
+    const { chain, actions = [] } = rule.name
+    return /^(flannel|post)/i.test(chain) && actions.includes('masquerade') && ruleMatches(rule, packet) !== false
   })
 }
 

@@ -126,11 +126,9 @@ function blocked(cause: keyof typeof BLOCKING_CAUSES): PeerForwarding {
   return { result: 'blocked', cause, text: `the peer does not forward packets to its pods: ${BLOCKING_CAUSES[cause]}` }
 }
 
-const serviceEndpoints = memoizeByObject((ruleset: HostRuleset): string[] => {
-  const target = /(?:--to-destination|dnat (?:ip6? )?to) (?:\[([\da-f:]+)\]|(\d+\.[\d.]+))/
-  const matches = reachableRules(ruleset).map(({ name }) => target.exec(name.text))
-  return [...new Set(matches.flatMap((match) => match?.[1] ?? match?.[2] ?? []))]
-})
+const serviceEndpoints = memoizeByObject((ruleset: HostRuleset): string[] => [
+  ...new Set(reachableRules(ruleset).flatMap(({ name }) => name.dnatAddress ?? [])),
+])
 
 /** `spread` begins at the end of the subnet, which IPAM uses last. */
 export function addressesToTry({ path, bridgeIp, ruleset }: ForwardingQuestion): {

@@ -74,9 +74,6 @@ export function findStop(node: TestedNode, trips: readonly RoundTrip[]): Firewal
   return stops.find((stop) => stop?.kind === 'unknown') ?? stops[0]
 }
 
-/** `TABLE CHAIN RULE` of a rule that turns off connection tracking, or ends a chain for NAT early. */
-const NAT_BYPASS = /notrack|^nat .*-j ACCEPT$/i
-
 /** Returns the verdict for a rule that keeps, or may keep, a packet from the translation that it needs; else `null`. */
 export function bypassVerdict(
   { ruleset }: TestedNode,
@@ -84,8 +81,9 @@ export function bypassVerdict(
   certainty: 'certain' | 'possible' = 'certain',
 ): ConnectionVerdict | null {
   const rule = reachableRules(ruleset).find((candidate) => {
-    const { table, chain, text } = candidate.name
-    if (/INPUT|OUTPUT|POST/i.test(chain) || !NAT_BYPASS.test(`${table} ${chain} ${text}`)) return false
+    const { table, chain, actions = [] } = candidate.name
+    const bypassesNat = actions.includes('notrack') || (table === 'nat' && actions.includes('accept'))
+    if (/INPUT|OUTPUT|POST/i.test(chain) || !bypassesNat) return false
     return packets.some((packet) => ruleMatches(candidate, packet) ?? certainty === 'possible')
   })?.name
   if (rule === undefined) return null

@@ -5,6 +5,7 @@ import { shellCommand } from '../../../base/shell-command.ts'
 import { destinationTargets, type NatTarget } from '../../../host/firewall/verdict/destination-nat.ts'
 import { addressText, fieldsOf } from '../../../host/firewall/verdict/fields.ts'
 import { reachableRules, ruleMatches } from '../../../host/firewall/verdict/reachable-rules.ts'
+import { matchedValues } from '../../../host/firewall/verdict/rule-terms.ts'
 import { OUTSIDE_ADDRESSES, POD_PORT } from '../../../host/flows.ts'
 import type { DescribedPacket } from '../../../host/packet.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
@@ -27,8 +28,6 @@ import type { TestedNode } from './plan.ts'
 
 /** For each family and protocol. */
 const MAX_PORTS = 16
-/** Operators restrict a published port in these chains, or by its number or the client's address. */
-const RESTRICTION = /^(DOCKER-USER|ufw6?-(user|docker))|dport|dstport|proto-dst|--match-set|(-s|saddr) /
 
 export async function checkPublishedPorts(node: TestedNode): Promise<ConnectionRow[]> {
   const peers = node.view.peers.flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6 ?? publicIp])
@@ -59,16 +58,16 @@ async function deviceOfArrival(node: TestedNode, source: string, destination: st
 /** Reads the rules one by one, because a packet may be stopped before it reaches them. */
 function findPorts(node: TestedNode, packet: DescribedPacket, subnet: string): { port: number; target: NatTarget }[] {
   const ports = reachableRules(node.ruleset).flatMap((rule) => {
-    const digits = /dports? (\d+).*dnat/i.exec(rule.name.text)?.[1]
-    if (digits === undefined || ruleMatches(rule, packet) === false) return []
+    const port = Number(matchedValues(rule.name, 'destinationPort')[0])
+    if (Number.isNaN(port) || !rule.name.actions?.includes('dnat') || ruleMatches(rule, packet) === false) return []
     const [effect] = rule.statements.at(-1)!(fieldsOf(packet))
     if (effect?.kind !== 'dnat') return []
     const target = {
       address: addressText(effect.address, packet.family),
-      port: Number(effect.port ?? digits),
+      port: Number(effect.port ?? port),
       rule: rule.name,
     }
-    return covers(subnet, target.address) ? { port: Number(digits), target } : []
+    return covers(subnet, target.address) ? { port, target } : []
   })
   return ports.slice(0, MAX_PORTS)
 }
@@ -105,7 +104,13 @@ function intendedVerdict(stop: FirewallStop, protocol: string): ConnectionVerdic
   if (ofPolicy !== null) return ofPolicy
   const reason = describeStop(stop, protocol)
   if (stop.kind === 'unknown') return { result: 'unknown', reason }
-  return !stop.isReply && RESTRICTION.test(`${stop.rule.chain} ${stop.rule.text}`) ? { result: 'denied', reason } : null
+  return !stop.isReply && isRestriction(stop.rule) ? { result: 'denied', reason } : null
+}
+
+/** Operators restrict a published port in these chains, or by its number or the client's address. */
+function isRestriction({ chain, matches = [] }: FirewallStop['rule']): boolean {
+  const fields = ['destinationPort', 'originalPort', 'ipset', 'source']
+  return /^(DOCKER-USER|ufw6?-(user|docker))/.test(chain) || matches.some(({ field }) => fields.includes(field))
 }
 
 async function portVerdict(node: TestedNode, ends: ConnectionEnds): Promise<ConnectionVerdict> {

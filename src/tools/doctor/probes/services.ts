@@ -4,6 +4,7 @@ import { statSync } from 'node:fs'
 import { orNull } from '../../../base/or-null.ts'
 import { readRegularFile } from '../../../base/own-file.ts'
 import { reachableRules } from '../../../host/firewall/verdict/reachable-rules.ts'
+import { matchedValues } from '../../../host/firewall/verdict/rule-terms.ts'
 import type { HostRuleset, RuleName } from '../../../host/firewall/verdict/ruleset.ts'
 import { namesIn } from '../../../host/reservations.ts'
 import { addressIn } from '../../why/question.ts'
@@ -17,8 +18,8 @@ export interface ClusterService {
 
 /** kube-proxy writes the name of a Service into a comment (iptables), or into the name of a chain (nftables). */
 const SERVICES = [
-  { path: 'dns', title: 'DNS', port: 53, name: /["-]kube-system\/(kube-dns|[\w-]*coredns)[:/]/ },
-  { path: 'api', title: 'API', port: 443, name: /["-]default\/kubernetes[:/]/ },
+  { path: 'dns', title: 'DNS', port: 53, name: /(^|-)kube-system\/(kube-dns|[\w-]*coredns)[:/]/ },
+  { path: 'api', title: 'API', port: 443, name: /(^|-)default\/kubernetes[:/]/ },
 ] as const
 
 type ServiceAddresses = Partial<Record<ClusterService['path'], string | undefined>>
@@ -37,8 +38,10 @@ export function findServices(ruleset: HostRuleset, namespaces: readonly string[]
 }
 
 function clusterIpIn(rules: readonly RuleName[], name: RegExp): string | undefined {
-  const named = rules.filter(({ chain, text }) => /^(KUBE-SERVICES|service-)/.test(chain) && name.test(chain + text))
-  return named.map(({ text }) => /(?:-d|daddr) ([\da-f.:]+)/.exec(text)?.[1]).find((address) => address !== undefined)
+  const named = rules.filter(
+    ({ chain, comment = '' }) => /^(KUBE-SERVICES|service-)/.test(chain) && (name.test(chain) || name.test(comment)),
+  )
+  return named.flatMap((rule) => matchedValues(rule, 'destination'))[0]
 }
 
 /** Reads what the kubelet has told the processes of the pods. A pod can change that, so the addresses are only claims. */

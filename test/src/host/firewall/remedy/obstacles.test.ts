@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import { parsePrefix } from '../../../../../dataplane/index.ts'
 import { findObstacles } from '../../../../../src/host/firewall/remedy/obstacles.ts'
 import { dropsOnlyUnusual } from '../../../../../src/host/firewall/remedy/selective-rules.ts'
+import { reachableRules } from '../../../../../src/host/firewall/verdict/reachable-rules.ts'
 import { podFlows, tunnelFlows } from '../../../../../src/host/flows.ts'
 import { savedRules } from '../../../../support/firewall/described-host.ts'
 
@@ -168,7 +169,7 @@ test('a rule for all pods of a peer, or for packets of ordinary size, is not pas
 })
 
 test('a drop of fragments by iptables-nft hits only unusual packets', () => {
-  const rule = (text: string) => ({ program: 'iptables', table: 'filter', chain: 'FORWARD', position: 1, text })
+  const rule = (text: string) => reachableRules(rules(`-A FORWARD ${text}`))[0]!.name
   const texts = ['-f -j DROP', '-i cni0 -f -j DROP', '! -f -j DROP', '-i br-f -j DROP']
   expect(texts.map((text) => dropsOnlyUnusual(rule(text), rule(text)))).toEqual([true, true, false, false])
 })

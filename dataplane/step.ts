@@ -177,7 +177,7 @@ export const SKIP_PACKET = 1
 /** Traces this packet, and permits the engine to report such following ones to the `repeat` methods of the sink. */
 export const TRACE_FLOW = 2
 export const TRACE_PACKET = 3
-/** The answers of several sinks are combined by bitwise or. */
+/** The responses of several sinks are combined by bitwise or. */
 export type Selection = typeof SKIP_FLOW | typeof SKIP_PACKET | typeof TRACE_FLOW | typeof TRACE_PACKET
 
 export function isTraced(selection: Selection): boolean {

@@ -56,7 +56,7 @@ test.for<[string, Rule]>([
   ["ruleset.chains.some(({ name }) => name.text.includes('KUBE'))", ruleListingsAreNotSearched],
   ['ruleset.find(({ chain, text }) => /drop/.test(chain + text))', ruleListingsAreNotSearched],
   ["ruleset.first?.name.text === '-j DROP'", ruleListingsAreNotSearched],
-  ['findObstacles(flows, ruleset)', toolsAskWhy],
+  ['findDropCauses(flows, ruleset)', toolsAskWhy],
   ["import { examine } from '../doctor/checks/all.ts'", importsPointOneWay],
   ["import { findRuleConflicts } from '../../daemon/node/policy-routing.ts'", importsPointOneWay],
 ])('a tool may not have %s', ([text, rule]) => {

@@ -7,7 +7,7 @@ import { NODES } from '../../test/support/cluster/addresses.ts'
 import { Cluster } from '../../test/support/cluster/cluster.ts'
 import { flannelObjects, installFlanneld, manifestOf } from '../../test/support/cluster/flannel-imitation.ts'
 import { GapMeter } from '../../test/support/cluster/gap-meter.ts'
-import { clusterObstacle } from '../../test/support/cluster/images.ts'
+import { clusterBlocker } from '../../test/support/cluster/images.ts'
 import { applyKustomization, DAEMON_SET, NAMESPACE, rolledOut } from '../../test/support/cluster/install.ts'
 import { until } from '../../test/support/cluster/until.ts'
 import { startWorkloads, type Workloads } from '../../test/support/cluster/workloads.ts'
@@ -73,9 +73,9 @@ async function measureAll(cluster: Cluster): Promise<void> {
 }
 
 async function main(): Promise<void> {
-  const obstacle = clusterObstacle()
-  if (obstacle !== undefined) {
-    console.error(`cannot start a cluster: ${obstacle}`)
+  const blocker = clusterBlocker()
+  if (blocker !== undefined) {
+    console.error(`cannot start a cluster: ${blocker}`)
     process.exit(EXIT.failed)
   }
   const cluster = await Cluster.up()

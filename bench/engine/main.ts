@@ -8,7 +8,7 @@
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { measureLookupCost } from './lookup-cost.ts'
-import { type Figures, runScenario, SCENARIOS, type Way } from './scenario.ts'
+import { type Figures, runScenario, SCENARIOS, type Variant } from './scenario.ts'
 import { measureTraceCost } from './trace-cost.ts'
 
 const DEFAULT_PACKETS = 5_000_000
@@ -57,7 +57,7 @@ function row(name: string, figures: Figures): string {
   ].join('  ')
 }
 
-function inWords({ packetsPerSecond, gbitPerSecond }: Way): string {
+function inWords({ packetsPerSecond, gbitPerSecond }: Variant): string {
   const nanoseconds = (1e9 / packetsPerSecond).toFixed(0)
   return `${(packetsPerSecond / 1e6).toFixed(2)} M/s (${nanoseconds} ns, ${gbitPerSecond.toFixed(1)} Gbit/s)`
 }

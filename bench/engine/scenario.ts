@@ -31,7 +31,7 @@ export interface Scenario {
   readonly isDropped?: boolean
 }
 
-export interface Way {
+export interface Variant {
   readonly seconds: number
   readonly packetsPerSecond: number
   /** Inner bytes outbound, datagram bytes inbound. */
@@ -41,8 +41,8 @@ export interface Way {
 export interface Figures {
   /** IP packets; a super-packet counts as the packets it stands for. */
   readonly packets: number
-  readonly outbound: Way
-  readonly inbound: Way
+  readonly outbound: Variant
+  readonly inbound: Variant
   readonly collections: number
   /** Growth of the heap per packet; `null` if a garbage collection ran. */
   readonly heapBytesPerPacket: number | null
@@ -254,8 +254,8 @@ export async function runScenario(scenario: Scenario, packets: number): Promise<
   const received = receiver.counters.get('inbound.bytes.read') - (before.received['inbound.bytes.read'] ?? 0)
   return {
     packets: moved,
-    outbound: way(moved, sent, pair.outboundMs.spent),
-    inbound: way(moved, received, pair.inboundMs.spent),
+    outbound: variant(moved, sent, pair.outboundMs.spent),
+    inbound: variant(moved, received, pair.inboundMs.spent),
     collections,
     heapBytesPerPacket: collections > 0 ? null : heapBytes / moved,
     dropped:
@@ -264,7 +264,7 @@ export async function runScenario(scenario: Scenario, packets: number): Promise<
   }
 }
 
-function way(packets: number, bytes: number, milliseconds: number): Way {
+function variant(packets: number, bytes: number, milliseconds: number): Variant {
   const seconds = milliseconds / 1000
   return { seconds, packetsPerSecond: Math.round(packets / seconds), gbitPerSecond: (bytes * 8) / 1e9 / seconds }
 }

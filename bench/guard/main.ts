@@ -8,7 +8,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { SCENARIOS } from '../engine/scenario.ts'
 import { speedOf, type Timing, timeScenario } from './speed.ts'
-import { type Baseline, judge } from './verdict.ts'
+import { type Baseline, evaluate } from './verdict.ts'
 
 const GUARDED = ['64-byte UDP', '64-byte UDP of 32 flows in turns', 'TCP super-packets', 'UDPv6 super-packets']
 const BASELINE = new URL('../../../bench/guard/baseline.json', import.meta.url)
@@ -34,7 +34,7 @@ function check(): void {
   console.log(`speed of the engine as a share of the recorded one; ${machine}`)
   if (!(machine in baseline)) console.log('no record of this machine, so the limit is wide; add one with `-- record`')
   for (const name of GUARDED) {
-    const { share, leastShare, passed } = judge(baseline, machine, name, (isRerun) => measure(name, isRerun))
+    const { share, leastShare, passed } = evaluate(baseline, machine, name, (isRerun) => measure(name, isRerun))
     console.log(`${passed ? 'ok      ' : 'too slow'} ${share.toFixed(2)} (at least ${leastShare})  ${name}`)
     if (!passed) process.exitCode = 1
   }

@@ -19,7 +19,7 @@ interface Verdict {
 }
 
 /** Measures once, and once more if the speed is too low. @throws Error when no machine has a record of the scenario */
-export function judge(
+export function evaluate(
   baseline: Baseline,
   machine: string,
   scenario: string,

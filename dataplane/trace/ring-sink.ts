@@ -48,7 +48,7 @@ export class RingSink implements StepSink {
   /** Collected and not written yet. */
   readonly #repeats = new Repeats()
   #repeatsOfTurn = 0
-  /** Marks IDs of this turn whose write or ICMP answer may follow later. A collision records a superfluous step. */
+  /** Marks IDs of this turn whose write or ICMP response may follow later. A collision records a superfluous step. */
   readonly #ids = new Uint8Array(SLOTS)
   /** Messages with a selected frame. */
   readonly #messages = new Float64Array(SLOTS)

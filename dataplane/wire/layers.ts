@@ -192,14 +192,14 @@ function layerOf(protocol: number, foreign: Layer): Layer | null {
 }
 
 /** Largest value of a length field. */
-const MOST_LENGTH = 0xffff
+const MAX_LENGTH = 0xffff
 
 /**
  * Returns whether a length of 0 stands for the rest of the frame. Linux writes it into packets above 64 KiB (BIG TCP),
  * Windows into every TCP packet that the network card segments.
  */
 function mayOmitLength({ at, end, mayEndEarly }: Stretch, protocol: number): boolean {
-  return protocol === ipv4.PROTOCOL_TCP || mayEndEarly || end - at > MOST_LENGTH
+  return protocol === ipv4.PROTOCOL_TCP || mayEndEarly || end - at > MAX_LENGTH
 }
 
 /** Marks the length field among the notes of a header, if the header omits its length. */

@@ -278,7 +278,7 @@ const ATTRIBUTE_HEADER_BYTES = 4
 /** The upper bits of a type are flags. */
 const ATTRIBUTE_TYPE_MASK = 0x3fff
 /** The kernel writes fewer. */
-const MOST_ATTRIBUTES = 32
+const MAX_ATTRIBUTES = 32
 // linux/netfilter/nfnetlink_log.h
 const NFULA_PACKET_HDR = 1
 const NFULA_PAYLOAD = 9
@@ -297,7 +297,7 @@ export const describeNflog: DescribeVarying = (buf, at, end) => {
   let next = at + lengthOf(NFLOG_FIELDS)
   // The type of the first attribute is below 256, which shows the byte order.
   const isLittleEndian = buf[next + 2] !== 0
-  for (let count = 0; count < MOST_ATTRIBUTES && next + ATTRIBUTE_HEADER_BYTES <= end; count++) {
+  for (let count = 0; count < MAX_ATTRIBUTES && next + ATTRIBUTE_HEADER_BYTES <= end; count++) {
     const length = view.getUint16(next, isLittleEndian)
     const type = view.getUint16(next + 2, isLittleEndian) & ATTRIBUTE_TYPE_MASK
     const valueAt = next + ATTRIBUTE_HEADER_BYTES

@@ -88,7 +88,7 @@ export type WorkerReport =
   | { readonly type: 'mtu'; readonly mtuBytes: number }
   /** A standby command is in force. */
   | { readonly type: 'standby' }
-  /** The answer to a ping command. */
+  /** The response to a ping command. */
   | { readonly type: 'pong' }
   /** A traces command is in force. */
   | { readonly type: 'traces' }

@@ -37,7 +37,7 @@ class CpuBudget {
   #windowEndMs = 0
   /** The CPU time at which the budget of this window is spent. */
   #spentAtCpuMs = Number.POSITIVE_INFINITY
-  /** The answer cannot change before this time. Reading the CPU time is a system call. */
+  /** The response cannot change before this time. Reading the CPU time is a system call. */
   #knownUntilMs = 0
   #isLeft = true
 

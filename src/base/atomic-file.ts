@@ -91,8 +91,8 @@ export async function writeFileInBackground(
   }
 }
 
-/** Size of a trial file, larger than subnet.env: on a full disk an empty file can often still be created. */
-const TRIAL_BYTES = 4096
+/** Size of a probe file, larger than subnet.env: on a full disk an empty file can often still be created. */
+const PROBE_BYTES = 4096
 
 /**
  * Returns the reason why a file cannot be written, as a phrase; `null` when it can be written. Tries with a temporary
@@ -107,7 +107,7 @@ export function writingProblem(path: string): string | null {
     directory = nearestDirectory(directory)
     const temporary = temporaryIn(directory)
     try {
-      writeFileSync(temporary, Buffer.alloc(TRIAL_BYTES), { flag: 'wx', mode: 0o600 })
+      writeFileSync(temporary, Buffer.alloc(PROBE_BYTES), { flag: 'wx', mode: 0o600 })
     } finally {
       rmSync(temporary, { force: true })
     }

@@ -24,14 +24,14 @@ export const INPUT_LIMITS = {
   networkConfig: ofBytes('a network config', 256 * KIB),
   leaseValue: ofBytes('a lease value', 64 * KIB, 'delete the lease, or restart the node that holds it'),
   hostName: { noun: 'the name of a host', most: 253, unit: 'characters', remedy: 'give a shorter one' },
-  etcdV2Answer: ofBytes("an answer of etcd's API v2", 64 * MIB, 'check --etcd-endpoints and --etcd-prefix'),
+  etcdV2Response: ofBytes("an answer of etcd's API v2", 64 * MIB, 'check --etcd-endpoints and --etcd-prefix'),
   subnetFile: ofBytes('a subnet.env', 64 * KIB),
   kubeconfig: ofBytes('a kubeconfig', 4 * MIB, ONE_CONTEXT),
   // The parser of YAML keeps objects for each token, and 4 MiB hold millions of them.
   kubeconfigTokens: { noun: 'a kubeconfig', most: 200_000, unit: 'tokens', remedy: ONE_CONTEXT },
   certificate: ofBytes('a certificate or key file', 4 * MIB),
   secret: ofBytes('a token or password file', 64 * KIB),
-  cloudAnswer: ofBytes(
+  cloudResponse: ofBytes(
     'an answer of a cloud with all its pages',
     4 * MIB,
     'check the endpoint, and delete unused routes and tables',

@@ -94,7 +94,7 @@ export function readDescriptor(fd: number, name: string, kind: InputKind): Buffe
   }
 }
 
-/** Resolves with the UTF-8 body of an HTTP answer. @throws InputTooLargeError as soon as it is past the limit */
+/** Resolves with the UTF-8 body of an HTTP response. @throws InputTooLargeError as soon as it is past the limit */
 export async function readBody(body: AsyncIterable<Buffer>, name: string, kind: InputKind): Promise<string> {
   const chunks: Buffer[] = []
   let length = 0

@@ -35,7 +35,7 @@ const WITHOUT_HOST =
   'not checked: whether a node has a usable interface and MTU, and whether the pod network overlaps its addresses and routes; add --host on a node'
 
 /** The choice on this host, or the error with which a start would end. */
-type HostOutcome = HostChoice | { readonly error: Pick<FlanneletteError, 'code' | 'message' | 'remedy'> }
+type HostResult = HostChoice | { readonly error: Pick<FlanneletteError, 'code' | 'message' | 'remedy'> }
 
 function checkCommand(write: (text: string) => void, exit: (code: number) => void): CliCommand {
   const command = new CliCommand('check')
@@ -57,7 +57,7 @@ function checkCommand(write: (text: string) => void, exit: (code: number) => voi
     if (unused !== undefined) throw usageError(`--${unused} has no effect without --host`, 'add --host')
     const start = flags.host ? await hostStart(new FlagValues(given, process.env)) : null
     const { text: rawConfig, findings, derived } = checkConfigFile(readBytes(file))
-    const host = start === null || derived === null ? null : await hostOutcome(rawConfig, start)
+    const host = start === null || derived === null ? null : await hostResult(rawConfig, start)
     const valid = derived !== null && !(host !== null && 'error' in host)
     const name = file === '-' ? 'standard input' : file
     const terminal = terminalOf(process.stdout)
@@ -88,7 +88,7 @@ async function hostStart(values: FlagValues): Promise<HostStart> {
   return options === null ? alone : { options, daemon }
 }
 
-async function hostOutcome(rawConfig: string, { options, daemon }: HostStart): Promise<HostOutcome> {
+async function hostResult(rawConfig: string, { options, daemon }: HostStart): Promise<HostResult> {
   const { openStore } = await import('../daemon/daemon.ts')
   const { changesRunningNode, checkStart } = await import('../daemon/check-start.ts')
   try {
@@ -100,7 +100,7 @@ async function hostOutcome(rawConfig: string, { options, daemon }: HostStart): P
   }
 }
 
-function hostText(host: HostOutcome | null, terminal: Terminal): string {
+function hostText(host: HostResult | null, terminal: Terminal): string {
   if (host === null) return paragraph(WITHOUT_HOST, terminal)
   if ('error' in host)
     return paragraph(`this host: error: ${withRemedy(host.error.message, host.error.remedy)}`, terminal)

@@ -88,9 +88,9 @@ function switchStandIn(document: JsonNode, field: 'EnableIPv4' | 'EnableIPv6'): 
 }
 
 /** More than the number of fields of a config. */
-const MOST_ROUNDS = 40
+const MAX_ROUNDS = 40
 /** Number of keys of an object that are reported one by one; the rest is counted. */
-const MOST_IGNORED_KEYS = 20
+const MAX_IGNORED_KEYS = 20
 
 /** Reports all errors in the text of a network config, and its derived values. Never throws. */
 export function checkNetworkConfig(source: string): ConfigReport {
@@ -153,7 +153,7 @@ class Check {
     const kinds = backend?.kind === 'object' ? keysOf(backend) : null
     if (backend !== undefined && kinds !== null) this.#checkKeys(backend, kinds, 'Backend.')
     let decoded: Decoded | null = null
-    for (let round = 0; round < MOST_ROUNDS && decoded === null; round++) decoded = this.#decode()
+    for (let round = 0; round < MAX_ROUNDS && decoded === null; round++) decoded = this.#decode()
     if (this.#findings.some(({ severity }) => severity === 'error')) decoded = null
     const notices = decoded === null ? [] : [...decoded.config.notices, ...decoded.backend.notices]
     for (const { field, message } of notices) this.#warn(field, message)
@@ -176,13 +176,13 @@ class Check {
         continue
       }
       ignored += 1
-      if (ignored > MOST_IGNORED_KEYS) continue
+      if (ignored > MAX_IGNORED_KEYS) continue
       const field = `${within}${name ?? member.key}`
       if (name === undefined) this.#warn(field, unknownKey(field, member.key, Object.keys(kinds)), member.at)
       else this.#warn(field, `${field} is repeated further on, and the last one counts`, member.at)
     }
-    if (ignored > MOST_IGNORED_KEYS)
-      this.#warn(within.replace('.', ''), `${ignored - MOST_IGNORED_KEYS} more keys without effect`, object.at)
+    if (ignored > MAX_IGNORED_KEYS)
+      this.#warn(within.replace('.', ''), `${ignored - MAX_IGNORED_KEYS} more keys without effect`, object.at)
   }
 
   /** Decodes the remaining fields; returns `null` after one more error. */

@@ -2,11 +2,11 @@
 import { shellCommand } from '../base/shell-command.ts'
 
 /** The command serves only etcd, and most places that give advice do not know the store. */
-export function withNetworkSet(advice: string, ...assignments: string[]): string {
-  return `${advice}; with etcd: ${shellCommand('flannelette', 'network', 'set', ...assignments)}`
+export function withNetworkSet(remedy: string, ...assignments: string[]): string {
+  return `${remedy}; with etcd: ${shellCommand('flannelette', 'network', 'set', ...assignments)}`
 }
 
 /** As {@link withNetworkSet}, but without the command on a node of flanneld, whose store it would not find. */
-export function configAdvice(node: { readonly runsFlanneld?: boolean }, advice: string, assignment: string): string {
-  return node.runsFlanneld ? advice : withNetworkSet(advice, assignment)
+export function configRemedy(node: { readonly runsFlanneld?: boolean }, remedy: string, assignment: string): string {
+  return node.runsFlanneld ? remedy : withNetworkSet(remedy, assignment)
 }

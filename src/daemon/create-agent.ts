@@ -21,7 +21,7 @@ import type { StateDirectory } from '../model/state/state-directory.ts'
 import type { LeaseStanding } from './backend/backend.ts'
 import { ExtensionJournal } from './backend/extension/journal.ts'
 import { KernelVtep } from './backend/kernel/kernel-vtep.ts'
-import { type BackendHost, KERNEL_TRIALS, openBackend, reportUnopened } from './backend/open-backend.ts'
+import { type BackendHost, KERNEL_PROBES, openBackend, reportUnopened } from './backend/open-backend.ts'
 import type { RouteTools } from './backend/routes/peer-routes.ts'
 import { fittedToHost } from './backend/userspace/host-settings.ts'
 import { UserspaceBackend } from './backend/userspace/userspace.ts'
@@ -160,7 +160,7 @@ function backendHost(
       })
     },
     isDataplaneSet: options.isDataplaneSet,
-    ...KERNEL_TRIALS,
+    ...KERNEL_PROBES,
     isTakeover: inherited !== undefined,
     routes,
     wireguard: () => {

@@ -15,7 +15,7 @@ import type { RunOptions } from '../config/options.ts'
 import { attempt, isInstalled } from '../host/command.ts'
 import { isNetworkAdmin } from '../host/process.ts'
 import type { HostChoice, StartFacts } from '../model/status/start-facts.ts'
-import { chooseDataplane, KERNEL_TRIALS } from './backend/open-backend.ts'
+import { chooseDataplane, KERNEL_PROBES } from './backend/open-backend.ts'
 import { changesRunningNode, checkStart } from './check-start.ts'
 import { openStore } from './daemon.ts'
 import { listenersOf } from './observe/probe-server.ts'
@@ -83,7 +83,7 @@ export async function readRestartFacts(options: RunOptions, daemon: number): Pro
 async function chooseForwarder(type: BackendType, options: RunOptions): Promise<'kernel' | 'userspace' | null> {
   if (BACKENDS[type].engine === null || !isNetworkAdmin()) return null
   const { dataplane, isDataplaneSet } = options
-  const chosen = await chooseDataplane({ type }, { ...KERNEL_TRIALS, dataplane, isDataplaneSet, log: silentLog })
+  const chosen = await chooseDataplane({ type }, { ...KERNEL_PROBES, dataplane, isDataplaneSet, log: silentLog })
   return chosen.dataplane
 }
 

@@ -4,7 +4,7 @@ import { attempt, commandFailure, type InNamespace } from './command.ts'
 import { toolCommand } from './ip.ts'
 import { isNetworkAdmin, networkAdminMissing } from './process.ts'
 
-/** `refusal` is the answer of a kernel that knows the kind. */
+/** `refusal` is the response of a kernel that knows the kind. */
 const REQUESTS = {
   // drivers/net/vxlan/vxlan_core.c, vxlan_validate: no attributes, no device. The kind is looked up before that.
   vxlan: { name: 'a VXLAN device', options: [], refusal: /Required attributes not provided|Invalid argument/i },
@@ -18,9 +18,9 @@ const REQUESTS = {
 
 /**
  * Why the kernel cannot create such devices, as a phrase; `null` when it can.
- * @throws FlanneletteError `not-permitted` without CAP_NET_ADMIN, `host-command` for any other answer
+ * @throws FlanneletteError `not-permitted` without CAP_NET_ADMIN, `host-command` for any other response
  */
-export async function deviceKindObstacle(kind: keyof typeof REQUESTS, where: InNamespace = {}): Promise<string | null> {
+export async function deviceKindBlocker(kind: keyof typeof REQUESTS, where: InNamespace = {}): Promise<string | null> {
   const { name, options, refusal } = REQUESTS[kind]
   if (!isNetworkAdmin()) throw networkAdminMissing(name)
   const argv = toolCommand('ip', ['link', 'add', ...options, 'type', kind], where)

@@ -1,5 +1,5 @@
-// Runs `ping` of iputils as a probe: number of answers, round trip, and the ICMP errors of kernels and routers. The
-// callers judge the result: `flannelette ping`, `flannelette doctor --peers` and the lab's pings.
+// Runs `ping` of iputils as a probe: number of responses, round trip, and the ICMP errors of kernels and routers. The
+// callers evaluate the result: `flannelette ping`, `flannelette doctor --peers` and the lab's pings.
 import { attempt, commandFailure, type InNamespace } from './command.ts'
 import { requireProgram } from './program-faults.ts'
 
@@ -14,10 +14,10 @@ export interface EchoOptions {
    */
   readonly dontFragment?: boolean
   /**
-   * Milliseconds to wait for an answer; default 1000. Without an answer, a series ends this long after its last
-   * request. After an answer, ping waits for the rest no longer than twice the longest round trip so far or one
-   * interval, whichever is larger (ping(8), `-W`; iputils' ping_common.c), so that a late last answer would look lost.
-   * Requests for which ping did not wait this long are sent once more, unless `anyAnswer`.
+   * Milliseconds to wait for a response; default 1000. Without a response, a series ends this long after its last
+   * request. After a response, ping waits for the rest no longer than twice the longest round trip so far or one
+   * interval, whichever is larger (ping(8), `-W`; iputils' ping_common.c), so that a late last response would look lost.
+   * Requests for which ping did not wait this long are sent once more, unless `anyResponse`.
    */
   readonly waitMs?: number
   /** Milliseconds between requests; default 200. */
@@ -25,7 +25,7 @@ export interface EchoOptions {
   /**
    * True if one answer is enough: no request is repeated, and `received` may be too small, but never 0 for that reason.
    */
-  readonly anyAnswer?: boolean
+  readonly anyResponse?: boolean
   /** Source address; default: the kernel chooses it. */
   readonly source?: string | undefined
   /** TTL or hop limit, 1 to 255; default: the kernel's. */
@@ -38,13 +38,13 @@ export interface EchoOptions {
 export interface EchoResult {
   readonly sent: number
   readonly received: number
-  /** Average round trip in milliseconds, `null` without an answer. */
+  /** Average round trip in milliseconds, `null` without a response. */
   readonly averageMs: number | null
   /**
    * The MTU reported for a packet that was too big, in bytes, and the router that reported it; `null` for this kernel.
    */
   readonly tooBig: { readonly limitBytes: number; readonly by: string | null } | null
-  /** The ICMP error in place of an answer: `Destination Host Unreachable from 192.0.2.9`; empty for silence. */
+  /** The ICMP error in place of a response: `Destination Host Unreachable from 192.0.2.9`; empty for silence. */
   readonly refusal: string
 }
 
@@ -63,7 +63,7 @@ export function echoHeaderBytes(address: string): number {
 export async function echo(address: string, options: EchoOptions, where: InNamespace = {}): Promise<EchoResult> {
   let { result, unanswered } = await sendSeries(address, options, where)
   // Each round receives at least one more answer, or waits for the whole time.
-  while (unanswered > 0 && options.anyAnswer !== true) {
+  while (unanswered > 0 && options.anyResponse !== true) {
     const again = await sendSeries(address, { ...options, count: unanswered }, where)
     result = merged(result, again.result)
     unanswered = again.unanswered
@@ -83,13 +83,13 @@ async function sendSeries(address: string, options: EchoOptions, where: InNamesp
     address,
   ]
   const timeoutMs = count * intervalMs + waitMs + 10_000
-  const answer = await attempt(argv, { ...where, timeoutMs, signal: options.signal })
-  const output = `${answer.stdout}\n${answer.stderr}`
+  const response = await attempt(argv, { ...where, timeoutMs, signal: options.signal })
+  const output = `${response.stdout}\n${response.stderr}`
   const result = parseEcho(output)
   if (result === null) {
     // BusyBox's ping accepts some of these options, and then prints other lines.
     if (where.namespace === undefined) await requireProgram('ping')
-    throw commandFailure(argv, answer, where.namespace)
+    throw commandFailure(argv, response, where.namespace)
   }
   return { result, unanswered: unawaitedRequests(output, result, waitMs, intervalMs) }
 }
@@ -109,12 +109,12 @@ function merged(first: EchoResult, again: EchoResult): EchoResult {
 
 /**
  * Returns the number of requests at the end of a series for which ping may have stopped waiting early: neither they nor
- * a later request had an answer, and ping may have waited one interval for the last. 0 for a series without an answer,
+ * a later request had a response, and ping may have waited one interval for the last. 0 for a series without a response,
  * for which ping waits the whole time.
  */
 function unawaitedRequests(output: string, { sent, received }: EchoResult, waitMs: number, intervalMs: number): number {
   if (received === 0) return 0
-  // Answers arrive in order: a missing answer before an answered request is lost. A redirect is not an answer.
+  // Answers arrive in order: a missing response before an answered request is lost. A redirect is not a response.
   let last = 0
   for (const [, number] of output.matchAll(/icmp_seq=(\d+) (?!Redirect)/g)) last = Math.max(last, Number(number))
   // ping prints no number for requests that this host refuses to send.

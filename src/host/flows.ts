@@ -1,5 +1,5 @@
 // The packets that a node must pass to work, described for the firewall verdict and the route lookup. The daemon, `doctor`
-// and `ping` judge the same flows.
+// and `ping` evaluate the same flows.
 
 import {
   formatAddress,
@@ -21,8 +21,8 @@ import type { Hop, PacketRoute, RouteDecision } from './routes/route-lookup.ts'
 import type { HostSnapshot } from './snapshot.ts'
 import { tunnelTransport } from './tunnel-transport.ts'
 
-/** Most peers whose flows are judged: each flow passes all rules, of which a host may have tens of thousands. */
-export const MAX_JUDGED_PEERS = 256
+/** Most peers whose flows are evaluated: each flow passes all rules, of which a host may have tens of thousands. */
+export const MAX_CHECKED_PEERS = 256
 
 export interface Flow extends NeededPacket {
   /** Where the kernel should send the packet; absent if the kernel cannot be asked, as for a device that does not exist yet. */

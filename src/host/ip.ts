@@ -1,4 +1,4 @@
-// Runs `ip` and `bridge` of iproute2: JSON answers, and batches of commands in one process. Callers decide what to do.
+// Runs `ip` and `bridge` of iproute2: JSON responses, and batches of commands in one process. Callers decide what to do.
 import { FlanneletteError } from '../base/errors.ts'
 import { attempt, commandFailure, firstLine, type InNamespace, parseToolJson, run } from './command.ts'
 import { kernelHasIpv6 } from './sysctl.ts'
@@ -146,7 +146,7 @@ export function parseIpJson<T>(text: string): T[] {
 }
 
 /**
- * `ip -json …` (or `bridge -json …`), parsed. An empty answer is an empty list.
+ * `ip -json …` (or `bridge -json …`), parsed. An empty response is an empty list.
  * @throws FlanneletteError `host-command`, `not-permitted`
  */
 export async function showJson<T>(tool: IpTool, args: readonly string[], where: InNamespace = {}): Promise<T[]> {

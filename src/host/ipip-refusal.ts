@@ -3,10 +3,10 @@
 import { setTimeout } from 'node:timers/promises'
 import { parseIpv4 } from '../../dataplane/index.ts'
 import { probeIpip } from '../../dataplane/internal.ts'
-import type { UdpAnswer } from './udp-refusal.ts'
+import type { UdpResponse } from './udp-refusal.ts'
 
-/** Sends from `localAddress` and listens for `waitMs`. Without CAP_NET_RAW nothing is sent, and the answer is `silent`. */
-export async function askIpip(address: string, localAddress: string, waitMs: number): Promise<UdpAnswer> {
+/** Sends from `localAddress` and listens for `waitMs`. Without CAP_NET_RAW nothing is sent, and the response is `silent`. */
+export async function askIpip(address: string, localAddress: string, waitMs: number): Promise<UdpResponse> {
   const peer = parseIpv4(address)
   const local = parseIpv4(localAddress)
   const probe = peer === null || local === null ? null : await probeIpip(local, peer)

@@ -18,7 +18,7 @@ import {
 import type { KernelFeatureName } from './kernel-features.ts'
 import { kernelHasIpv6 } from './sysctl.ts'
 
-export interface KernelTrial {
+export interface KernelProbe {
   /** Why rules and devices could not be tried; `null` if they were. */
   readonly whyUntried: string | null
   readonly lacking: readonly KernelFeatureName[]
@@ -26,7 +26,7 @@ export interface KernelTrial {
   readonly writers: readonly { readonly program: string; readonly sets: readonly RuleSetName[] }[]
 }
 
-/** The kernel's answer does not depend on the addresses. */
+/** The kernel's response does not depend on the addresses. */
 const EXAMPLE_NETWORKS = { ipv4: '10.244.0.0/16', ipv6: 'fd00:10:244::/48' } as const
 
 /** Matches that container engines, CNI plugins and kube-proxy use, and the daemon does not. */
@@ -39,10 +39,10 @@ const MATCHES_OF_OTHERS = {
 type Match = keyof typeof MATCHES_OF_OTHERS
 
 /** @throws FlanneletteError if a firewall program fails for another reason than the kernel */
-export async function tryKernel(mode: FirewallMode, families: readonly IpFamily[]): Promise<KernelTrial> {
+export async function tryKernel(mode: FirewallMode, families: readonly IpFamily[]): Promise<KernelProbe> {
   const lacking = new Set<KernelFeatureName>()
   if (!kernelHasIpv6()) lacking.add('ipv6')
-  const whyUntried = await namespaceObstacle()
+  const whyUntried = await namespaceBlocker()
   if (whyUntried !== null) return { whyUntried, lacking: [...lacking], writers: [] }
   for (const name of await lackingForIp()) lacking.add(name)
 
@@ -68,7 +68,7 @@ function inEmptyNamespace({ argv, input }: FirewallCommand): Promise<CommandResu
 }
 
 /** A container with CAP_NET_ADMIN alone cannot create a namespace. */
-async function namespaceObstacle(): Promise<string | null> {
+async function namespaceBlocker(): Promise<string | null> {
   const missing = ['unshare', 'ip'].find((program) => !isInstalled(program))
   if (missing !== undefined) return `the program \`${missing}\` is missing`
   const { exitCode, stderr } = await inEmptyNamespace({ argv: ['ip', 'link', 'show'] })

@@ -62,7 +62,7 @@ export type OverlayDevice =
 
 /** @throws FlanneletteError `host-command` */
 export async function inspectOverlayDevice(name: string, where: InNamespace = {}): Promise<OverlayDevice> {
-  return judgeOverlayDevice(name, await readLink(name, where))
+  return evaluateOverlayDevice(name, await readLink(name, where))
 }
 
 /** Returns whether a process has opened the TUN: without one it has no carrier and no queue. */
@@ -83,7 +83,7 @@ function tunMode(link: LinkInfo): unknown {
 }
 
 /** A device is ours if it is a TUN (not a TAP) with our alias. */
-export function judgeOverlayDevice(name: string, link: LinkInfo | null): OverlayDevice {
+export function evaluateOverlayDevice(name: string, link: LinkInfo | null): OverlayDevice {
   if (link === null) return { kind: 'absent' }
   const kind = link.linkinfo?.info_kind
   const mode = tunMode(link)

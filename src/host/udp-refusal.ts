@@ -4,7 +4,7 @@
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 
-export type UdpAnswer = 'refused' | 'silent'
+export type UdpResponse = 'refused' | 'silent'
 
 /**
  * Sends from `localAddress`, of the family of `address`, and listens for `waitMs`.
@@ -15,7 +15,7 @@ export async function askUdpPort(
   port: number,
   localAddress: string,
   waitMs: number,
-): Promise<UdpAnswer> {
+): Promise<UdpResponse> {
   const socket = createSocket(address.includes(':') ? 'udp6' : 'udp4')
   try {
     socket.bind(0, localAddress, () => socket.connect(port, address))

@@ -53,14 +53,14 @@ export async function buildUnderlay(plan: LabPlan, kind: UnderlayKind): Promise<
 }
 
 /** The kernel's default for `gso_max_segs`. */
-const MOST_GSO_SEGMENTS = 65535
+const MAX_GSO_SEGMENTS = 65535
 
 /** Sets whether the links carry single frames only, as a wire does, whatever their offloads. */
 export async function setSegmentation(
   { hosts, options }: { readonly hosts: readonly Pick<HostPlan, 'namespace'>[]; readonly options: LabOptions },
   isOn: boolean,
 ): Promise<void> {
-  const command = `link set dev ${UNDERLAY_INTERFACE} gso_max_segs ${isOn ? 1 : MOST_GSO_SEGMENTS}`
+  const command = `link set dev ${UNDERLAY_INTERFACE} gso_max_segs ${isOn ? 1 : MAX_GSO_SEGMENTS}`
   // The rules of a direct link run on the receiving host, after GRO.
   const merges = options.direct && LINK_FEATURES[options.underlay].gro === true
   for (const { namespace } of hosts) {

@@ -22,7 +22,7 @@ export interface PingOptions {
   readonly sizeBytes?: number | undefined
   /** Sets DF: no router may fragment. */
   readonly dontFragment?: boolean
-  /** Milliseconds to wait for an answer, at least 1; default 4000. */
+  /** Milliseconds to wait for a response, at least 1; default 4000. */
   readonly waitMs?: number
 }
 
@@ -31,11 +31,11 @@ export interface PingResult {
   readonly to: string
   readonly sent: number
   readonly received: number
-  /** Average round trip in milliseconds, `null` without an answer. */
+  /** Average round trip in milliseconds, `null` without a response. */
   readonly averageMs: number | null
 }
 
-const ANSWER_MS = 4000
+const RESPONSE_MS = 4000
 const INTERVAL_MS = 50
 const MAX_PINGS = 10_000
 /** Bytes of an IPv4 packet without the headers of IPv4 (20 bytes) and ICMP (8). */
@@ -51,7 +51,7 @@ export async function ping(from: Endpoint, to: Endpoint, options: PingOptions = 
   const { sizeBytes, dontFragment } = options
   const echoOptions: EchoOptions = {
     count,
-    waitMs: options.waitMs ?? ANSWER_MS,
+    waitMs: options.waitMs ?? RESPONSE_MS,
     intervalMs: INTERVAL_MS,
     ...(sizeBytes === undefined ? {} : { packetBytes: sizeBytes + echoHeaderBytes(to.address) }),
     ...(dontFragment === true ? { dontFragment } : {}),

@@ -4,7 +4,7 @@ import { describeLayers, type FieldNote } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { IP_VERSIONS, type IpFamily } from '../base/ip-family.ts'
 import { run } from '../host/command.ts'
-import { deviceKindObstacle } from '../host/device-support.ts'
+import { deviceKindBlocker } from '../host/device-support.ts'
 import { loadRuleset, replaceTable } from '../host/firewall/nftables.ts'
 import { isRoot } from '../host/user-namespace.ts'
 import { Lab } from './lab.ts'
@@ -20,9 +20,9 @@ export interface TwinFrames {
 
 /** Uses a temporary lab of that name. @throws FlanneletteError `host-command` without vxlan or tcpdump, and as `Lab.up` */
 export async function captureTwins(name: string, family: IpFamily, context: UpContext): Promise<TwinFrames> {
-  // Another user cannot ask the kernel yet; the daemon of host1 reports the obstacle later.
-  const obstacle = isRoot() ? await deviceKindObstacle('vxlan') : null
-  if (obstacle !== null) throw new FlanneletteError('host-command', obstacle, { remedy: 'modprobe vxlan' })
+  // Another user cannot ask the kernel yet; the daemon of host1 reports the blocker later.
+  const blocker = isRoot() ? await deviceKindBlocker('vxlan') : null
+  if (blocker !== null) throw new FlanneletteError('host-command', blocker, { remedy: 'modprobe vxlan' })
   await run(['tcpdump', '--version'])
   // On a `wire` the sender completes its checksums.
   const lab = await Lab.up({ name, hosts: 2, pods: 1, underlay: 'wire', family }, { ...context, owned: true })

@@ -14,7 +14,7 @@ import type { Departure, Position } from '../tools/why/position.ts'
 import { addressIn, type PacketOptions, packetOf } from '../tools/why/question.ts'
 import { followRecording } from '../tools/why/recorded.ts'
 import { type Stack, stackOf } from '../tools/why/stack.ts'
-import { answerWhy, type Scope, type WhyAnswer } from '../tools/why/walk.ts'
+import { explainPath, type Scope, type WhyResult } from '../tools/why/walk.ts'
 import { SOURCE_CHECK_TABLE } from './cloud/router.ts'
 import type { Lab } from './lab.ts'
 import { hostFiles, readLabState, refuseWhyIfOff } from './lab-state.ts'
@@ -25,17 +25,17 @@ import { memberWith, SWITCH } from './why/segment.ts'
 const LAB_TABLES = ['netdev fault-', `netdev ${SOURCE_CHECK_TABLE}`]
 
 /** `from` and `to` are members or addresses. @throws FlanneletteError */
-export async function askLab(lab: Lab, from: string, to: string, flags: PacketOptions): Promise<WhyAnswer> {
+export async function askLab(lab: Lab, from: string, to: string, flags: PacketOptions): Promise<WhyResult> {
   refuseWhyIfOff(lab.name)
   const family = flags[6] || [from, to].some((word) => familyOf(word) === 'ipv6') ? 'ipv6' : 'ipv4'
   const sender = lab.endpoint(addressIn(from) ?? from, family)
   const packet = packetOf(sender.address, addressIn(to) ?? lab.endpoint(to, family).address, flags)
   const scope = new LabScope(lab)
   const stack = await scope.stack(sender.name)
-  if (addressIn(from) !== null) return answerWhy(scope, packet)
+  if (addressIn(from) !== null) return explainPath(scope, packet)
   // A host has several addresses, of which its route selects one.
   const route = await stack.kernel.routeDetails({ packet: { ...packet, source: undefined, direction: 'output' } })
-  return answerWhy(scope, { ...packet, source: route?.prefsrc ?? packet.source })
+  return explainPath(scope, { ...packet, source: route?.prefsrc ?? packet.source })
 }
 
 /** Follows a packet that engines of the lab have recorded. @throws FlanneletteError */

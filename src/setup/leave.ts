@@ -40,7 +40,7 @@ interface LeaveRequest {
   readonly readUnitStart: ReadUnitStart
 }
 
-type LeaveOutcome = 'left' | 'declined' | 'nothing-to-do'
+type LeaveResult = 'left' | 'declined' | 'nothing-to-do'
 
 /** What `leave` finds on the host before its first change. */
 export interface LeaveFacts {
@@ -134,7 +134,7 @@ const STEPS = {
 
 type LeaveStep = keyof typeof STEPS | 'ask'
 
-export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
+export function leaveNetwork(request: LeaveRequest): Promise<LeaveResult> {
   return exclusively(async () => {
     const record = SetupRecord.read()
     // Options that cannot be read end the command here, before its first change.
@@ -174,7 +174,7 @@ function questionOf(steps: readonly LeaveStep[]): string {
 }
 
 /** Ends the member of this host. Its node, with subnet and containers, stays. */
-export function leaveMembers(request: LeaveRequest): Promise<LeaveOutcome> {
+export function leaveMembers(request: LeaveRequest): Promise<LeaveResult> {
   return exclusively(async () => {
     const record = SetupRecord.read()
     if (!record?.has('node')) return 'nothing-to-do'

@@ -2,7 +2,7 @@
 
 import type { Overview } from '../tools/connections/overview-data.ts'
 import type { Journey } from '../tools/trace/journey/journey.ts'
-import type { WhyAnswer } from '../tools/why/walk.ts'
+import type { WhyResult } from '../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables, WhyQuestion } from './cluster.ts'
 import type { NodeVerdict } from './node-verdict.ts'
 import type { Sample } from './traffic-rates.ts'
@@ -26,7 +26,7 @@ export interface ClusterSource {
   /** A node captures packets only while this lasts. */
   watchConnections?(watcher: Watcher<NodeOverview>): () => void
   tables(host: string): Promise<HostTables>
-  why(question: WhyQuestion): Promise<WhyAnswer>
+  why(question: WhyQuestion): Promise<WhyResult>
   /** Runs doctor on a node. */
   verdict?(): Promise<NodeVerdict>
   /** The devices and tables of all hosts, as they are now. */

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
-import { clusterObstacle } from '../support/cluster/images.ts'
+import { clusterBlocker } from '../support/cluster/images.ts'
 import { cgroupsOf } from '../support/cluster/machine-state.ts'
 import { sweep } from '../support/cluster/workspace.ts'
 
@@ -19,7 +19,7 @@ const OWNER = `
   process.stdin.resume()`
 
 test('a sweep keeps the workspace of a running process, and removes that of a killed one', async (context) => {
-  const obstacle = clusterObstacle()
+  const obstacle = clusterBlocker()
   context.skip(obstacle !== undefined, obstacle)
   const owner = spawn(process.execPath, ['--input-type=module', '--eval', OWNER], {
     stdio: ['pipe', 'pipe', 'inherit'],

@@ -6,7 +6,7 @@ import { existsSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { inNamespace } from '../../src/host/command.ts'
 import { Lab } from '../../src/lab/lab.ts'
-import type { WhyAnswer } from '../../src/tools/why/walk.ts'
+import type { WhyResult } from '../../src/tools/why/walk.ts'
 import { runMain } from '../support/commands/command-line.ts'
 import { clusterIps, createService, startKubeProxy, type TestService } from '../support/kubernetes/kube-proxy.ts'
 import { realServerUnderTest, TOOLS } from '../support/kubernetes/real-server.ts'
@@ -45,14 +45,14 @@ async function connection(lab: Lab, from: string, address: string, port: number,
   return stdout.replaceAll('::ffff:', '')
 }
 
-async function why(lab: Lab, ...words: string[]): Promise<WhyAnswer> {
+async function why(lab: Lab, ...words: string[]): Promise<WhyResult> {
   const { out, err } = await runMain('why', ...words, '--name', lab.name, '--json')
   expect(err).toBe('')
   return JSON.parse(out)
 }
 
 /** The answer is yes, and the server sees the addresses with which `why` lets it reply. */
-async function expectReached(lab: Lab, from: string, address: string, port = 80): Promise<WhyAnswer> {
+async function expectReached(lab: Lab, from: string, address: string, port = 80): Promise<WhyResult> {
   const answer = await why(lab, from, address, '--tcp', `${port}`)
   expect(answer, `${from} to ${address}: ${JSON.stringify(answer.obstacle)}`).toMatchObject({ verdict: 'yes' })
   const { source, destination } = answer.legs[1]!.packet

@@ -26,7 +26,7 @@ export const FACT = {
   /** The size that was compared with `mtuBytes`. */
   size: 11,
   mtuBytes: 12,
-  /** 0 without an answer: no ICMP error has that type. */
+  /** 0 without a response: no ICMP error has that type. */
   icmpType: 13,
   icmpCode: 14,
   icmpSuppressed: 15,

@@ -21,7 +21,7 @@ const QUOTED_PAYLOAD_BYTES = 8
 const MAX_IPV6_BYTES = ipv6.LEAST_MTU_BYTES
 /** flannel's value: it reaches a pod on this host. */
 const ANSWER_TTL = 8
-/** Rate of answers to one source: a scan of unused addresses is not answered packet by packet. */
+/** Rate of responses to one source: a scan of unused addresses is not answered packet by packet. */
 const RATE = { perSecond: 100, burst: 50 } as const
 
 // 224.0.0.0 and ff00::, from which on no address is a unicast source. Only the unspecified address lies below ::1.
@@ -33,7 +33,7 @@ const SENT = cellOf('icmp.sent')
 const SUPPRESSED = cellOf('icmp.suppressed')
 const FAILED = cellOf('icmp.failed')
 
-/** Type and code of an answer in each family. */
+/** Type and code of a response in each family. */
 interface Answer {
   readonly v4: readonly [type: number, code: number]
   readonly v6: readonly [type: number, code: number]
@@ -195,7 +195,7 @@ function mayAnswer(view: DataView, packet: InnerPacket): boolean {
   return isIcmpv4 ? !icmpv4.isError(type) : !icmpv6.isError(type)
 }
 
-/** Returns whether the source is a unicast address that an answer can reach: not unspecified, multicast or loopback. */
+/** Returns whether the source is a unicast address that a response can reach: not unspecified, multicast or loopback. */
 function hasUnicastSource(view: DataView, packet: InnerPacket): boolean {
   if (packet.version === 6) {
     const source = ipv6.getSource(view, packet.at)

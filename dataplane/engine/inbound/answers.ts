@@ -24,7 +24,7 @@ export class Answers {
     this.#view = view
   }
 
-  /** Returns whether a packet from the peer with that signed ID is an answer. Allocates nothing. */
+  /** Returns whether a packet from the peer with that signed ID is a response. Allocates nothing. */
   isAnswer(packet: InnerPacket, peer: number): boolean {
     if (packet.protocol === ipv4.PROTOCOL_TCP) return packet.headerBytes > 0 && this.#advances(packet, peer)
     const type = icmpTypeOf(this.#view, packet)
@@ -50,7 +50,7 @@ export class Answers {
     this.#keys[slot] = key
     if (hasNewData || !isKnown) this.#sequences[slot] = sequence
     if (acknowledgesMore || !isKnown) this.#acknowledgments[slot] = acknowledgment
-    // The first segment of a connection is an answer only if it accepts or refuses a SYN.
+    // The first segment of a connection is a response only if it accepts or refuses a SYN.
     return isKnown ? hasNewData || acknowledgesMore : (flags & (tcp.FLAG_SYN | tcp.FLAG_RST)) !== 0
   }
 }

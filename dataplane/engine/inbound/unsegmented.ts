@@ -6,7 +6,7 @@
 // and veth pass the super-packet on whole, so the small size costs no copy.
 //
 // The small size has a price, but only for packets with a partial checksum. A pod may acknowledge such a request at once,
-// instead of together with its answer. The driver `plain` cuts the segments itself, and so needs almost three times as many
+// instead of together with its response. The driver `plain` cuts the segments itself, and so needs almost three times as many
 // writes for IPv4. A link with an MTU below 576 bytes is not supported.
 //
 // The true size could be learned from each handshake. That needs state for each flow, which the workers would have to share,

@@ -1,6 +1,6 @@
 // The largest inner packet of the path to each peer, where outer datagrams have DF set. The kernel learns a limit from
 // ICMP of the underlay and forgets it again (10 minutes, ip-sysctl.rst: mtu_expires). The engine queries it when a send
-// was refused, keeps the answer by peer, and queries again from time to time, so that it notices when a path has grown.
+// was refused, keeps the response by peer, and queries again from time to time, so that it notices when a path has grown.
 // While no path has a limit nothing is done per packet.
 //
 // A super-packet whose segments do not fit gets ICMP too: with smaller segments its sender would never learn the MTU. An IPv4
@@ -14,7 +14,7 @@ import * as ipv6 from '../../wire/ipv6.ts'
 import { type Counters, cellOf } from '../accounting/counters.ts'
 import type { PeerActivity } from '../accounting/peer-activity.ts'
 
-/** For how long an answer of the kernel is used, milliseconds. */
+/** For how long a response of the kernel is used, milliseconds. */
 export const RECHECK_MS = 5000
 
 const LOWERED = cellOf('path-mtu.lowered')
@@ -73,7 +73,7 @@ export class PathLimits {
    */
   query(peer: number, port: number, mtuBytes: number): boolean {
     const payload = this.#options.paths?.payloadTo(peer, port) ?? 0
-    // Without an answer everything stays as it is.
+    // Without a response everything stays as it is.
     if (payload <= 0) return false
     const bytes = payload - this.#options.encapBytes
     const before = this.#limits.get(peer)

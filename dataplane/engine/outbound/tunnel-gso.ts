@@ -11,7 +11,7 @@ import { encapsulateEcn } from '../inner/ecn.ts'
 import type { InnerPacket } from '../inner/inner-packet.ts'
 import type { DirectionOptions } from '../options.ts'
 
-const MOST_SEGMENTS = Math.max(...MESSAGE_SIZES)
+const MAX_SEGMENTS = Math.max(...MESSAGE_SIZES)
 
 const SUPER_PACKETS = cellOf('outbound.super-packets')
 const SENT = cellOf('outbound.super-packets.tunnel-gso')
@@ -38,7 +38,7 @@ export class TunnelGso {
       (virtioNet.getFlags(memory.view, packet.at - virtioNet.HEADER_LEN) & virtioNet.FLAG_NEEDS_CSUM) !== 0 &&
       // The kernel completes the outer checksum only when it segments.
       segments > 1 &&
-      segments <= MOST_SEGMENTS &&
+      segments <= MAX_SEGMENTS &&
       encapsulation.headerBytes + packet.length <= MAX_DATAGRAM_BYTES
     )
   }

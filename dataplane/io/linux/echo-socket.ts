@@ -9,7 +9,7 @@ import { addressIn, SOCKADDR_BYTES, socketAddress } from './message-header.ts'
 import { SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_RAW } from './socket-constants.ts'
 
 /** Most replies of one call, so that a flood cannot block the caller. */
-const MOST_REPLIES = 1024
+const MAX_REPLIES = 1024
 
 // Classic BPF (linux/bpf_common.h). A is the accumulator, X the index register, k the operand.
 const X_IS_K = 0x01
@@ -70,6 +70,6 @@ function readSenders(fd: number): (number | bigint)[] {
   const senders: (number | bigint)[] = []
   const discarded = new Uint8Array(1)
   const name = new Uint8Array(SOCKADDR_BYTES)
-  while (senders.length < MOST_REPLIES && libc.recvfrom(fd, discarded, 0, name) >= 0) senders.push(addressIn(name))
+  while (senders.length < MAX_REPLIES && libc.recvfrom(fd, discarded, 0, name) >= 0) senders.push(addressIn(name))
   return senders
 }

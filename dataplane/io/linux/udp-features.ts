@@ -1,4 +1,4 @@
-// Decides which offloads of a UDP socket are used: by the kernel's answers, the settings, kernels that are known to be
+// Decides which offloads of a UDP socket are used: by the kernel's responses, the settings, kernels that are known to be
 // faulty, and a self-test.
 import type { UdpGsoMode } from '../../settings.ts'
 import { disabledFeature, enabledFeature, type Feature, unsupportedFeature } from '../feature.ts'

@@ -4,7 +4,7 @@ import { checkCount } from '../../base/check-count.ts'
 import { EXIT, usageError } from '../../base/errors.ts'
 import { MASK, maskSecrets } from '../../base/secrets.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { deviceKindObstacle } from '../../host/device-support.ts'
+import { deviceKindBlocker } from '../../host/device-support.ts'
 import { labsThatFit } from '../../lab/bench/contestants.ts'
 import { isMatch, type MatchFlags, matchFields } from '../../lab/bench/match.ts'
 import { OTHER_OVERLAYS } from '../../lab/bench/peers/replace-daemons.ts'
@@ -37,7 +37,7 @@ export interface BenchFlags extends BenchSelection, MatchFlags {
 /** Returns whether the command line has a flag, which otherwise has its default. */
 type IsGiven = (flag: 'rounds' | 'time' | 'seconds') => boolean
 
-interface Outcome {
+interface MeasureResult {
   readonly result: BenchResult
   /** What ended the run early; `undefined` if nothing did. */
   readonly stoppedBy: unknown
@@ -93,14 +93,13 @@ function scheduleOf({ to, measure, rounds, time }: BenchFlags, isGiven: IsGiven)
 }
 
 /** Measures in labs, or on the paths of `--between`. */
-async function runSelection(flags: BenchFlags, options: Omit<BenchOptions, 'signal'>): Promise<Outcome> {
+async function runSelection(flags: BenchFlags, options: Omit<BenchOptions, 'signal'>): Promise<MeasureResult> {
   const hasLabs = flags.between === undefined
   const notes: string[] = []
   if (hasLabs && isStandardSet(flags)) {
     notes.push('For a result in two minutes, add --measure short. This is the long set; Ctrl-C keeps what is measured.')
   }
-  const lacksVxlan =
-    hasLabs && options.set === 'short' && (await deviceKindObstacle('vxlan').catch(() => null)) !== null
+  const lacksVxlan = hasLabs && options.set === 'short' && (await deviceKindBlocker('vxlan').catch(() => null)) !== null
   const plan = planBench({ ...(lacksVxlan ? { contestant: ['kernel', 'bare', 'ours'] } : {}), ...flags }, (line) =>
     notes.push(line),
   )
@@ -116,7 +115,7 @@ async function runWithTunnels(
   server: BenchServer,
   flags: BenchFlags,
   options: Omit<BenchOptions, 'signal'>,
-): Promise<Outcome> {
+): Promise<MeasureResult> {
   const measures = selectMeasures(flags.measure ?? 'short', false, options.warn)
   requireRootForBench()
   requireBenchPrograms()

@@ -2,15 +2,15 @@
 import { inOneLine } from '../../base/errors.ts'
 import { markColumn, terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
-import { findContainerObstacles } from '../../tools/doctor/container-firewall.ts'
+import { findContainerDropCauses } from '../../tools/doctor/container-firewall.ts'
 
 /** Never rejects: the command has done its work, whatever the check finds. */
 export async function firewallWarnings(stateDirectory: string, ipMasq: boolean): Promise<string> {
   const terminal = terminalOf(process.stderr)
   const warning = (...lines: string[]): string => paragraph(lines, terminal, `${markColumn('!', terminal)} `)
   try {
-    const obstacles = await findContainerObstacles(stateDirectory, ipMasq)
-    return obstacles
+    const dropCauses = await findContainerDropCauses(stateDirectory, ipMasq)
+    return dropCauses
       .map(({ message, remedy }) => warning(`${message}. To let containers through:`, remedy ?? ''))
       .join('')
   } catch (error) {

@@ -3,7 +3,7 @@
 import { NodeOptions } from '../../setup/changes/node-options.ts'
 import { SetupRecord } from '../../setup/changes/record.ts'
 import { changeFirstNodeLogin } from '../../setup/hosts/own-login.ts'
-import { type DisableOutcome, disableSharedLogin } from '../../setup/hosts/shared-login.ts'
+import { type DisableResult, disableSharedLogin } from '../../setup/hosts/shared-login.ts'
 import type { Login } from '../../setup/store/etcd/client.ts'
 import { readStoreRecord, STORE_DIRECTORY } from '../../setup/store/etcd/layout.ts'
 import { agreement } from '../confirm.ts'
@@ -22,7 +22,7 @@ interface Flags {
 /** Longest wait for the restarted daemon, as for `init`. */
 const READY_LIMIT_MS = 120_000
 
-const OUTCOMES: Readonly<Record<DisableOutcome, string>> = {
+const OUTCOMES: Readonly<Record<DisableResult, string>> = {
   disabled: 'The shared token and its login have ended. A further host needs: flannelette invite NAME\n',
   declined: 'Nothing was changed.\n',
   'nothing-to-do': 'Nothing was changed: this network has no shared token.\n',

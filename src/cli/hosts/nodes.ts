@@ -78,15 +78,15 @@ function cellsOf(node: NodeRow): string[] {
     node.name ?? '-',
     node.address ?? '-',
     [...subnets].join(','),
-    answerText(node),
+    responseText(node),
     admissionText(node),
     yesOrNo(node.isMember),
   ]
 }
 
-function answerText({ isThisHost, answers, hostAnswers }: NodeRow): string {
+function responseText({ isThisHost, answers, hostResponses }: NodeRow): string {
   if (isThisHost) return 'this host'
-  return answers === false && hostAnswers === true ? 'host only' : yesOrNo(answers)
+  return answers === false && hostResponses === true ? 'host only' : yesOrNo(answers)
 }
 
 function admissionText({ admitted, hasInvitation }: NodeRow): string {

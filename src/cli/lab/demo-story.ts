@@ -24,7 +24,7 @@ export function hostsText({ hosts, pods }: LabReport, terminal: Terminal): strin
 }
 
 /** Returns the way of a delivered packet as numbered sentences; `null` if its trace lacks a part. */
-export function wayText(journey: Journey, names: AddressNames, terminal: Terminal): string | null {
+export function pathText(journey: Journey, names: AddressNames, terminal: Terminal): string | null {
   const [sent, received] = journey.traces
   const packet = summarizePacket(sent.inner)
   const entry = stepsOfKind(sent.steps, 'lookup')[0]?.entry

@@ -17,7 +17,7 @@ import { followJourneys } from '../../tools/trace/journey/live.ts'
 import { journeyTree } from '../../tools/trace/view/journey-text.ts'
 import { interruption } from '../interruption.ts'
 import { CliCommand } from '../usage/command.ts'
-import { hostsText, thingsToTry, wayText } from './demo-story.ts'
+import { hostsText, pathText, thingsToTry } from './demo-story.ts'
 import { answeredText, iperfText, labStatusText, pingMatrix } from './output.ts'
 import { type LabFlags, printResult } from './subcommand.ts'
 import { serveUntil } from './web.ts'
@@ -180,9 +180,9 @@ async function followPing(lab: Lab, { terminal, isVerbose, show }: Screen): Prom
     const isRequest = node.name === 'host1' && summarizePacket(inner)?.echo != null
     if (isRequest) requests += 1
     if (requests < TRACED_PINGS) continue
-    const way = wayText(journey, names, terminal)
-    if (way !== null) show(way)
-    if (way === null || isVerbose) show(`\n${journeyTree(journey, { names, verbosity: 3 }, terminal)}`)
+    const path = pathText(journey, names, terminal)
+    if (path !== null) show(path)
+    if (path === null || isVerbose) show(`\n${journeyTree(journey, { names, verbosity: 3 }, terminal)}`)
     return received === TRACED_PINGS && journey.verdict === 'delivered'
   }
   return false

@@ -9,7 +9,7 @@ import { type PacketSummary, summarizePacket } from '../../tools/capture/packet-
 import type { Journey } from '../../tools/trace/journey/journey.ts'
 import type { Endpoints, PacketTrace, Translation } from '../../tools/trace/packet-trace.ts'
 
-const MOST_FLOWS = 10_000
+const MAX_FLOWS = 10_000
 
 export class NatLookup {
   readonly #daemons: FoundDaemons['daemons']
@@ -42,7 +42,7 @@ export class NatLookup {
     const own = endpointsOf(arriving)
     const { pid } = this.#daemons.find((daemon) => daemon.node === node)!
     const key = [pid, packet.protocol, own.source, own.destination, packet.echo?.identifier].join()
-    if (this.#otherTuples.size >= MOST_FLOWS) this.#otherTuples.clear()
+    if (this.#otherTuples.size >= MAX_FLOWS) this.#otherTuples.clear()
     if (!this.#otherTuples.has(key)) this.#otherTuples.set(key, await otherTuple(pid, arriving))
     const other = this.#otherTuples.get(key)
     if (other === undefined) return null

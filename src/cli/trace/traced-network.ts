@@ -21,7 +21,7 @@ import type { CapturedNode } from '../../tools/live-capture/live-capture.ts'
 import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
 import type { AddressNames } from '../../tools/trace/packet-trace.ts'
 import { askNode, type PacketOptions } from '../../tools/why/question.ts'
-import type { WhyAnswer } from '../../tools/why/walk.ts'
+import type { WhyResult } from '../../tools/why/walk.ts'
 import { askFlanneld } from '../flanneld.ts'
 import { askNamedLab } from './why.ts'
 
@@ -30,7 +30,7 @@ export interface TracedNetwork {
   readonly podNetworks: readonly string[]
   /** Runs a program for each pod of a node. */
   readNames(): Promise<AddressNames>
-  why(from: string, to: string, flags: PacketOptions): Promise<WhyAnswer>
+  why(from: string, to: string, flags: PacketOptions): Promise<WhyResult>
 }
 
 /** Chooses as `daemonsToTrace` does, but takes any dataplane, and flanneld. @throws FlanneletteError */

@@ -1,4 +1,4 @@
-// The answer of `flannelette why` for terminals, programs and browsers.
+// The response of `flannelette why` for terminals, programs and browsers.
 
 import { diagnosisText } from '../../base/diagnosis.ts'
 import { markColumn, type Terminal } from '../../base/terminal.ts'
@@ -7,20 +7,20 @@ import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import type { Block, Page } from '../../tools/trace/html/page.ts'
 import { diagnoseWhy } from '../../tools/why/diagnosis.ts'
 import { packetData } from '../../tools/why/packet.ts'
-import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
+import type { WhyLeg, WhyResult } from '../../tools/why/walk.ts'
 import { conclusionOf, headingOf, WHY_WORDS } from '../../tools/why/wording.ts'
 
 const SIGNS = { passed: 'good', stopped: 'bad', unknown: '?', 'out-of-sight': '-' } as const
 
-export function whyData({ legs, ...answer }: WhyAnswer) {
+export function whyData({ legs, ...answer }: WhyResult) {
   return {
     ...answer,
     legs: legs.map(({ frame, ...leg }) => ({ ...leg, packet: packetData(leg.packet) })),
   }
 }
 
-/** The verdict and the next step, the obstacle in its own words, and then each decision on the way. */
-export function whyText(answer: WhyAnswer, from: string, to: string, terminal: Terminal): string {
+/** The verdict and the next step, the blocker in its own words, and then each decision on the way. */
+export function whyText(answer: WhyResult, from: string, to: string, terminal: Terminal): string {
   const diagnosis = diagnoseWhy(answer, from, to)
   const said = [WHY_WORDS.arrives, WHY_WORDS.notHere, `→ ${diagnosis.next}`]
   const reasons = conclusionOf(answer).filter((line) => !said.includes(line))
@@ -28,7 +28,7 @@ export function whyText(answer: WhyAnswer, from: string, to: string, terminal: T
   return parts.filter(Boolean).join('\n')
 }
 
-function legTexts(answer: WhyAnswer, terminal: Terminal): string[] {
+function legTexts(answer: WhyResult, terminal: Terminal): string[] {
   const all = answer.legs.flatMap(({ decisions }) => decisions)
   const width = (column: 'where' | 'step') => Math.max(...all.map((decision) => decision[column].length))
   return answer.legs.map((leg) => {
@@ -41,7 +41,7 @@ function legTexts(answer: WhyAnswer, terminal: Terminal): string[] {
 }
 
 /** `ends` names both ends as the operator did. */
-export function whyPage(answer: WhyAnswer, ends: string): Page {
+export function whyPage(answer: WhyResult, ends: string): Page {
   const verdict = { good: answer.obstacle === null, text: WHY_WORDS.verdicts[answer.verdict] }
   const blocks = conclusionOf(answer).map((text): Block => ({ kind: 'text', text }))
   const legs = answer.legs.map((leg) => ({ heading: headingOf(leg), blocks: blocksOf(leg) }))

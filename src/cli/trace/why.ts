@@ -8,7 +8,7 @@ import { currentLabHost, labNames, refuseWhyIfOff } from '../../lab/lab-state.ts
 import { askNodeView } from '../../tools/node/node-view.ts'
 import { writePage } from '../../tools/trace/html/html.ts'
 import { addressIn, askNode, type PacketOptions } from '../../tools/why/question.ts'
-import type { WhyAnswer } from '../../tools/why/walk.ts'
+import type { WhyResult } from '../../tools/why/walk.ts'
 import { chooseView, type DiagnosisFlags, flanneldOption } from '../flanneld.ts'
 import { chooseStateDirectory, wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
@@ -54,13 +54,13 @@ export function whyCommand({ out, err }: Writers, exit: (code: number) => void):
       const view = isLab ? null : await chooseView(await askNodeView(await chooseStateDirectory(flags.stateDir)), flags)
       const lacksDaemon = view?.flanneld !== undefined && !flags.flanneld
       const asking = view === null ? askNamedLab(from, to, flags) : askNode(view, from, to, flags)
-      const answer = await (lacksDaemon ? asking.catch(failAsUnreachable) : asking)
-      out(resultText(flags.output, whyData(answer), whyText(answer, from, to, terminalOf(process.stdout))))
+      const result = await (lacksDaemon ? asking.catch(failAsUnreachable) : asking)
+      out(resultText(flags.output, whyData(result), whyText(result, from, to, terminalOf(process.stdout))))
       const unread = view?.flanneld?.findings.find(({ severity }) => severity === 'unseen')
       if (unread !== undefined) err(`not checked: ${escapeControls(unread.message)}\n`)
-      if (flags.html !== undefined) writePage(flags.html, whyPage(answer, `${from} to ${to}`))
+      if (flags.html !== undefined) writePage(flags.html, whyPage(result, `${from} to ${to}`))
       if (lacksDaemon) exit(EXIT.unreachable)
-      else exit(answer.obstacle === null ? EXIT.ok : EXIT.failed)
+      else exit(result.obstacle === null ? EXIT.ok : EXIT.failed)
     })
 }
 
@@ -74,7 +74,7 @@ export async function askNamedLab(
   from: string,
   to: string,
   flags: PacketOptions & Pick<Flags, 'name'>,
-): Promise<WhyAnswer> {
+): Promise<WhyResult> {
   const { Lab } = await import('../../lab/lab.ts')
   const { impliedLab } = await import('../../lab/lifecycle.ts')
   const { askLab } = await import('../../lab/why.ts')

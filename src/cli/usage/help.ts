@@ -7,10 +7,10 @@ import { pageOf, type TermList } from './page.ts'
 /** The width of help in a pipe, which usually ends in a pager. */
 const DEFAULT_COLUMNS = 80
 /** Longer lines are hard to read. */
-const MOST_COLUMNS = 120
+const MAX_COLUMNS = 120
 
 export function helpText(command: CliCommand, output: Terminal): string {
-  const terminal = { ...output, columns: Math.min(output.columns ?? DEFAULT_COLUMNS, MOST_COLUMNS) }
+  const terminal = { ...output, columns: Math.min(output.columns ?? DEFAULT_COLUMNS, MAX_COLUMNS) }
   const { synopsis, description, lists, notes, examples, exits } = pageOf(command)
   return [
     paragraph(synopsis, terminal, `${paint('bold', 'Usage:', terminal)} `),

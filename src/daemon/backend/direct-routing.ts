@@ -42,7 +42,7 @@ export class DirectRouting implements TunnelBackend {
   #generation = 0
   #paths = NO_PATHS
   /** By subnet: why the peer cannot be reached directly, `null` where it can. */
-  #obstacles: ReadonlyMap<string, Condition | null> = new Map()
+  #blockers: ReadonlyMap<string, Condition | null> = new Map()
   /** Without direct routing: direct routes of an earlier run are removed. */
   #areStaleRoutesRemoved = false
   readonly #allPending = memoizeLast(allCarried)
@@ -169,25 +169,25 @@ export class DirectRouting implements TunnelBackend {
       this.#tools.log.warn('routes-unreadable', `cannot look up the routes to peers: ${inOneLine(error)}`)
       return { wanted: routes.filter(({ subnet }) => this.#isDirect(subnet)), isRead: false }
     }
-    const judged = routes.map((route) => ({ route, obstacle: obstacleTo(route, hops.get(route.gateway)) }))
-    this.#obstacles = new Map(judged.map(({ route, obstacle }) => [route.subnet, obstacle]))
-    return { wanted: judged.filter(({ obstacle }) => obstacle === null).map(({ route }) => route), isRead: true }
+    const evaluated = routes.map((route) => ({ route, blocker: blockerTo(route, hops.get(route.gateway)) }))
+    this.#blockers = new Map(evaluated.map(({ route, blocker }) => [route.subnet, blocker]))
+    return { wanted: evaluated.filter(({ blocker }) => blocker === null).map(({ route }) => route), isRead: true }
   }
 
   async #keep(wanted: readonly PeerRoute[], { routes, node }: Running): Promise<void> {
     await routes.keep(wanted)
     const paths = new Map<string, PeerPath>()
     for (const subnet of (this.#peers ?? []).flatMap((peer) => carriedSubnets(peer, node))) {
-      paths.set(subnet, routes.paths.get(subnet) ?? { kind: 'tunnel', reason: this.#obstacleOf(subnet) })
+      paths.set(subnet, routes.paths.get(subnet) ?? { kind: 'tunnel', reason: this.#blockerOf(subnet) })
     }
     this.#logChanges(paths)
     this.#paths = paths
   }
 
   /** Why no direct route to this subnet is wanted. */
-  #obstacleOf(subnet: string): Condition | null {
-    const obstacle = this.#obstacles.get(subnet)
-    return obstacle === undefined ? condition('peer-address-missing', subnet, {}) : obstacle
+  #blockerOf(subnet: string): Condition | null {
+    const blocker = this.#blockers.get(subnet)
+    return blocker === undefined ? condition('peer-address-missing', subnet, {}) : blocker
   }
 
   #isDirect(subnet: string): boolean {
@@ -218,7 +218,7 @@ export class DirectRouting implements TunnelBackend {
  * Why a peer is not a neighbour, by the kernel's route to its address; `null` for a neighbour: the route has no gateway (as
  * flannel decides) and leaves by the underlay interface.
  */
-function obstacleTo({ subnet, device }: PeerRoute, hop: RouteInfo | undefined): Condition | null {
+function blockerTo({ subnet, device }: PeerRoute, hop: RouteInfo | undefined): Condition | null {
   if (hop === undefined || (hop.type !== undefined && hop.type !== 'unicast')) {
     return condition('peer-unroutable', subnet, {})
   }

@@ -6,7 +6,7 @@ import type { BackendConfig } from '../../config/backend-config.ts'
 import { BACKENDS, type BackendRow, type BackendType } from '../../config/backend-rows.ts'
 import type { DataplaneKind } from '../../config/options.ts'
 import { isInstalled } from '../../host/command.ts'
-import { deviceKindObstacle } from '../../host/device-support.ts'
+import { deviceKindBlocker } from '../../host/device-support.ts'
 import { AllocBackend } from './alloc.ts'
 import type { Backend, BackendReport, TunnelBackend } from './backend.ts'
 import type { CloudTools } from './cloud/cloud-routes.ts'
@@ -29,9 +29,9 @@ export interface BackendHost {
   readonly kernel: TunnelFactory
   readonly userspace: TunnelFactory
   /** Why the kernel cannot make VXLAN devices, `null` when it can. @throws FlanneletteError when that is unknown */
-  readonly vxlanObstacle: () => Promise<string | null>
-  /** Why the kernel cannot make ipip devices, as `vxlanObstacle`. */
-  readonly ipipObstacle: () => Promise<string | null>
+  readonly vxlanBlocker: () => Promise<string | null>
+  /** Why the kernel cannot make ipip devices, as `vxlanBlocker`. */
+  readonly ipipBlocker: () => Promise<string | null>
   /** Another daemon forwards through the devices during the start. Default: no daemon does. */
   readonly isTakeover?: boolean
   readonly routes: RouteTools
@@ -40,12 +40,12 @@ export interface BackendHost {
   readonly wireguard: () => WireguardHost['options']
 }
 
-type KernelTrials = Pick<BackendHost, 'vxlanObstacle' | 'ipipObstacle'>
+type KernelProbes = Pick<BackendHost, 'vxlanBlocker' | 'ipipBlocker'>
 
 /** Ask the kernel of this host. */
-export const KERNEL_TRIALS: KernelTrials = {
-  vxlanObstacle: async () => (isInstalled('bridge') ? deviceKindObstacle('vxlan') : 'the program bridge is missing'),
-  ipipObstacle: () => deviceKindObstacle('ipip'),
+export const KERNEL_PROBES: KernelProbes = {
+  vxlanBlocker: async () => (isInstalled('bridge') ? deviceKindBlocker('vxlan') : 'the program bridge is missing'),
+  ipipBlocker: () => deviceKindBlocker('ipip'),
 }
 
 type Opener = (config: BackendConfig, host: BackendHost) => Backend | Promise<Backend>
@@ -95,10 +95,10 @@ async function openTunnels(config: BackendConfig, host: BackendHost): Promise<Ba
 }
 
 /** Returns why the kernel cannot forward a tunnel of the engine; `null` if it can. @throws FlanneletteError if that is unknown */
-export async function kernelObstacle({ type, engine }: BackendRow, host: KernelTrials): Promise<string | null> {
-  const asks: Record<TunnelName, BackendHost['vxlanObstacle'] | null> = {
-    vxlan: host.vxlanObstacle,
-    ipip: host.ipipObstacle,
+export async function kernelBlocker({ type, engine }: BackendRow, host: KernelProbes): Promise<string | null> {
+  const asks: Record<TunnelName, BackendHost['vxlanBlocker'] | null> = {
+    vxlan: host.vxlanBlocker,
+    ipip: host.ipipBlocker,
     udp: null,
   }
   const ask = engine === null ? null : asks[engine]
@@ -108,15 +108,15 @@ export async function kernelObstacle({ type, engine }: BackendRow, host: KernelT
 /** For a backend with an engine. A dataplane that the operator has named is not tried. */
 export async function chooseDataplane(
   { type }: Pick<BackendConfig, 'type'>,
-  host: KernelTrials & Pick<BackendHost, 'dataplane' | 'isDataplaneSet' | 'log'>,
+  host: KernelProbes & Pick<BackendHost, 'dataplane' | 'isDataplaneSet' | 'log'>,
 ): Promise<{ readonly dataplane: 'kernel' | 'userspace'; readonly why: string | null }> {
   const { dataplane, isDataplaneSet = true, log } = host
   const backend = BACKENDS[type]
   const prefersKernel = !isDataplaneSet && backend.forwarders[0] === 'kernel'
   if (dataplane !== 'auto' && !prefersKernel) return { dataplane, why: null }
-  const obstacle = await kernelObstacle(backend, host)
-  const chosen = obstacle === null ? 'kernel' : 'userspace'
-  const why = obstacle ?? `this kernel has ${backend.linkKind} devices`
+  const blocker = await kernelBlocker(backend, host)
+  const chosen = blocker === null ? 'kernel' : 'userspace'
+  const why = blocker ?? `this kernel has ${backend.linkKind} devices`
   log.info('dataplane-chosen', `${chosen} dataplane, chosen by auto: ${why}`, { dataplane: chosen })
   return { dataplane: chosen, why: `auto: ${why}` }
 }

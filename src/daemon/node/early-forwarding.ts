@@ -4,7 +4,7 @@
 // The daemon forwards early only where the previous daemon would still forward, and the subnet is still its own:
 //   - the persisted lease is within its lifetime, was not lost, and has the public address that this start chooses;
 //   - subnet.env names its subnets. A reboot, a removal and the loss of the lease delete that file.
-// The start continues with this backend if the store confirms config and lease, or does not answer. Any other answer ends
+// The start continues with this backend if the store confirms config and lease, or does not answer. Any other response ends
 // the early forwarding.
 
 import { isDeepStrictEqual } from 'node:util'
@@ -38,7 +38,7 @@ export class EarlyForwarding {
     return this.#running?.forwarder ?? null
   }
 
-  /** Never rejects: the rest of the start meets the same obstacle, and reports it. */
+  /** Never rejects: the rest of the start meets the same blocker, and reports it. */
   begin(previous: PreviousRun): Promise<void> {
     return this.#queue.run(() =>
       this.#begin(previous).catch((error: unknown) => {
@@ -50,7 +50,7 @@ export class EarlyForwarding {
     )
   }
 
-  /** Ends the forwarding if the store's answers have led to another plan, or rule the persisted lease out. */
+  /** Ends the forwarding if the store's responses have led to another plan, or rule the persisted lease out. */
   async compare(plan: StartPlan): Promise<void> {
     const early = this.#running?.plan
     const isSame = isDeepStrictEqual([early?.backend, early?.node], [plan.backend, plan.node])
@@ -117,7 +117,7 @@ export class EarlyForwarding {
     const start = persistedConfig(persisted)
     if (!isInUse || isExpired || start === null) return null
     if (BACKENDS[start.backend.type].engine === null) return null
-    // The plan that follows the store's answer logs the same choices.
+    // The plan that follows the store's response logs the same choices.
     return planOnHost(start, previous, { ...this.#options, log: silentLog })
   }
 }

@@ -42,17 +42,17 @@ export class LateLink {
       last.attachment?.interface,
       publicIpv6 === null ? [last.address] : [last.address, publicIpv6],
     )
-    let obstacle = await this.#findObstacle(previous)
-    if (obstacle === null) return
+    let blocker = await this.#findBlocker(previous)
+    if (blocker === null) return
     const name = last.attachment?.interface ?? 'its interface'
     const missing = [condition('underlay-missing', address, { interface: name, address })]
-    log.warn('underlay-awaited', `waiting for the underlay: ${inOneLine(obstacle)}`)
+    log.warn('underlay-awaited', `waiting for the underlay: ${inOneLine(blocker)}`)
     const deadlineMs = clock.bootMs() + LATE_LINK_LIMIT_MS
-    while (obstacle !== null && !signal.aborted) {
+    while (blocker !== null && !signal.aborted) {
       this.#conditions = withUnderlayFault(missing, await this.#readFault(last))
-      if (clock.bootMs() >= deadlineMs) throw obstacle
+      if (clock.bootMs() >= deadlineMs) throw blocker
       await delay(clock, POLL_MS, signal)
-      obstacle = await this.#findObstacle(previous)
+      blocker = await this.#findBlocker(previous)
     }
     this.#conditions = []
   }
@@ -68,13 +68,13 @@ export class LateLink {
     )
   }
 
-  async #findObstacle(previous: PreviousRun): Promise<DetachedError | null> {
+  async #findBlocker(previous: PreviousRun): Promise<DetachedError | null> {
     const start = previous.persisted && persistedConfig(previous.persisted)
     try {
       if (start !== null) await planOnHost(start, previous, { ...this.#options, log: silentLog })
       return null
     } catch (error) {
-      // The rest of the start meets any other obstacle again, and reports it.
+      // The rest of the start meets any other blocker again, and reports it.
       return error instanceof DetachedError ? error : null
     }
   }

@@ -80,7 +80,7 @@ export async function claimAfterOutage(moved: Lease, persisted: PersistedLease, 
   const { store, clock, log } = inquiry
   const stored = await withDeadline(clock, store.read(moved), store.name)
   if (stored === null) return withDeadline(clock, store.renew(moved), store.name)
-  // The answer to an earlier attempt was lost.
+  // The response to an earlier attempt was lost.
   if (sameAttributes(stored.attributes, moved.attributes)) return stored
   const mayBeOwn = continuesLease(stored, persisted) || isRestoredLease(stored, persisted, inquiry)
   const why = mayBeOwn
@@ -136,7 +136,7 @@ async function askHolder(stored: Lease, { store, clock, log, signal }: Inquiry) 
   if (store.askHolder === undefined) return 'unknown'
   log.info('holder-asked', `asking whether another host runs with the lease ${subnetsInWords(stored)}`)
   const state = await withDeadline(clock, store.askHolder(stored, signal), store.name)
-  // A question that was cut short must not count as an answer.
+  // A question that was cut short must not count as a response.
   if (signal.aborted) throw new FlanneletteError('interrupted', 'the daemon was stopped')
   return state
 }

@@ -4,7 +4,7 @@
 //   1. state         MAC, own lease and last leases from the state directory; a subnet.env that contradicts them is removed;
 //                    the start fails where subnet.env cannot be written, and waits for a late link, see late-link.ts
 //   2. early         a restarted daemon forwards from that state, see early-forwarding.ts; steps 5 and 7 are then left out,
-//                    unless the store's answers change the node
+//                    unless the store's responses change the node
 //   3. config        from the store: the start waits for a missing one, and for its subnet where the store assigns that;
 //                    without the store a persisted lease will do
 //   4. underlay      interface, address, MTU

@@ -28,7 +28,7 @@ const RETRY_MS = 5000
 /** Interval at which the paths are read until all peers are programmed, milliseconds. */
 const COMPLETION_POLL_MS = 1000
 /** Lines of one event that one set of leases may cause; the rest is counted, so that invalid leases cannot fill a disk. */
-const MOST_LINES = 20
+const MAX_LINES = 20
 /** Subnets named in a cause before the rest is only counted. */
 const NAMED_SUBNETS = 5
 
@@ -179,8 +179,8 @@ export class PeerUpdates {
     lineOf: (one: Found) => readonly [sentence: string, fields?: LogFields],
   ): void {
     const { log } = this.#options
-    for (const one of found.slice(0, MOST_LINES)) log[level](event, ...lineOf(one))
-    const rest = found.length - MOST_LINES
+    for (const one of found.slice(0, MAX_LINES)) log[level](event, ...lineOf(one))
+    const rest = found.length - MAX_LINES
     if (rest > 0) log[level](event, `and ${rest} more: flannelette status -o wide names them`)
   }
 }

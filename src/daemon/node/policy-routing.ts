@@ -16,7 +16,7 @@ import {
   type Flow,
   hasExpectedRoute,
   type LocalPods,
-  MAX_JUDGED_PEERS,
+  MAX_CHECKED_PEERS,
   podFlows,
   reversed,
   tunnelFlows,
@@ -156,7 +156,7 @@ function flowsOf(
   return carried.flatMap(({ deviceName, underlayAddress, network, port = node.port }) => {
     const pods = podsIn(network, links)
     const local = formatAddress(underlayAddress)
-    return peers.peers.slice(0, MAX_JUDGED_PEERS).flatMap(({ tunnels, attributes }) => {
+    return peers.peers.slice(0, MAX_CHECKED_PEERS).flatMap(({ tunnels, attributes }) => {
       const subnet = tunnels.find(({ family }) => family === network.family)?.subnet
       const address = typeof underlayAddress === 'number' ? attributes.publicIp : attributes.publicIpv6
       if (subnet === undefined || address === null) return []

@@ -18,7 +18,7 @@ const REQUEST_TIMEOUT = 'HTTP/1.1 408 Request Timeout\r\nConnection: close\r\n\r
 export interface HttpLimits {
   /** Longest time in which a request must be received, milliseconds; 0: no limit. */
   readonly requestMs: number
-  /** A client that reads nothing of its answer for so many milliseconds is disconnected; 0: never. */
+  /** A client that reads nothing of its response for so many milliseconds is disconnected; 0: never. */
   readonly silenceMs: number
   /** Most connections from loopback, and as many from all other addresses: the daemon needs file descriptors, too. */
   readonly connections: number
@@ -29,10 +29,10 @@ export interface HttpLimits {
 export const HTTP_LIMITS: HttpLimits = { requestMs: 10_000, silenceMs: 10_000, connections: 250 }
 
 /** Answers a request by its URL, for any method. An exception is answered with status 500. */
-export type Answer = (url: URL, response: ServerResponse) => void | Promise<void>
+export type RequestHandler = (url: URL, response: ServerResponse) => void | Promise<void>
 
 /** A server that does not listen yet. It emits `invalidPath` for a request that does not reach `answer`. */
-export function createHttpServer(answer: Answer, limits: HttpLimits = HTTP_LIMITS): Server {
+export function createHttpServer(answer: RequestHandler, limits: HttpLimits = HTTP_LIMITS): Server {
   const server = createServer(
     // `answer` checks the Host header: Node would refuse without a reason.
     { connectionsCheckingInterval: NO_CHECK_MS, maxHeaderSize: limits.headerBytes, requireHostHeader: false },
@@ -147,7 +147,7 @@ function fail(response: ServerResponse, error: Error): void {
   else response.writeHead(500, PLAIN_TEXT).end(`${inOneLine(error)}\n`)
 }
 
-/** Accepts no more clients. Resolves when the accepted ones have their answers; after DRAIN_MS they are disconnected. */
+/** Accepts no more clients. Resolves when the accepted ones have their responses; after DRAIN_MS they are disconnected. */
 export async function drainServer(server: Server): Promise<void> {
   const limit = setTimeout(() => server.closeAllConnections(), DRAIN_MS)
   await new Promise((resolve) => server.close(resolve))

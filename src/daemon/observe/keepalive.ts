@@ -34,7 +34,7 @@ export async function startKeepalive(watch: PeerWatch, clock: Clock): Promise<Wa
 }
 
 /**
- * Sends keepalives only while packets of pods have no answer, to tell one-way traffic from a silent peer. At other times it
+ * Sends keepalives only while packets of pods have no response, to tell one-way traffic from a silent peer. At other times it
  * has no socket and no timer, so that an idle daemon sleeps.
  */
 export class OnDemandKeepalive implements Watch {

@@ -8,7 +8,7 @@ type Ping = () => Promise<void> | undefined
 export class Liveness {
   readonly #pings: Ping[] = []
 
-  /** Makes every later beat wait for the answer to `ping`. */
+  /** Makes every later beat wait for the response to `ping`. */
   watch(ping: Ping): void {
     this.#pings.push(ping)
   }

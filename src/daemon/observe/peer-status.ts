@@ -7,7 +7,7 @@ import { memoizeByObject, memoizeLast } from '../../base/memoize.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { vniIn } from '../../model/lease/flannel-json.ts'
 import { type Lease, subnetTexts } from '../../model/lease/lease.ts'
-import type { PeerStatus, TrafficStatus, WayStatus } from '../../model/status/daemon-status.ts'
+import type { PathStatus, PeerStatus, TrafficStatus } from '../../model/status/daemon-status.ts'
 import { leaseStatus, nameField } from '../../model/status/lease-status.ts'
 import { type PeerPaths, reasonStatus } from '../../model/status/peer-paths.ts'
 import { PEER_STATES, type PeerState, type PeerWatch, type TunnelSample } from '../../model/status/peer-watch.ts'
@@ -103,7 +103,7 @@ function differingVni(lease: Lease, node: LocalNode | null): Pick<PeerStatus, 'v
 
 function pathsTo(lease: Lease, paths: PeerPaths): PeerStatus['ways'] {
   if (paths.size === 0) return null
-  const known = subnetTexts(lease).flatMap((subnet): WayStatus[] => {
+  const known = subnetTexts(lease).flatMap((subnet): PathStatus[] => {
     const path = paths.get(subnet)
     return path === undefined ? [] : [{ subnet, way: path.kind, ...reasonStatus(path.reason) }]
   })

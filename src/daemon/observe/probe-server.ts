@@ -47,7 +47,7 @@ export class ProbeServer {
   /** Listens on all addresses. @throws FlanneletteError `port-busy` when one of them is in use */
   async start(shared = new SharedDescriptors()): Promise<void> {
     for (const listener of this.#options.listeners) {
-      const server = createHttpServer((url, response) => this.#answer(listener, url, response))
+      const server = createHttpServer((url, response) => this.#response(listener, url, response))
       this.#servers.push(server)
       const name = `tcp ${listener.host} ${listener.port}`
       shared.offer(name, () => (server.listening ? [descriptorOf(server)] : []))
@@ -86,7 +86,7 @@ export class ProbeServer {
     }
   }
 
-  async #answer(listener: Listener, url: URL, response: ServerResponse): Promise<void> {
+  async #response(listener: Listener, url: URL, response: ServerResponse): Promise<void> {
     if (url.pathname === '/healthz') {
       const health = this.#options.health()
       sendHealth(url, response, health.live, health.live ? 'flanneld is running' : 'flanneld is stuck', health)

@@ -133,7 +133,7 @@ function ownLeaseStatus(
   }
 }
 
-/** Faults, keepalives, a missing answer and the limit of a path change with time alone. */
+/** Faults, keepalives, a missing response and the limit of a path change with time alone. */
 function paceOf({ state, dataplane, keepaliveSeconds, peers }: DaemonStatus): Pace {
   const isPolled = ({ state, pathMtu }: PeerStatus) => state === 'sending' || state === 'no-answer' || pathMtu !== null
   if (state !== 'ready' || !SIGNALLING.includes(dataplane)) return POLLED

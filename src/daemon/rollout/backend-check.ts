@@ -10,8 +10,8 @@ import { BACKENDS } from '../../config/backend-rows.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { tryPort, tryPortInBothFamilies } from '../backend/kernel/vtep-device.ts'
 import { mapTunnels, type NodePlan, vtepsOf } from '../backend/node.ts'
-import { type BackendHost, kernelObstacle, openBackend } from '../backend/open-backend.ts'
-import { TRIAL_DEVICE } from '../backend/userspace/overlay-device.ts'
+import { type BackendHost, kernelBlocker, openBackend } from '../backend/open-backend.ts'
+import { PROBE_DEVICE } from '../backend/userspace/overlay-device.ts'
 
 export interface BackendCheck {
   readonly config: BackendConfig
@@ -55,7 +55,7 @@ async function withSpares(node: NodePlan, running: BackendConfig): Promise<NodeP
     const { deviceName, port = node.port } = tunnel
     return {
       ...tunnel,
-      deviceName: heldDevices.includes(deviceName) ? `${TRIAL_DEVICE}${index}` : deviceName,
+      deviceName: heldDevices.includes(deviceName) ? `${PROBE_DEVICE}${index}` : deviceName,
       port: heldPorts.includes(port) ? sparePort : port,
     }
   })
@@ -73,9 +73,9 @@ async function findFreePort(): Promise<number> {
 /** The preparation creates no device, and leaves the port out on a host that has a VXLAN device. */
 async function checkKernelDevice(plan: NodePlan, host: BackendHost): Promise<void> {
   const backend = BACKENDS[plan.backend]
-  const obstacle = await kernelObstacle(backend, host)
-  if (obstacle !== null) {
-    throw new FlanneletteError('host-command', obstacle, { remedy: 'use --dataplane userspace, which needs none' })
+  const dropCause = await kernelBlocker(backend, host)
+  if (dropCause !== null) {
+    throw new FlanneletteError('host-command', dropCause, { remedy: 'use --dataplane userspace, which needs none' })
   }
   if (backend.protocol !== 'udp') return
   const devices = await showJson<LinkInfo>('ip', ['link', 'show', 'type', backend.linkKind!])

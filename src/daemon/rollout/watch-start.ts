@@ -53,8 +53,8 @@ async function enforceDeadline({ rollout, clock, report }: WatchedStart, ended: 
     if (ended.aborted) return
   }
   const { conditions, stage } = report()
-  const obstacle = conditions.find(stage === 'running' ? stopsAllPackets : ({ code }) => code === 'store-waiting')
-  const cause = obstacle === undefined ? '' : `: ${messageOf(obstacle)}`
+  const dropCause = conditions.find(stage === 'running' ? stopsAllPackets : ({ code }) => code === 'store-waiting')
+  const cause = dropCause === undefined ? '' : `: ${messageOf(dropCause)}`
   throw new FlanneletteError('change-failed', `the node did not forward within ${CHANGE_LIMIT_MS / 1000} s${cause}`)
 }
 

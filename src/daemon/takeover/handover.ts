@@ -18,7 +18,7 @@ import type { NodeAgent } from '../node/node-agent.ts'
 import { Channel, type Offer, PROTOCOL, type Received, TAKEOVER_LIMIT_MS, UPGRADE_RESPONSE } from './channel.ts'
 
 /** Characters of a successor's error that go into the log. */
-const MOST_OF_REASON = 1000
+const MAX_OF_REASON = 1000
 /** Longest standby, milliseconds: the workers then read again, in case the successor hangs. */
 const STANDBY_LIMIT_MS = 1000
 
@@ -99,12 +99,12 @@ export class Handover {
     const attached = offered.flatMap(([, fds]) => fds)
     if (!channel.send({ type: 'offer', protocol: PROTOCOL, ...daemon, node, descriptors }, attached))
       return 'the offer could not be sent'
-    const answer = await this.#awaitTrial(channel)
-    if (answer.type === 'ready' && channel.send({ type: 'done' })) return null
-    if (answer.type === 'ready' || answer.type === 'closed') return 'the successor ended'
-    if (answer.type === 'abort') return sanitize(String(answer.why), MOST_OF_REASON)
+    const response = await this.#awaitTrial(channel)
+    if (response.type === 'ready' && channel.send({ type: 'done' })) return null
+    if (response.type === 'ready' || response.type === 'closed') return 'the successor ended'
+    if (response.type === 'abort') return sanitize(String(response.why), MAX_OF_REASON)
     const fault =
-      answer.type === 'timeout' ? `was not ready within ${TAKEOVER_LIMIT_MS / 1000} s` : 'sent an unknown message'
+      response.type === 'timeout' ? `was not ready within ${TAKEOVER_LIMIT_MS / 1000} s` : 'sent an unknown message'
     const why = `the successor ${fault}`
     channel.send({ type: 'abort', why }) // for a successor in another pid namespace, which cannot be killed
     channel.killPeer()

@@ -130,10 +130,10 @@ async function openChannel(files: Files): Promise<Channel | null> {
 /** Sends `report` when it resolves, and waits for `agreement`. A predecessor that has died counts as one that agrees. */
 async function step(channel: Channel, report: Promise<Message>, agreement: 'forward' | 'done'): Promise<void> {
   // Longer than the predecessor waits, so that it decides unless it hangs.
-  const agreed = channel.receive(1.5 * TAKEOVER_LIMIT_MS).then((answer) => {
-    if (answer.type === agreement || answer.type === 'closed') return
+  const agreed = channel.receive(1.5 * TAKEOVER_LIMIT_MS).then((response) => {
+    if (response.type === agreement || response.type === 'closed') return
     channel.close() // a late `done` must fail
-    throw errorOf(answer)
+    throw errorOf(response)
   })
   try {
     await Promise.all([report.then((message) => channel.send(message)), agreed])
@@ -162,15 +162,15 @@ function refuseOtherUnit({ service }: Offer, own: Successor): void {
   throw takeoverError('the running daemon belongs to a systemd unit', 'use "systemctl reload" on that unit')
 }
 
-function errorOf(answer: Received): FlanneletteError {
-  if (answer.type === 'abort') {
-    if (answer.canStop === true) return new RestartNeededError(`the running daemon refuses: ${answer.why}`)
+function errorOf(response: Received): FlanneletteError {
+  if (response.type === 'abort') {
+    if (response.canStop === true) return new RestartNeededError(`the running daemon refuses: ${response.why}`)
     return takeoverError(
-      `the running daemon refuses: ${answer.why}`,
+      `the running daemon refuses: ${response.why}`,
       'check it with "flannelette status", or restart it',
     )
   }
-  if (answer.type === 'timeout') return takeoverError('the running daemon does not answer')
-  if (answer.type === 'closed') return takeoverError('the running daemon closed the connection', 'try again')
+  if (response.type === 'timeout') return takeoverError('the running daemon does not answer')
+  if (response.type === 'closed') return takeoverError('the running daemon closed the connection', 'try again')
   return takeoverError('the version of the running daemon does not support takeovers')
 }

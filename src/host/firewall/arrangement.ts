@@ -94,14 +94,18 @@ export async function arrangeRules(request: ArrangementRequest): Promise<Arrange
   return { placements: placed, refused, avoided: [...avoided] }
 }
 
-interface Outcome {
+interface ArrangementResult {
   readonly placed: (Placement & { readonly omitted: readonly OptionalPart[] }) | null
   /** The last refusal of a rule set that is not placed; `null` if all are. */
   readonly refusal: KernelRefusal | null
 }
 
 /** Tries both rule sets, and then each alone. One placement at most results: a program removes the set that it is not given. */
-async function placeMost(program: Program, sets: readonly RuleSet[], request: ArrangementRequest): Promise<Outcome> {
+async function placeMost(
+  program: Program,
+  sets: readonly RuleSet[],
+  request: ArrangementRequest,
+): Promise<ArrangementResult> {
   const selections = sets.length === 1 ? [sets] : [sets, ...sets.map((set) => [set])]
   let refusal: KernelRefusal | null = null
   for (const wanted of selections) {
@@ -112,7 +116,11 @@ async function placeMost(program: Program, sets: readonly RuleSet[], request: Ar
   return { placed: null, refusal }
 }
 
-async function placeAll(program: Program, wanted: readonly RuleSet[], request: ArrangementRequest): Promise<Outcome> {
+async function placeAll(
+  program: Program,
+  wanted: readonly RuleSet[],
+  request: ArrangementRequest,
+): Promise<ArrangementResult> {
   const masquerades = wanted.some(({ name }) => name === 'masquerade')
   const isInRules = (part: OptionalPart) => {
     if (program === 'nft') return false

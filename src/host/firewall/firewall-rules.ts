@@ -24,7 +24,7 @@ import {
 } from './rules.ts'
 
 /** Syncs in a row that trust an unchanged generation. The next one notices if the host has replaced its iptables. */
-const MOST_SKIPPED_SYNCS = 59
+const MAX_SKIPPED_SYNCS = 59
 
 /** Most syncs between two searches for a way to write rules that the kernel refuses. The pause doubles up to this. */
 const MAX_SEARCH_PAUSE = 60
@@ -116,7 +116,7 @@ export class FirewallRules {
   async sync(): Promise<SyncResult> {
     const generation = await this.#generation()
     const isUnchanged = generation !== null && generation === this.#syncedGeneration
-    if (isUnchanged && this.#skippedSyncs++ < MOST_SKIPPED_SYNCS) return { repaired: [], failures: [] }
+    if (isUnchanged && this.#skippedSyncs++ < MAX_SKIPPED_SYNCS) return { repaired: [], failures: [] }
     const { repaired, failures } = await this.#repair()
     for (const { set, program, error } of [...this.#arrangements.values()].flatMap(({ refused }) => refused)) {
       failures.push({ program, error, sets: [set.name] })

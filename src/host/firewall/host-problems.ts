@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { AFFECTS_ALL_BRIDGES } from '../kernel-features.ts'
 import type { NeededPacket } from '../packet.ts'
-import { findObstacles } from './remedy/obstacles.ts'
+import { findDropCauses } from './remedy/obstacles.ts'
 import { NETFILTER_NAMES } from './rules.ts'
 import type { HostRuleset } from './verdict/ruleset.ts'
 
@@ -28,7 +28,7 @@ export function bridgeNetfilterProblem(
 
 /** Returns a warning for each base chain that drops flows, unless it does so on purpose. */
 export function droppingRules(flows: readonly NeededPacket[], ruleset: HostRuleset): string[] {
-  return findObstacles(flows, ruleset)
+  return findDropCauses(flows, ruleset)
     .filter(({ kind }) => kind === 'fault')
-    .map(({ cause, command, advice }) => `${cause}; ${command === null ? advice : `accept these packets: ${command}`}`)
+    .map(({ cause, command, remedy }) => `${cause}; ${command === null ? remedy : `accept these packets: ${command}`}`)
 }

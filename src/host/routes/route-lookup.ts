@@ -47,14 +47,14 @@ export async function lookUpRoutes(
     const words = queryWords(query).join(' ')
     return [`route get ${words}`, `route get fibmatch ${words}`]
   })
-  const answers = await askKernel(commands, where)
-  const refused = queries.filter((_, index) => answers[2 * index] === undefined)
+  const responses = await askKernel(commands, where)
+  const refused = queries.filter((_, index) => responses[2 * index] === undefined)
   const discarding = await discardingRoutes(
     new Set(refused.map(({ packet }) => (packet.family === 'ipv4' ? '-4' : '-6'))),
     where,
   )
   return queries.map((query, index) => {
-    const [used, entry = used] = answers.slice(2 * index, 2 * index + 2)
+    const [used, entry = used] = responses.slice(2 * index, 2 * index + 2)
     const selecting = rulesFor(query, rules)
     if (used === undefined || entry === undefined) return refusal(query, selecting, discarding)
     const alive = entry.nexthops?.filter(({ flags }) => !flags?.includes('dead')) ?? [used]

@@ -37,8 +37,8 @@ export function routeTable(where: InNamespace = {}): RouteTable {
       const input = `${unique.map((address) => `route get ${address}`).join('\n')}\n`
       // The command fails for addresses without a route, and prints a line of JSON for each of the others.
       const { stdout } = await attempt(toolCommand('ip', ['-json', '-force', '-batch', '-'], where), { input })
-      const answers = stdout.split('\n').filter((line) => line.startsWith('['))
-      const routes = answers.flatMap((line) => parseIpJson<RouteInfo>(line))
+      const responses = stdout.split('\n').filter((line) => line.startsWith('['))
+      const routes = responses.flatMap((line) => parseIpJson<RouteInfo>(line))
       return new Map(routes.map((route) => [route.dst, route]))
     },
   }

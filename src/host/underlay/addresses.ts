@@ -63,7 +63,7 @@ export function addressOf({ local }: AddressInfo): UnderlayAddress {
 }
 
 /** Returns why peers cannot send to an address, as a phrase; `null` if they can. */
-export function addressObstacle({ family, local, scope, tentative, dadfailed }: AddressInfo): string | null {
+export function addressBlocker({ family, local, scope, tentative, dadfailed }: AddressInfo): string | null {
   if (scope === 'host' || local.startsWith('127.')) return 'is a loopback address'
   if (scope === 'link' && family === 'inet6') return 'is link-local'
   if (dadfailed === true) return 'is in use by another host'
@@ -72,7 +72,7 @@ export function addressObstacle({ family, local, scope, tentative, dadfailed }: 
 
 /** The addresses of an interface to which peers can send. A port has none: its master receives its packets. */
 export function usableAddresses(link: LinkInfo): AddressInfo[] {
-  return isPort(link) ? [] : (link.addr_info ?? []).filter((info) => addressObstacle(info) === null)
+  return isPort(link) ? [] : (link.addr_info ?? []).filter((info) => addressBlocker(info) === null)
 }
 
 /** Returns whether the interface has the address and can use it. */

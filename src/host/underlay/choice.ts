@@ -14,7 +14,7 @@ import type { UnderlayOptions } from '../../config/options.ts'
 import type { AddressInfo, LinkInfo } from '../ip.ts'
 import { DEVICE_ALIAS } from '../routes/route-entry.ts'
 import { type NodeSituation, nodeAction } from './address-cases.ts'
-import { addressObstacle, addressOf, carries, preferredAddress, usableAddresses } from './addresses.ts'
+import { addressBlocker, addressOf, carries, preferredAddress, usableAddresses } from './addresses.ts'
 import {
   DetachedError,
   isAttachedAsBefore,
@@ -314,24 +314,24 @@ class Choice {
 
   /** The best usable proposal of a rule, or why there is no such proposal. */
   #bestOf(rule: UnderlayRule): Candidate | string {
-    const outcomes = rule.proposals.map((proposal) => this.#judge(proposal, rule))
+    const outcomes = rule.proposals.map((proposal) => this.#evaluate(proposal, rule))
     const usable = outcomes.filter((one) => typeof one !== 'string')
     const same = usable.filter((one) => this.#keepsIdentity(one))
     return firstWorking(same) ?? firstWorking(usable) ?? ([...new Set(outcomes)].join(', ') || rule.whyNone)
   }
 
   /** The underlay that a proposal results in, or why it is not usable. */
-  #judge(proposal: Proposal, rule: Pick<UnderlayRule, 'name' | 'isPattern'>): Candidate | string {
+  #evaluate(proposal: Proposal, rule: Pick<UnderlayRule, 'name' | 'isPattern'>): Candidate | string {
     const { link, detail } = proposal
-    const obstacle = this.#linkObstacle(link, rule.isPattern === true)
-    if (obstacle !== null) return `${link.ifname} ${obstacle}`
+    const blocker = this.#linkBlocker(link, rule.isPattern === true)
+    if (blocker !== null) return `${link.ifname} ${blocker}`
     const picked = []
     for (const family of this.#families) {
       const address = this.#pickAddress(proposal, family)
       if (typeof address === 'string') return address
       picked.push(address)
     }
-    const isCandidate = (one: LinkInfo) => this.#linkObstacle(one, true) === null
+    const isCandidate = (one: LinkInfo) => this.#linkBlocker(one, true) === null
     const egress = isLoopback(link) ? egressOf(this.#families[0]!, this.#facts, isCandidate) : link
     if (egress === undefined) return `${link.ifname} is a loopback device, and no route leads out of this host`
     const loopback = picked.map(({ holder }) => holder).find(isLoopback)?.ifname
@@ -361,7 +361,7 @@ class Choice {
    * Why an interface cannot be the underlay; `null` if it can. An uplink with an address inside the pod network is
    * accepted here: then the network config is wrong, which a later check reports. `isGuess`: no flag names the interface.
    */
-  #linkObstacle(link: LinkInfo, isGuess: boolean): string | null {
+  #linkBlocker(link: LinkInfo, isGuess: boolean): string | null {
     if (link.ifalias === DEVICE_ALIAS) return 'is our own overlay device'
     if (isPort(link)) return `is a port of ${link.master}`
     if (link.linkinfo?.info_kind === 'vrf') return 'is a VRF, not one of its interfaces'
@@ -382,9 +382,9 @@ class Choice {
     const holders = [link, ...this.#facts.links.filter(isLoopback)]
     const local = ofFamily(holders.flatMap(usableAddresses)).filter((info) => published.includes(addressOf(info)))
     const offered = ofFamily(ofFamily(named).length > 0 ? named : link.addr_info)
-    const usable = [...new Set([...offered, ...local])].filter((info) => addressObstacle(info) === null)
+    const usable = [...new Set([...offered, ...local])].filter((info) => addressBlocker(info) === null)
     if (usable.length === 0) {
-      const why = offered[0] === undefined ? '' : `: ${offered[0].local} ${addressObstacle(offered[0])}`
+      const why = offered[0] === undefined ? '' : `: ${offered[0].local} ${addressBlocker(offered[0])}`
       return `interface ${link.ifname} has no usable ${INET_NAMES[family]} address${why}`
     }
     const { best, rejected } = preferredAddress(usable, { published, previous: this.#request.previous, source })
@@ -393,7 +393,7 @@ class Choice {
 
   #unsuitable(message: string): FlanneletteError {
     const usable = this.#facts.links.flatMap((link) => {
-      const outcome = this.#judge({ link }, { name: '', isPattern: true })
+      const outcome = this.#evaluate({ link }, { name: '', isPattern: true })
       if (typeof outcome === 'string') return []
       return [`${link.ifname} (${outcome.underlay.addresses.map(formatAddress).join(', ')})`]
     })

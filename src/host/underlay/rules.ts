@@ -1,4 +1,4 @@
-// The rules that propose underlay interfaces: one for each flag, and those that apply without flags. choice.ts judges
+// The rules that propose underlay interfaces: one for each flag, and those that apply without flags. choice.ts evaluates
 // the proposals.
 import { formatAddress, parseIpAddress, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { shellWord } from '../../base/text.ts'

@@ -1,7 +1,7 @@
 // What the output of `ip` says about the interfaces of a host: their kinds, and the routes that leave by them.
 import type { AddressInfo, LinkInfo, NexthopInfo, RouteInfo } from '../ip.ts'
 
-/** The answers of `ip -json -details`. */
+/** The responses of `ip -json -details`. */
 export interface UnderlayFacts {
   readonly links: readonly LinkInfo[]
   /** Routes of the main table. The default routes suffice unless an address is on a loopback device. */

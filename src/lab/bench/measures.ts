@@ -20,8 +20,8 @@ import { besideStream, type Clients, duringBulk, streams } from './streams.ts'
 
 /** Milliseconds for the last datagrams to arrive. */
 const IN_FLIGHT_MS = 100
-/** Trials of the search for the highest rate without loss; the result is within 1/16 of the peak. */
-const SEARCH_TRIALS = 5
+/** Steps of the search for the highest rate without loss; the result is within 1/16 of the peak. */
+const SEARCH_STEPS = 5
 /** An idle round is this much longer than others, to include the daemon's periodic checks. */
 const IDLE_LENGTH = 5
 const PING_INTERVAL_SECONDS = 0.02
@@ -146,12 +146,12 @@ async function belowPeak(path: TestPath, seconds: number): Promise<RoundFigures>
   return sendDatagrams(path, { seconds, rate: 0.8 * peak.kiloPacketsPerSecond * 1000 })
 }
 
-/** The binary search of RFC 2544, 26.1, with few and short trials. The first trial has no limit. */
+/** The binary search of RFC 2544, 26.1, with few and short steps. The first step has no limit. */
 async function lossless(path: TestPath, seconds: number): Promise<RoundFigures> {
   const peak = await sendDatagrams(path, { seconds: seconds / 2 })
   let tooHigh = peak.kiloPacketsPerSecond
   let passed = peak.lossPercent === 0 ? tooHigh : 0
-  for (let trial = 1; trial < SEARCH_TRIALS && passed < tooHigh; trial++) {
+  for (let trial = 1; trial < SEARCH_STEPS && passed < tooHigh; trial++) {
     const offered = (passed + tooHigh) / 2
     const found = await sendDatagrams(path, { seconds: seconds / 2, rate: offered * 1000 })
     if (found.lossPercent === 0) passed = Math.max(passed, found.kiloPacketsPerSecond)

@@ -27,7 +27,7 @@ interface Description {
   readonly dataplane?: EndDataplane
 }
 
-const ANSWER_LIMIT_MS = 30_000
+const RESPONSE_TIMEOUT_MS = 30_000
 const MAX_BYTES = 4096
 const MAX_CONNECTIONS = 16
 
@@ -35,7 +35,7 @@ const MAX_CONNECTIONS = 16
 function lineReader(socket: Socket): () => Promise<string | undefined> {
   const reader = createInterface({ input: socket }).on('error', () => {})
   const lines = reader[Symbol.asyncIterator]()
-  socket.setKeepAlive(true, ANSWER_LIMIT_MS)
+  socket.setKeepAlive(true, RESPONSE_TIMEOUT_MS)
   socket.on('error', () => {}).on('close', () => reader.close())
   socket.on('timeout', () => socket.destroy(new Error('no answer')))
   socket.on('data', () => socket.bytesRead > MAX_BYTES && socket.destroy())
@@ -64,7 +64,7 @@ export function unmapped(address = ''): string {
 export async function serveBench(at: BenchServer, signal: AbortSignal, onListening: () => void): Promise<void> {
   const sessions = new Map<Socket, Promise<unknown>>()
   const server = createServer({ allowHalfOpen: true }, (socket) => {
-    const session = answer(socket).then(
+    const session = response(socket).then(
       (value) => ({ value }),
       (error) => ({ error: inOneLine(error) }),
     )
@@ -82,10 +82,10 @@ export async function serveBench(at: BenchServer, signal: AbortSignal, onListeni
   await Promise.all(sessions.values())
 }
 
-async function answer(socket: Socket): Promise<unknown> {
+async function response(socket: Socket): Promise<unknown> {
   const address = unmapped(socket.localAddress)
   const client = unmapped(socket.remoteAddress)
-  const nextLine = lineReader(socket.setTimeout(ANSWER_LIMIT_MS))
+  const nextLine = lineReader(socket.setTimeout(RESPONSE_TIMEOUT_MS))
   const request = (await nextLine()) ?? ''
   if (request === 'describe') return describeTo(client)
   if (!Object.hasOwn(RESPONDERS, request)) throw new FlanneletteError('usage', 'unknown request')
@@ -108,7 +108,7 @@ async function ask<T>(server: BenchServer, request: ResponderKind | 'describe', 
   const listener = addAbortListener(signal, () => socket.destroy())
   const nextLine = lineReader(socket.on('close', () => listener[Symbol.dispose]()))
   const read = async (): Promise<T> => {
-    socket.setTimeout(ANSWER_LIMIT_MS)
+    socket.setTimeout(RESPONSE_TIMEOUT_MS)
     const reply = parseJsonObject((await nextLine()) ?? '') ?? {}
     const { value, error = socket.errored?.message ?? 'not an answer of bench serve' } = reply
     socket.setTimeout(0)

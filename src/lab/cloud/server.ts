@@ -12,7 +12,7 @@ import { STAND_IN_ADDRESS, STAND_IN_PORTS } from '../cloud-endpoints.ts'
 import { currentNamespace, readLabState } from '../lab-state.ts'
 import { AwsStandIn } from './aws/stand-in.ts'
 import { GceStandIn } from './gce/stand-in.ts'
-import { hasFault, plainAnswer, type ServiceAnswer, type ServiceCall, type StandInLab } from './service.ts'
+import { hasFault, plainResponse, type ServiceCall, type ServiceResponse, type StandInLab } from './service.ts'
 import { changeVpc, cloudFiles, readVpc } from './vpc-file.ts'
 
 const STAND_INS = { 'aws-vpc': AwsStandIn, gce: GceStandIn } as const
@@ -26,7 +26,7 @@ export function standInServers(lab: StandInLab): Record<keyof typeof STAND_IN_PO
     api: serve(lab, 'api-away', (call) => standIn.api(call)),
     metadata: serve(lab, 'metadata-away', (call, from) => {
       const caller = lab.vpc().instances.find(({ address }) => address === from)
-      return caller === undefined ? plainAnswer(403, 'Only instances have metadata.') : standIn.metadata(call, caller)
+      return caller === undefined ? plainResponse(403, 'Only instances have metadata.') : standIn.metadata(call, caller)
     }),
   }
 }
@@ -34,19 +34,19 @@ export function standInServers(lab: StandInLab): Record<keyof typeof STAND_IN_PO
 function serve(
   lab: StandInLab,
   outage: 'api-away' | 'metadata-away',
-  answer: (call: ServiceCall, from: string | undefined) => ServiceAnswer | Promise<ServiceAnswer>,
+  answer: (call: ServiceCall, from: string | undefined) => ServiceResponse | Promise<ServiceResponse>,
 ): Server {
-  const answerTo = async (request: IncomingMessage): Promise<ServiceAnswer> => {
+  const responseTo = async (request: IncomingMessage): Promise<ServiceResponse> => {
     const { method = '', url = '', headers, socket } = request
     const body = await bodyOf(request)
-    if (body === null) return plainAnswer(413, 'Content Too Large')
+    if (body === null) return plainResponse(413, 'Content Too Large')
     return answer({ method, url: new URL(url, 'http://stand-in'), headers, body }, socket.remoteAddress)
   }
   return createServer(async (request, response) => {
     if (hasFault(lab, outage)) return void request.socket.resetAndDestroy()
-    const { status, headers, body } = await answerTo(request).catch((error: unknown) => {
+    const { status, headers, body } = await responseTo(request).catch((error: unknown) => {
       lab.log('call-refused', `cannot answer a call: ${inOneLine(error)}`)
-      return plainAnswer(500, 'Internal Server Error')
+      return plainResponse(500, 'Internal Server Error')
     })
     response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) }).end(body)
   })

@@ -1,4 +1,4 @@
-// What the stand-ins of both clouds share: a call and its answer, their view of the lab, credentials, and the faults that
+// What the stand-ins of both clouds share: a call and its response, their view of the lab, credentials, and the faults that
 // refuse a call.
 //
 // They share no code with the daemon's clients. The lab does not use moto, which needs Python and lacks quotas, throttling,
@@ -15,7 +15,7 @@ export interface ServiceCall {
   readonly body: string
 }
 
-export interface ServiceAnswer {
+export interface ServiceResponse {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
   readonly body: string
@@ -23,9 +23,9 @@ export interface ServiceAnswer {
 
 /** The two services of a cloud. */
 export interface StandIn {
-  api(call: ServiceCall): Promise<ServiceAnswer>
+  api(call: ServiceCall): Promise<ServiceResponse>
   /** @param caller the instance whose address the call has */
-  metadata(call: ServiceCall, caller: VpcInstance): ServiceAnswer
+  metadata(call: ServiceCall, caller: VpcInstance): ServiceResponse
 }
 
 /** The lab behind a stand-in. Other processes change network and faults at any time. */
@@ -49,7 +49,7 @@ export class ServiceRefusal extends Error {
   }
 }
 
-export function plainAnswer(status: number, body: string, headers: ServiceAnswer['headers'] = {}): ServiceAnswer {
+export function plainResponse(status: number, body: string, headers: ServiceResponse['headers'] = {}): ServiceResponse {
   return { status, body, headers: { 'content-type': 'text/plain', ...headers } }
 }
 

@@ -76,7 +76,7 @@ export async function checkTraffic(lab: Lab): Promise<PairCheck[]> {
 
 async function checkPair(from: Endpoint, to: Endpoint): Promise<PairCheck> {
   // One answer is enough: path MTU discovery may cost a request.
-  const options = { count: 3, anyAnswer: true, waitMs: WAIT_MS }
+  const options = { count: 3, anyResponse: true, waitMs: WAIT_MS }
   const where = { namespace: from.namespace }
   const [small, large, tcp] = await Promise.all([
     echo(to.address, options, where),

@@ -29,7 +29,7 @@ const UNLIMITED_BITS_PER_SECOND = 1e11
 /** A queue holds the full-sized frames of its delay and of this time, within the bounds below. */
 const BUFFER_MS = 100
 const LEAST_FRAMES = 32
-const MOST_FRAMES = 10_000
+const MAX_FRAMES = 10_000
 const FRAME_BITS = 1514 * 8
 const START_LIMIT_MS = 60_000
 const POLL_MS = 20
@@ -52,7 +52,7 @@ export function shapeOf(parts: readonly Partial<Shape>[]): Shape {
   const { jitterMs = 0, reorderPercent = 0, bitsPerSecond = UNLIMITED_BITS_PER_SECOND } = given
   const delayMs = given.delayMs ?? (reorderPercent > 0 ? REORDER_DELAY_MS : 0)
   const frames = Math.ceil((bitsPerSecond * (delayMs + jitterMs + BUFFER_MS)) / 1000 / FRAME_BITS)
-  const limitFrames = Math.min(Math.max(frames, LEAST_FRAMES), MOST_FRAMES)
+  const limitFrames = Math.min(Math.max(frames, LEAST_FRAMES), MAX_FRAMES)
   return { delayMs, jitterMs, reorderPercent, bitsPerSecond, limitFrames }
 }
 
@@ -141,7 +141,7 @@ async function startDelayLine(group: PortGroup, shape: Shape): Promise<void> {
   }
   const commands = options.taps.flatMap((tap) => [
     `link set dev ${tap} addrgenmode none`,
-    `link set dev ${tap} txqueuelen ${MOST_FRAMES} up`,
+    `link set dev ${tap} txqueuelen ${MAX_FRAMES} up`,
   ])
   await batch('ip', commands, { namespace })
   await loadChains(REDIRECTING_TABLE, redirections(group))

@@ -40,7 +40,7 @@ export async function checkArp(
   const source = link.addr_info?.find(({ local }) => familyOf(local) === familyOf(target))?.local
   const request = { sender: departure, receiver, source, target }
   if (familyOf(target) === 'ipv6') return checkDiscovery(path, request)
-  await checkAnswer(path, request)
+  await checkResponse(path, request)
   const bridgeOwners = segment.bridgeOwner === null ? [] : [await read.stack(segment.bridgeOwner)]
   for (const stack of new Set([departure.stack, ...bridgeOwners, receiver.stack])) checkFrameRules(path, stack)
 }
@@ -60,7 +60,7 @@ async function checkProxies(path: PacketPath, read: ReadLab, segment: Segment, t
 }
 
 /** Checks that the kernel of the receiver answers an ARP request (arp_process). */
-async function checkAnswer(path: PacketPath, { receiver, source, target }: Request): Promise<void> {
+async function checkResponse(path: PacketPath, { receiver, source, target }: Request): Promise<void> {
   const { stack, link } = receiver
   const record = path.at(stack.name, 'neighbour')
   const text = `${link.ifname} may not answer the ARP request for ${target}`
@@ -88,7 +88,7 @@ function checkFrameRules(path: PacketPath, { name, ruleset }: Stack): void {
   path.at(name, 'neighbour').mayDrop(`${chain.program} ${chain.table} ${chain.chain} may drop ARP`)
 }
 
-/** Unlike ARP, the solicitation and its answer pass the firewalls of both ends. */
+/** Unlike ARP, the solicitation and its response pass the firewalls of both ends. */
 function checkDiscovery(path: PacketPath, { sender, receiver, source, target }: Request): void {
   const solicitation = { neighbour: 'solicit', source, destination: target } as const
   const advertisement = { neighbour: 'advert', source: target, destination: source } as const

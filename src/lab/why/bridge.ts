@@ -97,7 +97,7 @@ export function checkLearned(path: PacketPath, owner: Stack, crossing: Crossing,
   if (inPort?.locked) record.mayDrop(`the port ${departure.stack.name} is locked, and passes only known senders`)
 
   const entry = owner.fdb.find((candidate) => candidate.mac === mac && candidate.master === bridge.ifname)
-  // The answer to an ARP request teaches the bridge the port, unless an operator has fixed it.
+  // The response to an ARP request teaches the bridge the port, unless an operator has fixed it.
   const isFixed = entry?.state === 'permanent' || entry?.state === 'static'
   if (neighbour === undefined && !isFixed) return
   if (entry === undefined) {

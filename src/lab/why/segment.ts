@@ -67,9 +67,9 @@ export function memberWith({ pods, hosts }: Lab, address: string): string | unde
 /** Returns the member that answers for the address. ARP answers on each device for all addresses of a host. */
 export function ownerOfAddress(read: ReadLab, segment: Segment, address: string): Promise<LinkEnd | undefined> {
   const planned = segment.members.filter((name) => name === memberWith(read.lab, address))
-  const answers = ({ stack, link }: LinkEnd) =>
+  const responses = ({ stack, link }: LinkEnd) =>
     address.includes(':') ? linkWithAddress(stack, address) === link : linkWithAddress(stack, address) !== undefined
-  return find(read, { ...segment, members: [...planned, ...segment.members] }, answers)
+  return find(read, { ...segment, members: [...planned, ...segment.members] }, responses)
 }
 
 export function ownerOfMac(read: ReadLab, segment: Segment, mac: string): Promise<LinkEnd | undefined> {

@@ -7,7 +7,7 @@ import { getFromSocket, localSocketError } from '../../base/local-socket.ts'
 import type { EngineState } from './engine-state.ts'
 import type { History } from './history.ts'
 
-const ANSWER_LIMIT_MS = 5000
+const RESPONSE_TIMEOUT_MS = 5000
 
 /** IPv6 addresses become text: they do not fit a JSON number. */
 export function enginesToJson(engines: readonly EngineState[]): string {
@@ -30,7 +30,7 @@ export async function askHistory(socketPath: string): Promise<History> {
 
 async function askJson(socketPath: string, path: string): Promise<string> {
   try {
-    const response = await getFromSocket(socketPath, path, ANSWER_LIMIT_MS)
+    const response = await getFromSocket(socketPath, path, RESPONSE_TIMEOUT_MS)
     const body = await text(response)
     if (response.statusCode === 200) return body
   } catch (cause) {

@@ -15,7 +15,7 @@ export const MAX_SNAP_BYTES = 262_144
 export const MAX_SAMPLE_ONE_IN = 65_536
 const CHUNK_HEADER_BYTES = 12
 
-/** Header of an answer: nanoseconds to add to the times of its records for the time since 1970. */
+/** Header of a response: nanoseconds to add to the times of its records for the time since 1970. */
 export const WALL_OFFSET_HEADER = 'wall-offset-ns'
 
 /** The worker of a chunk that holds a time (CLOCK_MONOTONIC, 64 bits) up to which all workers' records were sent. */

@@ -33,7 +33,7 @@ import {
 } from './registry.ts'
 
 /** More than the number of daemons on any host. */
-const MOST_INSTANCES = 32
+const MAX_INSTANCES = 32
 /** Longest wait, milliseconds, for a daemon that is stopping. */
 const IDENTITY_TIMEOUT_MS = 2000
 const IDENTITY_RETRY_MS = 50
@@ -93,12 +93,12 @@ export class OwnInstance {
       const running = await listInstances(this.#directory, true)
       for (const other of running) refuseSharedFile(this.#files, other)
       const taken = new Set(running.map(({ number }) => number))
-      for (let number = 1; number <= MOST_INSTANCES && this.#fd === null; number++) {
+      for (let number = 1; number <= MAX_INSTANCES && this.#fd === null; number++) {
         if (taken.has(number) || isForeignFile(recordPath(this.#directory, number))) continue
         this.#fd = await openLocked(recordPath(this.#directory, number), CHECK_TIMEOUT_MS, RECORD_MODE)
         if (this.#fd !== null) this.#number = number
       }
-      if (this.#fd === null) throw new Error(`all ${MOST_INSTANCES} numbers are taken`)
+      if (this.#fd === null) throw new Error(`all ${MAX_INSTANCES} numbers are taken`)
       this.#write()
       if (running.length === 0) return
       this.#log.info(

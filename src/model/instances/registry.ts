@@ -215,7 +215,7 @@ export interface SelectedDaemon {
   readonly stateDirectory: string
   /** Path of its subnet file; `null` when it does not run. */
   readonly subnetFile: string | null
-  /** A line about the other daemons of this host, printed beside the answer; empty without any. */
+  /** A line about the other daemons of this host, printed beside the response; empty without any. */
   readonly notice: string
 }
 

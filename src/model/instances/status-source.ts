@@ -12,8 +12,8 @@ import type { DaemonStatus, StatusFound } from '../status/daemon-status.ts'
 import { apiSocketOf } from './daemon-arguments.ts'
 import { instanceOf } from './registry.ts'
 
-/** Milliseconds without an answer after which a daemon counts as dead. */
-const ANSWER_LIMIT_MS = 5000
+/** Milliseconds without a response after which a daemon counts as dead. */
+const RESPONSE_TIMEOUT_MS = 5000
 
 export interface StatusLocation {
   readonly stateDirectory: string
@@ -52,10 +52,10 @@ export async function locateSocket(stateDirectory: string, lastPid: number | nul
 }
 
 /**
- * Returns the answer of a local socket that is silent for `limitMs` at most.
- * @throws Error without an answer, StatusProblem when it is not a status
+ * Returns the response of a local socket that is silent for `limitMs` at most.
+ * @throws Error without a response, StatusProblem when it is not a status
  */
-export async function askStatus(socketPath: string, limitMs = ANSWER_LIMIT_MS): Promise<DaemonStatus> {
+export async function askStatus(socketPath: string, limitMs = RESPONSE_TIMEOUT_MS): Promise<DaemonStatus> {
   const response = await getFromSocket(socketPath, '/status', limitMs)
   const body = await text(response)
   if (response.statusCode !== 200) throw new Error(body.trim())
@@ -70,7 +70,7 @@ export function readStatusFile(directory: string): DaemonStatus {
   return statusIn(JSON.parse(readOwnFile(join(directory, STATUS_FILE))))
 }
 
-/** An answer that is not a status of this version: it comes from another version, or another program. */
+/** A response that is not a status of this version: it comes from another version, or another program. */
 export class StatusProblem extends Error {}
 
 /** Parts that every version has, with the check of each. */

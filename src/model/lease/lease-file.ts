@@ -6,7 +6,7 @@ import { parseJsonObject } from '../../base/json-object.ts'
 import { parseJson } from '../../config/json-document.ts'
 import { JsonFields } from '../../config/json-fields.ts'
 import { formatLeaseValue, makeLease, parseLeaseValue } from './flannel-json.ts'
-import { type Lease, type LeaseKey, MOST_NODE_ADDRESSES } from './lease.ts'
+import { type Lease, type LeaseKey, MAX_NODE_ADDRESSES } from './lease.ts'
 
 /** The same instant as an expiry, on the boot clock, which operators cannot set. */
 export interface BootExpiry {
@@ -54,7 +54,7 @@ export function parseLeaseFile(
   const revision = fields.get('Revision', 'unsigned') ?? 0
   if (revision > LARGEST_REVISION) throw fields.refusal('Revision', `must be at most ${LARGEST_REVISION}`)
   const nodeName = fields.get('Node', 'string')
-  const listed = (fields.get('NodeAddresses', 'string') ?? '').split(',', MOST_NODE_ADDRESSES)
+  const listed = (fields.get('NodeAddresses', 'string') ?? '').split(',', MAX_NODE_ADDRESSES)
   const nodeAddresses = listed.flatMap((address) => parseIpAddress(address) ?? [])
   const ofNode = { ...(nodeName ? { nodeName } : {}), ...(nodeAddresses.length > 0 ? { nodeAddresses } : {}) }
   const lease = { ...makeLease(key, attributes, expiresAtMs, revision), ...ofNode }

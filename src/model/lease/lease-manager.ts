@@ -29,7 +29,7 @@ import { hasKey, type Lease, type LeaseAttributes, leaseKey, nameOf, sameHolder 
 import { type LeaseNews, type LeaseStore, type OnStore, type UnreadableEntry, withDeadline } from './lease-store.ts'
 import {
   type Circumstances,
-  judgeOwnKey,
+  evaluateOwnKey,
   type LeaseState,
   leaseState,
   nextState,
@@ -267,7 +267,7 @@ export class LeaseManager {
   }
 
   /**
-   * Returns whether the lease was written. When another write came first, the content of the key is judged.
+   * Returns whether the lease was written. When another write came first, the content of the key is evaluated.
    * @throws FlanneletteError of the store
    */
   async #write(lease: Lease, what: { attributes: LeaseAttributes | null; renewal: boolean }): Promise<boolean> {
@@ -390,7 +390,7 @@ export class LeaseManager {
       await (store.assignsSubnets ? this.#writeBackSparingly() : this.#writeBack(this.lease))
       return
     }
-    const verdict = judgeOwnKey(seen, this.#own, this.#circumstances())
+    const verdict = evaluateOwnKey(seen, this.#own, this.#circumstances())
     if (verdict === 'ours') this.#confirm(seen)
     else if (verdict === 'outdated') await this.#replaceOutdated(seen)
     else if (verdict === 'overwritten') await this.#replaceOverwritten(storeRevision)

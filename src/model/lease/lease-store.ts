@@ -16,7 +16,7 @@ import type { Lease, LeaseAttributes, LeaseKey } from './lease.ts'
 export type HolderState = 'running' | 'silent' | 'unknown'
 
 /** Milliseconds in which a running holder answers, also if it has to connect to the store again. */
-export const ANSWER_LIMIT_MS = 10_000
+export const RESPONSE_TIMEOUT_MS = 10_000
 
 export interface StoreOptions {
   readonly clock: Clock
@@ -138,7 +138,7 @@ export interface LeaseStore {
   readReservation?(): Promise<Lease | null>
   /** Returns what the holder of a lease has published about itself; absent or `null` without that. */
   readHolder?(lease: Lease): Promise<Holder | null>
-  /** Asks the holder of a lease whether it runs; that takes up to `ANSWER_LIMIT_MS`. Absent: `unknown`. */
+  /** Asks the holder of a lease whether it runs; that takes up to `RESPONSE_TIMEOUT_MS`. Absent: `unknown`. */
   askHolder?(lease: Lease, signal: AbortSignal): Promise<HolderState>
   /** Reads `hostNames` now, for a command that does not watch. */
   readHostNames?(): Promise<HostNames | undefined>

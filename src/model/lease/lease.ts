@@ -61,7 +61,7 @@ export interface Lease {
 }
 
 /** Addresses of one Node that are used: each is an entry in the forwarding table of every peer. */
-export const MOST_NODE_ADDRESSES = 32
+export const MAX_NODE_ADDRESSES = 32
 
 /** The subnets of a lease, IPv4 first. They are its key in the store. */
 export type LeaseKey = readonly [Prefix, ...Prefix[]]

@@ -12,7 +12,7 @@
 //   gone                           written again by compare-and-swap, or lost when another node took the subnet
 //   unreadable as a lease          written again by compare-and-swap: it is not a claim of another node
 //   a lease of another node        lost; also if the key is gone, and that lease overlaps a subnet of either family
-//   ours, at a later revision      a write of ours whose answer did not arrive, or a reservation made by an operator:
+//   ours, at a later revision      a write of ours whose response did not arrive, or a reservation made by an operator:
 //                                  taken over; otherwise another host uses our address: lost
 //   ours, at an earlier revision   the store was restored from a backup: taken over, and written again if it has an
 //                                  earlier MAC or address of this node
@@ -130,8 +130,8 @@ export interface Circumstances {
   readonly isFormerAddress?: (address: UnderlayAddress) => boolean
 }
 
-/** Judges `seen`, the current lease at the own key. */
-export function judgeOwnKey(
+/** Evaluates `seen`, the current lease at the own key. */
+export function evaluateOwnKey(
   seen: Lease,
   own: ClaimedLease,
   { isReturning, isAssigned, isFormerAddress }: Circumstances = {},
@@ -175,7 +175,7 @@ export function provenLoss(
   const holders = leases.filter((lease) => collide(lease, subnets))
   // A lease of this node has another address before and after a move.
   const isOfOtherNode = (lease: Lease) =>
-    !sameHolder(lease, own.lease) && judgeOwnKey(lease, own, circumstances) instanceof FlanneletteError
+    !sameHolder(lease, own.lease) && evaluateOwnKey(lease, own, circumstances) instanceof FlanneletteError
   const [rival] = holders
   return rival !== undefined && holders.every(isOfOtherNode) ? ownerChanged(own.lease, rival) : null
 }

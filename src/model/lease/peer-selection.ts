@@ -75,7 +75,7 @@ export interface PeerSelection {
   /** In address order, with the usable tunnels only, and one lease for each first subnet. */
   readonly peers: readonly Lease[]
   readonly leftOut: readonly LeftOutPeer[]
-  /** Of all leases, own one included, inside the pod networks; {@link MOST_CONFLICTS} of each family at most. */
+  /** Of all leases, own one included, inside the pod networks; {@link MAX_CONFLICTS} of each family at most. */
   readonly conflicts: readonly LeaseConflict[]
 }
 
@@ -85,7 +85,7 @@ export interface SelectionConfig extends PodNetworks {
 }
 
 /** Most conflicts of a family in the result: n leases for one subnet have n² of them. */
-export const MOST_CONFLICTS = 1000
+export const MAX_CONFLICTS = 1000
 
 /** Splits the leases, own one included, into peers that can be forwarded to and those that cannot. */
 export function selectPeers(leases: readonly Lease[], own: Lease, config: SelectionConfig): PeerSelection {
@@ -101,7 +101,7 @@ interface ClassifiedLeases {
   readonly claims: Readonly<Record<IpFamily, Claim[]>>
 }
 
-/** Judges each lease as a whole. They are in address order. */
+/** Evaluates each lease as a whole. They are in address order. */
 function classifyLeases(leases: readonly Lease[], own: Lease, config: SelectionConfig): ClassifiedLeases {
   const classified: ClassifiedLeases = { candidates: [], leftOut: [], claims: { ipv4: [], ipv6: [] } }
   const { candidates, leftOut, claims } = classified
@@ -128,16 +128,16 @@ function classifyLeases(leases: readonly Lease[], own: Lease, config: SelectionC
 type Verdict = Pick<LeftOutPeer, 'reason' | 'detail'>
 
 /** What can be said of a lease without those of other peers: its claim in each family, and whether it is usable. */
-interface Assessment extends Readonly<Record<IpFamily, Claim | null>> {
+interface LeaseVerdict extends Readonly<Record<IpFamily, Claim | null>> {
   /** True for a vacant lease, and for that of this node. */
   readonly isIgnored: boolean
   readonly verdict: Verdict | null
 }
 
 /** All three are immutable, and a change affects one of thousands of leases, so the others keep their assessment. */
-const LAST_ASSESSED = new WeakMap<Lease, { own: Lease; config: SelectionConfig; assessment: Assessment }>()
+const LAST_ASSESSED = new WeakMap<Lease, { own: Lease; config: SelectionConfig; assessment: LeaseVerdict }>()
 
-function assessLease(lease: Lease, own: Lease, config: SelectionConfig): Assessment {
+function assessLease(lease: Lease, own: Lease, config: SelectionConfig): LeaseVerdict {
   const last = LAST_ASSESSED.get(lease)
   if (last?.own === own && last.config === config) return last.assessment
   const claimIn = (family: IpFamily): Claim | null => {
@@ -350,7 +350,7 @@ function overlapping(claims: readonly Claim[]): LeaseConflict[] {
       if (outer.owner === owner) continue
       for (const a of outer.claims) {
         conflicts.push({ a, b: claim })
-        if (conflicts.length === MOST_CONFLICTS) return conflicts
+        if (conflicts.length === MAX_CONFLICTS) return conflicts
       }
     }
     const last = open.at(-1)

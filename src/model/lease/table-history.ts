@@ -5,8 +5,8 @@ import { type LeaseDiff, leaseFor } from './diff.ts'
 import { identityInWords, type Lease, sameSubnet, subnetTexts } from './lease.ts'
 import type { LeftOutPeer } from './peer-selection.ts'
 
-const MOST_GENERATIONS = 256
-const MOST_CHANGES = 32
+const MAX_GENERATIONS = 256
+const MAX_CHANGES = 32
 /** etcd reports the time to live in whole seconds, so a lease may end before its computed expiry; milliseconds. */
 const EXPIRY_SLACK_MS = 2000
 
@@ -30,7 +30,7 @@ export class TableHistory {
   add(replacement: Replacement): void {
     const { generation, wallMs, cause, before, diff } = replacement
     const listed = (kind: PeerChange['kind'], detailOf: (lease: Lease) => string) =>
-      diff[kind].slice(0, MOST_CHANGES).map((lease): PeerChange => {
+      diff[kind].slice(0, MAX_CHANGES).map((lease): PeerChange => {
         const publicIp = identityInWords(lease.attributes)
         return { kind, subnets: subnetTexts(lease), publicIp, detail: detailOf(lease) }
       })
@@ -39,12 +39,12 @@ export class TableHistory {
       ...listed('removed', (lease) => whyRemoved(lease, replacement)),
       ...listed('updated', (lease) => differences(leaseFor(before, lease)!, lease)),
       ...listed('added', (lease) => macsOf(lease) && `VTEP MAC ${macsOf(lease)}`),
-    ].slice(0, MOST_CHANGES)
+    ].slice(0, MAX_CHANGES)
     const moreChanges = diff.removed.length + diff.updated.length + diff.added.length - changes.length
     const peers = before.length + diff.added.length - diff.removed.length
     const time = new Date(wallMs).toISOString()
     const generations = [...this.#history.generations, { generation, time, cause, peers, changes, moreChanges }]
-    const excess = Math.max(0, generations.length - MOST_GENERATIONS)
+    const excess = Math.max(0, generations.length - MAX_GENERATIONS)
     this.#history = { generations: generations.slice(excess), forgotten: this.#history.forgotten + excess }
   }
 }

@@ -8,7 +8,7 @@ import type { UnreadableEntry } from './lease-store.ts'
 
 const EXAMPLES_IN_A_LINE = 3
 /** Most characters of a name, and of a reason. */
-const MOST_CHARACTERS = 160
+const MAX_CHARACTERS = 160
 
 export class UnreadableLog {
   readonly #log: Log
@@ -42,7 +42,7 @@ export class UnreadableLog {
     const examples = this.#entries
       .filter(({ name, why }) => this.#logged.get(name) !== why)
       .slice(0, EXAMPLES_IN_A_LINE)
-      .map(({ name, why }) => `${sanitize(name, MOST_CHARACTERS)} (${sanitize(why, MOST_CHARACTERS)})`)
+      .map(({ name, why }) => `${sanitize(name, MAX_CHARACTERS)} (${sanitize(why, MAX_CHARACTERS)})`)
     this.#logged = new Map(this.#entries.map(({ name, why }) => [name, why]))
     if (examples.length === 0) return 'in-sync'
     const which = `${examples.length < count ? ', such as' : ':'} ${examples.join(', ')}`

@@ -1,4 +1,4 @@
-// Whether `init` or `join` has made a node, and in which role. The answer comes from the record that these commands keep,
+// Whether `init` or `join` has made a node, and in which role. The response comes from the record that these commands keep,
 // so it needs no flag, and holds for a host that an earlier version has set up.
 
 import { resolve } from 'node:path'

@@ -6,7 +6,7 @@ import { aboutOf, type Condition, type ConditionLines, logLinesOf, traitsOf } fr
 import { needsAttention } from './node-state.ts'
 
 /** Most lines of one event for one new set; the rest is counted, so that thousands of peers do not fill a disk. */
-const MOST_LINES = 20
+const MAX_LINES = 20
 
 type Line = readonly [level: LogLevel, event: string, sentence: string]
 
@@ -64,11 +64,11 @@ export class ConditionLog {
     for (const [level, event, sentence] of lines) {
       const count = (written.get(event) ?? 0) + 1
       written.set(event, count)
-      if (count <= MOST_LINES) this.#log[level](event, sentence)
+      if (count <= MAX_LINES) this.#log[level](event, sentence)
     }
     for (const [event, count] of written) {
       const level = lines.find(([, name]) => name === event)?.[0] ?? 'info'
-      if (count > MOST_LINES) this.#log[level](event, `and ${count - MOST_LINES} more: flannelette status -o wide`)
+      if (count > MAX_LINES) this.#log[level](event, `and ${count - MAX_LINES} more: flannelette status -o wide`)
     }
   }
 }

@@ -24,7 +24,7 @@ export interface ConditionStatus {
 }
 
 /** Most conditions in the document: each of thousands of peers may have one; the rest is counted. */
-export const MOST_CONDITIONS = 100
+export const MAX_CONDITIONS = 100
 
 const RANK: Readonly<Record<ConditionSeverity, number>> = { 'not-ready': 3, degraded: 2, notice: 1, normal: 0 }
 
@@ -40,7 +40,7 @@ export function conditionStatuses(
   const listed = unique
     .filter((one) => severityOf(one) !== 'normal')
     .sort((a, b) => RANK[severityOf(b)] - RANK[severityOf(a)])
-  const conditions = listed.slice(0, MOST_CONDITIONS).map((one): ConditionStatus => {
+  const conditions = listed.slice(0, MAX_CONDITIONS).map((one): ConditionStatus => {
     const { code, subject, data } = one
     return {
       code,

@@ -147,7 +147,7 @@ export interface TrafficStatus {
 }
 
 /** The path to a subnet of a peer. */
-export interface WayStatus {
+export interface PathStatus {
   readonly subnet: string
   /** `none`: the subnet is pending. */
   readonly way: 'tunnel' | 'direct' | 'none'
@@ -173,7 +173,7 @@ export interface PeerStatus extends LeaseStatus {
   /** With the backend `wireguard`, which counts no packets: one entry for each device that has the peer. */
   readonly sessions?: readonly SessionStatus[]
   /** The path to each subnet, and its reason; `null` if there is only one path for all packets. */
-  readonly ways: readonly WayStatus[] | null
+  readonly ways: readonly PathStatus[] | null
 }
 
 export interface HealthCheck {

@@ -3,7 +3,7 @@
 import { memoizeByObject } from '../../base/memoize.ts'
 import { type Lease, subnetTexts } from '../lease/lease.ts'
 import { aboutOf, type Condition, type ConditionCode, messageOf, remedyOf, traitsOf } from './conditions.ts'
-import type { PeerStatus, WayStatus } from './daemon-status.ts'
+import type { PathStatus, PeerStatus } from './daemon-status.ts'
 import { needsAttention } from './node-state.ts'
 
 /** Path of packets to a subnet of a peer. */
@@ -50,7 +50,7 @@ export function peerConditions(paths: PeerPaths): Condition[] {
 }
 
 /** A reason as the status document has it. */
-export type ReasonStatus = Pick<WayStatus, 'why' | 'code' | 'remedy'>
+export type ReasonStatus = Pick<PathStatus, 'why' | 'code' | 'remedy'>
 
 const NO_REASON: ReasonStatus = { why: '', code: null, remedy: null }
 
@@ -64,7 +64,7 @@ export function reasonStatus(reason: Condition | null): ReasonStatus {
 }
 
 /** Returns whether a path needs a warning: packets reach the peer, but not all, or not by the wanted path. */
-export function isWarned({ way, code }: Pick<WayStatus, 'way' | 'code'>): boolean {
+export function isWarned({ way, code }: Pick<PathStatus, 'way' | 'code'>): boolean {
   return way !== 'none' && code != null && traitsOf(code).warnsOfPath === true
 }
 
@@ -94,10 +94,10 @@ export function pendingGroups(
 }
 
 /** Largest group whose subnets are named, each in a sentence; larger ones are counted. */
-const MOST_NAMED = 8
+const MAX_NAMED = 8
 
 /** `10.244.2.0/24 (192.0.2.2) is pending: 192.0.2.2 is not on the link of eth0` */
 export function pendingSentences({ why, subnets }: PendingGroup): string[] {
-  if (subnets.length > MOST_NAMED) return [`${subnets.length} subnets of peers are pending: ${why}`]
+  if (subnets.length > MAX_NAMED) return [`${subnets.length} subnets of peers are pending: ${why}`]
   return subnets.map(({ subnet, publicIp }) => `${subnet} (${publicIp}) is pending: ${why}`)
 }

@@ -8,26 +8,26 @@ import { familyOf } from '../../base/ip-family.ts'
  * - `pending`: this node cannot send to the peer.
  * - `no-answer`: this node keeps sending, and receives nothing.
  * - `never-answered`: this node has sent, and has never received anything.
- * - `active`: an answer arrived recently.
+ * - `active`: a response arrived recently.
  * - `receiving`: packets arrived recently, but none proves that the peer receives those of this node.
- * - `sending`: packets were sent recently, and an answer may follow.
+ * - `sending`: packets were sent recently, and a response may follow.
  * - `idle`: no packets passed recently, which proves nothing.
  */
 export const PEER_STATES = ['pending', 'no-answer', 'never-answered', 'active', 'receiving', 'sending', 'idle'] as const
 export type PeerState = (typeof PEER_STATES)[number]
 
-/** Returns whether this node has sent to the peer and lacks an answer. */
+/** Returns whether this node has sent to the peer and lacks a response. */
 export function isSilent({ state }: { readonly state?: PeerState | null }): boolean {
   return state === 'no-answer' || state === 'never-answered'
 }
 
 /** Age of a packet that counts as recent, milliseconds. */
 const RECENT_MS = 30_000
-/** Shortest time without an answer after which a peer is silent, milliseconds. */
+/** Shortest time without a response after which a peer is silent, milliseconds. */
 const UNANSWERED_MS = 10_000
 /** Smallest number of unanswered packets of pods after which a peer is silent. */
 const UNANSWERED_PACKETS = 5
-/** A packet that is sent this soon after a received one may be its ACK, which has no answer (RFC 9293, 3.8.6.3); milliseconds. */
+/** A packet that is sent this soon after a received one may be its ACK, which has no response (RFC 9293, 3.8.6.3); milliseconds. */
 const ACK_DELAY_MS = 500
 /** Time for the reply to a keepalive, and for a new peer to learn the lease of this node, milliseconds. */
 const REPLY_MS = 5000
@@ -52,7 +52,7 @@ export interface TunnelSample {
 }
 
 export class PeerWatch {
-  /** Time without an answer after which a peer gets a keepalive, milliseconds; 0: only while packets of pods get no answer. */
+  /** Time without a response after which a peer gets a keepalive, milliseconds; 0: only while packets of pods get no response. */
   readonly keepaliveMs: number
   readonly #tunnels = new Map<UnderlayAddress, TunnelHistory>()
   #wallOffsetMs: number | null = null
@@ -72,7 +72,7 @@ export class PeerWatch {
     return history.state(nowMs)
   }
 
-  /** True while packets of pods to some peer have had no answer. */
+  /** True while packets of pods to some peer have had no response. */
   get hasUnanswered(): boolean {
     for (const tunnel of this.#tunnels.values()) if (tunnel.hasUnanswered) return true
     return false
@@ -111,7 +111,7 @@ export class PeerWatch {
 }
 
 /**
- * What has passed through one tunnel. An answer proves that the peer receives the packets of this node: it is the reply to
+ * What has passed through one tunnel. A response proves that the peer receives the packets of this node: it is the reply to
  * a keepalive, an echo reply to a pod, or progress of a TCP connection.
  */
 class TunnelHistory {
@@ -129,7 +129,7 @@ class TunnelHistory {
   #acksUntilMs = NEVER
   /** When the first packet of a pod was sent. */
   #firstSentMs = Number.POSITIVE_INFINITY
-  /** Packets of pods that were sent since the last answer, without a pause of {@link RECENT_MS}. */
+  /** Packets of pods that were sent since the last response, without a pause of {@link RECENT_MS}. */
   #unanswered: { readonly sinceMs: number; lastMs: number; packets: number } | null = null
   #keepaliveSentMs = NEVER
   #isAwaitingReply = false
@@ -184,7 +184,7 @@ class TunnelHistory {
     // A missed keepalive is repeated soon, until the peer counts as silent.
     if (this.#missedKeepalives >= MISSED_KEEPALIVES) return regularMs
     if (this.#missedKeepalives > 0) return this.#keepaliveSentMs + REPLY_MS
-    // While pods send without an answer, an early keepalive tells a one-way flow from a silent peer, before the peer is
+    // While pods send without a response, an early keepalive tells a one-way flow from a silent peer, before the peer is
     // reported as silent after UNANSWERED_MS.
     const { packets = 0, sinceMs = 0 } = this.#unanswered ?? {}
     return packets > 1 ? Math.min(regularMs, sinceMs + REPLY_MS) : regularMs

@@ -13,7 +13,7 @@ const WITHOUT_CHECK =
   'if a port forwarder or NAT in front of this node replaces the source of all peers, as with rootless containers, run this node with --source-check off: then every host that reaches its UDP port can send packets to pods'
 
 /** @param role given if `init` or `join` has made this node */
-export function sourceAdvice(
+export function sourceRemedy(
   { outerSource, innerSource, reason }: Rejection,
   peers: DaemonStatus['peers'],
   role?: SetupRole,
@@ -33,7 +33,7 @@ export function sourceAdvice(
     const allow = `${shellCommand('--source-allow', `${innerSource}/${innerSource.includes(':') ? 128 : 32}`)} (or their CIDR)`
     return `if ${outerSource} has this address too, or forwards packets of other hosts, run this node with ${allow}; a route to them through that peer admits them as well`
   }
-  if (role !== undefined) return unknownPeerAdvice(outerSource, owner?.publicIp, role)
+  if (role !== undefined) return unknownPeerRemedy(outerSource, owner?.publicIp, role)
   const isIpv6 = outerSource.includes(':')
   const flag = isIpv6 ? '--public-ipv6' : '--public-ip'
   if (owner === undefined) {
@@ -53,7 +53,7 @@ export function sourceAdvice(
  * the old address, or open the tunnel to every host.
  * @param leased the address in the lease of the inner source; absent without such a lease
  */
-function unknownPeerAdvice(outerSource: string, leased: string | undefined, role: SetupRole): string {
+function unknownPeerRemedy(outerSource: string, leased: string | undefined, role: SetupRole): string {
   if (leased === undefined) {
     return `flannelette nodes lists the nodes; if ${outerSource} was removed, run flannelette leave there; otherwise block it`
   }

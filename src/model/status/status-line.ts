@@ -34,7 +34,7 @@ export function endInWords(status: Pick<DaemonStatus, 'state' | 'lease'>, otherw
   return end === null ? otherwise : ENDS[end]
 }
 
-/** Returns whether the node forwards the packets of pods, possibly degraded: the answer of /readyz. */
+/** Returns whether the node forwards the packets of pods, possibly degraded: the response of /readyz. */
 export function isForwarding({ state, health }: DaemonStatus): boolean {
   return state === 'ready' || (state === 'degraded' && health?.ready === true)
 }
@@ -45,7 +45,7 @@ export function stateInWords(status: DaemonStatus): string {
   return isForwarding(status) ? 'degraded, still ready' : 'degraded, not ready'
 }
 
-/** `ready: 10.244.1.0/24, 12 peers (1 without an answer), 40 packets dropped`, and why a node is degraded. */
+/** `ready: 10.244.1.0/24, 12 peers (1 without a response), 40 packets dropped`, and why a node is degraded. */
 export function statusLine(status: DaemonStatus): string {
   const { state, lease, peers, store } = status
   if (lease === null) return `${state}: no lease yet${store.why === '' ? ` from ${store.name}` : `: ${store.why}`}`
@@ -63,6 +63,6 @@ export function statusLine(status: DaemonStatus): string {
 }
 
 /** For a store that is reachable. Its name has the endpoints of the options, which may all be silent. */
-export function answerInWords({ name, learnedEndpoint }: DaemonStatus['store'], answers = 'answers'): string {
-  return `${name} ${answers}${learnedEndpoint === undefined ? '' : ` through its member ${learnedEndpoint}`}`
+export function responseInWords({ name, learnedEndpoint }: DaemonStatus['store'], responses = 'answers'): string {
+  return `${name} ${responses}${learnedEndpoint === undefined ? '' : ` through its member ${learnedEndpoint}`}`
 }

@@ -15,7 +15,7 @@ import { localStoreNote } from './local-store.ts'
 import { nameOfNode, uniqueNames } from './node-names.ts'
 import { isSilent, type PeerState } from './peer-watch.ts'
 import { backendOf } from './status-backend.ts'
-import { answerInWords, endInWords, endOf, isForwarding, outageInWords, stateInWords } from './status-line.ts'
+import { endInWords, endOf, isForwarding, outageInWords, responseInWords, stateInWords } from './status-line.ts'
 import type { StatusReport } from './status-report.ts'
 import { membersInWords } from './store-health.ts'
 import { sessionTotals } from './wireguard-status.ts'
@@ -91,7 +91,7 @@ function facts({ status, storeHealth }: StatusReport, terminal: Terminal, nowMs:
   if (status.wireguard?.publicKey) lines.push(['public key', status.wireguard.publicKey])
   // Before the node has a lease, a reachable store may lack the network config.
   const why = store.why === '' ? '' : `: ${store.why}`
-  lines.push(['store', store.reachable ? `${answerInWords(store)}${why}` : outageInWords(status)])
+  lines.push(['store', store.reachable ? `${responseInWords(store)}${why}` : outageInWords(status)])
   if (storeHealth !== undefined) lines.push(['members', membersInWords(storeHealth.members)])
   lines.push([
     'table',

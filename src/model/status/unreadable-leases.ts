@@ -16,12 +16,12 @@ export interface UnreadableLeases {
 
 export const EXAMPLES = 5
 /** Most characters of each name in the status. */
-const MOST_OF_KEY = 200
-const MOST_OF_WHY = 120
+const MAX_OF_KEY = 200
+const MAX_OF_WHY = 120
 
 export function unreadableLeases(entries: readonly UnreadableEntry[]): UnreadableLeases {
   const examples = entries.slice(0, EXAMPLES).map(({ name, why }) => {
-    return { key: sanitize(name, MOST_OF_KEY), why: sanitize(why, MOST_OF_WHY) }
+    return { key: sanitize(name, MAX_OF_KEY), why: sanitize(why, MAX_OF_WHY) }
   })
   return { count: entries.length, examples }
 }

@@ -16,7 +16,7 @@ import { instanceOf } from '../../model/instances/registry.ts'
 import { identifyHost } from '../../model/lease/host-identity.ts'
 import { InvitationEndedError } from '../../model/lease/invitation-ended.ts'
 import { holderOf, identityOf, type Lease, sameHolder, sameSubnet, subnetsInWords } from '../../model/lease/lease.ts'
-import { ANSWER_LIMIT_MS, type LeaseStore } from '../../model/lease/lease-store.ts'
+import { type LeaseStore, RESPONSE_TIMEOUT_MS } from '../../model/lease/lease-store.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { type PersistedLease, StateDirectory } from '../../model/state/state-directory.ts'
 import { removeEmptyBuiltIns } from './netfilter.ts'
@@ -112,7 +112,7 @@ export async function releaseLease(options: RunOptions, { changed, warn }: Repor
     await store.release(stored)
     changed(`released the lease of ${subnetsInWords(own)}`)
   }
-  await withStore(options, release, isAtAddress ? STORE_LIMIT_MS : STORE_LIMIT_MS + ANSWER_LIMIT_MS)
+  await withStore(options, release, isAtAddress ? STORE_LIMIT_MS : STORE_LIMIT_MS + RESPONSE_TIMEOUT_MS)
 }
 
 async function hasAddressOfLease({ lease, underlayAddress }: PersistedLease): Promise<boolean> {

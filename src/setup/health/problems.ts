@@ -105,18 +105,18 @@ function installedProblem(members: readonly MemberHealth[], { running, installed
   if (installed === null) return null
 
   const program = `etcd ${sanitize(installed.version)} is installed as ${sanitize(installed.path)}`
-  const obstacle = whyNotUpgrade(installed.version, versionsOf(members))
+  const blocker = whyNotUpgrade(installed.version, versionsOf(members))
   if (running !== null && running.path !== installed.path) {
     // An older etcd in PATH is no upgrade that waits for its restart.
     if (own === null || isAtLeast(own, installed.version)) return null
-    if (obstacle !== null)
-      return warning(`${program}, but ${obstacle}`, `do not start the member with it: ${UPGRADE_STEPS}`)
+    if (blocker !== null)
+      return warning(`${program}, but ${blocker}`, `do not start the member with it: ${UPGRADE_STEPS}`)
     const remedy = `name the new program with systemctl edit --full ${STORE_SERVICE}; then, ${restart}`
     return warning(`${program}, but ${stillRuns} ${sanitize(running.path)}`, remedy)
   }
-  if (obstacle === null) return running === null ? null : warning(`${program}, but ${replaced}`, restart)
+  if (blocker === null) return running === null ? null : warning(`${program}, but ${replaced}`, restart)
   const remedy = `install a version that fits before this member starts again: ${UPGRADE_STEPS}`
-  return { about: 'versions', severity: 'error', message: `${program}, but ${obstacle}`, remedy }
+  return { about: 'versions', severity: 'error', message: `${program}, but ${blocker}`, remedy }
 }
 
 /** Returns why a member must not start with that version, as a clause; `null` if it may. */

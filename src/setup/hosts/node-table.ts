@@ -29,7 +29,7 @@ export interface NodeRow {
   readonly ipv6Subnet: string | null
   /** Whether it answers through the tunnel; where this host has none, at its address. `null` if it was not asked. */
   readonly answers: boolean | null
-  readonly hostAnswers: boolean | null
+  readonly hostResponses: boolean | null
   readonly admitted: Admission | null
   readonly hasInvitation: boolean
   /** `null` if the store has no members, or does not list them. */
@@ -51,14 +51,14 @@ export async function readNodeTable(network: NetworkHandle, report: Report): Pro
   return nodes.map((node) => {
     const { lease, name, admitted, invitation } = node
     const { subnet, ipv6Subnet } = leaseStatus(lease)
-    const answerAt = (address: UnderlayAddress) => (isVacant(lease) ? null : (answers.get(address) ?? null))
+    const responseAt = (address: UnderlayAddress) => (isVacant(lease) ? null : (answers.get(address) ?? null))
     return {
       name,
       address: nodeAddress(node),
       subnet,
       ipv6Subnet,
-      answers: answerAt(targetOf(lease)),
-      hostAnswers: answerAt(hostOf(lease)),
+      answers: responseAt(targetOf(lease)),
+      hostResponses: responseAt(hostOf(lease)),
       admitted,
       hasInvitation: invitation !== null,
       isMember: members === null ? null : isAmong(node, members),

@@ -14,7 +14,7 @@ import { readMachineId } from '../../host/machine-id.ts'
 import { fitsRange, type NetworkRanges } from '../../model/lease/allocate.ts'
 import { identifyHost } from '../../model/lease/host-identity.ts'
 import { identityOf, type LeaseKey, leaseKey } from '../../model/lease/lease.ts'
-import { ANSWER_LIMIT_MS } from '../../model/lease/lease-store.ts'
+import { RESPONSE_TIMEOUT_MS } from '../../model/lease/lease-store.ts'
 import { repeatedSetup } from '../../model/status/setup-remedies.ts'
 import { setupError } from '../changes/record.ts'
 import type { HostSetup, ReadyNode } from '../node/host-setup.ts'
@@ -62,13 +62,13 @@ export async function succeedPredecessor(setup: HostSetup, login: EtcdOptions): 
   if (predecessor === null) return null
 
   const { evidence, lease } = predecessor
-  const obstacle = loginObstacle(predecessor, setup)
-  if (isSameHost && obstacle !== null) {
-    throw setupError(`this login may not have the subnet of ${knownHostInWords(predecessor)}`, obstacle)
+  const blocker = loginBlocker(predecessor, setup)
+  if (isSameHost && blocker !== null) {
+    throw setupError(`this login may not have the subnet of ${knownHostInWords(predecessor)}`, blocker)
   }
   const isRestoredInPlace = isAfterRestore && evidence.hasAddress && evidence.hasName === true
   const hasReturned = lease === null && identifyHost(evidence) === 'same'
-  const isTaken = obstacle === null && (isSameHost || isRestoredInPlace || hasReturned)
+  const isTaken = blocker === null && (isSameHost || isRestoredInPlace || hasReturned)
   if (isTaken) await startWithSubnets(predecessor, setup, network.options)
   const members = isMadeByInit ? await readFurtherMembers(login) : []
   return { predecessor, isTaken, wasMember: members.some((address) => address === predecessor.address) }
@@ -82,7 +82,7 @@ export function reportSuccession(succession: HostSuccession | null, { status }: 
   const { subnet, publicIp } = status.lease
   const host = knownHostInWords(predecessor)
   if (subnet !== formatPrefix(predecessor.subnets[0])) {
-    const remedy = loginObstacle(predecessor, setup) ?? `run: ${repeatedSetup(setup.record.kind.role, '--same-host')}`
+    const remedy = loginBlocker(predecessor, setup) ?? `run: ${repeatedSetup(setup.record.kind.role, '--same-host')}`
     if (isTaken) report.warn(`this node has the new subnet ${subnet}, because that of ${host} is no longer available`)
     else report.warn(`this node has the new subnet ${subnet}; if it replaces ${host} and needs that subnet, ${remedy}`)
     return
@@ -165,12 +165,12 @@ async function isRunning(
   // The question is a write, which an invited host may make only to its own keys.
   const mayAsk = isInvitee || parseInvitedUser(options.etcd.username) === null
   if (!mayAsk || !(request.isSameHost || request.isAfterRestore)) return false
-  const limitMs = ANSWER_LIMIT_MS + request.timeoutMs
+  const limitMs = RESPONSE_TIMEOUT_MS + request.timeoutMs
   return (await withStore(options, async (store) => store.askHolder?.(lease, request.signal), limitMs)) === 'running'
 }
 
 /** The first host makes the login that it needs. */
-function loginObstacle(predecessor: PredecessorHost, { record, options }: HostSetup): string | null {
+function loginBlocker(predecessor: PredecessorHost, { record, options }: HostSetup): string | null {
   return record.kind.role === 'first' ? null : otherLoginRemedy(predecessor, options.run.etcd.username)
 }
 

@@ -36,10 +36,10 @@ interface DisableRequest {
   readonly report: Report
 }
 
-export type DisableOutcome = 'disabled' | 'declined' | 'nothing-to-do'
+export type DisableResult = 'disabled' | 'declined' | 'nothing-to-do'
 
 /** @throws FlanneletteError `setup-failed` while other nodes need the shared login, and those of the store */
-export async function disableSharedLogin(request: DisableRequest): Promise<DisableOutcome> {
+export async function disableSharedLogin(request: DisableRequest): Promise<DisableResult> {
   const { directory, ownNode, report } = request
   const root = rootOptions(directory)
   const isNeeded = await asRoot(root, async (etcd) => (await hasSharedLogin(etcd)) || hasNodePassword(etcd))

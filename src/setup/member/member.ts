@@ -127,7 +127,7 @@ async function promote(setup: HostSetup, login: EtcdOptions, { id, address, port
       () => state,
     )
   } catch (error) {
-    // The promotion may have happened without an answer. A member that votes must leave before its data go.
+    // The promotion may have happened without a response. A member that votes must leave before its data go.
     await leaveStore(STORE_DIRECTORY, login).then(
       () =>
         report.note(

@@ -153,7 +153,7 @@ function newNotices(before: string, after: string): string[] {
   return messagesOf(after).filter((message) => !known.includes(message))
 }
 
-/** An obstacle on this host does not stop an undo, which the other nodes may need. */
+/** A blocker on this host does not stop an undo, which the other nodes may need. */
 async function tryOnHost(rawConfig: string, kind: 'set' | 'undo', { checkStart, checkPorts }: ChangeRequest) {
   try {
     const choice = await checkStart?.(rawConfig)

@@ -119,10 +119,10 @@ function assign(fields: Fields, assignment: KeyAssignment, keys: FieldKinds, own
   const known = spellingIn(keys, name)
   if (text === '' && (known ?? spellingIn(fields, name)) !== undefined) write(fields, name, undefined)
   else if (known !== undefined) write(fields, known, parseValue(text, keys[known]!))
-  else throw usageError(`${owner} has no key ${name}`, keyAdvice(assignment, keys))
+  else throw usageError(`${owner} has no key ${name}`, keyRemedy(assignment, keys))
 }
 
-function keyAdvice({ isOfBackend, name }: KeyAssignment, keys: FieldKinds): string {
+function keyRemedy({ isOfBackend, name }: KeyAssignment, keys: FieldKinds): string {
   const isBackendKey = Object.values(BACKEND_DECODERS).some((decoder) => spellingIn(decoder.keys, name) !== undefined)
   if (!isOfBackend && isBackendKey) return `did you mean Backend.${name}?`
   const close = nearest(name, Object.keys(keys))

@@ -87,7 +87,7 @@ interface HostCheck {
 }
 
 /**
- * Judges the host as it will be with forwarding on. Resolves with the remedies that it has printed.
+ * Evaluates the host as it will be with forwarding on. Resolves with the remedies that it has printed.
  * @throws FlanneletteError `setup-failed` for the first error
  */
 export async function checkHost({
@@ -99,11 +99,11 @@ export async function checkHost({
   warn,
 }: HostCheck): Promise<Set<string | null>> {
   const start = await readStartFacts({ options, origin: 'these options', rawConfig }, null)
-  const [obstacle] = start.obstacles
-  if (obstacle !== undefined) {
+  const [blocker] = start.obstacles
+  if (blocker !== undefined) {
     const change = isStored && start.underlay === null ? await changeToIpv4(options, rawConfig) : null
     const alternative = change === null ? '' : `; or let the tunnel over IPv4 carry both families: ${change}`
-    throw setupError(obstacle.message, obstacle.remedy + alternative)
+    throw setupError(blocker.message, blocker.remedy + alternative)
   }
   const facts = await gatherFacts({
     stateDirectory: options.stateDirectory,
@@ -141,7 +141,7 @@ async function changeToIpv4(options: RunOptions, rawConfig: string): Promise<str
   if (keys === null) return null
   const words = Object.entries(keys).map(([name, value]) => `Backend.${name}=${value}`)
   const changed = editConfig(rawConfig, parseAssignments(words))
-  // Another obstacle remains if this check fails too, and the caller reports that.
+  // Another blocker remains if this check fails too, and the caller reports that.
   return checkStart(changed, { options, openStore, isChange: false }).then(
     () => shellCommand('flannelette', 'network', 'set', ...words),
     () => null,

@@ -67,8 +67,8 @@ export async function probePeers(
   const [first] = chosen
   if (first === undefined) return { outcome: 'no-peer', peer: null, cause: null }
   for (let round = 0; round < MAX_ROUNDS; round++) {
-    const answers = await Promise.all(chosen.map((peer) => isAnswering(peer, tools)))
-    const answering = chosen.find((_, index) => answers[index])
+    const responses = await Promise.all(chosen.map((peer) => isAnswering(peer, tools)))
+    const answering = chosen.find((_, index) => responses[index])
     if (answering !== undefined) return { outcome: 'passes', peer: addressAndName(answering), cause: null }
     tools.signal.throwIfAborted()
   }
@@ -78,7 +78,7 @@ export async function probePeers(
 
 /** Resolves with whether the peer answers in every family. */
 async function isAnswering(peer: PeerStatus, { local, probes, signal }: ProofTools): Promise<boolean> {
-  const ask = ({ answeringIp }: Path) => probes.echo(answeringIp, { count: 1, signal })
+  const ask = ({ respondingIp }: Path) => probes.echo(respondingIp, { count: 1, signal })
   const results = await Promise.all(pathsTo(peer, local).map(ask))
   return results.every(({ received }) => received > 0)
 }

@@ -3,13 +3,13 @@ import { isIP } from 'node:net'
 import { withRemedy } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { echo } from '../../host/echo.ts'
-import { findObstacles } from '../../host/firewall/remedy/obstacles.ts'
+import { findDropCauses } from '../../host/firewall/remedy/obstacles.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
 import { type Flow, storeFlows } from '../../host/flows.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
-import { judgedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
+import { checkedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
 import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
 import { storePorts } from '../store/etcd/layout.ts'
 
@@ -48,7 +48,7 @@ export function closedPortsOf(facts: PortFacts, memberPort: number | null): Clos
 }
 
 function closedTunnelPorts({ view, links, ruleset }: PortFacts): ClosedPort[] {
-  const tunnels = judgedPaths(view).filter(({ kind }) => kind === 'tunnel')
+  const tunnels = checkedPaths(view).filter(({ kind }) => kind === 'tunnel')
   const flows = tunnels.flatMap(({ publicIp }) => tunnelFlowsOf(view, publicIp, links))
   return closedTo(flows, ruleset)
 }
@@ -64,16 +64,16 @@ export function closedStorePorts({ view, links, ruleset, members }: PortFacts, m
     return closedTo(storeFlows(flows, port), ruleset)
   }
   const [clientPort, peerPort] = storePorts(memberPort)
-  const nodes = judgedPaths(view).map(({ publicIp }) => publicIp)
+  const nodes = checkedPaths(view).map(({ publicIp }) => publicIp)
   return [...closed(clientPort, [...nodes, ...members]), ...closed(peerPort, members)]
 }
 
 /** Leaves out rules whose effect is not known. */
 export function closedTo(flows: readonly Flow[], ruleset: HostRuleset): ClosedPort[] {
-  const faults = findObstacles(flows, ruleset).filter(({ kind }) => kind === 'fault')
-  return faults.map(({ cause, command, advice, flows: stopped }) => ({
+  const faults = findDropCauses(flows, ruleset).filter(({ kind }) => kind === 'fault')
+  return faults.map(({ cause, command, remedy, flows: stopped }) => ({
     cause,
-    remedy: command ?? advice,
+    remedy: command ?? remedy,
     peers: stopped.flatMap(({ peer }) => peer ?? []),
   }))
 }
@@ -85,9 +85,9 @@ export function closedPortText({ cause, remedy }: ClosedPort): string {
 /** A firewall admits replies, so WireGuard can work through a closed port. Only a probe tells. */
 export async function isCutOffByFirewall(facts: PortFacts): Promise<boolean> {
   const peers = closedTunnelPorts(facts).flatMap((port) => port.peers)
-  const paths = judgedPaths(facts.view).filter(({ publicIp }) => peers.includes(publicIp))
+  const paths = checkedPaths(facts.view).filter(({ publicIp }) => peers.includes(publicIp))
   if (paths.length === 0) return false
-  const probes = paths.slice(0, MAX_PROBED_PEERS).map(({ answeringIp }) => echo(answeringIp, { count: 1 }))
+  const probes = paths.slice(0, MAX_PROBED_PEERS).map(({ respondingIp }) => echo(respondingIp, { count: 1 }))
   const results = await Promise.allSettled(probes)
   return results.every((result) => result.status === 'fulfilled' && result.value.received === 0)
 }

@@ -5,7 +5,7 @@ import type { BackendConfig } from '../../config/backend-config.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { type Flow, tunnelFlows } from '../../host/flows.ts'
 import { askUdpPort } from '../../host/udp-refusal.ts'
-import { judgedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
+import { checkedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
 import { closedTo, type PortFacts } from './closed-ports.ts'
 
 const PROBE_WAIT_MS = 1000
@@ -49,7 +49,7 @@ async function probePeers(flows: readonly Flow[], ask: typeof askUdpPort): Promi
 /** Returns the packets from and to peers that differ in port or protocol from those of the running tunnel. */
 function newFlows({ view, links }: PortFacts, backend: BackendConfig): Flow[] {
   if (BACKENDS[backend.type].carrier !== 'tunnel') return []
-  const present = judgedPaths(view).flatMap(({ publicIp }) => tunnelFlowsOf(view, publicIp, links))
+  const present = checkedPaths(view).flatMap(({ publicIp }) => tunnelFlowsOf(view, publicIp, links))
   return present
     .filter(({ packet }) => packet.direction === 'input')
     .flatMap(({ peer, underlayNetwork, packet: old }) => {

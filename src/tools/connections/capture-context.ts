@@ -10,7 +10,7 @@ import {
 } from './observation.ts'
 import { RecentMap } from './recent-map.ts'
 import { Transmissions } from './transmissions.ts'
-import { type Assessment, type ConnectionOutcome, LARGE_BYTES } from './verdict.ts'
+import { type ConnectionOutcome, type ConnectionVerdict, LARGE_BYTES } from './verdict.ts'
 
 export interface ObservedIcmpError extends IcmpErrorMessage {
   readonly packet: Observation
@@ -209,8 +209,8 @@ export function describeIcmpError({ error, packet, target, mtu }: ObservedIcmpEr
 }
 
 /** `loss` is a clause about the packets that got the error in place of a response. */
-export function assessIcmpError(error: ObservedIcmpError, loss: string, evidence: Observation): Assessment {
+export function assessIcmpError(error: ObservedIcmpError, loss: string, evidence: Observation): ConnectionVerdict {
   const { text, cause } = describeIcmpError(error)
   const fault = error.error === 'too-big' ? 'large-packets-lost' : 'rejected'
-  return { outcome: ERRORS[error.error][0], fault, text: `${loss}: ${text}`, hint: cause, evidence }
+  return { outcome: ERRORS[error.error][0], fault, text: `${loss}: ${text}`, remedy: cause, evidence }
 }

@@ -7,7 +7,7 @@ import { type AskWhy, type FailureCause, findCause, type ServerLocation } from '
 import { type ConnectionOverview, type GroupedConnections, MAX_GROUPS } from './overview.ts'
 import { MAX_OVERVIEW_ROWS, type Overview, overviewOf } from './overview-data.ts'
 import { RecentMap } from './recent-map.ts'
-import { type AssessedConnection, BACKLOG_HINT, hasUnansweredSyn, isFailure, pending } from './verdict.ts'
+import { type AssessedConnection, BACKLOG_REMEDY, hasUnansweredSyn, isFailure, pending } from './verdict.ts'
 import { whyCommandFor } from './why-question.ts'
 
 interface ReadableNetwork {
@@ -111,13 +111,13 @@ export class ConnectionReport {
 
   #detailsOf(connection: AssessedConnection): string[] {
     const cause = this.#causeOf(connection)
-    // A hint lists possible causes.
-    const hint = cause?.isFound ? null : connection.hint
-    const lines = [evidenceSentence(connection), this.#placeOf(connection), hint].flatMap((line) => line || [])
+    // A remedy lists possible causes.
+    const remedy = cause?.isFound ? null : connection.remedy
+    const lines = [evidenceSentence(connection), this.#placeOf(connection), remedy].flatMap((line) => line || [])
     if (!isFailure(connection)) return lines
     if (cause === undefined) return [...lines, `To find the rule or route: ${whyCommandFor(connection)}`]
     const mayBeBacklog = !cause.isFound && hasUnansweredSyn(connection)
-    return [...lines, ...cause.lines, ...(mayBeBacklog ? [BACKLOG_HINT] : [])]
+    return [...lines, ...cause.lines, ...(mayBeBacklog ? [BACKLOG_REMEDY] : [])]
   }
 
   #causeOf(connection: AssessedConnection): (FailureCause & { readonly id: number }) | undefined {

@@ -2,11 +2,11 @@
 import { inOneLine } from '../../base/errors.ts'
 import type { PacketOptions } from '../why/question.ts'
 import { causeOfFailure } from '../why/verdict.ts'
-import type { WhyAnswer } from '../why/walk.ts'
+import type { WhyResult } from '../why/walk.ts'
 import type { AssessedConnection } from './verdict.ts'
 import { whyCommandFor, whyFlagsFor } from './why-question.ts'
 
-export type AskWhy = (from: string, to: string, flags: PacketOptions) => Promise<WhyAnswer>
+export type AskWhy = (from: string, to: string, flags: PacketOptions) => Promise<WhyResult>
 
 /** A pod of a traced node, a pod of another node, or an address outside the pod network. */
 export type ServerLocation = 'traced' | 'peer' | 'outside'
@@ -25,20 +25,20 @@ export async function findCause(
   const ask = () => why(connection.client.host, connection.server.host, whyFlagsFor(connection))
   try {
     // Ctrl-C also kills the programs of a question that is under way.
-    const answer = await ask().catch(ask)
+    const result = await ask().catch(ask)
     // A step that is only unusual can explain why nothing came back, but not a failure after a response.
     const isUnanswered = connection.fault === 'unanswered' || connection.fault === 'rejected'
-    const cause = (isUnanswered ? causeOfFailure(answer) : null) ?? answer.obstacle
-    if (cause === null) return { isFound: false, lines: [nextStep(answer, connection, server)] }
+    const cause = (isUnanswered ? causeOfFailure(result) : null) ?? result.obstacle
+    if (cause === null) return { isFound: false, lines: [nextStep(result, connection, server)] }
     const { where, text, notes = [], remedy } = cause
-    const heading = `${answer.verdict === 'no' ? 'Cause' : 'Possible cause'} on ${where}`
+    const heading = `${result.verdict === 'no' ? 'Cause' : 'Possible cause'} on ${where}`
     return { isFound: true, lines: [`${heading}: ${text}`, ...notes, ...(remedy ? [`→ ${remedy}`] : [])] }
   } catch (error) {
     return { isFound: false, lines: [`Rules and routes were not read: ${inOneLine(error)}`] }
   }
 }
 
-function nextStep({ verdict }: WhyAnswer, connection: AssessedConnection, server: ServerLocation): string {
+function nextStep({ verdict }: WhyResult, connection: AssessedConnection, server: ServerLocation): string {
   if (verdict === 'yes') return 'No rule or route stops a new connection now.'
   if (server === 'traced' && connection.fault === 'refused')
     return 'No rule of this node rejects it. Check the ports of the server in its pod: ss -lntu'

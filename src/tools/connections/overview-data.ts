@@ -45,7 +45,7 @@ export function overviewOf(grouped: GroupedConnections, options: OverviewOptions
 
 function rowOf(
   { worst, ...figures }: ConnectionGroup,
-  { names, detailsOf = evidenceAndHint }: OverviewOptions,
+  { names, detailsOf = evidenceAndRemedy }: OverviewOptions,
 ): OverviewRow {
   const { protocol, server, outcome } = worst
   const client = { host: worst.client.host, port: null }
@@ -61,8 +61,8 @@ function rowOf(
   }
 }
 
-function evidenceAndHint(connection: AssessedConnection): string[] {
-  return [evidenceSentence(connection), connection.hint].flatMap((line) => line || [])
+function evidenceAndRemedy(connection: AssessedConnection): string[] {
+  return [evidenceSentence(connection), connection.remedy].flatMap((line) => line || [])
 }
 
 function filterWithoutBusiest(groups: readonly ConnectionGroup[]): string | null {

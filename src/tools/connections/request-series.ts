@@ -4,13 +4,13 @@ import { assessIcmpError, type CaptureContext, GAP_TEXT, RESPONSE_WAIT_MS } from
 import type { RequestExchange } from './exchange.ts'
 import { type ExchangeMessage, fromTo, type Observation } from './observation.ts'
 import {
-  type Assessment,
-  BACKLOG_HINT,
+  BACKLOG_REMEDY,
   type ConnectionFigures,
+  type ConnectionVerdict,
   IN_ORDER,
   isFailure,
   LARGE_BYTES,
-  MTU_HINT,
+  MTU_REMEDY,
   notKnown,
   pending,
 } from './verdict.ts'
@@ -30,8 +30,8 @@ const REQUESTS: Readonly<Record<RequestKind, { readonly noun: string; readonly w
 const MIN_SERIES = 3
 /** A healthy DNS server also fails for some names. */
 const MIN_FAILURE_SHARE = 0.05
-const LOST_SYN_HINT = `The path loses packets, or a link is full. ${BACKLOG_HINT}`
-const LOSS_HINT =
+const LOST_SYN_REMEDY = `The path loses packets, or a link is full. ${BACKLOG_REMEDY}`
+const LOSS_REMEDY =
   'The path works at times, or for some flows. If tcpdump reported "packets dropped by kernel", the capture may ' +
   'only have missed the responses. To measure the loss, run flannelette ping NODE'
 
@@ -64,7 +64,7 @@ function countLookup({ failure }: ExchangeMessage, waitMs: number | null, totals
   totals.failures++
 }
 
-function assessFailures({ failure, failures, failuresInRow, responses }: Totals): Assessment {
+function assessFailures({ failure, failures, failuresInRow, responses }: Totals): ConnectionVerdict {
   const share = failures === responses ? '' : ` to ${failures} of ${pluralize(responses, 'request')}`
   const isFrequent = failures >= MIN_SERIES && failures >= MIN_FAILURE_SHARE * responses
   const isFailing = 2 * failures >= responses || isFrequent || failuresInRow >= MIN_SERIES
@@ -99,7 +99,7 @@ export class RequestSeries {
     return { roundTripMs, longestWaitMs, responses, data: null }
   }
 
-  assess(): Assessment {
+  assess(): ConnectionVerdict {
     const totals = this.#totals()
     const { firstLost, responses, open, failure } = totals
     const { request, response } = this.first
@@ -171,7 +171,7 @@ export class RequestSeries {
     return Math.max(0, request.count - open - response.count)
   }
 
-  #assessLoss(example: RequestExchange, totals: Totals): Assessment {
+  #assessLoss(example: RequestExchange, totals: Totals): ConnectionVerdict {
     const { request, response, bytes } = example
     const { lost, sent, open, smallestLostBytes } = totals
     const { noun } = REQUESTS[this.#kind]
@@ -194,17 +194,23 @@ export class RequestSeries {
         outcome: 'stalled-on-large-packets',
         fault: 'large-packets-lost',
         text: onlyLarge,
-        hint: MTU_HINT,
+        remedy: MTU_REMEDY,
         evidence,
       }
     }
     const outcome = totals.unansweredInRow >= MIN_SERIES ? 'no-response' : 'slowed-by-loss'
-    return { outcome, fault: 'unanswered', text, hint: this.#kind === 'syn' ? LOST_SYN_HINT : LOSS_HINT, evidence }
+    return {
+      outcome,
+      fault: 'unanswered',
+      text,
+      remedy: this.#kind === 'syn' ? LOST_SYN_REMEDY : LOSS_REMEDY,
+      evidence,
+    }
   }
 
-  #assessSilence(example: RequestExchange, text: string, hasWaited: boolean): Assessment {
+  #assessSilence(example: RequestExchange, text: string, hasWaited: boolean): ConnectionVerdict {
     const { first, last, farthest } = example.request
-    const silence: Assessment = {
+    const silence: ConnectionVerdict = {
       outcome: 'no-response',
       fault: 'unanswered',
       text,
@@ -212,23 +218,23 @@ export class RequestSeries {
       lastSeen: farthest,
     }
     if (this.#kind === 'arp') {
-      const hint =
+      const remedy =
         'No host of this link has the address, unless a third host made the capture: replies go only to the asker.'
-      return { outcome: 'not-known', fault: 'unanswered', text, evidence: first, hint }
+      return { outcome: 'not-known', fault: 'unanswered', text, evidence: first, remedy }
     }
     if ([example, ...this.#exchanges].some((exchange) => this.#isProvenLost(exchange))) return silence
     const blindness = this.#context.blindnessTo(last)
     if (blindness !== null) return pending(blindness)
     if (!hasWaited && last.timeMs !== null) {
-      return { ...silence, ...pending(text), hint: 'The capture is short, so it may end before the responses.' }
+      return { ...silence, ...pending(text), remedy: 'The capture is short, so it may end before the responses.' }
     }
     if (last.run.filter === 'both-ways' || this.#context.hasReverseOf(last)) return silence
-    const hint =
+    const remedy =
       'No packet in the capture goes the other way. This is a fault, unless the filter kept only one direction.'
-    return { ...silence, outcome: 'not-known', hint }
+    return { ...silence, outcome: 'not-known', remedy }
   }
 
-  #assessLostResponse(example: RequestExchange, evidence: Observation, lastSeen: Observation): Assessment {
+  #assessLostResponse(example: RequestExchange, evidence: Observation, lastSeen: Observation): ConnectionVerdict {
     const { first, last } = example.request
     const isOnFirstNode = lastSeen.node === first.node
     const isInTunnel = isOnFirstNode && lastSeen.tunnel !== null

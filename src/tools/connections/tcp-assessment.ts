@@ -8,12 +8,12 @@ import { MAX_REQUEST_BYTES } from './response-timer.ts'
 import type { TcpConnection } from './tcp-connection.ts'
 import type { TcpFlow } from './tcp-flow.ts'
 import {
-  type Assessment,
-  BACKLOG_HINT,
+  BACKLOG_REMEDY,
+  type ConnectionVerdict,
   IN_ORDER,
   isProblem,
   LARGE_BYTES,
-  MTU_HINT,
+  MTU_REMEDY,
   notKnown,
   pending,
   percentText,
@@ -29,13 +29,13 @@ const MIN_LOSS = { retransmissions: 3, bytes: 4000, share: 0.01 }
 const DISCOVERY = { retransmissions: 20, bytes: 30_000 }
 /** A healthy receiver also closes its window at times. The share is that of the connection's time. */
 const MIN_ZERO_WINDOW = { ms: 300, share: 0.1 }
-const LOSS_HINT =
+const LOSS_REMEDY =
   'Transfers that fill a link lose packets in its queue. Otherwise the path loses packets at times, or only large ones. To measure both, run flannelette ping NODE'
-const PROVISIONAL: Assessment = { ...IN_ORDER, isProvisional: true }
+const PROVISIONAL: ConnectionVerdict = { ...IN_ORDER, isProvisional: true }
 
-type FlowRule = (flow: TcpFlow, connection: TcpConnection, context: CaptureContext) => Assessment | null
+type FlowRule = (flow: TcpFlow, connection: TcpConnection, context: CaptureContext) => ConnectionVerdict | null
 
-export function assessTcp(connection: TcpConnection, context: CaptureContext): Assessment {
+export function assessTcp(connection: TcpConnection, context: CaptureContext): ConnectionVerdict {
   const { opening, fromClient, fromServer } = connection
   const inEitherFlow = (rule: FlowRule) =>
     rule(fromClient, connection, context) ?? rule(fromServer, connection, context)
@@ -64,17 +64,17 @@ function assessHandshake(
   opening: RequestExchange,
   { reset, fromServer }: TcpConnection,
   context: CaptureContext,
-): Assessment {
+): ConnectionVerdict {
   const { request, response, isAcknowledged, isAnswered } = opening
   if (isAcknowledged && request.count === 1 && response?.count === 1) return IN_ORDER
   const ends = fromTo(request.last)
   if (!isAcknowledged && reset?.isFromClient === false) {
-    const hint = 'Nothing listens on that address and port, or a firewall rejects the connection.'
+    const remedy = 'Nothing listens on that address and port, or a firewall rejects the connection.'
     return {
       outcome: 'refused',
       fault: 'refused',
       text: `a connection ${ends} is refused with a TCP reset`,
-      hint,
+      remedy,
       evidence: reset.packet,
     }
   }
@@ -88,12 +88,12 @@ function assessHandshake(
       return {
         ...lost,
         text: `${repeated}, so the server does not get or accept the ACK of the client`,
-        hint: BACKLOG_HINT,
+        remedy: BACKLOG_REMEDY,
       }
     }
   }
-  const assessment = new RequestSeries('syn', opening, context).assess()
-  if (isAcknowledged || assessment.outcome !== 'in-order') return assessment
+  const verdict = new RequestSeries('syn', opening, context).assess()
+  if (isAcknowledged || verdict.outcome !== 'in-order') return verdict
   // Health checks of load balancers end in this way.
   if (reset?.isClose) return IN_ORDER
   return pending(
@@ -110,7 +110,7 @@ function hasGap({ first, last, isClosed }: TcpConnection, context: CaptureContex
   return context.hasGap(first, last, isClosed ? 0 : RESPONSE_WAIT_MS)
 }
 
-function stalledSegment(flow: TcpFlow, connection: TcpConnection, context: CaptureContext): Assessment | null {
+function stalledSegment(flow: TcpFlow, connection: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
   const receiver = flow === connection.fromClient ? connection.fromServer : connection.fromClient
   if (flow.awaited === null || flow.awaited.sent.count < MIN_TRANSMISSIONS || receiver.zeroWindow !== null) return null
   const { sent, bytes, sequence } = flow.awaited
@@ -118,12 +118,12 @@ function stalledSegment(flow: TcpFlow, connection: TcpConnection, context: Captu
   const evidence = sent.first
   if (flow.isAcknowledged(sequence)) {
     if (connection.isClosed || sent.count === MIN_TRANSMISSIONS) return null
-    const hint = `The data arrives, but the acknowledgments are lost on their way to ${sent.last.source.host}.`
+    const remedy = `The data arrives, but the acknowledgments are lost on their way to ${sent.last.source.host}.`
     return {
       outcome: 'no-response',
       fault: 'response-lost',
       text: `${subject}, although it is acknowledged`,
-      hint,
+      remedy,
       evidence,
     }
   }
@@ -133,14 +133,14 @@ function stalledSegment(flow: TcpFlow, connection: TcpConnection, context: Captu
   const stall = { text, evidence, lastSeen: sent.farthest }
   const isNotAccepted = connection.opening !== null && connection.fromServer.point === null
   if (isNotAccepted && bytes < LARGE_BYTES)
-    return { ...stall, outcome: 'no-response', fault: 'retransmitted', hint: BACKLOG_HINT }
+    return { ...stall, outcome: 'no-response', fault: 'retransmitted', remedy: BACKLOG_REMEDY }
   if (bytes < LARGE_BYTES || bytes <= flow.largestAcknowledgedBytes)
     return { ...stall, outcome: 'no-response', fault: 'retransmitted' }
-  return { ...stall, outcome: 'stalled-on-large-packets', fault: 'large-packets-lost', hint: MTU_HINT }
+  return { ...stall, outcome: 'stalled-on-large-packets', fault: 'large-packets-lost', remedy: MTU_REMEDY }
 }
 
 /** Finds a stall from behind the place of the loss, where no retransmission is seen. */
-function missingData(flow: TcpFlow, connection: TcpConnection, context: CaptureContext): Assessment | null {
+function missingData(flow: TcpFlow, connection: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
   if (flow.hole === null || hiddenPackets(connection, context) !== null) return null
   const { bytes, packet } = flow.hole
   if (waitedMs(packet, connection, context) < RESPONSE_WAIT_MS) return null
@@ -150,30 +150,31 @@ function missingData(flow: TcpFlow, connection: TcpConnection, context: CaptureC
   }
   if (bytes < LARGE_BYTES || flow.largestAcknowledgedBytes >= LARGE_BYTES)
     return { ...stall, outcome: 'no-response', fault: 'retransmitted' }
-  return { ...stall, outcome: 'stalled-on-large-packets', fault: 'large-packets-lost', hint: MTU_HINT }
+  return { ...stall, outcome: 'stalled-on-large-packets', fault: 'large-packets-lost', remedy: MTU_REMEDY }
 }
 
 /** A receiver that closes with unread data sends a reset. Only the programs know whether that data mattered. */
-function endedUpload({ reset, fromClient, fromServer }: TcpConnection): Assessment | null {
+function endedUpload({ reset, fromClient, fromServer }: TcpConnection): ConnectionVerdict | null {
   if (reset === null || reset.isClose || reset.isFromClient) return null
   const isUpload = fromClient.sentBytes > MAX_REQUEST_BYTES && fromClient.largestAcknowledgedBytes > 0
   const { message, source } = reset.packet
   const isOfSocket = message.kind === 'tcp' && message.acknowledgment !== null
   if (!isUpload || !isOfSocket || fromServer.sentBytes > 0) return null
-  const hint = 'The server has closed without reading all data. That is the normal end of iperf3, but aborts an upload.'
-  return { ...notKnown(`${source.host} resets the connection after ${formatBytes(fromClient.sentBytes)}`), hint }
+  const remedy =
+    'The server has closed without reading all data. That is the normal end of iperf3, but aborts an upload.'
+  return { ...notKnown(`${source.host} resets the connection after ${formatBytes(fromClient.sentBytes)}`), remedy }
 }
 
-function abortion(connection: TcpConnection): Assessment | null {
+function abortion(connection: TcpConnection): ConnectionVerdict | null {
   const { reset, fromClient, fromServer } = connection
   if (endedUpload(connection) !== null) return null
   // A reset alone may follow a FIN from before the capture.
   if (reset === null || reset.isClose || (fromClient.point === null && fromServer.point === null)) return null
-  const hint = 'The program has ended or aborted the connection, or a firewall has sent the reset in its name.'
-  return { outcome: 'reset', text: `${reset.packet.source.host} resets the connection`, hint, evidence: reset.packet }
+  const remedy = 'The program has ended or aborted the connection, or a firewall has sent the reset in its name.'
+  return { outcome: 'reset', text: `${reset.packet.source.host} resets the connection`, remedy, evidence: reset.packet }
 }
 
-function closedWindow(flow: TcpFlow, connection: TcpConnection, context: CaptureContext): Assessment | null {
+function closedWindow(flow: TcpFlow, connection: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
   // A gap may hide the packet that opened the window.
   if (flow.point === null || hasGap(connection, context)) return null
   const { first, last, isClosed } = connection
@@ -181,10 +182,10 @@ function closedWindow(flow: TcpFlow, connection: TcpConnection, context: Capture
   const closedMs = flow.zeroWindowMs + (openEndMs ?? 0)
   if (closedMs < Math.max(MIN_ZERO_WINDOW.ms, MIN_ZERO_WINDOW.share * (elapsedMs(first, last) ?? 0))) return null
   const text = `the receive window of ${flow.point.source.host} was closed for ${secondsText(closedMs)}`
-  return { outcome: 'slowed-by-window', text, hint: 'The program there reads more slowly than the network delivers.' }
+  return { outcome: 'slowed-by-window', text, remedy: 'The program there reads more slowly than the network delivers.' }
 }
 
-function frequentLoss(flow: TcpFlow, connection: TcpConnection, context: CaptureContext): Assessment | null {
+function frequentLoss(flow: TcpFlow, connection: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
   const { retransmissions, retransmittedBytes, sentBytes, firstRetransmission: evidence } = flow
   if (evidence === null || retransmittedBytes < MIN_LOSS.share * sentBytes) return null
   if (retransmissions < MIN_LOSS.retransmissions && retransmittedBytes < MIN_LOSS.bytes) return null
@@ -198,19 +199,19 @@ function frequentLoss(flow: TcpFlow, connection: TcpConnection, context: Capture
   )
 }
 
-function delayedSegment({ slowest }: TcpFlow): Assessment | null {
+function delayedSegment({ slowest }: TcpFlow): ConnectionVerdict | null {
   if (slowest === null || slowest.sent.count < MIN_TRANSMISSIONS) return null
   const { first, last, count } = slowest.sent
   return slowedByLoss(`a TCP segment ${fromTo(last)} was sent ${count} times before it was acknowledged`, first)
 }
 
-function slowedByLoss(text: string, evidence: Observation): Assessment {
+function slowedByLoss(text: string, evidence: Observation): ConnectionVerdict {
   // Without times, copies of one transmission may have been counted.
   const outcome = evidence.timeMs === null ? 'not-known' : 'slowed-by-loss'
-  return { outcome, fault: 'retransmitted', text, hint: LOSS_HINT, evidence }
+  return { outcome, fault: 'retransmitted', text, remedy: LOSS_REMEDY, evidence }
 }
 
-function hiddenPackets(connection: TcpConnection, context: CaptureContext): Assessment | null {
+function hiddenPackets(connection: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
   const { first, opening, fromClient, fromServer } = connection
   if (hasGap(connection, context)) return pending(GAP_TEXT)
   const hasBothEnds = fromClient.point !== null && (fromServer.point !== null || Boolean(opening?.response))
@@ -219,7 +220,11 @@ function hiddenPackets(connection: TcpConnection, context: CaptureContext): Asse
   return blindness === null ? notKnown('the capture has packets of only one end') : pending(blindness)
 }
 
-function unacknowledgedData(flow: TcpFlow, connection: TcpConnection, context: CaptureContext): Assessment | null {
+function unacknowledgedData(
+  flow: TcpFlow,
+  connection: TcpConnection,
+  context: CaptureContext,
+): ConnectionVerdict | null {
   if (flow.hole !== null) return notKnown(`the capture lacks data ${fromTo(flow.hole.packet)} that is not acknowledged`)
   if (flow.awaited === null) return null
   const { sent, bytes, sequence } = flow.awaited
@@ -233,9 +238,12 @@ function unacknowledgedData(flow: TcpFlow, connection: TcpConnection, context: C
   return notKnown(`the capture has no acknowledgment of ${segment}`)
 }
 
-function silentServer({ opening, fromClient, fromServer }: TcpConnection): Assessment | null {
+function silentServer({ opening, fromClient, fromServer }: TcpConnection): ConnectionVerdict | null {
   const isRequest = opening !== null && fromClient.sentBytes > 0 && fromClient.sentBytes <= MAX_REQUEST_BYTES
   if (!isRequest || fromServer.sentBytes > 0) return null
-  const hint = 'If the client waits for a response, the server is slow, or its packets are too large for the path.'
-  return { ...notKnown(`the client has sent ${pluralize(fromClient.sentBytes, 'byte')}, and the server no data`), hint }
+  const remedy = 'If the client waits for a response, the server is slow, or its packets are too large for the path.'
+  return {
+    ...notKnown(`the client has sent ${pluralize(fromClient.sentBytes, 'byte')}, and the server no data`),
+    remedy,
+  }
 }

@@ -2,11 +2,11 @@
 import { assessIcmpError, type CaptureContext } from './capture-context.ts'
 import { RequestExchange } from './exchange.ts'
 import { fromTo, type Observation } from './observation.ts'
-import { type Assessment, type ConnectionFigures, notKnown } from './verdict.ts'
+import { type ConnectionFigures, type ConnectionVerdict, notKnown } from './verdict.ts'
 
 /** Path MTU discovery causes an error or two, and so does a datagram that arrives after its socket was closed. */
 const MIN_ERRORS = 3
-const TOO_BIG_HINT =
+const TOO_BIG_REMEDY =
   'A sender that does not adapt loses all large datagrams. QUIC needs an MTU of 1280 or more. To check the MTU of the pods, run flannelette doctor'
 
 export class UdpFlow {
@@ -27,7 +27,7 @@ export class UdpFlow {
     return { roundTripMs: null, longestWaitMs: null, responses: 0, data: null }
   }
 
-  assess(): Assessment {
+  assess(): ConnectionVerdict {
     const { request, response, hasReturned } = this.#exchange
     const tooBig = this.#assessSize()
     if (tooBig !== null) return tooBig
@@ -44,7 +44,7 @@ export class UdpFlow {
     )
   }
 
-  #assessSize(): Assessment | null {
+  #assessSize(): ConnectionVerdict | null {
     const { request } = this.#exchange
     const error = this.#context.tooBigError(request)
     if (error === undefined) return null
@@ -53,6 +53,6 @@ export class UdpFlow {
       `large datagrams of ${error.packet.destination.host} are dropped`,
       request.first,
     )
-    return { ...refusal, outcome: error.sent.count >= MIN_ERRORS ? refusal.outcome : 'too-big', hint: TOO_BIG_HINT }
+    return { ...refusal, outcome: error.sent.count >= MIN_ERRORS ? refusal.outcome : 'too-big', remedy: TOO_BIG_REMEDY }
   }
 }

@@ -64,7 +64,7 @@ export const NETWORK_FAULTS = [
   'refused',
 ] as const
 
-export interface Assessment {
+export interface ConnectionVerdict {
   readonly outcome: ConnectionOutcome
   /** A clause that gives the evidence; empty if there is nothing to add to the outcome. */
   readonly text: string
@@ -75,7 +75,7 @@ export interface Assessment {
   /** The last copy of a packet that did not arrive. */
   readonly lastSeen?: Observation
   /** A sentence about the cause, or about the doubt. */
-  readonly hint?: string
+  readonly remedy?: string
   /** The outcome is not known because the capture ends too early, or lacks packets. */
   readonly isPending?: boolean
   /** Nothing is wrong so far, but the first response may be incomplete. A live view waits for the next verdict. */
@@ -100,7 +100,7 @@ export interface ConnectionFigures {
 }
 
 /** All pings from one host to another count as one connection, and so do all DNS requests. */
-export interface AssessedConnection extends Assessment, ConnectionFigures {
+export interface AssessedConnection extends ConnectionVerdict, ConnectionFigures {
   /** The number of its first packet. */
   readonly id: number
   readonly protocol: 'tcp' | 'udp' | ExchangeMessage['kind']
@@ -113,30 +113,30 @@ export interface AssessedConnection extends Assessment, ConnectionFigures {
   readonly packets: number
 }
 
-export const IN_ORDER: Assessment = { outcome: 'in-order', text: '' }
+export const IN_ORDER: ConnectionVerdict = { outcome: 'in-order', text: '' }
 
 /** Paths with a smaller MTU are rare, so the loss of less data says nothing about the MTU. */
 export const LARGE_BYTES = 1000
 
-export const MTU_HINT =
+export const MTU_REMEDY =
   "This is typical of a path whose MTU is too small for the pods' packets and the tunnel's headers. To measure it, run flannelette ping NODE"
 
-export const BACKLOG_HINT =
+export const BACKLOG_REMEDY =
   'A server also drops packets while its listen backlog is full. In its pod, compare Recv-Q and Send-Q of ss -lnt'
 
-export function notKnown(text: string): Assessment {
+export function notKnown(text: string): ConnectionVerdict {
   return { outcome: 'not-known', text }
 }
 
-export function pending(text: string): Assessment {
+export function pending(text: string): ConnectionVerdict {
   return { outcome: 'not-known', text, isPending: true }
 }
 
-export function isProblem({ outcome }: Assessment): boolean {
+export function isProblem({ outcome }: ConnectionVerdict): boolean {
   return OUTCOME_SIGNS[outcome] === 'bad' || OUTCOME_SIGNS[outcome] === '!'
 }
 
-export function isFailure({ outcome }: Assessment): boolean {
+export function isFailure({ outcome }: ConnectionVerdict): boolean {
   return OUTCOME_SIGNS[outcome] === 'bad'
 }
 

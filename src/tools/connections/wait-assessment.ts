@@ -5,16 +5,16 @@ import type { CaptureContext } from './capture-context.ts'
 import { elapsedMs } from './observation.ts'
 import { HEADER_BYTES, MAX_CLOSING_BYTES, MAX_REQUEST_BYTES, MIN_TIMEOUT_MS, type Silence } from './response-timer.ts'
 import type { TcpConnection } from './tcp-connection.ts'
-import { type Assessment, LARGE_BYTES, secondsText } from './verdict.ts'
+import { type ConnectionVerdict, LARGE_BYTES, secondsText } from './verdict.ts'
 
 const LONG_WAIT_MS = 1000
 
-const SERVER_HINT =
+const SERVER_REMEDY =
   'The network works, so check the server and what it waits for. A long poll, or data that needs no response, looks the same.'
-const SERVER_OR_MTU_HINT =
+const SERVER_OR_MTU_REMEDY =
   'Unless this is a long poll or needs no response, the server is slow, or its large packets are lost. To test the path, run flannelette ping NODE'
-const REST_HINT = 'If the client waits for more, the server is slow.'
-const REST_OR_MTU_HINT =
+const REST_REMEDY = 'If the client waits for more, the server is slow.'
+const REST_OR_MTU_REMEDY =
   'If the client waits for more, the server is slow, or its large packets are lost. To test the path, run flannelette ping NODE'
 
 /** Returns `null` if the capture may hide a packet that ended the silence. */
@@ -47,7 +47,7 @@ export function longestWaitMs(connection: TcpConnection, context: CaptureContext
   return openMs === null ? answeredMs : Math.max(openMs, answeredMs ?? 0)
 }
 
-export function unansweredRequest(connection: TcpConnection, context: CaptureContext): Assessment | null {
+export function unansweredRequest(connection: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
   const waitMs = unansweredMs(connection, context)
   if (waitMs === null) return null
   const { silence } = connection.timer
@@ -61,22 +61,22 @@ export function unansweredRequest(connection: TcpConnection, context: CaptureCon
   if (!isCutOff && !isLong(waitMs, silence, connection)) return null
   const arrived = `the request has arrived at ${since.destination.host}`
   const wait = secondsText(waitMs)
-  const hint = mayHideLargePackets(connection) ? SERVER_OR_MTU_HINT : SERVER_HINT
+  const remedy = mayHideLargePackets(connection) ? SERVER_OR_MTU_REMEDY : SERVER_REMEDY
   if (end === null)
-    return { outcome: 'waiting', text: `${arrived}, and the client has waited ${wait} for a response`, hint }
+    return { outcome: 'waiting', text: `${arrived}, and the client has waited ${wait} for a response`, remedy }
   const text = `${arrived}, but had no response when the ${end.isByClient ? 'client' : 'server'} closed after ${wait}`
   return {
     outcome: 'unanswered',
     text,
-    hint: end.isByClient ? hint : 'The network works, so read the log of the server.',
+    remedy: end.isByClient ? remedy : 'The network works, so read the log of the server.',
   }
 }
 
-export function slowResponse({ timer, roundTripMs }: TcpConnection): Assessment | null {
+export function slowResponse({ timer, roundTripMs }: TcpConnection): ConnectionVerdict | null {
   const waitMs = timer.longestWaitMs ?? 0
   if (waitMs - (roundTripMs ?? 0) < LONG_WAIT_MS) return null
   const text = `a request arrived, and the client waited ${secondsText(waitMs)} for the response`
-  return { outcome: 'slow-response', text, hint: SERVER_HINT }
+  return { outcome: 'slow-response', text, remedy: SERVER_REMEDY }
 }
 
 function isYoung({ opening, timer }: TcpConnection): boolean {
@@ -91,7 +91,7 @@ export function isUnconfirmed(connection: TcpConnection): boolean {
 }
 
 /** Sizes cannot show that a response is complete. The evidence is that the client goes on, or that the server closes. */
-export function silentConnection(connection: TcpConnection, context: CaptureContext): Assessment | null {
+export function silentConnection(connection: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
   const { silence } = connection.timer
   const { after, bytes, end } = silence
   if (after === 'request' || end?.isByClient === false) return null
@@ -105,5 +105,5 @@ export function silentConnection(connection: TcpConnection, context: CaptureCont
     after === 'handshake'
       ? `the connection was established, but carried no data for ${period}`
       : `${arrived}the server sent ${pluralize(bytes, 'byte')}, and then nothing for ${period}`
-  return { outcome: 'silent', text, hint: mayHideLargePackets(connection) ? REST_OR_MTU_HINT : REST_HINT }
+  return { outcome: 'silent', text, remedy: mayHideLargePackets(connection) ? REST_OR_MTU_REMEDY : REST_REMEDY }
 }

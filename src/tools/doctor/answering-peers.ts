@@ -6,12 +6,12 @@ import type { Facts } from './facts.ts'
 import { type TunnelRow, tunnelRows } from './ping/peer-matrix.ts'
 import type { PodSide } from './ping/ping-run.ts'
 
-/** Returns the facts, in which the answers to doctor's probes count as the latest packets of their peers. */
-export function withProbeAnswers(facts: Facts): Facts {
-  const answers = answersBy('subnet', facts)
+/** Returns the facts, in which the responses to doctor's probes count as the latest packets of their peers. */
+export function withProbeResponses(facts: Facts): Facts {
+  const responses = answersBy('subnet', facts)
   const lastReceived = new Date(facts.now).toISOString()
   const peers = facts.view.peers.map((peer): PeerView => {
-    const ofPaths = [answers.get(peer.subnet), answers.get(peer.ipv6Subnet ?? peer.subnet)]
+    const ofPaths = [responses.get(peer.subnet), responses.get(peer.ipv6Subnet ?? peer.subnet)]
     const hasAnswered = ofPaths.includes(true) && !ofPaths.includes(false)
     if (!hasAnswered || peer.state === 'pending') return peer
     return { ...peer, state: 'active', ...(peer.traffic && { traffic: { ...peer.traffic, lastReceived } }) }
@@ -20,8 +20,8 @@ export function withProbeAnswers(facts: Facts): Facts {
 }
 
 export function silentPeers(facts: Facts): PeerView[] {
-  const answers = answersBy('publicIp', facts)
-  return facts.view.peers.filter(({ publicIp }) => answers.get(publicIp) === false)
+  const responses = answersBy('publicIp', facts)
+  return facts.view.peers.filter(({ publicIp }) => responses.get(publicIp) === false)
 }
 
 export function hasAnsweredProbe(facts: Facts): boolean {

@@ -5,8 +5,8 @@ import { readHost } from '../../host/snapshot.ts'
 import { carriedNetworks } from '../node/family.ts'
 import { error, type Finding } from '../node/finding.ts'
 import { askNodeView } from '../node/node-view.ts'
-import { defaultDeviceIn, flowsAlong, flowsOfAnyPeer, judgedPaths, localPods } from './node-flows.ts'
-import { firewallObstacles } from './obstacles.ts'
+import { checkedPaths, defaultDeviceIn, flowsAlong, flowsOfAnyPeer, localPods } from './node-flows.ts'
+import { firewallFindings } from './obstacles.ts'
 
 /** A few peers show whether the node has direct routes beside its tunnel. */
 const MAX_PATHS = 8
@@ -16,14 +16,14 @@ const MAX_PATHS = 8
  * @param ipMasq true if containers are meant to reach other networks
  * @throws FlanneletteError `host-command`
  */
-export async function findContainerObstacles(stateDirectory: string, ipMasq: boolean): Promise<Finding[]> {
+export async function findContainerDropCauses(stateDirectory: string, ipMasq: boolean): Promise<Finding[]> {
   const view = await askNodeView(stateDirectory)
   const node = view.status?.node
   if (!view.alive || node == null) return []
   const host = await readHost(['ruleset', 'links', 'routes', 'settings', 'configuredBridges'])
   const { ruleset, links, routes, configuredBridges: configured } = host
   const bridges = localPods(view, links, configured)
-  const paths = judgedPaths(view).slice(0, MAX_PATHS)
+  const paths = checkedPaths(view).slice(0, MAX_PATHS)
   const flows = [
     ...flowsOfAnyPeer(view, links, configured),
     ...flowsAlong(paths, view, links, configured).filter(({ kind }) => kind === 'pods'),
@@ -35,7 +35,7 @@ export async function findContainerObstacles(stateDirectory: string, ipMasq: boo
   }
   // The remedies cover the whole pod network, so the findings count no peers.
   const forAnyPeer = flows.map((flow) => ({ ...flow, peer: undefined }))
-  const errors = firewallObstacles(forAnyPeer, ruleset).filter(({ severity }) => severity === 'error')
+  const errors = firewallFindings(forAnyPeer, ruleset).filter(({ severity }) => severity === 'error')
   const conflict = zoneConflict(await readMisplacedBridges(), carriedNetworks({ view }), links)
   if (conflict !== null) errors.unshift(error(conflict.message, conflict.remedy))
   return errors.filter(({ remedy }, index) => errors.findIndex((other) => other.remedy === remedy) === index)

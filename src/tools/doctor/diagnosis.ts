@@ -9,10 +9,10 @@ import type { Facts } from './facts.ts'
 
 /** Returns the names of the peers that have not answered the probes of this run. */
 export function silentHosts(facts: Facts): string[] {
-  const answers = answersBy('subnet', facts)
+  const responses = answersBy('subnet', facts)
   const nameOf = uniqueNames(facts.view.peers)
   return facts.view.peers
-    .filter(({ subnet }) => answers.get(subnet) === false)
+    .filter(({ subnet }) => responses.get(subnet) === false)
     .map(nameOf)
     .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
 }

@@ -1,5 +1,5 @@
 // Evidence outranks prediction. A check that reads rules and routes has to assume some things, such as the device on which a
-// packet arrives. If its obstacle should also have stopped a probe that has passed, the finding becomes a note.
+// packet arrives. If its drop cause should also have stopped a probe that has passed, the finding becomes a note.
 import { familyOf } from '../../base/ip-family.ts'
 import { type Flow, LOCAL_PORTS } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'

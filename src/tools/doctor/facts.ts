@@ -1,4 +1,4 @@
-// The facts about a host that doctor judges. Gathering (gather.ts) and judging (checks/) are separate, so that every
+// The facts about a host that doctor evaluates. Gathering (gather.ts) and evaluating (checks/) are separate, so that every
 // check is a function of plain data.
 
 import type { Prefix } from '../../../dataplane/index.ts'
@@ -6,7 +6,7 @@ import type { BackendRow } from '../../config/backend-rows.ts'
 import type { LineProblem } from '../../config/environment-file.ts'
 import type { CpuLimit } from '../../host/cpu-limits.ts'
 import type { HostFlows } from '../../host/flows.ts'
-import type { KernelTrial } from '../../host/kernel-trial.ts'
+import type { KernelProbe } from '../../host/kernel-trial.ts'
 import type { ProgramFault } from '../../host/program-faults.ts'
 import type { PartlyReadHost } from '../../host/snapshot.ts'
 import type { PodCrash } from '../../model/instances/pod-log.ts'
@@ -74,7 +74,7 @@ export interface Facts extends PartlyReadHost {
   /** `null` when /dev/net/tun opens; else the code of the error (`ENOENT`, `EACCES`, …). */
   readonly tunProblem: string | null
   /** What the kernel accepts of rules and devices; absent or `null` if that is not known. */
-  readonly kernel?: KernelTrial | null
+  readonly kernel?: KernelProbe | null
   /** Support of this kernel for VXLAN devices. */
   readonly vxlan: ModuleSupport
   /** Support of this kernel for WireGuard devices. Default: `unknown`. */
@@ -116,7 +116,7 @@ export interface Facts extends PartlyReadHost {
   readonly survey: PeerSurvey | null
   /** The usual paths of pods; absent or `null` if they were not tried. */
   readonly connections?: readonly ConnectionRow[] | null
-  /** What the next start would meet; absent without `--preflight`, or when the running daemon is judged. */
+  /** What the next start would meet; absent without `--preflight`, or when the running daemon is evaluated. */
   readonly start?: StartFacts | undefined
   /** Absent or `null` unless the node uses the store of `init`. */
   readonly storeHealth?: StoreHealth | null
@@ -143,7 +143,7 @@ export interface Facts extends PartlyReadHost {
   /** Read only while no daemon runs. */
   readonly podCrash?: PodCrash | null
   /** The addresses of silent peers' Nodes that answer a ping. */
-  readonly answeringNodeAddresses?: readonly string[] | null
+  readonly respondingNodeAddresses?: readonly string[] | null
   /** Text of subnet.env, `null` when there is none. */
   readonly subnetFile: Reading<string | null>
   /** Container engine options made from subnet.env; `null` when there is no such file. */
@@ -174,7 +174,7 @@ export function tunnelPort(facts: Facts): number {
   return tunnelPorts(facts)[0]
 }
 
-/** Judges the facts. Its name is also its anchor in the docs. */
+/** Evaluates the facts. Its name is also its anchor in the docs. */
 export interface Check {
   /** Kebab-case; `docs/troubleshooting/doctor.md#doctor-<id>`. */
   readonly id: string
@@ -185,5 +185,5 @@ export interface Check {
   /** Selects the backends that the check is about. Default: all. */
   readonly appliesTo?: (backend: BackendRow) => boolean
   /** A pure function; returns no finding when the check does not apply to this host. */
-  readonly judge: (facts: Facts) => readonly Finding[]
+  readonly evaluate: (facts: Facts) => readonly Finding[]
 }

@@ -1,4 +1,4 @@
-// Collects the facts that doctor judges. Only reads and probes: nothing on the host is changed. A value that cannot be
+// Collects the facts that doctor evaluates. Only reads and probes: nothing on the host is changed. A value that cannot be
 // read (no root, a program that is not installed) is a fact with its reason and does not affect other facts.
 
 import { accessSync, closeSync, constants, existsSync, openSync, readdirSync, readFileSync, statfsSync } from 'node:fs'
@@ -16,7 +16,7 @@ import { cpuLimitReader } from '../../host/cpu-limits.ts'
 import { readMisplacedBridges } from '../../host/firewall/remedy/docker-zone.ts'
 import type { HostFlows } from '../../host/flows.ts'
 import { readFeatures } from '../../host/interface.ts'
-import { type KernelTrial, tryKernel } from '../../host/kernel-trial.ts'
+import { type KernelProbe, tryKernel } from '../../host/kernel-trial.ts'
 import { mayConfigureNetwork, mayOpenRawSockets, sharesNetwork } from '../../host/process.ts'
 import { readProgramFaults } from '../../host/program-faults.ts'
 import { HOST_PARTS, type PartlyReadHost, tryReadHost, unreadableHost } from '../../host/snapshot.ts'
@@ -47,7 +47,7 @@ interface GatherOptions {
   readonly cniDirectory: string
   /** True if every peer is probed, as patiently as `ping` does. */
   readonly askEveryPeer: boolean
-  /** True if the host is judged for the next start: no packet is sent, and the status of an ended daemon is ignored. */
+  /** True if the host is evaluated for the next start: no packet is sent, and the status of an ended daemon is ignored. */
   readonly preflight?: boolean
   /** Tries the usual paths of a running node. The caller passes it, because it uses `why`, which builds on this folder. */
   readonly tryConnections?: (
@@ -154,11 +154,11 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     failures,
   }
   const pingSilent = () => pingNodeAddresses(silentPeers(facts))
-  return { ...facts, answeringNodeAddresses: await readFor('peer-address', 'probes of Nodes', pingSilent) }
+  return { ...facts, respondingNodeAddresses: await readFor('peer-address', 'probes of Nodes', pingSilent) }
 }
 
 /** The status of a daemon does not say whether it uses nftables; its conditions say what it lacks. */
-function tryKernelFor({ status }: NodeView, start: StartFacts | undefined): Promise<KernelTrial> {
+function tryKernelFor({ status }: NodeView, start: StartFacts | undefined): Promise<KernelProbe> {
   const running: readonly IpFamily[] = status?.node?.ipv6Network ? ['ipv4', 'ipv6'] : ['ipv4']
   return tryKernel(start?.usesNftables ? 'nftables' : 'iptables', start?.network?.families ?? running)
 }
@@ -296,11 +296,11 @@ function moduleSupport(name: string): ModuleSupport {
 
 // Offloads, ports, flows and network managers.
 
-async function readNetwork(view: NodeView, host: PartlyReadHost, readHere: ReadHere, judgesAllPeers: boolean) {
+async function readNetwork(view: NodeView, host: PartlyReadHost, readHere: ReadHere, checksAllPeers: boolean) {
   const underlay = view.status?.node?.underlayInterface
   const noUnderlay = unread<Record<string, boolean>>('no daemon has reported an underlay interface')
   const readOffloads = (name: string) => (isInstalled('ethtool') ? readHere(() => readFeatures(name)) : null)
-  const local = judgesAllPeers ? pathOriginOf(view.status, null) : null
+  const local = checksAllPeers ? pathOriginOf(view.status, null) : null
   const paths = local === null ? undefined : view.peers.flatMap((peer) => pathsTo(peer, local))
   const whyNoFlows = host.unread.links ?? host.unread.rules
   return awaitAll({

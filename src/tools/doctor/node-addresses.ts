@@ -26,7 +26,7 @@ const MAX_PINGED_PEERS = 4
 export async function pingNodeAddresses(silent: readonly NodeLease[]): Promise<string[]> {
   const peers = silent.filter((peer) => unpublished(peer).length > 0).slice(0, MAX_PINGED_PEERS)
   const addresses = peers.flatMap((peer) => [peer.publicIp, ...unpublished(peer)])
-  const results = await Promise.all(addresses.map((address) => echo(address, { count: 2, anyAnswer: true })))
+  const results = await Promise.all(addresses.map((address) => echo(address, { count: 2, anyResponse: true })))
   return addresses.filter((_, index) => results[index]!.received > 0)
 }
 

@@ -6,7 +6,7 @@ import {
   type Flow,
   type HostFlows,
   type LocalPods,
-  MAX_JUDGED_PEERS,
+  MAX_CHECKED_PEERS,
   networkOfAddress,
   podFlows,
   podsOfBridges,
@@ -30,17 +30,17 @@ export const FLOW_PARTS = ['links', 'rules', 'ruleset', 'configuredBridges'] as 
 export async function routeHostFlows(
   view: NodeView,
   { links, rules, ruleset, configuredBridges }: Pick<HostSnapshot, (typeof FLOW_PARTS)[number]>,
-  paths = judgedPaths(view),
+  paths = checkedPaths(view),
 ): Promise<HostFlows> {
   const host = { rules, ruleset, kernel: kernelQueries(rules) }
   return { ruleset, flows: await routeFlows(host, flowsAlong(paths, view, links, configuredBridges)) }
 }
 
-/** Returns the paths to at most {@link MAX_JUDGED_PEERS} peers; those from which packets arrive are left out first. */
-export function judgedPaths({ status, peers }: NodeView): Path[] {
+/** Returns the paths to at most {@link MAX_CHECKED_PEERS} peers; those from which packets arrive are left out first. */
+export function checkedPaths({ status, peers }: NodeView): Path[] {
   const local = pathOriginOf(status, null)
   const inOrder = peers.toSorted((a, b) => Number(a.state === 'active') - Number(b.state === 'active'))
-  return local === null ? [] : inOrder.slice(0, MAX_JUDGED_PEERS).flatMap((peer) => pathsTo(peer, local))
+  return local === null ? [] : inOrder.slice(0, MAX_CHECKED_PEERS).flatMap((peer) => pathsTo(peer, local))
 }
 
 /** A pending path has no flows: the daemon reports its reason. */

@@ -3,49 +3,49 @@
 import { isDeepStrictEqual } from 'node:util'
 import { shellCommand } from '../../base/shell-command.ts'
 import { pluralize } from '../../base/text.ts'
-import type { Obstacle } from '../../host/firewall/remedy/obstacles.ts'
+import type { DropCause } from '../../host/firewall/remedy/obstacles.ts'
 import { describeRule, type HostRuleset, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type Flow, reversed } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers, rulesFor } from '../../host/routes/policy-rules.ts'
 import type { RouteDecision } from '../../host/routes/route-lookup.ts'
 import { error, type Finding, note, unreadable, warning } from '../node/finding.ts'
-import { firewallStops, misroutingOf, stopOf } from '../why/passage.ts'
+import { blockOf, firewallDropCauses, misroutingOf } from '../why/passage.ts'
 
 /**
  * Returns an error where the firewall stops packets, a warning where that is not known, and a note where a rule drops
  * some packets on purpose.
  */
-export function firewallObstacles(flows: readonly Flow[], ruleset: HostRuleset): Finding[] {
-  return firewallStops(flows, ruleset).flatMap((obstacle) =>
-    onePerCause(obstacle.flows, () => ['', findingOf(obstacle, ruleset)]),
+export function firewallFindings(flows: readonly Flow[], ruleset: HostRuleset): Finding[] {
+  return firewallDropCauses(flows, ruleset).flatMap((dropCause) =>
+    onePerCause(dropCause.flows, () => ['', findingOf(dropCause, ruleset)]),
   )
 }
 
 function findingOf(
-  { kind, cause, command, advice, rule, isRedirection, flows }: Obstacle,
+  { kind, cause, command, remedy, rule, isRedirection, flows }: DropCause,
   ruleset: HostRuleset,
 ): Finding {
   const [flow] = flows
   if (kind === 'fault') {
     const ofRule = rule && { rule: describeRule(rule), ...(isRedirection && { isRedirection }) }
     const appliesTo = (packet: DescribedPacket) => isDroppedBy(rule, ruleset, packet)
-    return { ...error(cause, command ?? advice), ...ofRule, prediction: { flows, appliesTo } }
+    return { ...error(cause, command ?? remedy), ...ofRule, prediction: { flows, appliesTo } }
   }
-  if (kind === 'intended') return note(cause, advice)
+  if (kind === 'intended') return note(cause, remedy)
   if (kind === 'unread') return unreadable(`firewall: ${cause}`)
   const client = flow!.kind === 'store' ? 'another host' : 'a pod'
   const test =
     flow!.kind === 'tunnel' ? shellCommand('flannelette', 'ping', flow!.peer ?? 'NODE') : `a connection from ${client}`
   return warning(
     cause,
-    `test it with ${test}, or ${command === null ? advice : `accept these packets first: ${command}`}`,
+    `test it with ${test}, or ${command === null ? remedy : `accept these packets first: ${command}`}`,
   )
 }
 
 /** A redirected probe may get a response from elsewhere, so only a drop can be refuted. */
 function isDroppedBy(rule: RuleName | undefined, ruleset: HostRuleset, packet: DescribedPacket): boolean {
-  const stop = stopOf(ruleset, [packet])
+  const stop = blockOf(ruleset, [packet])
   return stop?.kind === 'dropped' && isDeepStrictEqual(stop.rule, rule)
 }
 
@@ -62,14 +62,16 @@ function takesSameRoute(packet: DescribedPacket, { routing }: Flow): boolean {
 
 /**
  * Returns an error where the kernel routes packets wrongly, and a warning where it may.
- * @param answers by public address, whether a probed peer answers through the tunnel
+ * @param responses by public address, whether a probed peer answers through the tunnel
  */
-export function routeObstacles(
+export function routeFindings(
   flows: readonly Flow[],
-  answers: ReadonlyMap<string | undefined, boolean> = new Map(),
+  responses: ReadonlyMap<string | undefined, boolean> = new Map(),
 ): Finding[] {
   // Of the peers behind one detour, the first decides.
-  const inOrder = [true, false, undefined].flatMap((answer) => flows.filter(({ peer }) => answers.get(peer) === answer))
+  const inOrder = [true, false, undefined].flatMap((response) =>
+    flows.filter(({ peer }) => responses.get(peer) === response),
+  )
   const isEncrypted = flows.some(({ isAuthenticated }) => isAuthenticated)
   return onePerCause(inOrder, (flow) => {
     const found = misroutingOf(flow)
@@ -82,7 +84,7 @@ export function routeObstacles(
     if (isEncrypted && flow.kind === 'pods') return [key, error(cause, remedy)]
     const prediction = { flows: [flow], appliesTo: takesSameRoute }
     if (effect === 'lost') return [key, { ...error(cause, remedy), prediction }]
-    if (answers.get(flow.peer) === false) return [key, error(`${cause}; the peer does not answer`, remedy)]
+    if (responses.get(flow.peer) === false) return [key, error(`${cause}; the peer does not answer`, remedy)]
     return [key, { ...warning(cause, remedy), prediction }]
   })
 }
@@ -90,11 +92,11 @@ export function routeObstacles(
 /** Keeps the first finding for each key, and counts the other peers that it affects. Errors come first. */
 export function onePerCause(
   flows: readonly Flow[],
-  judge: (flow: Flow) => readonly [key: string, finding: Finding] | null,
+  evaluate: (flow: Flow) => readonly [key: string, finding: Finding] | null,
 ): Finding[] {
   const causes = new Map<string, { finding: Finding; family: string; peers: Set<string | undefined> }>()
   for (const flow of flows) {
-    const [key, finding] = judge(flow) ?? []
+    const [key, finding] = evaluate(flow) ?? []
     if (key === undefined || finding === undefined) continue
     const first = causes.get(key) ?? { finding, family: flow.packet.family, peers: new Set() }
     // A peer has an address in each family, and counts once.

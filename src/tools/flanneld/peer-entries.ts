@@ -8,7 +8,7 @@ import type { RouteInfo } from '../../host/ip.ts'
 import { liesWithin, parseDestination } from '../../host/routes/network-overlap.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { holderOf, type Lease, subnetTexts, tunnelFor } from '../../model/lease/lease.ts'
-import type { WayStatus } from '../../model/status/daemon-status.ts'
+import type { PathStatus } from '../../model/status/daemon-status.ts'
 import { commandsOf } from '../../model/status/launch.ts'
 import { error, note, warning } from '../node/finding.ts'
 import type { BlockedAt, FlanneldFinding } from '../node/flanneld-report.ts'
@@ -87,7 +87,7 @@ export class PeerEntries {
       })
   }
 
-  wayTo(peer: PeerEnd): WayStatus['way'] {
+  pathTo(peer: PeerEnd): PathStatus['way'] {
     return this.overlay.device === '' || this.#hasDirectRoute(peer) ? 'direct' : 'tunnel'
   }
 

@@ -4,7 +4,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { pluralize, sanitize } from '../../base/text.ts'
 import { vniIn } from '../../model/lease/flannel-json.ts'
 import type { Lease } from '../../model/lease/lease.ts'
-import type { DaemonStatus, PeerStatus, WayStatus } from '../../model/status/daemon-status.ts'
+import type { DaemonStatus, PathStatus, PeerStatus } from '../../model/status/daemon-status.ts'
 import { type LeaseStatus, leaseStatus } from '../../model/status/lease-status.ts'
 import { note, ok } from '../node/finding.ts'
 import type { FlanneldFinding } from '../node/flanneld-report.ts'
@@ -37,11 +37,11 @@ export function inferPeers(evidence: Evidence, node: FlanneldNode): FlanneldPeer
   const findings = isCompared ? tables.flatMap((entries) => entries.staleEntries()) : []
   const peers: PeerStatus[] = []
   for (const { lease, ends } of known) {
-    const ways: WayStatus[] = []
+    const ways: PathStatus[] = []
     for (const { end, entries } of ends) {
       const fault = isCompared ? entries.faultOf(end) : null
       if (fault === null) {
-        ways.push({ subnet: end.subnet, way: entries.wayTo(end), why: '' })
+        ways.push({ subnet: end.subnet, way: entries.pathTo(end), why: '' })
       } else {
         findings.push(fault)
         ways.push({ subnet: end.subnet, way: 'none', why: fault.message, remedy: fault.remedy })

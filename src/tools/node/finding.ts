@@ -41,13 +41,13 @@ export interface Finding {
   /** Present if that rule redirects the packets instead of dropping them. */
   readonly isRedirection?: true
   /** Present if the finding follows from rules or routes alone; evidence.ts compares it with the probes, and removes it. */
-  readonly prediction?: PredictedStop
+  readonly prediction?: PredictedDrop
 }
 
-interface PredictedStop {
-  /** The flows that the obstacle is expected to stop. */
+interface PredictedDrop {
+  /** The flows that the drop cause is expected to stop. */
   readonly flows: readonly Flow[]
-  /** Returns whether the obstacle of the flow would stop this packet too, which has the same devices. */
+  /** Returns whether the drop cause of the flow would stop this packet too, which has the same devices. */
   readonly appliesTo: (packet: DescribedPacket, flow: Flow) => boolean
 }
 

@@ -33,14 +33,14 @@ export interface NodeView {
   readonly flanneld?: FlanneldReport
 }
 
-/** A slower daemon is judged by its file, milliseconds. On a busy machine a healthy daemon may take two seconds. */
-const ANSWER_LIMIT_MS = 3000
+/** A slower daemon is evaluated by its file, milliseconds. On a busy machine a healthy daemon may take two seconds. */
+const RESPONSE_TIMEOUT_MS = 3000
 
-/** Prefers the daemon's answer: on a full disk the file is out of date, or that of an earlier daemon. Never fails. */
+/** Prefers the daemon's response: on a full disk the file is out of date, or that of an earlier daemon. Never fails. */
 export async function askNodeView(stateDirectory: string): Promise<NodeView> {
   const view = readNodeView(stateDirectory)
   try {
-    const status = await askStatus(await locateSocket(stateDirectory, view.status?.pid ?? null), ANSWER_LIMIT_MS)
+    const status = await askStatus(await locateSocket(stateDirectory, view.status?.pid ?? null), RESPONSE_TIMEOUT_MS)
     const alive = status.state !== 'stopping'
     return { stateDirectory, status, statusProblem: null, alive, answers: true, peers: status.peers }
   } catch (error) {
@@ -75,12 +75,12 @@ function isDaemon(pid: number): boolean {
 }
 
 /**
- * Returns whether a daemon answers on its local socket, with any answer.
+ * Returns whether a daemon answers on its local socket, with any response.
  * @throws Error when doctor may not open it (not root)
  */
 export async function socketAnswers(socketPath: string): Promise<boolean> {
   try {
-    const response = await getFromSocket(socketPath, '/', ANSWER_LIMIT_MS)
+    const response = await getFromSocket(socketPath, '/', RESPONSE_TIMEOUT_MS)
     response.resume()
     return true
   } catch (error) {

@@ -64,7 +64,7 @@ export interface Path {
   /** Present with WireGuard, once the device has the peer. */
   readonly session?: SessionStatus
   /** The address that answers along this path: the VTEP, or the host itself. */
-  readonly answeringIp: string
+  readonly respondingIp: string
   /** Address of the bridge of the peer's pods. */
   readonly bridgeIp: string
   /** Subnet of the peer, text form. */
@@ -110,7 +110,7 @@ export function pathsTo(peer: PeerView, local: PathOrigin): Path[] {
     tunnel,
     port: local.port,
     publicIp,
-    answeringIp: isRoute ? publicIp : formatAddress(subnet.address),
+    respondingIp: isRoute ? publicIp : formatAddress(subnet.address),
     bridgeIp: bridgeAddress(subnet),
     subnet: peer.subnet,
     ...reach,
@@ -143,7 +143,7 @@ function ipv6PathBeside(first: Path, peer: PeerView): Path | null {
     family: 'ipv6',
     steps: kind === 'tunnel' ? ['vtep'] : ['vtep', 'sizes'],
     suffix: '-ipv6',
-    answeringIp: formatAddress(prefix.address),
+    respondingIp: formatAddress(prefix.address),
     bridgeIp: bridgeAddress(prefix),
     subnet: ipv6Subnet,
     ...reach,
@@ -151,7 +151,7 @@ function ipv6PathBeside(first: Path, peer: PeerView): Path | null {
   }
   if (reach.isPending && kind === 'tunnel') return shared
   if (isRoute && publicIpv6 !== null) {
-    const host = { publicIp: publicIpv6, answeringIp: publicIpv6, port: 0 }
+    const host = { publicIp: publicIpv6, respondingIp: publicIpv6, port: 0 }
     return { ...shared, ...host, kind: 'route', tunnel: ipv6, steps: ROUTE_STEPS }
   }
   if (isRoute && kind === 'route') return reach.isPending ? { ...shared, kind: 'route', steps: ['route'] } : null
@@ -219,6 +219,6 @@ export function hopsToPeer({ local: { backend } }: Path): number {
 }
 
 /** Returns the advice for a fault that only the peer can name. */
-export function askPeerAdvice({ local, beside, publicIp }: Path): string {
+export function askPeerRemedy({ local, beside, publicIp }: Path): string {
   return `run on ${beside?.publicIp ?? publicIp}: flannelette doctor${local.runsFlanneld ? ' --flanneld' : ''}`
 }

@@ -34,14 +34,14 @@ export function natEndpointOf(peer: PeerView, session?: SessionStatus): string |
   return endpoint !== null && endpointOf(peer, { ...session, endpoint })?.isBehindNat ? endpoint : undefined
 }
 
-export const KEEPALIVE_ADVICE = withNetworkSet(
+export const KEEPALIVE_REMEDY = withNetworkSet(
   `set Backend.PersistentKeepaliveInterval to ${DEFAULT_KEEPALIVE_SECONDS}`,
   `Backend.PersistentKeepaliveInterval=${DEFAULT_KEEPALIVE_SECONDS}`,
 )
 
 export function natCause(natEndpoint: string): string {
   const evidence = `it was heard from ${natEndpoint}, which is not the address of its lease`
-  return `the peer is behind NAT, which forgets it when it is idle (${evidence}): ${KEEPALIVE_ADVICE}`
+  return `the peer is behind NAT, which forgets it when it is idle (${evidence}): ${KEEPALIVE_REMEDY}`
 }
 
 /**
@@ -56,7 +56,7 @@ export function silenceCauses(port: number, natEndpoint?: string): string[] {
     'the clock of one node went back, as at a reboot, and the other refuses its handshakes: compare date on both',
   ]
   if (natEndpoint !== undefined) return [natCause(natEndpoint), ...causes]
-  return [...causes, `the peer is behind NAT and has not sent first: ${KEEPALIVE_ADVICE}`]
+  return [...causes, `the peer is behind NAT and has not sent first: ${KEEPALIVE_REMEDY}`]
 }
 
 /** Returns a clause on the last handshake, with its time. */

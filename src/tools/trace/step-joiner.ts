@@ -5,7 +5,7 @@ import { type PacketTrace, packetTraceOf, type TracedNode } from './packet-trace
 import type { TraceBatch } from './trace-stream.ts'
 
 /** Packets of one worker that may wait for a send or a write; more than any batch of the engine holds. */
-const MOST_OPEN = 20_000
+const MAX_OPEN = 20_000
 const DROP_STEPS = new Set<StepKind | undefined>(['drop', 'icmp-answer'])
 /** The steps with which a packet can end. */
 const LAST_STEPS = new Set<StepKind | undefined>(['send', 'tun-write', ...DROP_STEPS])
@@ -41,7 +41,7 @@ export class StepJoiner {
     this.#wallOffsetNs = wallOffsetNs
   }
 
-  /** Holds the last packet back: an ICMP answer, a segment or another write of it may follow in the next batch. */
+  /** Holds the last packet back: an ICMP response, a segment or another write of it may follow in the next batch. */
   add({ worker, steps, lost }: TraceBatch): PacketTrace[] {
     const packets = this.#workers.get(worker) ?? new WorkerPackets(this.#node)
     this.#workers.set(worker, packets)
@@ -98,7 +98,7 @@ class WorkerPackets {
 
   takeFinished(): PacketTrace[] {
     const traces = this.#take((packet) => packet.awaited === 0 && packet !== this.#current && packet !== this.#refused)
-    return this.#open.size > MOST_OPEN ? [...traces, ...this.takeAll(0)] : traces
+    return this.#open.size > MAX_OPEN ? [...traces, ...this.takeAll(0)] : traces
   }
 
   /** `lost` records follow: later steps cannot be assigned to earlier packets. */

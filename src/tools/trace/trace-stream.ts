@@ -16,8 +16,8 @@ import {
 
 /** Most steps in a batch. */
 const BATCH_STEPS = 1024
-/** Milliseconds without an answer after which a daemon counts as dead; above the longest delay of a worker's restart. */
-const ANSWER_LIMIT_MS = 10_000
+/** Milliseconds without a response after which a daemon counts as dead; above the longest delay of a worker's restart. */
+const RESPONSE_TIMEOUT_MS = 10_000
 
 export interface TraceOptions {
   /** Bytes kept of each packet, 1 to 262,144. Default: 192, which holds all headers. */
@@ -118,7 +118,7 @@ function wallOffsetOf({ headers }: IncomingMessage): bigint {
 }
 
 async function ask(socketPath: string, path: string): Promise<IncomingMessage> {
-  const response = await getFromSocket(socketPath, path, ANSWER_LIMIT_MS).catch((cause) => {
+  const response = await getFromSocket(socketPath, path, RESPONSE_TIMEOUT_MS).catch((cause) => {
     throw localSocketError(socketPath, cause)
   })
   if (canReadRecords(response.headers['content-type'])) return response

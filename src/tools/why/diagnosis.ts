@@ -1,4 +1,4 @@
-// The answer of `why` in one plain sentence. The text of a firewall rule is a detail below it.
+// The response of `why` in one plain sentence. The text of a firewall rule is a detail below it.
 
 import type { Diagnosis } from '../../base/diagnosis.ts'
 import { endpointsWith } from './endpoints.ts'
@@ -6,7 +6,7 @@ import { FLANNELD_STEP } from './flanneld.ts'
 import type { DropCause } from './hops/hop.ts'
 import type { Decision } from './path.ts'
 import { SERVICE_STEP } from './services.ts'
-import type { WhyAnswer } from './walk.ts'
+import type { WhyResult } from './walk.ts'
 import { affectedLeg, WHY_WORDS } from './wording.ts'
 
 /** `packet` is `the request` or `the reply`. */
@@ -47,7 +47,7 @@ const DOUBTS: Readonly<Record<string, Phrase>> = {
 }
 
 /** `from` and `to` name the ends as the operator did. */
-export function diagnoseWhy({ verdict, obstacle, legs, endpoints }: WhyAnswer, from: string, to: string): Diagnosis {
+export function diagnoseWhy({ verdict, obstacle, legs, endpoints }: WhyResult, from: string, to: string): Diagnosis {
   if (verdict === 'yes') {
     return { sign: 'good', sentence: `Yes: a packet from ${from} reaches ${to}, and the reply comes back.`, next: null }
   }

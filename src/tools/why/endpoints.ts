@@ -4,7 +4,7 @@ import type { WhyVerdict } from './verdict.ts'
 
 /** Each endpoint is written as `ADDRESS:PORT`. */
 export interface EndpointChoice {
-  /** The endpoint whose legs the answer has: the first of those with the worst verdict. */
+  /** The endpoint whose legs the response has: the first of those with the worst verdict. */
   readonly followed: string
   readonly others: readonly string[]
   /** In the order of the rules, at most {@link MAX_FOLLOWED}. */

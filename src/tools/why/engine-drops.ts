@@ -1,14 +1,14 @@
 // Explains why an engine, or the kernel's VTEP for which it stands, drops a packet.
 import { DROP_REASONS, formatMac, type RemoteVtep } from '../../../dataplane/index.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
-import { sourceAdvice } from '../../model/status/source-advice.ts'
+import { sourceRemedy } from '../../model/status/source-advice.ts'
 import type { EngineResult } from '../trace/simulate.ts'
 import { stepSentence } from '../trace/view/step-text.ts'
 import { DECIDED_BY } from './engine-steps.ts'
 import { lastChange, missingLease } from './leases.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { Decision, PacketPath } from './path.ts'
-import { routeAdvice } from './routes.ts'
+import { routeRemedy } from './routes.ts'
 import type { Stack } from './stack.ts'
 
 interface Drop {
@@ -27,23 +27,23 @@ export function recordDrop(path: PacketPath, drop: Drop): null {
   const reason = drop.simulation.dropped!
   const { about } = DROP_REASONS[reason]
   const record = path.at(drop.stack.name, DECIDED_BY[reason] ?? (drop.vtep === undefined ? 'encap' : 'decap'), reason)
-  const { notes = [], remedy = `see docs/troubleshooting/dataplane.md#${reason}` } = adviceFor(drop)
+  const { notes = [], remedy = `see docs/troubleshooting/dataplane.md#${reason}` } = remedyFor(drop)
   if (drop.isKernel) return record.drop(`the kernel drops the packet: ${about}`, { notes, remedy })
   const steps = drop.simulation.steps.filter(({ kind }) => kind === DECIDED_BY[reason] || kind === 'icmp-answer')
   return record.drop(`${reason}: ${about}`, { reason, notes: [...steps.map(stepSentence), ...notes], remedy })
 }
 
-function adviceFor({ stack, engine, simulation, inner, outer, vtep }: Drop): Pick<Decision, 'notes' | 'remedy'> {
+function remedyFor({ stack, engine, simulation, inner, outer, vtep }: Drop): Pick<Decision, 'notes' | 'remedy'> {
   const { vni, mac } = engine.settings
   switch (simulation.dropped) {
     case 'no-route': {
       const missing = missingLease(stack, inner.destination)
       const kernel = "flannel with the kernel's VTEP has no route either: the packet would follow the default route"
       const ofLease = missing && { ...missing, notes: [...(missing.notes ?? []), kernel] }
-      return routeAdvice(stack, inner) ?? ofLease ?? {}
+      return routeRemedy(stack, inner) ?? ofLease ?? {}
     }
     case 'link-local-or-multicast':
-      return routeAdvice(stack, inner) ?? {}
+      return routeRemedy(stack, inner) ?? {}
     case 'too-big':
       return { remedy: `send at most ${simulation.steps.find((step) => step.kind === 'fit')?.mtuBytes} bytes` }
     case 'vni-unknown':
@@ -63,7 +63,7 @@ function adviceFor({ stack, engine, simulation, inner, outer, vtep }: Drop): Pic
       const kernel = "the kernel's VTEP checks no sources, and would accept the packet"
       const rejection = { outerSource: outer!.source, innerSource: inner.source, reason: simulation.dropped }
       const remedy =
-        missing?.remedy ?? sourceAdvice(rejection, stack.view?.status?.peers ?? [], stack.view?.status?.setupRole)
+        missing?.remedy ?? sourceRemedy(rejection, stack.view?.status?.peers ?? [], stack.view?.status?.setupRole)
       return { remedy, notes: [...(missing?.notes ?? lastChange(stack, inner.source)), kernel] }
     }
     default:

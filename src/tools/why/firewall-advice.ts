@@ -9,34 +9,34 @@ import { type DescribedPacket, describePacket } from '../../host/packet.ts'
 import { tunnelTransport, usesTransport } from '../../host/tunnel-transport.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
-import { firewallStops } from './passage.ts'
+import { firewallDropCauses } from './passage.ts'
 import type { Stack } from './stack.ts'
 
-/** The notes name all obstacles between the ends of the packet on this host, and the remedy removes those that are faults. */
-export function firewallAdvice(
+/** The notes name all drop causes between the ends of the packet on this host, and the remedy removes those that are faults. */
+export function firewallRemedy(
   stack: Stack,
   packet: DescribedPacket,
   rule: RuleName,
 ): { notes: string[]; remedy: string } {
   const flows = overlayFlows(stack, packet)
-  const obstacles = firewallStops(flows, stack.ruleset).filter(
+  const dropCauses = firewallDropCauses(flows, stack.ruleset).filter(
     ({ kind, flows: stopped }) => kind === 'fault' || (kind === 'intended' && stopped.includes(flows[0]!)),
   )
-  if (obstacles.length === 0) {
+  if (dropCauses.length === 0) {
     const owner = ownerOf(rule)
     const whose = owner && `the rule belongs to ${owner.name}${owner.purpose ? `, which ${owner.purpose.meaning}` : ''}`
     const remedy = `the overlay does not need this packet here; if it should pass, allow it in ${owner ? `the settings of ${owner.name}` : 'the firewall'}`
-    return { notes: whose ? [whose] : [], remedy: owner?.purpose?.advice ?? remedy }
+    return { notes: whose ? [whose] : [], remedy: owner?.purpose?.remedy ?? remedy }
   }
-  const commands = obstacles.flatMap(({ command }) => command ?? [])
+  const commands = dropCauses.flatMap(({ command }) => command ?? [])
   // The step itself names the rule that drops the packet.
-  const isNamed = obstacles.length === 1 && commands.length === 1 && ownerOf(rule) === undefined
+  const isNamed = dropCauses.length === 1 && commands.length === 1 && ownerOf(rule) === undefined
   const repetition = `${describePacket(packet)} is dropped by ${describeRule(rule)}, which `
-  const notes = (isNamed ? [] : obstacles).map(({ cause, command, advice }) => {
+  const notes = (isNamed ? [] : dropCauses).map(({ cause, command, remedy }) => {
     const note = cause.replace(repetition, 'that rule ')
-    return command === null && commands.length > 0 ? `${note}; ${advice}` : note
+    return command === null && commands.length > 0 ? `${note}; ${remedy}` : note
   })
-  return { notes, remedy: (commands.length > 0 ? commands : obstacles.map(({ advice }) => advice)).join('; ') }
+  return { notes, remedy: (commands.length > 0 ? commands : dropCauses.map(({ remedy }) => remedy)).join('; ') }
 }
 
 /** Returns the flows to which the packet belongs, beginning with its own; empty if the overlay does not need it. */

@@ -2,7 +2,7 @@
 import { always, describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type FirewallVerdict, firewallVerdict, type NewSource } from '../../host/firewall/verdict/verdict.ts'
 import { type DescribedPacket, describePacket } from '../../host/packet.ts'
-import { firewallAdvice } from './firewall-advice.ts'
+import { firewallRemedy } from './firewall-advice.ts'
 import type { PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
 
@@ -32,7 +32,7 @@ export function recordVerdict(path: PacketPath, stack: Stack, packet: DescribedP
   }
   // The advice is about all packets between the two ends, of which others are not translated.
   const plain = { ...packet, original: undefined, restored: undefined }
-  return record.drop(`${what} is dropped by ${rule}`, firewallAdvice(stack, plain, verdict.rule))
+  return record.drop(`${what} is dropped by ${rule}`, firewallRemedy(stack, plain, verdict.rule))
 }
 
 /** Notes a rule of a base chain that hides a reply from connection tracking, which then does not translate it back. */

@@ -18,7 +18,7 @@ export interface ImaginedPacket
   readonly isOuter?: true
 }
 
-/** Returns the packet as the JSON of an answer has it. */
+/** Returns the packet as the JSON of a response has it. */
 export function packetData(packet: ImaginedPacket) {
   return { ...packet, family: FAMILY_NAMES[packet.family] }
 }

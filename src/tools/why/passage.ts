@@ -4,9 +4,9 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { duplicateAddressFault } from '../../host/faults/devices.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { misroutingFault, reversePathFault, routeGetCommand } from '../../host/faults/routes.ts'
-import { findObstacles, type Obstacle } from '../../host/firewall/remedy/obstacles.ts'
+import { type DropCause, findDropCauses } from '../../host/firewall/remedy/obstacles.ts'
 import type { HostRuleset, RuleName } from '../../host/firewall/verdict/ruleset.ts'
-import { judgePacket } from '../../host/firewall/verdict/verdict.ts'
+import { evaluatePacket } from '../../host/firewall/verdict/verdict.ts'
 import { arrivalOf, type Flow, hasExpectedRoute, reversed } from '../../host/flows.ts'
 import { routeQueryOf } from '../../host/kernel-queries.ts'
 import { type DescribedPacket, describePacket } from '../../host/packet.ts'
@@ -96,13 +96,13 @@ export function misroutingOf({ kind, packet, expected, routing, network, usesAny
 }
 
 /** Returns everything in the firewall that stops the flows, each with its remedy. Faults come first. */
-export function firewallStops(flows: readonly Flow[], ruleset: HostRuleset): Obstacle[] {
+export function firewallDropCauses(flows: readonly Flow[], ruleset: HostRuleset): DropCause[] {
   // The kernel chooses the source of a packet from this host to a pod, so only the route of such a flow is known.
   const complete = flows.filter(({ kind, packet }) => kind !== 'pods' || packet.direction === 'forward')
-  return findObstacles(complete, ruleset)
+  return findDropCauses(complete, ruleset)
 }
 
-export interface FirewallStop {
+export interface FirewallBlock {
   readonly rule: RuleName
   /** `unknown` if the rule may or may not stop the packet. */
   readonly kind: 'dropped' | 'redirected' | 'unknown'
@@ -112,9 +112,9 @@ export interface FirewallStop {
 }
 
 /** Returns the first rule that is certain to stop one of the packets, else one that may. */
-export function stopOf(ruleset: HostRuleset, packets: readonly DescribedPacket[]): FirewallStop | undefined {
-  const stops = packets.flatMap((packet): FirewallStop[] => {
-    const { verdict, stop, isRedirection } = judgePacket(ruleset, packet)
+export function blockOf(ruleset: HostRuleset, packets: readonly DescribedPacket[]): FirewallBlock | undefined {
+  const stops = packets.flatMap((packet): FirewallBlock[] => {
+    const { verdict, stop, isRedirection } = evaluatePacket(ruleset, packet)
     if (stop === null || verdict.kind === 'accepted' || verdict.kind === 'unread') return []
     const responds = isRedirection || stop.rule.rejectsWithReset === true
     return [{ rule: stop.rule, kind: verdict.kind, isReply: packet.state === 'established', responds }]

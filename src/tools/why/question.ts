@@ -22,7 +22,7 @@ import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import { followRecording } from './recorded.ts'
 import { isRoutedUnicast } from './rows.ts'
 import { type Stack, stackOf } from './stack.ts'
-import { answerWhy, type WhyAnswer } from './walk.ts'
+import { explainPath, type WhyResult } from './walk.ts'
 
 /** The flags of `why` that describe the packet. Default: a ping. */
 export interface PacketOptions {
@@ -96,9 +96,9 @@ export function kernelStack(view: NodeView, host: HostSnapshot): Stack & { reado
 }
 
 /** Follows a probe through one node. A refusal is a reply too, so the probe needs no socket that listens. */
-export function askStack(stack: Stack, packet: ImaginedPacket): Promise<WhyAnswer> {
+export function askStack(stack: Stack, packet: ImaginedPacket): Promise<WhyResult> {
   const kernel = { ...stack.kernel, listeners: async (_protocol: string, port: number) => [`*:${port}`] }
-  return answerWhy(nodeScope({ ...stack, kernel }), packet)
+  return explainPath(nodeScope({ ...stack, kernel }), packet)
 }
 
 /** `from` and `to` are addresses, or names of nodes and local pods. `name` is that of this node in the hops. @throws FlanneletteError */
@@ -108,7 +108,7 @@ export async function askNode(
   to: string,
   flags: PacketOptions,
   name?: string,
-): Promise<WhyAnswer> {
+): Promise<WhyResult> {
   const isIpv6 = flags[6] === true || [from, to].some((word) => word.includes(':'))
   // A wrong question is refused before the host is read, unless it names a pod.
   const namesPod = [from, to].some((word) => addressIn(word) === null && !addressOfNode(word, view, isIpv6))
@@ -127,7 +127,7 @@ export async function askNode(
     const remedy = `run the command on the node of one of them; this node has ${view.status?.lease?.subnet}`
     throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
   }
-  return answerWhy(nodeScope(stack), packet)
+  return explainPath(nodeScope(stack), packet)
 }
 
 /** Follows a packet that the engine of this node has recorded under that name. @throws FlanneletteError */

@@ -24,11 +24,11 @@ export function checkGateway(path: PacketPath, departure: Departure, engine: Eng
   const text = `the route has the gateway ${gateway}, but a TUN does not learn it: the engine sends the packet to ${peer}`
   const holder = peerHolding(stack, packet.destination)
   if (holder && hasPublicAddress(holder, peer)) record.pass(`${text}, which holds the destination`)
-  else record.warn(text, routeAdvice(stack, packet) ?? { remedy: 'run this node with --dataplane kernel' })
+  else record.warn(text, routeRemedy(stack, packet) ?? { remedy: 'run this node with --dataplane kernel' })
 }
 
 /** Returns why the engine does not follow the route of the packet; `undefined` if no such route is known. */
-export function routeAdvice({ view }: Stack, packet: ImaginedPacket): Pick<Decision, 'notes' | 'remedy'> | undefined {
+export function routeRemedy({ view }: Stack, packet: ImaginedPacket): Pick<Decision, 'notes' | 'remedy'> | undefined {
   const isToPeer = view?.peers.some((node) => hasPublicAddress(node, packet.destination))
   const status = view?.status
   if (isToPeer && status?.node && usesTransport(packet, tunnelTransport(backendOf(status), status.node.port))) {

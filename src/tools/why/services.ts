@@ -7,7 +7,7 @@ import { offsetAddress } from '../../config/subnet-addresses.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
 import { describeRule, type HostRuleset, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
-import { judgePacket } from '../../host/firewall/verdict/verdict.ts'
+import { evaluatePacket } from '../../host/firewall/verdict/verdict.ts'
 import { isConnected } from '../../host/routes/network-overlap.ts'
 import { covers, type RouteQuery } from '../../host/routes/policy-rules.ts'
 import type { RouteDecision } from '../../host/routes/route-lookup.ts'
@@ -28,7 +28,7 @@ const USUAL_RANGES = ['10.96.0.0/12', '10.43.0.0/16', '10.233.0.0/18']
 const USUAL_LENGTHS = { ipv4: [24, 20, 16], ipv6: [112, 108] } as const
 /** Documentation addresses (RFC 5737, RFC 3849), which stand for any other destination. */
 const ANY_ADDRESS = { ipv4: '203.0.113.255', ipv6: '2001:db8:ffff::ffff' } as const
-/** Most rules that are left out on trial. Each trial evaluates the whole firewall. */
+/** Most rules that are left out to find the cause. Each attempt evaluates the whole firewall. */
 const MAX_TRIED_RULES = 32
 
 /** For the first packet of a connection to another host, which has kept its destination. */
@@ -39,7 +39,7 @@ export function checkUntranslated(path: PacketPath, stack: Stack, packet: Reques
   const record = path.at(stack.name, SERVICE_STEP, 'unroutable')
   const isUnroutable = route.route === null && route.rule === null
   const early = { ...ruleset, chains: chainsBeforeRouting(ruleset, packet) }
-  const { verdict } = judgePacket(early, packet)
+  const { verdict } = evaluatePacket(early, packet)
   // The step of the firewall names a rule that cannot be decided.
   if (verdict.kind === 'unknown') return
   const bypass = verdict.kind === 'accepted' ? bypassFault(early, packet, verdict.rule) : null
@@ -127,7 +127,7 @@ function bypassFault(early: HostRuleset, packet: Request, accepting: RuleName | 
   const candidates = accepting === null ? ofBaseChains : [accepting, ...ofBaseChains]
   const rule = candidates.slice(0, MAX_TRIED_RULES).find((candidate) => {
     const isTranslated = (destination: string) =>
-      judgePacket(early, { ...packet, destination }, new Set([candidate])).verdict.kind === 'redirected'
+      evaluatePacket(early, { ...packet, destination }, new Set([candidate])).verdict.kind === 'redirected'
     return isTranslated(packet.destination) && !isTranslated(ANY_ADDRESS[packet.family])
   })
   if (rule === undefined) return null

@@ -25,7 +25,7 @@ import { missingLease } from './leases.ts'
 import { addressValue, headerBytesOf, type ImaginedPacket, imaginedBytes, replyTo } from './packet.ts'
 import { PacketPath } from './path.ts'
 import type { Departure, Position } from './position.ts'
-import { checkGateway, routeAdvice } from './routes.ts'
+import { checkGateway, routeRemedy } from './routes.ts'
 import { tunnelEndIn } from './rows.ts'
 import type { Stack } from './stack.ts'
 
@@ -200,7 +200,7 @@ export function sentByPeer(path: PacketPath, arrival: Departure, behind: string)
     const text = `${link.ifname} has no peer for the source ${packet.source}`
     return path
       .at(stack.name, 'lease', 'unknown-peer')
-      .drop(text, routeAdvice(stack, replyTo(packet)) ?? missingLease(stack, packet.source))
+      .drop(text, routeRemedy(stack, replyTo(packet)) ?? missingLease(stack, packet.source))
   }
   const { underlayAddress, mac, vni, mtuBytes } = engine.settings
   const settings = { ...engine.settings, underlayAddress: back.vtep.underlayAddress, mac: back.vtep.mac }

@@ -27,7 +27,7 @@ export interface Scope {
   cross(path: PacketPath, departure: Departure): Promise<Position | null>
 }
 
-export interface WhyAnswer extends WhyVerdict {
+export interface WhyResult extends WhyVerdict {
   /** The reply is followed only if the request may arrive. */
   readonly legs: readonly WhyLeg[]
   /** Present if the request may get one of several destinations, as for a Service. */
@@ -40,7 +40,7 @@ export interface WhyLeg extends Followed, Pick<PacketPath, 'decisions' | 'frame'
 }
 
 /** Sends no packet. @throws FlanneletteError `host-command`, `not-permitted`, `daemon-unreachable` */
-export async function answerWhy(scope: Scope, request: ImaginedPacket): Promise<WhyAnswer> {
+export async function explainPath(scope: Scope, request: ImaginedPacket): Promise<WhyResult> {
   const towards = (endpointIndex: number) =>
     new PacketPath({ hopList: new HopList(imaginedHeaders(request)), endpointIndex })
   const first = towards(0)
@@ -54,7 +54,7 @@ export async function answerWhy(scope: Scope, request: ImaginedPacket): Promise<
   return combineEndpoints(endpoints, answers)
 }
 
-async function followRoundTrip(outward: PacketPath, scope: Scope, request: ImaginedPacket): Promise<WhyAnswer> {
+async function followRoundTrip(outward: PacketPath, scope: Scope, request: ImaginedPacket): Promise<WhyResult> {
   const legs = [await followLeg(outward, scope, 'request', request)]
   if (!outward.hasEnded) {
     const reply = replyAlong(outward, request)

@@ -1,9 +1,9 @@
-// The sentences of an answer, shared by the terminal and the web page, which passes the words of its language.
+// The sentences of a response, shared by the terminal and the web page, which passes the words of its language.
 import { describePacket } from '../../host/packet.ts'
 import { endpointsWith, listEndpoints, WORST_FIRST } from './endpoints.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { Decision } from './path.ts'
-import type { WhyAnswer, WhyLeg } from './walk.ts'
+import type { WhyLeg, WhyResult } from './walk.ts'
 
 export const WHY_WORDS = {
   verdicts: { yes: 'YES', no: 'NO', unknown: 'UNKNOWN', 'not-here': 'NOT HERE' },
@@ -37,7 +37,7 @@ export function decisionPlace({ where }: Decision, words: WhyWords): string {
 }
 
 /** Returns the lines below the verdict. */
-export function conclusionOf(answer: WhyAnswer, words = WHY_WORDS): string[] {
+export function conclusionOf(answer: WhyResult, words = WHY_WORDS): string[] {
   const { endpoints } = answer
   const lines = verdictLines(answer, words)
   if (endpoints === undefined) return lines
@@ -48,14 +48,14 @@ export function conclusionOf(answer: WhyAnswer, words = WHY_WORDS): string[] {
   return lines
 }
 
-function verdictLines({ verdict, obstacle, legs }: WhyAnswer, words: WhyWords): string[] {
+function verdictLines({ verdict, obstacle, legs }: WhyResult, words: WhyWords): string[] {
   if (verdict === 'yes') return [words.arrives]
   if (obstacle === null) return [words.notHere, `→ ${words.askOthers}`]
-  const lines = obstacleLines(obstacle, legs, words)
+  const lines = dropCauseLines(obstacle, legs, words)
   if (verdict === 'no' && legs.length === 1 && obstacle.step === 'deliver') lines.push(words.replyUnchecked)
   const doubt = legs.flatMap(({ decisions }) => decisions).find(({ result }) => result === 'unknown')
   if (doubt === undefined || obstacle.result === 'unknown') return lines
-  return [...lines, words.earlierStep, ...obstacleLines(doubt, legs, words)]
+  return [...lines, words.earlierStep, ...dropCauseLines(doubt, legs, words)]
 }
 
 /** Returns which of the two packets a decision hops. */
@@ -65,7 +65,7 @@ export function affectedLeg(obstacle: Decision, legs: readonly WhyLeg[]): WhyLeg
   return legs.find(({ decisions }) => decisions.some(({ result }) => result === obstacle.result))!.name
 }
 
-function obstacleLines(obstacle: Decision, legs: readonly WhyLeg[], words: WhyWords): string[] {
+function dropCauseLines(obstacle: Decision, legs: readonly WhyLeg[], words: WhyWords): string[] {
   const { text, notes = [], remedy } = obstacle
   const line = words.obstacle(words.legs[affectedLeg(obstacle, legs)], decisionPlace(obstacle, words), text)
   return [line, ...notes, ...(remedy === undefined ? [] : [`→ ${remedy}`])]

@@ -3,7 +3,7 @@
 import { summarizePacket } from '../../tools/capture/packet-summary.ts'
 import { millisecondsOfNs } from '../../tools/connections/observation.ts'
 import { recordingOf } from '../../tools/why/hops/recording.ts'
-import type { WhyAnswer } from '../../tools/why/walk.ts'
+import type { WhyResult } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'
 import { decodeEvents } from '../events.ts'
 import {
@@ -15,7 +15,7 @@ import {
   withJourneys,
 } from '../source.ts'
 import type { Network } from '../way/network.ts'
-import { tripOfAnswer, tripOfJourney } from '../way/trip.ts'
+import { tripOfJourney, tripOfResult } from '../way/trip.ts'
 
 const RETRY_MS = 1000
 /** Time for which a hidden tab still traces, milliseconds: its user may be sending packets from a terminal. */
@@ -56,9 +56,9 @@ export function liveSource(): ClusterSource {
     verdict: () => ask('verdict', {}),
     network: () => askNetwork([]),
     async trip(question) {
-      const answer = await askWhy(question)
-      const { source, destination } = answer.legs[0]!.packet
-      return tripOfAnswer(await askNetwork([source, destination]), answer)
+      const result = await askWhy(question)
+      const { source, destination } = result.legs[0]!.packet
+      return tripOfResult(await askNetwork([source, destination]), result)
     },
     async tripOf(journey) {
       const packet = summarizePacket(journey.traces[0].inner)
@@ -81,7 +81,7 @@ function withEvent(recent: RecentJourneys, added: RecentJourneys): RecentJourney
   return { ...withJourneys(recent, added), gaps }
 }
 
-function askWhy(question: WhyQuestion): Promise<WhyAnswer> {
+function askWhy(question: WhyQuestion): Promise<WhyResult> {
   return ask('why', { ...question, sizeBytes: String(question.sizeBytes) })
 }
 
@@ -89,7 +89,7 @@ function askNetwork(about: readonly string[]): Promise<Network> {
   return ask('network', { about: about.join() })
 }
 
-/** Resolves with the answer to a question, which the server sends as a stream of one event. */
+/** Resolves with the response to a question, which the server sends as a stream of one event. */
 async function ask<T>(path: string, query: Record<string, string>): Promise<T> {
   const response = await get(`${path}?${new URLSearchParams(query)}`)
   for await (const [event] of decodeEvents<T>(response.body!)) {

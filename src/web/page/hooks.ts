@@ -95,10 +95,10 @@ export function useKeys(actions: Readonly<Record<string, () => void>>): void {
 }
 
 /**
- * Calls `ask` whenever `question` or `revision` changes, with one call under way at most. An answer stays while a later
+ * Calls `ask` whenever `question` or `revision` changes, with one call under way at most. A response stays while a later
  * revision loads, but is never returned for another question.
  */
-export function useAnswer<T>(ask: () => Promise<T>, question: string, revision: unknown) {
+export function useResponse<T>(ask: () => Promise<T>, question: string, revision: unknown) {
   const [last, setLast] = useState<{ question: string; revision: unknown; value?: T; problem?: string }>()
   const isLoading = last?.question !== question || last.revision !== revision
   const [call] = useState({ isPending: false })
@@ -114,12 +114,12 @@ export function useAnswer<T>(ask: () => Promise<T>, question: string, revision: 
       (error: Error) => settle({ problem: error.message }),
     )
   })
-  const answer = last?.question === question ? last : undefined
-  return { value: answer?.value, problem: answer?.problem, isLoading }
+  const result = last?.question === question ? last : undefined
+  return { value: result?.value, problem: result?.problem, isLoading }
 }
 
 /**
- * Returns a revision for {@link useAnswer}. A simulation is asked at every snapshot. A real cluster runs programs to
+ * Returns a revision for {@link useResponse}. A simulation is asked at every snapshot. A real cluster runs programs to
  * answer, so it is asked only when `round`, a lease, a fault or the state of a host changes.
  */
 export function revisionOf(cluster: ClusterSnapshot, round: number): unknown {

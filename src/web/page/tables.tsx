@@ -5,7 +5,7 @@ import { type ClusterSnapshot, type HostTables, type LeaseRow, tunnelHolderOf } 
 import type { ViewProps } from '../source.ts'
 import { wordFor } from '../texts/translation.ts'
 import { Card, Choice, Problem, Table } from './elements.tsx'
-import { revisionOf, setHash, useAnswer, useHash } from './hooks.ts'
+import { revisionOf, setHash, useHash, useResponse } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
 import { DAEMON_TABLE_COMMAND } from './map/terminal.ts'
 
@@ -21,7 +21,7 @@ export function TablesView({ source, cluster }: ViewProps) {
   const [subnet, owner] = targets.find(([one]) => one === hash.get('subnet')) ?? targets[0] ?? []
   const hasVteps = cluster.leases.some(({ mac }) => mac !== '')
   const revision = revisionOf(cluster, Math.floor(cluster.timeMs / REFRESH_MS))
-  const { value: tables, problem } = useAnswer(() => source.tables(host), host, revision)
+  const { value: tables, problem } = useResponse(() => source.tables(host), host, revision)
   return (
     <div class="stack">
       <div class="controls">

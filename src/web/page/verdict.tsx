@@ -6,7 +6,7 @@ import type { ClusterSnapshot } from '../cluster.ts'
 import type { NodeVerdict } from '../node-verdict.ts'
 import type { ClusterSource } from '../source.ts'
 import { wordFor } from '../texts/translation.ts'
-import { useAnswer } from './hooks.ts'
+import { useResponse } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
 import { RemedyText } from './remedy.tsx'
 import { openView } from './view-links.tsx'
@@ -32,7 +32,7 @@ export function WithVerdict({ source, cluster, children }: VerdictProps) {
   const [repeats, setRepeats] = useState(0)
   const state = cluster?.kind === 'node' ? cluster.hosts[0]?.state : undefined
   const ask = async () => (state === undefined ? null : source.verdict?.())
-  const { value, problem, isLoading } = useAnswer(ask, 'verdict', `${state} ${repeats}`)
+  const { value, problem, isLoading } = useResponse(ask, 'verdict', `${state} ${repeats}`)
   const parts = [...new Set(value?.broken.map(({ part }) => texts.parts[part]))]
   const sign = value?.sign ?? '?'
   const title = parts.length > 0 ? terms.labelled(texts.titles[sign], terms.list(parts)) : texts.titles[sign]

@@ -1,12 +1,12 @@
 // The Why view: the path of an imagined packet and of its reply, with every decision on it.
 import { useContext, useState } from 'preact/hooks'
 import type { Decision } from '../../tools/why/path.ts'
-import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
+import type { WhyLeg, WhyResult } from '../../tools/why/walk.ts'
 import { conclusionOf, decisionPlace, headingOf } from '../../tools/why/wording.ts'
 import type { ViewProps } from '../source.ts'
 import { wordFor } from '../texts/translation.ts'
 import { Card, Problem } from './elements.tsx'
-import { revisionOf, useAnswer, useIsWhyOff } from './hooks.ts'
+import { revisionOf, useIsWhyOff, useResponse } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
 import { QuestionFields, useQuestion } from './question.tsx'
 import { Rechecks } from './verdict.tsx'
@@ -27,7 +27,7 @@ function Inquiry({ source, cluster }: ViewProps) {
   const [repeats, setRepeats] = useState(0)
   const round = repeats + useContext(Rechecks)
   const ask = async () => (from === '' || to === '' ? null : source.why(question))
-  const { value, problem, isLoading } = useAnswer(ask, JSON.stringify(question), revisionOf(cluster, round))
+  const { value, problem, isLoading } = useResponse(ask, JSON.stringify(question), revisionOf(cluster, round))
   return (
     <div class="stack">
       <div class="controls">
@@ -50,7 +50,7 @@ function Inquiry({ source, cluster }: ViewProps) {
   )
 }
 
-function Verdict({ answer }: { answer: WhyAnswer }) {
+function Verdict({ answer }: { answer: WhyResult }) {
   const { words } = useTexts().why
   const [conclusion = '', ...notes] = conclusionOf(answer, words)
   return (

@@ -6,24 +6,24 @@ import { BACKENDS } from '../../config/backend-rows.ts'
 import { Prose, useTexts } from '../page/language.tsx'
 import { MapPicture, useMapPlan } from '../page/map/map-picture.tsx'
 import { PlayerControls, usePlayer } from '../page/map/player.tsx'
-import { END_SIGNS, Sentence, useStopTitle } from '../page/map/stop-card.tsx'
+import { END_SIGNS, Sentence, useHopTitle } from '../page/map/stop-card.tsx'
 import { tripIn } from '../simulation/sample-trip.ts'
 import type { Setup, SimulatedBackend } from '../simulation/scenario.ts'
 import type { Texts } from '../texts/languages.ts'
 import { figuresOf } from '../way/figures.ts'
-import type { Trip, Way } from '../way/trip.ts'
+import type { PacketLeg, Trip } from '../way/trip.ts'
 import { FIRST_PING } from './session.ts'
 
 const SWITCHES = ['hasRouter', 'directRouting', 'isUserspace'] as const
 /** There is no sentence to read, and the point is which packet arrives first. */
-const STOP_MS = 1000
+const HOP_MS = 1000
 
 type Switches = Readonly<Record<(typeof SWITCHES)[number], boolean>>
 
 type Note = keyof Texts['map']['backends']['notes']
 
 /** Chooses the note below each picture. The keys have the order of the pictures. */
-const NOTES: Readonly<Record<SimulatedBackend, (way: Way, switches: Switches) => Note>> = {
+const NOTES: Readonly<Record<SimulatedBackend, (way: PacketLeg, switches: Switches) => Note>> = {
   udp: () => 'udp',
   vxlan: ({ stops }, { directRouting }) => {
     if (stops.some(({ decision }) => decision.kind === 'route-direct')) return 'direct'
@@ -50,7 +50,7 @@ export function Backends() {
   const trips = useMemo(() => COMPARED.map((backend) => tripIn(setupOf(backend, switches), FIRST_PING)), [switches])
   // Position 0 shows every packet on the wire, or where it dies. Position N is stop N of each.
   const count = 1 + Math.max(...trips.map(({ ways }) => ways[0]!.stops.length))
-  const player = usePlayer(trips, { count, startAt: 0, autoplay: false, stopMs: STOP_MS })
+  const player = usePlayer(trips, { count, startAt: 0, autoplay: false, stopMs: HOP_MS })
   return (
     <div class="backends">
       <div class="backends-controls">
@@ -80,7 +80,7 @@ export function Backends() {
 function BackendCard(props: { backend: SimulatedBackend; trip: Trip; position: number; switches: Switches }) {
   const { backend, trip, position, switches } = props
   const { backends, ends } = useTexts().map
-  const titleOf = useStopTitle()
+  const titleOf = useHopTitle()
   const plan = useMapPlan(trip.network, trip.ways)
   const way = trip.ways[0]!
   const { stops, end } = way

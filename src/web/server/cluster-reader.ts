@@ -4,7 +4,7 @@ import type { Journey } from '../../tools/trace/journey/journey.ts'
 import type { Followed } from '../../tools/why/hops/hop.ts'
 import type { Recording } from '../../tools/why/hops/recording.ts'
 import type { PacketOptions } from '../../tools/why/question.ts'
-import type { WhyAnswer } from '../../tools/why/walk.ts'
+import type { WhyResult } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables } from '../cluster.ts'
 import type { NodeVerdict } from '../node-verdict.ts'
 import type { NodeOverview } from '../source.ts'
@@ -20,7 +20,7 @@ export interface ClusterReader {
   tables(host: string): Promise<HostTables>
   /** A large cluster is read in part; the part holds all that packets between the addresses of `about` meet. */
   network(about: readonly string[]): Promise<Network>
-  why(from: string, to: string, packet: PacketOptions): Promise<WhyAnswer>
+  why(from: string, to: string, packet: PacketOptions): Promise<WhyResult>
   /** Only a node has one. The signal ends doctor. */
   verdict?(signal: AbortSignal): Promise<NodeVerdict>
   /** Only a node has them. It captures packets until the signal. */

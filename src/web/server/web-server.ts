@@ -42,8 +42,8 @@ import { Feed, journeys, overviews, type Producer, snapshots } from './feeds.ts'
 import { parseRecording } from './parse-recording.ts'
 
 /** Half of the traces that a daemon allows. */
-const MOST_TRACES = 4
-const MOST_FILTER_LENGTH = 256
+const MAX_TRACES = 4
+const MAX_FILTER_LENGTH = 256
 const MAX_WAITING_QUESTIONS = 64
 /** Both ends of a packet and of its tunnel. */
 const MAX_ADDRESSES = 4
@@ -62,8 +62,8 @@ const REFUSALS = {
   path: [404, 'not found'],
   method: [405, 'the page is read-only; use GET without a body'],
   'slow-request': [408, 'the request did not arrive in time'],
-  'long-filter': [414, `the filter is longer than ${MOST_FILTER_LENGTH} characters`],
-  traces: [429, `${MOST_TRACES} other filters are in use; use one of them, or close a page`],
+  'long-filter': [414, `the filter is longer than ${MAX_FILTER_LENGTH} characters`],
+  traces: [429, `${MAX_TRACES} other filters are in use; use one of them, or close a page`],
   questions: [429, 'too many questions are waiting; try again'],
   'large-headers': [431, 'the path and the headers are too long'],
 } as const
@@ -111,7 +111,7 @@ export class WebServer {
     this.#token = Buffer.from(token ?? randomBytes(16).toString('hex'))
     this.#allowedHosts = allowedHosts
     const limits = { ...HTTP_LIMITS, requestMs: 0 }
-    this.#server = createHttpServer((url, response) => this.#answer(url, response), limits)
+    this.#server = createHttpServer((url, response) => this.#result(url, response), limits)
     limitRequestTime(this.#server, requestMs, (socket) => this.#refuseConnection(socket, 'slow-request'))
     this.#server.on('invalidPath', () => this.#count('path'))
     this.#server.on('connect', (_, socket) => this.#refuseConnection(socket, 'method'))
@@ -148,7 +148,7 @@ export class WebServer {
     return drainServer(this.#server)
   }
 
-  #answer({ pathname, searchParams }: URL, response: ServerResponse): void {
+  #result({ pathname, searchParams }: URL, response: ServerResponse): void {
     for (const [name, value] of Object.entries(SECURITY_HEADERS)) response.setHeader(name, value)
     const [, token = '', ...rest] = pathname.split('/')
     const refusal = this.#check(response.req, Buffer.from(token)) ?? this.#route(rest, searchParams, response)
@@ -188,9 +188,9 @@ export class WebServer {
   }
 
   #trace(filter: string, response: ServerResponse): Refusal | null {
-    if (filter.length > MOST_FILTER_LENGTH) return 'long-filter'
+    if (filter.length > MAX_FILTER_LENGTH) return 'long-filter'
     const others = [...this.#feeds.keys()].filter((key) => typeof key === 'string' && key !== filter)
-    return others.length >= MOST_TRACES ? 'traces' : this.#stream(filter, journeys(this.#reader, filter), response)
+    return others.length >= MAX_TRACES ? 'traces' : this.#stream(filter, journeys(this.#reader, filter), response)
   }
 
   #stream(key: string | symbol, produce: Producer, response: ServerResponse): null {
@@ -212,8 +212,8 @@ export class WebServer {
 
   async #why(text: (name: string) => string): Promise<unknown> {
     const packet = transportOptions(text('protocol'), text('port'))
-    const answer = await this.#reader.why(text('from'), text('to'), { ...packet, size: Number(text('sizeBytes')) })
-    return { ...answer, legs: answer.legs.map((leg) => ({ ...leg, packet: packetData(leg.packet) })) }
+    const result = await this.#reader.why(text('from'), text('to'), { ...packet, size: Number(text('sizeBytes')) })
+    return { ...result, legs: result.legs.map((leg) => ({ ...leg, packet: packetData(leg.packet) })) }
   }
 
   /** Questions run programs, so they are answered one at a time. */
@@ -255,8 +255,8 @@ export class WebServer {
   }
 }
 
-async function respond(answer: Promise<unknown>, response: ServerResponse): Promise<void> {
-  const event = await answer.then(
+async function respond(result: Promise<unknown>, response: ServerResponse): Promise<void> {
+  const event = await result.then(
     (value) => ({ value }),
     (error) => ({ problem: inOneLine(error) }),
   )

@@ -22,7 +22,7 @@ export class Exchanges {
   readonly #completed = new Set<number>()
   readonly #connected = new Set<number>()
 
-  /** @param isSingle true if an exchange is one packet and its answer, so that TCP sends data without a handshake */
+  /** @param isSingle true if an exchange is one packet and its response, so that TCP sends data without a handshake */
   constructor(send: Send, isSingle: boolean) {
     this.#isSingle = isSingle
     this.#send = send
@@ -50,7 +50,7 @@ export class Exchanges {
     return { ...shared, ...segment, protocol, sourcePort, destinationPort }
   }
 
-  /** Returns the answers of the server to a message of the client. */
+  /** Returns the responses of the server to a message of the client. */
   atServer(message: PodMessage): PodMessage[] {
     const back = reversed(message)
     if (back.protocol === 'icmp') return [{ ...back, type: icmpv4.TYPE_ECHO_REPLY }]
@@ -61,7 +61,7 @@ export class Exchanges {
     return []
   }
 
-  /** Returns the answers of the client to a message of the server. */
+  /** Returns the responses of the client to a message of the server. */
   atClient(message: PodMessage): PodMessage[] {
     const back = reversed(message)
     if (back.protocol !== 'tcp' || back.flags === tcp.FLAG_ACK || this.#isSingle) {

@@ -1,5 +1,5 @@
 // Carries packets through the tables of pods, hosts and the router, as their kernels would. Each lookup moves the packet and
-// writes its stop, so the way that the page shows is the way that the packet took.
+// writes its hop, so the path that the page shows is the path that the packet took.
 import { containsAddress, formatIpv4, parseIpv4 } from '../../../dataplane/index.ts'
 import * as hops from '../../tools/why/hops/forwarding.ts'
 import { ipOf } from '../../tools/why/hops/headers.ts'
@@ -28,13 +28,13 @@ export interface Traffic {
   readonly underlay: Underlay
   /** Gets the duplicates that links make. */
   readonly transits: Transit[]
-  /** Takes a packet that has reached a stack with its destination address, and ends its way. */
+  /** Takes a packet that has reached a stack with its destination address, and ends its path. */
   accept(transit: Transit, at: SimulatedStack): void
 }
 
 /** Routes the packet of a pod or a host, outside a tunnel. */
 export function routePacket(traffic: Traffic, transit: Transit, at: SimulatedStack, isForwarded: boolean): void {
-  hops.enterKernel(transit.trail, at)
+  hops.enterKernel(transit.path, at)
   if (transit.leg === 'reply' && at.name === transit.masqueradedBy?.name) {
     transit.destination = formatIpv4(transit.message.destination)
     translate(transit, { destination: transit.destination })
@@ -68,7 +68,7 @@ function followRoute(
     return
   }
   const isToPeer = device.role === 'nic' && row.via !== null && row.subnet !== DEFAULT_ROUTE
-  hops.route(transit.trail, at, { row, device, isForwarded, isToPeer })
+  hops.route(transit.path, at, { row, device, isForwarded, isToPeer })
   if (leavesHost) transit.from = at.owner!.state
   if (leavesHost && isForwarded && transit.isOutside && at.owner!.masquerades) {
     transit.masqueradedBy = at.owner!.state
@@ -84,11 +84,11 @@ function routeDatagram(traffic: Traffic, transit: Transit, at: SimulatedStack, i
   const noHost: DropExplanation = (words) => words.noHost(destination, true)
   const row = kernelRoute(at.tables, destination)
   const device = row && deviceNamed(at.tables, row.device)
-  hops.enterKernel(transit.trail, at)
+  hops.enterKernel(transit.path, at)
   if (isLocal(at, destination)) discard(transit, 'port-closed', noHost)
   else if (row === undefined || device?.role !== 'nic') discard(transit, 'unroutable', noHost)
   else {
-    hops.route(transit.trail, at, { row, device, isForwarded, isToPeer: false })
+    hops.route(transit.path, at, { row, device, isForwarded, isToPeer: false })
     transmit(traffic, transit, at, device, row.via ?? destination)
   }
 }
@@ -100,10 +100,10 @@ function explainMissingRoute({ destination, from }: Transit, at: SimulatedStack)
   return (words) => words.noRoute(at.name, destination, onLinkOf)
 }
 
-/** Changes the headers that the stops show. The bytes stay, because no view shows those of such a packet. */
-export function translate({ trail }: Transit, address: { source: string } | { destination: string }): void {
-  const ip = ipOf(trail.headers)
-  trail.headers = trail.headers.map((header) => (header === ip ? { ...ip, ...address } : header))
+/** Changes the headers that the hops show. The bytes stay, because no view shows those of such a packet. */
+export function translate({ path }: Transit, address: { source: string } | { destination: string }): void {
+  const ip = ipOf(path.headers)
+  path.headers = path.headers.map((header) => (header === ip ? { ...ip, ...address } : header))
 }
 
 /** A long packet for an engine is left to the engine, which shows its step for that. A reply is fragmented. */
@@ -114,21 +114,21 @@ function isTooLong({ leg, bytes, destination }: Transit, { owner }: SimulatedSta
 
 /** Asks for the MAC of the next hop, and sends the frame over the link of the device. */
 function transmit(traffic: Traffic, transit: Transit, at: SimulatedStack, device: Device, nextHop: string): void {
-  const { trail } = transit
+  const { path } = transit
   const link = underlayLink(at, device)
   const neighbours = link === null ? bridgeNeighbours(at.owner!) : linkNeighbours(traffic.hosts, link)
   const next = neighbours.find(({ stack }) => hasAddress(stack.tables, nextHop))
   if (next === undefined) {
-    hops.askNeighbour(trail, at, device)
+    hops.askNeighbour(path, at, device)
     discard(transit, 'no-neighbour', (words) =>
       link === null ? words.noPod(at.host, nextHop) : words.noHost(nextHop, !transit.isOutside),
     )
     return
   }
   const row = findNeighbour(at.tables, device.name, nextHop)
-  hops.send(trail, at, device, { nextHop, mac: next.device.mac, row })
+  hops.send(path, at, device, { nextHop, mac: next.device.mac, row })
   if (link === null) crossBridge(transit, at, next.stack)
-  else hops.crossUnderlay(trail, link, nextHop)
+  else hops.crossUnderlay(path, link, nextHop)
   // The settings of a link between two hosts apply once, where the packet leaves the first of them.
   const leavesHost = link !== null && at.kind === 'host'
   const peer = leavesHost ? (next.stack.owner ?? hostBehindRouter(traffic, transit)) : undefined
@@ -145,14 +145,14 @@ function hostBehindRouter({ hosts }: Traffic, { datagram, destination }: Transit
   return hosts.find(({ state }) => state.underlayAddress === address)
 }
 
-function crossBridge({ trail }: Transit, from: SimulatedStack, to: SimulatedStack): void {
-  if (from.kind === 'pod') hops.passPort(trail, from, vethName(from.name), 'out')
-  if (from.kind === 'pod' && to.kind === 'pod') hops.switchFrame(trail, from.host, BRIDGE)
-  if (to.kind === 'pod') hops.passPort(trail, to, vethName(to.name), 'in')
+function crossBridge({ path }: Transit, from: SimulatedStack, to: SimulatedStack): void {
+  if (from.kind === 'pod') hops.passPort(path, from, vethName(from.name), 'out')
+  if (from.kind === 'pod' && to.kind === 'pod') hops.switchFrame(path, from.host, BRIDGE)
+  if (to.kind === 'pod') hops.passPort(path, to, vethName(to.name), 'in')
 }
 
 function receive(traffic: Traffic, transit: Transit, { stack, device }: LinkedStack): void {
-  hops.arrive(transit.trail, stack, device)
+  hops.arrive(transit.path, stack, device)
   if (transit.datagram === null) routePacket(traffic, transit, stack, true)
   else if (stack.owner === null) routeDatagram(traffic, transit, stack, true)
   else if (decapsulate(transit, stack.owner)) routePacket(traffic, transit, stack, true)

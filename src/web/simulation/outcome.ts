@@ -7,13 +7,13 @@ import { actionText } from './action-text.ts'
 import type { Send } from './scenario.ts'
 import { isDropped, type SendReport, type Transit } from './transit.ts'
 
-export interface ActionOutcome {
+export interface ActionResult {
   /** The action, and for traffic what its sender and a trace would show. */
   readonly text: string
   readonly succeeded: boolean
 }
 
-export function outcomeOfSend(send: Send, report: SendReport, names: AddressNames, texts: Texts): ActionOutcome {
+export function resultOfSend(send: Send, report: SendReport, names: AddressNames, texts: Texts): ActionResult {
   const { transits, completed, isComplete: succeeded } = report
   const { outcomes } = texts.simulation
   const { count = 1 } = send
@@ -25,7 +25,7 @@ export function outcomeOfSend(send: Send, report: SendReport, names: AddressName
   return { text: texts.terms.labelled(actionText(send, texts), outcomes.clauses(clauses)), succeeded }
 }
 
-/** Of a packet that ends in its tunnel, tells what a trace shows. A kernel's VTEP is judged by the engine that stands for it. */
+/** Of a packet that ends in its tunnel, tells what a trace shows. A kernel's VTEP is evaluated by the engine that stands for it. */
 function failureText(transit: Transit, names: AddressNames, texts: Texts): string {
   const { discards, outcomes } = texts.simulation
   const leg = texts.why.words.legs[transit.leg]
@@ -34,5 +34,5 @@ function failureText(transit: Transit, names: AddressNames, texts: Texts): strin
     return outcomes.failure(leg, journeyVerdictText(journeyOf([sent!, ...arrived], true), names, texts.engine.trace))
   }
   const { text } = transit.explanation(discards)
-  return transit.trail.location.place === 'underlay' ? texts.terms.labelled(leg, text) : text
+  return transit.path.location.place === 'underlay' ? texts.terms.labelled(leg, text) : text
 }

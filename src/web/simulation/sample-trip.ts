@@ -1,4 +1,4 @@
-// The way of a packet in a new, healthy cluster: for pictures that do not depend on what the user has changed.
+// The path of a packet in a new, healthy cluster: for pictures that do not depend on what the user has changed.
 import { ENGINE_MEMORY_BYTES, PacketMemory } from '../../../dataplane/index.ts'
 import type { WhyQuestion } from '../cluster.ts'
 import type { Trip } from '../way/trip.ts'

@@ -163,9 +163,9 @@ export class SimulatedCluster {
     const masqueradedBy = answered?.masqueradedBy ?? null
     const destination = formatIpv4(masqueradedBy?.underlayAddress ?? message.destination)
     for (const bytes of packets) {
-      const trail = new HopList(withTtlChanged(recordedHeaders({ bytes, length: bytes.length }), hops))
+      const path = new HopList(withTtlChanged(recordedHeaders({ bytes, length: bytes.length }), hops))
       const origin = { leg, message, answered, isOutside, masqueradedBy } as const
-      const transit: Transit = { ...origin, bytes, destination, trail, datagram: null, traces: [] }
+      const transit: Transit = { ...origin, bytes, destination, path, datagram: null, traces: [] }
       if (masqueradedBy !== null) translate(transit, { destination })
       session.transits.push(transit)
       routePacket(session, transit, sender, false)
@@ -179,10 +179,10 @@ export class SimulatedCluster {
     const isRequest = transit.leg === 'request'
     if (message === 'damaged') discard(transit, 'damaged', (words) => words.damaged(at.name))
     else if (!isRequest && at.name !== client.name) discard(transit, 'unasked', (words) => words.unasked(at.name))
-    else transit.trail.deliver()
+    else transit.path.deliver()
     if (typeof message === 'string' || isDropped(transit)) return
-    for (const answer of isRequest ? exchanges.atServer(message) : exchanges.atClient(message)) {
-      this.#emit(session, at, answer, transit)
+    for (const result of isRequest ? exchanges.atServer(message) : exchanges.atClient(message)) {
+      this.#emit(session, at, result, transit)
     }
   }
 }

@@ -69,7 +69,7 @@ function tunnelDevice({ backend, dataplane, subnet, settings }: HostState, node:
   }
 }
 
-/** The peers' subnets, by the way that the host has to them. */
+/** The peers' subnets, by the path that the host has to them. */
 interface PeerEntries {
   readonly tunnelled: readonly ForwardingEntry[]
   readonly direct: readonly ForwardingEntry[]

@@ -4,7 +4,7 @@ import { ENGINE_MEMORY_BYTES, formatIpv4, PacketMemory } from '../../../dataplan
 import { memoizeByObject } from '../../base/memoize.ts'
 import { byStart } from '../../tools/trace/journey/journey.ts'
 import type { AddressNames } from '../../tools/trace/packet-trace.ts'
-import type { WhyAnswer } from '../../tools/why/walk.ts'
+import type { WhyResult } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables, WhyQuestion } from '../cluster.ts'
 import { parseQuestionPort } from '../question-port.ts'
 import { NO_JOURNEYS, type RecentJourneys, withJourneys } from '../source.ts'
@@ -16,7 +16,7 @@ import { actionText } from './action-text.ts'
 import { findMember, initialState } from './cluster-state.ts'
 import { simulatedFaults, simulatedNames, simulatedSnapshot, simulatedTables, storedLease } from './cluster-view.ts'
 import { exerciseFault, exerciseProbes } from './exercises.ts'
-import { type ActionOutcome, outcomeOfSend } from './outcome.ts'
+import { type ActionResult, resultOfSend } from './outcome.ts'
 import { parseAction, parseScenario } from './parse-scenario.ts'
 import { drawsOf } from './random.ts'
 import type { Action, HostSettings, LinkSettings, Scenario, Send } from './scenario.ts'
@@ -31,7 +31,7 @@ interface Run {
   position: number
   work: number
   /** Tells the outcome of the last action in a language. */
-  outcome: ((texts: Texts) => ActionOutcome) | null
+  outcome: ((texts: Texts) => ActionResult) | null
   /** Makes the trip of the last traffic: a replay needs only the last one. */
   lastTrip: (() => Trip) | null
   previewTrip: (() => Trip) | null
@@ -70,7 +70,7 @@ export class Simulation {
   }
 
   /** Of the last action that has run. */
-  get outcome(): ActionOutcome | null {
+  get outcome(): ActionResult | null {
     return this.#run.outcome?.(this.texts) ?? null
   }
 
@@ -100,7 +100,7 @@ export class Simulation {
   }
 
   /** Runs an action, which replaces those ahead of the position. */
-  apply(action: Action): ActionOutcome {
+  apply(action: Action): ActionResult {
     const parsed = parseAction(action, this.#run.cluster.state, 'the action')
     const actions = this.#scenario.actions.slice(0, this.position).concat(parsed)
     this.#perform(parsed)
@@ -154,7 +154,7 @@ export class Simulation {
   }
 
   /** Changes nothing. */
-  why({ from, to, protocol, port = '', sizeBytes }: WhyQuestion): WhyAnswer {
+  why({ from, to, protocol, port = '', sizeBytes }: WhyQuestion): WhyResult {
     const { cluster } = this.#run
     const send = { kind: 'send', from: findMember(cluster.state, from).member.name, to, protocol, sizeBytes } as const
     parseAction(send, cluster.state, 'the question')
@@ -210,7 +210,7 @@ export class Simulation {
       run.previewTrip = null
       const journeys = report.transits.flatMap(listedJourneys).sort(byStart)
       run.recent = withJourneys(run.recent, { journeys, omitted: 0 })
-      run.outcome = (texts) => outcomeOfSend(action, report, this.names, texts)
+      run.outcome = (texts) => resultOfSend(action, report, this.names, texts)
     } else {
       run.cluster.change(action)
       if (run.lastTrip !== null) run.previewTrip = () => this.#resendInCopy()

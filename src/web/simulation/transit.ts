@@ -1,4 +1,4 @@
-// One packet on its way through a simulated cluster, and what the views show of the packets of an action.
+// One packet on its path through a simulated cluster, and what the views show of the packets of an action.
 import { memoizeByObject } from '../../base/memoize.ts'
 import { type Journey, journeyOf } from '../../tools/trace/journey/journey.ts'
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
@@ -7,7 +7,7 @@ import type { HopList } from '../../tools/why/hops/hop-list.ts'
 import type { Decision } from '../../tools/why/path.ts'
 import { LANGUAGES, type Texts } from '../texts/languages.ts'
 import type { Network } from '../way/network.ts'
-import { type Trip, wayOf } from '../way/trip.ts'
+import { legOf, type Trip } from '../way/trip.ts'
 import type { HostState } from './cluster-state.ts'
 import { ipFlagsOf, type PodMessage } from './pod-packets.ts'
 import type { TunnelDatagram } from './simulated-host.ts'
@@ -24,8 +24,8 @@ export interface Transit {
   readonly answered: Transit | null
   /** True if the client has sent to an address outside the pod network. */
   readonly isOutside: boolean
-  /** The stops so far. */
-  readonly trail: HopList
+  /** The hops so far. */
+  readonly path: HopList
   /** The trace of the sender, then that of the receiver. Includes the traces of engines that stand for a kernel. */
   readonly traces: PacketTrace[]
   /** The IP packet; as it was made, with the TTL that it has behind the route of its host. */
@@ -60,11 +60,11 @@ export function discard(transit: Transit, reason: DropCause, explanation: DropEx
     Object.entries(LANGUAGES).map(([code, { texts }]) => [code, explanation(texts.simulation.discards).text]),
   )
   transit.explanation = explanation
-  transit.trail.drop(reason, { detail: translations.en!, translations })
+  transit.path.drop(reason, { detail: translations.en!, translations })
 }
 
-export function isDropped({ trail }: Transit): boolean {
-  return trail.followed.end === 'dropped'
+export function isDropped({ path }: Transit): boolean {
+  return path.followed.end === 'dropped'
 }
 
 /** Returns what a trace of the daemons shows of a packet. It shows nothing of a kernel's VTEP. */
@@ -101,7 +101,7 @@ export function shownTransits({ transits, isComplete }: SendReport): Transit[] {
 /** `network` has the tables that the packets have met. */
 export function tripOfSend(network: Network, report: SendReport): Trip {
   const ways = shownTransits(report).map((transit) => ({
-    ...wayOf(network, transit.leg, transit.trail.followed, tracedJourney(transit)),
+    ...legOf(network, transit.leg, transit.path.followed, tracedJourney(transit)),
     flags: ipFlagsOf(transit.bytes),
   }))
   return { network, ways }

@@ -1,5 +1,5 @@
 // A packet at the tunnel device of a simulated host. The real engine handles its bytes, also where it stands for the
-// kernel's VTEP; the stops of such a VTEP come from the host's tables.
+// kernel's VTEP; the hops of such a VTEP come from the host's tables.
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
 import { enginePassOf } from '../../tools/why/hops/recording.ts'
 import type { RouteRow } from '../../tools/why/hops/tables.ts'
@@ -24,26 +24,26 @@ function sourcePort({ from, message }: Transit): number {
 
 /** Returns false if the host drops the packet. `route` has led it to the device. */
 export function encapsulate(transit: Transit, host: SimulatedHost, route: RouteRow): boolean {
-  const { trail } = transit
+  const { path } = transit
   if (host.state.dataplane === 'userspace') {
-    passEngine(trail, enginePassOf(runEngine(transit, host)))
+    passEngine(path, enginePassOf(runEngine(transit, host)))
     return transit.datagram !== null
   }
   const neighbour = findNeighbour(host.tables, route.device, route.via!)
   if (neighbour === undefined) {
-    trail.reach({ place: 'arp', host: host.state.name })
-    trail.drop('no-neighbour')
+    path.reach({ place: 'arp', host: host.state.name })
+    path.drop('no-neighbour')
     return false
   }
-  enterVtep(trail, tunnelEnd(host), neighbour)
+  enterVtep(path, tunnelEnd(host), neighbour)
   const fdbRow = host.tables.fdb.find(({ mac }) => mac === neighbour.mac)
   if (fdbRow === undefined) {
-    trail.drop('no-fdb-entry')
+    path.drop('no-fdb-entry')
     return false
   }
   const { reason } = runEngine(transit, host)
-  if (reason === null) wrapByFdb(trail, tunnelEnd(host), fdbRow, sourcePort(transit))
-  else trail.drop(reason)
+  if (reason === null) wrapByFdb(path, tunnelEnd(host), fdbRow, sourcePort(transit))
+  else path.drop(reason)
   return transit.datagram !== null
 }
 
@@ -78,8 +78,8 @@ export function decapsulate(transit: Transit, host: SimulatedHost): boolean {
     port: sourcePort(transit),
   })
   transit.traces.push(trace)
-  if (host.state.dataplane === 'userspace') passEngine(transit.trail, enginePassOf(trace))
-  else leaveKernelTunnel(transit.trail, tunnelEnd(host), trace.reason)
+  if (host.state.dataplane === 'userspace') passEngine(transit.path, enginePassOf(trace))
+  else leaveKernelTunnel(transit.path, tunnelEnd(host), trace.reason)
   if (packet === null) return false
   transit.datagram = null
   transit.bytes = packet

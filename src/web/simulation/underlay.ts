@@ -54,7 +54,7 @@ export class Underlay {
 }
 
 function duplicateOf(transit: Transit): Transit {
-  return { ...transit, trail: transit.trail.copy(), traces: [...transit.traces], isDuplicate: true }
+  return { ...transit, path: transit.path.copy(), traces: [...transit.traces], isDuplicate: true }
 }
 
 /** Returns none, one or two copies of a packet, in the order of their arrival. */

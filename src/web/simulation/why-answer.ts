@@ -5,7 +5,7 @@ import type { DropCause, HopDecision, HopPlace, PathHop } from '../../tools/why/
 import { headerBytesOf, type ImaginedPacket } from '../../tools/why/packet.ts'
 import type { Decision } from '../../tools/why/path.ts'
 import { verdictOf } from '../../tools/why/verdict.ts'
-import type { WhyAnswer } from '../../tools/why/walk.ts'
+import type { WhyResult } from '../../tools/why/walk.ts'
 import type { Texts } from '../texts/languages.ts'
 import { settingTexts } from './action-text.ts'
 import { drawGreatest } from './random.ts'
@@ -13,7 +13,7 @@ import type { Send } from './scenario.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 import { shownTransits, type Transit } from './transit.ts'
 
-/** The name of the step at each place, on the way down to the underlay and on the way up. */
+/** The name of the step at each place, on the path down to the underlay and on the path up. */
 const STEPS: Readonly<Record<HopPlace, readonly [down: string, up: string]>> = {
   pod: ['send', 'deliver'],
   veth: ['device', 'device'],
@@ -46,14 +46,14 @@ export function askCluster(
   memories: readonly PacketMemory[],
   send: Send,
   texts: Texts,
-): WhyAnswer {
-  // Chance would make the answer a sample, so the copy has only what is certain. A flipped bit may do no harm.
+): WhyResult {
+  // Chance would make the response a sample, so the copy has only what is certain. A flipped bit may do no harm.
   const copy = cluster.copy(memories, drawGreatest)
   copy.change({ kind: 'link', from: '*', to: '*', corruptPercent: 0 })
   const legs = shownTransits(copy.send(send)).map((transit) => {
     const [sent] = transit.traces
     const frame = sent?.frames[0] ? { bytes: sent.frames[0].bytes, encapsulation: sent.node.encapsulation } : null
-    const { stops, end } = transit.trail.followed
+    const { stops, end } = transit.path.followed
     const chance = chanceOfLoss(cluster, transit, texts)
     const firstLink = stops.find(({ place }) => place === 'underlay')
     // A veth pair decides nothing.

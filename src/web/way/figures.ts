@@ -1,4 +1,4 @@
-// What a backend costs, for the comparison of backends: read off the way of a packet, so it agrees with the picture.
+// What a backend costs, for the comparison of backends: read off the path of a packet, so it agrees with the picture.
 import type { HopHeader } from '../../tools/why/hops/hop.ts'
 import type { Trip } from './trip.ts'
 

@@ -1,11 +1,11 @@
-// Joins the stops that `why` or the simulation has found with the network in which the map draws them.
+// Joins the hops that `why` or the simulation has found with the network in which the map draws them.
 import type { RecordedStep, StepKind } from '../../../dataplane/index.ts'
 import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import { summarizePacket } from '../../tools/capture/packet-summary.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
 import { ipOf } from '../../tools/why/hops/headers.ts'
 import type { Followed, HopPlace, PathHop } from '../../tools/why/hops/hop.ts'
-import type { WhyAnswer } from '../../tools/why/walk.ts'
+import type { WhyResult } from '../../tools/why/walk.ts'
 import { memberIn } from './lookup.ts'
 import type { Network } from './network.ts'
 
@@ -13,10 +13,10 @@ import type { Network } from './network.ts'
 export interface Trip {
   readonly network: Network
   /** At least one, in the order of sending: a request and, if it arrived, its reply. */
-  readonly ways: readonly Way[]
+  readonly ways: readonly PacketLeg[]
 }
 
-export interface Way extends Followed {
+export interface PacketLeg extends Followed {
   readonly leg: 'request' | 'reply'
   /** Names of pods or hosts; an address where there is no name. */
   readonly from: string
@@ -33,34 +33,39 @@ export interface IpFlags {
   readonly moreFragments: boolean
 }
 
-export function wayOf(network: Network, leg: Way['leg'], { stops, end }: Followed, journey: Journey | null): Way {
-  // A way that begins at an encrypted datagram shows its addresses only later.
-  const headers = stops.flatMap((stop) => stop.headers.filter(({ part }) => part === 'packet'))
+export function legOf(
+  network: Network,
+  leg: PacketLeg['leg'],
+  { stops, end }: Followed,
+  journey: Journey | null,
+): PacketLeg {
+  // A path that begins at an encrypted datagram shows its addresses only later.
+  const headers = stops.flatMap((hop) => hop.headers.filter(({ part }) => part === 'packet'))
   const { source = '', destination = '' } = ipOf(headers) ?? {}
   const nameOf = (address: string) => memberIn(network, address)?.name ?? address
   return { leg, from: stops[0]!.pod ?? nameOf(source), to: nameOf(destination), stops, end, journey }
 }
 
-/** Returns the recorded steps that belong to a stop; none unless it was observed. */
-export function stepsAt(journey: Journey | null, stop: PathHop): RecordedStep[] {
-  const direction = stop.side === 'out' ? 'outbound' : 'inbound'
-  const trace = journey?.traces.find((trace) => trace.node.name === stop.host && trace.direction === direction)
-  if (trace === undefined || stop.evidence !== 'observed') return []
+/** Returns the recorded steps that belong to a hop; none unless it was observed. */
+export function stepsAt(journey: Journey | null, hop: PathHop): RecordedStep[] {
+  const direction = hop.side === 'out' ? 'outbound' : 'inbound'
+  const trace = journey?.traces.find((trace) => trace.node.name === hop.host && trace.direction === direction)
+  if (trace === undefined || hop.evidence !== 'observed') return []
   const placeOf = (kind: StepKind): HopPlace => {
     if (kind === 'tun-read' || (kind === 'tun-write' && direction === 'inbound' && trace.reason === null))
       return 'tunnel'
     const hasFdb = ENCAPSULATIONS[trace.node.encapsulation].nextHop === 'vtep-mac' && trace.reason === null
     return hasFdb && (kind === 'encap' || kind === 'send') ? 'fdb' : 'engine'
   }
-  return trace.steps.filter(({ step }) => placeOf(step.kind) === stop.place)
+  return trace.steps.filter(({ step }) => placeOf(step.kind) === hop.place)
 }
 
-/** Returns the ways of the packets that `why` has imagined. A reply is shown behind a request that arrives, or if it alone is dropped. */
-export function tripOfAnswer(network: Network, { legs }: WhyAnswer): Trip {
+/** Returns the paths of the packets that `why` has imagined. A reply is shown behind a request that arrives, or if it alone is dropped. */
+export function tripOfResult(network: Network, { legs }: WhyResult): Trip {
   const isOnlyReplyDropped = legs[0]!.end !== 'dropped' && legs[1]?.end === 'dropped'
   const shown = legs[0]!.end === 'delivered' || isOnlyReplyDropped ? legs : legs.slice(0, 1)
   const ways = shown.map((leg) => ({
-    ...wayOf(network, leg.name, leg, null),
+    ...legOf(network, leg.name, leg, null),
     flags: { dontFragment: !leg.packet.mayFragment, moreFragments: false },
   }))
   return { network, ways }
@@ -69,5 +74,5 @@ export function tripOfAnswer(network: Network, { legs }: WhyAnswer): Trip {
 /** `followed` is what `why` has made of the journey's recording. */
 export function tripOfJourney(network: Network, journey: Journey, followed: Followed): Trip {
   const leg = summarizePacket(journey.traces[0].inner)?.echo?.isReply ? 'reply' : 'request'
-  return { network, ways: [wayOf(network, leg, followed, journey)] }
+  return { network, ways: [legOf(network, leg, followed, journey)] }
 }

@@ -1,6 +1,6 @@
 // When the guard of the engine's speed fails.
 import { expect, test } from 'vitest'
-import { judge } from '../../../bench/guard/verdict.ts'
+import { evaluate } from '../../../bench/guard/verdict.ts'
 
 const timing = (speed: number, loopNs = 100) => ({ engineNs: loopNs / speed, loopNs })
 const BASELINE = { fast: { udp: timing(200) }, slow: { udp: timing(100) } }
@@ -14,14 +14,14 @@ test.each([
   ['fails a measurement without a result', 'fast', [Number.NaN, Number.NaN], false],
 ])('%s', (_, machine, speeds, passed) => {
   let runs = 0
-  expect(judge(BASELINE, machine, 'udp', () => timing(speeds[runs++]!)).passed).toBe(passed)
+  expect(evaluate(BASELINE, machine, 'udp', () => timing(speeds[runs++]!)).passed).toBe(passed)
   expect(runs).toBe(speeds.length)
 })
 
 test('has the wide limit while the loop itself is slow', () => {
-  expect(judge(BASELINE, 'fast', 'udp', () => timing(140, 130))).toMatchObject({ leastShare: 0.4, passed: true })
+  expect(evaluate(BASELINE, 'fast', 'udp', () => timing(140, 130))).toMatchObject({ leastShare: 0.4, passed: true })
 })
 
 test('refuses a scenario without a record', () => {
-  expect(() => judge(BASELINE, 'fast', 'tcp', () => timing(1))).toThrow('bench:guard -- record')
+  expect(() => evaluate(BASELINE, 'fast', 'tcp', () => timing(1))).toThrow('bench:guard -- record')
 })

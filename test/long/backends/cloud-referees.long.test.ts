@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { formatPrefix, parsePrefix } from '../../../dataplane/index.ts'
 import { systemClock } from '../../../src/base/clock.ts'
 import { ec2Endpoint, THROTTLING_CODES, TRANSIENT_CODES } from '../../../src/daemon/backend/cloud/aws-tables.ts'
-import type { CloudAnswer, CloudClient, CloudRequest } from '../../../src/daemon/backend/cloud/cloud-client.ts'
+import type { CloudClient, CloudRequest, CloudResponse } from '../../../src/daemon/backend/cloud/cloud-client.ts'
 import { Ec2Client } from '../../../src/daemon/backend/cloud/ec2-client.ts'
 import { GceClient } from '../../../src/daemon/backend/cloud/gce-client.ts'
 import { run } from '../../../src/host/command.ts'
@@ -137,8 +137,8 @@ test('the calls of the client of GCE and the answers of the stand-in follow the 
   requireReferees(context)
   const cloud = await loopbackCloud('gce')
   cloud.vpc = withManualRoute(withForwarding(cloud.vpc, 'host1', false), { destination: '10.244.9.0/24' }, 'deleted')
-  const exchanges: [CloudRequest, CloudAnswer][] = []
-  const send = async (request: CloudRequest): Promise<CloudAnswer> => {
+  const exchanges: [CloudRequest, CloudResponse][] = []
+  const send = async (request: CloudRequest): Promise<CloudResponse> => {
     const { url, method, headers, body = null } = request
     expect([cloud.api, cloud.metadata]).toContain(url.host)
     const response = await fetch(url, { method, headers, body })

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { IP_VERSIONS } from '../../../src/base/ip-family.ts'
 import { DEVICE_ALIAS } from '../../../src/host/routes/route-entry.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
-import type { WhyAnswer } from '../../../src/tools/why/walk.ts'
+import type { WhyResult } from '../../../src/tools/why/walk.ts'
 import { execIn, ip } from '../../support/host/own-namespace.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { counter, eventually, labUnderTest, outputOn, statusOf, warningsOf } from '../../support/lab/lab-under-test.ts'
@@ -71,7 +71,7 @@ function expectPing(lab: Lab, from: string, words: string, expected = ANSWERED):
   }, 20_000)
 }
 
-async function whyOn(lab: Lab, host: string, from: string, to: string): Promise<WhyAnswer> {
+async function whyOn(lab: Lab, host: string, from: string, to: string): Promise<WhyResult> {
   return JSON.parse((await lab.exec(host, flannelette('why', from, to, '--json'))).stdout)
 }
 

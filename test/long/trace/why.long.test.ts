@@ -4,7 +4,7 @@ import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
 import type { Lab } from '../../../src/lab/lab.ts'
 import { labFiles } from '../../../src/lab/lab-state.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
-import type { WhyAnswer } from '../../../src/tools/why/walk.ts'
+import type { WhyResult } from '../../../src/tools/why/walk.ts'
 import { runMain } from '../../support/commands/command-line.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
@@ -13,7 +13,7 @@ import { faultOf } from '../../support/scenarios/lab-faults.ts'
 
 /** Returns `no host2 firewall`: verdict, place, and drop reason or step. */
 function summary(json: string): string {
-  const { verdict, obstacle } = JSON.parse(json) as WhyAnswer
+  const { verdict, obstacle } = JSON.parse(json) as WhyResult
   return obstacle === null ? verdict : `${verdict} ${obstacle.where} ${obstacle.reason ?? obstacle.step}`
 }
 

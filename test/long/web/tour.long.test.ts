@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CHAPTERS } from '../../../src/web/playground/tour/lease-story.ts'
-import { planTour, STOP_NAMES } from '../../../src/web/playground/tour/tour-stops.ts'
+import { HOP_NAMES, planTour } from '../../../src/web/playground/tour/tour-stops.ts'
 import { LANGUAGES } from '../../../src/web/texts/languages.ts'
 import { browserUnderTest, expectAccessible, PLAYGROUND_URL } from '../../support/web/browser.ts'
 import { press } from '../../support/web/playground-controls.ts'
@@ -89,7 +89,7 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
     await open(`lang=${language}`, size)
     await expectText('#guide-title').not.toBe('')
     expect(await tab.evaluate(`${VISIBLE_CONTROLS}.length`)).toBeLessThanOrEqual(8)
-    for (const [index, stop] of STOP_NAMES.entries()) {
+    for (const [index, stop] of HOP_NAMES.entries()) {
       const words: { title: string; text: string; result?: string } = tour.stops(values)[stop]
       await expectText('#guide-title').toBe(words.title)
       await expectNumbersInPicture(words.text)
@@ -154,7 +154,7 @@ describe('with motion', () => {
     const page = await open(PLAYGROUND_URL)
     const expectFocusOn = (selector: string) => page.locator(`${selector}:focus`).waitFor()
     await page.locator('#guide-title').focus()
-    for (const stop of STOP_NAMES.slice(0, -1)) {
+    for (const stop of HOP_NAMES.slice(0, -1)) {
       await page.keyboard.press('Tab')
       if (stops[stop].change !== undefined) await page.keyboard.press('Space')
       await expectFocusOn('.guide-next')

@@ -12,13 +12,13 @@ import { summarizePacket } from '../../../src/tools/capture/packet-summary.ts'
 import type { Journey } from '../../../src/tools/trace/journey/journey.ts'
 import type { Followed, PathHop } from '../../../src/tools/why/hops/hop.ts'
 import { recordingOf } from '../../../src/tools/why/hops/recording.ts'
-import type { WhyAnswer } from '../../../src/tools/why/walk.ts'
+import type { WhyResult } from '../../../src/tools/why/walk.ts'
 import { tripIn } from '../../../src/web/simulation/sample-trip.ts'
 import type { Setup } from '../../../src/web/simulation/scenario.ts'
 import type { RecentJourneys } from '../../../src/web/source.ts'
 import type { Network, NetworkStack } from '../../../src/web/way/network.ts'
 import type { Trip } from '../../../src/web/way/trip.ts'
-import { stepsAt, tripOfAnswer, tripOfJourney } from '../../../src/web/way/trip.ts'
+import { stepsAt, tripOfJourney, tripOfResult } from '../../../src/web/way/trip.ts'
 import { Capture } from '../../support/lab/capture.ts'
 import { downAtEnd, labUnderTest, outputOn, withLongWaits } from '../../support/lab/lab-under-test.ts'
 import { browserUnderTest } from '../../support/web/browser.ts'
@@ -43,10 +43,10 @@ async function networkAt(url: string, ...about: string[]): Promise<Network> {
 
 /** Asks as the page does. */
 async function tripAt(url: string, from: string, to: string, sizeBytes = SIZE_BYTES): Promise<Trip> {
-  const answer = (await answerOf(`${url}why?from=${from}&to=${to}&protocol=icmp&sizeBytes=${sizeBytes}`)) as WhyAnswer
+  const answer = (await answerOf(`${url}why?from=${from}&to=${to}&protocol=icmp&sizeBytes=${sizeBytes}`)) as WhyResult
   expect(answer).toHaveProperty('legs')
   const { source, destination } = answer.legs[0]!.packet
-  return tripOfAnswer(await networkAt(url, source, destination), answer)
+  return tripOfResult(await networkAt(url, source, destination), answer)
 }
 
 async function tripOfRecorded(url: string, network: Network, journey: Journey): Promise<Trip> {

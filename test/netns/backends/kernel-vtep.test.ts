@@ -8,7 +8,7 @@ import type { FlanneletteError } from '../../../src/base/errors.ts'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { silentLog } from '../../../src/base/log.ts'
 import { KernelVtep } from '../../../src/daemon/backend/kernel/kernel-vtep.ts'
-import { deviceKindObstacle } from '../../../src/host/device-support.ts'
+import { deviceKindBlocker } from '../../../src/host/device-support.ts'
 import { pendingIn } from '../../support/host/fake-backend.ts'
 import { localVtep, networkOf } from '../../support/host/local-vtep.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
@@ -166,7 +166,7 @@ describe('the device', () => {
     const namespace = ownNamespace()
     const links = () => shown(namespace, '-br', 'link', 'show')
     const before = links()
-    expect(await deviceKindObstacle('vxlan', { namespace })).toBeNull()
+    expect(await deviceKindBlocker('vxlan', { namespace })).toBeNull()
     expect(links()).toBe(before)
   })
 

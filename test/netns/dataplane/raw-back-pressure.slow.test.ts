@@ -11,7 +11,7 @@ import { skipWithoutRawSocket } from '../../support/host/raw-socket-here.ts'
 /** More than a send buffer of 32 MiB holds, at more than two kilobytes of the kernel's memory each. */
 const PACKETS = 20_000
 /** A turn may pause for a millisecond 50 times; the limit is three times that. */
-const MOST_SLEEPS = 3 * 50
+const MAX_SLEEPS = 3 * 50
 /** Of the event loop, some milliseconds each. */
 const TURNS = 100
 
@@ -24,7 +24,7 @@ test('a slow link does not keep the main thread from its other work', async () =
   await group.replaceTable([entryFor(THERE)])
   const packet = udpPacket({ source: POD, destination: FAR_POD, payload: countingBytes(1400) })
   for (let n = 0; n < PACKETS; n++) await host.write(packet)
-  expect(await mostSleeps()).toBeLessThan(MOST_SLEEPS)
+  expect(await mostSleeps()).toBeLessThan(MAX_SLEEPS)
   // The send buffer has no room for all of them.
   expect(worker.counters.get('outbound.packets.passed')).toBeLessThan(PACKETS)
   expect(worker.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })

@@ -2,7 +2,7 @@
 // @module-tag firewall
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { findObstacles } from '../../../src/host/firewall/remedy/obstacles.ts'
+import { findDropCauses } from '../../../src/host/firewall/remedy/obstacles.ts'
 import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { flowsBetween } from '../../../src/host/flows.ts'
 import { ADDRESSES, FirewallHost, packetOn, type RuleFile } from '../../support/firewall/firewall-host.ts'
@@ -28,7 +28,7 @@ async function commandsUnder(files: readonly RuleFile[]): Promise<string[][]> {
   await (await FirewallHost.enter()).load(files)
   const tunnel = { kind: 'tunnel', packet: packetOn('from a peer', 'ipv4') } as const
   const flows = [tunnel, ...flowsBetween(packetOn('from a pod', 'ipv4'), '10.244.0.0/16')]
-  return findObstacles(flows, await readRuleset()).map(({ command }) => command?.split('; ') ?? [])
+  return findDropCauses(flows, await readRuleset()).map(({ command }) => command?.split('; ') ?? [])
 }
 
 test('the table of firewalld gets a rich rule for the peer, and a zone with a policy for pods', async () => {

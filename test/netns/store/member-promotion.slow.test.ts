@@ -3,12 +3,12 @@
 import { expect, test } from 'vitest'
 import { withEtcd } from '../../../src/setup/store/etcd/client.ts'
 import { rootOptions } from '../../../src/setup/store/first-host/provision.ts'
-import { answeringId, promoteMember } from '../../../src/setup/store/members/membership.ts'
+import { promoteMember, respondingId } from '../../../src/setup/store/members/membership.ts'
 import { createOwnStore } from '../../support/etcd/own-store.ts'
 
 test('it may try again while its user is missing, and while that user has no role', async () => {
   const root = rootOptions((await createOwnStore()).directory)
-  const id = await withEtcd(root, answeringId)
+  const id = await withEtcd(root, respondingId)
   const login = { ...root, username: 'newcomer', password: 'secret' }
   const pending = { retryable: true, message: expect.stringContaining('has not created the login') }
   await expect(promoteMember(login, id)).rejects.toMatchObject(pending)

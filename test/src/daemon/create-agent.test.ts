@@ -17,7 +17,7 @@ vi.mock('../../../src/daemon/node/host-integration.ts', () => ({ HostIntegration
 vi.mock('../../../src/daemon/backend/open-backend.ts', () => ({
   openBackend: vi.fn(),
   reportUnopened: vi.fn(),
-  KERNEL_TRIALS: {},
+  KERNEL_PROBES: {},
 }))
 vi.mock('../../../src/daemon/backend/userspace/userspace.ts', () => ({ UserspaceBackend: vi.fn() }))
 

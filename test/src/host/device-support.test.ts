@@ -1,7 +1,7 @@
 // Whether the kernel has VXLAN devices.
 import { describe, expect, test, vi } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
-import { deviceKindObstacle } from '../../../src/host/device-support.ts'
+import { deviceKindBlocker } from '../../../src/host/device-support.ts'
 import { isNetworkAdmin } from '../../../src/host/process.ts'
 
 vi.mock('../../../src/host/command.ts', { spy: true })
@@ -20,17 +20,17 @@ describe('the kernel’s answer to a request for a VXLAN device', () => {
     ['RTNETLINK answers: Invalid argument', null],
   ])('is understood: %s', async (stderr, obstacle) => {
     answer(stderr)
-    expect(await deviceKindObstacle('vxlan')).toBe(obstacle)
+    expect(await deviceKindBlocker('vxlan')).toBe(obstacle)
     expect(attempt).toHaveBeenLastCalledWith(['ip', 'link', 'add', 'type', 'vxlan'])
   })
 
   test('rejects without the right to ask, and when the answer is unknown', async () => {
     answer('RTNETLINK answers: Operation not permitted')
-    await expect(deviceKindObstacle('vxlan')).rejects.toMatchObject({ code: 'not-permitted' })
+    await expect(deviceKindBlocker('vxlan')).rejects.toMatchObject({ code: 'not-permitted' })
     answer('Cannot open network namespace "x"')
-    await expect(deviceKindObstacle('vxlan', { namespace: 'x' })).rejects.toMatchObject({ code: 'host-command' })
+    await expect(deviceKindBlocker('vxlan', { namespace: 'x' })).rejects.toMatchObject({ code: 'host-command' })
     vi.mocked(isNetworkAdmin).mockReturnValue(false)
-    await expect(deviceKindObstacle('vxlan')).rejects.toMatchObject({
+    await expect(deviceKindBlocker('vxlan')).rejects.toMatchObject({
       code: 'not-permitted',
       message: expect.stringContaining('CAP_NET_ADMIN'),
     })

@@ -113,7 +113,7 @@ describe('an answer that ping did not wait for', () => {
     ['this host did not send it', series(4, [1, 2, 3], ['ping: sendmsg: No'], ' +1 errors,'), 3, {}],
     ['nothing was answered, and ping has waited', series(4, []), 0, {}],
     ['ping waits as long between requests', series(4, [1, 2, 3]), 3, { intervalMs: 1000 }],
-    ['one answer is enough', series(4, [1]), 1, { anyAnswer: true }],
+    ['one answer is enough', series(4, [1]), 1, { anyResponse: true }],
   ])('is not requested again when %s', async (_, output, received, options) => {
     expect(await ask([output], options)).toMatchObject({ sent: 4, received, asked: [expect.any(String)] })
   })

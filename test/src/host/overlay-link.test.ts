@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { parseIpv4, parseIpv6 } from '../../../dataplane/wire/address.ts'
 import { parseIpv6Prefix, parsePrefix } from '../../../dataplane/wire/prefix.ts'
 import type { LinkInfo, RouteInfo } from '../../../src/host/ip.ts'
-import { judgeOverlayDevice, planOverlayLink } from '../../../src/host/overlay-link.ts'
+import { evaluateOverlayDevice, planOverlayLink } from '../../../src/host/overlay-link.ts'
 
 const OVERLAY = {
   name: 'flannel.1',
@@ -181,18 +181,18 @@ describe('a device under the overlay’s name', () => {
   })
 
   test('may be absent', () => {
-    expect(judgeOverlayDevice('flannel.1', null)).toEqual({ kind: 'absent' })
+    expect(evaluateOverlayDevice('flannel.1', null)).toEqual({ kind: 'absent' })
   })
 
   test('is ours when it is a TUN with our alias', () => {
-    expect(judgeOverlayDevice('flannel.1', DONE)).toEqual({ kind: 'ours', link: DONE })
+    expect(evaluateOverlayDevice('flannel.1', DONE)).toEqual({ kind: 'ours', link: DONE })
   })
 
   test('is ours also on Linux before 4.17, which reports no mode of a TUN', () => {
     const link = { ...DONE, linkinfo: { info_kind: 'tun' } }
-    expect(judgeOverlayDevice('flannel.1', link)).toEqual({ kind: 'ours', link })
+    expect(evaluateOverlayDevice('flannel.1', link)).toEqual({ kind: 'ours', link })
     const tap = { ...link, address: '02:00:00:00:00:01' }
-    expect(judgeOverlayDevice('flannel.1', tap)).toMatchObject({ kind: 'foreign', what: 'a tap device' })
+    expect(evaluateOverlayDevice('flannel.1', tap)).toMatchObject({ kind: 'foreign', what: 'a tap device' })
   })
 
   test.each([
@@ -202,7 +202,7 @@ describe('a device under the overlay’s name', () => {
     ['a tun device without the alias "flannelette"', device('tun', 'tun')],
     ['a physical device', device(undefined, undefined)],
   ])('is foreign otherwise, and described as %s', (what, link) => {
-    expect(judgeOverlayDevice('flannel.1', link)).toEqual({
+    expect(evaluateOverlayDevice('flannel.1', link)).toEqual({
       kind: 'foreign',
       what,
       removeCommand: 'ip link delete dev flannel.1',

@@ -1,6 +1,6 @@
 // Compares calls and answers with Google's discovery document of Compute Engine, which gives paths and schemas.
 import { readFileSync } from 'node:fs'
-import type { CloudAnswer, CloudRequest } from '../../../src/daemon/backend/cloud/cloud-client.ts'
+import type { CloudRequest, CloudResponse } from '../../../src/daemon/backend/cloud/cloud-client.ts'
 import { packageFile } from './python.ts'
 
 interface Schema {
@@ -33,7 +33,7 @@ export class Discovery {
   } = JSON.parse(readFileSync(packageFile('googleapiclient/discovery_cache/documents/compute.v1.json'), 'utf8'))
 
   /** Returns the method of a call, and what the document does not allow in the call and in a successful answer. */
-  judge({ method: verb, url, body }: CloudRequest, answer: CloudAnswer): { id: string; faults: string[] } {
+  judge({ method: verb, url, body }: CloudRequest, answer: CloudResponse): { id: string; faults: string[] } {
     const { basePath, resources } = this.#document
     const patternOf = ({ path }: Method) => new RegExp(`^${basePath}${path.replace(/\{\+?(\w+)\}/g, '(?<$1>[^/]+)')}$`)
     const method = Object.values(resources)

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { afterAll, beforeAll, beforeEach, expect } from 'vitest'
 import { Cluster, type ClusterOptions } from './cluster.ts'
-import { clusterObstacle } from './images.ts'
+import { clusterBlocker } from './images.ts'
 import { NAMESPACE } from './install.ts'
 import { cgroupsOf, machineState } from './machine-state.ts'
 
@@ -16,7 +16,7 @@ export function clusterUnderTest(
 ): () => Cluster {
   let cluster: Cluster
   let before: object
-  const obstacle = clusterObstacle(options.withRelease)
+  const obstacle = clusterBlocker(options.withRelease)
   beforeEach((context) => {
     context.skip(obstacle !== undefined, obstacle)
     context.onTestFailed(() => printState(cluster))

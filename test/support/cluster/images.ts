@@ -40,7 +40,7 @@ export function imageArchives(withRelease: boolean): string[] {
 }
 
 /** Returns why this machine cannot run a cluster, if it cannot. */
-export function clusterObstacle(withRelease = false): string | undefined {
+export function clusterBlocker(withRelease = false): string | undefined {
   if (!existsSync(`${PROGRAMS}/kubelet`)) {
     return isInstalled('micromamba')
       ? `the kubelet is not in ${PROGRAMS}; npm run test:cluster installs it`

@@ -6,7 +6,7 @@ import { EMPTY_HOST } from '../../../src/host/snapshot.ts'
 import type { DaemonStatus, PeerStatus } from '../../../src/model/status/daemon-status.ts'
 import { examine } from '../../../src/tools/doctor/checks/all.ts'
 import type { Facts } from '../../../src/tools/doctor/facts.ts'
-import { flowsAlong, judgedPaths } from '../../../src/tools/doctor/node-flows.ts'
+import { checkedPaths, flowsAlong } from '../../../src/tools/doctor/node-flows.ts'
 import type { MatrixRow } from '../../../src/tools/doctor/ping/peer-matrix.ts'
 import type { PeerSurvey } from '../../../src/tools/doctor/ping/peer-survey.ts'
 import type { Severity } from '../../../src/tools/node/finding.ts'
@@ -243,7 +243,7 @@ export const ip6tables = (...lines: string[]) => firewall('ipv6', lines)
 function withFlows(facts: Facts): Facts {
   const { hostFlows, view } = facts
   if (!hostFlows.readable || hostFlows.value.flows.some(({ routing }) => routing)) return facts
-  const flows = flowsAlong(judgedPaths(view), view, facts.links)
+  const flows = flowsAlong(checkedPaths(view), view, facts.links)
   return { ...facts, hostFlows: readable({ ...hostFlows.value, flows }) }
 }
 

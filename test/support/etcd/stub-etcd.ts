@@ -4,14 +4,14 @@ import type { Clock } from '../../../src/base/clock.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
 import type {
   Change,
-  ChangeAnswer,
+  ChangeResponse,
   EtcdCalls,
   GrantedLease,
   KeyCondition,
   KeyRange,
   KeyValue,
-  RangeAnswer,
   RangeRequest,
+  RangeResponse,
   WatchListener,
   WatchMessage,
   WatchStream,
@@ -114,14 +114,14 @@ export class StubEtcd implements EtcdCalls {
     for (const { listener } of [...this.#watchers]) listener.onMessage(this.#message(message))
   }
 
-  async range(request: RangeRequest): Promise<RangeAnswer> {
+  async range(request: RangeRequest): Promise<RangeResponse> {
     this.#ask(`range${request.revision === undefined ? '' : ` at ${request.revision}`}`)
     const found = this.#within(request).filter((pair) => pair.modRevision >= (request.minModRevision ?? 0))
     const pairs = found.slice(0, request.limit ?? found.length)
     return { clusterId: this.clusterId, revision: this.revision, pairs, more: pairs.length < found.length }
   }
 
-  async commit(change: Change): Promise<ChangeAnswer> {
+  async commit(change: Change): Promise<ChangeResponse> {
     this.#ask('commit')
     const done = change.when.every((condition) => this.#holds(condition))
     const written = done ? [...(change.puts ?? []).map(({ key }) => key), ...(change.deletes ?? [])] : []

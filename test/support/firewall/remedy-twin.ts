@@ -4,11 +4,11 @@ import { expect } from 'vitest'
 import { parseIpPrefix } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { attempt } from '../../../src/host/command.ts'
-import { findObstacles } from '../../../src/host/firewall/remedy/obstacles.ts'
+import { findDropCauses } from '../../../src/host/firewall/remedy/obstacles.ts'
 import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { type Flow, podFlows, tunnelFlows } from '../../../src/host/flows.ts'
 import type { DescribedPacket } from '../../../src/host/packet.ts'
-import { firewallObstacles } from '../../../src/tools/doctor/obstacles.ts'
+import { firewallFindings } from '../../../src/tools/doctor/obstacles.ts'
 import { seededRandom } from '../wire/seeded-random.ts'
 import { ADDRESSES, FirewallHost, type Links, type RuleFile } from './firewall-host.ts'
 import { RandomRules } from './random-rules.ts'
@@ -109,7 +109,7 @@ class Twin {
     const probesBefore = this.#send(probes)
     const packetsBefore = this.#send(packets)
     const ruleset = await readRuleset()
-    const findings = this.#checks.flatMap((flows) => firewallObstacles(flows, ruleset))
+    const findings = this.#checks.flatMap((flows) => firewallFindings(flows, ruleset))
     const commands = findings.flatMap(({ severity, remedy }) => {
       if (severity === 'note') return []
       return severity === 'error' ? remedy! : remedy!.split('accept these packets first: ')[1]!
@@ -126,7 +126,7 @@ class Twin {
     }
 
     const intended = this.#checks
-      .flatMap((flows) => findObstacles(flows, ruleset))
+      .flatMap((flows) => findDropCauses(flows, ruleset))
       .flatMap(({ kind, flows }) => (kind === 'intended' && !hasPolicy ? flows : []))
     const isExcused = (packet: DescribedPacket) =>
       intended.some((flow) => flow.packet.protocol === packet.protocol && flow.packet.source === packet.source)

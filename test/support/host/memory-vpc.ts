@@ -4,7 +4,7 @@ import { onTestFinished } from 'vitest'
 import { parseIpv4 } from '../../../dataplane/wire/address.ts'
 import { parsePrefix } from '../../../dataplane/wire/prefix.ts'
 import type { LeaseStanding } from '../../../src/daemon/backend/backend.ts'
-import type { CloudAnswer, CloudRequest } from '../../../src/daemon/backend/cloud/cloud-client.ts'
+import type { CloudRequest, CloudResponse } from '../../../src/daemon/backend/cloud/cloud-client.ts'
 import { CloudRoutes } from '../../../src/daemon/backend/cloud/cloud-routes.ts'
 import { makeLease } from '../../../src/model/lease/flannel-json.ts'
 import type { Lease } from '../../../src/model/lease/lease.ts'
@@ -37,7 +37,7 @@ type Tables = Record<string, Record<string, string>>
 const tag = (name: string, content: string | boolean) => `<${name}>${content}</${name}>`
 const list = (name: string, items: readonly string[]) => tag(name, items.map((item) => tag('item', item)).join(''))
 
-export function ec2Refusal(code: string, text = 'refused', status = 400): CloudAnswer {
+export function ec2Refusal(code: string, text = 'refused', status = 400): CloudResponse {
   return { status, body: tag('Response', tag('Errors', tag('Error', tag('Code', code) + tag('Message', text)))) }
 }
 
@@ -54,7 +54,7 @@ export class MemoryVpc {
   /** What reads show in place of the tables, while they lag. */
   frozen: Tables | null = null
   /** Answers that replace the true ones, by action. */
-  readonly refusals = new Map<string, CloudAnswer>()
+  readonly refusals = new Map<string, CloudResponse>()
   /** Every action that was asked for. */
   readonly calls: string[] = []
   /** The writes that were done: `1 CreateRoute rtb-a 10.244.1.0/24`. */
@@ -65,7 +65,7 @@ export class MemoryVpc {
   }
 
   /** The transport of an instance. */
-  sendOf(host: number): (request: CloudRequest) => Promise<CloudAnswer> {
+  sendOf(host: number): (request: CloudRequest) => Promise<CloudResponse> {
     return async ({ url, body }) => {
       if (url.pathname.startsWith('/latest/')) {
         return { status: 200, body: url.pathname.endsWith('instance-id') ? `i-${host}` : 'test-region-1' }
@@ -106,7 +106,7 @@ export class MemoryVpc {
     return { backend, log, standing, stateDirectory, codes }
   }
 
-  #answer(host: number, form: Record<string, string>): string | CloudAnswer {
+  #answer(host: number, form: Record<string, string>): string | CloudResponse {
     const { Action, RouteTableId: id = '', DestinationCidrBlock: destination = '', NetworkInterfaceId: target } = form
     if (Action === 'DescribeInstances') return this.#instance(Number(form['InstanceId.1']!.slice('i-'.length)))
     if (Action === 'DescribeRouteTables') return this.#tables()

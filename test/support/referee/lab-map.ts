@@ -3,9 +3,9 @@ import { expect } from 'vitest'
 import type { Lab } from '../../../src/lab/lab.ts'
 import type { Journey } from '../../../src/tools/trace/journey/journey.ts'
 import type { Followed } from '../../../src/tools/why/hops/hop.ts'
-import type { WhyAnswer } from '../../../src/tools/why/walk.ts'
+import type { WhyResult } from '../../../src/tools/why/walk.ts'
 import type { Network } from '../../../src/web/way/network.ts'
-import { type Trip, tripOfAnswer, tripOfJourney, type Way } from '../../../src/web/way/trip.ts'
+import { type Trip, tripOfJourney, tripOfResult, type Way } from '../../../src/web/way/trip.ts'
 import { newRecording } from '../web/new-recording.ts'
 import { answerOf, servingCommand } from '../web/served-page.ts'
 
@@ -26,9 +26,9 @@ export class LabMap {
   }
 
   /** `from` and `to` are addresses. */
-  async askPing(from: string, to: string, sizeBytes: number): Promise<Pick<WhyAnswer, 'verdict'> & Pick<Trip, 'ways'>> {
-    const answer = await ask<WhyAnswer>(`${this.#url}why`, { from, to, protocol: 'icmp', sizeBytes: String(sizeBytes) })
-    return { verdict: answer.verdict, ways: tripOfAnswer(this.#network, answer).ways }
+  async askPing(from: string, to: string, sizeBytes: number): Promise<Pick<WhyResult, 'verdict'> & Pick<Trip, 'ways'>> {
+    const answer = await ask<WhyResult>(`${this.#url}why`, { from, to, protocol: 'icmp', sizeBytes: String(sizeBytes) })
+    return { verdict: answer.verdict, ways: tripOfResult(this.#network, answer).ways }
   }
 
   async waysOfJourney(journey: Journey): Promise<readonly Way[]> {

@@ -35,7 +35,7 @@ const FRAGMENT = 44
 const AUTHENTICATION = 51
 const DESTINATION_OPTIONS = 60
 const EXTENSIONS = [HOP_BY_HOP, ROUTING, FRAGMENT, AUTHENTICATION, DESTINATION_OPTIONS]
-const MOST_EXTENSIONS = 8
+const MAX_EXTENSIONS = 8
 
 /** The packet at the beginning of these bytes, or the reason why it is invalid. */
 export function inspect(bytes: Uint8Array): Inspected | DropReason {
@@ -103,7 +103,7 @@ function behindExtensions(packet: Uint8Array): { protocol: number; ipBytes: numb
   let protocol = ipv6.getNextHeader(viewOf(packet), 0)
   let ipBytes: number = ipv6.HEADER_LEN
   for (let passed = 0; EXTENSIONS.includes(protocol); passed++) {
-    if (passed === MOST_EXTENSIONS) return 'too-many-extensions'
+    if (passed === MAX_EXTENSIONS) return 'too-many-extensions'
     const header = packet.subarray(ipBytes)
     const [next = 0, units = 0] = header
     if (header.length < 8) return 'truncated'

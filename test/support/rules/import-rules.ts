@@ -64,7 +64,7 @@ const FLOORS: readonly (readonly string[])[] = [
   ['base'],
 ]
 /** These work out what the kernel does with a packet. Among the tools only `why` asks them, and the others ask `why`. */
-const EVALUATES_PACKETS = /\b(lookUpRoutes|findObstacles|routingMark|judgePacket)\(|\bkernel\.route\(/
+const EVALUATES_PACKETS = /\b(lookUpRoutes|findDropCauses|routingMark|evaluatePacket)\(|\bkernel\.route\(/
 const DOCTOR = 'src/tools/doctor/'
 const DATAPLANE_PACKAGES = /^(node:|koffi$)/
 

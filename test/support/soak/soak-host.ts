@@ -15,7 +15,7 @@ export const GATEWAY_OCTET = 254
 const GATEWAY = `192.0.2.${GATEWAY_OCTET}`
 /** Each host takes its addresses from a /27 of the underlay. */
 const RANGE_SIZE = 32
-const ANSWER_LIMIT_MS = 10_000
+const RESPONSE_TIMEOUT_MS = 10_000
 /** Time limit of a command, which only catches a hang. */
 const COMMAND_LIMIT_MS = 120_000
 /** `ip netns exec` makes a mount namespace, so this mount affects one daemon and its children. */
@@ -154,7 +154,7 @@ export class SoakHost {
 
   /** Resolves with `null` if no daemon answers. */
   status(): Promise<DaemonStatus | null> {
-    return askStatus(`${this.#stateDirectory}/api.sock`, ANSWER_LIMIT_MS).catch(() => null)
+    return askStatus(`${this.#stateDirectory}/api.sock`, RESPONSE_TIMEOUT_MS).catch(() => null)
   }
 
   /** Resolves with whether a large ping of the pod is answered. */

@@ -28,7 +28,7 @@ const PARTITION_TABLE = `table ip soak {
   chain out { type filter hook output priority 0; ip daddr @cut meta l4proto tcp drop; }
 }`
 
-interface RangeAnswer {
+interface RangeResponse {
   readonly kvs?: readonly { readonly key: string; readonly value: string }[]
 }
 
@@ -79,9 +79,9 @@ export class SoakStore {
   }
 
   /** Calls etcd's JSON gateway, which needs no process as etcdctl does. Tries the members in turn until one has a quorum. */
-  #call(verb: string, request: object): Promise<RangeAnswer> {
+  #call(verb: string, request: object): Promise<RangeResponse> {
     let attempts = 0
-    const askNextMember = async (): Promise<RangeAnswer> => {
+    const askNextMember = async (): Promise<RangeResponse> => {
       const { url } = this.members[attempts++ % MEMBER_COUNT]!
       const options = { method: 'POST', body: JSON.stringify(request), signal: AbortSignal.timeout(CALL_LIMIT_MS) }
       const response = await fetch(`${url}/v3/kv/${verb}`, options)

@@ -4,7 +4,7 @@ import type { LabOptions } from '../../../src/lab/plan.ts'
 import type { PathHop } from '../../../src/tools/why/hops/hop.ts'
 import { type Action, DEFAULT_SCENARIO, type LinkSettings, type Setup } from '../../../src/web/simulation/scenario.ts'
 import { Simulation } from '../../../src/web/simulation/simulation.ts'
-import type { Way } from '../../../src/web/way/trip.ts'
+import type { PacketLeg } from '../../../src/web/way/trip.ts'
 
 /** A ping between two pods, by their names. */
 interface Ping {
@@ -15,7 +15,7 @@ interface Ping {
 }
 
 /** The last stop of the request, or that of the reply if the request has arrived. */
-export type PlaygroundEnd = Pick<Way, 'leg' | 'end'> & Pick<PathHop, 'host' | 'place'>
+export type PlaygroundEnd = Pick<PacketLeg, 'leg' | 'end'> & Pick<PathHop, 'host' | 'place'>
 
 /** Returns `null` where the fault of the playground is another one than that of the lab. */
 type Translation<Kind> = (fault: Fault & { kind: Kind }, setup: Setup, ping: Ping) => Action[] | null

@@ -54,7 +54,7 @@ export interface CloudClient {
   replace(route: CloudRoute, target: string): Promise<void>
   /** A route that is gone already is not an error. */
   remove(route: CloudRoute): Promise<void>
-  /** Ends the obstacle of a view; absent where only the operator can. */
+  /** Ends the blocker of a view; absent where only the operator can. */
   enableForwarding?(target: string): Promise<void>
   /** The addresses of a next hop in the last view; none if it is gone. */
   addressesOf(target: string): Promise<readonly string[]>
@@ -69,7 +69,7 @@ export interface CloudRequest {
   readonly body?: string
 }
 
-export interface CloudAnswer {
+export interface CloudResponse {
   /** HTTP status code. */
   readonly status: number
   readonly body: string
@@ -82,7 +82,7 @@ export interface CloudClientOptions {
   /** Ends the calls that are under way, and fails later ones. */
   readonly signal: AbortSignal
   /** Default: Node's HTTP client. */
-  readonly send?: (request: CloudRequest, signal: AbortSignal) => Promise<CloudAnswer>
+  readonly send?: (request: CloudRequest, signal: AbortSignal) => Promise<CloudResponse>
 }
 
 /** A call has failed. The error contains no credential, and has no `cause` that could. */

@@ -1,4 +1,4 @@
-// Reads the answers of clouds, whose members may be missing or of any type.
+// Reads the responses of clouds, whose members may be missing or of any type.
 import { isJsonObject, type JsonObject } from '../../../base/json-object.ts'
 
 /** Returns the value at a path of names; `undefined` if there is none. */

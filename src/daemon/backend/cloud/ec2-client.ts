@@ -1,4 +1,4 @@
-// The route tables of an AWS VPC, by the EC2 Query API: a signed form is posted, and the answer is XML.
+// The route tables of an AWS VPC, by the EC2 Query API: a signed form is posted, and the response is XML.
 import { createRequire } from 'node:module'
 import aws4 from 'aws4'
 import { formatPrefix, type Ipv4Prefix } from '../../../../dataplane/index.ts'
@@ -154,7 +154,7 @@ export class Ec2Client implements CloudClient {
       .flatMap((instance) => itemsOf(instance, 'networkInterfaceSet'))
   }
 
-  /** Resolves with the content of the answer's root element. */
+  /** Resolves with the content of the response's root element. */
   async #call(action: string, form: Form, listing?: Listing): Promise<unknown> {
     const { api, region } = await this.#identify()
     const { url } = api
@@ -164,11 +164,11 @@ export class Ec2Client implements CloudClient {
       const headers = Object.fromEntries(
         Object.entries(signed.headers ?? {}).map(([name, value]) => [name, `${value}`]),
       )
-      const answer = await api.exchange({ method: 'POST', url, headers, body }, listing)
-      const document = parseXml(answer.body)
+      const response = await api.exchange({ method: 'POST', url, headers, body }, listing)
+      const document = parseXml(response.body)
       const content = valueAt(document, `${action}Response`)
-      if (answer.status === 200 && content !== undefined) return content
-      throw this.#refusal(api, { action: `ec2:${action}`, form, keys }, answer.status, document)
+      if (response.status === 200 && content !== undefined) return content
+      throw this.#refusal(api, { action: `ec2:${action}`, form, keys }, response.status, document)
     })
   }
 
@@ -200,7 +200,7 @@ export class Ec2Client implements CloudClient {
 
 /** Returns `null` for other text. */
 function parseXml(text: string): JsonObject | null {
-  // EC2 declares no entities, whose expansion would get around the limit of an answer.
+  // EC2 declares no entities, whose expansion would get around the limit of a response.
   if (text.includes('<!DOCTYPE')) return null
   const document: unknown = orNull(() => XML.parse(text))
   return isJsonObject(document) ? document : null

@@ -1,4 +1,4 @@
-// Reads the elements of EC2's answer to DescribeRouteTables.
+// Reads the elements of EC2's response to DescribeRouteTables.
 import { parsePrefix } from '../../../../dataplane/index.ts'
 import type { JsonObject } from '../../../base/json-object.ts'
 import { sanitize } from '../../../base/text.ts'

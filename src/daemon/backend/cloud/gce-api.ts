@@ -73,7 +73,7 @@ export class GceApi {
   }
 
   /**
-   * Resolves with the answer.
+   * Resolves with the response.
    * @param started the call that has started the operation which this one reads
    * @throws CloudError
    */
@@ -84,13 +84,13 @@ export class GceApi {
     const content = body === undefined ? {} : { body: JSON.stringify(body) }
     return this.#token.use(async (token) => {
       const headers = { Authorization: `Bearer ${token}`, ...(body && { 'Content-Type': 'application/json' }) }
-      const answer = await this.service.exchange({ method, url, headers, ...content }, call.listing)
-      const document = parseJsonObject(answer.body)
-      if (answer.status !== 200 || document === null) {
+      const response = await this.service.exchange({ method, url, headers, ...content }, call.listing)
+      const document = parseJsonObject(response.body)
+      if (response.status !== 200 || document === null) {
         const code = textAt(objectsAt(document, 'error', 'errors')[0], 'reason') || textAt(document, 'error', 'status')
-        throw this.#refusal(call, { status: answer.status, code, text: textAt(document, 'error', 'message') }, token)
+        throw this.#refusal(call, { status: response.status, code, text: textAt(document, 'error', 'message') }, token)
       }
-      // An operation that has failed is an answer with status 200.
+      // An operation that has failed is a response with status 200.
       const [failure] = document.status === 'DONE' ? objectsAt(document, 'error', 'errors') : []
       if (failure === undefined) return document
       const status = Number(document.httpErrorStatusCode) || 400
@@ -142,11 +142,11 @@ export class GceApi {
   }
 
   async #issueToken(): Promise<IssuedCredentials<string>> {
-    const answer = await this.#readMetadata('instance/service-accounts/default/token')
-    if (answer === null) {
+    const response = await this.#readMetadata('instance/service-accounts/default/token')
+    if (response === null) {
       throw unusableCredentials('the instance has no service account', 'attach one, with the access scope compute-rw')
     }
-    const document = parseJsonObject(answer)
+    const document = parseJsonObject(response)
     const value = textAt(document, 'access_token')
     if (value === '') throw this.#metadata.failure('it gives no access token')
     return { value, lifetimeMs: Number(valueAt(document, 'expires_in')) * 1000 || 0 }

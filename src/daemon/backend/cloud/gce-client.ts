@@ -113,7 +113,7 @@ export class GceClient implements CloudClient {
     return ['gcloud', 'compute', 'routes', 'delete', name ?? '', '--project', projectOf(table), '--quiet']
   }
 
-  /** The answer serves only a notice, so no failure of this call stops the routes. */
+  /** The response serves only a notice, so no failure of this call stops the routes. */
   async #reservedIn(network: string): Promise<Ipv4Prefix | null> {
     if (this.#reserved.has(network)) return this.#reserved.get(network) ?? null
     try {

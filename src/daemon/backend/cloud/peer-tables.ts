@@ -14,7 +14,7 @@ const MAX_LOOKUPS = 3
 export class PeerTables {
   readonly #client: CloudClient
   /** By next hop and address: whether the instance has that address. Holds the pairs of the last check. */
-  #answers = new Map<string, boolean>()
+  #responses = new Map<string, boolean>()
 
   constructor(client: CloudClient) {
     this.#client = client
@@ -23,7 +23,7 @@ export class PeerTables {
   /** Resolves with those of the tables that have the route of a peer. */
   async among(tables: readonly CloudTable[], peers: readonly Lease[], calls: CheckCalls): Promise<CloudTable[]> {
     const addresses = new Map(peers.map((peer) => [nameOf(peer), identityInWords(peer.attributes)]))
-    const known = this.#answers
+    const known = this.#responses
     const current = new Map<string, boolean>()
     const found: CloudTable[] = []
     for (const table of tables) {
@@ -33,13 +33,13 @@ export class PeerTables {
       })
       const isProven = () => candidates.some(({ key }) => known.get(key) === true)
       for (const { target, address, key } of candidates.filter(({ key }) => !known.has(key)).slice(0, MAX_LOOKUPS)) {
-        const answer = isProven() ? null : await calls.attempt(() => this.#client.addressesOf(target))
-        if (answer !== null) known.set(key, answer.result.includes(address))
+        const response = isProven() ? null : await calls.attempt(() => this.#client.addressesOf(target))
+        if (response !== null) known.set(key, response.result.includes(address))
       }
       for (const { key } of candidates) if (known.has(key)) current.set(key, known.get(key) === true)
       if (isProven()) found.push(table)
     }
-    this.#answers = current
+    this.#responses = current
     return found
   }
 }

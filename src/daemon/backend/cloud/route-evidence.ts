@@ -57,9 +57,9 @@ export class RouteEvidence {
     if (holder === undefined || holder.clearedTables.has(route.table)) return false
     if (isUseless) return true
     if (!holder.nextHops.has(route.target)) {
-      const answer = await check.calls.attempt(() => this.#client.addressesOf(route.target))
-      if (answer === null) return false
-      const isHolder = answer.result.some((address) => holder.addresses.includes(address))
+      const response = await check.calls.attempt(() => this.#client.addressesOf(route.target))
+      if (response === null) return false
+      const isHolder = response.result.some((address) => holder.addresses.includes(address))
       holder.nextHops.set(route.target, isHolder)
     }
     return holder.nextHops.get(route.target) === true

@@ -12,7 +12,7 @@ import { MASK } from '../../../base/secrets.ts'
 import { sanitize } from '../../../base/text.ts'
 import { readBody } from '../../../base/text-input.ts'
 import { condition } from '../../../model/status/conditions.ts'
-import { type CloudAnswer, type CloudClientOptions, CloudError, type CloudRequest } from './cloud-client.ts'
+import { type CloudClientOptions, CloudError, type CloudRequest, type CloudResponse } from './cloud-client.ts'
 
 /** Both clouds serve the metadata of an instance at this link-local address. */
 export const METADATA_ADDRESS = '169.254.169.254'
@@ -54,8 +54,8 @@ export class CloudService {
     this.#options = options
   }
 
-  /** Resolves with an answer of any status. @throws CloudError `cloud-unreachable` */
-  async exchange(request: CloudRequest, listing: Listing = { receivedBytes: 0 }): Promise<CloudAnswer> {
+  /** Resolves with a response of any status. @throws CloudError `cloud-unreachable` */
+  async exchange(request: CloudRequest, listing: Listing = { receivedBytes: 0 }): Promise<CloudResponse> {
     const { clock, signal, send = sendByHttp } = this.#options
     const { timeoutMs } = KINDS[this.#kind]
     const call = new AbortController()
@@ -66,7 +66,7 @@ export class CloudService {
       signal.throwIfAborted()
       const answer = await send(request, call.signal)
       listing.receivedBytes += Buffer.byteLength(answer.body)
-      refusePastLimit('its answer', 'cloudAnswer', listing.receivedBytes)
+      refusePastLimit('its answer', 'cloudResponse', listing.receivedBytes)
       return answer
     } catch (error) {
       if (error instanceof InputTooLargeError) throw this.failure(error.message, error.remedy)
@@ -104,12 +104,12 @@ export class CloudService {
     return pages.flat()
   }
 
-  /** The error for a missing or unusable answer. */
+  /** The error for a missing or unusable response. */
   failure(cause: string, remedy: string = KINDS[this.#kind].remedy): CloudError {
     return new CloudError(condition('cloud-unreachable', this.name, { cause, remedy }))
   }
 
-  /** The error for an answer in which the service reports a fault of its own: the way to it works. */
+  /** The error for a response in which the service reports a fault of its own: the way to it works. */
   fault(cause: string): CloudError {
     return this.failure(cause, "the daemon tries again by itself; if this lasts, read the cloud's status page")
   }
@@ -142,12 +142,12 @@ const secureClient = memoizeLast(async () => {
 })
 
 /** Follows no redirect, so that credentials reach only the endpoint. */
-async function sendByHttp({ method, url, headers, body }: CloudRequest, signal: AbortSignal): Promise<CloudAnswer> {
+async function sendByHttp({ method, url, headers, body }: CloudRequest, signal: AbortSignal): Promise<CloudResponse> {
   const client = await (url.protocol === 'https:' ? secureClient() : plainClient())
   const request = client.request(url, { method, headers, signal, agent: client.agent })
   request.on('error', () => {}) // after the head, the body reports the error
   const [response] = (await once(request.end(body), 'response')) as [IncomingMessage]
-  return { status: response.statusCode ?? 0, body: await readBody(response, 'its answer', 'cloudAnswer') }
+  return { status: response.statusCode ?? 0, body: await readBody(response, 'its answer', 'cloudResponse') }
 }
 
 /** Returns the value of a variable; an empty one counts as unset. */

@@ -15,10 +15,10 @@ import {
   addressesIn,
   allowIpv6,
   deviceBusy,
+  evaluateOverlayDevice,
   formatHost,
   ignoreRouterAdvertisements,
   isAttached,
-  judgeOverlayDevice,
   planNoLinkLocal,
 } from '../../../host/overlay-link.ts'
 import { isOurDevice } from '../../../host/ownership.ts'
@@ -232,7 +232,7 @@ async function withFittingMtu(local: LocalVtep, link: LinkInfo | null, where: In
 function requireUsable(link: LinkInfo | null, local: VtepPlan, udpChecksum: boolean): string[] {
   if (link === null) return []
   const differences = deviceDifferences(link, local, udpChecksum)
-  const device = judgeOverlayDevice(local.deviceName, link)
+  const device = evaluateOverlayDevice(local.deviceName, link)
   if (device.kind === 'ours' && isAttached(link)) throw deviceBusy(local.deviceName)
   if (differences.length === 0 || isOurDevice(link) || device.kind !== 'foreign') return differences
   const message = `${local.deviceName} is ${device.what} that is not ours (${differences.join('; ')})`

@@ -45,7 +45,7 @@ export interface Overlay {
 }
 
 /** Conditions in the result: a routing daemon may add thousands of routes with the same fault. */
-const MOST_CONDITIONS = 16
+const MAX_CONDITIONS = 16
 
 export function followRoutes(routing: HostRouting, overlay: Overlay): FollowedRoutes {
   const added = routing.routes.filter((route) => isAddedInto(overlay.deviceName, route))
@@ -170,6 +170,6 @@ class RouteFollower {
 
   #raise(found: Condition): void {
     const key = `${found.code} ${found.subject}`
-    if (this.#conditions.size < MOST_CONDITIONS && !this.#conditions.has(key)) this.#conditions.set(key, found)
+    if (this.#conditions.size < MAX_CONDITIONS && !this.#conditions.has(key)) this.#conditions.set(key, found)
   }
 }

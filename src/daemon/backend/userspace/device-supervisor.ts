@@ -18,7 +18,7 @@ import {
   configureDevice,
   isConfigured,
   openDevice,
-  TRIAL_DEVICE,
+  PROBE_DEVICE,
   transmitDropped,
 } from './overlay-device.ts'
 import type { QueueMemory } from './queue-memory.ts'
@@ -34,7 +34,7 @@ export class DeviceSupervisor {
   /** `device-lost` or `device-incomplete` while the device is gone or does not get the network's packets. */
   #broken: Condition | null = null
   /** Why the repair fails, where that is known; reported in place of `#broken`. */
-  #obstacle: Condition | null = null
+  #blocker: Condition | null = null
   #unreadable: Condition | null = null
   /** The length of the queues. The kernel drops packets while it changes, so it stays through a takeover and a new MTU. */
   #queuePackets: number | null = null
@@ -64,8 +64,8 @@ export class DeviceSupervisor {
   }
 
   /** Checks that a device can be opened while a VTEP holds the name. @throws FlanneletteError as openDevice */
-  async openTrial(): Promise<void> {
-    await closeQueues(await openDevice(TRIAL_DEVICE, this.#settings, this.#log))
+  async openProbe(): Promise<void> {
+    await closeQueues(await openDevice(PROBE_DEVICE, this.#settings, this.#log))
   }
 
   /** @throws as configureOverlayLink */
@@ -93,7 +93,7 @@ export class DeviceSupervisor {
 
   /** The condition that stops packets, `null` without one. */
   get impairment(): Condition | null {
-    return this.#broken === null ? null : (this.#obstacle ?? this.#broken)
+    return this.#broken === null ? null : (this.#blocker ?? this.#broken)
   }
 
   /** Why the last check could not read the device; `null` when it could. */
@@ -117,11 +117,11 @@ export class DeviceSupervisor {
       }
       if (this.#isLost) await this.#reopen(local, onReplaced)
       else await this.#configureAgain(local)
-      this.#obstacle = null
+      this.#blocker = null
       this.#log.warn('device-restored', `another process changed ${local.deviceName}; restored`)
     } catch (error) {
       const isConflict = error instanceof RouteConflictError
-      this.#obstacle = isConflict ? condition('network-route-conflict', error.network, { route: error.route }) : null
+      this.#blocker = isConflict ? condition('network-route-conflict', error.network, { route: error.route }) : null
       this.#log.error('device-lost', inOneLine(error))
     }
     return this.#unreadable === null

@@ -6,15 +6,15 @@ import { readRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
 import { readFeatures } from '../../../host/interface.ts'
 import { type TapVerdict, type TunnelGsoOptions, TunnelGsoSupervisor } from './tunnel-gso.ts'
 import {
-  forwardingObstacle,
+  CHECKED_PEERS,
+  forwardingBlocker,
   gainingPeers,
   hasLegacyTables,
   hostDifference,
-  interfaceObstacle,
-  JUDGED_PEERS,
+  interfaceBlocker,
   pathDifference,
   peerAddressesOf,
-  settingsObstacle,
+  settingsBlocker,
 } from './tunnel-gso-obstacles.ts'
 import { TunnelGsoTap } from './tunnel-gso-tap.ts'
 
@@ -22,13 +22,13 @@ import { TunnelGsoTap } from './tunnel-gso-tap.ts'
 export async function openTunnelGso(options: TunnelGsoOptions): Promise<TunnelGsoSupervisor | null> {
   const isRequested = options.settings.tunnelGso
   if (!isRequested && !isKernelAtLeast(release(), [6, 17, 0])) return null
-  const tap = settingsObstacle(options.settings, options.node()) ?? (await openTap(isRequested))
+  const tap = settingsBlocker(options.settings, options.node()) ?? (await openTap(isRequested))
   if (typeof tap === 'string') {
     if (isRequested) options.onFeature(unsupportedFeature('tunnel-gso', tap))
     return null
   }
-  const judge = isRequested ? judgeRequested : judgeAutomatic
-  return new TunnelGsoSupervisor(options, tap, () => judge(options, tap))
+  const evaluate = isRequested ? evaluateRequested : evaluateAutomatic
+  return new TunnelGsoSupervisor(options, tap, () => evaluate(options, tap))
 }
 
 /** Resolves with a TAP whose device is down or does not exist yet, or with the reason for which there is no TAP. */
@@ -41,30 +41,30 @@ async function openTap(createsDevice: boolean): Promise<TunnelGsoTap | string> {
 }
 
 /** @throws FlanneletteError `host-command` */
-async function judgeRequested(options: TunnelGsoOptions, device: TunnelGsoTap): Promise<TapVerdict> {
+async function evaluateRequested(options: TunnelGsoOptions, device: TunnelGsoTap): Promise<TapVerdict> {
   const hasNewRules = device.watchRules()
   const node = options.node()
-  const slower = interfaceObstacle(node.underlayInterface, await readFeatures(node.underlayInterface))
-  if (slower !== null) return { obstacle: slower }
+  const slower = interfaceBlocker(node.underlayInterface, await readFeatures(node.underlayInterface))
+  if (slower !== null) return { blocker: slower }
   const name = await device.repair()
-  const peers = peerAddressesOf(options.peers().slice(0, JUDGED_PEERS), node)
-  const obstacle = await forwardingObstacle(name, node, peers, await readRuleset())
-  return obstacle === null ? { obstacle, holds: () => !hasNewRules() } : { obstacle }
+  const peers = peerAddressesOf(options.peers().slice(0, CHECKED_PEERS), node)
+  const blocker = await forwardingBlocker(name, node, peers, await readRuleset())
+  return blocker === null ? { blocker, holds: () => !hasNewRules() } : { blocker }
 }
 
-/** Judges all that can be judged without the device, before it is created. @throws FlanneletteError `host-command` */
-async function judgeAutomatic(options: TunnelGsoOptions, device: TunnelGsoTap): Promise<TapVerdict> {
+/** Evaluates all that can be evaluated without the device, before it is created. @throws FlanneletteError `host-command` */
+async function evaluateAutomatic(options: TunnelGsoOptions, device: TunnelGsoTap): Promise<TapVerdict> {
   const node = options.node()
   const peers = peerAddressesOf(options.peers(), node)
   const ofHost = await hostDifference(node.underlayInterface)
-  if (ofHost !== null) return { obstacle: ofHost }
+  if (ofHost !== null) return { blocker: ofHost }
   const gaining = await gainingPeers(node, options.peers())
-  if (gaining === null) return { obstacle: `on ${node.underlayInterface} it is faster only towards kernel hosts` }
+  if (gaining === null) return { blocker: `on ${node.underlayInterface} it is faster only towards kernel hosts` }
   const hasNewRules = device.watchRules()
   const ruleset = await readRuleset()
-  const obstacle =
+  const blocker =
     (await pathDifference(node, peers, ruleset)) ??
-    (await forwardingObstacle(await device.repair(), node, peers, ruleset))
-  if (obstacle !== null) return { obstacle }
-  return { obstacle, peers: gaining, holds: () => !hasNewRules() && !hasLegacyTables() && device.hasSettings() }
+    (await forwardingBlocker(await device.repair(), node, peers, ruleset))
+  if (blocker !== null) return { blocker }
+  return { blocker, peers: gaining, holds: () => !hasNewRules() && !hasLegacyTables() && device.hasSettings() }
 }

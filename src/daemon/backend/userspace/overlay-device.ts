@@ -142,7 +142,7 @@ export function refuseGroupPolicy({ groupPolicy }: Pick<VtepPlan, 'groupPolicy'>
 }
 
 /** Name of the TUN that is opened instead while the VTEP holds the name; not persistent. */
-export const TRIAL_DEVICE = 'flannel.try'
+export const PROBE_DEVICE = 'flannel.try'
 
 /**
  * Whether the kernel's VTEP or ipip device of a previous run holds the device's name. With `replacesFlannel` any VTEP with the name and

@@ -1,5 +1,5 @@
 // Reasons against tunnel GSO, each as a clause for the status, or `null`. The kernel drops a forwarded packet without an
-// error to the writer, so firewall and routes are judged before the TAP is used (docs/design/dataplane.md).
+// error to the writer, so firewall and routes are evaluated before the TAP is used (docs/design/dataplane.md).
 //
 // On an interface that offloads checksums but cannot segment tunnels, a receiving daemon would get no GRO batches, and
 // throughput would halve. Where the kernel segments in software, the TAP is faster only towards kernel peers. A lease does
@@ -17,7 +17,7 @@ import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { attempt } from '../../../host/command.ts'
 import { acceptDevicesCommand } from '../../../host/firewall/remedy/accept-rules.ts'
 import { describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
-import { judgePacket, routingMark } from '../../../host/firewall/verdict/verdict.ts'
+import { evaluatePacket, routingMark } from '../../../host/firewall/verdict/verdict.ts'
 import { type Features, readFeatures } from '../../../host/interface.ts'
 import { type LinkInfo, readLink } from '../../../host/ip.ts'
 import type { DescribedPacket } from '../../../host/packet.ts'
@@ -28,8 +28,8 @@ import type { LocalVtep, VtepPlan } from '../node.ts'
 
 /** The kernel adds a number: each daemon has one TAP, also during a takeover. */
 export const TAP_PREFIX = 'flannel-gso'
-/** Peers whose routes and firewall verdicts are judged. With `--tunnel-gso` they stand for all. */
-export const JUDGED_PEERS = 256
+/** Peers whose routes and firewall verdicts are evaluated. With `--tunnel-gso` they stand for all. */
+export const CHECKED_PEERS = 256
 /** Qdiscs that report no drop to a socket either, so that the TAP hides none. */
 const QUIET_QDISCS = ['noqueue', 'fq_codel']
 
@@ -41,7 +41,7 @@ export function peerAddressesOf(peers: readonly Lease[], node: LocalVtep): Under
 }
 
 /** Returns a reason that holds as long as the daemon runs. */
-export function settingsObstacle(
+export function settingsBlocker(
   { driver, tunOffload, outerDf }: Pick<OperatorSettings, 'driver' | 'tunOffload' | 'outerDf'>,
   { encapsulation, underlayAddress, deviceName }: Pick<VtepPlan, 'encapsulation' | 'underlayAddress' | 'deviceName'>,
 ): string | null {
@@ -54,7 +54,7 @@ export function settingsObstacle(
 }
 
 /** Returns a reason if the socket is faster on an interface with these offloads, by ethtool's long names. */
-export function interfaceObstacle(name: string, features: Features): string | null {
+export function interfaceBlocker(name: string, features: Features): string | null {
   if (features['tx-udp_tnl-csum-segmentation'] || !features['tx-checksumming']) return null
   return `it is not faster on ${name}, which has no tx-udp_tnl-csum-segmentation`
 }
@@ -74,14 +74,14 @@ export async function gainingPeers(node: LocalVtep, peers: readonly Lease[]): Pr
  * Returns a reason unless the host forwards datagrams from `tap` to these peers as it sends those of the socket.
  * @throws FlanneletteError `host-command`
  */
-export async function forwardingObstacle(
+export async function forwardingBlocker(
   tap: string,
   node: VtepPlan,
   peers: readonly UnderlayAddress[],
   ruleset: HostRuleset,
 ): Promise<string | null> {
   const toAnyPeer = forwardedPacket(tap, node)
-  if (peers.length === 0) return firewallObstacle(ruleset, toAnyPeer)
+  if (peers.length === 0) return firewallBlocker(ruleset, toAnyPeer)
   const packets = peers.map((peer) => ({ ...toAnyPeer, destination: formatAddress(peer) }))
   const both = packets.flatMap((packet) => [packet, { ...packet, direction: 'output' as const }])
   const queries = both.map((packet) => ({ packet, mark: routingMark(ruleset, packet) }))
@@ -92,7 +92,7 @@ export async function forwardingObstacle(
     if (hopsOf(forwarded) !== hopsOf(sent)) {
       return `a packet from ${tap} to ${packet.destination} ${describeDecision(forwarded)}, unlike a packet of this host`
     }
-    return forwarded.hops.map(({ device }) => firewallObstacle(ruleset, { ...packet, outputDevice: device }))
+    return forwarded.hops.map(({ device }) => firewallBlocker(ruleset, { ...packet, outputDevice: device }))
   })
   return reasons.find((reason) => reason !== null) ?? null
 }
@@ -109,13 +109,13 @@ export function queueDifference(
 }
 
 /**
- * Returns a reason unless the TAP is faster on that interface, and the host has nothing that is not judged.
+ * Returns a reason unless the TAP is faster on that interface, and the host has nothing that is not evaluated.
  * @throws FlanneletteError `host-command`
  */
 export async function hostDifference(underlayInterface: string): Promise<string | null> {
   const link = await readLink(underlayInterface)
   if (link === null) return `${underlayInterface} does not exist`
-  const ofInterface = queueDifference(link) ?? interfaceObstacle(link.ifname, await readFeatures(link.ifname))
+  const ofInterface = queueDifference(link) ?? interfaceBlocker(link.ifname, await readFeatures(link.ifname))
   if (ofInterface !== null) return ofInterface
   if (!canWriteSettings()) return '/proc/sys is read-only'
   if (hasLegacyTables()) return 'the kernel does not report changes of iptables-legacy'
@@ -134,7 +134,7 @@ export async function pathDifference(
   peers: readonly UnderlayAddress[],
   ruleset: HostRuleset,
 ): Promise<string | null> {
-  if (peers.length > JUDGED_PEERS) return `only the paths to ${JUDGED_PEERS} peers are judged`
+  if (peers.length > CHECKED_PEERS) return `only the paths to ${CHECKED_PEERS} peers are judged`
   const marking = ruleset.chains.find(({ type, rules }) => type === 'route' && rules.length > 0)?.rules[0]
   if (marking !== undefined) return `its packets would bypass ${describeRule(marking.name)}`
   const forwarded = peers.map((peer) => ({
@@ -142,9 +142,9 @@ export async function pathDifference(
     destination: formatAddress(peer),
   }))
   const sent = forwarded.map((packet) => ({ ...packet, direction: 'output' as const }))
-  const stopped = sent.find((packet) => judgePacket(ruleset, packet).verdict.kind !== 'accepted')
+  const stopped = sent.find((packet) => evaluatePacket(ruleset, packet).verdict.kind !== 'accepted')
   if (stopped !== undefined) return `its packets would bypass rules that may stop datagrams to ${stopped.destination}`
-  const ofFirewall = forwarded.map((packet) => firewallObstacle(ruleset, packet)).find((reason) => reason !== null)
+  const ofFirewall = forwarded.map((packet) => firewallBlocker(ruleset, packet)).find((reason) => reason !== null)
   if (ofFirewall !== undefined) return ofFirewall
   const routes = await lookUpRoutes(
     sent.map((packet) => ({ packet })),
@@ -191,8 +191,8 @@ function hopsOf({ hops }: RouteDecision): string {
   return hops.map(describeHop).join()
 }
 
-function firewallObstacle(ruleset: HostRuleset, packet: DescribedPacket): string | null {
-  const { verdict, stop } = judgePacket(ruleset, packet)
+function firewallBlocker(ruleset: HostRuleset, packet: DescribedPacket): string | null {
+  const { verdict, stop } = evaluatePacket(ruleset, packet)
   if (verdict.kind === 'accepted') return null
   if (verdict.kind === 'unread') return `the firewall cannot be read: ${verdict.why}`
   // Only the base chain is sure to serve no other hook.

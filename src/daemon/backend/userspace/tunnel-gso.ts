@@ -29,7 +29,7 @@ interface Pace {
   readonly bulkSuperPackets: number
   /** Age at which a check is repeated while the TAP is used: qdiscs and IPsec policies are not watched. */
   readonly staleMs: number
-  /** Longest time for which bulk traffic causes no check, after an obstacle or while the host changes all the time. */
+  /** Longest time for which bulk traffic causes no check, after a blocker or while the host changes all the time. */
   readonly holdOffMs: number
 }
 
@@ -51,9 +51,9 @@ type Device = Pick<TunnelGsoTap, 'shared' | 'name' | 'enable' | 'remove' | 'clos
 
 /** What a check has found. */
 export type TapVerdict =
-  | { readonly obstacle: string }
+  | { readonly blocker: string }
   /** `holds` is cheap, and returns false once the firewall or the settings of the TAP have changed. */
-  | { readonly obstacle: null; readonly holds: () => boolean; readonly peers?: TapPeers }
+  | { readonly blocker: null; readonly holds: () => boolean; readonly peers?: TapPeers }
 
 export class TunnelGsoSupervisor {
   /** For the workers. */
@@ -62,7 +62,7 @@ export class TunnelGsoSupervisor {
   readonly #isRequested: boolean
   readonly #pace: Pace
   readonly #device: Device
-  readonly #judge: () => Promise<TapVerdict>
+  readonly #evaluate: () => Promise<TapVerdict>
   readonly #loop: Reconciler
   readonly #watch: Watch
   /** Delays the checks of a host that changes all the time. */
@@ -82,8 +82,8 @@ export class TunnelGsoSupervisor {
   #checkedMs = 0
   #staleMs = 0
 
-  /** `judge` creates the device unless it finds an obstacle first. */
-  constructor(options: TunnelGsoOptions, device: Device, judge: () => Promise<TapVerdict>) {
+  /** `evaluate` creates the device unless it finds a blocker first. */
+  constructor(options: TunnelGsoOptions, device: Device, evaluate: () => Promise<TapVerdict>) {
     const { clock, watch } = options
     this.tap = device.shared
     this.#options = options
@@ -91,10 +91,10 @@ export class TunnelGsoSupervisor {
     this.#pace = this.#isRequested ? REQUESTED : AUTOMATIC
     this.#backoff = new Backoff({ firstMs: REST_MS, maxMs: this.#pace.holdOffMs })
     this.#device = device
-    this.#judge = judge
+    this.#evaluate = evaluate
     this.#loop = new Reconciler({ clock, check: () => this.#check(), intervalMs: Infinity, restMs: REST_MS })
     this.#watch = watch(() => {
-      if (this.#verdict?.obstacle === null) this.#staleMs = 0
+      if (this.#verdict?.blocker === null) this.#staleMs = 0
     })
     if (this.#isRequested) this.wake()
   }
@@ -136,9 +136,9 @@ export class TunnelGsoSupervisor {
     this.#packets = packets
     this.#superPackets = superPackets
 
-    if (this.#verdict?.obstacle === null && !this.#verdict.holds()) this.#forget()
+    if (this.#verdict?.blocker === null && !this.#verdict.holds()) this.#forget()
     const verdict = this.#verdict
-    const isUsable = verdict?.obstacle === null
+    const isUsable = verdict?.blocker === null
     if (nowMs >= this.#staleMs && (isBulk || (isUsable && newSuperPackets > 0))) this.#loop.kick()
     // Only samples notice a change of the host, so the TAP is not used without them.
     const isSampling = nowMs - this.#movedMs < silenceMs
@@ -146,9 +146,9 @@ export class TunnelGsoSupervisor {
     this.#timer = isSampling ? clock.after(sampleMs, () => this.#sample(true)) : null
   }
 
-  /** The socket sends until the paths to new peers are judged. */
+  /** The socket sends until the paths to new peers are evaluated. */
   #forgetIfPathsChanged(): void {
-    if (this.#verdict?.obstacle === null && this.#paths !== this.#describePaths()) this.#forget()
+    if (this.#verdict?.blocker === null && this.#paths !== this.#describePaths()) this.#forget()
   }
 
   #forget(): void {
@@ -170,16 +170,16 @@ export class TunnelGsoSupervisor {
     this.#checkedMs = nowMs
     this.#staleMs = nowMs + this.#pace.staleMs
     const verdict = isWanted
-      ? await this.#judge().catch((error): TapVerdict => ({ obstacle: hostFailureOf(error).cause }))
-      : { obstacle: 'this node sends no bulk traffic' }
+      ? await this.#evaluate().catch((error): TapVerdict => ({ blocker: hostFailureOf(error).cause }))
+      : { blocker: 'this node sends no bulk traffic' }
     this.#verdict = verdict
     this.#paths = paths
-    this.#report(verdict.obstacle)
+    this.#report(verdict.blocker)
     if (this.#isRequested) {
-      this.#device.enable(verdict.obstacle === null)
+      this.#device.enable(verdict.blocker === null)
       return { retryInMs: LINGER_MS }
     }
-    if (verdict.obstacle === null) {
+    if (verdict.blocker === null) {
       this.#forgetIfPathsChanged() // peers may have changed meanwhile
       return { retryInMs: LINGER_MS }
     }
@@ -189,12 +189,12 @@ export class TunnelGsoSupervisor {
     return 'in-sync'
   }
 
-  #report(obstacle: string | null): void {
+  #report(blocker: string | null): void {
     const unusedFeature = this.#isRequested ? unsupportedFeature : disabledFeature
     const feature =
-      obstacle === null
+      blocker === null
         ? enabledFeature('tunnel-gso', `super-packets leave through ${this.#device.name}`)
-        : unusedFeature('tunnel-gso', obstacle)
+        : unusedFeature('tunnel-gso', blocker)
     if (feature.why !== this.#why) this.#options.onFeature(feature)
     this.#why = feature.why
   }

@@ -118,7 +118,7 @@ export function senderFdsOf({ sendingFds, moreSendingFds = [] }: UnderlaySockets
 async function fitBuffers(sockets: readonly OpenUdpSocket[], memory: QueueMemory, log: Log): Promise<OpenUdpSocket[]> {
   const maxBytes = maxReceiveBytes(memory, sockets.length)
   const grantedBytes = sockets[0]!.receiveBufferBytes
-  const advice = grantedBytes < maxBytes ? smallBufferAdvice(grantedBytes) : null
+  const advice = grantedBytes < maxBytes ? smallBufferRemedy(grantedBytes) : null
   if (advice !== null) log.warn('receive-buffer-small', advice)
   return limitUnderlaySockets(sockets, maxBytes)
 }
@@ -183,7 +183,7 @@ export function offerSockets(deviceName: string, current: () => OpenSockets | nu
 }
 
 /** The remedy for a small receive buffer; `null` when it is large enough, or unknown (0). */
-export function smallBufferAdvice(grantedBytes: number): string | null {
+export function smallBufferRemedy(grantedBytes: number): string | null {
   if (grantedBytes === 0 || grantedBytes >= LEAST_RECEIVE_BUFFER) return null
   const lost = 'bursts overflow it, and are dropped as rx-queue-full'
   return `the receive buffer has ${grantedBytes} of ${LEAST_RECEIVE_BUFFER} bytes: ${lost}; raise the sysctl net.core.rmem_max of the host to ${LEAST_RECEIVE_BUFFER}, then restart the daemon`

@@ -37,7 +37,7 @@ import {
   openSockets,
   type UnderlaySockets,
 } from './underlay-sockets.ts'
-import { nodeSettings, WorkerSupervisor } from './worker-supervisor.ts'
+import { nodeSettings, WorkerPool } from './worker-supervisor.ts'
 
 export interface UserspaceOptions {
   /** True if the VTEP that flanneld has left is replaced. Default: it is refused. */
@@ -83,7 +83,7 @@ export class UserspaceBackend implements TunnelBackend {
   readonly #settings: OperatorSettings & QueueMemory
   readonly #log: Log
   readonly #device: DeviceSupervisor
-  readonly #workers: WorkerSupervisor
+  readonly #workers: WorkerPool
   readonly #table: TableSupervisor
   readonly #conflicts: ConflictingRouteWatch
   readonly #conditionLog: ConditionLog
@@ -114,7 +114,7 @@ export class UserspaceBackend implements TunnelBackend {
     }
     const onChange = () => options.onChange?.()
     const onActive = () => (this.#phase.name === 'started' ? this.#phase.tunnelGso?.wake() : undefined)
-    this.#workers = new WorkerSupervisor({ settings, clock, log, onStall, onDeviceFailed, onChange, onActive })
+    this.#workers = new WorkerPool({ settings, clock, log, onStall, onDeviceFailed, onChange, onActive })
     this.#table = new TableSupervisor(tools, settings)
     this.#conflicts = new ConflictingRouteWatch({ table, log })
     this.#conditionLog = new ConditionLog(log)
@@ -128,7 +128,7 @@ export class UserspaceBackend implements TunnelBackend {
     await refuseNetworkOverlap(plan)
     try {
       if (await findOwnVtep(plan, this.#options.replacesFlannel)) {
-        await this.#device.openTrial()
+        await this.#device.openProbe()
         this.#phase = { name: 'held-by-vtep' }
       } else {
         await this.#open(plan)

@@ -7,7 +7,7 @@ import type { Log } from '../../../base/log.ts'
 import { orNull } from '../../../base/or-null.ts'
 import { mayUseRealtime } from '../../../host/realtime.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
-import type { RealtimeObstacle } from '../../../model/status/conditions/cpu.ts'
+import type { RealtimeBlocker } from '../../../model/status/conditions/cpu.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
 import type { Scheduling } from '../../../model/status/daemon-status.ts'
 import { ownLaunch } from '../../../model/status/own-launch.ts'
@@ -47,7 +47,7 @@ export class WorkerPriority {
   }
 
   /** The kernel answers all of these with EPERM (sched_setscheduler(2)). */
-  #obstacle({ errno, isFiltered }: PriorityReport): RealtimeObstacle {
+  #obstacle({ errno, isFiltered }: PriorityReport): RealtimeBlocker {
     if (isFiltered) return 'filter'
     if (errno !== errnos.EPERM) return 'other'
     return this.#isPermitted() ? 'budget' : 'permission'

@@ -21,7 +21,7 @@ import { WorkerPriority } from './worker-priority.ts'
 /** Time that a worker must run after repeated deaths until the node is ready again, milliseconds. */
 const RECOVERY_MS = 3000
 
-export interface WorkerSupervisorOptions extends Pick<RouteTools, 'clock' | 'log'> {
+export interface WorkerPoolOptions extends Pick<RouteTools, 'clock' | 'log'> {
   readonly settings: OperatorSettings & QueueMemory
   /** Called when a worker cannot read the device any more. */
   readonly onDeviceFailed: (deviceName: string, errno: number) => void
@@ -52,17 +52,17 @@ type WorkersReport = Pick<
   | 'pathLimits'
 >
 
-export class WorkerSupervisor {
+export class WorkerPool {
   readonly counters: WorkerCounters
   readonly priority: WorkerPriority
-  readonly #options: WorkerSupervisorOptions
+  readonly #options: WorkerPoolOptions
   readonly #rejections: RecentRejections
   #group: WorkerGroup | null = null
   #generation = 0
   /** The last repeated death of a worker, and the boot time until which it counts. */
   #failing: { readonly reason: Condition; readonly untilMs: number } | null = null
 
-  constructor(options: WorkerSupervisorOptions) {
+  constructor(options: WorkerPoolOptions) {
     this.#options = options
     this.counters = new WorkerCounters(options.log)
     this.priority = new WorkerPriority(options.settings, options.log)

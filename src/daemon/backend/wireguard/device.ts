@@ -2,7 +2,7 @@
 import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
-import { judgeOverlayDevice } from '../../../host/overlay-link.ts'
+import { evaluateOverlayDevice } from '../../../host/overlay-link.ts'
 
 export type Implementation = 'kernel' | 'program'
 
@@ -82,7 +82,7 @@ export class UnsuitableProgramError extends FlanneletteError {
  */
 export function implementationOf(link: LinkInfo): Implementation {
   if (link.linkinfo?.info_kind === 'wireguard') return 'kernel'
-  const found = judgeOverlayDevice(link.ifname, link)
+  const found = evaluateOverlayDevice(link.ifname, link)
   if (found.kind !== 'foreign') return 'program'
   throw new FlanneletteError('device-foreign', `${link.ifname} is already there: ${found.what}`, {
     remedy: `remove it with "${found.removeCommand}" if nothing needs it`,

@@ -12,7 +12,7 @@ import {
   type WireguardDevice,
 } from './device.ts'
 
-const TRIAL_DEVICE = 'flannel-wg.try'
+const PROBE_DEVICE = 'flannel-wg.try'
 /** Peers in one command line, which must stay below the kernel's limit for arguments. */
 const PEERS_PER_COMMAND = 500
 /** Node gives a child a socket as standard input, which cannot be opened by its path; `cat` makes a pipe of it. */
@@ -20,12 +20,12 @@ const ADD_CONFIG = 'cat | wg addconf "$0" /proc/self/fd/0'
 
 /** Creates and deletes a device; the kernel loads its module for that. @throws FlanneletteError `host-command` */
 export async function kernelHasWireguard(): Promise<boolean> {
-  const argv = ['ip', 'link', 'add', TRIAL_DEVICE, 'type', 'wireguard']
+  const argv = ['ip', 'link', 'add', PROBE_DEVICE, 'type', 'wireguard']
   const result = await attempt(argv)
   if (/Unknown device type|not supported/i.test(result.stderr)) return false
   // A daemon that was killed at this point has left its device.
   if (result.exitCode !== 0 && !/File exists/.test(result.stderr)) throw commandFailure(argv, result)
-  await attempt(['ip', 'link', 'delete', TRIAL_DEVICE])
+  await attempt(['ip', 'link', 'delete', PROBE_DEVICE])
   return true
 }
 

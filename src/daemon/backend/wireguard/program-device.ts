@@ -14,7 +14,7 @@ import { endProcesses, type ProcessIdentity } from '../../../host/process.ts'
 import { DEVICE_ALIAS } from '../../../host/routes/route-entry.ts'
 import type { DeviceChange, DeviceState, WireguardDevice } from './device.ts'
 import { deleteDevice, END_LIMIT_MS, findProgram, type ProgramOptions, startProgram } from './program-process.ts'
-import { changeProgram, NoAnswerError, readProgram } from './program-socket.ts'
+import { changeProgram, NoResponseError, readProgram } from './program-socket.ts'
 
 const END_POLL_MS = 50
 
@@ -94,7 +94,7 @@ export class ProgramDevice implements WireguardDevice {
       await readProgram(this.#socket, silenceMs)
       return 'answers'
     } catch (error) {
-      if (!(error instanceof NoAnswerError)) throw error
+      if (!(error instanceof NoResponseError)) throw error
       return error.isHung ? 'hangs' : 'gone'
     }
   }

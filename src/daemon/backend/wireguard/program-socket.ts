@@ -10,7 +10,7 @@ import { canonicalSubnet, type DeviceChange, type DevicePeer, type DeviceState, 
 const SILENCE_MS = { get: 5000, set: 20_000 } as const
 
 /** No program serves the socket. `isHung`: a program has it open, and does not answer. */
-export class NoAnswerError extends FlanneletteError {
+export class NoResponseError extends FlanneletteError {
   readonly isHung: boolean
 
   constructor(path: string, isHung: boolean) {
@@ -19,7 +19,7 @@ export class NoAnswerError extends FlanneletteError {
   }
 }
 
-/** @throws NoAnswerError, FlanneletteError `host-command`, Error of the socket */
+/** @throws NoResponseError, FlanneletteError `host-command`, Error of the socket */
 export async function readProgram(path: string, silenceMs: number = SILENCE_MS.get): Promise<DeviceState> {
   const [own = '', ...peers] = (await exchange(path, ['get=1'], silenceMs)).split(/^public_key=/m)
   const fields = fieldsOf(own)
@@ -82,20 +82,20 @@ function keyFrom(hex = ''): string | null {
 
 /** Errors of a socket whose program has ended. */
 const GONE = ['ENOENT', 'ECONNREFUSED', 'ECONNRESET', 'EPIPE']
-/** The end of every answer, and the most characters that it has. */
+/** The end of every response, and the most characters that it has. */
 const STATUS_LINE = /errno=-?(\d+)\n\n/
 const STATUS_LENGTH = 32
 
-/** Sends one request on a new connection, and resolves with the answer. */
+/** Sends one request on a new connection, and resolves with the response. */
 function exchange(path: string, lines: readonly string[], silenceMs: number): Promise<string> {
   const socket = connect({ path, timeout: silenceMs }).setEncoding('latin1')
   const parts: string[] = []
   let tail = ''
   return new Promise<string>((resolve, reject) => {
-    socket.on('timeout', () => reject(new NoAnswerError(path, true)))
-    socket.on('close', () => reject(new NoAnswerError(path, false)))
+    socket.on('timeout', () => reject(new NoResponseError(path, true)))
+    socket.on('close', () => reject(new NoResponseError(path, false)))
     socket.on('error', (error: NodeJS.ErrnoException) => {
-      reject(GONE.includes(error.code ?? '') ? new NoAnswerError(path, false) : error)
+      reject(GONE.includes(error.code ?? '') ? new NoResponseError(path, false) : error)
     })
     socket.on('data', (text: string) => {
       parts.push(text)

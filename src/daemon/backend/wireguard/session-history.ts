@@ -32,7 +32,7 @@ export class SessionHistory {
   /** The last proof that both directions work: a handshake, or a message of a session. */
   #answeredMs = NEVER
   #receivedMs = NEVER
-  /** The first and the last message since then that needs an answer. */
+  /** The first and the last message since then that needs a response. */
   #unanswered: { readonly sinceMs: number; readonly lastMs: number } | null = null
   /** When the peer's last initiation arrived. */
   #initiationMs = NEVER
@@ -62,7 +62,7 @@ export class SessionHistory {
   update(peer: DevicePeer, now: ReadTime): void {
     const before = this.peer
     const nowMs = now.bootMs
-    // Keepalives get no answer. Besides the periodic ones, one answers the peer's last data.
+    // Keepalives get no response. Besides the periodic ones, one answers the peer's last data.
     const interval = 1000 * peer.keepaliveSeconds
     const keepalives = 1 + (interval === 0 ? 0 : Math.ceil((nowMs - this.#readMs) / interval))
     this.peer = peer

@@ -144,13 +144,13 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
     if (this.running === null) return report
     const { node } = this.running
     const gone = underlayGone(node)
-    const obstacle = (this.#fault?.code === 'host-unreadable' ? null : this.#fault) ?? gone
+    const blocker = (this.#fault?.code === 'host-unreadable' ? null : this.#fault) ?? gone
     const restarted =
       this.#restarts === 0 ? null : condition('wireguard-restarted', name, { program, times: this.#restarts })
     const paths =
-      obstacle === null || this.peers === null
+      blocker === null || this.peers === null
         ? this.#pendingPaths(this.#table.pending)
-        : this.#allPending(this.peers, node, obstacle)
+        : this.#allPending(this.peers, node, blocker)
     const conditions = [this.#fault, gone, this.#routeWatch.unreadable, restarted].filter((one) => one !== null)
     const counters = () => ({ 'wireguard.restarts': this.#restarts })
     return mergeReports({ ...report, conditions, paths, counters }, { paths: this.#routeWatch.paths })

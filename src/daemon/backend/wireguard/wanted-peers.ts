@@ -40,13 +40,13 @@ export function wantedPeers(leases: readonly Lease[], own: OwnDevice, mode: Wire
     const data = tunnel === undefined ? null : wireguardDataOf(lease, tunnel.family)
     if (subnet === undefined || data === null) return []
     const families = mode === 'auto' ? familiesByChance(lease, own) : [familyOf(own.underlayAddress)]
-    const obstacles = families.map((family) => obstacleTo(addressOf(lease, family), family, own))
-    const family = families[obstacles.indexOf('')]
+    const blockers = families.map((family) => blockerTo(addressOf(lease, family), family, own))
+    const family = families[blockers.indexOf('')]
     const address = family === undefined ? null : addressOf(lease, family)
     const isPortTrue = mode === 'separate' || tunnel?.family === 'ipv4'
     const port = (isPortTrue ? data.port : null) ?? own.port
     const endpoint = address === null ? null : withPort(formatAddress(address), port)
-    const obstacle = endpoint === null ? obstacles[0]! : ''
+    const obstacle = endpoint === null ? blockers[0]! : ''
     return { lease, publicKey: data.publicKey, subnets: [subnet, ...more] as const, endpoint, obstacle }
   })
 }
@@ -76,7 +76,7 @@ function familiesByChance(lease: Lease, { underlayAddress, publicAddresses }: Ow
 }
 
 /** Returns why this node must not send to the address, as a clause; empty if it may. */
-function obstacleTo(address: UnderlayAddress | null, family: IpFamily, { networks }: OwnDevice): string {
+function blockerTo(address: UnderlayAddress | null, family: IpFamily, { networks }: OwnDevice): string {
   if (address === null) return `its lease has no public ${family === 'ipv4' ? 'IPv4' : 'IPv6'} address`
   const named = `its public address ${formatAddress(address)}`
   if (networks.some(({ network }) => containsAddress(network, address))) return `${named} lies inside the pod network`

@@ -31,7 +31,7 @@ export interface RangeRequest extends KeyRange {
   readonly isOptional?: true
 }
 
-export interface RangeAnswer {
+export interface RangeResponse {
   /** Derived from the members' URLs and the cluster token: a restored cluster often has its previous id. */
   readonly clusterId: string
   /** Revision of the whole server at the instant of the read. */
@@ -54,7 +54,7 @@ export interface Change {
   readonly readOtherwise: RangeRequest
 }
 
-export interface ChangeAnswer {
+export interface ChangeResponse {
   readonly done: boolean
   readonly revision: number
   /** The result of `readAfter` or `readOtherwise`. */
@@ -97,8 +97,8 @@ export interface WatchStream {
 export interface EtcdCalls {
   /** The endpoint that has answered the last call. */
   readonly lastEndpoint?: string | undefined
-  range(request: RangeRequest): Promise<RangeAnswer>
-  commit(change: Change): Promise<ChangeAnswer>
+  range(request: RangeRequest): Promise<RangeResponse>
+  commit(change: Change): Promise<ChangeResponse>
   grant(ttlSeconds: number): Promise<GrantedLease>
   /** Ends an etcd lease and deletes the keys that have it. */
   revoke(id: string): Promise<void>

@@ -15,12 +15,12 @@ import { readTlsMaterial } from './credentials.ts'
 const ATTEMPT_MS = 4000
 /** Milliseconds between two pings. etcd closes a connection that pings more often than every 5 s. */
 const PING_INTERVAL_MS = 6000
-/** Milliseconds without an answer to a ping after which the connection is dead. */
+/** Milliseconds without a response to a ping after which the connection is dead. */
 const PING_TIMEOUT_MS = 3000
 
-/** etcd's answers to a token that has expired, or that is older than a change of users or roles. */
+/** etcd's responses to a token that has expired, or that is older than a change of users or roles. */
 const STALE_TOKEN = /invalid auth token|revision of auth store is old/
-/** Replaces those answers, at the first of which etcd3 would repeat the call without end. */
+/** Replaces those responses, at the first of which etcd3 would repeat the call without end. */
 const TOKEN_REFUSED = 'etcd does not accept the token of the login'
 
 /** A retry policy of etcd3 that runs a call once. */

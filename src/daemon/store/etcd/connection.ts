@@ -9,15 +9,15 @@ import { parseInvitedUser } from '../../../config/invited-user.ts'
 import { InvitationEndedError } from '../../../model/lease/invitation-ended.ts'
 import {
   type Change,
-  type ChangeAnswer,
+  type ChangeResponse,
   CompactedError,
   type EtcdCalls,
   type GrantedLease,
   type KeyCondition,
   type KeyRange,
   type KeyValue,
-  type RangeAnswer,
   type RangeRequest,
+  type RangeResponse,
   type WatchListener,
   type WatchMessage,
   type WatchStream,
@@ -56,13 +56,13 @@ export class EtcdConnection implements EtcdCalls {
     return this.#lastEndpoint
   }
 
-  async range(request: RangeRequest): Promise<RangeAnswer> {
+  async range(request: RangeRequest): Promise<RangeResponse> {
     const read = ({ kv }: Etcd3) => kv.range(rangeRequest(request))
     const { header, kvs, more } = await (request.isOptional ? this.#callOnce(read) : this.#call(read))
     return { clusterId: header.cluster_id, revision: Number(header.revision), pairs: kvs.map(keyValueOf), more }
   }
 
-  async commit(change: Change): Promise<ChangeAnswer> {
+  async commit(change: Change): Promise<ChangeResponse> {
     const answer = await this.#call(({ kv }) => kv.txn(transactionOf(change)))
     const pairs = answer.responses.flatMap((response) => response.response_range?.kvs ?? []).map(keyValueOf)
     const replaced = answer.responses

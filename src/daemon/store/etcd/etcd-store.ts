@@ -31,7 +31,7 @@ import type {
 } from '../../../model/lease/lease-store.ts'
 import type { KnownMembers } from '../../../model/state/store-members.ts'
 import {
-  type ChangeAnswer,
+  type ChangeResponse,
   type EtcdCalls,
   inBytes,
   type KeyCondition,
@@ -69,7 +69,7 @@ interface Write {
 interface Written {
   /** `null`: a condition did not hold, or an earlier lease overlaps the subnets. */
   readonly lease: Lease | null
-  readonly answer: ChangeAnswer
+  readonly answer: ChangeResponse
 }
 
 interface EtcdStoreOptions extends StoreOptions {
@@ -200,7 +200,7 @@ export class EtcdStore implements LeaseStore {
           ? await this.#adopt(request, choice, table)
           : await this.#create(request, choice, table)
       if (lease !== null) return lease
-      // The answer to a lost race names the winner, and the next listing may fail.
+      // The response to a lost race names the winner, and the next listing may fail.
       reportTakenSubnets(request, this.#leasesIn(answer.pairs))
     }
     const message = `other nodes took the chosen subnet ${RACE_RETRIES} times in a row`
@@ -393,7 +393,7 @@ export class EtcdStore implements LeaseStore {
       if (absentAt !== undefined) await this.#revoke(put.leaseId)
       throw error
     })
-    // After a first attempt without an answer the second one fails: then the key has our etcd lease.
+    // After a first attempt without a response the second one fails: then the key has our etcd lease.
     const mine = answer.pairs.find(
       ({ key, value, leaseId }) => key === put.key && value === put.value && leaseId === lifetime?.leaseId,
     )
@@ -427,7 +427,7 @@ export class EtcdStore implements LeaseStore {
   }
 
   /** Revokes the etcd leases that a write has left without a key. An operator may have attached other keys to them. */
-  async #revokeUnused({ replaced }: ChangeAnswer): Promise<void> {
+  async #revokeUnused({ replaced }: ChangeResponse): Promise<void> {
     for (const id of new Set([this.#lastLeaseId, ...replaced.map(({ leaseId }) => leaseId)])) {
       if (id !== null && (await this.#calls.isUnused(id).catch(() => false))) await this.#revoke(id)
     }

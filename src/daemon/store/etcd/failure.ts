@@ -143,7 +143,7 @@ export function decisiveError(errors: readonly unknown[]): unknown {
   return errors.find(isWrongPassword) ?? errors.at(-1)
 }
 
-/** Reads the answer of etcd, which has one status code for this and for other invalid arguments. */
+/** Reads the response of etcd, which has one status code for this and for other invalid arguments. */
 export function isWrongPassword(error: unknown): boolean {
   return /authentication failed/.test(String(error instanceof FlanneletteError ? error.cause : error))
 }

@@ -6,13 +6,13 @@ import { orNull } from '../../../base/or-null.ts'
 import { parseLeaseValue } from '../../../model/lease/flannel-json.ts'
 import { formatHolder, type Holder, parseHolder } from '../../../model/lease/holder.ts'
 import { identityInWords } from '../../../model/lease/lease.ts'
-import { ANSWER_LIMIT_MS, type HolderState, type StoreOptions } from '../../../model/lease/lease-store.ts'
+import { type HolderState, RESPONSE_TIMEOUT_MS, type StoreOptions } from '../../../model/lease/lease-store.ts'
 import type { EtcdCalls, KeyValue } from './calls.ts'
 import { isRefusal } from './failure.ts'
 import { WatchSession } from './watch-session.ts'
 
 const POLL_MS = 250
-/** Pause before a broken watch of the name key is opened again. Well below `ANSWER_LIMIT_MS`. */
+/** Pause before a broken watch of the name key is opened again. Well below `RESPONSE_TIMEOUT_MS`. */
 const RETRY_MS = 2000
 
 /** Asks the holder whose record is `pair`. @throws FlanneletteError of the store */
@@ -26,7 +26,7 @@ export async function askHolder(
   const when = [{ ...range, modRevision: pair.modRevision }]
   // If the condition fails, the holder has just written, or another daemon has asked. The reads below tell which.
   await calls.commit({ when, puts: [question], readOtherwise: range })
-  const endMs = clock.bootMs() + ANSWER_LIMIT_MS
+  const endMs = clock.bootMs() + RESPONSE_TIMEOUT_MS
   while (!signal.aborted) {
     const isLastRead = clock.bootMs() >= endMs
     const [current] = (await calls.range(range)).pairs
@@ -39,7 +39,7 @@ export async function askHolder(
   return 'running'
 }
 
-export interface AnswerOptions extends StoreOptions {
+export interface ResponderOptions extends StoreOptions {
   readonly calls: EtcdCalls
   readonly leaseKey: string
   readonly nameKey: string
@@ -48,7 +48,7 @@ export interface AnswerOptions extends StoreOptions {
 }
 
 /** Answers until `signal` aborts. Also writes a missing record, as after a takeover from a release that wrote none. */
-export async function answerQuestions(options: AnswerOptions, signal: AbortSignal): Promise<void> {
+export async function answerQuestions(options: ResponderOptions, signal: AbortSignal): Promise<void> {
   const { clock, log } = options
   while (!signal.aborted) {
     const session = new WatchSession(clock, signal)
@@ -65,7 +65,7 @@ export async function answerQuestions(options: AnswerOptions, signal: AbortSigna
   }
 }
 
-async function watchNameKey(options: AnswerOptions, session: WatchSession): Promise<never> {
+async function watchNameKey(options: ResponderOptions, session: WatchSession): Promise<never> {
   const revision = await restoreRecord(options)
   await session.open(options.calls, { from: options.nameKey, to: null }, revision)
   for (;;) {
@@ -77,7 +77,7 @@ async function watchNameKey(options: AnswerOptions, session: WatchSession): Prom
 }
 
 /** Writes the record if it is asked, missing or stale, and the lease has this node's address. Resolves with the revision read. */
-async function restoreRecord({ calls, leaseKey, nameKey, holder }: AnswerOptions): Promise<number> {
+async function restoreRecord({ calls, leaseKey, nameKey, holder }: ResponderOptions): Promise<number> {
   const { pairs, revision } = await calls.range({ from: nameKey, to: null, isOptional: true })
   const own = holder()
   const found = parseHolder(pairs[0]?.value ?? '')

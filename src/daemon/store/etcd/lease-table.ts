@@ -17,7 +17,7 @@ import {
   type KeyRange,
   type KeyValue,
   keysUnder,
-  type RangeAnswer,
+  type RangeResponse,
   type WatchMessage,
 } from './calls.ts'
 import type { HistoryPoint } from './store-history.ts'
@@ -159,7 +159,7 @@ export class LeaseTable {
   }
 
   /** `gone`: the known keys that the listing lacks. */
-  async #evidenceOfRestore(listing: RangeAnswer, gone: readonly string[], calls: EtcdCalls): Promise<string | null> {
+  async #evidenceOfRestore(listing: RangeResponse, gone: readonly string[], calls: EtcdCalls): Promise<string | null> {
     const revision = this.#revision
     if (listing.clusterId !== this.#clusterId) return 'it has another cluster id'
     if (listing.revision < revision) return `its revision went back from ${revision} to ${listing.revision}`
@@ -201,7 +201,7 @@ export class LeaseTable {
 }
 
 /** Starts again if the server compacts the revision of the first page meanwhile. */
-async function readAll(calls: EtcdCalls, range: KeyRange): Promise<RangeAnswer> {
+async function readAll(calls: EtcdCalls, range: KeyRange): Promise<RangeResponse> {
   for (let listing = 1; ; listing++) {
     try {
       return await readPages(calls, range)
@@ -212,14 +212,14 @@ async function readAll(calls: EtcdCalls, range: KeyRange): Promise<RangeAnswer> 
 }
 
 /** Reads all pages at the revision of the first. */
-async function readPages(calls: EtcdCalls, range: KeyRange): Promise<RangeAnswer> {
+async function readPages(calls: EtcdCalls, range: KeyRange): Promise<RangeResponse> {
   const pairs: KeyValue[] = []
-  let answer = await calls.range({ ...range, limit: PAGE_KEYS })
-  const { revision } = answer
+  let response = await calls.range({ ...range, limit: PAGE_KEYS })
+  const { revision } = response
   for (;;) {
-    pairs.push(...answer.pairs)
-    const last = answer.pairs.at(-1)
-    if (!answer.more || last === undefined) return { ...answer, pairs, revision }
-    answer = await calls.range({ from: `${last.key}\0`, to: range.to, limit: PAGE_KEYS, revision })
+    pairs.push(...response.pairs)
+    const last = response.pairs.at(-1)
+    if (!response.more || last === undefined) return { ...response, pairs, revision }
+    response = await calls.range({ from: `${last.key}\0`, to: range.to, limit: PAGE_KEYS, revision })
   }
 }

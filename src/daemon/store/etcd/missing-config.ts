@@ -41,7 +41,7 @@ async function holdsJson(key: string, calls: EtcdCalls): Promise<boolean> {
     const { pairs } = await calls.range({ from: inBytes(key), to: null })
     return pairs[0]?.value.trim().startsWith('{') === true
   } catch {
-    // The answer only adds a hint, and a user without rights on that key gets none.
+    // The response only adds a hint, and a user without rights on that key gets none.
     return false
   }
 }

@@ -12,7 +12,7 @@ import { identityInWords, type Lease, type LeaseKey, leaseKey } from '../../../m
 import type { HolderState, LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
 import {
   type Change,
-  type ChangeAnswer,
+  type ChangeResponse,
   type EtcdCalls,
   inBytes,
   type KeyRange,
@@ -80,7 +80,7 @@ export class NameKeys {
         if (revision !== null && revision !== known) this.#loop.kick()
         if (revision !== null && own !== undefined && !isAnswering) {
           isAnswering = true
-          void this.#answer(own, ended.signal)
+          void this.#response(own, ended.signal)
         }
         known = revision
         yield item
@@ -91,24 +91,24 @@ export class NameKeys {
   }
 
   /** Commits a change that writes or deletes the own lease, and does the same with the name keys. */
-  async commit(change: Change, own: Lease): Promise<ChangeAnswer> {
+  async commit(change: Change, own: Lease): Promise<ChangeResponse> {
     const { hostName, log } = this.#options
     if (hostName === undefined || !this.#mayWrite) return this.#calls.commit(change)
-    let answer: ChangeAnswer
+    let response: ChangeResponse
     try {
-      answer = await this.#calls.commit(this.#withNames(change, own))
+      response = await this.#calls.commit(this.#withNames(change, own))
     } catch (error) {
       if (!isRefusal(error)) throw error
-      answer = await this.#calls.commit(change)
+      response = await this.#calls.commit(change)
       this.#mayWrite = false
       log.info('name-unpublished', `peers do not see the name of this host: grant read and write on ${this.#prefix}`)
-      return answer
+      return response
     }
-    if (answer.done) {
+    if (response.done) {
       this.#writtenAddress = identityInWords(own.attributes)
-      await this.#deleteOldName(answer, own)
+      await this.#deleteOldName(response, own)
     }
-    return answer
+    return response
   }
 
   /** See `LeaseStore.readHolder`. */
@@ -165,7 +165,7 @@ export class NameKeys {
   }
 
   /** After a move, deletes the name at the old address, unless a host that has that address now has written its own. */
-  async #deleteOldName({ replaced }: ChangeAnswer, own: Lease): Promise<void> {
+  async #deleteOldName({ replaced }: ChangeResponse, own: Lease): Promise<void> {
     const before = replaced.find(({ key }) => key.startsWith(this.#leasePrefix))
     if (before === undefined || this.#isInvited) return
     const address = addressInLease(before)
@@ -190,7 +190,7 @@ export class NameKeys {
     return holder?.address === identityInWords(lease.attributes) ? { pair, holder } : null
   }
 
-  async #answer(own: Lease, signal: AbortSignal): Promise<void> {
+  async #response(own: Lease, signal: AbortSignal): Promise<void> {
     if (!this.#mayWrite) return
     const keys = { leaseKey: this.#leasePrefix + formatSubnetKey(leaseKey(own)), nameKey: this.#recordKey(own) }
     const holder = () => this.#ownHolder(this.#writtenAddress ?? identityInWords(own.attributes))

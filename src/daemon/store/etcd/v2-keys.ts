@@ -74,7 +74,7 @@ async function get(url: URL, options: EtcdOptions, signal: AbortSignal): Promise
   request.on('error', () => {}) // once there is a response, it reports the error
   try {
     const [response] = (await once(request, 'response')) as [IncomingMessage]
-    const body = await readBody(response, `the answer of ${url.origin}`, 'etcdV2Answer')
+    const body = await readBody(response, `the answer of ${url.origin}`, 'etcdV2Response')
     return { status: response.statusCode ?? 0, body }
   } finally {
     request.destroy()
@@ -97,7 +97,7 @@ function keysIn(node: Readonly<Record<string, unknown>>): V2Key[] {
   })
 }
 
-/** `message`: that of the answer; `null` if the answer is not JSON. */
+/** `message`: that of the response; `null` if the response is not JSON. */
 function refusal(endpoint: string, status: number, message: string | null, { username }: EtcdOptions): EtcdFailure {
   if (status === 401 || status === 403) {
     const why = `the API v2 denies access ${username === null ? 'without a user' : `to user "${username}"`}`

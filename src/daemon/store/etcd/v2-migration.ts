@@ -90,11 +90,11 @@ function planLease(key: string, { value, ttlSeconds }: V2Key, keys: LeaseKeys, t
   const { lease, unreadable } = keys.read(pair)
   const entry = { key, value, ttlSeconds }
   if (lease === null) return { ...entry, holder: null, empty: { from, to: null }, state: 'skip', why: unreadable!.why }
-  const verdict = judge(lease, table.leases, table.known(from) !== undefined)
+  const verdict = evaluate(lease, table.leases, table.known(from) !== undefined)
   return { ...entry, holder: holderOf(lease), empty: keys.rivalsOf(leaseKey(lease)), ...verdict }
 }
 
-function judge(lease: Lease, stored: readonly Lease[], isKeyTaken: boolean): Verdict {
+function evaluate(lease: Lease, stored: readonly Lease[], isKeyTaken: boolean): Verdict {
   const rivals = stored.filter((other) => collide(other, leaseKey(lease)))
   const foreign = rivals.find((other) => !sameHolder(other, lease))
   if (foreign !== undefined) return conflict(`in v3, ${holderOf(foreign)} holds ${nameOf(foreign)}`)
@@ -120,7 +120,7 @@ async function write(copy: KeyCopy, elapsedSeconds: number, v3: EtcdCalls): Prom
   const leaseId = ttlSeconds === null ? null : (await v3.grant(ttlSeconds - elapsedSeconds)).id
   const put = { key: inBytes(copy.key), value, leaseId }
   const { done, pairs } = await v3.commit({ when: [{ ...empty, version: 0 }], puts: [put], readOtherwise: empty })
-  // After a first attempt without an answer the second one fails, and finds what the first has written.
+  // After a first attempt without a response the second one fails, and finds what the first has written.
   if (done || pairs.some((pair) => pair.key === put.key && pair.value === value && pair.leaseId === leaseId)) {
     return { state: 'copied', why: copy.why }
   }

@@ -19,7 +19,7 @@ const CHECK_MS = 5000
  * nothing before.
  */
 const CONFIRM_MS = 250
-/** Number of such requests without an answer after which the watch counts as open. */
+/** Number of such requests without a response after which the watch counts as open. */
 const CONFIRM_REQUESTS = 3
 
 export class WatchSession {

@@ -24,7 +24,7 @@ import { backendNamed } from '../../../config/backend-rows.ts'
 import { parseJson, toPlain } from '../../../config/json-document.ts'
 import type { AnnotatedAddresses } from '../../../model/lease/assignment.ts'
 import { formatGoJson, makeLease } from '../../../model/lease/flannel-json.ts'
-import { type Lease, type LeaseAttributes, type LeaseKey, MOST_NODE_ADDRESSES } from '../../../model/lease/lease.ts'
+import { type Lease, type LeaseAttributes, type LeaseKey, MAX_NODE_ADDRESSES } from '../../../model/lease/lease.ts'
 import { LARGEST_REVISION } from '../../../model/lease/lease-file.ts'
 import type { NodeObject } from './node-api.ts'
 
@@ -54,10 +54,7 @@ export function podCidrsOf({ spec }: NodeObject, families = IP_FAMILIES): LeaseK
 /** Returns the addresses of these types that the kubelet or a cloud controller has reported, each once. */
 export function statusAddresses({ status }: NodeObject, types = ['InternalIP', 'ExternalIP']): UnderlayAddress[] {
   const listed = (status?.addresses ?? []).filter(({ type }) => types.includes(type))
-  return [...new Set(listed.flatMap(({ address }) => parseIpAddress(address ?? '') ?? []))].slice(
-    0,
-    MOST_NODE_ADDRESSES,
-  )
+  return [...new Set(listed.flatMap(({ address }) => parseIpAddress(address ?? '') ?? []))].slice(0, MAX_NODE_ADDRESSES)
 }
 
 /** The API server counts a resourceVersion up for all objects of a resource. */

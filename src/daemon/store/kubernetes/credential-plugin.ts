@@ -25,7 +25,7 @@ interface Issued {
 export const PLUGIN_WAIT_MS = 10_000
 /** Milliseconds after which the process is killed. */
 export const PLUGIN_LIFETIME_MS = 60_000
-const MOST_OUTPUT_BYTES = 1024 * 1024
+const MAX_OUTPUT_BYTES = 1024 * 1024
 /** Characters at the end of standard error that are kept for the message. */
 const KEPT_ERROR_LENGTH = 2000
 
@@ -113,7 +113,7 @@ export class CredentialPlugin {
     process.once('exit', end)
     child.stdout.on('data', (chunk: Buffer) => {
       length += chunk.length
-      if (length > MOST_OUTPUT_BYTES) kill('prints without end')
+      if (length > MAX_OUTPUT_BYTES) kill('prints without end')
       else chunks.push(chunk)
     })
     child.stderr.setEncoding('utf8').on('data', (text: string) => {

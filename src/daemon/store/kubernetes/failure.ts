@@ -30,12 +30,12 @@ export class ApiStatusError extends FlanneletteError {
   /** Milliseconds for which the server has asked its client to wait; `null` if it has not. */
   readonly retryAfterMs: number | null
 
-  /** `answer`: the `message` of the server's Status object. */
+  /** `response`: the `message` of the server's Status object. */
   constructor(
     server: string,
     { verb, resource }: ApiAction,
     status: number,
-    answer: string,
+    response: string,
     retryAfterMs: number | null = null,
   ) {
     const isRefused = status >= 400 && status < 500 && ![408, 409, 410, 429].includes(status)
@@ -48,7 +48,7 @@ export class ApiStatusError extends FlanneletteError {
     }
     super(
       isRefused ? 'store-refused' : 'store-unreadable',
-      `the API server ${server} ${what} (${status}: ${sanitize(answer, 240)})`,
+      `the API server ${server} ${what} (${status}: ${sanitize(response, 240)})`,
       {
         remedy: remedies[status] ?? 'check the API server: kubectl get --raw /readyz?verbose',
         retryable: true,
@@ -82,7 +82,7 @@ const CAUSES: Readonly<Record<string, readonly [why: string, remedy?: string]>> 
   CERT_HAS_EXPIRED: ['its certificate has expired', CHECK_CLOCK],
 }
 
-/** Returns the error for a call without a usable answer. */
+/** Returns the error for a call without a usable response. */
 export function connectionError(server: string, cause: unknown): FlanneletteError {
   if (cause instanceof FlanneletteError) return cause
   const { code = '', message } = cause as NodeJS.ErrnoException

@@ -70,7 +70,7 @@ export class NodeApi {
   readonly #clock: Clock
   readonly #pending = new Set<AbortController>()
   readonly #closed = new AbortController()
-  /** By verb: the boot-clock time before which the server wants no such request, and its answer that said so. */
+  /** By verb: the boot-clock time before which the server wants no such request, and its response that said so. */
   readonly #holds = new Map<ApiAction['verb'], { readonly untilMs: number; readonly error: ApiStatusError }>()
 
   constructor(connection: ApiConnection, clock: Clock) {
@@ -173,7 +173,7 @@ export class NodeApi {
     throw new ApiStatusError(this.#connection.server, action, code, String(message), waitMs)
   }
 
-  async #call<T>(action: ApiAction, request: ApiRequest, isValid: (answer: T) => boolean): Promise<T> {
+  async #call<T>(action: ApiAction, request: ApiRequest, isValid: (response: T) => boolean): Promise<T> {
     try {
       let text = ''
       for await (const chunk of this.#patientChunks(action, request)) text = bounded(text + chunk)
@@ -269,7 +269,7 @@ function decode<T>(text: string, isValid: (value: T) => boolean): T {
 }
 
 /**
- * Returns the milliseconds that a Retry-After names in seconds or as a date (RFC 9110); `null` if the answer asks for no
+ * Returns the milliseconds that a Retry-After names in seconds or as a date (RFC 9110); `null` if the response asks for no
  * wait. As with client-go, it counts for 429 and for errors of the server.
  */
 function waitOf(status: number, retryAfter: string, nowMs: number): number | null {
@@ -279,7 +279,7 @@ function waitOf(status: number, retryAfter: string, nowMs: number): number | nul
 }
 
 /**
- * The server asks for a wait in plain text. Any other answer without a Status comes from a proxy or from another server: its
+ * The server asks for a wait in plain text. Any other response without a Status comes from a proxy or from another server: its
  * 404 does not mean that a Node is gone.
  */
 function statusError(server: string, action: ApiAction, status: number, body: string, waitMs: number | null): Error {

@@ -4,7 +4,7 @@
 import { shellCommand } from '../../../base/shell-command.ts'
 import { describePacket, type NeededPacket } from '../../packet.ts'
 import { describeRule, type HostRuleset } from '../verdict/ruleset.ts'
-import { judgePacket, type RuleAction } from '../verdict/verdict.ts'
+import { evaluatePacket, type RuleAction } from '../verdict/verdict.ts'
 import { acceptCommands } from './accept-rules.ts'
 import { isManager } from './managers.ts'
 import { ownerOf } from './owners.ts'
@@ -19,15 +19,15 @@ export interface Masquerading {
 
 /** Returns one entry for each rule. A pure function. */
 export function findMasquerading(flows: readonly NeededPacket[], ruleset: HostRuleset): Masquerading[] {
-  const judged = flows.flatMap((flow) => {
-    const { verdict, translation } = judgePacket(ruleset, flow.packet)
+  const evaluated = flows.flatMap((flow) => {
+    const { verdict, translation } = evaluatePacket(ruleset, flow.packet)
     if (verdict.kind !== 'accepted' || verdict.source.kind === 'kept') return []
     const rule = describeRule(verdict.source.rule)
     const to = verdict.source.kind === 'translated' ? verdict.source.to : undefined
     return { flow, rule, to, isCertain: verdict.source.kind === 'translated', translation: translation! }
   })
-  return [...new Set(judged.map(({ rule }) => rule))].map((rule) => {
-    const same = judged.filter((one) => one.rule === rule)
+  return [...new Set(evaluated.map(({ rule }) => rule))].map((rule) => {
+    const same = evaluated.filter((one) => one.rule === rule)
     const { flow, to, isCertain, translation } = same[0]!
     const what = describePacket(flow.packet)
     const flows = same.map((one) => one.flow)

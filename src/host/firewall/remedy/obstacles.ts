@@ -1,5 +1,5 @@
 // Finds everything in a firewall that stops flows, each with its remedy. A remedy is applied to the model of the rules
-// and the flows are judged again, until all pass: one round of commands is then enough on the host.
+// and the flows are evaluated again, until all pass: one round of commands is then enough on the host.
 
 import { formatAddress, lastAddress, parseIpPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
@@ -13,7 +13,7 @@ import {
   type ParsedRule,
   type RuleName,
 } from '../verdict/ruleset.ts'
-import { type FirewallVerdict, judgePacket, type RuleAction } from '../verdict/verdict.ts'
+import { evaluatePacket, type FirewallVerdict, type RuleAction } from '../verdict/verdict.ts'
 import { needsKnownPeer } from './admitted-hosts.ts'
 import { isManager, openingCommands, settingOf } from './managers.ts'
 import { guardedContainer, type Owner, ownerOf } from './owners.ts'
@@ -23,7 +23,7 @@ import { dropsOnlyUnusual, similarPackets } from './selective-rules.ts'
 /** In the order of their weight. `intended`: a rule drops some packets on purpose, and the node works. */
 const KINDS = ['fault', 'doubt', 'unread', 'intended'] as const
 
-export interface Obstacle {
+export interface DropCause {
   readonly kind: (typeof KINDS)[number]
   /** What happens to the first of the flows, as a clause. */
   readonly cause: string
@@ -34,20 +34,20 @@ export interface Obstacle {
   /** A line for a shell that lets these flows pass, and nothing else; `null` if there is none. */
   readonly command: string | null
   /** What to do without a command; empty if the cause says it. */
-  readonly advice: string
+  readonly remedy: string
   readonly flows: readonly NeededPacket[]
 }
 
 /** Each round passes one more rule; a host with more rules that may stop one packet needs another run. */
-const MOST_ROUNDS = 64
+const MAX_ROUNDS = 64
 
-/** Returns the obstacles, faults first. A pure function. */
-export function findObstacles(flows: readonly NeededPacket[], ruleset: HostRuleset): Obstacle[] {
+/** Returns the drop causes, faults first. A pure function. */
+export function findDropCauses(flows: readonly NeededPacket[], ruleset: HostRuleset): DropCause[] {
   const search = new Search(ruleset)
   const undecided = flows.filter((flow) => !acceptsUnderlayNetwork(ruleset, flow))
   const all = [...undecided, ...toGuardedContainers(flows, ruleset)]
   let rounds = 0
-  while (rounds < MOST_ROUNDS && search.round(all)) rounds++
+  while (rounds < MAX_ROUNDS && search.round(all)) rounds++
   return search.obstacles().sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind))
 }
 
@@ -60,7 +60,8 @@ function acceptsUnderlayNetwork(ruleset: HostRuleset, { packet, peer, underlayNe
   if (network === null || peer !== undefined) return false
   const peerField = packet.direction === 'input' ? 'source' : 'destination'
   return [network.address, lastAddress(network)].every(
-    (address) => judgePacket(ruleset, { ...packet, [peerField]: formatAddress(address) }).verdict.kind === 'accepted',
+    (address) =>
+      evaluatePacket(ruleset, { ...packet, [peerField]: formatAddress(address) }).verdict.kind === 'accepted',
   )
 }
 
@@ -112,23 +113,23 @@ class Search {
   readonly #ruleset: HostRuleset
   readonly #openings: Opening[] = []
   /** Obstacles that get no command, by their cause without the packet. */
-  readonly #explained = new Map<string, Obstacle & { readonly flows: NeededPacket[] }>()
-  /** The rules of explained obstacles, which the flow passes over from then on. */
+  readonly #explained = new Map<string, DropCause & { readonly flows: NeededPacket[] }>()
+  /** The rules of explained drop causes, which the flow passes over from then on. */
   readonly #skipped = new Map<NeededPacket, Set<RuleName>>()
 
   constructor(ruleset: HostRuleset) {
     this.#ruleset = ruleset
   }
 
-  /** Judges all flows under the remedies of earlier rounds. Returns whether there are new remedies. */
+  /** Evaluates all flows under the remedies of earlier rounds. Returns whether there are new remedies. */
   round(flows: readonly NeededPacket[]): boolean {
     const opened = new Map<string, HostRuleset>()
     for (const key of new Set(flows.map(coverageKey))) opened.set(key, this.#withOpenings(key))
-    return flows.map((flow) => this.#judge(flow, opened.get(coverageKey(flow))!)).includes(true)
+    return flows.map((flow) => this.#evaluate(flow, opened.get(coverageKey(flow))!)).includes(true)
   }
 
-  obstacles(): Obstacle[] {
-    return [...this.#openings.map((opening) => obstacleOf(opening, this.#ruleset)), ...this.#explained.values()]
+  obstacles(): DropCause[] {
+    return [...this.#openings.map((opening) => dropCauseOf(opening, this.#ruleset)), ...this.#explained.values()]
   }
 
   #withOpenings(key: string): HostRuleset {
@@ -145,12 +146,12 @@ class Search {
   }
 
   /** Returns whether the flow gets further in the next round. */
-  #judge(flow: NeededPacket, ruleset: HostRuleset): boolean {
+  #evaluate(flow: NeededPacket, ruleset: HostRuleset): boolean {
     const skipped = this.#skipped.get(flow) ?? new Set()
-    const { verdict, stop } = judgePacket(ruleset, flow.packet, skipped)
+    const { verdict, stop } = evaluatePacket(ruleset, flow.packet, skipped)
     if (verdict.kind === 'accepted') return false
     if (verdict.kind === 'unread') {
-      this.#explain(verdict.why, flow, { kind: 'unread', cause: verdict.why, advice: '' })
+      this.#explain(verdict.why, flow, { kind: 'unread', cause: verdict.why, remedy: '' })
       return false
     }
     const { rule, place } = stop!
@@ -169,7 +170,7 @@ class Search {
     this.#explain(describeRule(rule), flow, {
       rule,
       ...redirectionIn(verdict),
-      ...(explanation ?? { kind: kindOf(verdict), cause, advice: adviceOf(owner, flow) }),
+      ...(explanation ?? { kind: kindOf(verdict), cause, remedy: remedyOf(owner, flow) }),
     })
     this.#skipped.set(flow, skipped.add(rule))
     return rule.position !== null
@@ -177,9 +178,9 @@ class Search {
 
   #explain(key: string, flow: NeededPacket, explanation: Explanation): void {
     const fullKey = `${explanation.kind} ${key}`
-    const obstacle = this.#explained.get(fullKey) ?? { ...explanation, command: null, flows: [] }
-    if (!obstacle.flows.includes(flow)) obstacle.flows.push(flow)
-    this.#explained.set(fullKey, obstacle)
+    const dropCause = this.#explained.get(fullKey) ?? { ...explanation, command: null, flows: [] }
+    if (!dropCause.flows.includes(flow)) dropCause.flows.push(flow)
+    this.#explained.set(fullKey, dropCause)
   }
 
   /** The opening precedes the first rule that stops a flow, and no earlier one: those may enforce policies. */
@@ -207,8 +208,8 @@ function mayStop(
   skipped: ReadonlySet<RuleName>,
 ): boolean {
   const passed = new Set(skipped)
-  for (let round = 0; round < MOST_ROUNDS; round++) {
-    const found = judgePacket(ruleset, packet, passed).stop?.rule
+  for (let round = 0; round < MAX_ROUNDS; round++) {
+    const found = evaluatePacket(ruleset, packet, passed).stop?.rule
     if (found === undefined || found.position === null) return false
     if (found === rule) return true
     passed.add(found)
@@ -216,7 +217,7 @@ function mayStop(
   return true
 }
 
-type Explanation = Pick<Obstacle, 'kind' | 'cause' | 'advice' | 'rule' | 'isRedirection'>
+type Explanation = Pick<DropCause, 'kind' | 'cause' | 'remedy' | 'rule' | 'isRedirection'>
 
 /** Returns `null` unless the rule drops on purpose, so that no remedy may accept its packets. */
 function explanationOf(
@@ -229,25 +230,25 @@ function explanationOf(
   const isCertain = verdict.kind !== 'unknown'
   const what = `${describePacket(flow.packet)} ${isCertain ? `is ${verdict.kind}` : 'may be stopped'} by ${describeRule(rule)}`
   if (owner?.purpose !== undefined) {
-    const { meaning, advice, isPolicy } = owner.purpose
+    const { meaning, remedy, isPolicy } = owner.purpose
     const isIntended = !isBetweenHosts(flow) && (!isCertain || isPolicy || isSelective())
     return {
       kind: isIntended ? 'intended' : kindOf(verdict),
       cause: `${what}, a rule of ${owner.name}, which ${meaning}`,
-      advice,
+      remedy,
     }
   }
-  const advice = 'this is no fault of the node; change that rule if these packets should pass'
+  const remedy = 'this is no fault of the node; change that rule if these packets should pass'
   const whose = owner === undefined ? '' : `, a rule of ${owner.name}`
   if (!isCertain && rule.position !== null && dropsOnlyUnusual(rule, verdict.rule)) {
-    return { kind: 'intended', cause: `${what}${whose}, which hits only floods or unusual packets`, advice }
+    return { kind: 'intended', cause: `${what}${whose}, which hits only floods or unusual packets`, remedy }
   }
   return isSelective()
-    ? { kind: 'intended', cause: `${what}${whose}, which hits only single pods or ports`, advice }
+    ? { kind: 'intended', cause: `${what}${whose}, which hits only single pods or ports`, remedy }
     : null
 }
 
-function redirectionIn({ kind }: Stopping): Pick<Obstacle, 'isRedirection'> {
+function redirectionIn({ kind }: Stopping): Pick<DropCause, 'isRedirection'> {
   return kind === 'redirected' ? { isRedirection: true } : {}
 }
 
@@ -269,7 +270,7 @@ const AWAIT_BRIDGE =
 const AWAIT_PEER =
   'the tunnel has no authentication, and this host is in no private network, so open it only to peers: flannelette doctor prints the rule after each has joined'
 
-function adviceOf(owner: Owner | undefined, flow: NeededPacket): string {
+function remedyOf(owner: Owner | undefined, flow: NeededPacket): string {
   const { kind, network = 'the pod network', packet } = flow
   if (flow.isBridgeAssumed) return AWAIT_BRIDGE
   if (needsKnownPeer(flow)) return AWAIT_PEER
@@ -289,19 +290,19 @@ function adviceOf(owner: Owner | undefined, flow: NeededPacket): string {
     : `change that rule so that it spares ${packets}`
 }
 
-function obstacleOf({ chain, owner, verdict, rule, index, flows: stopped }: Opening, ruleset: HostRuleset): Obstacle {
+function dropCauseOf({ chain, owner, verdict, rule, index, flows: stopped }: Opening, ruleset: HostRuleset): DropCause {
   const flows = [...stopped]
   const known = flows.filter((flow) => !flow.isBridgeAssumed && !needsKnownPeer(flow))
   const first = flows[0]!
-  const obstacle = {
+  const dropCause = {
     kind: kindOf(verdict),
     cause: causeOf(first, verdict, owner),
-    advice: adviceOf(owner, first),
+    remedy: remedyOf(owner, first),
     rule,
     ...redirectionIn(verdict),
     flows,
   }
-  if (known.length === 0) return { ...obstacle, command: null }
+  if (known.length === 0) return { ...dropCause, command: null }
   const hasPodmanRules = ruleset.chains.some(({ rules }) =>
     rules.some(({ name }) => name.jumpTarget?.startsWith('NETAVARK')),
   )
@@ -314,8 +315,8 @@ function obstacleOf({ chain, owner, verdict, rule, index, flows: stopped }: Open
   }
   const setting = settingOf(owner, blockage)
   return {
-    ...obstacle,
-    cause: obstacle.cause + (setting === null ? '' : `; ${setting}`),
+    ...dropCause,
+    cause: dropCause.cause + (setting === null ? '' : `; ${setting}`),
     command: openingCommands(owner, blockage)?.join('; ') ?? null,
   }
 }

@@ -18,18 +18,18 @@ interface Purpose {
   /** What the rule means, as a clause after "which". */
   readonly meaning: string
   /** Where the operator changes it. */
-  readonly advice: string
+  readonly remedy: string
   /** True if a cluster works as it should while the rule drops packets of all pods. */
   readonly isPolicy?: true
 }
 
 const NETWORK_POLICY: Purpose = {
   meaning: 'enforces a network policy',
-  advice: 'if these packets should pass, change the policy: kubectl get networkpolicies --all-namespaces',
+  remedy: 'if these packets should pass, change the policy: kubectl get networkpolicies --all-namespaces',
   isPolicy: true,
 }
 
-const ban = (advice: string): Purpose => ({ meaning: 'bans addresses', advice })
+const ban = (remedy: string): Purpose => ({ meaning: 'bans addresses', remedy })
 
 const usesIpset = (prefix: string) => (rule: RuleName) =>
   rule.matches?.some(({ field, values }) => field === 'ipset' && values[0]?.startsWith(prefix))
@@ -74,7 +74,7 @@ const OWNERS: readonly Owner[] = [
     pattern: /^(\S+ ){1,2}KUBE-|^\S+ kube-proxy /,
     purpose: {
       meaning: 'implements Services, and refuses packets to those without endpoints',
-      advice:
+      remedy:
         'check the Service with this address or port, and that no range of Services overlaps the pod network: kubectl get services,endpointslices --all-namespaces',
     },
     withoutMasquerading: 'give kube-proxy the pod network as its clusterCIDR, and turn masqueradeAll off',
@@ -97,21 +97,21 @@ const OWNERS: readonly Owner[] = [
     pattern: /^(\S+ ){1,2}LIBVIRT_|^\S+ libvirt_network /,
     purpose: {
       meaning: 'isolates a virtual network',
-      advice: 'give that network the forward mode route or open, or the pods another bridge',
+      remedy: 'give that network the forward mode route or open, or the pods another bridge',
     },
     withoutMasquerading: 'give that network the forward mode route',
   },
   {
     name: 'Tailscale',
     pattern: /^(\S+ ){1,2}ts-(input|forward) /,
-    purpose: { meaning: 'reserves 100.64.0.0/10 for its own device', advice: 'use addresses outside that range' },
+    purpose: { meaning: 'reserves 100.64.0.0/10 for its own device', remedy: 'use addresses outside that range' },
   },
   {
     name: 'Podman (netavark)',
     pattern: /^(\S+ ){1,2}NETAVARK[-_]|^inet netavark /,
     purpose: {
       meaning: 'isolates a network of containers',
-      advice: 'create that network again without --internal and --opt isolate',
+      remedy: 'create that network again without --internal and --opt isolate',
     },
     withoutMasquerading:
       'run flannelette podman-network, and start the containers with podman run --network flannelette',
@@ -127,7 +127,7 @@ const OWNERS: readonly Owner[] = [
     hasWritten: separatesContainers,
     purpose: {
       meaning: 'keeps the containers of a network apart',
-      advice: 'if these packets should pass, create that network with com.docker.network.bridge.enable_icc=true',
+      remedy: 'if these packets should pass, create that network with com.docker.network.bridge.enable_icc=true',
       isPolicy: true,
     },
   },

@@ -3,7 +3,7 @@
 import { CT_STATUS, type DestinationFields, type PacketFields } from './fields.ts'
 import type { BaseChain, ChainName, Effect, ParsedRule, RuleName } from './ruleset.ts'
 
-/** One possible course of the packet. */
+/** One possible path of the packet. */
 export interface Branch {
   /** `next`: at the next statement or chain. `break`: at the next rule. Other values say how it left its chain. */
   readonly at: 'next' | 'break' | 'return' | 'accept' | 'drop' | 'redirect' | 'unknown'
@@ -16,11 +16,11 @@ export interface Branch {
   readonly isMasqueraded: boolean
   /** True if that rule is an assignment, of which connection tracking knows nothing. */
   readonly isStateless: boolean
-  /** The destination that NAT is taken to choose. `null`: a translation of the destination ends the course. */
+  /** The destination that NAT is taken to choose. `null`: a translation of the destination ends the path. */
   readonly followed: DestinationFields | null
-  /** The destinations with which the course has ended. */
+  /** The destinations with which the path has ended. */
   readonly targets: readonly Target[]
-  /** The undecided rules on which this course depends, in order. */
+  /** The undecided rules on which this path depends, in order. */
   readonly choices: readonly Choice[]
   /** The last rule of a base chain that the packet has entered. */
   readonly place: Place | null
@@ -51,7 +51,7 @@ interface Choice {
 }
 
 /** Each undecided rule that sets a mark bit doubles the branches; beyond this number the verdict is not known. */
-const MOST_BRANCHES = 256
+const MAX_BRANCHES = 256
 
 /** Merges branches with the same key. A choice that only some of them made is not a cause of the result. */
 export function mergeBranches(branches: readonly Branch[], keyOf = branchState): readonly Branch[] {
@@ -110,7 +110,7 @@ function runRules(rules: readonly ParsedRule[], start: Branch, base?: ChainName)
     if (branches.every((branch) => branch.at !== 'next' || endsAtOnce(rule, branch))) continue
     if (start.skipped.has(rule.name)) continue
     branches = advance(branches, (branch) => runRule(rule, placed(branch, index)))
-    if (branches.length > MOST_BRANCHES) return [{ ...placed(start, index), at: 'unknown', decidedBy: rule.name }]
+    if (branches.length > MAX_BRANCHES) return [{ ...placed(start, index), at: 'unknown', decidedBy: rule.name }]
   }
   return branches.map((branch) => (branch.at === 'next' ? { ...placed(branch, rules.length), at: 'return' } : branch))
 }
@@ -178,7 +178,7 @@ function apply(effect: Effect, rule: RuleName, branch: Branch): readonly Branch[
   }
 }
 
-/** A course towards another destination than the followed one is left out. */
+/** A path towards another destination than the followed one is left out. */
 function translateDestination(effect: Dnat, rule: RuleName, branch: Branch): Branch[] {
   const { kind, port: newPort, ...target } = effect
   const { fields, followed } = branch

@@ -1,5 +1,5 @@
 // The verdict of a host's firewall on a described packet: the packet passes the hooks of its direction, and in each hook
-// the base chains of all programs by priority. A verdict is known if every possible course of the packet ends in it.
+// the base chains of all programs by priority. A verdict is known if every possible path of the packet ends in it.
 import type { DescribedPacket } from '../../packet.ts'
 import { addressText, CT_STATES, CT_STATUS, destinationFields, fieldsOf, type PacketFields } from './fields.ts'
 import { natPriority } from './iptables-save.ts'
@@ -51,7 +51,7 @@ export interface RuleAction {
   readonly place: Place | null
 }
 
-export interface Judgement {
+export interface PacketVerdict {
   readonly verdict: FirewallVerdict
   /** What stops the packet, or may stop it; `null` if nothing does. */
   readonly stop: RuleAction | null
@@ -62,7 +62,7 @@ export interface Judgement {
 }
 
 /** Returns the verdict with the places at which it can be changed. The packet passes over the `skipped` rules. */
-export function judgePacket(ruleset: HostRuleset, packet: DescribedPacket, skipped = NO_RULES): Judgement {
+export function evaluatePacket(ruleset: HostRuleset, packet: DescribedPacket, skipped = NO_RULES): PacketVerdict {
   const branches = runHooks(HOOKS[packet.direction], ruleset, packet, fieldsOf(packet), skipped)
   const stopped = branches.filter(({ at }) => at !== 'next')
   const last = stopped.length === 0 ? null : furthest(stopped)
@@ -78,7 +78,7 @@ export function judgePacket(ruleset: HostRuleset, packet: DescribedPacket, skipp
 const NO_RULES: ReadonlySet<RuleName> = new Set()
 
 /**
- * Returns the verdict of the bridge family on a frame between two ports. The frame is judged with and without connection
+ * Returns the verdict of the bridge family on a frame between two ports. The frame is evaluated with and without connection
  * tracking, and with an unknown mark: both depend on br_netfilter.
  */
 export function bridgeVerdict(ruleset: HostRuleset, packet: DescribedPacket): FirewallVerdict {
@@ -109,7 +109,7 @@ export function routingMark(ruleset: HostRuleset, packet: DescribedPacket): numb
   return mark === undefined || more.length > 0 ? undefined : Number(mark)
 }
 
-/** Returns the courses of a packet through the hooks in which its destination can be translated. */
+/** Returns the paths of a packet through the hooks in which its destination can be translated. */
 export function branchesBeforeRouting(ruleset: HostRuleset, packet: DescribedPacket): readonly Branch[] {
   return runHooks(packet.direction === 'output' ? ['output'] : ARRIVAL, ruleset, packet)
 }
@@ -158,7 +158,7 @@ function undecidedRule(branches: readonly Branch[], resultOf: (branch: Branch) =
   const results = mergeBranches(branches, resultOf)
   if (results.length === 1) return null
   const [choice] = [...results, ...branches].flatMap(({ choices }) => choices)
-  // Several undecided rules may lead to each result; then the rule that ends a course is named.
+  // Several undecided rules may lead to each result; then the rule that ends a path is named.
   return (
     choice?.rule ??
     results.flatMap(({ at, decidedBy, translatedBy }) => (at === 'next' ? translatedBy : decidedBy) ?? [])[0]!
@@ -272,7 +272,7 @@ function runStages(stages: readonly Stage[], start: Branch): readonly Branch[] {
 }
 
 /** Most stages of one priority whose orders are all tried. */
-const MOST_PERMUTED = 5
+const MAX_PERMUTED = 5
 
 /** No listing shows the order of stages with the same priority. It matters only if one of them changes the packet. */
 function runInAnyOrder(stages: readonly Stage[], start: Branch): readonly Branch[] {
@@ -282,7 +282,7 @@ function runInAnyOrder(stages: readonly Stage[], start: Branch): readonly Branch
     return stages.reduce<readonly Branch[]>((branches, { run }) => advance(branches, run), [start])
   }
   const rule = { ...stages[0]!.name!, position: null, text: 'its order among chains of the same priority' }
-  if (stages.length > MOST_PERMUTED) return [{ ...start, at: 'unknown', decidedBy: rule, place: null }]
+  if (stages.length > MAX_PERMUTED) return [{ ...start, at: 'unknown', decidedBy: rule, place: null }]
   return stages.flatMap((first) => {
     const rest = stages.filter((stage) => stage !== first)
     return advance(first.run(choose(start, rule)), (branch) => runInAnyOrder(rest, branch))

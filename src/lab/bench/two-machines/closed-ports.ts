@@ -1,6 +1,6 @@
 // The ports of a run that the firewall of this machine closes to the other one, with the rules that open them.
 import { familyOf } from '../../../base/ip-family.ts'
-import { findObstacles } from '../../../host/firewall/remedy/obstacles.ts'
+import { findDropCauses } from '../../../host/firewall/remedy/obstacles.ts'
 import type { HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { LOCAL_PORTS } from '../../../host/flows.ts'
 import type { NeededPacket } from '../../../host/packet.ts'
@@ -41,7 +41,7 @@ export function benchPortsText(controlPort: number): string {
 export function closedBenchPorts(ports: Ports, arrival: Arrival, ruleset: HostRuleset): string[] {
   return (['tcp', 'udp'] as const).flatMap((protocol) => {
     const faultsOf = (first: number, last: number) =>
-      findObstacles([flowOf(arrival, protocol, first, last)], ruleset).filter(({ kind }) => kind === 'fault')
+      findDropCauses([flowOf(arrival, protocol, first, last)], ruleset).filter(({ kind }) => kind === 'fault')
     const closed = ports[protocol].filter((port) => faultsOf(port, port).length > 0)
     return rangesOf(closed).map(([first, last]) => {
       const name = first === last ? `port ${first}` : `ports ${first}-${last}`

@@ -1,5 +1,5 @@
 // What a machine reads about itself before a run: where the other one can reach it, and what would stop the run.
-import { deviceKindObstacle } from '../../../host/device-support.ts'
+import { deviceKindBlocker } from '../../../host/device-support.ts'
 import { readRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
 import { networkOfAddress } from '../../../host/flows.ts'
 import { type LinkInfo, type RouteInfo, showFamilies, showJson } from '../../../host/ip.ts'
@@ -19,7 +19,7 @@ export async function readOwnFacts({ role, local, peer }: ControlEnds, controlPo
   return {
     machine: await describeMachine(),
     link: await describeLink(device),
-    hasVxlan: (await deviceKindObstacle('vxlan')) === null,
+    hasVxlan: (await deviceKindBlocker('vxlan')) === null,
     closedPorts: closedBenchPorts(ports, { local, peer, device: device.ifname }, await readRuleset()),
   }
 }

@@ -10,7 +10,7 @@ import { closeQueues, type DeviceQueues, queuePacketsOf } from '../../../daemon/
 import { fittedToHost } from '../../../daemon/backend/userspace/host-settings.ts'
 import { openDevice } from '../../../daemon/backend/userspace/overlay-device.ts'
 import { closeSockets, openSockets, type UnderlaySockets } from '../../../daemon/backend/userspace/underlay-sockets.ts'
-import { WorkerSupervisor } from '../../../daemon/backend/userspace/worker-supervisor.ts'
+import { WorkerPool } from '../../../daemon/backend/userspace/worker-supervisor.ts'
 import { batch } from '../../../host/ip.ts'
 
 interface TunnelEnd {
@@ -28,7 +28,7 @@ export interface TunnelSetup extends Pick<LocalVtep, 'deviceName' | 'vni' | 'por
 
 export class TunnelEngine {
   readonly #settings = fittedToHost(runOptions(new FlagValues(new Map(), {})).userspace, 1)
-  readonly #workers = new WorkerSupervisor({
+  readonly #workers = new WorkerPool({
     settings: this.#settings,
     clock: systemClock(),
     log: silentLog,

@@ -12,7 +12,7 @@ import {
 } from '../vpc.ts'
 import { AWS_GATEWAY_ID, awsIdOf, reservationElement, routeTableElement } from './resources.ts'
 
-/** Returns the elements of the answer. @throws ServiceRefusal */
+/** Returns the elements of the response. @throws ServiceRefusal */
 type Ec2Action = (form: URLSearchParams, lab: StandInLab) => object | Promise<object>
 
 export const EC2_ACTIONS: ReadonlyMap<string, Ec2Action> = new Map<string, Ec2Action>([

@@ -1,6 +1,6 @@
 // The instance metadata service of AWS, with IMDSv2 required: every read needs the token of a session.
 import { createHmac, randomBytes } from 'node:crypto'
-import { type CredentialIssuer, plainAnswer, type ServiceAnswer, type ServiceCall } from '../service.ts'
+import { type CredentialIssuer, plainResponse, type ServiceCall, type ServiceResponse } from '../service.ts'
 import type { VpcInstance } from '../vpc.ts'
 import { AWS_REGION, AWS_ROLE, awsIdOf, awsZoneOf } from './resources.ts'
 
@@ -16,18 +16,19 @@ export class AwsMetadata {
     this.#issuer = issuer
   }
 
-  answer({ method, url, headers }: ServiceCall, caller: VpcInstance): ServiceAnswer {
+  answer({ method, url, headers }: ServiceCall, caller: VpcInstance): ServiceResponse {
     if (method === 'PUT' && url.pathname === '/latest/api/token') {
       const seconds = Number(headers[TTL_HEADER])
-      if (!Number.isInteger(seconds) || seconds < 1 || seconds > MAX_TTL_SECONDS) return plainAnswer(400, 'Bad Request')
-      return plainAnswer(200, this.#token(caller, Date.now() + 1000 * seconds), { [TTL_HEADER]: String(seconds) })
+      if (!Number.isInteger(seconds) || seconds < 1 || seconds > MAX_TTL_SECONDS)
+        return plainResponse(400, 'Bad Request')
+      return plainResponse(200, this.#token(caller, Date.now() + 1000 * seconds), { [TTL_HEADER]: String(seconds) })
     }
-    if (method !== 'GET') return plainAnswer(405, 'Method Not Allowed')
+    if (method !== 'GET') return plainResponse(405, 'Method Not Allowed')
     const token = String(headers['x-aws-ec2-metadata-token'])
     const expiresAtMs = Number(token.split('.')[1])
-    if (!(expiresAtMs > Date.now()) || token !== this.#token(caller, expiresAtMs)) return plainAnswer(401, '')
+    if (!(expiresAtMs > Date.now()) || token !== this.#token(caller, expiresAtMs)) return plainResponse(401, '')
     const value = this.#value(url.pathname.replace(/^\/latest\/meta-data\/|\/$/g, ''), caller)
-    return value === undefined ? plainAnswer(404, 'Not Found') : plainAnswer(200, value)
+    return value === undefined ? plainResponse(404, 'Not Found') : plainResponse(200, value)
   }
 
   /** A token is valid on one instance only. */

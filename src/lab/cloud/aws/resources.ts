@@ -1,4 +1,4 @@
-// The lab's network as EC2 describes it: identifiers, and the elements of the answers (API version 2016-11-15).
+// The lab's network as EC2 describes it: identifiers, and the elements of the responses (API version 2016-11-15).
 import {
   DELETED_TARGET,
   GATEWAY_TARGET,

@@ -4,9 +4,9 @@ import {
   CredentialIssuer,
   isDenied,
   isThrottled,
-  type ServiceAnswer,
   type ServiceCall,
   ServiceRefusal,
+  type ServiceResponse,
   type StandIn,
   type StandInLab,
 } from '../service.ts'
@@ -29,11 +29,11 @@ export class AwsStandIn implements StandIn {
     this.#metadata = new AwsMetadata(this.#issuer)
   }
 
-  metadata(call: ServiceCall, caller: VpcInstance): ServiceAnswer {
+  metadata(call: ServiceCall, caller: VpcInstance): ServiceResponse {
     return this.#metadata.answer(call, caller)
   }
 
-  async api(call: ServiceCall): Promise<ServiceAnswer> {
+  async api(call: ServiceCall): Promise<ServiceResponse> {
     const form = new URLSearchParams(call.body)
     const action = form.get('Action') ?? ''
     const parameters = [...form].filter(([name]) => name !== 'Action' && name !== 'Version')
@@ -46,12 +46,12 @@ export class AwsStandIn implements StandIn {
       const content = xmlContent({ requestId: randomUUID(), ...(await this.#perform(action, form)) })
       if (!action.startsWith('Describe')) this.#lab.log('call-done', `${host}: ${text}`)
       const name = `${action}Response`
-      return xmlAnswer(200, `<${name} xmlns="http://ec2.amazonaws.com/doc/${VERSION}/">${content}</${name}>`)
+      return xmlResponse(200, `<${name} xmlns="http://ec2.amazonaws.com/doc/${VERSION}/">${content}</${name}>`)
     } catch (error) {
       if (!(error instanceof ServiceRefusal)) throw error
       this.#lab.log('call-refused', `${text}: ${error.code}`)
       const errors = { Error: { Code: error.code, Message: error.message } }
-      return xmlAnswer(error.status, xmlContent({ Response: { Errors: errors, RequestID: randomUUID() } }))
+      return xmlResponse(error.status, xmlContent({ Response: { Errors: errors, RequestID: randomUUID() } }))
     }
   }
 
@@ -74,7 +74,7 @@ export class AwsStandIn implements StandIn {
   }
 }
 
-function xmlAnswer(status: number, root: string): ServiceAnswer {
+function xmlResponse(status: number, root: string): ServiceResponse {
   const headers = { 'content-type': 'text/xml;charset=UTF-8' }
   return { status, headers, body: `<?xml version="1.0" encoding="UTF-8"?>\n${root}` }
 }

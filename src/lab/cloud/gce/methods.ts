@@ -27,7 +27,7 @@ interface GceMethod {
   /** Matches the HTTP method and the path below the project. */
   readonly line: RegExp
   readonly permissions: readonly string[]
-  /** Returns the resource of the answer; `undefined` if there is none. @throws ServiceRefusal */
+  /** Returns the resource of the response; `undefined` if there is none. @throws ServiceRefusal */
   answer(call: GceCall): object | undefined
 }
 

@@ -3,10 +3,10 @@ import {
   CredentialIssuer,
   isDenied,
   isThrottled,
-  plainAnswer,
-  type ServiceAnswer,
+  plainResponse,
   type ServiceCall,
   ServiceRefusal,
+  type ServiceResponse,
   type StandIn,
   type StandInLab,
 } from '../service.ts'
@@ -28,9 +28,9 @@ export class GceStandIn implements StandIn {
     this.#issuer = new CredentialIssuer(lab)
   }
 
-  metadata({ url, headers }: ServiceCall, caller: VpcInstance): ServiceAnswer {
+  metadata({ url, headers }: ServiceCall, caller: VpcInstance): ServiceResponse {
     if (headers['metadata-flavor'] !== 'Google')
-      return plainAnswer(403, 'Missing Metadata-Flavor:Google header.', FLAVOR)
+      return plainResponse(403, 'Missing Metadata-Flavor:Google header.', FLAVOR)
     const path = url.pathname.replace(/^\/computeMetadata\/v1\//, '')
     if (path === 'instance/service-accounts/default/token') {
       const { token, expiresAtMs } = this.#issuer.of(caller.host)
@@ -46,10 +46,10 @@ export class GceStandIn implements StandIn {
       ['instance/network-interfaces/0/ip', caller.address],
       ['instance/network-interfaces/0/network', `projects/${GCE_PROJECT_NUMBER}/networks/${GCE_NETWORK}`],
     ]).get(path)
-    return value === undefined ? plainAnswer(404, 'Not Found', FLAVOR) : plainAnswer(200, value, FLAVOR)
+    return value === undefined ? plainResponse(404, 'Not Found', FLAVOR) : plainResponse(200, value, FLAVOR)
   }
 
-  async api(call: ServiceCall): Promise<ServiceAnswer> {
+  async api(call: ServiceCall): Promise<ServiceResponse> {
     const resource = call.url.pathname.replace(/^\/compute\/v1\//, '')
     try {
       return { status: 200, headers: JSON_TYPE, body: JSON.stringify(this.#perform(call, resource)) }

@@ -32,16 +32,16 @@ export function cpuLimitRemedy(cgroup: string, startedBy: Launch['by'] | undefin
   return 'remove the limit, or raise it (--cpus of a container, CPUQuota= of systemd)'
 }
 
-export type RealtimeObstacle = 'filter' | 'permission' | 'budget' | 'other'
+export type RealtimeBlocker = 'filter' | 'permission' | 'budget' | 'other'
 
 interface RealtimeRefused {
-  readonly obstacle: RealtimeObstacle
+  readonly obstacle: RealtimeBlocker
   /** The name of the errno. */
   readonly error: string
   readonly startedBy: Launch['by']
 }
 
-const REALTIME_CAUSES: Readonly<Record<RealtimeObstacle, string>> = {
+const REALTIME_CAUSES: Readonly<Record<RealtimeBlocker, string>> = {
   filter: 'a seccomp filter forbids real-time priority',
   permission: 'the daemon has neither CAP_SYS_NICE nor an RLIMIT_RTPRIO above 0',
   budget: "the daemon's cgroup has no real-time budget, or a security module denies the request",

@@ -79,7 +79,7 @@ export interface Kind<Data> extends Traits {
 export const kind = <Data>(row: Kind<Data>): Kind<Data> => row
 
 export type NoData = Readonly<Record<string, never>>
-/** An answer of another program, or a message of the operating system. */
+/** A response of another program, or a message of the operating system. */
 export interface Caused {
   readonly cause: string
 }

@@ -19,7 +19,7 @@ import { ETCD_START_MS } from '../first-host/prepare.ts'
 import { replaceToken, rootOptions } from '../first-host/provision.ts'
 import { hasSharedLogin, STORE_USERS } from '../logins/accounts.ts'
 import { answersPeers, refuseLearner } from '../members/learner.ts'
-import { answeringId, answers, removeMember, warnOfTwoMembers } from '../members/membership.ts'
+import { removeMember, respondingId, responses, warnOfTwoMembers } from '../members/membership.ts'
 import { backupAge } from './restore-effects.ts'
 import { askToRestore, type RestorePlan, refuseWorkingStore, rootLoginIn } from './restore-plan.ts'
 import { restoreSnapshot, writeSecrets } from './restore-snapshot.ts'
@@ -73,8 +73,8 @@ async function takeFirstPlace(plan: RestorePlan, copy: DatabaseCopy): Promise<vo
   // Without this member the others may lack their quorum.
   let server = (await service.isRunning()) ? null : start(paths.config)
   const read = () => withEtcd(root, readMembers)
-  const awaitAnswer = (limitMs: number) => retrying(limitMs, signal, () => server?.call(read) ?? read())
-  const awaitQuorum = () => awaitAnswer(QUORUM_MS).then(() => true, falseIfUnreachable)
+  const awaitResponse = (limitMs: number) => retrying(limitMs, signal, () => server?.call(read) ?? read())
+  const awaitQuorum = () => awaitResponse(QUORUM_MS).then(() => true, falseIfUnreachable)
   try {
     let hasQuorum = await awaitQuorum()
     if (!hasQuorum) await refuseWorkingStore(plan)
@@ -97,7 +97,7 @@ async function takeFirstPlace(plan: RestorePlan, copy: DatabaseCopy): Promise<vo
       // The setting is in a file of its own: in the member's file it would remove the members at each start.
       writePrivateFile(paths.aloneConfig, `${memberConfig(readMemberConfig(directory))}force-new-cluster: true\n`)
       server = start(paths.aloneConfig)
-      await awaitAnswer(ETCD_START_MS)
+      await awaitResponse(ETCD_START_MS)
       await withEtcd(root, publishMembers)
       report.changed('made this host the only member of the store')
     }
@@ -127,10 +127,10 @@ function falseIfUnreachable(error: unknown): false {
 }
 
 async function removeLostFirstMember(plan: RestorePlan, root: EtcdOptions): Promise<void> {
-  const ownId = await withEtcd(root, answeringId)
+  const ownId = await withEtcd(root, respondingId)
   const lost = (await withEtcd(root, readMembers)).find(({ id, isFirst }) => isFirst && id !== ownId)
   if (lost === undefined) return
-  if (await answers(root, [lost.url])) {
+  if (await responses(root, [lost.url])) {
     const remedy = 'a network has one first host; to retire it, run there: flannelette leave --force --delete-store'
     throw setupError(`the first host still answers at ${lost.url}`, remedy)
   }

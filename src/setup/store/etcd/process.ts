@@ -57,7 +57,7 @@ export function startEtcd(argv: readonly [string, ...string[]], member?: string)
   return {
     call: (perform) => perform().catch((error: unknown) => Promise.reject(failure ?? error)),
     stop: () => {
-      // etcd has flushed its write-ahead log before each answer, and SIGKILL also ends one that hangs.
+      // etcd has flushed its write-ahead log before each response, and SIGKILL also ends one that hangs.
       child.kill('SIGKILL')
       return ended
     },

@@ -19,7 +19,7 @@ import { pinOf } from './token.ts'
 
 export interface PinnedServer {
   readonly caPem: string
-  /** The server's wall clock in milliseconds, to a second; `null` if its answer has no date. */
+  /** The server's wall clock in milliseconds, to a second; `null` if its response has no date. */
   readonly wallMs: number | null
 }
 

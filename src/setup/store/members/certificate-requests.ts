@@ -19,7 +19,7 @@ import { keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
 const PREFIX = '/flannelette/certificate-requests/'
 const VERSION = 1
 /** Several rounds of the first host's keeper. */
-const ANSWER_MS = 30_000
+const RESPONSE_MS = 30_000
 
 /** Gives the member in `directory` a certificate for the address. @throws FlanneletteError `store-unreadable`, `interrupted` */
 export async function requestCertificate(
@@ -32,9 +32,9 @@ export async function requestCertificate(
   const value = Buffer.from(JSON.stringify({ version: VERSION, address, request: await certificateRequest(directory) }))
   await withEtcd(login, async ({ kv }) => {
     await kv.put({ key, value })
-    const certificate = await retrying(ANSWER_MS, signal, async () => {
-      const answer = parseJsonObject((await kv.range({ key })).kvs[0]?.value.toString() ?? '')
-      if (answer?.address === address && typeof answer.certificate === 'string') return answer.certificate
+    const certificate = await retrying(RESPONSE_MS, signal, async () => {
+      const response = parseJsonObject((await kv.range({ key })).kvs[0]?.value.toString() ?? '')
+      if (response?.address === address && typeof response.certificate === 'string') return response.certificate
       const remedy = 'check on the first host: systemctl status flannelette-etcd-keeper'
       const message = `the first host has not signed a certificate for ${address}`
       throw new FlanneletteError('store-unreadable', message, { remedy, retryable: true })

@@ -9,14 +9,14 @@ import { readStoreRecord, storePaths } from '../etcd/layout.ts'
 import { peerUrl } from '../etcd/member-config.ts'
 import { deleteMemberUser, publishMembers } from '../etcd/member-keys.ts'
 import { createMemberUser, keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
-import { answeringId, updatePeerUrl } from './membership.ts'
+import { respondingId, updatePeerUrl } from './membership.ts'
 
 /**
  * Publishes this host's member as the first, at its present address, and creates the users of members that version 0.3.0
  * has added. A repetition writes nothing. @param etcd root's connection to the member of this host
  */
 export async function actAsFirstMember(etcd: Etcd3, directory: string): Promise<void> {
-  const id = await answeringId(etcd)
+  const id = await respondingId(etcd)
   await updatePeerUrl(etcd, id, peerUrl(readStoreRecord(directory)))
   const ownKeyId = keyIdOf(readMemberCertificate(directory))
   const facts: Record<string, Partial<MemberEntry>> = {}

@@ -10,12 +10,12 @@ import { storePaths } from '../etcd/layout.ts'
 import { peerUrl, readMemberConfig } from '../etcd/member-config.ts'
 
 const LOOPBACK = '127.0.0.1'
-const ANSWER_MS = 10_000
+const RESPONSE_MS = 10_000
 
 /** A learner that is made the only member leaves a store without a voter. Its etcd must run. @throws FlanneletteError `setup-failed` */
 export async function refuseLearner(directory: string): Promise<void> {
   const member = readMemberConfig(directory)
-  // An etcd that does not even answer here cannot be judged, and its start as the only member says what is wrong.
+  // An etcd that does not even answer here cannot be evaluated, and its start as the only member says what is wrong.
   const listed = await listMembers(directory, member.port).catch(() => null)
   const own = (Array.isArray(listed) ? listed : [])
     .filter(isJsonObject)
@@ -42,7 +42,7 @@ async function listMembers(directory: string, port: number): Promise<unknown> {
     cert: readOwnFile(memberChain, 'certificate'),
     key: readOwnFile(memberKey, 'certificate'),
     agent: false,
-    signal: AbortSignal.timeout(ANSWER_MS),
+    signal: AbortSignal.timeout(RESPONSE_MS),
   })
   const [response] = await once(request, 'response')
   return json(response)

@@ -85,12 +85,12 @@ export async function listedMember({ cluster }: Etcd3, id: string): Promise<IMem
 }
 
 /** Returns the ID of the member that answers. */
-export async function answeringId({ cluster }: Etcd3): Promise<string> {
+export async function respondingId({ cluster }: Etcd3): Promise<string> {
   return hexId((await cluster.memberList({})).header.member_id)
 }
 
 /** Resolves with whether a member with a quorum accepts the login at one of the endpoints. */
-export function answers(login: EtcdOptions, endpoints: readonly string[]): Promise<boolean> {
+export function responses(login: EtcdOptions, endpoints: readonly string[]): Promise<boolean> {
   if (endpoints.length === 0) return Promise.resolve(false)
   return withEtcd({ ...login, endpoints }, readMembers).then(
     () => true,

@@ -98,7 +98,7 @@ export class StoredConfig {
     const deletes = kind === 'undo' ? [undo] : []
     const when = [{ ...config, modRevision: read.revision }]
     const { done, pairs } = await this.#calls.commit({ when, puts, deletes, readOtherwise: config })
-    // A transaction whose answer was lost is sent again, and then finds its own text.
+    // A transaction whose response was lost is sent again, and then finds its own text.
     if (done || pairs[0]?.value === text) return
     throw setupError(
       'another program has changed the network config meanwhile, and nothing was written',

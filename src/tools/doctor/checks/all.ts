@@ -2,7 +2,7 @@
 
 import { inOneLine } from '../../../base/errors.ts'
 import { type Finding, GROUPS, type Group, note, type ReportedFinding, unreadable } from '../../node/finding.ts'
-import { withProbeAnswers } from '../answering-peers.ts'
+import { withProbeResponses } from '../answering-peers.ts'
 import { weighEvidence } from '../evidence.ts'
 import { explain } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
@@ -32,7 +32,7 @@ export const CHECKS: Readonly<Record<Group, readonly Check[]>> = {
 
 /** All findings, group by group; with `preflight` only those about what a start needs from the host. */
 export function examine(gathered: Facts, { preflight = false } = {}): ReportedFinding[] {
-  const facts = withProbeAnswers(gathered)
+  const facts = withProbeResponses(gathered)
   const backend = knownBackend(facts)
   const { flanneld } = facts.view
   const findings = GROUPS.flatMap((group) =>
@@ -64,11 +64,11 @@ function inSandbox({ id }: Check, finding: Finding): Finding {
 }
 
 /** A check that lacks its facts, or fails on them, has not passed; the other checks still run. */
-function findingsOf({ id, judge }: Check, facts: Facts): readonly Finding[] {
+function findingsOf({ id, evaluate }: Check, facts: Facts): readonly Finding[] {
   const failure = facts.failures?.get(id)
   if (failure !== undefined) return [unreadable(failure)]
   try {
-    return judge(facts).map((finding) => weighEvidence(finding, facts))
+    return evaluate(facts).map((finding) => weighEvidence(finding, facts))
   } catch (cause) {
     return [unreadable(`the check ${id} failed: ${inOneLine(cause)}`, 'please report it with doctor --bundle')]
   }

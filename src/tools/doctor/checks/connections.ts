@@ -63,7 +63,7 @@ function findingFor(connection: ConnectionRow, facts: Facts): Finding {
 
 /** The checks of peers report a peer that does not answer the host either. */
 function isToSilentPeer(connection: ConnectionRow, facts: Facts): boolean {
-  return [...answersBy('subnet', facts)].some(([subnet, answers]) => !answers && mayLeadTo(subnet, connection))
+  return [...answersBy('subnet', facts)].some(([subnet, responses]) => !responses && mayLeadTo(subnet, connection))
 }
 
 function isToBlockingPeer(connection: ConnectionRow, facts: Facts): boolean {

@@ -15,7 +15,7 @@ import { vniNotice } from '../../../model/status/notices.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import { PEER_PUBLIC_IP, REMOVE_NODE, repeatedSetup } from '../../../model/status/setup-remedies.ts'
 import type { SetupRole } from '../../../model/status/setup-role.ts'
-import { sourceAdvice } from '../../../model/status/source-advice.ts'
+import { sourceRemedy } from '../../../model/status/source-advice.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import { endInWords, isForwarding, stateInWords } from '../../../model/status/status-line.ts'
 import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
@@ -29,17 +29,17 @@ import { hasEngine, knownBackend } from '../known-backend.ts'
 import { silentTunnel } from './peers.ts'
 
 export const DAEMON_CHECKS: readonly Check[] = [
-  { id: 'daemon', judge: daemon },
-  { id: 'host-view', judge: hostAccess },
-  { id: 'network-namespace', preflight: true, judge: networkNamespace },
-  { id: 'api-socket', judge: apiSocket },
-  { id: 'state-directory', preflight: true, judge: stateDirectory },
-  { id: 'drops', appliesTo: hasEngine, judge: drops },
-  { id: 'checksums', appliesTo: hasEngine, judge: checksums },
-  { id: 'silence', appliesTo: hasEngine, causes: [...PATH_CHECKS, 'peer-matrix'], judge: silence },
-  { id: 'peers', judge: peers },
-  { id: 'offenders', appliesTo: hasEngine, judge: rejectedSources },
-  { id: 'duplicate-identity', judge: duplicateIdentity },
+  { id: 'daemon', evaluate: daemon },
+  { id: 'host-view', evaluate: hostAccess },
+  { id: 'network-namespace', preflight: true, evaluate: networkNamespace },
+  { id: 'api-socket', evaluate: apiSocket },
+  { id: 'state-directory', preflight: true, evaluate: stateDirectory },
+  { id: 'drops', appliesTo: hasEngine, evaluate: drops },
+  { id: 'checksums', appliesTo: hasEngine, evaluate: checksums },
+  { id: 'silence', appliesTo: hasEngine, causes: [...PATH_CHECKS, 'peer-matrix'], evaluate: silence },
+  { id: 'peers', evaluate: peers },
+  { id: 'offenders', appliesTo: hasEngine, evaluate: rejectedSources },
+  { id: 'duplicate-identity', evaluate: duplicateIdentity },
 ]
 
 function daemon({ view, podCrash }: Facts): Finding[] {
@@ -245,9 +245,9 @@ export function dropRemedy(reason: string): string {
   return todo === undefined ? meaning : `${todo}; ${meaning}`
 }
 
-/** Fewer packets sent without an answer indicate no fault. */
+/** Fewer packets sent without a response indicate no fault. */
 const ENOUGH_SENT = 100
-/** Time after the last answer until a peer that is sent to counts as silent, milliseconds. */
+/** Time after the last response until a peer that is sent to counts as silent, milliseconds. */
 const SILENCE_MS = 30_000
 
 function silence(facts: Facts): Finding[] {
@@ -276,7 +276,7 @@ function silence(facts: Facts): Finding[] {
   return oneForAllPeers(each)
 }
 
-/** Returns whether the last packets to the peer had no answer for a long time, even if it is idle now. */
+/** Returns whether the last packets to the peer had no response for a long time, even if it is idle now. */
 function wasSilent({ traffic }: PeerView): boolean {
   if (traffic == null || traffic.lastSent === null || traffic.sentPackets <= ENOUGH_SENT) return false
   if (traffic.lastReceived === null) return true
@@ -284,13 +284,13 @@ function wasSilent({ traffic }: PeerView): boolean {
 }
 
 /** Most findings of one kind that are shown one by one. */
-const MOST_SHOWN = 8
+const MAX_SHOWN = 8
 
 /** Shows the first of thousands of findings of one kind, and counts the rest. */
 function shortened(found: readonly Finding[]): readonly Finding[] {
-  const rest = found.length - MOST_SHOWN
+  const rest = found.length - MAX_SHOWN
   if (rest <= 0) return found
-  return [...found.slice(0, MOST_SHOWN), warning(`and ${rest} more of this kind`, 'flannelette status -o wide')]
+  return [...found.slice(0, MAX_SHOWN), warning(`and ${rest} more of this kind`, 'flannelette status -o wide')]
 }
 
 function warningOf(one: Condition, role?: SetupRole): Finding {
@@ -351,7 +351,7 @@ function rejectedSources({ view }: Facts): Finding[] {
   if (list.length === 0) return [ok('the source check has rejected no packets recently')]
   return list.slice(0, 3).map(({ outerSource, innerSource, reason, packets, lastSeen }) => {
     const message = `${pluralize(packets, 'packet')} from ${outerSource} (inner source ${innerSource}) ${packets === 1 ? 'was' : 'were'} rejected: ${reason}, last ${lastSeen}`
-    return warning(message, sourceAdvice({ outerSource, innerSource, reason }, peers, setupRole))
+    return warning(message, sourceRemedy({ outerSource, innerSource, reason }, peers, setupRole))
   })
 }
 

@@ -50,7 +50,7 @@ const CAUSES: Readonly<Record<string, readonly string[]>> = {
 export function checkForFlanneld(check: Check, report: FlanneldReport): Check | null {
   const { id, causes = [] } = check
   if (OF_OUR_DAEMON.has(id)) return null
-  const judge = (facts: Facts): readonly Finding[] => {
+  const evaluate = (facts: Facts): readonly Finding[] => {
     const reported = reportedFor(id, report)
     if (reported.length > 0) return reported
     // flanneld takes over the device that it has left behind, which holds the port.
@@ -58,9 +58,9 @@ export function checkForFlanneld(check: Check, report: FlanneldReport): Check | 
     // Without the store, the lease of the status is only an assumption.
     if (id === 'lease' && !facts.view.status?.store.reachable) return []
     const remedy = remediesOf(facts, report)[id]
-    return check.judge(facts).map((finding) => (remedy && finding.remedy ? { ...finding, remedy } : finding))
+    return check.evaluate(facts).map((finding) => (remedy && finding.remedy ? { ...finding, remedy } : finding))
   }
-  return { ...check, causes: [...causes, ...(CAUSES[id] ?? [])], judge }
+  return { ...check, causes: [...causes, ...(CAUSES[id] ?? [])], evaluate }
 }
 
 /** Peers that lack the same kind of entry share one finding. */

@@ -15,7 +15,7 @@ import {
   type Flow,
   type LocalPods,
   localFlows,
-  MAX_JUDGED_PEERS,
+  MAX_CHECKED_PEERS,
   neighbourFlows,
   networkOfAddress,
   outsideDnsFlow,
@@ -32,33 +32,33 @@ import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
 import { FAMILY_TOOLS } from '../../node/family.ts'
 import { atMostWarning, error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
-import { stopOf } from '../../why/passage.ts'
+import { blockOf } from '../../why/passage.ts'
 import { answersBy } from '../answering-peers.ts'
 import { type Facts, overlayName, tunnelPort } from '../facts.ts'
 import { knownBackend, tunnelPorts } from '../known-backend.ts'
 import { defaultDeviceIn, flowsOfAnyPeer, localPods, tunnelFlowsOf } from '../node-flows.ts'
-import { firewallObstacles, onePerCause, routeObstacles } from '../obstacles.ts'
+import { firewallFindings, onePerCause, routeFindings } from '../obstacles.ts'
 
 export function firewallPort(facts: Facts): Finding[] {
   const [first, ...more] = tunnelPorts(facts)
   const packets = [tunnelTransport(knownBackend(facts), first).shortName, ...more].join(' and ')
-  return judgeFirewall(facts, `the firewall accepts ${packets} from and to peers`, (ruleset) => {
-    return firewallObstacles(flowsOfTunnel(facts), ruleset)
+  return evaluateFirewall(facts, `the firewall accepts ${packets} from and to peers`, (ruleset) => {
+    return firewallFindings(flowsOfTunnel(facts), ruleset)
   })
 }
 
 export function storePortsOpen(facts: Facts): Finding[] {
   if (facts.storePorts === undefined) return []
   const [clientPort, peerPort] = facts.storePorts
-  const obstaclesAt = (destinationPort: number, ruleset: HostRuleset, effect: string): Finding[] => {
+  const findingsAt = (destinationPort: number, ruleset: HostRuleset, effect: string): Finding[] => {
     const flows = storeFlows(flowsOfTunnel(facts), destinationPort)
-    return firewallObstacles(flows, ruleset).map((found) => ({ ...found, message: `${effect}: ${found.message}` }))
+    return firewallFindings(flows, ruleset).map((found) => ({ ...found, message: `${effect}: ${found.message}` }))
   }
   // A store of one member works without the second port, so the running first host only gets a note of it.
   const isAloneLikely = facts.view.status?.setupRole === 'first'
-  return judgeFirewall(facts, `the firewall accepts TCP ${clientPort} and ${peerPort} for the store`, (ruleset) => [
-    ...obstaclesAt(clientPort, ruleset, 'other hosts need the store'),
-    ...obstaclesAt(peerPort, ruleset, 'further members of the store need this port').map((found) =>
+  return evaluateFirewall(facts, `the firewall accepts TCP ${clientPort} and ${peerPort} for the store`, (ruleset) => [
+    ...findingsAt(clientPort, ruleset, 'other hosts need the store'),
+    ...findingsAt(peerPort, ruleset, 'further members of the store need this port').map((found) =>
       isAloneLikely ? note(found.message, found.remedy) : found,
     ),
   ])
@@ -66,7 +66,7 @@ export function storePortsOpen(facts: Facts): Finding[] {
 
 /**
  * The daemon appends its forward rules to the chain FORWARD of iptables. They accept the packets of pods in front of the
- * policy that Docker and ufw set, so that policy is no obstacle of a start.
+ * policy that Docker and ufw set, so that policy is no drop cause of a start.
  */
 function withRulesToCome(ruleset: HostRuleset, { view, start, installed, kernel }: Facts): HostRuleset {
   const willAppendRules = start?.appendsForwardRules ?? installed.iptables
@@ -84,38 +84,38 @@ export function forwardPolicy(facts: Facts): Finding[] {
   const flows = flowsOfPods(facts)
   if (flows.length === 0 && facts.hostFlows.readable)
     return [note('the firewall is checked for pods once they have a bridge')]
-  return judgeFirewall(facts, 'the firewall forwards TCP, UDP and ICMP between pods', (present) => {
+  return evaluateFirewall(facts, 'the firewall forwards TCP, UDP and ICMP between pods', (present) => {
     const ruleset = withRulesToCome(present, facts)
     const local = localFlows(podsOf(facts), facts)
-    return [...firewallObstacles([...flows, ...local], ruleset), ...neighbourObstacles(facts, ruleset)]
+    return [...firewallFindings([...flows, ...local], ruleset), ...neighbourFindings(facts, ruleset)]
   })
 }
 
 /** Common rules for these messages read the hop limit, which leaves a doubt on a healthy host. */
-function neighbourObstacles(facts: Facts, ruleset: HostRuleset): Finding[] {
+function neighbourFindings(facts: Facts, ruleset: HostRuleset): Finding[] {
   if (ruleset.unread.length > 0) return []
   const flows = podsOf(facts).flatMap(neighbourFlows)
-  return firewallObstacles(flows, ruleset).map((one) => (one.severity === 'warning' ? note(one.message) : one))
+  return firewallFindings(flows, ruleset).map((one) => (one.severity === 'warning' ? note(one.message) : one))
 }
 
 export function podsDns(facts: Facts): Finding[] {
   const flows = podsOf(facts).flatMap(dnsFlows)
   if (flows.length === 0) return []
-  return judgeFirewall(facts, 'the firewall accepts DNS queries from containers to their bridge', (ruleset) =>
-    firewallObstacles(flows, ruleset).map((found) => ({ ...found, message: `containers need DNS: ${found.message}` })),
+  return evaluateFirewall(facts, 'the firewall accepts DNS queries from containers to their bridge', (ruleset) =>
+    firewallFindings(flows, ruleset).map((found) => ({ ...found, message: `containers need DNS: ${found.message}` })),
   )
 }
 
 export function podsMasqueraded(facts: Facts): Finding[] {
   if (facts.view.status?.node == null) return []
-  return judgeFirewall(facts, 'no rule changes the source of packets between pods', (ruleset) => {
+  return evaluateFirewall(facts, 'no rule changes the source of packets between pods', (ruleset) => {
     const flows = flowsOfPods(facts)
     const found = findMasquerading(flows, ruleset).flatMap(({ cause, remedy, flows }) =>
       onePerCause(flows, () => ['', warning(cause, remedy)]),
     )
-    const obstacles = firewallObstacles(flows, ruleset).filter(({ severity }) => severity !== 'note')
-    if (obstacles.length === 0) return found
-    const unread = obstacles.filter(({ severity }) => severity === 'unseen')
+    const dropCauses = firewallFindings(flows, ruleset).filter(({ severity }) => severity !== 'note')
+    if (dropCauses.length === 0) return found
+    const unread = dropCauses.filter(({ severity }) => severity === 'unseen')
     const later = note('the source of packets between pods is checked once they pass: see forward-policy')
     return [...found, ...(unread.length > 0 ? unread : [later])]
   })
@@ -131,21 +131,25 @@ export function podsOutside(facts: Facts): Finding[] {
   )
   if (flows.length === 0) return []
   const lacksRules = view.status?.conditions?.some(({ code }) => code === 'masquerade-missing') ?? false
-  const found = judgeFirewall(facts, 'packets of pods to other networks are forwarded and masqueraded', (ruleset) => {
-    // The operator may have closed the outside on purpose.
-    const withDns = [...flows, ...flows.map(outsideDnsFlow)]
-    const obstacles = [...outsideObstacles(withDns, ruleset), ...discardedByRule(withDns, facts, ruleset)]
-    const exempted = flows.flatMap((flow) => unmasqueraded(flow, ruleset, facts))
-    if (!lacksRules || exempted.length === 0) return [...obstacles, ...exempted]
-    return [...obstacles, note('masquerading is checked once the daemon can write its rules: see daemon')]
-  })
+  const found = evaluateFirewall(
+    facts,
+    'packets of pods to other networks are forwarded and masqueraded',
+    (ruleset) => {
+      // The operator may have closed the outside on purpose.
+      const withDns = [...flows, ...flows.map(outsideDnsFlow)]
+      const dropCauses = [...outsideFindings(withDns, ruleset), ...discardedByRule(withDns, facts, ruleset)]
+      const exempted = flows.flatMap((flow) => unmasqueraded(flow, ruleset, facts))
+      if (!lacksRules || exempted.length === 0) return [...dropCauses, ...exempted]
+      return [...dropCauses, note('masquerading is checked once the daemon can write its rules: see daemon')]
+    },
+  )
   return found.map(explainOutsideAddress)
 }
 
 /** A rule for a single pod or port is only a note, which is shown if packets are certain to be dropped. */
-function outsideObstacles(flows: readonly Flow[], ruleset: HostRuleset): Finding[] {
-  const isDropped = flows.some(({ packet }) => stopOf(ruleset, [packet])?.kind === 'dropped')
-  return firewallObstacles(flows, ruleset).map((found) =>
+function outsideFindings(flows: readonly Flow[], ruleset: HostRuleset): Finding[] {
+  const isDropped = flows.some(({ packet }) => blockOf(ruleset, [packet])?.kind === 'dropped')
+  return firewallFindings(flows, ruleset).map((found) =>
     found.severity === 'note' && isDropped ? { ...found, isAlwaysShown: true } : atMostWarning(found),
   )
 }
@@ -218,8 +222,8 @@ export function routeLookup(facts: Facts): Finding[] {
   if (lostRoute !== undefined) return [lostRoute]
   const [duplicate] = flows.flatMap((flow) => heldPodAddress(flow, facts))
   if (duplicate !== undefined) return [duplicate]
-  const found = routeObstacles(flows, answersBy('publicIp', facts))
-  const rest = view.peers.length - MAX_JUDGED_PEERS
+  const found = routeFindings(flows, answersBy('publicIp', facts))
+  const rest = view.peers.length - MAX_CHECKED_PEERS
   if (rest > 0 && (facts.survey?.isBrief ?? true))
     found.push(
       note(`routes and firewall for ${rest} more peers are not checked: flannelette ping NODE checks any peer`),
@@ -246,13 +250,13 @@ function heldPodAddress({ kind, packet: { direction, destination = '' }, routing
 }
 
 /** Without a running daemon no packet is lost yet, and its rules may still be missing. */
-function judgeFirewall(
+function evaluateFirewall(
   { hostFlows, view }: Facts,
   fine: string,
-  judge: (ruleset: HostRuleset) => Finding[],
+  evaluate: (ruleset: HostRuleset) => Finding[],
 ): Finding[] {
   if (!hostFlows.readable) return [unreadable(`firewall: ${hostFlows.why}`)]
-  const found = judge(hostFlows.value.ruleset)
+  const found = evaluate(hostFlows.value.ruleset)
   if (found.length === 0) return [ok(fine)]
   return view.alive ? found : found.map(atMostWarning)
 }

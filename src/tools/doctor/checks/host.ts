@@ -23,21 +23,21 @@ import { managedDevice } from './managed-devices.ts'
 import { podBridges } from './pod-bridges.ts'
 
 export const HOST_CHECKS: readonly Check[] = [
-  { id: 'ip-forward', preflight: true, judge: ipForward },
-  { id: 'router-advertisements', judge: routerAdvertisements },
-  { id: 'forward-policy', preflight: true, judge: forwardPolicy },
-  { id: 'docker-zone', judge: dockerZone },
-  { id: 'br-netfilter', preflight: true, judge: bridgeNetfilter },
-  { id: 'managed-device', preflight: true, appliesTo: hasTunnel, judge: managedDevice },
+  { id: 'ip-forward', preflight: true, evaluate: ipForward },
+  { id: 'router-advertisements', evaluate: routerAdvertisements },
+  { id: 'forward-policy', preflight: true, evaluate: forwardPolicy },
+  { id: 'docker-zone', evaluate: dockerZone },
+  { id: 'br-netfilter', preflight: true, evaluate: bridgeNetfilter },
+  { id: 'managed-device', preflight: true, appliesTo: hasTunnel, evaluate: managedDevice },
 ]
 
 function ipForward(facts: Facts): Finding[] {
   const carried = carriedNetworks(facts).map(({ family }) => family)
   const families = carried.length > 0 ? carried : (facts.start?.network?.families ?? ['ipv4' as const])
-  return families.flatMap((family) => judgeForwarding(family, facts))
+  return families.flatMap((family) => evaluateForwarding(family, facts))
 }
 
-function judgeForwarding(family: IpFamily, facts: Facts): Finding[] {
+function evaluateForwarding(family: IpFamily, facts: Facts): Finding[] {
   const { forwarding, forwardingIsOn } = FAMILY_TOOLS[family]
   const ingress = { fromPeers: devicesFromPeers(family, facts), bridges: podBridges(facts).map(({ ifname }) => ifname) }
   const closed = closedSettings(family, ingress, (path) => facts.settings.get(path))

@@ -10,9 +10,9 @@ import type { Check, Facts } from '../facts.ts'
 const appliesTo = ({ protocol }: BackendRow): boolean => protocol === 'ipip'
 
 export const IPIP_CHECKS: readonly Check[] = [
-  { id: 'ipip-module', preflight: true, appliesTo, judge: modules },
-  { id: 'raw-sockets', preflight: true, appliesTo, judge: rawSockets },
-  { id: 'ipip-devices', appliesTo, judge: otherDevices },
+  { id: 'ipip-module', preflight: true, appliesTo, evaluate: modules },
+  { id: 'raw-sockets', preflight: true, appliesTo, evaluate: rawSockets },
+  { id: 'ipip-devices', appliesTo, evaluate: otherDevices },
 ]
 
 const USE_KERNEL = 'restart the daemon with --dataplane kernel'

@@ -1,7 +1,7 @@
-// The check of what the kernel lacks, from a trial and from the conditions of a running daemon.
+// The check of what the kernel lacks, from a probe and from the conditions of a running daemon.
 import { withRemedy } from '../../../base/errors.ts'
 import { featureRemedy, KERNEL_FEATURES, type KernelFeatureName, lackInWords } from '../../../host/kernel-features.ts'
-import type { KernelTrial } from '../../../host/kernel-trial.ts'
+import type { KernelProbe } from '../../../host/kernel-trial.ts'
 import { error, type Finding, note, ok, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
 
@@ -18,7 +18,7 @@ export function kernelFeatures(facts: Facts): Finding[] {
   const reported = conditions
     .filter(({ code, subject }) => code === 'kernel-feature-missing' && Object.hasOwn(KERNEL_FEATURES, subject))
     .map(({ subject }) => subject as KernelFeatureName)
-  const found = [...new Set([...kernel.lacking, ...reported])].map((name) => judgeLack(name, kernel, facts))
+  const found = [...new Set([...kernel.lacking, ...reported])].map((name) => evaluateLack(name, kernel, facts))
   if (kernel.whyUntried !== null) {
     return [...found, note(`rules and devices were not tried in a network namespace: ${kernel.whyUntried}`)]
   }
@@ -27,7 +27,7 @@ export function kernelFeatures(facts: Facts): Finding[] {
   return [ok(`the kernel accepts bridges and veth devices${programs === '' ? '' : `, and the rules of ${programs}`}`)]
 }
 
-function judgeLack(name: KernelFeatureName, { writers }: KernelTrial, { start, view }: Facts): Finding {
+function evaluateLack(name: KernelFeatureName, { writers }: KernelProbe, { start, view }: Facts): Finding {
   const message = lackInWords(name)
   const remedy = featureRemedy(name)
   if (name === 'ipv6' && start?.network?.families.includes('ipv6')) {

@@ -11,7 +11,7 @@ import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
 import type { LeaseStatus } from '../../../model/status/lease-status.ts'
 import { repeatedSetup } from '../../../model/status/setup-remedies.ts'
-import { answerInWords, outageInWords } from '../../../model/status/status-line.ts'
+import { outageInWords, responseInWords } from '../../../model/status/status-line.ts'
 import { membersInWords, type StoreHealth, type StoreProblem } from '../../../model/status/store-health.ts'
 import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
 import { unreadableCondition } from '../../../model/status/unreadable-leases.ts'
@@ -24,16 +24,16 @@ import { sandbox } from './sandbox.ts'
 import { nextStart } from './start.ts'
 
 export const LEASE_CHECKS: readonly Check[] = [
-  { id: 'start', preflight: 'only', judge: nextStart },
-  { id: 'options-file', preflight: true, judge: optionsFile },
-  { id: 'sandbox', judge: sandbox },
-  { id: 'store', causes: ['store-members'], judge: store },
-  { id: 'store-members', judge: storeMembers },
-  { id: 'store-versions', judge: storeVersions },
-  { id: 'store-ports', preflight: true, judge: storePortsOpen },
-  { id: 'lease', judge: lease },
-  { id: 'unreadable-leases', judge: unreadableLeases },
-  { id: 'subnet-file', judge: subnetFile },
+  { id: 'start', preflight: 'only', evaluate: nextStart },
+  { id: 'options-file', preflight: true, evaluate: optionsFile },
+  { id: 'sandbox', evaluate: sandbox },
+  { id: 'store', causes: ['store-members'], evaluate: store },
+  { id: 'store-members', evaluate: storeMembers },
+  { id: 'store-versions', evaluate: storeVersions },
+  { id: 'store-ports', preflight: true, evaluate: storePortsOpen },
+  { id: 'lease', evaluate: lease },
+  { id: 'unreadable-leases', evaluate: unreadableLeases },
+  { id: 'subnet-file', evaluate: subnetFile },
 ]
 
 function store({ view }: Facts): Finding[] {
@@ -42,7 +42,7 @@ function store({ view }: Facts): Finding[] {
   const ofStore = conditions.filter(({ about }) => about === 'store')
   if (store.reachable) {
     return [
-      ok(`the store ${answerInWords(store)}`),
+      ok(`the store ${responseInWords(store)}`),
       ...ofStore.map(({ message, remedy }) => warning(message, remedy ?? '')),
     ]
   }
@@ -78,15 +78,15 @@ function lease(facts: Facts): Finding[] {
     const message = `the lease ${formatPrefix(subnet)} lies outside the network ${formatPrefix(network)}`
     found.push(error(message, 'the network config was changed: restart the daemon'))
   }
-  found.push(...judgePublicIp(facts, status, own))
+  found.push(...evaluatePublicIp(facts, status, own))
   const unpublished = facts.view.alive ? status.conditions?.find(({ code }) => code === 'lease-unpublished') : undefined
   if (unpublished !== undefined) found.push(error(unpublished.message, unpublished.remedy ?? ''))
   const untunnelled = status.conditions?.find(({ code }) => code === 'network-untunnelled')
   if (untunnelled !== undefined) found.push(warning(untunnelled.message, untunnelled.remedy ?? ''))
-  return [...found, judgeExpiry(own, facts.now)]
+  return [...found, evaluateExpiry(own, facts.now)]
 }
 
-function judgePublicIp(facts: Facts, { node, dataplane, setupRole }: DaemonStatus, lease: LeaseStatus): Finding[] {
+function evaluatePublicIp(facts: Facts, { node, dataplane, setupRole }: DaemonStatus, lease: LeaseStatus): Finding[] {
   const { publicIp } = lease
   const terms = storeTermsOf(lease)
   if (node === null || publicIp === node.underlayAddress || facts.unread.links) return []
@@ -108,7 +108,7 @@ function judgePublicIp(facts: Facts, { node, dataplane, setupRole }: DaemonStatu
 /** Remaining lifetime below which an overdue renewal is a warning, milliseconds. */
 const LATE_MS = 30 * 60_000
 
-function judgeExpiry(lease: NonNullable<DaemonStatus['lease']>, now: number): Finding {
+function evaluateExpiry(lease: NonNullable<DaemonStatus['lease']>, now: number): Finding {
   const { subnet, expiresAt, renewsAt, state } = lease
   if (storeTermsOf(lease).assignsSubnets) return ok(`lease ${subnet}, the podCIDR of the Node ${holderName(lease)}`)
   if (expiresAt === null) return ok(`lease ${subnet}, never expires`)
@@ -131,7 +131,7 @@ function subnetFile(facts: Facts): Finding[] {
   const { subnetFile: reading, subnetFilePath: path } = facts
   if (!reading.readable) return [unreadable(`${path}: ${reading.why}`)]
   if (reading.value === null) return [missingSubnetFile(facts)]
-  return judgeSubnetFile(facts, reading.value)
+  return evaluateSubnetFile(facts, reading.value)
 }
 
 /** Pods cannot be created without the file; the usual reasons are distinguished. */
@@ -158,7 +158,7 @@ function missingSubnetFile({ view, daemonArguments, subnetFilePath: path }: Fact
   return error(message, RESTORED)
 }
 
-function judgeSubnetFile({ view, subnetFilePath: path }: Facts, text: string): Finding[] {
+function evaluateSubnetFile({ view, subnetFilePath: path }: Facts, text: string): Finding[] {
   const { status } = view
   const { subnet, network, ipv6Subnet, ipv6Network } = parseSubnetFile(text)
   const lines = parseDotenv(text)
@@ -201,7 +201,7 @@ function unreadableLeases({ view }: Facts): Finding[] {
   const found = unreadableCondition(summary)
   if (found === null) return [ok('all leases in the store can be read')]
   const message = `${messageOf(found)}; its node is unreachable, unless its lease was read before`
-  return [warning(message, inspectionAdvice(status, summary.examples[0]!.key))]
+  return [warning(message, inspectionRemedy(status, summary.examples[0]!.key))]
 }
 
 /**
@@ -211,7 +211,7 @@ function unreadableLeases({ view }: Facts): Finding[] {
 const PLAIN_KEY = /^[\w./:&-]+$/
 
 /** `-w fields` escapes characters that a terminal would interpret, as cat -v does. */
-function inspectionAdvice({ store, setupRole }: DaemonStatus, key: string): string {
+function inspectionRemedy({ store, setupRole }: DaemonStatus, key: string): string {
   const { name, client = 'etcdctl' } = store
   const isPlain = PLAIN_KEY.test(key)
   if (client === 'kubectl') {

@@ -13,7 +13,7 @@ import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
 import { overlayFault } from '../../../host/faults/devices.ts'
 import { routeRemoval } from '../../../host/faults/routes.ts'
 import type { LinkInfo, RouteInfo } from '../../../host/ip.ts'
-import { judgeOverlayDevice } from '../../../host/overlay-link.ts'
+import { evaluateOverlayDevice } from '../../../host/overlay-link.ts'
 import {
   findNetworkOverlap,
   isConnected,
@@ -38,29 +38,29 @@ import { peerAddresses } from './peer-address.ts'
 import { podBridges } from './pod-bridges.ts'
 
 export const OVERLAY_CHECKS: readonly Check[] = [
-  { id: 'overlay-device', appliesTo: hasTunnel, judge: overlayDevice },
-  { id: 'kernel-vtep', preflight: true, appliesTo: hasUdpEngine, judge: kernelVtep },
-  { id: 'network-route', appliesTo: hasTunnel, causes: ['overlay-device'], judge: networkRoute },
-  { id: 'cloud-routes', judge: cloudRoutes },
-  { id: 'peer-routes', judge: peerRoutes },
-  { id: 'tunnel-routes', appliesTo: hasTunnel, judge: tunnelRoutes },
-  { id: 'peer-address', judge: peerAddresses },
+  { id: 'overlay-device', appliesTo: hasTunnel, evaluate: overlayDevice },
+  { id: 'kernel-vtep', preflight: true, appliesTo: hasUdpEngine, evaluate: kernelVtep },
+  { id: 'network-route', appliesTo: hasTunnel, causes: ['overlay-device'], evaluate: networkRoute },
+  { id: 'cloud-routes', evaluate: cloudRoutes },
+  { id: 'peer-routes', evaluate: peerRoutes },
+  { id: 'tunnel-routes', appliesTo: hasTunnel, evaluate: tunnelRoutes },
+  { id: 'peer-address', evaluate: peerAddresses },
   {
     id: 'route-lookup',
     causes: ['underlay-interface', 'overlay-device', 'ip-forward', 'bridge-address', 'subnet-twice', 'peer-address'],
-    judge: routeLookup,
+    evaluate: routeLookup,
   },
-  { id: 'rp-filter', appliesTo: hasTunnel, judge: rpFilter },
+  { id: 'rp-filter', appliesTo: hasTunnel, evaluate: rpFilter },
 ]
 
 function overlayDevice(facts: Facts): Finding[] {
   const { view, links } = facts
   if (facts.unread.links) return [unreadable(`interfaces: ${facts.unread.links}`)]
   if (view.status?.node == null) return []
-  return overlayNames(facts).map((name) => judgeDevice(name, links, view))
+  return overlayNames(facts).map((name) => evaluateDevice(name, links, view))
 }
 
-function judgeDevice(name: string, links: readonly LinkInfo[], { alive, status }: NodeView): Finding {
+function evaluateDevice(name: string, links: readonly LinkInfo[], { alive, status }: NodeView): Finding {
   const link = links.find(({ ifname }) => ifname === name)
   if (link === undefined && !alive) return note(`${name} does not exist: the daemon creates it at its start`)
   const fault = overlayFault(links, name)
@@ -102,15 +102,15 @@ function kernelVtep(facts: Facts): Finding[] {
 function isConflictingVtep(link: LinkInfo, names: readonly string[], port: number): boolean {
   if (link.linkinfo?.info_kind !== 'vxlan') return false
   const name = link.ifname
-  if (names.includes(name) && judgeOverlayDevice(name, link).kind === 'foreign') return true
+  if (names.includes(name) && evaluateOverlayDevice(name, link).kind === 'foreign') return true
   return link.linkinfo.info_data?.port === port
 }
 
 function networkRoute(facts: Facts): Finding[] {
-  return carriedNetworks(facts).flatMap((one) => judgeNetworkRoute(one, facts))
+  return carriedNetworks(facts).flatMap((one) => evaluateNetworkRoute(one, facts))
 }
 
-function judgeNetworkRoute(carried: CarriedNetwork, facts: Facts): Finding[] {
+function evaluateNetworkRoute(carried: CarriedNetwork, facts: Facts): Finding[] {
   const { view, routes: all } = facts
   const { family, network, device: deviceName, underlayAddress } = carried
   const routes = all[family]
@@ -188,7 +188,7 @@ function peerRoutes({ view }: Facts): Finding[] {
   const paths = view.peers.flatMap((peer) => (peer.ways ?? []).map((path) => ({ ...path, publicIp: peer.publicIp })))
   if (!view.alive) return []
   if (paths.length === 0) return [ok('no peer should be reached by a direct route')]
-  const pending = pendingGroups(view.peers).flatMap((group) => judgePending(group, view))
+  const pending = pendingGroups(view.peers).flatMap((group) => evaluatePending(group, view))
   const conflicting = paths
     .filter(isWarned)
     .map(({ subnet, publicIp, why, remedy }) => warning(`${subnet} (${publicIp}): ${why}`, remedy ?? RETRY_REMEDY))
@@ -198,7 +198,7 @@ function peerRoutes({ view }: Facts): Finding[] {
   return [ok(`${direct} of ${paths.length} subnets of peers are reached by routes, without a tunnel`)]
 }
 
-function judgePending(group: PendingGroup, { status }: NodeView): Finding[] {
+function evaluatePending(group: PendingGroup, { status }: NodeView): Finding[] {
   // The daemon does not know if a command of the operator works.
   const finding = status?.dataplane === 'commands' ? warning : error
   return pendingSentences(group).map((sentence) => finding(sentence, group.remedy ?? RETRY_REMEDY))

@@ -11,7 +11,7 @@ export function peerAddresses(facts: Facts): Finding[] {
   const { status } = facts.view
   if (status === null) return []
   const silent = silentPeers(facts)
-  const answering = facts.answeringNodeAddresses ?? []
+  const answering = facts.respondingNodeAddresses ?? []
   const compared = status.lease && { links: facts.links, own: status.lease, program: status.launch?.program, answering }
   const isCutOff = silent.length > 0 && !hasAnsweredProbe(facts)
   const ofThisNode = compared && isCutOff ? ownAddressFinding(silent, compared) : null

@@ -16,7 +16,7 @@ import {
   type PeerFinding,
   warning,
 } from '../../node/finding.ts'
-import { askPeerAdvice, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
+import { askPeerRemedy, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
 import { natCause, silenceCauses } from '../../node/wireguard-session.ts'
 import { probedPodSides, probedTunnels } from '../answering-peers.ts'
 import { PATH_CHECKS } from '../explain.ts'
@@ -25,12 +25,12 @@ import { stopsTcp } from '../ping/forwarding.ts'
 import type { StepResult } from '../ping/outcome.ts'
 import { isBlackHole, type TunnelRow, tunnelRows } from '../ping/peer-matrix.ts'
 import type { PeerReport } from '../ping/peer-survey.ts'
-import { DIRECTION_ADVICE, holeAdvice, sizeRange } from '../ping/sizes.ts'
+import { DIRECTION_REMEDY, holeRemedy, sizeRange } from '../ping/sizes.ts'
 
 export const PEER_CHECKS: readonly Check[] = [
-  { id: 'peer-matrix', judge: peerMatrix },
-  { id: 'peer-steps', judge: peerSteps },
-  { id: 'peer-forwarding', causes: PATH_CHECKS, judge: peerForwarding },
+  { id: 'peer-matrix', evaluate: peerMatrix },
+  { id: 'peer-steps', evaluate: peerSteps },
+  { id: 'peer-forwarding', causes: PATH_CHECKS, evaluate: peerForwarding },
 ]
 
 interface RowFinding extends PeerFinding {
@@ -38,7 +38,7 @@ interface RowFinding extends PeerFinding {
 }
 
 function rowFindings({ survey }: Facts): RowFinding[] {
-  return survey === null ? [] : survey.reports.flatMap((report) => judgePeer(report, survey.local))
+  return survey === null ? [] : survey.reports.flatMap((report) => evaluatePeer(report, survey.local))
 }
 
 /** flanneld knows nothing of a silent peer, so on its node that is an error also without `--peers`. */
@@ -120,10 +120,10 @@ function peerForwarding(facts: Facts): Finding[] {
     if (forwarding.result === 'pings-only') {
       const message = `a firewall filters ${path.subnet} on ${peer}: ${forwarding.text}`
       return [
-        { key: forwarding.result, peer, finding: warning(message, `unless that is intended, ${askPeerAdvice(path)}`) },
+        { key: forwarding.result, peer, finding: warning(message, `unless that is intended, ${askPeerRemedy(path)}`) },
       ]
     }
-    const finding = error(`${path.subnet} on ${peer} is cut off, because ${forwarding.text}`, askPeerAdvice(path))
+    const finding = error(`${path.subnet} on ${peer} is cut off, because ${forwarding.text}`, askPeerRemedy(path))
     return [
       { key: forwarding.cause!, peer, finding: survey?.isBrief && !view.flanneld ? atMostWarning(finding) : finding },
     ]
@@ -155,17 +155,20 @@ function about(row: TunnelRow, findings: readonly TunnelFinding[]): RowFinding[]
   }))
 }
 
-function judgePeer({ row, steps }: PeerReport, local: PathOrigin): RowFinding[] {
+function evaluatePeer({ row, steps }: PeerReport, local: PathOrigin): RowFinding[] {
   const { publicIp, subnet, ipv6Tunnel, ipv6Ms, vtepMs } = row
-  const adviceOf = (step: StepResult['name']) => steps.find(({ name }) => name === step)?.next ?? null
-  const found = about(row, judgeTunnel(row, local.tunnels.ipv4, local, adviceOf('sizes')))
+  const remedyOf = (step: StepResult['name']) => steps.find(({ name }) => name === step)?.next ?? null
+  const found = about(row, evaluateTunnel(row, local.tunnels.ipv4, local, remedyOf('sizes')))
   if (ipv6Tunnel !== undefined) {
     if (isGone(row) && isGone(ipv6Tunnel)) return found
-    return [...found, ...about(ipv6Tunnel, judgeTunnel(ipv6Tunnel, local.tunnels.ipv6, local, adviceOf('sizes-ipv6')))]
+    return [
+      ...found,
+      ...about(ipv6Tunnel, evaluateTunnel(ipv6Tunnel, local.tunnels.ipv6, local, remedyOf('sizes-ipv6'))),
+    ]
   }
   if (vtepMs === null || ipv6Ms !== null || row.loss?.kind === 'per-flow') return found
   if (steps.some(({ name, loss }) => name === 'vtep-ipv6' && loss?.kind === 'icmp-filtered')) return found
-  const remedy = adviceOf('vtep-ipv6') ?? shellCommand('flannelette', 'ping', publicIp)
+  const remedy = remedyOf('vtep-ipv6') ?? shellCommand('flannelette', 'ping', publicIp)
   return about(row, [
     { ...error(`${publicIp} (${subnet}) is reached by IPv4, but not by IPv6`, remedy), symptom: 'ipv6-silent' },
   ])
@@ -176,12 +179,12 @@ function isGone({ refused, vtepMs, underlayMs }: TunnelRow): boolean {
   return refused || (vtepMs === null && underlayMs === null)
 }
 
-/** @param sizesAdvice that of ping, which has measured the underlay too */
-function judgeTunnel(
+/** @param sizesRemedy that of ping, which has measured the underlay too */
+function evaluateTunnel(
   row: TunnelRow,
   tunnel: TunnelDevice,
   local: PathOrigin,
-  sizesAdvice: string | null,
+  sizesRemedy: string | null,
 ): TunnelFinding[] {
   const { publicIp } = row
   const name = `${publicIp} (${row.subnet})`
@@ -223,7 +226,7 @@ function judgeTunnel(
     return [{ ...finding, symptom: 'tunnel-silent', remedy: ping, guesses: silenceCauses(port, row.natEndpoint) }]
   }
   if (row.sizes !== undefined) {
-    return [{ ...judgeSmallPath(row, name, tunnel, local, row.direct ? null : sizesAdvice), symptom: 'size-limit' }]
+    return [{ ...evaluateSmallPath(row, name, tunnel, local, row.direct ? null : sizesRemedy), symptom: 'size-limit' }]
   }
   if (!row.whole) return [{ ...note(`${name} answers too few pings to measure packet sizes`), symptom: 'few-replies' }]
   if (!row.fragmented && row.loss === undefined) {
@@ -237,8 +240,8 @@ function judgeTunnel(
   return []
 }
 
-/** Packets of the overlay's MTU get no answer: a router reports a smaller limit, or they are lost silently. */
-function judgeSmallPath(
+/** Packets of the overlay's MTU get no response: a router reports a smaller limit, or they are lost silently. */
+function evaluateSmallPath(
   { sizes, publicIp }: TunnelRow,
   name: string,
   tunnel: TunnelDevice,
@@ -256,10 +259,10 @@ function judgeSmallPath(
     )
   }
   const message = `${name} answers packets of pods up to ${largest} bytes, those of ${sizeRange(largest + 1, full)} are lost: there is an MTU black hole in one direction or both`
-  return error(message, `${DIRECTION_ADVICE}; ${advice ?? holeAdvice(tunnel, local, largest)}; ${ping}`)
+  return error(message, `${DIRECTION_REMEDY}; ${advice ?? holeRemedy(tunnel, local, largest)}; ${ping}`)
 }
 
-/** Returns the finding of a tunnel without an answer: its usual reasons, and how to tell them apart. */
+/** Returns the finding of a tunnel without a response: its usual reasons, and how to tell them apart. */
 export function silentTunnel(
   severity: 'error' | 'warning',
   message: string,

@@ -29,17 +29,17 @@ import { ownSubnets, podBridges } from './pod-bridges.ts'
 import { podReservations } from './reservations.ts'
 
 export const POD_CHECKS: readonly Check[] = [
-  { id: 'bridge-address', judge: bridgeAddress },
-  { id: 'bridge-ports', causes: ['bridge-address'], judge: bridgePorts },
-  { id: 'subnet-twice', judge: subnetTwice },
-  { id: 'reservations', causes: ['bridge-ports'], judge: podReservations },
-  { id: 'cni-order', preflight: true, judge: cniOrder },
-  { id: 'cni-plugins', judge: missingCniPlugins },
-  { id: 'engine-options', judge: engineOptions },
-  { id: 'pods-masqueraded', judge: podsMasqueraded },
-  { id: 'pods-outside', judge: podsOutside },
-  { id: 'pods-dns', judge: podsDns },
-  { id: 'connections', judge: connectionFindings },
+  { id: 'bridge-address', evaluate: bridgeAddress },
+  { id: 'bridge-ports', causes: ['bridge-address'], evaluate: bridgePorts },
+  { id: 'subnet-twice', evaluate: subnetTwice },
+  { id: 'reservations', causes: ['bridge-ports'], evaluate: podReservations },
+  { id: 'cni-order', preflight: true, evaluate: cniOrder },
+  { id: 'cni-plugins', evaluate: missingCniPlugins },
+  { id: 'engine-options', evaluate: engineOptions },
+  { id: 'pods-masqueraded', evaluate: podsMasqueraded },
+  { id: 'pods-outside', evaluate: podsOutside },
+  { id: 'pods-dns', evaluate: podsDns },
+  { id: 'connections', evaluate: connectionFindings },
 ]
 
 interface InterfaceAddress {

@@ -24,7 +24,7 @@ export function podReservations(facts: Facts): Finding[] {
       pods: usesBridge && ports !== null ? ports + countRoutedPods(subnet, facts) : null,
     })),
   )
-  const found = uses.filter(({ reserved }) => reserved > 0).map(judgeUse)
+  const found = uses.filter(({ reserved }) => reserved > 0).map(evaluateUse)
   if (found.length > 0) return found
   // The pod of the daemon has only the default folder of its host.
   if (ports && storeTermsOf(facts.view.status?.lease).assignsSubnets) {
@@ -44,7 +44,7 @@ function countRoutedPods(subnet: Prefix, { routes }: Facts): number {
 }
 
 /** A few reservations without a pod are no fault: pods are being deleted at any time. */
-function judgeUse(use: SubnetUse): Finding {
+function evaluateUse(use: SubnetUse): Finding {
   const { subnet, reserved, pods } = use
   const free = podAddressesOf(subnet) - reserved
   if (free <= 0) return error(`${describeUse(use)}: new pods cannot be created`, remedyForUse(use))

@@ -1,6 +1,6 @@
 // The check of `--preflight` that concerns the next start itself: its store, its network config and its TCP ports.
 import { withRemedy } from '../../../base/errors.ts'
-import { answerInWords, outageInWords } from '../../../model/status/status-line.ts'
+import { outageInWords, responseInWords } from '../../../model/status/status-line.ts'
 import { error, type Finding, ok, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
 
@@ -11,7 +11,7 @@ export function nextStart({ start, view }: Facts): Finding[] {
   if (start === undefined) {
     if (view.status === null || !view.alive) return []
     const { store, conditions = [] } = view.status
-    if (store.reachable) return [ok(`the store ${answerInWords(store, 'answers the running daemon')}`)]
+    if (store.reachable) return [ok(`the store ${responseInWords(store, 'answers the running daemon')}`)]
     const remedy = conditions.find(({ about }) => about === 'store')?.remedy
     return [error(`the store is ${outageInWords(view.status)}`, remedy ?? 'start the store or restore the connection')]
   }

@@ -13,19 +13,19 @@ import { kernelFeatures } from './kernel-features.ts'
 
 export const SYSTEM_CHECKS: readonly Check[] = [
   // First, because no other remedy helps a host without TUN.
-  { id: 'tun-device', preflight: true, appliesTo: hasEngine, judge: tunDevice },
-  { id: 'node-version', preflight: true, judge: nodeVersion },
-  { id: 'koffi', preflight: true, judge: koffi },
-  { id: 'programs', preflight: true, judge: programs },
-  { id: 'kernel-features', preflight: true, judge: kernelFeatures },
-  { id: 'vxlan-module', preflight: true, appliesTo: hasUdpEngine, judge: vxlanModule },
-  { id: 'dataplane', judge: dataplane },
-  { id: 'capability', preflight: true, judge: capability },
-  { id: 'file-limit', preflight: true, judge: fileLimit },
-  { id: 'cpu-limit', appliesTo: hasTunnel, judge: cpuLimit },
-  { id: 'udp-segments', preflight: true, appliesTo: hasUdpEngine, judge: udpSegments },
-  { id: 'udp-merging', preflight: true, appliesTo: hasEngine, judge: udpMerging },
-  { id: 'features', judge: features },
+  { id: 'tun-device', preflight: true, appliesTo: hasEngine, evaluate: tunDevice },
+  { id: 'node-version', preflight: true, evaluate: nodeVersion },
+  { id: 'koffi', preflight: true, evaluate: koffi },
+  { id: 'programs', preflight: true, evaluate: programs },
+  { id: 'kernel-features', preflight: true, evaluate: kernelFeatures },
+  { id: 'vxlan-module', preflight: true, appliesTo: hasUdpEngine, evaluate: vxlanModule },
+  { id: 'dataplane', evaluate: dataplane },
+  { id: 'capability', preflight: true, evaluate: capability },
+  { id: 'file-limit', preflight: true, evaluate: fileLimit },
+  { id: 'cpu-limit', appliesTo: hasTunnel, evaluate: cpuLimit },
+  { id: 'udp-segments', preflight: true, appliesTo: hasUdpEngine, evaluate: udpSegments },
+  { id: 'udp-merging', preflight: true, appliesTo: hasEngine, evaluate: udpMerging },
+  { id: 'features', evaluate: features },
 ]
 
 function nodeVersion({ nodeVersion: version }: Facts): Finding[] {

@@ -4,7 +4,7 @@ import { formatAddress } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
-import { configAdvice, withNetworkSet } from '../../../config/network-set-advice.ts'
+import { configRemedy, withNetworkSet } from '../../../config/network-set-advice.ts'
 import { engineNetworkRemedy } from '../../../host/engine-bridges.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { installCommand } from '../../../host/packages.ts'
@@ -23,28 +23,28 @@ import {
   warning,
 } from '../../node/finding.ts'
 import { nodeUnderlayFault, underlayAddressesOf } from '../../node/node-underlay.ts'
-import { askPeerAdvice } from '../../node/path.ts'
+import { askPeerRemedy } from '../../node/path.ts'
 import { probedPodSides, probedTunnels } from '../answering-peers.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import { type Check, type Facts, overlayNames, type PortSocket, tunnelPort } from '../facts.ts'
 import { hasTunnel, hasUdpEngine, knownBackend } from '../known-backend.ts'
-import { describeLoss, isSevereLoss, lossAdvice } from '../ping/loss.ts'
+import { describeLoss, isSevereLoss, lossRemedy } from '../ping/loss.ts'
 import type { PacketLoss } from '../ping/outcome.ts'
 import { PEERS_ASKED } from '../ping/peer-survey.ts'
-import { droppedSourceAdvice, droppedSourceText, type PodSourceProbe, sourceFilterAdvice } from '../ping/pod-source.ts'
+import { droppedSourceRemedy, droppedSourceText, type PodSourceProbe, sourceFilterRemedy } from '../ping/pod-source.ts'
 import { firewallPort } from './flows.ts'
 import { largePackets } from './peers.ts'
 import { podBridges } from './pod-bridges.ts'
 
 export const UNDERLAY_CHECKS: readonly Check[] = [
-  { id: 'underlay-interface', preflight: true, judge: underlayInterface },
-  { id: 'mtu', appliesTo: hasTunnel, judge: mtu },
-  { id: 'packet-loss', causes: PATH_CHECKS, judge: packetLoss },
-  { id: 'large-packets', judge: largePackets },
-  { id: 'source-filter', causes: PATH_CHECKS, judge: sourceFilter },
-  { id: 'offloads', appliesTo: hasTunnel, judge: offloads },
-  { id: 'port-owner', preflight: true, appliesTo: hasUdpEngine, judge: portOwner },
-  { id: 'firewall-port', preflight: true, appliesTo: hasTunnel, judge: firewallPort },
+  { id: 'underlay-interface', preflight: true, evaluate: underlayInterface },
+  { id: 'mtu', appliesTo: hasTunnel, evaluate: mtu },
+  { id: 'packet-loss', causes: PATH_CHECKS, evaluate: packetLoss },
+  { id: 'large-packets', evaluate: largePackets },
+  { id: 'source-filter', causes: PATH_CHECKS, evaluate: sourceFilter },
+  { id: 'offloads', appliesTo: hasTunnel, evaluate: offloads },
+  { id: 'port-owner', preflight: true, appliesTo: hasUdpEngine, evaluate: portOwner },
+  { id: 'firewall-port', preflight: true, appliesTo: hasTunnel, evaluate: firewallPort },
 ]
 
 function underlayInterface({ view, links, routes, start, unread }: Facts): Finding[] {
@@ -98,7 +98,7 @@ function mtu(facts: Facts): Finding[] {
     found.push(
       error(
         message,
-        configAdvice(
+        configRemedy(
           { runsFlanneld: view.flanneld !== undefined },
           `set Backend.MTU to ${underlay} or leave it out, then restart the daemons`,
           'Backend.MTU=',
@@ -216,13 +216,13 @@ function faultOf(probe: PodSourceProbe, all: readonly PodSourceProbe[]): PeerFin
   const about = { key: `${fate} ${path.family}`, peer: path.publicIp }
   if (fate === 'dropped') {
     const reachesOthers = all.some((other) => other.fate === 'passes' && other.path.family === path.family)
-    const ofPeer = `other peers answer that address, so this one may lack its route back; ${askPeerAdvice(path)}`
-    return [{ ...about, finding: error(droppedSourceText(probe), reachesOthers ? ofPeer : droppedSourceAdvice(path)) }]
+    const ofPeer = `other peers answer that address, so this one may lack its route back; ${askPeerRemedy(path)}`
+    return [{ ...about, finding: error(droppedSourceText(probe), reachesOthers ? ofPeer : droppedSourceRemedy(path)) }]
   }
   if (fate !== 'silent') return []
   // A filter of destinations looks like this, and so does a peer that has a blackhole route and no pod yet.
   const message = `${path.publicIp} answers, but no address in its subnet ${path.subnet} does`
-  const remedy = `if pods run there, ${sourceFilterAdvice(path)}; see ${shellCommand('flannelette', 'ping', path.publicIp)}`
+  const remedy = `if pods run there, ${sourceFilterRemedy(path)}; see ${shellCommand('flannelette', 'ping', path.publicIp)}`
   return [{ ...about, finding: warning(message, remedy) }]
 }
 
@@ -232,7 +232,7 @@ function packetLoss(facts: Facts): Finding[] {
     if (loss === undefined) return []
     const peer = facts.view.peers.find((candidate) => candidate.publicIp === publicIp)
     const message = describeLoss(loss, peer === undefined ? publicIp : addressAndName(peer))
-    const finding = findingFor(loss, message, lossAdvice(loss, { kind: direct ? 'route' : 'tunnel', publicIp }))
+    const finding = findingFor(loss, message, lossRemedy(loss, { kind: direct ? 'route' : 'tunnel', publicIp }))
     return [{ key: `${loss.kind} ${finding.severity}`, peer: `${publicIp} (${loss.lost} of ${loss.sent})`, finding }]
   })
   return [...oneForAllPeers(findings), ...unprobedPeers(facts)]

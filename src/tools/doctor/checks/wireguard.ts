@@ -23,7 +23,7 @@ import type { PeerView } from '../../node/node-view.ts'
 import {
   endpointOf,
   handshakeInWords,
-  KEEPALIVE_ADVICE,
+  KEEPALIVE_REMEDY,
   natEndpointOf,
   silenceCauses,
 } from '../../node/wireguard-session.ts'
@@ -34,10 +34,10 @@ import { tunnelPorts } from '../known-backend.ts'
 const appliesTo = ({ nextHop }: BackendRow): boolean => nextHop === 'key'
 
 export const WIREGUARD_CHECKS: readonly Check[] = [
-  { id: 'wireguard-program', preflight: true, appliesTo, judge: program },
-  { id: 'wireguard-offloads', appliesTo, judge: offloads },
-  { id: 'wireguard-ports', preflight: true, appliesTo, judge: ports },
-  { id: 'wireguard-handshakes', appliesTo, causes: [...PATH_CHECKS, 'peer-matrix'], judge: handshakes },
+  { id: 'wireguard-program', preflight: true, appliesTo, evaluate: program },
+  { id: 'wireguard-offloads', appliesTo, evaluate: offloads },
+  { id: 'wireguard-ports', preflight: true, appliesTo, evaluate: ports },
+  { id: 'wireguard-handshakes', appliesTo, causes: [...PATH_CHECKS, 'peer-matrix'], evaluate: handshakes },
 ]
 
 function program(facts: Facts): Finding[] {
@@ -107,7 +107,7 @@ function ports(facts: Facts): Finding[] {
   if (!udpPorts.readable) return [unreadable(`UDP ports: ${udpPorts.why}`)]
   const devices = view.alive && facts.start === undefined ? (view.status?.wireguard?.devices ?? []) : null
   const socketsOn = (port: number) => udpPorts.value.filter((socket) => socket.port === port)
-  if (devices !== null) return devices.map((device) => judgeOwnPort(device, socketsOn(device.port)))
+  if (devices !== null) return devices.map((device) => evaluateOwnPort(device, socketsOn(device.port)))
   // The devices of an earlier daemon stay, and a start takes them over.
   const hasDevice = facts.links.some(({ ifname }) => ifname.startsWith('flannel-wg'))
   return tunnelPorts(facts).map((port) => {
@@ -119,7 +119,7 @@ function ports(facts: Facts): Finding[] {
   })
 }
 
-function judgeOwnPort({ device, port, pid }: WireguardDeviceStatus, sockets: readonly PortSocket[]): Finding {
+function evaluateOwnPort({ device, port, pid }: WireguardDeviceStatus, sockets: readonly PortSocket[]): Finding {
   if (sockets.length === 0) {
     const finding = error(`${device} does not listen on UDP port ${port}`, 'the log of the daemon says why')
     return { ...finding, causes: ['wireguard-program', 'overlay-device'] }
@@ -142,7 +142,7 @@ function otherPort(port: number): string {
 function handshakes({ view: { status, peers, alive } }: Facts): Finding[] {
   if (status?.wireguard === undefined || !alive || peers.length === 0) return []
   const { keepaliveSeconds } = status.wireguard
-  const found = oneForAllPeers(peers.flatMap((peer) => judgeSessions(peer, keepaliveSeconds)))
+  const found = oneForAllPeers(peers.flatMap((peer) => evaluateSessions(peer, keepaliveSeconds)))
   const clock = status.conditions?.find(({ code }) => code === 'clock-behind')
   if (clock !== undefined) return [warning(clock.message, clock.remedy ?? ''), ...found]
   if (found.length > 0) return found
@@ -151,7 +151,7 @@ function handshakes({ view: { status, peers, alive } }: Facts): Finding[] {
 }
 
 /** An old handshake alone is no fault: WireGuard is silent while there is nothing to send. */
-function judgeSessions(peer: PeerView, keepaliveSeconds: number): PeerFinding[] {
+function evaluateSessions(peer: PeerView, keepaliveSeconds: number): PeerFinding[] {
   const name = `${peer.publicIp} (${peer.subnet})`
   // Of two devices, the one with the older handshake is the likelier to be silent.
   const [session] = (peer.sessions ?? []).toSorted((a, b) =>
@@ -174,6 +174,6 @@ function judgeSessions(peer: PeerView, keepaliveSeconds: number): PeerFinding[] 
   }
   if (!endpoint.isBehindNat || keepaliveSeconds > 0) return []
   const message = `${name} sends from ${session.endpoint}, as from behind NAT, which forgets an idle peer`
-  const finding = note(message, KEEPALIVE_ADVICE)
+  const finding = note(message, KEEPALIVE_REMEDY)
   return [{ key: 'nat', peer: peer.publicIp, finding }]
 }

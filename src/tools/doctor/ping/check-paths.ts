@@ -15,11 +15,11 @@ import type { Target } from '../../node/target.ts'
 import { flanneldStoreStep } from './flanneld.ts'
 import { despiteLoss, measureLoss } from './loss.ts'
 import { type Ask, askUnderlay, largestTo, type Probes } from './network.ts'
-import { type Outcome, outcome, type StepName, type StepResult } from './outcome.ts'
+import { outcome, type StepName, type StepResult, type StepVerdict } from './outcome.ts'
 import { askOnce, type PingRun } from './ping-run.ts'
 import { askPodSide } from './pod-side.ts'
-import { withAddressAdvice } from './published-address.ts'
-import { hostOutcome, STEPS } from './steps.ts'
+import { withAddressRemedy } from './published-address.ts'
+import { hostResult, STEPS } from './steps.ts'
 
 interface CheckOptions {
   /** Echo requests per step, at least 1. */
@@ -34,7 +34,7 @@ interface CheckOptions {
 
 const BRIEF_SERIES = [
   { count: 1, waitMs: 400 },
-  { count: 5, waitMs: 700, anyAnswer: true },
+  { count: 5, waitMs: 700, anyResponse: true },
 ] as const
 
 /** The reason for which no path is checked; a peer has paths unless this node's tunnel is not known. */
@@ -62,7 +62,7 @@ export async function* checkPaths(target: Target, view: NodeView, options: Check
   const host = { publicIp: publicIp ?? '', port: local?.port ?? 0, local }
   const notTaken = outcome('skipped', why)
   const response = publicIp === null ? null : await askUnderlay(host, askWithRetry(options), probes)
-  yield report('underlay', response === null ? notTaken : hostOutcome(host, response), signal)
+  yield report('underlay', response === null ? notTaken : hostResult(host, response), signal)
   for (const name of ['vtep', 'sizes', 'pod-side'] as const) yield report(name, notTaken, signal)
 }
 
@@ -86,18 +86,18 @@ export function startRun(paths: readonly Path[], { alive, status }: NodeView, op
     startCommand: !alive && status?.dataplane === 'userspace' ? commandsOf(status.launch).start : null,
     ask,
     host,
-    underlay: async (path) => hostOutcome(path, await host(path)),
+    underlay: async (path) => hostResult(path, await host(path)),
     vtep: memoizeByObject(async (path: Path) =>
-      path.kind === 'route' ? (await host(path)).echoes : ask(path.answeringIp),
+      path.kind === 'route' ? (await host(path)).echoes : ask(path.respondingIp),
     ),
     loss: memoizeByObject(async (path: Path) => {
       const { received } = await run.vtep(path)
       const echo: Probes['echo'] = (address, series) => probes.echo(address, { ...series, signal })
-      return measureLoss(path.answeringIp, received > 0, { ...probes, echo })
+      return measureLoss(path.respondingIp, received > 0, { ...probes, echo })
     }),
     sizes: memoizeByObject(async (path: Path) => {
       const mtuBytes = path.kind === 'route' && !isBrief ? path.local.underlayMtuBytes : path.tunnel.mtuBytes
-      return largestTo(path.answeringIp, mtuBytes, despiteLoss(askOnce(run), await run.loss(path)))
+      return largestTo(path.respondingIp, mtuBytes, despiteLoss(askOnce(run), await run.loss(path)))
     }),
     podSide: memoizeByObject((path: Path) => askPodSide(path, run)),
   }
@@ -108,13 +108,13 @@ export function startRun(paths: readonly Path[], { alive, status }: NodeView, op
 export async function* takeSteps(run: PingRun, { status }: NodeView): AsyncGenerator<StepResult> {
   const { paths, signal } = run
   /** The paths on which pings do not pass, each with the outcome that has shown it. */
-  const blocked = new Map<Path, Outcome>()
+  const blocked = new Map<Path, StepVerdict>()
   for (const [path, kind] of inOrder(paths)) {
     const { beside, suffix } = path
     if (path.kind === 'tunnel' && beside?.kind === 'tunnel' && blocked.has(beside)) continue
     const blocker = blocked.get(path)
     let found = blocker ? skipped(path, kind, blocker) : await STEPS[kind](path, run)
-    if (kind === 'underlay' && status !== null) found = await withAddressAdvice(found, path, status, run)
+    if (kind === 'underlay' && status !== null) found = await withAddressRemedy(found, path, status, run)
     const stopsPings = found.verdict === 'bad' || found.loss?.kind === 'icmp-filtered'
     if ((kind === 'vtep' || kind === 'route') && stopsPings) blocked.set(path, found)
     yield report(`${kind}${suffix}`, found, signal)
@@ -122,7 +122,7 @@ export async function* takeSteps(run: PingRun, { status }: NodeView): AsyncGener
 }
 
 /** @throws the reason of `signal` when that has aborted */
-function report(name: StepName, found: Outcome, signal: AbortSignal | undefined): StepResult {
+function report(name: StepName, found: StepVerdict, signal: AbortSignal | undefined): StepResult {
   signal?.throwIfAborted()
   return { name, ...found }
 }
@@ -135,14 +135,14 @@ function inOrder(paths: readonly Path[]): (readonly [Path, StepKind])[] {
   return stages.flatMap((stage) => steps.filter(([, kind]) => stage.includes(kind)))
 }
 
-function skipped({ kind, beside, tunnel }: Path, step: StepKind, blocker: Outcome): Outcome {
+function skipped({ kind, beside, tunnel }: Path, step: StepKind, blocker: StepVerdict): StepVerdict {
   if (blocker.loss !== undefined) return outcome('skipped', 'a lost ping would prove nothing on this path')
   if (kind === 'route') return outcome('skipped', 'no packet gets there')
   const which = step === 'sizes' && beside?.kind === 'tunnel' ? `over ${FAMILY_NAMES[tunnel.underlayFamily]}: ` : ''
   return outcome('skipped', `${which}nothing passes the tunnel`)
 }
 
-/** Repeats a series without any answer: on a busy host a whole series may be late. */
+/** Repeats a series without any response: on a busy host a whole series may be late. */
 function askWithRetry({ probes, count, signal, isBrief }: CheckOptions): Ask {
   const [first, second] = isBrief ? BRIEF_SERIES : [{ count }, { count }]
   return async (address) => {
@@ -152,7 +152,7 @@ function askWithRetry({ probes, count, signal, isBrief }: CheckOptions): Ask {
 }
 
 /** Checks that the node has a lease that this node uses, according to the daemon's status. */
-export function storeStep(target: Target, view: NodeView, now: number): Outcome {
+export function storeStep(target: Target, view: NodeView, now: number): StepVerdict {
   const ofFlanneld = flanneldStoreStep(target, view)
   if (ofFlanneld !== null) return ofFlanneld
   const see = view.flanneld

@@ -5,10 +5,10 @@ import { type FlanneldFinding, findingsThatBlock } from '../../node/flanneld-rep
 import type { NodeView } from '../../node/node-view.ts'
 import { leaseSubnets } from '../../node/path.ts'
 import type { Target } from '../../node/target.ts'
-import { type Outcome, outcome } from './outcome.ts'
+import { outcome, type StepVerdict } from './outcome.ts'
 
 /** Returns the outcome of the step `store` if the store was not read; otherwise `null`. */
-export function flanneldStoreStep(target: Target, { flanneld, status }: NodeView): Outcome | null {
+export function flanneldStoreStep(target: Target, { flanneld, status }: NodeView): StepVerdict | null {
   const unread = flanneld?.findings.find(({ check }) => check === 'store')
   if (unread === undefined || target.kind === 'self') return null
   const text = `the leases were not read: ${status?.store.why}`

@@ -145,7 +145,7 @@ export function addressesToTry({ path, bridgeIp, ruleset }: ForwardingQuestion):
     behind(bridgeIp, count - Math.floor((index * count) / SPREAD_ADDRESSES)),
   )
   // The peer responds for its own addresses without forwarding.
-  const own = [path.answeringIp, path.bridgeIp, engineIp]
+  const own = [path.respondingIp, path.bridgeIp, engineIp]
   const ofPods = (addresses: string[]) =>
     [...new Set(addresses)].filter((address) => covers(path.subnet, address) && !own.includes(address))
   return { likely: ofPods([...first, ...endpoints.slice(0, LIKELY_PODS), behind(engineIp, 1)]), spread: ofPods(spread) }

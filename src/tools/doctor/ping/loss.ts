@@ -62,7 +62,7 @@ async function measurePingLoss(address: string, { echo }: LossProbes): Promise<P
 /** Replies that the usual limit of one ping per second allows during a short series. */
 const MAX_REFILL = 3
 /** Even if three of four probes are lost, only one such series in 100,000 gets no reply. */
-const LOSSY_SERIES: EchoOptions = { count: 40, intervalMs: 10, anyAnswer: true }
+const LOSSY_SERIES: EchoOptions = { count: 40, intervalMs: 10, anyResponse: true }
 
 /** Returns an `ask` that repeats its probe so often that the loss is not mistaken for a limit of the packet size. */
 export function despiteLoss(ask: Ask, loss: PacketLoss | null): Ask {
@@ -90,13 +90,13 @@ export function describeLoss({ kind, sent, lost }: PacketLoss, host: string): st
   return byKind[kind]
 }
 
-export function lossAdvice({ kind }: PacketLoss, path: Pick<Path, 'kind' | 'publicIp'>): string {
+export function lossRemedy({ kind }: PacketLoss, path: Pick<Path, 'kind' | 'publicIp'>): string {
   if (kind === 'icmp-filtered') return 'allow ICMP echo between the two hosts'
   if (kind === 'per-flow') {
     const ports = path.kind === 'tunnel' ? "the tunnel's source ports" : 'the source ports'
     return `look between the hosts for a firewall rule that passes only some of ${ports}, or for one broken link of a bond or an ECMP route`
   }
   const ping = shellCommand('ping', '-c', '100', '-i', '0.05', path.publicIp)
-  const advice = `measure the network between the hosts: ${ping}; read the drop counters on both: ip -s link`
-  return kind === 'pings' ? `unless its firewall limits the rate of pings, ${advice}` : advice
+  const remedy = `measure the network between the hosts: ${ping}; read the drop counters on both: ip -s link`
+  return kind === 'pings' ? `unless its firewall limits the rate of pings, ${remedy}` : remedy
 }

@@ -15,13 +15,13 @@ import { covers } from '../../../host/routes/policy-rules.ts'
 import { readHost } from '../../../host/snapshot.ts'
 import { probeTcp, type TcpProbeOptions } from '../../../host/tcp-probe.ts'
 import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
-import { askUdpPort, type UdpAnswer } from '../../../host/udp-refusal.ts'
+import { askUdpPort, type UdpResponse } from '../../../host/udp-refusal.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import { type Path, type PathOrigin, pathOriginOf } from '../../node/path.ts'
 import { FLOW_PARTS, routeHostFlows } from '../node-flows.ts'
 import { type ForwardingQuestion, type PeerForwarding, probeForwarding } from './forwarding.ts'
-import { findLargest, type LargestPacket, type SizeAnswer } from './sizes.ts'
+import { findLargest, type LargestPacket, type SizeResult } from './sizes.ts'
 
 export interface Probes {
   echo(address: string, options: EchoOptions): Promise<EchoResult>
@@ -33,7 +33,7 @@ export interface Probes {
   podAddress(family: IpFamily): Promise<string | null>
   isOwnAddress(address: number | bigint): boolean
   /** Port 0 asks whether IP in IP is refused. */
-  askTunnel(address: string, transport: TunnelTransport): Promise<UdpAnswer>
+  askTunnel(address: string, transport: TunnelTransport): Promise<UdpResponse>
   /** The firewall of this host, and the routes of the packets along a path. */
   flowsAlong(path: Path): Promise<HostFlows>
   /** Returns the firewall rule that drops datagrams of the tunnel to a peer while `probe` runs; `null` if none is found. */
@@ -51,7 +51,7 @@ export type PeerHost = Pick<Path, 'publicIp' | 'port' | 'isBehindNat'> & {
 
 export interface UnderlayResponse {
   readonly echoes: EchoResult
-  readonly udp: UdpAnswer
+  readonly udp: UdpResponse
   /** `null` without a tunnel. */
   readonly transport: TunnelTransport | null
 }
@@ -76,8 +76,8 @@ export async function askSize(
   packetBytes: number,
   ask: Ask,
   series: Partial<EchoOptions> = {},
-): Promise<SizeAnswer> {
-  return sizeAnswer(await ask(address, { ...series, packetBytes, dontFragment: true, anyAnswer: true }))
+): Promise<SizeResult> {
+  return sizeResult(await ask(address, { ...series, packetBytes, dontFragment: true, anyResponse: true }))
 }
 
 /** Requests are far enough apart that a daemon sends each one alone. */
@@ -88,7 +88,7 @@ const SIZE_SERIES = {
 
 /** These outlast a firewall's usual limit of one ping a second, also if two series share it. */
 const SLOW_TRIES = 4
-const SLOW_REQUEST = { count: 1, waitMs: 700, anyAnswer: true } as const
+const SLOW_REQUEST = { count: 1, waitMs: 700, anyResponse: true } as const
 
 /** Sends single requests until one gets a reply or an error. */
 export async function askUntilResponse(address: string, ask: Ask, more: Partial<EchoOptions>): Promise<EchoResult> {
@@ -113,7 +113,7 @@ export async function largestTo(address: string, most: number, ask: Ask): Promis
 }
 
 /** One answer to several requests suffices: the size passes. */
-function sizeAnswer({ received, tooBig }: EchoResult): SizeAnswer {
+function sizeResult({ received, tooBig }: EchoResult): SizeResult {
   return { passes: received > 0, limitBytes: tooBig?.limitBytes ?? null }
 }
 
@@ -155,11 +155,11 @@ export function networkProbes(view: NodeView): Probes {
       const localAddress = ownFor(address)
       if (localAddress === undefined) return 'silent'
       // Without a route or the local address, ping reports the error.
-      const answer =
+      const response =
         port === undefined
           ? askIpip(address, localAddress, REFUSAL_WAIT_MS)
           : askUdpPort(address, port, localAddress, REFUSAL_WAIT_MS)
-      return answer.catch(() => 'silent' as const)
+      return response.catch(() => 'silent' as const)
     },
     flowsAlong: memoizeByObject(async (path: Path) => routeHostFlows(view, await readHost(FLOW_PARTS), [path])),
     traceDrop,

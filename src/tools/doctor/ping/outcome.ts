@@ -5,7 +5,7 @@ import type { EchoResult } from '../../../host/echo.ts'
 import type { Path, StepKind } from '../../node/path.ts'
 
 /**
- * `unproven`: no answer, which alone proves nothing (ICMP may be blocked). `warning`: works with a problem. `skipped`:
+ * `unproven`: no response, which alone proves nothing (ICMP may be blocked). `warning`: works with a problem. `skipped`:
  * an earlier step has failed, or there is nothing to probe.
  */
 export type Verdict = 'good' | 'bad' | 'unproven' | 'warning' | 'skipped'
@@ -22,7 +22,7 @@ export interface PacketLoss {
   readonly lost: number
 }
 
-export interface Outcome {
+export interface StepVerdict {
   readonly verdict: Verdict
   readonly text: string
   /** Average round trip in milliseconds, `null` for a step without a measurement. */
@@ -37,22 +37,22 @@ export interface Outcome {
 
 export type StepName = 'store' | `${StepKind}${Path['suffix']}`
 
-export interface StepResult extends Outcome {
+export interface StepResult extends StepVerdict {
   readonly name: StepName
 }
 
-export function outcome(verdict: Verdict, text: string, next: string | null = null): Outcome {
+export function outcome(verdict: Verdict, text: string, next: string | null = null): StepVerdict {
   return { verdict, text, averageMs: null, next }
 }
 
-/** Judges a series with at least one answer. */
-export function answered(text: string, { sent, received, averageMs }: EchoResult, publicIp: string): Outcome {
+/** Evaluates a series with at least one answer. */
+export function answered(text: string, { sent, received, averageMs }: EchoResult, publicIp: string): StepVerdict {
   if (received === sent) return { verdict: 'good', text: `${text}answers`, averageMs, next: null }
   const next = `packets are lost: ${shellCommand('ping', '-c', '100', '-i', '0.05', publicIp)}`
   return { verdict: 'warning', text: `${text}${received} of ${sent} answered`, averageMs, next }
 }
 
-/** Returns what came in place of an answer. */
+/** Returns what came in place of a response. */
 export function silent({ refusal }: EchoResult): string {
   return refusal === '' ? 'no answer' : refusal
 }

@@ -16,7 +16,7 @@ export interface TunnelRow {
   readonly direct: boolean
   /** True if its UDP port is refused: no program listens on it. */
   readonly refused: boolean
-  /** Average round trips in milliseconds, `null` without an answer. */
+  /** Average round trips in milliseconds, `null` without a response. */
   readonly underlayMs: number | null
   readonly vtepMs: number | null
   /** True if a packet as large as the overlay's MTU passes with DF set. */
@@ -44,7 +44,7 @@ export async function matrixRowOf(run: PingRun): Promise<MatrixRow> {
   if (second === undefined) return row
   // IPv6 packets through the tunnel of IPv4 look the same on the underlay: their sizes need no measurement.
   if (!second.steps.includes('sizes')) {
-    return { ...row, ipv6Ms: await roundTripMs(second.answeringIp, await run.vtep(second), row.loss ?? null, run) }
+    return { ...row, ipv6Ms: await roundTripMs(second.respondingIp, await run.vtep(second), row.loss ?? null, run) }
   }
   const ipv6Tunnel = await tunnelRowOf(second, run)
   return { ...row, ipv6Ms: ipv6Tunnel.vtepMs, ipv6Tunnel }
@@ -62,16 +62,16 @@ async function roundTripMs(
 }
 
 async function tunnelRowOf(path: Path, run: PingRun): Promise<TunnelRow> {
-  const { publicIp, subnet, answeringIp, tunnel } = path
+  const { publicIp, subnet, respondingIp, tunnel } = path
   const [host, vtep, loss] = await Promise.all([run.host(path), run.vtep(path), run.loss(path)])
-  const vtepMs = await roundTripMs(answeringIp, vtep, loss, run)
+  const vtepMs = await roundTripMs(respondingIp, vtep, loss, run)
   // Large probes are sent one after the other, see sizes.ts.
   const sizes = vtepMs === null ? null : await run.sizes(path)
   const whole = (sizes?.largestBytes ?? 0) >= tunnel.mtuBytes
   const oversized = { packetBytes: Math.floor(tunnel.mtuBytes * 1.5), dontFragment: false }
   const needsFragments = sizes !== null && (whole || !run.isBrief)
   const fragments = needsFragments
-    ? await askUntilResponse(answeringIp, despiteLoss(askOnce(run), loss), oversized)
+    ? await askUntilResponse(respondingIp, despiteLoss(askOnce(run), loss), oversized)
     : null
   return {
     publicIp,

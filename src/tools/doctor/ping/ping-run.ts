@@ -4,14 +4,14 @@ import type { EchoResult } from '../../../host/echo.ts'
 import type { Path } from '../../node/path.ts'
 import type { PeerForwarding } from './forwarding.ts'
 import type { Ask, Probes, UnderlayResponse } from './network.ts'
-import type { Outcome, PacketLoss } from './outcome.ts'
+import type { PacketLoss, StepVerdict } from './outcome.ts'
 import type { PodSourceProbe } from './pod-source.ts'
 import type { LargestPacket } from './sizes.ts'
 
 /** What the probes into the subnet of a peer have found. */
 export interface PodSide {
   readonly path: Path
-  readonly outcome: Outcome
+  readonly outcome: StepVerdict
   /** `null` for a tunnel, and on a host without pods. */
   readonly source: PodSourceProbe | null
   /** `null` if no bridge of the peer has responded. */
@@ -27,11 +27,11 @@ export interface PingRun {
   readonly isBrief: boolean
   /** How to start the daemon, if it has ended and its userspace dataplane with it; else `null`. */
   readonly startCommand: string | null
-  /** Sends a series of echo requests; a series without any answer is repeated. */
+  /** Sends a series of echo requests; a series without any response is repeated. */
   readonly ask: Ask
   readonly host: (path: Path) => Promise<UnderlayResponse>
-  /** Verdict on the answer of the peer's host on the underlay, if nothing else is known. */
-  readonly underlay: (path: Path) => Promise<Outcome>
+  /** Verdict on the response of the peer's host on the underlay, if nothing else is known. */
+  readonly underlay: (path: Path) => Promise<StepVerdict>
   /** Answer of the peer's VTEP through the tunnel; along a direct route, that of its host. */
   readonly vtep: (path: Path) => Promise<EchoResult>
   /** Resolves with `null` if the path loses no probe, or all. */

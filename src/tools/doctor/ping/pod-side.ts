@@ -4,23 +4,23 @@
 import { shellCommand } from '../../../base/shell-command.ts'
 import { type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import { FAMILY_TOOLS } from '../../node/family.ts'
-import { askPeerAdvice, engineBridgeIp, hopsToPeer, type Path } from '../../node/path.ts'
+import { askPeerRemedy, engineBridgeIp, hopsToPeer, type Path } from '../../node/path.ts'
 import type { PeerForwarding } from './forwarding.ts'
 import { askUntilResponse } from './network.ts'
-import { answered, type Outcome, outcome, silent } from './outcome.ts'
+import { answered, outcome, type StepVerdict, silent } from './outcome.ts'
 import { askOnce, type PingRun, type PodSide } from './ping-run.ts'
 import {
-  droppedSourceAdvice,
+  droppedSourceRemedy,
   droppedSourceText,
   PATIENT_SERIES,
   probePodSource,
-  sourceFilterAdvice,
+  sourceFilterRemedy,
 } from './pod-source.ts'
 
-const CLOUD_ADVICE =
+const CLOUD_REMEDY =
   "the cloud's firewall must admit the pod network and the hosts; run flannelette doctor on the peer; "
 
-/** The bridge is asked from the host's address, so along a direct route its answer does not prove that pods get one. */
+/** The bridge is asked from the host's address, so along a direct route its response does not prove that pods get one. */
 export async function askPodSide(path: Path, run: PingRun): Promise<PodSide> {
   const untried = { path, source: null, forwarding: null }
   const loss = await run.loss(path)
@@ -33,12 +33,12 @@ export async function askPodSide(path: Path, run: PingRun): Promise<PodSide> {
   }
   const source = await probePodSource(path, run.probes, run.signal)
   if (source?.fate === 'dropped') {
-    return { ...untried, source, outcome: outcome('bad', droppedSourceText(source), droppedSourceAdvice(path)) }
+    return { ...untried, source, outcome: outcome('bad', droppedSourceText(source), droppedSourceRemedy(path)) }
   }
   const { bridgeIp, ...ofBridge } = await findBridge(path, run)
   const forwarding = bridgeIp === undefined ? null : await askForwarding(path, bridgeIp, run)
-  // The daemon counts these probes as packets of pods, and would call the peer silent unless an answer follows them.
-  if (path.kind === 'tunnel' && forwarding?.result !== 'works') await askOnce(run)(path.answeringIp)
+  // The daemon counts these probes as packets of pods, and would call the peer silent unless a response follows them.
+  if (path.kind === 'tunnel' && forwarding?.result !== 'works') await askOnce(run)(path.respondingIp)
   return {
     path,
     source,
@@ -57,16 +57,16 @@ async function askForwarding(path: Path, bridgeIp: string, { probes, signal }: P
   return probes.forwarding({ path, bridgeIp, source, ruleset, signal })
 }
 
-function withForwarding(ofBridge: Outcome, { result, text }: PeerForwarding, path: Path): Outcome {
+function withForwarding(ofBridge: StepVerdict, { result, text }: PeerForwarding, path: Path): StepVerdict {
   if (result === 'blocked')
-    return { ...ofBridge, verdict: 'bad', text: `${ofBridge.text}, but ${text}`, next: askPeerAdvice(path) }
+    return { ...ofBridge, verdict: 'bad', text: `${ofBridge.text}, but ${text}`, next: askPeerRemedy(path) }
   const both = { ...ofBridge, text: `${ofBridge.text}; ${text}` }
-  if (result === 'pings-only') return { ...both, verdict: 'warning', next: askPeerAdvice(path) }
-  return result === 'unknown' ? { ...both, verdict: 'unproven', next: askPeerAdvice(path) } : both
+  if (result === 'pings-only') return { ...both, verdict: 'warning', next: askPeerRemedy(path) }
+  return result === 'unknown' ? { ...both, verdict: 'unproven', next: askPeerRemedy(path) } : both
 }
 
 /** `bridgeIp` is present if a bridge has answered. */
-async function findBridge(path: Path, run: PingRun): Promise<Outcome & { readonly bridgeIp?: string }> {
+async function findBridge(path: Path, run: PingRun): Promise<StepVerdict & { readonly bridgeIp?: string }> {
   const { subnet, bridgeIp, publicIp, beside } = path
   // Only the step itself needs the reason for a silence, which takes seconds to find.
   const isBrief = run.isBrief || !path.steps.includes('pod-side')
@@ -92,10 +92,10 @@ async function findBridge(path: Path, run: PingRun): Promise<Outcome & { readonl
   if (path.kind === 'tunnel' && result.refusal === '') {
     return outcome('unproven', `${text}no answer: no pod has run there yet, or its firewall drops ICMP`, next)
   }
-  const inCloud = path.local.backend.carrier === 'cloud' ? CLOUD_ADVICE : ''
+  const inCloud = path.local.backend.carrier === 'cloud' ? CLOUD_REMEDY : ''
   // The filter may be at the peer's port alone, where it drops the reply of the bridge.
-  const filter = result.refusal === '' ? `${sourceFilterAdvice(path)}; ` : ''
-  return outcome('bad', text + silent(result), ((await silentHostAdvice(path, run)) || filter) + inCloud + next)
+  const filter = result.refusal === '' ? `${sourceFilterRemedy(path)}; ` : ''
+  return outcome('bad', text + silent(result), ((await silentHostRemedy(path, run)) || filter) + inCloud + next)
 }
 
 /**
@@ -107,13 +107,13 @@ async function lacksBridge(path: Path, run: PingRun): Promise<boolean> {
   return isForwardedByPeer(await askOnce(run)(path.bridgeIp, series), path)
 }
 
-function isForwardedByPeer(result: EchoResult, { answeringIp, publicIp }: Path): boolean {
+function isForwardedByPeer(result: EchoResult, { respondingIp, publicIp }: Path): boolean {
   const by = forwardedBy(result)
-  return by === answeringIp || by === publicIp
+  return by === respondingIp || by === publicIp
 }
 
 /** Silence of a host that is reached without a tunnel proves a fault if its pods are silent as well. */
-async function silentHostAdvice(path: Path, run: PingRun): Promise<string> {
+async function silentHostRemedy(path: Path, run: PingRun): Promise<string> {
   if (path.kind === 'tunnel' || (await run.underlay(path)).verdict !== 'unproven') return ''
   const { publicIp, local } = path
   const [filter, protocol] = publicIp.includes(':') ? ['ip6tables', 'icmp6'] : ['iptables', 'icmp']

@@ -3,7 +3,7 @@
 // would masquerade a packet from a pod's address to the peer's own.
 
 import { parseIpPrefix } from '../../../../dataplane/index.ts'
-import { configAdvice } from '../../../config/network-set-advice.ts'
+import { configRemedy } from '../../../config/network-set-advice.ts'
 import { podAddress } from '../../../config/subnet-addresses.ts'
 import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import { hopsToPeer, type Path } from '../../node/path.ts'
@@ -26,8 +26,8 @@ type SourceProbes = Pick<Probes, 'echo' | 'podAddress'>
  * Linux charges an ICMP error for a missing IPv4 route twice, one second each (`route.error_cost`, `icmp_ratelimit`).
  * After a burst, requests at a shorter interval get no error at all.
  */
-export const PATIENT_SERIES: EchoOptions = { count: 2, intervalMs: 2200, waitMs: 1000, anyAnswer: true }
-const QUICK_SERIES: EchoOptions = { count: 1, waitMs: 500, anyAnswer: true }
+export const PATIENT_SERIES: EchoOptions = { count: 2, intervalMs: 2200, waitMs: 1000, anyResponse: true }
+const QUICK_SERIES: EchoOptions = { count: 1, waitMs: 500, anyResponse: true }
 
 /** Resolves with `null` for a tunnel, and on a host that has no address in its subnet, as before its first pod. */
 export async function probePodSource(
@@ -39,7 +39,7 @@ export async function probePodSource(
   if (source === null) return null
   const first = await askSubnet(path, probes, { ...QUICK_SERIES, source, signal })
   if (first !== 'silent') return { path, source, fate: first }
-  // The peer limits the rate of its errors, and on a busy host an answer may be late.
+  // The peer limits the rate of its errors, and on a busy host a response may be late.
   const [fromPod, fromHost] = await Promise.all([
     askSubnet(path, probes, { ...PATIENT_SERIES, source, signal }),
     askSubnet(path, probes, { ...PATIENT_SERIES, signal }),
@@ -67,17 +67,17 @@ export function droppedSourceText({ path, source }: PodSourceProbe): string {
 }
 
 /** Names the filter, and its two cures. */
-export function sourceFilterAdvice({ tunnel, local }: Path): string {
+export function sourceFilterRemedy({ tunnel, local }: Path): string {
   const useTunnel = tunnel.device === '' ? 'set Backend.Type to "vxlan"' : 'turn Backend.DirectRouting off'
   const assignment = tunnel.device === '' ? 'Backend.Type=vxlan' : 'Backend.DirectRouting=false'
   return (
     "the underlay may pass only a host's own source address, as clouds and hypervisors do: " +
     'turn that filter off for all nodes (AWS: the source/destination check; GCE: set canIpForward; OpenStack: port security), ' +
-    configAdvice(local, `or ${useTunnel} and restart all daemons`, assignment)
+    configRemedy(local, `or ${useTunnel} and restart all daemons`, assignment)
   )
 }
 
 /** A peer without a route back, or with a firewall, looks the same from here. */
-export function droppedSourceAdvice(path: Path): string {
-  return `${sourceFilterAdvice(path)}; without such a filter, run flannelette doctor on ${path.publicIp}`
+export function droppedSourceRemedy(path: Path): string {
+  return `${sourceFilterRemedy(path)}; without such a filter, run flannelette doctor on ${path.publicIp}`
 }

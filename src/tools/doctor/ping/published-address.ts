@@ -8,16 +8,16 @@ import { hasPublicAddress } from '../../../model/status/lease-status.ts'
 import { PUBLISH_STORE_ADDRESS } from '../../../model/status/setup-remedies.ts'
 import type { Path } from '../../node/path.ts'
 import { peerAddressFinding, pingNodeAddresses } from '../node-addresses.ts'
-import { type Outcome, outcome } from './outcome.ts'
+import { outcome, type StepVerdict } from './outcome.ts'
 import type { PingRun } from './ping-run.ts'
 
 /** Returns the outcome of the underlay step, with other advice if the peer's address is in doubt. */
-export async function withAddressAdvice(
-  found: Outcome,
+export async function withAddressRemedy(
+  found: StepVerdict,
   path: Path,
   status: DaemonStatus,
   run: PingRun,
-): Promise<Outcome> {
+): Promise<StepVerdict> {
   const { publicIp } = path
   const address = parseIpAddress(publicIp)
   // This host has answered the probe itself. WireGuard may still work, because it learns the address of a peer.

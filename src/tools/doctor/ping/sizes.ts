@@ -3,12 +3,12 @@
 // virtual links (veth, bridges) pass such a batch whatever the size of its segments.
 
 import { shellCommand } from '../../../base/shell-command.ts'
-import { configAdvice } from '../../../config/network-set-advice.ts'
+import { configRemedy } from '../../../config/network-set-advice.ts'
 import { leastUnderlayBytes, type Path, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
-import { type Outcome, outcome } from './outcome.ts'
+import { outcome, type StepVerdict } from './outcome.ts'
 
 /** Probe result of one packet size. */
-export interface SizeAnswer {
+export interface SizeResult {
   readonly passes: boolean
   /** The limit reported by a kernel or router, `null` if none was reported. */
   readonly limitBytes: number | null
@@ -30,7 +30,7 @@ const SMALLEST_BYTES = 576
  */
 export async function findLargest(
   most: number,
-  ask: (bytes: number, effort: 'quick' | 'patient') => Promise<SizeAnswer>,
+  ask: (bytes: number, effort: 'quick' | 'patient') => Promise<SizeResult>,
 ): Promise<LargestPacket> {
   let namedBytes: number | null = null
   let largest = SMALLEST_BYTES - 1
@@ -70,12 +70,12 @@ export function sizeRange(least: number, most: number): string {
  * Compares the sizes that a tunnel passes with its device's MTU. `above`: one byte more than the device should accept.
  * `underlay`: `null` when the peer's host does not answer.
  */
-export function judgeTunnelSizes(
+export function evaluateTunnelSizes(
   { tunnel, local }: Pick<Path, 'tunnel' | 'local'>,
   inTunnel: LargestPacket,
-  above: SizeAnswer,
+  above: SizeResult,
   underlay: LargestPacket | null,
-): Outcome {
+): StepVerdict {
   const { mtuBytes: expected, overheadBytes } = tunnel
   const { underlayMtuBytes: whole } = local
   const path = underlay?.largestBytes ?? null
@@ -96,29 +96,29 @@ export function judgeTunnelSizes(
       return outcome(
         'bad',
         text,
-        configAdvice(local, `set Backend.MTU to ${whole} or leave it out, then restart the daemons`, 'Backend.MTU='),
+        configRemedy(local, `set Backend.MTU to ${whole} or leave it out, then restart the daemons`, 'Backend.MTU='),
       )
     }
     if (local.outerDf === 'set' && largest > 0 && largest === inTunnel.namedBytes) {
-      const next = smallPathAdvice(tunnel, local, largest + overheadBytes)
+      const next = smallPathRemedy(tunnel, local, largest + overheadBytes)
       return outcome('warning', `${text}; pods learn the limit by ICMP and adapt`, next)
     }
-    if (isPathSmaller) return outcome('bad', text, smallPathAdvice(tunnel, local, path) + icmpAdvice(tunnel, local))
+    if (isPathSmaller) return outcome('bad', text, smallPathRemedy(tunnel, local, path) + icmpRemedy(tunnel, local))
     const next =
       largest === 0
         ? `find what drops large ${outerPackets(local)} between the nodes: ${shellCommand('tracepath', '-n', '-l', whole)} on both`
-        : holeAdvice(tunnel, local, largest)
+        : holeRemedy(tunnel, local, largest)
     return outcome('bad', text, next)
   }
   const limit = above.passes ? `${expected + 1} passes too` : `${expected + 1} too big for the tunnel (${needed})`
   const text = `${expected} passes, ${limit}; underlay ${underlay === null ? 'not proven' : `passes ${path ?? 'nothing large'}`}`
   if (tooLarge) {
     const next = `each packet of ${expected} is fragmented into two: set Backend.MTU to ${whole} or leave it out`
-    return outcome('warning', text, configAdvice(local, next, 'Backend.MTU='))
+    return outcome('warning', text, configRemedy(local, next, 'Backend.MTU='))
   }
   if (isPathSmaller) {
     const where = tunnel.underlayFamily === 'ipv6' ? 'before they leave' : 'on the path'
-    const next = smallPathAdvice(tunnel, local, path)
+    const next = smallPathRemedy(tunnel, local, path)
     return outcome('warning', `${text} of ${whole}: large packets are fragmented ${where}`, next)
   }
   return outcome('good', text)
@@ -132,10 +132,10 @@ function holeText({ largestBytes, namedBytes }: LargestPacket, expected: number)
 }
 
 /** Compares the sizes that a route passes with the MTU of its link; pods may send less. */
-export function judgeLinkSizes(
+export function evaluateLinkSizes(
   { publicIp, tunnel, local }: Pick<Path, 'publicIp' | 'tunnel' | 'local'>,
   link: LargestPacket,
-): Outcome {
+): StepVerdict {
   const { underlayMtuBytes: expected } = local
   const pods = tunnel.mtuBytes
   const largest = link.largestBytes ?? 0
@@ -149,7 +149,7 @@ export function judgeLinkSizes(
 }
 
 /** A probe and its reply have the same size, so a missing reply does not show which of them was lost. */
-export const DIRECTION_ADVICE =
+export const DIRECTION_REMEDY =
   'to see whether the request or the reply is lost, repeat this while flannelette trace or tcpdump runs on both hosts'
 
 /** Names what lowers the size of tunnel packets. */
@@ -162,18 +162,18 @@ function outerPackets({ backend }: PathOrigin): string {
 }
 
 /** The remedy if larger packets are lost silently. `largest`: the largest pod packet that passes, in bytes. */
-export function holeAdvice(tunnel: TunnelDevice, local: PathOrigin, largest: number): string {
+export function holeRemedy(tunnel: TunnelDevice, local: PathOrigin, largest: number): string {
   const passes = largest + tunnel.overheadBytes
   const find = `the underlay seems to pass ${passes}: find what drops larger ${outerPackets(local)}`
-  if (passes < leastUnderlayBytes(local)) return find + icmpAdvice(tunnel, local)
+  if (passes < leastUnderlayBytes(local)) return find + icmpRemedy(tunnel, local)
   return (
     withMtuCommand(`${find}, or else set ${mtuSetting(local)} to ${passes} on all nodes`, local, passes) +
-    icmpAdvice(tunnel, local)
+    icmpRemedy(tunnel, local)
   )
 }
 
 /** `limit`: the largest packet that the underlay passes, in bytes. */
-function smallPathAdvice({ overheadBytes }: TunnelDevice, local: PathOrigin, limit: number): string {
+function smallPathRemedy({ overheadBytes }: TunnelDevice, local: PathOrigin, limit: number): string {
   const least = leastUnderlayBytes(local)
   const takes = `the path passes ${limit} of ${local.underlayMtuBytes} bytes`
   if (limit < least) return `${takes}, and packets of pods need ${least} there: raise the MTU of the path`
@@ -181,14 +181,14 @@ function smallPathAdvice({ overheadBytes }: TunnelDevice, local: PathOrigin, lim
   return withMtuCommand(`${takes}: ${set}, or raise the MTU of the path`, local, limit)
 }
 
-function withMtuCommand(advice: string, local: PathOrigin, underlayBytes: number): string {
-  return local.backend.hasMtuKey ? configAdvice(local, advice, `Backend.MTU=${underlayBytes}`) : advice
+function withMtuCommand(remedy: string, local: PathOrigin, underlayBytes: number): string {
+  return local.backend.hasMtuKey ? configRemedy(local, remedy, `Backend.MTU=${underlayBytes}`) : remedy
 }
 
 /**
  * With DF set a small path MTU causes losses only if its ICMP is filtered; over IPv6 always, since no router fragments.
  */
-function icmpAdvice(
+function icmpRemedy(
   { underlayFamily }: Pick<TunnelDevice, 'underlayFamily'>,
   { outerDf, backend }: Pick<PathOrigin, 'outerDf' | 'backend'>,
 ): string {

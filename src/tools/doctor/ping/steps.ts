@@ -1,5 +1,5 @@
 // The steps that check a path to a peer, one function each: underlay, VTEP or route, sizes, pod side. Each probes the
-// network and interprets the answer or its absence. check-paths.ts runs them in order.
+// network and interprets the response or its absence. check-paths.ts runs them in order.
 
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
@@ -9,15 +9,15 @@ import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import type { Finding } from '../../node/finding.ts'
 import type { Path, StepKind } from '../../node/path.ts'
 import { handshakeInWords, natCause, silenceCauses } from '../../node/wireguard-session.ts'
-import { stopOf } from '../../why/passage.ts'
-import { firewallObstacles, routeObstacles } from '../obstacles.ts'
-import { describeLoss, despiteLoss, lossAdvice } from './loss.ts'
+import { blockOf } from '../../why/passage.ts'
+import { firewallFindings, routeFindings } from '../obstacles.ts'
+import { describeLoss, despiteLoss, lossRemedy } from './loss.ts'
 import { askSize, largestTo, type PeerHost, type UnderlayResponse } from './network.ts'
-import { answered, type Outcome, outcome, silent } from './outcome.ts'
+import { answered, outcome, type StepVerdict, silent } from './outcome.ts'
 import { askOnce, type PingRun } from './ping-run.ts'
-import { judgeLinkSizes, judgeTunnelSizes } from './sizes.ts'
+import { evaluateLinkSizes, evaluateTunnelSizes } from './sizes.ts'
 
-type Step = (path: Path, run: PingRun) => Promise<Outcome>
+type Step = (path: Path, run: PingRun) => Promise<StepVerdict>
 
 export const STEPS: Readonly<Record<StepKind, Step>> = {
   underlay: underlayStep,
@@ -28,30 +28,30 @@ export const STEPS: Readonly<Record<StepKind, Step>> = {
 }
 
 /** Silence on the underlay proves a fault if the tunnel is silent as well. */
-async function underlayStep(path: Path, run: PingRun): Promise<Outcome> {
+async function underlayStep(path: Path, run: PingRun): Promise<StepVerdict> {
   const { publicIp, port } = path
-  const judged = await run.underlay(path)
-  if (path.kind === 'route' || judged.averageMs !== null) return judged
-  if (judged.verdict === 'unproven' && (await run.vtep(path)).received > 0) return judged
-  if (judged.verdict === 'unproven' && (await run.loss(path)) !== null) return judged
+  const evaluated = await run.underlay(path)
+  if (path.kind === 'route' || evaluated.averageMs !== null) return evaluated
+  if (evaluated.verdict === 'unproven' && (await run.vtep(path)).received > 0) return evaluated
+  if (evaluated.verdict === 'unproven' && (await run.loss(path)) !== null) return evaluated
   const icmp = publicIp.includes(':') ? 'icmp6' : 'icmp'
   const filter = `host ${publicIp} and (${icmp} or ${tunnelTransport(path.local.backend, port).capture.join(' ')})`
   const capture = shellCommand('tcpdump', '-ni', await egressDevice(path, run), filter)
-  const isDown = judged.next ?? `neither ICMP nor the tunnel answers: check that ${publicIp} is up; ${capture}`
+  const isDown = evaluated.next ?? `neither ICMP nor the tunnel answers: check that ${publicIp} is up; ${capture}`
   const advice = path.natEndpoint === undefined ? isDown : `${natCause(path.natEndpoint)}; otherwise ${isDown}`
-  const [obstacle] = await obstaclesOn(path, run, ({ kind }) => kind === 'tunnel')
-  return { ...judged, verdict: 'bad', ...withObstacle(obstacle, advice) }
+  const [obstacle] = await dropCausesOn(path, run, ({ kind }) => kind === 'tunnel')
+  return { ...evaluated, verdict: 'bad', ...withDropCause(obstacle, advice) }
 }
 
-/** Returns what stops, or may stop, these flows of a path on this host; certain obstacles first, unread rules last. */
-async function obstaclesOn(path: Path, { probes }: PingRun, selects: (flow: Flow) => boolean): Promise<Finding[]> {
+/** Returns what stops, or may stop, these flows of a path on this host; certain drop causes first, unread rules last. */
+async function dropCausesOn(path: Path, { probes }: PingRun, selects: (flow: Flow) => boolean): Promise<Finding[]> {
   const { flows, ruleset } = await probes.flowsAlong(path)
-  const found = [...routeObstacles(flows.filter(selects)), ...firewallObstacles(flows.filter(selects), ruleset)]
+  const found = [...routeFindings(flows.filter(selects)), ...firewallFindings(flows.filter(selects), ruleset)]
   return ['error', 'warning', 'unseen'].flatMap((wanted) => found.filter(({ severity }) => severity === wanted))
 }
 
-/** A certain obstacle replaces the advice, a possible one precedes it. */
-function withObstacle(obstacle: Finding | undefined, advice: string): Pick<Outcome, 'next' | 'obstacle'> {
+/** A certain drop cause replaces the advice, a possible one precedes it. */
+function withDropCause(obstacle: Finding | undefined, advice: string): Pick<StepVerdict, 'next' | 'obstacle'> {
   if (obstacle === undefined) return { next: advice }
   const remedy = obstacle.severity === 'error' ? obstacle.remedy : advice
   return { next: `on this host ${obstacle.message}; ${remedy}`, obstacle: 'judged' }
@@ -66,7 +66,7 @@ async function egressDevice(path: Path, { probes }: PingRun): Promise<string> {
 }
 
 /** Returns the verdict on the response of a host on the underlay, if nothing else is known. */
-export function hostOutcome({ publicIp, port }: PeerHost, { echoes, udp, transport }: UnderlayResponse): Outcome {
+export function hostResult({ publicIp, port }: PeerHost, { echoes, udp, transport }: UnderlayResponse): StepVerdict {
   const text = `ICMP ${publicIp}: `
   if (transport !== null && udp === 'refused') {
     const refused = `${text}${transport.name} is refused: no program listens there`
@@ -90,16 +90,16 @@ export function hostOutcome({ publicIp, port }: PeerHost, { echoes, udp, transpo
 const LOSS_VERDICTS = { random: 'warning', pings: 'warning', 'per-flow': 'bad', 'icmp-filtered': 'unproven' } as const
 
 /** Resolves with `null` unless the path passes some probes and loses others. */
-async function partialFailure(path: Path, run: PingRun): Promise<Outcome | null> {
+async function partialFailure(path: Path, run: PingRun): Promise<StepVerdict | null> {
   const loss = await run.loss(path)
   if (loss === null) return null
-  return { ...outcome(LOSS_VERDICTS[loss.kind], describeLoss(loss, path.answeringIp), lossAdvice(loss, path)), loss }
+  return { ...outcome(LOSS_VERDICTS[loss.kind], describeLoss(loss, path.respondingIp), lossRemedy(loss, path)), loss }
 }
 
-async function vtepStep(path: Path, run: PingRun): Promise<Outcome> {
+async function vtepStep(path: Path, run: PingRun): Promise<StepVerdict> {
   if (path.isPending) return pending(path)
   const result = await run.vtep(path)
-  const text = `ICMP ${path.answeringIp} through the tunnel: `
+  const text = `ICMP ${path.respondingIp} through the tunnel: `
   const peer = (path.beside ?? path).publicIp
   const partial = result.received > 0 || result.refusal === '' ? await partialFailure(path, run) : null
   if (partial !== null) return { ...partial, averageMs: result.averageMs }
@@ -108,32 +108,35 @@ async function vtepStep(path: Path, run: PingRun): Promise<Outcome> {
     return outcome('bad', text + silent(result), `this host has no tunnel without its daemon: ${run.startCommand}`)
   }
   const isUnderlayBad = path.steps.includes('underlay') && (await underlayStep(path, run)).verdict === 'bad'
-  // The step before has reported the obstacles of tunnel packets if the host is silent too.
+  // The step before has reported the drop causes of tunnel packets if the host is silent too.
   const isReported = isUnderlayBad && (await run.underlay(path)).averageMs === null
-  const [obstacle] = await obstaclesOn(path, run, ({ kind, packet }) =>
+  const [obstacle] = await dropCausesOn(path, run, ({ kind, packet }) =>
     kind === 'tunnel' ? !isReported : packet.direction === 'output',
   )
   const traced = await tracedDrop(path, run)
   if (traced !== null) return { ...outcome('bad', text + silent(result), traced), obstacle: 'traced' }
-  const advice = await silentTunnelAdvice(path, run, isUnderlayBad)
-  return { ...outcome('bad', text + silent(result)), ...withObstacle(obstacle, advice) }
+  const advice = await silentTunnelRemedy(path, run, isUnderlayBad)
+  return { ...outcome('bad', text + silent(result)), ...withDropCause(obstacle, advice) }
 }
 
 /** Long enough for nft to start on a busy host. */
-const TRACED_SERIES: EchoOptions = { count: 10, waitMs: 300, anyAnswer: true }
+const TRACED_SERIES: EchoOptions = { count: 10, waitMs: 300, anyResponse: true }
 
 /** Where the rules do not decide the fate of tunnel packets, the kernel is asked; `null` if it drops none. */
 async function tracedDrop(path: Path, { probes, signal }: PingRun): Promise<string | null> {
   const { flows, ruleset } = await probes.flowsAlong(path)
-  if (!flows.some(({ kind, packet }) => kind === 'tunnel' && stopOf(ruleset, [packet])?.kind === 'unknown')) return null
-  const { publicIp, answeringIp, local, tunnel } = path
+  if (!flows.some(({ kind, packet }) => kind === 'tunnel' && blockOf(ruleset, [packet])?.kind === 'unknown'))
+    return null
+  const { publicIp, respondingIp, local, tunnel } = path
   const transport = tunnelTransport(local.backend, tunnel.port ?? local.port)
-  const rule = await probes.traceDrop(publicIp, transport, () => probes.echo(answeringIp, { ...TRACED_SERIES, signal }))
+  const rule = await probes.traceDrop(publicIp, transport, () =>
+    probes.echo(respondingIp, { ...TRACED_SERIES, signal }),
+  )
   return rule && `on this host a traced probe was dropped by ${rule}; accept ${transport.name} before it`
 }
 
 /** Where to look for packets that enter the tunnel and are not answered. */
-async function silentTunnelAdvice(path: Path, run: PingRun, isUnderlayBad: boolean): Promise<string> {
+async function silentTunnelRemedy(path: Path, run: PingRun, isUnderlayBad: boolean): Promise<string> {
   const { beside, publicIp, port, tunnel, session } = path
   if (session !== undefined && path.steps.includes('underlay') && !isUnderlayBad) {
     return `${handshakeInWords(session)}; possible causes: ${silenceCauses(port, path.natEndpoint).join('; or ')}`
@@ -158,12 +161,10 @@ async function silentTunnelAdvice(path: Path, run: PingRun, isUnderlayBad: boole
 }
 
 /** Checks that this host sends packets for the peer's pods directly to the peer, without the tunnel. */
-async function routeStep(path: Path, run: PingRun): Promise<Outcome> {
+async function routeStep(path: Path, run: PingRun): Promise<StepVerdict> {
   if (path.isPending) return pending(path)
   const { subnet, publicIp, why, local } = path
-  const obstacle = routeObstacles((await run.probes.flowsAlong(path)).flows).find(
-    ({ severity }) => severity === 'error',
-  )
+  const obstacle = routeFindings((await run.probes.flowsAlong(path)).flows).find(({ severity }) => severity === 'error')
   if (obstacle !== undefined) return { ...outcome('bad', obstacle.message, obstacle.remedy), obstacle: 'judged' }
   const partial = await partialFailure(path, run)
   // A host that ignores pings on the underlay may still reply from its bridge.
@@ -173,7 +174,7 @@ async function routeStep(path: Path, run: PingRun): Promise<Outcome> {
   return outcome('good', `${subnet} via ${via} on ${local.underlayInterface}, without a tunnel${reason}`)
 }
 
-function pending({ subnet, why, remedy }: Path): Outcome {
+function pending({ subnet, why, remedy }: Path): StepVerdict {
   return outcome('bad', `${subnet} is pending: ${why}`, remedy ?? RETRY_REMEDY)
 }
 
@@ -183,8 +184,8 @@ export const RETRY_REMEDY = 'the daemon tries again by itself; its log shows eac
 const NOT_MEASURED = outcome('unproven', 'small pings are lost too, as under a rate limit')
 
 /** Measures tunnel and underlay at the same time. */
-async function tunnelSizesStep(path: Path, run: PingRun): Promise<Outcome> {
-  const { tunnel, local, answeringIp, publicIp } = path
+async function tunnelSizesStep(path: Path, run: PingRun): Promise<StepVerdict> {
+  const { tunnel, local, respondingIp, publicIp } = path
   const { verdict } = await run.underlay(path.steps.includes('underlay') ? path : path.beside!)
   const ask = despiteLoss(askOnce(run), await run.loss(path))
   const underlayBytes = run.isBrief
@@ -195,26 +196,26 @@ async function tunnelSizesStep(path: Path, run: PingRun): Promise<Outcome> {
     verdict === 'unproven' ? null : largestTo(publicIp, underlayBytes, ask),
   ])
   if (inTunnel === null) return NOT_MEASURED
-  const above = await askSize(answeringIp, tunnel.mtuBytes + 1, ask)
-  const judged = judgeTunnelSizes(path, inTunnel, above, onUnderlay)
+  const above = await askSize(respondingIp, tunnel.mtuBytes + 1, ask)
+  const evaluated = evaluateTunnelSizes(path, inTunnel, above, onUnderlay)
   const measured = run.paths.filter(({ kind, steps }) => kind === 'tunnel' && steps.includes('sizes'))
-  if (measured.length === 1 && path.beside === null) return judged
-  return { ...judged, text: `over ${FAMILY_NAMES[tunnel.underlayFamily]}: ${judged.text}` }
+  if (measured.length === 1 && path.beside === null) return evaluated
+  return { ...evaluated, text: `over ${FAMILY_NAMES[tunnel.underlayFamily]}: ${evaluated.text}` }
 }
 
 /** Measures the link to the peer's host, since the peer may have no pod yet that could answer. */
-async function linkSizesStep(path: Path, run: PingRun): Promise<Outcome> {
+async function linkSizesStep(path: Path, run: PingRun): Promise<StepVerdict> {
   const { verdict } = await run.underlay(path)
   if (verdict === 'unproven' || verdict === 'bad') return outcome('skipped', 'the host itself does not answer')
   const sizes = await run.sizes(path)
-  return sizes === null ? NOT_MEASURED : judgeLinkSizes(path, sizes)
+  return sizes === null ? NOT_MEASURED : evaluateLinkSizes(path, sizes)
 }
 
-/** Probes of this host are not forwarded, so the fate of packets of its pods is judged from rules and routes. */
-async function podSideStep(path: Path, run: PingRun): Promise<Outcome> {
+/** Probes of this host are not forwarded, so the fate of packets of its pods is evaluated from rules and routes. */
+async function podSideStep(path: Path, run: PingRun): Promise<StepVerdict> {
   const paths = run.paths.filter((one) => one === path || !one.steps.includes('pod-side'))
   const lists = await Promise.all(
-    paths.map((one) => obstaclesOn(one, run, ({ packet }) => packet.direction === 'forward')),
+    paths.map((one) => dropCausesOn(one, run, ({ packet }) => packet.direction === 'forward')),
   )
   const certain = lists.flat().find(({ severity }) => severity === 'error')
   if (certain !== undefined)

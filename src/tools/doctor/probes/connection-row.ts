@@ -4,7 +4,7 @@ import type { FaultPlace } from '../../node/finding.ts'
 /** `pod`: between two pods of this node. `host`: from this host to a pod. `peer`: to another node. */
 export type UsualPath = 'gateway' | 'pod' | 'host' | 'peer' | 'dns' | 'api' | 'published'
 
-export interface ConnectionVerdict {
+export interface ProbeVerdict {
   /** `denied`: a rule stops it on purpose. `unknown`: it got no response, which has an innocent explanation. */
   readonly result: 'works' | 'fails' | 'denied' | 'unknown' | 'not-checked'
   /** The cause or the explanation, as a clause; `null` if the result says it all. */
@@ -25,7 +25,7 @@ export interface ConnectionFault {
 }
 
 /** Of several pods that take the same path, the row has the one with the worst result. */
-export interface ConnectionRow extends ConnectionVerdict {
+export interface ConnectionRow extends ProbeVerdict {
   readonly path: UsualPath
   /** `null` if no pod takes part. */
   readonly bridge: string | null

@@ -10,9 +10,9 @@ import type { DescribedPacket, NeededPacket } from '../../../host/packet.ts'
 import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
 import { carriedNetworks } from '../../node/family.ts'
 import { firewallPassages } from '../../why/firewall-passage.ts'
-import { type FirewallStop, firewallStops, stopOf } from '../../why/passage.ts'
+import { blockOf, type FirewallBlock, firewallDropCauses } from '../../why/passage.ts'
 import { packetOf } from '../../why/question.ts'
-import type { ConnectionVerdict } from './connection-row.ts'
+import type { ProbeVerdict } from './connection-row.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 
 export interface ConnectionEnds {
@@ -68,10 +68,10 @@ function expectedReply({ original, ...request }: DescribedPacket): DescribedPack
 }
 
 /** Returns what stops the connection at each of its endpoints. */
-export function findStop(node: TestedNode, trips: readonly RoundTrip[]): FirewallStop | undefined {
-  const stops = trips.map((packets) => stopOf(node.ruleset, packets))
-  if (stops.includes(undefined)) return undefined
-  return stops.find((stop) => stop?.kind === 'unknown') ?? stops[0]
+export function findBlock(node: TestedNode, trips: readonly RoundTrip[]): FirewallBlock | undefined {
+  const blocks = trips.map((packets) => blockOf(node.ruleset, packets))
+  if (blocks.includes(undefined)) return undefined
+  return blocks.find((block) => block?.kind === 'unknown') ?? blocks[0]
 }
 
 /** Returns the verdict for a rule that keeps, or may keep, a packet from the translation that it needs; else `null`. */
@@ -79,7 +79,7 @@ export function bypassVerdict(
   { ruleset }: TestedNode,
   packets: readonly DescribedPacket[],
   certainty: 'certain' | 'possible' = 'certain',
-): ConnectionVerdict | null {
+): ProbeVerdict | null {
   const rule = reachableRules(ruleset).find((candidate) => {
     const { table, chain, actions = [] } = candidate.name
     const bypassesNat = actions.includes('notrack') || (table === 'nat' && actions.includes('accept'))
@@ -87,20 +87,20 @@ export function bypassVerdict(
     return packets.some((packet) => ruleMatches(candidate, packet) ?? certainty === 'possible')
   })?.name
   if (rule === undefined) return null
-  const fault = { severity: 'warning', isCauseKnown: true, remedy: ruleAdvice(rule) } as const
+  const fault = { severity: 'warning', isCauseKnown: true, remedy: ruleRemedy(rule) } as const
   if (certainty === 'possible') {
     return { result: 'unknown', reason: `${describeRule(rule)} may exempt its packets from NAT`, fault }
   }
   return { result: 'fails', reason: `${describeRule(rule)} exempts its packets from NAT`, fault }
 }
 
-export function describeStop({ rule, kind, isReply }: FirewallStop, protocol: string): string {
+export function describeBlock({ rule, kind, isReply }: FirewallBlock, protocol: string): string {
   const verb = { dropped: 'drops', redirected: 'redirects', unknown: 'may stop' }[kind]
   return `${describeRule(rule)} ${verb} the ${protocol.toUpperCase()} ${isReply ? 'reply' : 'request'}`
 }
 
 /** Returns the verdict for a rule that keeps pods apart on purpose; `null` for any other rule. */
-export function policyVerdict({ rule, kind }: FirewallStop): ConnectionVerdict | null {
+export function policyVerdict({ rule, kind }: FirewallBlock): ProbeVerdict | null {
   const owner = ownerOf(rule)
   if (!owner?.purpose?.isPolicy) return null
   const policy = `a network policy of ${owner.name}`
@@ -114,17 +114,17 @@ export async function stoppedVerdict(
   node: TestedNode,
   { path, client }: PlannedConnection,
   ends: ConnectionEnds,
-  stop: FirewallStop,
-): Promise<ConnectionVerdict> {
-  const ofPolicy = policyVerdict(stop)
+  block: FirewallBlock,
+): Promise<ProbeVerdict> {
+  const ofPolicy = policyVerdict(block)
   if (ofPolicy !== null) return ofPolicy
-  const reason = describeStop(stop, ends.protocol)
+  const reason = describeBlock(block, ends.protocol)
   // Pods need no port of their host. The path `host` tests the link to a pod.
   const isOptional = path === 'gateway'
-  if (isOptional && !stop.isReply) return { result: 'denied', reason }
+  if (isOptional && !block.isReply) return { result: 'denied', reason }
   const isService = ends.port !== DISCARD_PORT
   const packets = (await roundTrips(node, isService ? ends : { ...ends, port: undefined })).flat()
-  if (!isService && (stopOf(node.ruleset, packets)?.kind ?? 'unknown') === 'unknown') {
+  if (!isService && (blockOf(node.ruleset, packets)?.kind ?? 'unknown') === 'unknown') {
     return { result: 'unknown', reason: `${reason} of the probe, but not those of all ports` }
   }
   const isForPods = client !== undefined && !isOptional
@@ -134,7 +134,7 @@ export async function stoppedVerdict(
   return {
     result: 'fails',
     reason,
-    fault: { severity, isCauseKnown: true, place: 'firewall', remedy: command ?? ruleAdvice(stop.rule) },
+    fault: { severity, isCauseKnown: true, place: 'firewall', remedy: command ?? ruleRemedy(block.rule) },
   }
 }
 
@@ -149,13 +149,13 @@ export function openingCommand(
   const flows = requests
     .flatMap((request) => [request, expectedReply(request)])
     .map((packet) => ({ kind, network: carried && formatPrefix(carried.network), packet }))
-  const faults = firewallStops(flows, node.ruleset).filter((obstacle) => obstacle.kind === 'fault')
+  const faults = firewallDropCauses(flows, node.ruleset).filter((dropCause) => dropCause.kind === 'fault')
   return faults.flatMap(({ command }) => command ?? []).join('; ') || null
 }
 
-export function ruleAdvice(rule: RuleName): string {
+export function ruleRemedy(rule: RuleName): string {
   const owner = ownerOf(rule)
-  if (owner?.purpose !== undefined) return owner.purpose.advice
+  if (owner?.purpose !== undefined) return owner.purpose.remedy
   const action = owner ? `allow these packets in the settings of ${owner.name}` : `change that rule of ${rule.chain}`
   return `unless that is intended, ${action}`
 }

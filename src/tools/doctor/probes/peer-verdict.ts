@@ -1,12 +1,12 @@
 // Joins the verdict on a connection to a peer's own address with what the steps of ping have found on that path. One response
 // of the peer shows neither loss, nor an MTU black hole, nor that it forwards packets to its pods. Pure.
 import { shellCommand } from '../../../base/shell-command.ts'
-import { askPeerAdvice, type Path } from '../../node/path.ts'
+import { askPeerRemedy, type Path } from '../../node/path.ts'
 import type { PeerForwarding } from '../ping/forwarding.ts'
-import { describeLoss, isSevereLoss, lossAdvice } from '../ping/loss.ts'
+import { describeLoss, isSevereLoss, lossRemedy } from '../ping/loss.ts'
 import { isBlackHole, tunnelRows } from '../ping/peer-matrix.ts'
 import type { PeerReport, PeerSurvey } from '../ping/peer-survey.ts'
-import type { ConnectionVerdict } from './connection-row.ts'
+import type { ProbeVerdict } from './connection-row.ts'
 import type { TriedConnection } from './verdict.ts'
 
 const IF_PODS = 'if it has pods, run doctor there'
@@ -20,11 +20,7 @@ export function forwardingAlong(path: Path, survey: PeerSurvey | null): PeerForw
 }
 
 /** A cause on this host stands. */
-export function withPeerSurvey(
-  verdict: ConnectionVerdict,
-  tried: TriedConnection,
-  survey: PeerSurvey | null,
-): ConnectionVerdict {
+export function withPeerSurvey(verdict: ProbeVerdict, tried: TriedConnection, survey: PeerSurvey | null): ProbeVerdict {
   const { peer } = tried
   const { result, fault } = verdict
   if (peer === undefined || result === 'denied' || result === 'not-checked' || fault?.isCauseKnown) return verdict
@@ -32,31 +28,27 @@ export function withPeerSurvey(
   const report = reportOf(peer, survey)
   if (fault !== undefined) {
     const step = report?.steps.find(({ name, verdict }) => name === `vtep${peer.suffix}` && verdict === 'bad')
-    return { ...verdict, fault: { ...fault, remedy: step?.next ?? askPeerAdvice(peer) } }
+    return { ...verdict, fault: { ...fault, remedy: step?.next ?? askPeerRemedy(peer) } }
   }
   const forwarding = forwardingAlong(peer, survey)
-  if (forwarding?.result === 'blocked') return failsOnPath(forwarding.text, askPeerAdvice(peer))
+  if (forwarding?.result === 'blocked') return failsOnPath(forwarding.text, askPeerRemedy(peer))
   return (report && partialFailure(peer, report)) ?? beyondPeer(verdict, tried, forwarding)
 }
 
 /** The checks of peers report the fault with its severity. */
-function failsOnPath(reason: string, remedy: string): ConnectionVerdict {
+function failsOnPath(reason: string, remedy: string): ProbeVerdict {
   return { result: 'fails', reason, fault: { severity: 'warning', isCauseKnown: false, remedy } }
 }
 
-function partialFailure(path: Path, report: PeerReport): ConnectionVerdict | null {
+function partialFailure(path: Path, report: PeerReport): ProbeVerdict | null {
   const row = tunnelRows(report.row).find(({ subnet }) => subnet === path.subnet) ?? report.row
   if (isBlackHole(row)) return failsOnPath('large packets are lost', shellCommand('flannelette', 'ping', path.publicIp))
   if (row.loss === undefined || row.loss.kind === 'icmp-filtered') return null
   const reason = describeLoss(row.loss, 'the peer')
-  return isSevereLoss(row.loss) ? failsOnPath(reason, lossAdvice(row.loss, path)) : { result: 'unknown', reason }
+  return isSevereLoss(row.loss) ? failsOnPath(reason, lossRemedy(row.loss, path)) : { result: 'unknown', reason }
 }
 
-function beyondPeer(
-  verdict: ConnectionVerdict,
-  tried: TriedConnection,
-  forwarding: PeerForwarding | null,
-): ConnectionVerdict {
+function beyondPeer(verdict: ProbeVerdict, tried: TriedConnection, forwarding: PeerForwarding | null): ProbeVerdict {
   const { client, reachesPod, reachesPeer } = tried
   const isPeerReached = verdict.result === 'works' || reachesPeer === 'tcp'
   if (reachesPod || !isPeerReached) return verdict
@@ -64,7 +56,7 @@ function beyondPeer(
   if (client === undefined) return { result: 'works', reason: 'as far as the peer itself' }
   if (forwarding === null)
     return { result: 'not-checked', reason: `the peer is reached, but no bridge was found there; ${IF_PODS}` }
-  const advice = askPeerAdvice(tried.peer!)
+  const advice = askPeerRemedy(tried.peer!)
   if (forwarding.result === 'works') {
     return { result: 'unknown', reason: `${forwarding.text} only to this host, as under a network policy; ${advice}` }
   }

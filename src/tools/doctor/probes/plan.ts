@@ -118,7 +118,7 @@ function toPeers(view: NodeView): PlannedConnection[] {
   const pending = view.peers.filter(({ ways }) => ways?.some(({ way }) => way === 'none')).slice(0, PEERS_ASKED)
   return [...new Set([...peersToAsk(view.peers), ...pending])].flatMap((lease) =>
     pathsTo(lease, local).map((peer): PlannedConnection => {
-      const destination = peer.kind === 'tunnel' ? peer.answeringIp : peer.bridgeIp
+      const destination = peer.kind === 'tunnel' ? peer.respondingIp : peer.bridgeIp
       const isAmbiguous = view.peers.filter((other) => nameOf(other) === nameOf(lease)).length > 1
       const to = isAmbiguous ? `${nameOf(lease)} (${lease.subnet})` : nameOf(lease)
       return { path: 'peer', bridge: null, peer, to, destination, port: DISCARD_PORT }

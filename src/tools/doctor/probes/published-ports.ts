@@ -11,18 +11,18 @@ import type { DescribedPacket } from '../../../host/packet.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { carriedNetworks } from '../../node/family.ts'
 import { routeBack } from '../../why/kernel.ts'
-import { type FirewallStop, stopOf } from '../../why/passage.ts'
+import { blockOf, type FirewallBlock } from '../../why/passage.ts'
 import { packetOf } from '../../why/question.ts'
-import type { ConnectionRow, ConnectionVerdict } from './connection-row.ts'
+import type { ConnectionRow, ProbeVerdict } from './connection-row.ts'
 import {
   bypassVerdict,
   type ConnectionEnds,
-  describeStop,
+  describeBlock,
   firstPacket,
   openingCommand,
   policyVerdict,
   roundTrips,
-  ruleAdvice,
+  ruleRemedy,
 } from './firewall.ts'
 import type { TestedNode } from './plan.ts'
 
@@ -91,29 +91,31 @@ async function checkPort(
   return [{ path: 'published', bridge, ...names, source, destination, ...verdict }]
 }
 
-function unreachedVerdict(node: TestedNode, packet: DescribedPacket): ConnectionVerdict | null {
+function unreachedVerdict(node: TestedNode, packet: DescribedPacket): ProbeVerdict | null {
   const chains = node.ruleset.chains.filter(({ hook }) => hook !== 'input')
-  const stop = stopOf({ ...node.ruleset, chains }, [packet])
-  if (stop === undefined) return bypassVerdict(node, [packet])
-  return intendedVerdict(stop, packet.protocol) ?? closed(describeStop(stop, packet.protocol), ruleAdvice(stop.rule))
+  const block = blockOf({ ...node.ruleset, chains }, [packet])
+  if (block === undefined) return bypassVerdict(node, [packet])
+  return (
+    intendedVerdict(block, packet.protocol) ?? closed(describeBlock(block, packet.protocol), ruleRemedy(block.rule))
+  )
 }
 
 /** Returns `null` for a rule that is certain to stop the port, and does not seem to be meant for it. */
-function intendedVerdict(stop: FirewallStop, protocol: string): ConnectionVerdict | null {
-  const ofPolicy = policyVerdict(stop)
+function intendedVerdict(block: FirewallBlock, protocol: string): ProbeVerdict | null {
+  const ofPolicy = policyVerdict(block)
   if (ofPolicy !== null) return ofPolicy
-  const reason = describeStop(stop, protocol)
-  if (stop.kind === 'unknown') return { result: 'unknown', reason }
-  return !stop.isReply && isRestriction(stop.rule) ? { result: 'denied', reason } : null
+  const reason = describeBlock(block, protocol)
+  if (block.kind === 'unknown') return { result: 'unknown', reason }
+  return !block.isReply && isRestriction(block.rule) ? { result: 'denied', reason } : null
 }
 
 /** Operators restrict a published port in these chains, or by its number or the client's address. */
-function isRestriction({ chain, matches = [] }: FirewallStop['rule']): boolean {
+function isRestriction({ chain, matches = [] }: FirewallBlock['rule']): boolean {
   const fields = ['destinationPort', 'originalPort', 'ipset', 'source']
   return /^(DOCKER-USER|ufw6?-(user|docker))/.test(chain) || matches.some(({ field }) => fields.includes(field))
 }
 
-async function portVerdict(node: TestedNode, ends: ConnectionEnds): Promise<ConnectionVerdict> {
+async function portVerdict(node: TestedNode, ends: ConnectionEnds): Promise<ProbeVerdict> {
   const [packets = []] = await roundTrips(node, ends)
   if (packets.length === 0) return { result: 'not-checked', reason: 'its packets do not get as far as the firewall' }
   const device = packets[0]?.inputDevice
@@ -121,14 +123,17 @@ async function portVerdict(node: TestedNode, ends: ConnectionEnds): Promise<Conn
   if (familyOf(ends.destination) === 'ipv4' && node.settings.get(setting) === '0') {
     return closed(`forwarding is off for ${device}`, shellCommand('sysctl', '-w', `${setting}=1`))
   }
-  const stop = stopOf(node.ruleset, packets)
-  if (stop === undefined) return { result: 'works', reason: 'according to the rules' }
-  const intended = intendedVerdict(stop, ends.protocol)
+  const block = blockOf(node.ruleset, packets)
+  if (block === undefined) return { result: 'works', reason: 'according to the rules' }
+  const intended = intendedVerdict(block, ends.protocol)
   if (intended !== null) return intended
-  return closed(describeStop(stop, ends.protocol), openingCommand(node, 'published', packets) ?? ruleAdvice(stop.rule))
+  return closed(
+    describeBlock(block, ends.protocol),
+    openingCommand(node, 'published', packets) ?? ruleRemedy(block.rule),
+  )
 }
 
 /** The operator may have closed the host to other machines on purpose. */
-function closed(reason: string, remedy: string): ConnectionVerdict {
+function closed(reason: string, remedy: string): ProbeVerdict {
   return { result: 'fails', reason, fault: { severity: 'warning', isCauseKnown: true, remedy } }
 }

@@ -3,23 +3,28 @@ import { describeRule } from '../../../host/firewall/verdict/ruleset.ts'
 import { linkWithAddress } from '../../../host/links.ts'
 import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
 import { hasPublicAddress } from '../../../model/status/lease-status.ts'
-import { type FirewallStop, stopOf } from '../../why/passage.ts'
-import type { ConnectionVerdict } from './connection-row.ts'
-import { describeStop, type RoundTrip, ruleAdvice } from './firewall.ts'
+import { blockOf, type FirewallBlock } from '../../why/passage.ts'
+import type { ProbeVerdict } from './connection-row.ts'
+import { describeBlock, type RoundTrip, ruleRemedy } from './firewall.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 
-/** Returns `null` if the refusal proves the path. `stop` is what the model of the firewall expects for the probe. */
+/** Returns `null` if the refusal proves the path. `block` is what the model of the firewall expects for the probe. */
 export function refusalDoubt(
   node: TestedNode,
   { server, port, destination: asked }: PlannedConnection,
   trips: readonly RoundTrip[],
-  stop: FirewallStop | undefined,
-): ConnectionVerdict | null {
+  block: FirewallBlock | undefined,
+): ProbeVerdict | null {
   const isService = port !== DISCARD_PORT
-  if (stop?.responds) {
-    const reason = `it was refused, and ${describeStop(stop, 'tcp')}`
+  if (block?.responds) {
+    const reason = `it was refused, and ${describeBlock(block, 'tcp')}`
     // A Service should accept the connection, whereas nothing listens on the port of the other probes.
-    const fault = { severity: 'warning', isCauseKnown: true, place: 'firewall', remedy: ruleAdvice(stop.rule) } as const
+    const fault = {
+      severity: 'warning',
+      isCauseKnown: true,
+      place: 'firewall',
+      remedy: ruleRemedy(block.rule),
+    } as const
     return { result: 'unknown', reason, ...(isService && { fault }) }
   }
 
@@ -31,8 +36,8 @@ export function refusalDoubt(
   }
 
   // The model is no evidence where the probe has just passed a rule that should stop it.
-  if (isService || stop?.kind === 'dropped') return null
-  const later = stopOf(
+  if (isService || block?.kind === 'dropped') return null
+  const later = blockOf(
     node.ruleset,
     requests.map((request) => ({ ...request, state: 'established' })),
   )

@@ -12,7 +12,7 @@ import type { Decision } from '../../why/path.ts'
 import { askStack, kernelStack, nodeStack, packetOf } from '../../why/question.ts'
 import { causeOfFailure } from '../../why/verdict.ts'
 import type { PeerSurvey } from '../ping/peer-survey.ts'
-import type { ConnectionRow, ConnectionVerdict } from './connection-row.ts'
+import type { ConnectionRow, ProbeVerdict } from './connection-row.ts'
 import { forwardingAlong, withPeerSurvey } from './peer-verdict.ts'
 import { type PlannedConnection, planConnections, podsByBridge, type TestedNode, type TestedPod } from './plan.ts'
 import { probeConnection, probeRemotePod } from './probe.ts'
@@ -29,7 +29,7 @@ import {
 interface ProbedConnection {
   readonly tried: TriedConnection
   /** `null` for a failure that has no explanation yet. */
-  readonly verdict: ConnectionVerdict | null
+  readonly verdict: ProbeVerdict | null
 }
 
 /** One failing pod is a fault. One pod that connects proves the path, whatever a policy denies to the others. */
@@ -118,7 +118,7 @@ async function summarize(
   return rows.toSorted((a, b) => PRECEDENCE.indexOf(a.result) - PRECEDENCE.indexOf(b.result))[0]!
 }
 
-function rowOf(tried: TriedConnection, verdict: ConnectionVerdict, survey: PeerSurvey | null): ConnectionRow {
+function rowOf(tried: TriedConnection, verdict: ProbeVerdict, survey: PeerSurvey | null): ConnectionRow {
   const { path, bridge, client, to, source, destination } = tried
   return {
     path,
@@ -157,14 +157,14 @@ async function readFailureEvidence(
   node: TestedNode,
   tried: TriedConnection,
 ): Promise<Omit<FailureEvidence, 'counters'>> {
-  const obstacle = await findObstacle(node, tried).catch(() => null)
+  const obstacle = await findBlocker(node, tried).catch(() => null)
   if (obstacle?.result === 'stopped') return { obstacle, hasPodFilter: false }
   const pods = [tried.client, tried.server].filter((pod) => pod !== undefined)
   const filters = await Promise.all(pods.map((pod) => hasFilter(pod).catch(() => false)))
   return { obstacle, hasPodFilter: filters.includes(true) }
 }
 
-async function findObstacle(node: TestedNode, tried: TriedConnection): Promise<Decision | null> {
+async function findBlocker(node: TestedNode, tried: TriedConnection): Promise<Decision | null> {
   const { destination, port, server, peer } = tried
   const source = tried.source ?? server?.gateway ?? globalAddresses(linkNamed(node, peer?.tunnel.device))[0]?.local
   if (source === undefined) return null

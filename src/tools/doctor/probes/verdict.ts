@@ -11,16 +11,16 @@ import { isBridge } from '../../../host/pod-bridge.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
 import type { FaultPlace } from '../../node/finding.ts'
-import { askPeerAdvice, type Path, pathOriginOf, pathsTo } from '../../node/path.ts'
-import type { FirewallStop } from '../../why/passage.ts'
+import { askPeerRemedy, type Path, pathOriginOf, pathsTo } from '../../node/path.ts'
+import type { FirewallBlock } from '../../why/passage.ts'
 import type { Decision } from '../../why/path.ts'
 import { isAnswer } from '../ping/send-probe.ts'
-import type { ConnectionFault, ConnectionVerdict } from './connection-row.ts'
+import type { ConnectionFault, ProbeVerdict } from './connection-row.ts'
 import {
   bypassVerdict,
   type ConnectionEnds,
-  describeStop,
-  findStop,
+  describeBlock,
+  findBlock,
   firstPacket,
   policyVerdict,
   roundTrips,
@@ -42,18 +42,18 @@ export interface FailureEvidence {
   readonly hasPodFilter: boolean
 }
 
-const WORKS: ConnectionVerdict = { result: 'works', reason: null }
+const WORKS: ProbeVerdict = { result: 'works', reason: null }
 /** A failed connection has sent about ten packets. A smaller rise of a counter belongs to other traffic. */
 const MIN_RISE = 4
 const CHECKSUM_COUNTERS = ['UdpInCsumErrors', 'Udp6InCsumErrors', 'TcpInCsumErrors']
 const DROP_COUNTERS =
   /^(Ip6?(In(Hdr|Addr)Errors|(In|Out)(Discards|NoRoutes))|IpExtIn(NoRoutes|CsumErrors)|Udp6?(Rcv|Snd)bufErrors|TcpExt(IPReversePathFilter|ArpFilter))$/
 
-function unknown(reason: string): ConnectionVerdict {
+function unknown(reason: string): ProbeVerdict {
   return { result: 'unknown', reason }
 }
 
-function fails(reason: string, remedy: string, fault: Partial<ConnectionFault> = {}): ConnectionVerdict {
+function fails(reason: string, remedy: string, fault: Partial<ConnectionFault> = {}): ProbeVerdict {
   return { result: 'fails', reason, fault: { severity: 'error', isCauseKnown: true, remedy, ...fault } }
 }
 
@@ -67,22 +67,19 @@ function hasCilium(node: TestedNode): boolean {
 }
 
 /** Returns the verdict on a Service that this host does not implement: a packet to it would leave the cluster. Else `null`. */
-export async function untranslatedVerdict(
-  node: TestedNode,
-  planned: PlannedConnection,
-): Promise<ConnectionVerdict | null> {
+export async function untranslatedVerdict(node: TestedNode, planned: PlannedConnection): Promise<ProbeVerdict | null> {
   const { path, client, destination } = planned
   // With IPVS or a DNS cache on the node, the host has the address.
   if ((path !== 'dns' && path !== 'api') || linkWithAddress(node, destination) !== undefined) return null
   const ends = endsOf(planned, client!.address)
   const packet = firstPacket(node, ends, client!.bridge)
   if (destinationTargets(node.ruleset, packet).length > 0) return null
-  const stop = findStop(node, await roundTrips(node, ends))
-  const isOfPolicy = stop !== undefined && policyVerdict(stop) !== null
-  if (stop !== undefined && !isOfPolicy) {
-    if (stop.kind !== 'unknown') return stoppedVerdict(node, planned, ends, stop)
+  const block = findBlock(node, await roundTrips(node, ends))
+  const isOfPolicy = block !== undefined && policyVerdict(block) !== null
+  if (block !== undefined && !isOfPolicy) {
+    if (block.kind !== 'unknown') return stoppedVerdict(node, planned, ends, block)
     const doubt = bypassVerdict(node, [packet], 'possible')
-    return doubt ?? { result: 'not-checked', reason: describeStop(stop, 'tcp') }
+    return doubt ?? { result: 'not-checked', reason: describeBlock(block, 'tcp') }
   }
   const bypass = bypassVerdict(node, [packet])
   if (bypass !== null) return bypass
@@ -94,7 +91,7 @@ export async function untranslatedVerdict(
 }
 
 /** Returns the verdict as far as the probes and the firewall give it; `null` if it needs {@link failureVerdict}. */
-export async function probedVerdict(node: TestedNode, tried: TriedConnection): Promise<ConnectionVerdict | null> {
+export async function probedVerdict(node: TestedNode, tried: TriedConnection): Promise<ProbeVerdict | null> {
   const { client, source, tcp } = tried
   if (tried.peer && linkWithAddress(node, tried.destination)) return unknown(`this host has ${tried.destination} too`)
   if (tried.peer?.isPending) return pendingVerdict(tried, tried.peer)
@@ -111,38 +108,34 @@ export async function probedVerdict(node: TestedNode, tried: TriedConnection): P
   if (tried.path === 'gateway' && tried.answersPing && !isAnswer(tcp)) return { result: 'works', reason: 'by ping' }
   const ends = endsOf(tried, source)
   const trips = await roundTrips(node, ends)
-  const stop = findStop(node, trips)
-  if (isAnswer(tcp) && stop?.kind !== 'redirected') {
+  const block = findBlock(node, trips)
+  if (isAnswer(tcp) && block?.kind !== 'redirected') {
     if (tcp?.kind !== 'reset') return answeredVerdict(node, tried, ends)
-    const isResetByRule = stop?.kind === 'dropped' && stop.responds
-    if (!isResetByRule) return refusalDoubt(node, tried, trips, stop) ?? answeredVerdict(node, tried, ends)
+    const isResetByRule = block?.kind === 'dropped' && block.responds
+    if (!isResetByRule) return refusalDoubt(node, tried, trips, block) ?? answeredVerdict(node, tried, ends)
   }
-  if (stop !== undefined && stop.kind !== 'unknown') return stoppedVerdict(node, tried, ends, stop)
+  if (block !== undefined && block.kind !== 'unknown') return stoppedVerdict(node, tried, ends, block)
   if (tried.reachesPeer !== 'tcp' || tcp === null) return null
   // The peer has tried to forward the probe, because it has no bridge yet.
   return tcp.kind === 'unrouted' ? WORKS : unknown("the peer's firewall rejects the probe")
 }
 
 /** The check `peer-routes` reports the missing route or entry with its severity. */
-function pendingVerdict(tried: TriedConnection, { why, remedy }: Path): ConnectionVerdict {
+function pendingVerdict(tried: TriedConnection, { why, remedy }: Path): ProbeVerdict {
   if (isAnswer(tried.tcp) || tried.answersPing || tried.reachesPeer)
     return unknown(`a probe gets a response, but ${why}`)
   return fails(why, remedy ?? nextStep(tried), { severity: 'warning', place: 'route' })
 }
 
-async function answeredVerdict(
-  node: TestedNode,
-  tried: TriedConnection,
-  ends: ConnectionEnds,
-): Promise<ConnectionVerdict> {
+async function answeredVerdict(node: TestedNode, tried: TriedConnection, ends: ConnectionEnds): Promise<ProbeVerdict> {
   if (tried.port === DISCARD_PORT && tried.tcp?.kind === 'connected') {
     return unknown(`port ${DISCARD_PORT} is open, so a proxy may have answered`)
   }
   if (tried.path !== 'dns') return WORKS
   // A query would be data for an application, so the rules decide for UDP.
   const query = { ...ends, protocol: 'udp' } as const
-  const stop = findStop(node, await roundTrips(node, query))
-  return stop?.kind === 'dropped' ? stoppedVerdict(node, tried, query, stop) : WORKS
+  const block = findBlock(node, await roundTrips(node, query))
+  return block?.kind === 'dropped' ? stoppedVerdict(node, tried, query, block) : WORKS
 }
 
 /** Returns the verdict on a connection without a response from its destination. */
@@ -150,7 +143,7 @@ export async function failureVerdict(
   node: TestedNode,
   tried: TriedConnection,
   evidence: FailureEvidence,
-): Promise<ConnectionVerdict> {
+): Promise<ProbeVerdict> {
   const { obstacle, counters } = evidence
   const { peer, port, client } = tried
   const next = nextStep(tried)
@@ -165,7 +158,7 @@ export async function failureVerdict(
     return checksumFault(reason, tried, peer)
   }
   const trips = tried.source === null ? [] : await roundTrips(node, endsOf(tried, tried.source))
-  const excuse = innocentExplanation(node, tried, evidence, findStop(node, trips))
+  const excuse = innocentExplanation(node, tried, evidence, findBlock(node, trips))
   if (excuse !== null) return excuse
   if (peer?.kind === 'tunnel' && tried.reachesPeer === 'ping' && obstacle === null) {
     const reason =
@@ -182,7 +175,7 @@ export async function failureVerdict(
   // The endpoints of a Service may be down, and so may a peer whatever this host suspects. The host may not need its path.
   const isPeerInDoubt = peer !== undefined && obstacle !== null
   const severity = port === DISCARD_PORT && client !== undefined && !isPeerInDoubt ? 'error' : 'warning'
-  return fails(reason, obstacle?.remedy || endpointAdvice(node, translated) + next, {
+  return fails(reason, obstacle?.remedy || endpointRemedy(node, translated) + next, {
     severity,
     isCauseKnown: obstacle !== null,
     ...locateFault(node, obstacle),
@@ -190,13 +183,13 @@ export async function failureVerdict(
 }
 
 /** Returns the beginning of a remedy if a Service has an endpoint on a peer; else it is empty. */
-function endpointAdvice({ view }: TestedNode, translated: readonly DescribedPacket[]): string {
+function endpointRemedy({ view }: TestedNode, translated: readonly DescribedPacket[]): string {
   const local = pathOriginOf(view.status, null)
   if (local === null || translated.length === 0) return ''
   const paths = view.peers.flatMap((peer) => pathsTo(peer, local))
   for (const { destination = '' } of translated) {
     const path = paths.find(({ subnet }) => covers(subnet, destination))
-    if (path !== undefined) return `for its endpoint ${destination}, ${askPeerAdvice(path)}; or `
+    if (path !== undefined) return `for its endpoint ${destination}, ${askPeerRemedy(path)}; or `
   }
   return ''
 }
@@ -221,15 +214,15 @@ function innocentExplanation(
   node: TestedNode,
   tried: TriedConnection,
   evidence: FailureEvidence,
-  stop: FirewallStop | undefined,
-): ConnectionVerdict | null {
+  block: FirewallBlock | undefined,
+): ProbeVerdict | null {
   const { path, peer, source, reachesPeer, answersPing } = tried
   if (source === null) return null
-  const ofPolicy = stop && policyVerdict(stop)
+  const ofPolicy = block && policyVerdict(block)
   if (ofPolicy) return ofPolicy
   if (evidence.hasPodFilter) return unknown('a filter inside the pod may stop the probe')
   if (hasCilium(node) && tried.bridge !== null) return unknown('a network policy of Cilium may deny it')
-  if (stop !== undefined && path === 'gateway') return unknown(describeStop(stop, 'tcp'))
+  if (block !== undefined && path === 'gateway') return unknown(describeBlock(block, 'tcp'))
   if (tried.passesOtherPorts && answersPing) return unknown(`the path filters port ${DISCARD_PORT}, and passes others`)
   if (peer === undefined || reachesPeer === 'ping') return null
   if (reachesPeer === 'tcp') return unknown('TCP reaches the peer, whose firewall may drop the probe')
@@ -239,7 +232,7 @@ function innocentExplanation(
 }
 
 /** The kernel computes the checksum of a ping itself, and leaves that of TCP and UDP to the device. */
-function checksumFault(reason: string, { to }: TriedConnection, peer: Path): ConnectionVerdict {
+function checksumFault(reason: string, { to }: TriedConnection, peer: Path): ProbeVerdict {
   const device = peer.kind === 'tunnel' ? peer.tunnel.device : peer.local.underlayInterface
   const command = shellCommand('ethtool', '-K', device, 'tx-checksum-ip-generic', 'off')
   return fails(reason, `here and on ${to}, and again after each boot: ${command}`, {

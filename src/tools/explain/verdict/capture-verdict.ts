@@ -16,7 +16,7 @@ import { observeFrame } from '../../connections/observe-frame.ts'
 import { ConnectionOverview } from '../../connections/overview.ts'
 import {
   type AssessedConnection,
-  BACKLOG_HINT,
+  BACKLOG_REMEDY,
   type ConnectionOutcome,
   hasUnansweredSyn,
   isProblem,
@@ -109,7 +109,7 @@ export class CaptureAnalysis {
     ].sort(byImportance)
     const verdict = symptoms[0] ?? this.#withoutSymptom(connections, runs)
     const hints = [...verdict.hints]
-    if (verdict.kind === 'unanswered' && acceptsOnlySome(connections)) hints.push(BACKLOG_HINT)
+    if (verdict.kind === 'unanswered' && acceptsOnlySome(connections)) hints.push(BACKLOG_REMEDY)
     const others = losses.filter(({ text }) => text !== verdict.text).sort(byImportance)
     if (others.length > 0) {
       const more = others.length > 1 ? `, and ${pluralize(others.length - 1, 'more symptom')}` : ''
@@ -118,11 +118,11 @@ export class CaptureAnalysis {
     const [atEnd] = connections.filter(concernsProgram).sort(worstFirst)
     if (atEnd === undefined) return { ...verdict, hints }
     if (verdict.kind === 'answered') {
-      const { client, server, outcome, hint = null } = atEnd
+      const { client, server, outcome, remedy = null } = atEnd
       const text = `${fromTo({ source: client, destination: server })}, ${atEnd.text}`
-      return { ...verdict, hints, worstConnection: { outcome, text, hint } }
+      return { ...verdict, hints, worstConnection: { outcome, text, hint: remedy } }
     }
-    hints.push(`Apart from the network, ${atEnd.text}. ${atEnd.hint ?? ''}`.trim())
+    hints.push(`Apart from the network, ${atEnd.text}. ${atEnd.remedy ?? ''}`.trim())
     return { ...verdict, hints }
   }
 
@@ -209,9 +209,9 @@ function byImportance(a: Symptom, b: Symptom): number {
 
 /** @param runs all runs of the input, of which another may hold a response that the connection's run lacks */
 function symptomOf(connection: AssessedConnection, runs: readonly Run[]): Symptom | null {
-  const { fault, outcome, text, hint, evidence, lastSeen } = connection
+  const { fault, outcome, text, remedy, evidence, lastSeen } = connection
   if (fault === undefined || evidence === undefined) return null
-  const hints = hint === undefined ? [] : [hint]
+  const hints = remedy === undefined ? [] : [remedy]
   const symptom = { kind: fault, certain: jsonVerdict(outcome) !== 'not-known', text, hints, packet: evidence.number }
   if (lastSeen === undefined || fault === 'large-packets-lost') return symptom
   const other = fault === 'unanswered' ? runs.find(({ table }) => table.hasResponseTo(evidence)) : undefined

@@ -46,7 +46,7 @@ export interface TraceFilter {
   matches(subject: FilterSubject): boolean
 }
 
-/** @throws FlanneletteError `usage` with the offending text and a hint */
+/** @throws FlanneletteError `usage` with the offending text and a remedy */
 export async function compileFilter(options: FilterOptions): Promise<TraceFilter> {
   const reasons = options.reason?.split(',').map(parseReason)
   const peers = options.peer?.split(',').map(parsePeer)

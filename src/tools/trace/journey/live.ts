@@ -11,10 +11,10 @@ const TICK_MS = 100
 const SETTLE_TICKS = 3
 /** Ticks without a byte after which packets between other nodes no longer wait for a daemon. */
 const QUIET_TICKS = 10
-const MOST_TICKS_AFTER_STOP = 10
+const MAX_TICKS_AFTER_STOP = 10
 /** A longer time without a heartbeat is a stall. Workers write one every 50 to 100 ms. */
 const STALL_NS = 250_000_000n
-const MOST_STALLS = 1000
+const MAX_STALLS = 1000
 /** Daemons whose boot times differ by less than this share a monotonic clock. */
 const SAME_CLOCK_NS = 5_000_000n
 
@@ -114,7 +114,7 @@ function advanceFeed(feed: Feed, timeNs: bigint): void {
   const last = coverage.stalls.at(-1)
   if (last !== undefined && last.untilNs > heartbeatNs!) last.untilNs = readNs
   else coverage.stalls.push({ sinceNs: heartbeatNs!, untilNs: readNs })
-  if (coverage.stalls.length <= MOST_STALLS) return
+  if (coverage.stalls.length <= MAX_STALLS) return
   const { untilNs } = coverage.stalls.shift()!
   if (untilNs > coverage.sinceNs) coverage.sinceNs = untilNs
 }
@@ -145,7 +145,7 @@ class LiveJourneys implements JourneySource {
     try {
       for (const feed of this.#feeds) this.#request(feed)
       this.#events.push('tick')
-      while (this.#behind().length > 0 && this.#ticksAfterStop < MOST_TICKS_AFTER_STOP) {
+      while (this.#behind().length > 0 && this.#ticksAfterStop < MAX_TICKS_AFTER_STOP) {
         if (this.#events.length === 0) await new Promise<void>((resolve) => (this.#wake = resolve))
         const event = this.#events.shift()!
         yield* event === 'tick' ? this.#onTick() : this.#onBatch(event.feed, await event.result)

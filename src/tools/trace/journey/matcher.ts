@@ -22,7 +22,7 @@ import { behindTunnelHeader, type PacketTrace, stepsOfKind, type TunnelFrame } f
 import { type Coverage, type Journey, journeyOf } from './journey.ts'
 
 /** Frames that wait for their counterpart; beyond that the oldest are released without a claim of loss. */
-const MOST_WAITING = 20_000
+const MAX_WAITING = 20_000
 
 interface Waiting {
   readonly trace: PacketTrace
@@ -68,7 +68,7 @@ export class JourneyMatcher {
     this.#frameCount += trace.frames.length
     const journeys = trace.frames.flatMap((frame) => this.#match({ owner: own, frame }))
     for (const oldest of this.#waiting) {
-      if (this.#frameCount <= MOST_WAITING) break
+      if (this.#frameCount <= MAX_WAITING) break
       if (oldest.trace.direction === 'inbound') this.#evictedNs = oldest.trace.timeNs
       journeys.push(this.#release(oldest, false))
     }

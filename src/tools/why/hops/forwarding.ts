@@ -1,5 +1,5 @@
-// The questions about a packet between two tunnels: which route, which neighbour, which link? Each function takes the answer
-// and writes the hops. None looks anything up: `why` has its answers from the kernels, the simulation from its tables.
+// The questions about a packet between two tunnels: which route, which neighbour, which link? Each function takes the response
+// and writes the hops. None looks anything up: `why` has its responses from the kernels, the simulation from its tables.
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { ethernetHeader } from './headers.ts'
 import type { HopDecision, Match } from './hop.ts'

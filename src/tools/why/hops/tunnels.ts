@@ -1,5 +1,5 @@
 // The questions about a packet at the ends of a tunnel: which VTEP, which peer, and does the receiver accept it? As in
-// forwarding.ts, each function takes the answer and writes the hops.
+// forwarding.ts, each function takes the response and writes the hops.
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { type Envelope, encapsulated, ethernetHeader, FIRST_TTL, ipOf } from './headers.ts'
 import type { Detail, DropCause, HopDecision, Match } from './hop.ts'

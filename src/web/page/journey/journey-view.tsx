@@ -15,7 +15,7 @@ import { namesOf, useJourneys } from './recent.ts'
 import { Steps } from './steps.tsx'
 import './journey.css'
 
-/** Packets that start this close together are taken for a request and its answers. */
+/** Packets that start this close together are taken for a request and its responses. */
 const EXCHANGE_NS = 100_000_000n
 
 export function JourneyView({ source, cluster }: ViewProps) {

@@ -1,4 +1,4 @@
-// What a stop did to the headers of a packet. Headers are added and removed in front, so they are compared from the end.
+// What a hop did to the headers of a packet. Headers are added and removed in front, so they are compared from the end.
 import type { HopHeader } from '../../../tools/why/hops/hop.ts'
 
 export interface ShownHeader {
@@ -6,7 +6,7 @@ export interface ShownHeader {
   /** Stays the same from stop to stop. */
   readonly key: string
   readonly isAdded: boolean
-  /** The same header one stop earlier. */
+  /** The same header one hop earlier. */
   readonly before: HopHeader | undefined
 }
 
@@ -24,13 +24,13 @@ function against(headers: readonly HopHeader[], others: readonly HopHeader[]): S
   })
 }
 
-/** Returns the TTL before and after the stop, if the stop changed it. */
+/** Returns the TTL before and after the hop, if the hop changed it. */
 export function ttlChange({ header, before }: ShownHeader): readonly [number, number] | null {
   const [from, to] = [before, header].map((one) => (one && 'ttl' in one ? one.ttl : null))
   return from != null && to != null && from !== to ? [from, to] : null
 }
 
-/** True for an Ethernet header that the stop wrote, whether in place of another one or not. */
+/** True for an Ethernet header that the hop wrote, whether in place of another one or not. */
 export function hasNewMacs({ header, before }: ShownHeader): boolean {
   if (header.layer !== 'ethernet') return false
   return before?.layer !== 'ethernet' || before.source !== header.source || before.destination !== header.destination

@@ -1,8 +1,8 @@
-// The picture of the map: the hosts of a plan, and a packet at one of its stops.
+// The picture of the map: the hosts of a plan, and a packet at one of its hops.
 import { useContext, useMemo } from 'preact/hooks'
 import type { BrokenPart, NodePart } from '../../node-verdict.ts'
 import type { Network, NetworkHost } from '../../way/network.ts'
-import type { Way } from '../../way/trip.ts'
+import type { PacketLeg } from '../../way/trip.ts'
 import { useHidesVni } from '../hooks.ts'
 import { useTexts } from '../language.tsx'
 import { boxesIn, boxId } from '../picture/box.ts'
@@ -17,7 +17,7 @@ import { LatestVerdict } from '../verdict.tsx'
 import { compareHeaders, hasNewMacs, type ShownHeader, ttlChange } from './header-changes.ts'
 import { type MapPlan, planMap } from './map-plan.ts'
 
-export function useMapPlan(network: Network, ways: readonly Way[]): MapPlan {
+export function useMapPlan(network: Network, ways: readonly PacketLeg[]): MapPlan {
   const texts = useTexts()
   const hidesVni = useHidesVni()
   const verdict = useContext(LatestVerdict)
@@ -31,9 +31,9 @@ interface MapPictureProps {
   readonly network: Network
   readonly plan: MapPlan
   /** `null` draws the hosts without a packet. */
-  readonly way: Way | null
+  readonly way: PacketLeg | null
   readonly index: number
-  /** Called with the next stop in a box that is pressed. */
+  /** Called with the next hop in a box that is pressed. */
   readonly onChoose?: ((index: number) => void) | undefined
 }
 
@@ -80,7 +80,7 @@ function marksOf({ plan, way, index, onChoose }: MapPictureProps): PictureMarks 
   }
 }
 
-function Packet({ network, way: { leg, stops, flags }, index }: { network: Network; way: Way; index: number }) {
+function Packet({ network, way: { leg, stops, flags }, index }: { network: Network; way: PacketLeg; index: number }) {
   const texts = useTexts()
   const { map, terms } = texts
   const owners = useMemo(() => macOwners(network), [network])

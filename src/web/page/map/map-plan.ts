@@ -22,8 +22,8 @@ export interface MapPlan {
   readonly folded: readonly HostBoxes[]
   /** The number of hosts that are not drawn. */
   readonly omitted: number
-  /** Returns the id of the box in which the packet is at a stop. */
-  boxAt(stop: PathHop): string
+  /** Returns the id of the box in which the packet is at a hop. */
+  boxAt(hop: PathHop): string
   /** Returns the colours for a packet with these stops; without stops, for one from the first host to the second. */
   huesFor(stops: readonly PathHop[]): Hues
 }
@@ -60,8 +60,8 @@ export function planMap(
     underlay,
     folded,
     omitted: others.length - folded.length,
-    boxAt(stop) {
-      const id = isAtFirewall(stop) ? boxId(stop.host, 'firewall') : boxIdAt(stop)
+    boxAt(hop) {
+      const id = isAtFirewall(hop) ? boxId(hop.host, 'firewall') : boxIdAt(hop)
       // A single node does not know the name of its link.
       return ids.has(id) ? id : underlay[0]!.id
     },
@@ -86,7 +86,7 @@ function withFirewall(plan: HostBoxes, { verdict }: Texts): HostBoxes {
   return { ...plan, parts: plan.parts.toSpliced(routeIndex + 1, 0, firewall) }
 }
 
-/** Returns the IP header of the pod's packet at each stop where it is not encrypted. */
+/** Returns the IP header of the pod's packet at each hop where it is not encrypted. */
 function podHeaders(stops: readonly PathHop[]): { source: string; destination: string }[] {
   return stops.flatMap(({ headers }) => ipOf(headers.filter(({ part }) => part === 'packet')) ?? [])
 }
@@ -108,7 +108,7 @@ function fold(plan: HostBoxes): HostBoxes {
   return { name: plan.name, pods: [], parts }
 }
 
-/** Returns the link of the first host; with a router on the way, also that and the other links. */
+/** Returns the link of the first host; with a router on the path, also that and the other links. */
 function underlayBoxes({ router }: Network, { hosts, stops, addresses }: PictureFocus, { picture }: Texts): Box[] {
   const target = { kind: 'link', from: hosts[0]?.name ?? '*', to: hosts[1]?.name ?? '*' } as const
   const wire = (link: string, title: string): Box => ({ id: boxId(link, 'underlay'), kind: 'wire', title, target })

@@ -3,9 +3,9 @@ import { useContext, useRef, useState } from 'preact/hooks'
 import type { Journey } from '../../../tools/trace/journey/journey.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
 import type { ViewProps } from '../../source.ts'
-import type { Trip, Way } from '../../way/trip.ts'
+import type { PacketLeg, Trip } from '../../way/trip.ts'
 import { Card, Problem } from '../elements.tsx'
-import { revisionOf, useAnswer } from '../hooks.ts'
+import { revisionOf, useResponse } from '../hooks.ts'
 import { ConnectionRows } from '../journey/connection-rows.tsx'
 import { useConnections } from '../journey/connections.ts'
 import { journeyKey, PacketList } from '../journey/packet-list.tsx'
@@ -14,7 +14,7 @@ import { useTexts } from '../language.tsx'
 import { QuestionFields, useQuestion } from '../question.tsx'
 import { Rechecks } from '../verdict.tsx'
 import { PacketMap } from './packet-map.tsx'
-import { END_SIGNS, useStopTitle } from './stop-card.tsx'
+import { END_SIGNS, useHopTitle } from './stop-card.tsx'
 
 export function MapView({ source, cluster }: ViewProps) {
   const { lastTrip, previewTrip } = source
@@ -32,7 +32,7 @@ export function MapView({ source, cluster }: ViewProps) {
 }
 
 function MapAtRest({ source, cluster, note }: ViewProps & { note: string }) {
-  const { value, problem } = useAnswer(() => source.network(), 'network', revisionOf(cluster, 0))
+  const { value, problem } = useResponse(() => source.network(), 'network', revisionOf(cluster, 0))
   return (
     <>
       <p class="map-note">{note}</p>
@@ -59,7 +59,7 @@ function LiveMap({ source, cluster }: ViewProps) {
     if (journey !== null) return source.tripOf!(journey)
     return question.from === '' || question.to === '' ? null : source.trip!(question)
   }
-  const { value, problem, isLoading } = useAnswer(
+  const { value, problem, isLoading } = useResponse(
     ask,
     journey ? journeyKey(journey) : asked,
     journey ? null : revisionOf(cluster, repeats + rechecks),
@@ -114,13 +114,14 @@ function LiveMap({ source, cluster }: ViewProps) {
 /** A trip opens where a packet is dropped, or where its fate is in doubt. */
 function TripMap({ trip, cluster, autoplay }: { trip: Trip; cluster: ClusterSnapshot; autoplay: boolean }) {
   const { map, terms } = useTexts()
-  const titleOf = useStopTitle()
-  const [chosen, setChosen] = useState<Way | null>(null)
+  const titleOf = useHopTitle()
+  const [chosen, setChosen] = useState<PacketLeg | null>(null)
   const { network, ways } = trip
   const isChosen = chosen !== null && ways.includes(chosen)
   const way = isChosen ? chosen : (ways.find(isInTrouble) ?? ways[0]!)
   const startAt = isInTrouble(way) ? way.stops.length - 1 : 0
-  const outcomeOf = ({ leg, end, stops }: Way) => terms.labelled(map.legs[leg], map.endsAt[end](titleOf(stops.at(-1)!)))
+  const outcomeOf = ({ leg, end, stops }: PacketLeg) =>
+    terms.labelled(map.legs[leg], map.endsAt[end](titleOf(stops.at(-1)!)))
   return (
     <PacketMap
       network={network}
@@ -147,6 +148,6 @@ function TripMap({ trip, cluster, autoplay }: { trip: Trip; cluster: ClusterSnap
   )
 }
 
-function isInTrouble({ end, stops }: Way): boolean {
+function isInTrouble({ end, stops }: PacketLeg): boolean {
   return end === 'dropped' || stops.at(-1)!.evidence === 'unknown'
 }

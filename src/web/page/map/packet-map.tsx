@@ -1,30 +1,30 @@
-// The map with one packet: the picture, its controls, the stop in words, the leases, and the engine's steps and bytes.
+// The map with one packet: the picture, its controls, the hop in words, the leases, and the engine's steps and bytes.
 import './map.css'
 import type { ComponentChildren } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { Journey } from '../../../tools/trace/journey/journey.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
 import type { Network } from '../../way/network.ts'
-import { stepsAt, type Way } from '../../way/trip.ts'
+import { type PacketLeg, stepsAt } from '../../way/trip.ts'
 import { Steps } from '../journey/steps.tsx'
 import { useTexts } from '../language.tsx'
 import { ValueHues } from '../picture/value.tsx'
 import { LeaseList } from './lease-list.tsx'
 import { MapPicture, useMapPlan } from './map-picture.tsx'
 import { PlayerControls, usePlayer } from './player.tsx'
-import { StopCard, useStopTitle } from './stop-card.tsx'
+import { HopCard, useHopTitle } from './stop-card.tsx'
 
 /** Long enough to read one sentence. */
-const STOP_MS = 3200
+const HOP_MS = 3200
 
 interface PacketMapProps {
   readonly network: Network
   readonly cluster: ClusterSnapshot
   /** A request and its reply, which share one picture. */
-  readonly ways: readonly Way[]
+  readonly ways: readonly PacketLeg[]
   /** The one that is shown; `null` draws the map at rest. Another object starts again. */
-  readonly way: Way | null
-  /** The index of the first stop that is shown. */
+  readonly way: PacketLeg | null
+  /** The index of the first hop that is shown. */
   readonly startAt?: number
   /** Ignored if the user asks for reduced motion. */
   readonly autoplay?: boolean
@@ -35,11 +35,11 @@ interface PacketMapProps {
 /** Binds P and the arrow keys, so a page has one. Its headings are h3 and h4. */
 export function PacketMap(props: PacketMapProps) {
   const { network, cluster, ways, way, startAt = 0, autoplay = false, children } = props
-  const player = usePlayer(way, { count: way?.stops.length ?? 1, startAt, autoplay, stopMs: STOP_MS })
+  const player = usePlayer(way, { count: way?.stops.length ?? 1, startAt, autoplay, stopMs: HOP_MS })
   const { index } = player
   const [isOpen, setOpen] = useState(false)
   const { map } = useTexts()
-  const titleOf = useStopTitle()
+  const titleOf = useHopTitle()
   const plan = useMapPlan(network, ways)
   return (
     <div class="map">
@@ -48,7 +48,7 @@ export function PacketMap(props: PacketMapProps) {
           <PlayerControls player={player} position={titleOf(way.stops[index]!)} hasArrows={!(isOpen && way.journey)} />
         )}
         {children}
-        {way && <StopCard network={network} way={way} index={index} />}
+        {way && <HopCard network={network} way={way} index={index} />}
         <MapPicture network={network} plan={plan} way={way} index={index} onChoose={player.moveTo} />
         <ValueHues.Provider value={plan.huesFor(way?.stops ?? [])}>
           <LeaseList plan={plan} cluster={cluster} />
@@ -67,11 +67,11 @@ export function PacketMap(props: PacketMapProps) {
 interface InsideProps {
   readonly network: Network
   readonly journey: Journey
-  readonly stops: Way['stops']
+  readonly stops: PacketLeg['stops']
   readonly index: number
 }
 
-/** A stop outside an engine opens at the step that is nearest to it. */
+/** A hop outside an engine opens at the step that is nearest to it. */
 function Inside({ network, journey, stops, index }: InsideProps) {
   const { inside } = useTexts().map
   const names = useMemo(() => namesIn(network), [network])
@@ -80,7 +80,7 @@ function Inside({ network, journey, stops, index }: InsideProps) {
   const nearest =
     stops
       .slice(0, index)
-      .flatMap((stop) => stepsAt(journey, stop))
+      .flatMap((hop) => stepsAt(journey, hop))
       .at(-1) ?? journey.traces[0].steps[0]
   return (
     <>

@@ -9,7 +9,7 @@ interface Player {
   readonly isPlaying: boolean
   /** Pauses. */
   moveTo(index: number): void
-  /** At the last stop, begins again. */
+  /** At the last hop, begins again. */
   toggle(): void
 }
 
@@ -17,7 +17,7 @@ interface PlayerOptions {
   readonly count: number
   readonly startAt: number
   readonly autoplay: boolean
-  /** Time at each stop. */
+  /** Time at each hop. */
   readonly stopMs: number
 }
 
@@ -59,7 +59,7 @@ function Icon({ name }: { name: keyof typeof ICONS }) {
   )
 }
 
-/** `position` names the stop for a screen reader. Without `hasArrows`, the arrow keys are left to another slider. */
+/** `position` names the hop for a screen reader. Without `hasArrows`, the arrow keys are left to another slider. */
 export function PlayerControls(props: { player: Player; position: string; hasArrows?: boolean }) {
   const { player, position, hasArrows = true } = props
   const { index, count, isPlaying, moveTo, toggle } = player

@@ -1,8 +1,8 @@
-// One stop in words: what decides there, what it changes, the row that matched, and the command that shows it.
+// One hop in words: what decides there, what it changes, the row that matched, and the command that shows it.
 import { useContext, useState } from 'preact/hooks'
 import { type Detail, type HopDecision, PATH_DROP_CAUSES, type PathHop } from '../../../tools/why/hops/hop.ts'
 import type { Network } from '../../way/network.ts'
-import type { Way } from '../../way/trip.ts'
+import type { PacketLeg } from '../../way/trip.ts'
 import { IsExercise, useIsWhyOff } from '../hooks.ts'
 import { Prose, Reported, useLanguage, useTexts } from '../language.tsx'
 import { envelopeTitle } from '../picture/header-fields.ts'
@@ -14,16 +14,20 @@ import { terminalAt } from './terminal.ts'
 /** Rows of a table that are shown around the lit one. */
 const MAX_ROWS = 5
 
-export const END_SIGNS: Readonly<Record<Way['end'], string>> = { delivered: '✓', dropped: '✗', 'out-of-sight': '?' }
+export const END_SIGNS: Readonly<Record<PacketLeg['end'], string>> = {
+  delivered: '✓',
+  dropped: '✗',
+  'out-of-sight': '?',
+}
 
 /** Has two parts, which the map places apart: the words, and the terminal. */
-export function StopCard({ network, way, index }: { network: Network; way: Way; index: number }) {
+export function HopCard({ network, way, index }: { network: Network; way: PacketLeg; index: number }) {
   const { map } = useTexts()
   const stop = way.stops[index]!
-  const titleOf = useStopTitle()
+  const titleOf = useHopTitle()
   const isWhyOff = useIsWhyOff()
   const end = index === way.stops.length - 1 ? way.end : undefined
-  const [askedAbout, setAskedAbout] = useState<Way>()
+  const [askedAbout, setAskedAbout] = useState<PacketLeg>()
   const hidesCause = useContext(IsExercise) && end === 'dropped' && askedAbout !== way
   return (
     <>
@@ -60,8 +64,8 @@ export function StopCard({ network, way, index }: { network: Network; way: Way; 
   )
 }
 
-/** Returns the function that names a stop: `host1 · routing table`. */
-export function useStopTitle(): (stop: PathHop) => string {
+/** Returns the function that names a hop: `host1 · routing table`. */
+export function useHopTitle(): (stop: PathHop) => string {
   const { map, verdict } = useTexts()
   const { places } = map
   return (stop) => {

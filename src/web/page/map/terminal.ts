@@ -1,4 +1,4 @@
-// The command beside a stop, and the rows that it prints. Where no table decides, the command prints the packet.
+// The command beside a hop, and the rows that it prints. Where no table decides, the command prints the packet.
 
 import { familyOf } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
@@ -9,7 +9,7 @@ import { rowText } from '../../row-text.ts'
 import { isHeldByDaemon } from '../../way/lookup.ts'
 import type { Network } from '../../way/network.ts'
 
-export interface StopTerminal {
+export interface HopTerminal {
   /** Where the command runs, as `lab shell` names it. */
   readonly member: string
   /** `null` for the route table of a cloud. */
@@ -37,15 +37,15 @@ const MISSES: Partial<Record<DropCause, Match['table']>> = {
   'no-fdb-entry': 'fdb',
 }
 
-/** Returns `null` if no command shows anything of the stop. */
-export function terminalAt(network: Network, stop: PathHop): StopTerminal | null {
-  const member = stop.place === 'router' ? ROUTER_MEMBER : (stop.place === 'pod' && stop.pod) || stop.host
-  const tunnel = network.hosts.find(({ name }) => name === stop.host)?.devices.find((device) => device.tunnel)?.tunnel
+/** Returns `null` if no command shows anything of the hop. */
+export function terminalAt(network: Network, hop: PathHop): HopTerminal | null {
+  const member = hop.place === 'router' ? ROUTER_MEMBER : (hop.place === 'pod' && hop.pod) || hop.host
+  const tunnel = network.hosts.find(({ name }) => name === hop.host)?.devices.find((device) => device.tunnel)?.tunnel
   const { engine, nextHop } = ENCAPSULATIONS[tunnel?.encapsulation ?? 'none']
-  const matches = tableAt(network, stop)
-  const sample = stop.match ?? matches[0]
+  const matches = tableAt(network, hop)
+  const sample = hop.match ?? matches[0]
   if (sample === undefined) {
-    const command = packetCommand(stop, engine !== null)
+    const command = packetCommand(hop, engine !== null)
     return command === null ? null : { member, command, rows: [], lit: null, areOfPeers: false, kernelCommand: null }
   }
   const isOfDaemon = isHeldByDaemon(sample.row)
@@ -55,7 +55,7 @@ export function terminalAt(network: Network, stop: PathHop): StopTerminal | null
     member,
     command: isOfDaemon ? DAEMON_TABLE_COMMAND : ofKernel,
     rows: [...new Set(matches.map(({ row }) => rowText(row)))],
-    lit: stop.match && rowText(stop.match.row),
+    lit: hop.match && rowText(hop.match.row),
     areOfPeers: isOfDaemon && !hasVtep,
     kernelCommand: isOfDaemon && hasVtep ? kernelCommand(sample) : null,
   }
@@ -90,15 +90,15 @@ function captureWords(headers: PathHop['headers']): (string | number)[] {
   return payload?.part === 'packet' ? ['-x', ...filter] : filter
 }
 
-/** Returns the rows of the table that decides at a stop; empty if none does. */
-function tableAt({ hosts, router }: Network, stop: PathHop): Match[] {
-  const { match, place, host, pod, decision } = stop
+/** Returns the rows of the table that decides at a hop; empty if none does. */
+function tableAt({ hosts, router }: Network, hop: PathHop): Match[] {
+  const { match, place, host, pod, decision } = hop
   const table = match?.table ?? (decision.kind === 'drop' ? MISSES[decision.reason] : undefined)
   if (table === undefined) return []
   const owner = hosts.find(({ name }) => name === host)
   const stack = place === 'pod' ? owner?.pods.find(({ name }) => name === pod) : (owner ?? router)
   const rows: readonly Match['row'][] = (table === 'fdb' ? owner?.fdb : stack?.[table]) ?? []
-  const sample = match?.row ?? rows.find((row) => wouldHaveMatched(row, stop))
+  const sample = match?.row ?? rows.find((row) => wouldHaveMatched(row, hop))
   const listed = rows.filter((row) => sample !== undefined && listingOf(row) === listingOf(sample))
   return [...listed.map((row) => ({ table, row }) as Match), ...(match ? [match] : [])]
 }

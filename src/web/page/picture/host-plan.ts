@@ -46,14 +46,14 @@ class HostPlanner {
   readonly #host: NetworkHost
   readonly #focus: PictureFocus
   readonly #texts: Texts
-  /** The stops on this host. */
+  /** The hops on this host. */
   readonly #stops: readonly PathHop[]
 
   constructor(host: NetworkHost, focus: PictureFocus, texts: Texts) {
     this.#host = host
     this.#focus = focus
     this.#texts = texts
-    this.#stops = focus.stops.filter((stop) => stop.host === host.name)
+    this.#stops = focus.stops.filter((hop) => hop.host === host.name)
   }
 
   plan(): HostBoxes {
@@ -178,7 +178,7 @@ class HostPlanner {
   }
 
   #deviceBox(place: 'bridge' | 'tunnel' | 'nic', device: Device | undefined): Box {
-    const passed = this.#stops.find((stop) => stop.place === place)?.device
+    const passed = this.#stops.find((hop) => hop.place === place)?.device
     return { id: this.#id(place), kind: 'device', title: passed ?? device?.name ?? this.#texts.map.places[place] }
   }
 
@@ -206,11 +206,11 @@ class HostPlanner {
   }
 
   #matchedAt(place: HopPlace): Match['row'][] {
-    return this.#stops.flatMap((stop) => (stop.place === place && stop.match !== null ? [stop.match.row] : []))
+    return this.#stops.flatMap((hop) => (hop.place === place && hop.match !== null ? [hop.match.row] : []))
   }
 
   #stopsAt(place: HopPlace): boolean {
-    return this.#stops.some((stop) => stop.place === place)
+    return this.#stops.some((hop) => hop.place === place)
   }
 
   #id(place: string): string {

@@ -53,7 +53,7 @@ export const NOTHING_BUILT: Build = {
   forbidsFragments: false,
 }
 
-export interface Trial {
+export interface PingAttempt {
   readonly build: Build
   readonly trip: Trip
   /** The hosts with all their rows, also those that are deleted or not yet written. */
@@ -73,7 +73,7 @@ export function changed(build: Build, change: Partial<Build>): Build {
   return next.store === 'running' ? { ...next, publishedMacChanges: next.macChanges } : next
 }
 
-export function tryPing(build: Build): Trial {
+export function tryPing(build: Build): PingAttempt {
   const { hosts } = clusterWith(build, (tables) => tables).network
   const cluster = clusterWith(build, (tables) => asBuilt(tables, build))
   const report = cluster.send({

@@ -8,12 +8,12 @@ import type { Texts } from '../../texts/languages.ts'
 import { addressesOf, deviceWithRole } from '../../way/lookup.ts'
 import type { NetworkHost } from '../../way/network.ts'
 import type { IpFlags } from '../../way/trip.ts'
-import { type Build, isToPod, peerRoute, type TourTable, type Trial } from './build.ts'
-import type { TourStop } from './tour-stops.ts'
+import { type Build, isToPod, type PingAttempt, peerRoute, type TourTable } from './build.ts'
+import type { TourHop } from './tour-stops.ts'
 
 export interface TourScene {
-  readonly trial: Trial
-  readonly touch: TourStop['touch']
+  readonly attempt: PingAttempt
+  readonly touch: TourHop['touch']
   readonly texts: Texts
   onChange(change: Partial<Build>): void
 }
@@ -23,12 +23,12 @@ function podAddress({ pods }: NetworkHost): string {
 }
 
 /** No value has a colour until there is a tunnel. */
-export function huesIn({ build, hosts: [first, second] }: Trial): Hues {
+export function huesIn({ build, hosts: [first, second] }: PingAttempt): Hues {
   return build.tunnel === 'none' ? new Map() : huesTowards(first!, podAddress(second!))
 }
 
 export function builtHost(host: NetworkHost, scene: TourScene): HostBoxes {
-  const { build, hosts } = scene.trial
+  const { build, hosts } = scene.attempt
   const focus = { stops: [], addresses: hosts.map(podAddress), hosts, hidesVni: false }
   const { name, pods, parts } = planHost(host, focus, scene.texts)
   const podAndVeth = pods[0]!
@@ -48,16 +48,16 @@ function builtPart(box: Box, host: NetworkHost, scene: TourScene): Box[] {
     return row.from === peerRoute(host)?.subnet ? builtRows(row, 'route', host, scene) : [row]
   })
   const routes: Box = { ...box, note: '', rows: scene.touch === 'length' ? [] : rows }
-  if (!scene.trial.build.masquerades) return [routes]
+  if (!scene.attempt.build.masquerades) return [routes]
   const rule = { from: picture.podSource, to: host.addresses[0]! }
   return [routes, { id: boxId(host.name, 'masquerade'), kind: 'table', title: picture.masquerade, rows: [rule] }]
 }
 
 function builtVtep(box: Box, host: NetworkHost, scene: TourScene): Box {
-  const { trial, touch, texts, onChange } = scene
-  const { filled, macChanges } = trial.build
+  const { attempt, touch, texts, onChange } = scene
+  const { filled, macChanges } = attempt.build
   const { picture } = texts.tour
-  if (touch === 'length' || !isToPod(trial.build)) return { id: box.id, kind: box.kind, title: box.title }
+  if (touch === 'length' || !isToPod(attempt.build)) return { id: box.id, kind: box.kind, title: box.title }
   // The FDB enters the picture when the ARP table lets a packet get that far.
   const shown: TourTable[] = filled.includes('route') && !filled.includes('arp') ? ['arp'] : ['arp', 'fdb']
   const tables = shown.map((name) => {
@@ -68,12 +68,12 @@ function builtVtep(box: Box, host: NetworkHost, scene: TourScene): Box {
   const { vni, port } = deviceWithRole(host, 'tunnel')!.tunnel!
   const details = filled.includes('fdb') ? texts.picture.settings([`VNI ${vni}`, texts.picture.port(port)]) : ''
   const button = { label: picture.newMac, run: () => onChange({ macChanges: macChanges + 1 }) }
-  return { ...box, tables, details, ...(touch === 'store' && host === trial.hosts[1] && { button }) }
+  return { ...box, tables, details, ...(touch === 'store' && host === attempt.hosts[1] && { button }) }
 }
 
 /** Returns the row for the other host, or none if the reader has not written it yet. */
 function builtRows(row: BoxRow, table: TourTable, host: NetworkHost, scene: TourScene): BoxRow[] {
-  const { filled, deleted } = scene.trial.build
+  const { filled, deleted } = scene.attempt.build
   const { picture } = scene.texts.tour
   if (!filled.includes(table)) return []
   if (scene.touch !== 'rows') return [row]
@@ -83,7 +83,7 @@ function builtRows(row: BoxRow, table: TourTable, host: NetworkHost, scene: Tour
   return [{ ...row, toggle: { label: isDeleted ? picture.restoreRow : picture.deleteRow, isDeleted, run } }]
 }
 
-export function builtUnderlay({ trial: { trip, build, hosts }, texts }: TourScene): Box {
+export function builtUnderlay({ attempt: { trip, build, hosts }, texts }: TourScene): Box {
   const { router } = trip.network
   if (router === null) return { id: boxId(hosts[0]!.link, 'underlay'), kind: 'wire', title: texts.tour.picture.wire }
   return {

@@ -1,10 +1,10 @@
 // A ping as the tour shows it: the boxes of the picture that it passes, and the headers that it has in each.
 import type { HopHeader, PathHop } from '../../../tools/why/hops/hop.ts'
 import { boxIdAt } from '../../page/picture/box.ts'
-import type { Trip, Way } from '../../way/trip.ts'
+import type { PacketLeg, Trip } from '../../way/trip.ts'
 
 export interface Moment {
-  readonly leg: Way['leg']
+  readonly leg: PacketLeg['leg']
   readonly stop: PathHop
   /** The id of the box that the packet is in. */
   readonly box: string
@@ -12,7 +12,7 @@ export interface Moment {
   readonly headers: readonly HopHeader[]
 }
 
-export interface PingCourse {
+export interface PingPath {
   /** Of the request, and then of its reply. */
   readonly moments: readonly Moment[]
   /** The index of the moment at which a packet is lost, or else at which the request arrives. */
@@ -22,7 +22,7 @@ export interface PingCourse {
   readonly isAnswered: boolean
 }
 
-export function followPing({ ways, network }: Trip): PingCourse {
+export function followPing({ ways, network }: Trip): PingPath {
   const isDrawn = ({ place, decision }: PathHop) => {
     if (decision.kind === 'arp-link' || decision.kind === 'vxlan-out') return false
     return place !== 'underlay' || network.router === null
@@ -39,6 +39,6 @@ export function isBetweenHosts({ stop: { place } }: Pick<Moment, 'stop'>): boole
   return place === 'underlay' || place === 'router'
 }
 
-function momentAt(leg: Way['leg'], stop: PathHop): Moment {
+function momentAt(leg: PacketLeg['leg'], stop: PathHop): Moment {
   return { leg, stop, box: boxIdAt(stop), headers: stop.headers.filter(({ part }) => part !== 'link') }
 }

@@ -10,10 +10,10 @@ import { BoxMarks, type PictureMarks } from '../../page/picture/part-box.tsx'
 import { Value } from '../../page/picture/value.tsx'
 import type { Texts } from '../../texts/languages.ts'
 import type { NetworkHost } from '../../way/network.ts'
-import type { Build, Trial } from './build.ts'
+import type { Build, PingAttempt } from './build.ts'
 import { builtHost, builtUnderlay, plainFaces, type TourScene } from './built-plan.ts'
-import { isBetweenHosts, type Moment, type PingCourse } from './moments.ts'
-import type { TourStop } from './tour-stops.ts'
+import { isBetweenHosts, type Moment, type PingPath } from './moments.ts'
+import type { TourHop } from './tour-stops.ts'
 
 /** The fields that the tour explains, each with the part of the sending host that gives it its value. */
 const FIELD_ORIGINS = {
@@ -33,34 +33,34 @@ const MOMENT_MS = 380
 const ARRIVAL_MS = 1200
 
 interface PictureProps {
-  readonly trial: Trial
+  readonly attempt: PingAttempt
   /** `null` until the first ping is sent. */
-  readonly course: PingCourse | null
-  /** True lets the packet of a new course travel; otherwise the picture shows its result at once. */
+  readonly path: PingPath | null
+  /** True lets the packet of a new path travel; otherwise the picture shows its result at once. */
   readonly plays: boolean
-  readonly touch: TourStop['touch']
+  readonly touch: TourHop['touch']
   onChange(change: Partial<Build>): void
 }
 
-export function TourPicture({ trial, course, plays, touch, onChange }: PictureProps) {
+export function TourPicture({ attempt, path, plays, touch, onChange }: PictureProps) {
   const texts = useTexts()
   const { tour } = texts
-  const { build, hosts } = trial
-  const { index, isTravelling, moveTo } = useTravel(course, plays)
+  const { build, hosts } = attempt
+  const { index, isTravelling, moveTo } = useTravel(path, plays)
   const [field, setField] = useState<FieldName>()
-  const moment = course?.moments[index]
-  const end = course === null || (isTravelling && index < course.end) ? undefined : course.moments[course.end]!.box
+  const moment = path?.moments[index]
+  const end = path === null || (isTravelling && index < path.end) ? undefined : path.moments[path.end]!.box
   const legIndex = moment?.leg === 'reply' ? 1 : 0
   const marks: PictureMarks = {
     here: moment?.box,
-    last: end === undefined ? undefined : { id: end, end: course?.isAnswered ? 'delivered' : 'dropped' },
+    last: end === undefined ? undefined : { id: end, end: path?.isAnswered ? 'delivered' : 'dropped' },
     origin: field && originOf(field, hosts[legIndex]!),
   }
   // On a phone the hosts stand below the packet, so the row that wrote a field may be out of sight.
   useLayoutEffect(() => {
     document.querySelector('.picture-box[data-origin=true]')?.scrollIntoView({ block: 'nearest' })
   }, [field])
-  const scene: TourScene = { trial, touch, texts, onChange }
+  const scene: TourScene = { attempt, touch, texts, onChange }
   const hostPictures = hosts.map((host) => (
     <HostPicture
       key={host.name}
@@ -69,11 +69,11 @@ export function TourPicture({ trial, course, plays, touch, onChange }: PicturePr
       badge={build.store !== 'absent' && <span class="tour-daemon">flanneld</span>}
     />
   ))
-  const flags = touch === 'length' ? trial.trip.ways[legIndex]?.flags : undefined
+  const flags = touch === 'length' ? attempt.trip.ways[legIndex]?.flags : undefined
   return (
     <div class="tour-picture" data-touch={touch}>
       <BoxMarks.Provider value={marks}>
-        {build.store !== 'absent' && <Store trial={trial} onChange={touch === 'store' ? onChange : undefined} />}
+        {build.store !== 'absent' && <Store attempt={attempt} onChange={touch === 'store' ? onChange : undefined} />}
         <NetworkPicture hosts={hostPictures} underlay={[builtUnderlay(scene)]}>
           {moment && (
             <PacketLane caption={caption(moment, tour)}>
@@ -89,13 +89,13 @@ export function TourPicture({ trial, course, plays, touch, onChange }: PicturePr
               )}
             </PacketLane>
           )}
-          {course !== null && moment && course.moments.length > 1 && (
+          {path !== null && moment && path.moments.length > 1 && (
             <label class="picture-foot tour-slider">
               {tour.picture.follow}
               <input
                 type="range"
                 min={0}
-                max={course.moments.length - 1}
+                max={path.moments.length - 1}
                 value={index}
                 aria-valuetext={caption(moment, tour)}
                 onInput={(event) => moveTo(event.currentTarget.valueAsNumber)}
@@ -114,22 +114,22 @@ function originOf(field: FieldName, sender: NetworkHost): string {
 }
 
 /** Returns the index of the moment to show. A timer runs only while the packet travels. */
-function useTravel(course: PingCourse | null, plays: boolean) {
+function useTravel(path: PingPath | null, plays: boolean) {
   const start = () => {
-    const isTravelling = plays && course !== null && isMotionWanted()
-    return { course, isTravelling, index: isTravelling ? 0 : (course?.rest ?? 0) }
+    const isTravelling = plays && path !== null && isMotionWanted()
+    return { path, isTravelling, index: isTravelling ? 0 : (path?.rest ?? 0) }
   }
   const [saved, save] = useState(start)
-  const { index, isTravelling } = saved.course === course ? saved : start()
-  const moveTo = (next: number) => save({ course, index: next, isTravelling: false })
+  const { index, isTravelling } = saved.path === path ? saved : start()
+  const moveTo = (next: number) => save({ path, index: next, isTravelling: false })
   useLayoutEffect(() => {
-    if (!isTravelling || course === null) return
+    if (!isTravelling || path === null) return
     const timer =
-      index < course.end
-        ? setTimeout(() => save({ course, index: index + 1, isTravelling }), MOMENT_MS)
-        : setTimeout(() => moveTo(course.rest), ARRIVAL_MS)
+      index < path.end
+        ? setTimeout(() => save({ path, index: index + 1, isTravelling }), MOMENT_MS)
+        : setTimeout(() => moveTo(path.rest), ARRIVAL_MS)
     return () => clearTimeout(timer)
-  }, [course, index, isTravelling])
+  }, [path, index, isTravelling])
   return { index, isTravelling, moveTo }
 }
 
@@ -142,10 +142,10 @@ function caption({ leg, stop }: Moment, { packet }: Texts['tour']): string {
 }
 
 function Store({
-  trial: { build, leases },
+  attempt: { build, leases },
   onChange,
 }: {
-  trial: Trial
+  attempt: PingAttempt
   onChange: PictureProps['onChange'] | undefined
 }) {
   const { picture } = useTexts().tour

@@ -1,4 +1,4 @@
-// The stops of the tour: what each adds to the network, what can be touched there, and the values that its texts quote.
+// The hops of the tour: what each adds to the network, what can be touched there, and the values that its texts quote.
 import { formatIpv4 } from '../../../../dataplane/index.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import type { HopHeader } from '../../../tools/why/hops/hop.ts'
@@ -6,9 +6,9 @@ import { LINKS, routerOn } from '../../simulation/cluster-state.ts'
 import type { TourValues } from '../../texts/en/tour.ts'
 import { figuresOf } from '../../way/figures.ts'
 import { deviceWithRole } from '../../way/lookup.ts'
-import { type Build, changed, NOTHING_BUILT, peerRoute, TABLES, type Trial, tryPing } from './build.ts'
+import { type Build, changed, NOTHING_BUILT, type PingAttempt, peerRoute, TABLES, tryPing } from './build.ts'
 
-export const STOP_NAMES = [
+export const HOP_NAMES = [
   'pods',
   'bridge',
   'route',
@@ -25,31 +25,31 @@ export const STOP_NAMES = [
   'userspace',
   'summary',
 ] as const
-export type StopName = (typeof STOP_NAMES)[number]
+export type HopName = (typeof HOP_NAMES)[number]
 
-export interface TourStop {
-  /** The network with which the stop opens. */
+export interface TourHop {
+  /** The network with which the hop opens. */
   readonly start: Build
-  /** What its button changes. A stop without a button has only things to touch. */
+  /** What its button changes. A hop without a button has only things to touch. */
   readonly change?: Partial<Build>
   readonly touch?: 'fields' | 'rows' | 'length' | 'store'
   /** Tells whether the reader has done by touch what the button would do. */
   isReached?(build: Build): boolean
 }
 
-/** Links of release 0.3 name a stop by its number. Each opens the stop that has its subject. */
-const NUMBERED_STOPS: readonly StopName[] = ['tunnel', 'arp', 'fdb', 'mtu', 'router', 'lease', 'etcd', 'summary']
+/** Links of release 0.3 name a hop by its number. Each opens the hop that has its subject. */
+const NUMBERED_HOPS: readonly HopName[] = ['tunnel', 'arp', 'fdb', 'mtu', 'router', 'lease', 'etcd', 'summary']
 
-/** Returns the stop that a link names, or else the first. */
-export function stopInLink(value: string | null): StopName {
-  return STOP_NAMES.find((name) => name === value) ?? NUMBERED_STOPS[Number(value) - 1] ?? 'pods'
+/** Returns the hop that a link names, or else the first. */
+export function stopInLink(value: string | null): HopName {
+  return HOP_NAMES.find((name) => name === value) ?? NUMBERED_HOPS[Number(value) - 1] ?? 'pods'
 }
 
 interface TourPlan {
-  readonly stops: Readonly<Record<StopName, TourStop>>
+  readonly stops: Readonly<Record<HopName, TourHop>>
   readonly values: TourValues
   /** The ping through the finished tunnel, and its headers on the underlay. */
-  readonly finished: Trial
+  readonly finished: PingAttempt
   readonly headers: readonly HopHeader[]
 }
 
@@ -93,7 +93,7 @@ export const planTour = memoizeLast((): TourPlan => {
   return { stops, values, finished, headers: figuresOf(finished.trip)!.headers }
 })
 
-function quotedValues({ trip, hosts: [first, second] }: Trial): TourValues {
+function quotedValues({ trip, hosts: [first, second] }: PingAttempt): TourValues {
   const { overheadBytes, mtuBytes } = figuresOf(trip)!
   const { subnet, via } = peerRoute(first!)!
   const { port, vni } = deviceWithRole(first!, 'tunnel')!.tunnel!

@@ -1,4 +1,4 @@
-// The view Learn: the reader builds the network, one thing at each stop, and a ping shows how far that takes it.
+// The view Learn: the reader builds the network, one thing at each hop, and a ping shows how far that takes it.
 import './tour.css'
 import { useMemo, useState } from 'preact/hooks'
 import { setHash, useHash } from '../../page/hooks.ts'
@@ -8,16 +8,16 @@ import { type Build, changed, tryPing } from './build.ts'
 import { huesIn } from './built-plan.ts'
 import { Guide } from './guide.tsx'
 import { LengthBar } from './length-bar.tsx'
-import { followPing, type PingCourse } from './moments.ts'
+import { followPing, type PingPath } from './moments.ts'
 import { Summary } from './summary.tsx'
 import { TourPicture } from './tour-picture.tsx'
-import { planTour, STOP_NAMES, type StopName, stopInLink } from './tour-stops.ts'
+import { HOP_NAMES, type HopName, planTour, stopInLink } from './tour-stops.ts'
 
-/** What the reader has done at a stop. */
+/** What the reader has done at a hop. */
 interface Progress {
-  readonly name: StopName
+  readonly name: HopName
   readonly build: Build
-  /** True once the reader has done what the stop asks for. */
+  /** True once the reader has done what the hop asks for. */
   readonly isDone: boolean
   /** True if the last change came from the button. */
   readonly plays: boolean
@@ -32,16 +32,16 @@ export function TourView({ onExercise }: { onExercise(): void }) {
   const progress = saved?.name === name ? saved : undefined
   const build = progress?.build ?? start
   const isDone = progress?.isDone ?? false
-  const trial = useMemo(() => tryPing(build), [build])
+  const attempt = useMemo(() => tryPing(build), [build])
   const isOpening = name === 'pods' && !isDone
-  const course = useMemo(() => (isOpening ? null : followPing(trial.trip)), [trial, isOpening])
+  const path = useMemo(() => (isOpening ? null : followPing(attempt.trip)), [attempt, isOpening])
   const apply = (edit: Partial<Build>, plays = false) => {
     const next = changed(build, edit)
     save({ name, build: next, plays, isDone: plays || isDone || (isReached?.(next) ?? false) })
   }
   const turn = (index: number) => {
     save(undefined)
-    setHash({ stop: STOP_NAMES[index]! })
+    setHash({ stop: HOP_NAMES[index]! })
   }
 
   const allWords = tour.stops(values)
@@ -50,15 +50,15 @@ export function TourView({ onExercise }: { onExercise(): void }) {
   const addThing = change && !isDone ? () => apply(change, true) : undefined
   const run = name === 'summary' ? onExercise : addThing
   const picture = (
-    <ValueHues.Provider value={huesIn(trial)}>
+    <ValueHues.Provider value={huesIn(attempt)}>
       {touch === 'length' && <LengthBar build={build} onChange={apply} />}
       {name === 'summary' ? (
         <Summary />
       ) : (
         <TourPicture
           key={name}
-          trial={trial}
-          course={course}
+          attempt={attempt}
+          path={path}
           plays={progress?.plays ?? false}
           touch={touch}
           onChange={apply}
@@ -68,8 +68,8 @@ export function TourView({ onExercise }: { onExercise(): void }) {
   )
   return (
     <Guide
-      titles={STOP_NAMES.map((stop) => allWords[stop].title)}
-      index={STOP_NAMES.indexOf(name)}
+      titles={HOP_NAMES.map((stop) => allWords[stop].title)}
+      index={HOP_NAMES.indexOf(name)}
       picture={picture}
       action={run && { label: words.action!, run }}
       showsPages={!isOpening}
@@ -84,7 +84,7 @@ export function TourView({ onExercise }: { onExercise(): void }) {
             <Prose text={result} />
           </p>
         )}
-        {course !== null && name !== 'summary' && <Outcome course={course} sentBytes={trial.sentBytes} />}
+        {path !== null && name !== 'summary' && <Outcome path={path} sentBytes={attempt.sentBytes} />}
       </div>
       {name === 'summary' && (
         <button type="button" class="tour-print" onClick={() => print()}>
@@ -95,13 +95,7 @@ export function TourView({ onExercise }: { onExercise(): void }) {
   )
 }
 
-function Outcome({
-  course: { isAnswered, moments, end },
-  sentBytes,
-}: {
-  course: PingCourse
-  sentBytes: readonly number[]
-}) {
+function Outcome({ path: { isAnswered, moments, end }, sentBytes }: { path: PingPath; sentBytes: readonly number[] }) {
   const { outcome } = useTexts().tour
   if (isAnswered)
     return <p class="tour-outcome good">✓ {sentBytes.length > 1 ? outcome.fragmented(sentBytes) : outcome.answered}</p>

@@ -1,4 +1,4 @@
-// The texts of the simulated cluster: its actions and their outcomes, its faults, and its answers to `why`.
+// The texts of the simulated cluster: its actions and their outcomes, its faults, and its responses to `why`.
 import type { simulation as english } from '../en/simulation.ts'
 import type { Translation } from '../translation.ts'
 

@@ -10,7 +10,7 @@ import { seededRandom } from '../../../support/wire/seeded-random.ts'
 import { groBatch, vxlanFrame } from '../../../support/wire/vxlan-frame.ts'
 
 const BATCHES = 40
-const MOST_BYTES = 65_000
+const MAX_BYTES = 65_000
 
 type Batch = ReturnType<typeof groBatch>
 
@@ -36,7 +36,7 @@ function batches(seed: number): Batch[] {
   const mutator = new Mutator(seededRandom(seed))
   return Array.from({ length: BATCHES }, () => {
     const frames = mutator.run(1 + mutator.below(140)).map((packet) => vxlanFrame(packet))
-    const batch = groBatch(frames.slice(0, Math.floor(MOST_BYTES / frames[0]!.length)))
+    const batch = groBatch(frames.slice(0, Math.floor(MAX_BYTES / frames[0]!.length)))
     // The last frame of a GRO batch may be shorter than the others.
     const end = batch.bytes.length - (mutator.once(4) ? mutator.below(batch.segmentSize) : 0)
     return { bytes: batch.bytes.slice(0, end), segmentSize: batch.segmentSize }

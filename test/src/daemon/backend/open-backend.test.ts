@@ -31,8 +31,8 @@ function fakeHost(more: Partial<BackendHost> = {}) {
     dataplane: 'auto',
     kernel: factory('kernel'),
     userspace: factory('userspace'),
-    vxlanObstacle: async () => null,
-    ipipObstacle: async () => null,
+    vxlanBlocker: async () => null,
+    ipipBlocker: async () => null,
     routes: routeTools(),
     extension: () => ({ log, environment: {} }),
     wireguard: () => ({ program: 'wireguard-go', keyFile: '/nonexistent/wgkey', socketDirectory: '/nonexistent' }),
@@ -46,12 +46,12 @@ const mustNotAsk = () => Promise.reject(new Error('asked'))
 describe('auto', () => {
   const NO_VXLAN = 'this kernel has no vxlan devices'
 
-  test.each<[string, string, 'vxlan' | 'udp', BackendHost['vxlanObstacle']]>([
+  test.each<[string, string, 'vxlan' | 'udp', BackendHost['vxlanBlocker']]>([
     ['kernel', 'this kernel has vxlan devices', 'vxlan', async () => null],
     ['userspace', NO_VXLAN, 'vxlan', async () => NO_VXLAN],
     ['userspace', 'the kernel has no tunnel for the udp backend', 'udp', mustNotAsk],
-  ])('chooses the %s dataplane, and logs why: %s', async (dataplane, why, type, vxlanObstacle) => {
-    const { host, opened, log } = fakeHost({ vxlanObstacle })
+  ])('chooses the %s dataplane, and logs why: %s', async (dataplane, why, type, vxlanBlocker) => {
+    const { host, opened, log } = fakeHost({ vxlanBlocker })
     const backend = await openBackend({ ...VXLAN, type }, host)
     await backend.prepare(LOCAL)
     await backend.start(LOCAL)
@@ -67,8 +67,8 @@ describe('auto', () => {
   ])(
     'is the default of ipip alone: %s, where the flag is set: %s',
     async (dataplane, isDataplaneSet, obstacle, why) => {
-      const ipipObstacle = async () => obstacle
-      const { host } = fakeHost({ dataplane: 'userspace', isDataplaneSet, ipipObstacle, vxlanObstacle: mustNotAsk })
+      const ipipBlocker = async () => obstacle
+      const { host } = fakeHost({ dataplane: 'userspace', isDataplaneSet, ipipBlocker, vxlanBlocker: mustNotAsk })
       expect((await openBackend({ ...VXLAN, type: 'ipip' }, host)).report()).toMatchObject({ dataplane, why })
       expect((await openBackend(VXLAN, host)).report()).toMatchObject({ dataplane: 'userspace', why: null })
     },
@@ -76,7 +76,7 @@ describe('auto', () => {
 
   test('fails when the kernel cannot be asked, and opens no backend', async () => {
     const obstacle = () => Promise.reject(new FlanneletteError('not-permitted', 'no'))
-    const { host, opened } = fakeHost({ vxlanObstacle: obstacle })
+    const { host, opened } = fakeHost({ vxlanBlocker: obstacle })
     await expect(openBackend(VXLAN, host)).rejects.toMatchObject({ code: 'not-permitted' })
     expect(opened).toEqual([])
     expect(reportUnopened(host)).toMatchObject({ why: 'auto: not chosen yet', paths: new Map() })
@@ -85,7 +85,7 @@ describe('auto', () => {
 
 describe('a tunnel', () => {
   test('of the operator’s choice is opened without asking the kernel, and without a reason', async () => {
-    const { host, log } = fakeHost({ dataplane: 'userspace', vxlanObstacle: mustNotAsk })
+    const { host, log } = fakeHost({ dataplane: 'userspace', vxlanBlocker: mustNotAsk })
     const backend = await openBackend(VXLAN, host)
     expect(backend.report()).toMatchObject({ dataplane: 'userspace', driver: 'offload', why: null })
     expect([await backend.prepare(LOCAL), log.of('dataplane-chosen')]).toEqual([undefined, []])

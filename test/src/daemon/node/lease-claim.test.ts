@@ -7,7 +7,7 @@ import type { AgentOptions } from '../../../../src/daemon/node/agent-options.ts'
 import { EtcdStore } from '../../../../src/daemon/store/etcd/etcd-store.ts'
 import { FileStore } from '../../../../src/daemon/store/file/file-store.ts'
 import { makeLease, parseSubnetKey } from '../../../../src/model/lease/flannel-json.ts'
-import { ANSWER_LIMIT_MS, type LeaseStore } from '../../../../src/model/lease/lease-store.ts'
+import { type LeaseStore, RESPONSE_TIMEOUT_MS } from '../../../../src/model/lease/lease-store.ts'
 import { etcdOptionsFor } from '../../../support/etcd/etcd-harness.ts'
 import { StubEtcd } from '../../../support/etcd/stub-etcd.ts'
 import { CONFIG, ETH0, type Host, makeHost } from '../../../support/host/agent-host.ts'
@@ -165,7 +165,7 @@ describe.each(['vxlan', 'wireguard', 'host-gw'])('with %s', (backend) => {
     expect(moved.status()).toMatchObject({ state: 'degraded', lease: { subnet }, peers: [] })
     expect(host.disk.env()).toContain(subnet.replace('.0/', '.1/'))
     network.etcd.away = false
-    await network.clock.advance(2 * ANSWER_LIMIT_MS)
+    await network.clock.advance(2 * RESPONSE_TIMEOUT_MS)
     expect(moved.status()).toMatchObject({ state: 'ready', peers: [{ hostName: 'web1' }], conflicts: [] })
     expect(peer.status().peers).toMatchObject([{ subnet, publicIp: '192.0.2.50' }])
   })
@@ -234,7 +234,7 @@ describe('a start that reads a new config, and then cannot write its lease', () 
     etcd.put('/net/config', JSON.stringify({ ...JSON.parse(CONFIG), Backend: backend }))
     const selectUnderlay: AgentOptions['selectUnderlay'] = (request) => {
       etcd.away = true
-      clock.after(3 * ANSWER_LIMIT_MS, () => {
+      clock.after(3 * RESPONSE_TIMEOUT_MS, () => {
         etcd.away = false
       })
       return at(octet).selectUnderlay!(request)
@@ -244,7 +244,7 @@ describe('a start that reads a new config, and then cannot write its lease', () 
 
   test.each([1, 50])('waits for the store if its lease is of another backend, at 192.0.2.%i', async (octet) => {
     const { network, node } = await startAfterChange({ Type: 'vxlan' }, octet)
-    await network.clock.advance(6 * ANSWER_LIMIT_MS)
+    await network.clock.advance(6 * RESPONSE_TIMEOUT_MS)
     expect(Object.values(await network.keys('subnets'))).toEqual([expect.stringContaining('"BackendType":"vxlan"')])
     expect(node.status().state).toBe('ready')
   })
@@ -306,7 +306,7 @@ describe('a clone', () => {
     const copy = network.clone(host)
     const clone = await network.boot(copy, 50)
     network.etcd.away = false
-    await network.clock.advance(2 * ANSWER_LIMIT_MS)
+    await network.clock.advance(2 * RESPONSE_TIMEOUT_MS)
     expect((await clone.agent.lost).message).toContain('the holder at 192.0.2.1 is running')
     expect(copy.disk.env()).toBeNull()
     await network.boot(copy, 50)
@@ -323,7 +323,7 @@ describe('a clone', () => {
       code: 'lease-conflict',
       remedy: expect.stringContaining('--public-ip'),
     })
-    await network.clock.advance(ANSWER_LIMIT_MS)
+    await network.clock.advance(RESPONSE_TIMEOUT_MS)
     expect(original.status().state).toBe('ready')
   })
 })

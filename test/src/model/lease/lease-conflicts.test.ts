@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { overlaps } from '../../../../dataplane/wire/prefix.ts'
 import { type Lease, nameOf } from '../../../../src/model/lease/lease.ts'
-import { describeConflict, MOST_CONFLICTS, selectPeers } from '../../../../src/model/lease/peer-selection.ts'
+import { describeConflict, MAX_CONFLICTS, selectPeers } from '../../../../src/model/lease/peer-selection.ts'
 import { ANY_LEASES } from '../../../support/etcd/store-harness.ts'
 import { hostLease, peerLease, withSubnets } from '../../../support/host/peer-lease.ts'
 import { cpuMsOf } from '../../../support/host/this-process.ts'
@@ -37,7 +37,7 @@ describe('conflicts', () => {
     const crowd = Array.from({ length: 5000 }, (_, n) =>
       peerLease('10.244.2.0/24', `198.18.${n >> 8}.${n & 255}`, '0a:00:00:00:00:09'),
     )
-    expect(conflictsOf(crowd)).toHaveLength(MOST_CONFLICTS)
+    expect(conflictsOf(crowd)).toHaveLength(MAX_CONFLICTS)
   })
 
   test('a hundred thousand keys of one node for one subnet take no longer than as many subnets', () => {

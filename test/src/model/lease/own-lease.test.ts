@@ -4,7 +4,7 @@ import { FlanneletteError } from '../../../../src/base/errors.ts'
 import { makeLease } from '../../../../src/model/lease/flannel-json.ts'
 import { type Lease, leaseKey } from '../../../../src/model/lease/lease.ts'
 import {
-  judgeOwnKey,
+  evaluateOwnKey,
   leaseState,
   nextState,
   type OwnLease,
@@ -92,7 +92,7 @@ describe('a lease at the own key', () => {
   ) => {
     const subnets = ['10.244.1.0/24', ...(ipv6Subnet === undefined ? [] : [ipv6Subnet])]
     const seen = alteredLease(withSubnets(OWN, ...subnets), attributes)
-    const found = judgeOwnKey({ ...seen, ...more }, { ...HELD, ...own })
+    const found = evaluateOwnKey({ ...seen, ...more }, { ...HELD, ...own })
     return found instanceof FlanneletteError ? found.message : found
   }
 
@@ -125,6 +125,6 @@ describe('a lease at the own key', () => {
 
 test('an invited host writes its lease again over the vacant one of a restored store, and another node does not', () => {
   const vacant = makeLease(leaseKey(OWN), VACANT_ATTRIBUTES, null, 2)
-  expect(judgeOwnKey(vacant, { ...HELD, lease: { ...OWN, expiresAtMs: null } })).toBe('outdated')
-  expect(judgeOwnKey(vacant, HELD)).toBeInstanceOf(FlanneletteError)
+  expect(evaluateOwnKey(vacant, { ...HELD, lease: { ...OWN, expiresAtMs: null } })).toBe('outdated')
+  expect(evaluateOwnKey(vacant, HELD)).toBeInstanceOf(FlanneletteError)
 })

@@ -1,7 +1,7 @@
 // How conditions decide state and health checks, and how the status lists them.
 import { expect, test } from 'vitest'
 import { HealthWatch } from '../../../../src/daemon/observe/health.ts'
-import { conditionStatuses, MOST_CONDITIONS } from '../../../../src/model/status/condition-status.ts'
+import { conditionStatuses, MAX_CONDITIONS } from '../../../../src/model/status/condition-status.ts'
 import { aboutOf, type Condition, condition, severityOf } from '../../../../src/model/status/conditions.ts'
 import { failedCheck, needsAttention, stateOf } from '../../../../src/model/status/node-state.ts'
 import { CONDITION_EXAMPLES } from '../../../support/docs/conditions-page.ts'
@@ -39,7 +39,7 @@ test('a list has each condition once, by severity, and counts those beyond its l
   const silent = condition('peer-silent', '10.0.0.0/24', { publicIp: '192.0.2.2' })
   const gone = condition('device-lost', 'flannel.1', {})
   const { conditions, moreConditions } = conditionStatuses([silent, ...peers, gone, gone])
-  expect([conditions.length, moreConditions]).toEqual([MOST_CONDITIONS, 3002 - MOST_CONDITIONS])
+  expect([conditions.length, moreConditions]).toEqual([MAX_CONDITIONS, 3002 - MAX_CONDITIONS])
   expect(conditions[0]).toEqual({
     code: 'device-lost',
     severity: 'not-ready',

@@ -1,6 +1,6 @@
 // The advice about a rejected source, while its cause lasts and after it has gone.
 import { expect, test } from 'vitest'
-import { sourceAdvice } from '../../../../src/model/status/source-advice.ts'
+import { sourceRemedy } from '../../../../src/model/status/source-advice.ts'
 import { peer } from '../../../support/commands/doctor-facts.ts'
 
 const PEERS = [
@@ -18,7 +18,7 @@ test.for([
   '%s from %s with %s inside needs no remedy once the lease is in use',
   ([reason, outerSource, innerSource]) => {
     for (const role of [undefined, 'joined'] as const) {
-      const advice = sourceAdvice({ reason, outerSource, innerSource }, PEERS, role)
+      const advice = sourceRemedy({ reason, outerSource, innerSource }, PEERS, role)
       expect(advice).toContain(`this node now uses the lease of ${outerSource}`)
       expect(advice).not.toMatch(/--source-|--public-ip|block it|flannelette (join|leave)/)
     }
@@ -31,5 +31,5 @@ test.for([
   ['inner-source-spoofed', '192.0.2.13', '10.244.2.7', '--source-allow 10.244.2.7/32'],
   ['inner-destination-foreign', '192.0.2.12', '10.244.2.7', 'an outdated lease or a wrong route'],
 ] as const)('%s from %s with %s inside keeps its remedy', ([reason, outerSource, innerSource, remedy]) => {
-  expect(sourceAdvice({ reason, outerSource, innerSource }, PEERS)).toContain(remedy)
+  expect(sourceRemedy({ reason, outerSource, innerSource }, PEERS)).toContain(remedy)
 })

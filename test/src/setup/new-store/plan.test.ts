@@ -70,9 +70,9 @@ test.each([
     { leases: [hostLease(1), vacant('10.244.8.0/24')], invited: '10.244.8.0/24' },
     /invite db1 --subnet 10.244.2.0\/24$/,
   ],
-])('a node refuses a store with %s', async (_name, situation, advice) => {
+])('a node refuses a store with %s', async (_name, situation, remedy) => {
   const refusal = await Promise.resolve(situation).then(plan).catch(inOneLine)
-  expect(refusal).toMatch(advice)
+  expect(refusal).toMatch(remedy)
   expect(refusal).not.toContain(keyOf(1))
 })
 

@@ -177,6 +177,6 @@ test.each([
   ['retransmissions', [...HEALTHY, server(300, tcp('ACK', 5000, 101, 5000))], 'fill a link'],
 ])('the hint for %s does not only blame the path', (_, packets, words) => {
   expect(tableOf(packets).verdicts()).toMatchObject([
-    { outcome: 'slowed-by-loss', hint: expect.stringContaining(words) },
+    { outcome: 'slowed-by-loss', remedy: expect.stringContaining(words) },
   ])
 })

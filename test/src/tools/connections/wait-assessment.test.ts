@@ -48,7 +48,7 @@ test('only a gap behind the request hides the wait', () => {
 
 test("large packets are suspected unless the server's node is traced", () => {
   const hintOf = (isAtSender: boolean) =>
-    tableOf(conversation('>80 <200').map((packet) => ({ ...packet, isAtSender }))).verdicts()[0]!.hint
+    tableOf(conversation('>80 <200').map((packet) => ({ ...packet, isAtSender }))).verdicts()[0]!.remedy
   expect(hintOf(false)).toContain('flannelette ping NODE')
   expect(hintOf(true)).not.toContain('large packets')
 })

@@ -22,7 +22,7 @@ const by = (ipv4: Way, ipv6: Way, more: Partial<PeerView> = {}): PeerView => ({
   ...more,
 })
 const described = (paths: ReturnType<typeof pathsTo>) => {
-  return paths.map(({ kind, tunnel, answeringIp, steps }) => [kind, tunnel.device, answeringIp, steps.join(' ')])
+  return paths.map(({ kind, tunnel, respondingIp, steps }) => [kind, tunnel.device, respondingIp, steps.join(' ')])
 }
 
 const TUNNEL = ['tunnel', 'flannel.1', VTEP, 'underlay vtep sizes pod-side']
@@ -66,14 +66,14 @@ describe('paths to a peer', () => {
     const local = { ...TWO_TUNNELS, tunnels: { ipv4: TWO_TUNNELS.tunnels.ipv6, ipv6: TWO_TUNNELS.tunnels.ipv6 } }
     const [one] = withIpv6Alone().view.peers
     const [path, ...more] = pathsTo(one!, local)
-    expect(path).toMatchObject({ family: 'ipv6', answeringIp: VTEP6, bridgeIp: 'fd00:10:244:2::1', publicIp: HOST6 })
+    expect(path).toMatchObject({ family: 'ipv6', respondingIp: VTEP6, bridgeIp: 'fd00:10:244:2::1', publicIp: HOST6 })
     expect(more).toEqual([])
     const pending = { ...one!, ways: [{ subnet: one!.subnet, way: 'none', why: '' } as const] }
     expect(described(pathsTo(pending, local))).toEqual([['route', 'flannel-v6.1', HOST6, ROUTE[3]]])
   })
 
   test('for the peer matrix are those that packets take, in both families; a pending subnet has its tunnel', () => {
-    const answering = (peer: PeerView, local: PathOrigin) => probedPaths(peer, local).map((path) => path.answeringIp)
+    const answering = (peer: PeerView, local: PathOrigin) => probedPaths(peer, local).map((path) => path.respondingIp)
     expect(answering(by('direct', 'direct'), TWO_TUNNELS)).toEqual([HOST, HOST6])
     expect(answering(DUAL, DUAL_HOST_GW)).toEqual([HOST, HOST6])
     expect(described(probedPaths(by('none', 'none'), TWO_TUNNELS))).toEqual([TUNNEL, SEPARATE])

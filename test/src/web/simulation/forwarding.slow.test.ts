@@ -9,7 +9,7 @@ import { tripIn } from '../../../../src/web/simulation/sample-trip.ts'
 import type { Action, Send, Setup } from '../../../../src/web/simulation/scenario.ts'
 import { Simulation } from '../../../../src/web/simulation/simulation.ts'
 import { figuresOf } from '../../../../src/web/way/figures.ts'
-import { stepsAt, type Trip, type Way } from '../../../../src/web/way/trip.ts'
+import { type PacketLeg, stepsAt, type Trip } from '../../../../src/web/way/trip.ts'
 import { randomScenario } from '../../../support/simulation/random-scenario.ts'
 import { playgroundEnd } from '../../../support/web/playground-faults.ts'
 
@@ -30,7 +30,7 @@ function tripAfter(setup: Setup, ...actions: Action[]): Trip {
 }
 
 /** The places, each with the outermost TTL where that changes. */
-function course({ stops }: Way): string {
+function course({ stops }: PacketLeg): string {
   const ttls = stops.map(({ headers }) => ipOf(headers)?.ttl)
   return stops.map(({ place }, at) => (ttls[at] === ttls[at - 1] ? place : `${place}:${ttls[at]}`)).join(' ')
 }

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { parsePrefix } from '../../../../../dataplane/wire/prefix.ts'
 import { INPUT_LIMITS } from '../../../../../src/base/input-limits.ts'
-import type { CloudAnswer, CloudError, CloudRequest } from '../../../../../src/daemon/backend/cloud/cloud-client.ts'
+import type { CloudError, CloudRequest, CloudResponse } from '../../../../../src/daemon/backend/cloud/cloud-client.ts'
 import { Ec2Client } from '../../../../../src/daemon/backend/cloud/ec2-client.ts'
 import { GceClient } from '../../../../../src/daemon/backend/cloud/gce-client.ts'
 import { cloudLease, ec2Refusal, MemoryVpc } from '../../../../support/host/memory-vpc.ts'
@@ -12,13 +12,13 @@ const ADDRESS = '192.0.2.1'
 const SUBNET = parsePrefix('10.244.1.0/24')!
 const MINUTE_MS = 60_000
 
-const ok = (body: unknown): CloudAnswer => ({
+const ok = (body: unknown): CloudResponse => ({
   status: 200,
   body: typeof body === 'string' ? body : JSON.stringify(body),
 })
 
 /** Options whose transport records each request, and never connects. */
-function scripted(answer: (request: CloudRequest) => CloudAnswer | Promise<CloudAnswer>, environment = {}) {
+function scripted(answer: (request: CloudRequest) => CloudResponse | Promise<CloudResponse>, environment = {}) {
   const requests: CloudRequest[] = []
   const send = async (request: CloudRequest) => {
     requests.push(request)
@@ -194,7 +194,7 @@ describe('EC2', () => {
 
   test('ends a listing whose pages together pass the limit, and gives the next listing the whole limit', async () => {
     const { client, vpc } = onInstance()
-    const padding = `<!--${'x'.repeat(INPUT_LIMITS.cloudAnswer.most * 0.6)}-->`
+    const padding = `<!--${'x'.repeat(INPUT_LIMITS.cloudResponse.most * 0.6)}-->`
     vpc.refusals.set('DescribeRouteTables', tablesAnswer([MAIN], `${padding}<nextToken>again</nextToken>`))
     const error = await failureOf(client.read(ADDRESS))
     expect(error.oneLine).toMatch(/more than 4 MiB.*delete unused routes/)
@@ -237,7 +237,7 @@ describe('Compute Engine', () => {
   function onInstance({
     network = NETWORK,
     routes = [] as object[],
-    answers = [] as CloudAnswer[],
+    answers = [] as CloudResponse[],
     nextPageToken = '',
   } = {}) {
     const options = scripted(({ url: { pathname }, method }) => {
@@ -324,7 +324,7 @@ describe('Compute Engine', () => {
   })
 
   test('ends a listing whose pages together pass the limit', async () => {
-    const description = 'x'.repeat(INPUT_LIMITS.cloudAnswer.most * 0.6)
+    const description = 'x'.repeat(INPUT_LIMITS.cloudResponse.most * 0.6)
     const { client } = onInstance({ routes: [{ ...ROUTE, description }], nextPageToken: 'again' })
     expect((await failureOf(client.read(ADDRESS))).message).toContain('more than 4 MiB')
   })

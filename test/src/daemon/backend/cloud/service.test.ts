@@ -38,7 +38,7 @@ test('ends a call at the stop, and makes none after it', async () => {
 })
 
 test('refuses an answer past the limit', async () => {
-  const { get } = await serviceWith((_, response) => response.end(Buffer.alloc(INPUT_LIMITS.cloudAnswer.most + 1)))
+  const { get } = await serviceWith((_, response) => response.end(Buffer.alloc(INPUT_LIMITS.cloudResponse.most + 1)))
   await expect(get()).rejects.toThrow('the limit for an answer of a cloud')
 })
 

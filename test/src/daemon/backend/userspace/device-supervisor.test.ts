@@ -121,7 +121,7 @@ describe('a device', () => {
 
   test('that is opened for a trial is closed at once', async () => {
     const { device } = await opened()
-    await device.openTrial()
+    await device.openProbe()
     expect([steps, device.opened.queues.length]).toEqual([['open', 'close 12,13'], 2])
   })
 })

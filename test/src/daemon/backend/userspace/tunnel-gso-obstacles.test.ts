@@ -1,16 +1,16 @@
 // Settings and interfaces with which tunnel GSO is not used. Firewall and routes are tested in test/long/dataplane/.
 import { expect, test } from 'vitest'
 import {
-  interfaceObstacle,
+  interfaceBlocker,
   queueDifference,
-  settingsObstacle,
+  settingsBlocker,
 } from '../../../../../src/daemon/backend/userspace/tunnel-gso-obstacles.ts'
 
 const SETTINGS = { driver: 'offload', tunOffload: true, outerDf: 'clear' } as const
 const PLAN = { encapsulation: 'vxlan', underlayAddress: 1, deviceName: 'flannel.1' } as const
 
 test('the defaults allow it', () => {
-  expect(settingsObstacle(SETTINGS, PLAN)).toBeNull()
+  expect(settingsBlocker(SETTINGS, PLAN)).toBeNull()
 })
 
 test.each([
@@ -20,7 +20,7 @@ test.each([
   ['vxlan', { encapsulation: 'udp' }],
   ['IPv4', { underlayAddress: 1n }],
 ] as const)('it needs %s', (needed, change) => {
-  expect(settingsObstacle({ ...SETTINGS, ...change }, { ...PLAN, ...change })).toContain(needed)
+  expect(settingsBlocker({ ...SETTINGS, ...change }, { ...PLAN, ...change })).toContain(needed)
 })
 
 test.each([
@@ -29,7 +29,7 @@ test.each([
   [{ 'tx-checksumming': true, 'tx-udp-segmentation': true }, false],
   [{ 'tx-checksumming': true, 'tx-udp_tnl-segmentation': true }, false],
 ])('an interface with %j uses it: %s', (features, isUsed) => {
-  expect(interfaceObstacle('eth0', features) === null).toBe(isUsed)
+  expect(interfaceBlocker('eth0', features) === null).toBe(isUsed)
 })
 
 test.each([

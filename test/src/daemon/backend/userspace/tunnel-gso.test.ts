@@ -16,7 +16,7 @@ function supervised({ isRequested = false } = {}) {
   const counts = { 'outbound.packets.read': 0, 'outbound.super-packets': 0 }
   const node = { underlayInterface: 'eth0', underlayAddress: 1 }
   const host = {
-    obstacle: null as string | null,
+    blocker: null as string | null,
     rules: 0,
     checks: 0,
     hasTap: false,
@@ -43,13 +43,13 @@ function supervised({ isRequested = false } = {}) {
     remove: async () => void Object.assign(host, { hasTap: false, isUsed: false }),
     close: async () => {},
   }
-  const judge = async (): Promise<TapVerdict> => {
-    const { obstacle, rules } = host
+  const evaluate = async (): Promise<TapVerdict> => {
+    const { blocker, rules } = host
     host.checks += 1
     host.hasTap = true
-    return obstacle === null ? { obstacle, holds: () => host.rules === rules } : { obstacle }
+    return blocker === null ? { blocker, holds: () => host.rules === rules } : { blocker }
   }
-  const supervisor = new TunnelGsoSupervisor(options as unknown as TunnelGsoOptions, device, judge)
+  const supervisor = new TunnelGsoSupervisor(options as unknown as TunnelGsoOptions, device, evaluate)
   const send = async (superPacketsPerSecond: number, ms: number) => {
     supervisor.wake()
     for (let left = ms; left > 0; left -= 100) {
@@ -86,11 +86,11 @@ test('bulk traffic brings the TAP, which rests while the node is idle and is rem
 
 test('an obstacle leaves no TAP and no warning, and is not checked again for minutes', async () => {
   const { host, features, send } = supervised()
-  host.obstacle = 'a rule stops its packets'
+  host.blocker = 'a rule stops its packets'
   await send(BULK, 60_000)
   expect(host).toMatchObject({ checks: 1, hasTap: false, isUsed: false })
-  expect(features).toEqual([{ name: 'tunnel-gso', on: false, why: host.obstacle, downgrade: false }])
-  host.obstacle = null
+  expect(features).toEqual([{ name: 'tunnel-gso', on: false, why: host.blocker, downgrade: false }])
+  host.blocker = null
   await send(BULK, 245_000)
   expect(host).toMatchObject({ checks: 2, isUsed: true })
 })
@@ -151,12 +151,12 @@ describe('with --tunnel-gso', () => {
 
   test('an obstacle is a warning, leaves the TAP, and is checked every five seconds of traffic', async () => {
     const { host, features, supervisor, send } = supervised({ isRequested: true })
-    host.obstacle = 'a rule stops its packets'
+    host.blocker = 'a rule stops its packets'
     await supervisor.recheck()
     await send(LITTLE, 11_000)
     expect(host).toMatchObject({ checks: 3, hasTap: true, isUsed: false })
-    expect(features).toEqual([{ name: 'tunnel-gso', on: false, why: host.obstacle, downgrade: true }])
-    host.obstacle = null
+    expect(features).toEqual([{ name: 'tunnel-gso', on: false, why: host.blocker, downgrade: true }])
+    host.blocker = null
     await send(LITTLE, 5000)
     expect(host.isUsed).toBe(true)
   })

@@ -1,9 +1,9 @@
 // The warning about a small receive buffer.
 import { expect, test } from 'vitest'
-import { smallBufferAdvice } from '../../../../../src/daemon/backend/userspace/underlay-sockets.ts'
+import { smallBufferRemedy } from '../../../../../src/daemon/backend/userspace/underlay-sockets.ts'
 
 test('a receive buffer of the default size is a warning, with the sysctl that limits it', () => {
-  expect(smallBufferAdvice(425_984)).toMatch(
+  expect(smallBufferRemedy(425_984)).toMatch(
     /425984 of 4194304 bytes.*rx-queue-full; raise the sysctl net\.core\.rmem_max of the host to 4194304/,
   )
 })
@@ -13,5 +13,5 @@ test.each([
   ['larger', 64 * 1024 * 1024],
   ['of unknown size', 0],
 ])('a buffer that is %s causes no warning', (_, bytes) => {
-  expect(smallBufferAdvice(bytes)).toBeNull()
+  expect(smallBufferRemedy(bytes)).toBeNull()
 })

@@ -9,9 +9,9 @@ import { etcdOptionsFor } from '../../../../support/etcd/etcd-harness.ts'
 
 test('an answer past the limit is refused', async () => {
   // On a busy machine an answer of the real size takes longer than a call may.
-  const limit = { ...INPUT_LIMITS.etcdV2Answer }
-  Object.assign(INPUT_LIMITS.etcdV2Answer, { most: 1024 })
-  onTestFinished(() => void Object.assign(INPUT_LIMITS.etcdV2Answer, limit))
+  const limit = { ...INPUT_LIMITS.etcdV2Response }
+  Object.assign(INPUT_LIMITS.etcdV2Response, { most: 1024 })
+  onTestFinished(() => void Object.assign(INPUT_LIMITS.etcdV2Response, limit))
   const server = createServer((_, response) => response.end(Buffer.alloc(1025)))
   onTestFinished(() => void server.close())
   await once(server.listen(0, '127.0.0.1'), 'listening')

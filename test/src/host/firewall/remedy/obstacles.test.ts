@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { parsePrefix } from '../../../../../dataplane/index.ts'
-import { findObstacles } from '../../../../../src/host/firewall/remedy/obstacles.ts'
+import { findDropCauses } from '../../../../../src/host/firewall/remedy/obstacles.ts'
 import { dropsOnlyUnusual } from '../../../../../src/host/firewall/remedy/selective-rules.ts'
 import { reachableRules } from '../../../../../src/host/firewall/verdict/reachable-rules.ts'
 import { podFlows, tunnelFlows } from '../../../../../src/host/flows.ts'
@@ -36,7 +36,7 @@ const called = (hook: string, chain: string, rule: string) => [
 
 test('the port is opened in the base chain, for the peers on the underlay, after earlier rules', () => {
   const ruleset = rules('-A INPUT -s 203.0.113.0/24 -j DROP', ...called('INPUT', 'shared', '-j REJECT'))
-  expect(findObstacles(tunnel('192.0.2.2', '192.0.2.3'), ruleset)).toMatchObject([
+  expect(findDropCauses(tunnel('192.0.2.2', '192.0.2.3'), ruleset)).toMatchObject([
     { command: 'iptables -I INPUT 2 -i eth0 -s 192.0.2.2,192.0.2.3 -p udp --dport 8472 -j ACCEPT' },
   ])
 })
@@ -44,8 +44,8 @@ test('the port is opened in the base chain, for the peers on the underlay, after
 test.each(['bridge-prerouting', 'bridge-input'])('a rule in %s gets advice, and no command', (hook) => {
   const ruleset = rules('-A FORWARD -j DROP')
   const chains = ruleset.chains.map((chain) => ({ ...chain, hook }))
-  expect(findObstacles(pods(), { ...ruleset, chains, bridges: ['cni0'] })).toMatchObject([
-    { kind: 'fault', command: null, advice: expect.stringContaining('change that rule') },
+  expect(findDropCauses(pods(), { ...ruleset, chains, bridges: ['cni0'] })).toMatchObject([
+    { kind: 'fault', command: null, remedy: expect.stringContaining('change that rule') },
   ])
 })
 
@@ -58,23 +58,23 @@ test('IP in IP is opened by its protocol number; ufw has no command for that', (
     underlayInterface: 'eth0',
   } as const
   const flows = tunnelFlows({ ...ends, peer: '192.0.2.2' })
-  expect(findObstacles(flows, rules(':INPUT DROP'))).toMatchObject([
+  expect(findDropCauses(flows, rules(':INPUT DROP'))).toMatchObject([
     { command: 'iptables -A INPUT -i eth0 -s 192.0.2.2 -p 4 -j ACCEPT' },
   ])
-  expect(findObstacles(flows, rules(...readFileSync('test/golden/firewall/ufw.v4', 'utf8').split('\n')))).toMatchObject(
-    [{ command: null, advice: 'allow IP protocol 4 between the nodes in the settings of ufw' }],
-  )
+  expect(
+    findDropCauses(flows, rules(...readFileSync('test/golden/firewall/ufw.v4', 'utf8').split('\n'))),
+  ).toMatchObject([{ command: null, remedy: 'allow IP protocol 4 between the nodes in the settings of ufw' }])
 })
 
 test('many peers are covered by a few prefixes', () => {
   const peers = Array.from({ length: 200 }, (_, index) => `198.51.100.${index}`)
-  const [obstacle] = findObstacles(tunnel(...peers, '203.0.113.9'), rules(':INPUT DROP'))
+  const [obstacle] = findDropCauses(tunnel(...peers, '203.0.113.9'), rules(':INPUT DROP'))
   expect(obstacle!.command).toMatch(/ -s (198\.51\.100\.\d+\/28,){13}203\.0\.113\.0\/28 -p /)
 })
 
 test('scattered peers are listed, because a few prefixes would cover much of the internet', () => {
   const peers = Array.from({ length: 20 }, (_, index) => `${index + 20}.0.0.1`)
-  expect(findObstacles(tunnel(...peers), rules(':INPUT DROP'))[0]!.command).toContain(` -s ${peers.join()} `)
+  expect(findDropCauses(tunnel(...peers), rules(':INPUT DROP'))[0]!.command).toContain(` -s ${peers.join()} `)
 })
 
 test.each([
@@ -92,13 +92,13 @@ test.each([
   const family = peer?.includes(':') ? 'ipv6' : 'ipv4'
   const local = underlayNetwork?.split('/')[0] ?? '20.0.0.1'
   const flows = tunnelFlows({ family, local, peer, encapsulation, port: 7, underlayInterface: 'eth0', underlayNetwork })
-  const { command, advice } = findObstacles(flows, savedRules(family, ':INPUT DROP'))[0]!
+  const { command, remedy } = findDropCauses(flows, savedRules(family, ':INPUT DROP'))[0]!
   if (source !== null) expect(command).toContain(`-A INPUT -i eth0 ${source}-p udp --dport 7 -j ACCEPT`)
-  else expect({ command, advice }).toEqual({ command: null, advice: expect.stringContaining('only to peers') })
+  else expect({ command, remedy }).toEqual({ command: null, remedy: expect.stringContaining('only to peers') })
 })
 
 test('a rule before routing keeps its destination, because forwarded packets pass it too', () => {
-  expect(findObstacles(tunnel('192.0.2.2'), rules('*raw', ':PREROUTING DROP'))[0]!.command).toContain(' -d 192.0.2.1 ')
+  expect(findDropCauses(tunnel('192.0.2.2'), rules('*raw', ':PREROUTING DROP'))[0]!.command).toContain(' -d 192.0.2.1 ')
 })
 
 test('both drops of Docker 28 are found in one run, whichever address the container has', () => {
@@ -107,7 +107,7 @@ test('both drops of Docker 28 are found in one run, whichever address the contai
     ...called('FORWARD', 'DOCKER', '! -i docker0 -o docker0 -j DROP'),
     ...['*raw', ':PREROUTING ACCEPT', '-A PREROUTING -d 10.244.1.77/32 ! -i docker0 -j DROP'],
   )
-  expect(findObstacles(pods('docker0'), ruleset)).toMatchObject([
+  expect(findDropCauses(pods('docker0'), ruleset)).toMatchObject([
     {
       kind: 'fault',
       cause: expect.stringMatching(/a rule of Docker; .*DOCKER-USER/),
@@ -124,7 +124,7 @@ test('both drops of Docker 28 are found in one run, whichever address the contai
 test('ufw gets its own commands, bound to devices and addresses', () => {
   const ruleset = rules(...readFileSync('test/golden/firewall/ufw.v4', 'utf8').split('\n'))
   const between = 'from 10.244.0.0/16 to 10.244.0.0/16'
-  expect(findObstacles([...tunnel('192.0.2.2'), ...pods()], ruleset).map(({ command }) => command)).toEqual([
+  expect(findDropCauses([...tunnel('192.0.2.2'), ...pods()], ruleset).map(({ command }) => command)).toEqual([
     'ufw allow in on eth0 from 192.0.2.2 to any port 8472 proto udp',
     `ufw route allow in on cni0 out on flannel.1 ${between}; ufw route allow in on flannel.1 out on cni0 ${between}`,
   ])
@@ -145,8 +145,8 @@ test.each([
 ])('%s %s is no fault of the node, gets no accept, and hides no later fault', (chain, rule, meaning) => {
   const lines = called('FORWARD', chain, rule)
   const intended = { kind: 'intended', cause: expect.stringContaining(meaning), command: null }
-  expect(findObstacles(pods(), rules(...lines))).toMatchObject([intended])
-  expect(findObstacles(pods(), rules(...lines, '-A FORWARD -j REJECT'))).toMatchObject([
+  expect(findDropCauses(pods(), rules(...lines))).toMatchObject([intended])
+  expect(findDropCauses(pods(), rules(...lines, '-A FORWARD -j REJECT'))).toMatchObject([
     { kind: 'fault', command: expect.stringMatching(/^iptables -I FORWARD 2 -i /) },
     intended,
   ])
@@ -157,15 +157,17 @@ test.each([
   ['a virtual network', pods(), called('FORWARD', 'LIBVIRT_FWI', '-o cni0 -j REJECT'), 'forward mode route'],
   ['an edited before.rules', pods(), called('FORWARD', 'ufw-before-forward', '-j DROP'), 'settings of ufw'],
   ['a device whose name is a wildcard', pods('br+'), [':FORWARD DROP'], 'change that rule'],
-])('%s is a fault without an accept', (_, flows, lines, advice) => {
-  expect(findObstacles(flows, rules(...lines))).toMatchObject([
-    { kind: 'fault', command: null, advice: expect.stringContaining(advice) },
+])('%s is a fault without an accept', (_, flows, lines, remedy) => {
+  expect(findDropCauses(flows, rules(...lines))).toMatchObject([
+    { kind: 'fault', command: null, remedy: expect.stringContaining(remedy) },
   ])
 })
 
 test('a rule for all pods of a peer, or for packets of ordinary size, is not passed over', () => {
-  expect(findObstacles(pods(), rules('-A FORWARD -d 10.244.0.0/24 -j DROP'))).toMatchObject([{ kind: 'fault' }])
-  expect(findObstacles(pods(), rules('-A FORWARD -m length --length 0:200 -j DROP'))).toMatchObject([{ kind: 'doubt' }])
+  expect(findDropCauses(pods(), rules('-A FORWARD -d 10.244.0.0/24 -j DROP'))).toMatchObject([{ kind: 'fault' }])
+  expect(findDropCauses(pods(), rules('-A FORWARD -m length --length 0:200 -j DROP'))).toMatchObject([
+    { kind: 'doubt' },
+  ])
 })
 
 test('a drop of fragments by iptables-nft hits only unusual packets', () => {
@@ -175,5 +177,5 @@ test('a drop of fragments by iptables-nft hits only unusual packets', () => {
 })
 
 test('the name of a device stays one word', () => {
-  expect(findObstacles(pods('a;b'), rules(':FORWARD DROP'))[0]!.command).toContain("-i 'a;b' -o flannel.1")
+  expect(findDropCauses(pods('a;b'), rules(':FORWARD DROP'))[0]!.command).toContain("-i 'a;b' -o flannel.1")
 })

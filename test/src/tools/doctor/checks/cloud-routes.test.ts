@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { conditionStatuses } from '../../../../../src/model/status/condition-status.ts'
 import { type Condition, condition } from '../../../../../src/model/status/conditions.ts'
 import { reasonStatus } from '../../../../../src/model/status/peer-paths.ts'
-import { flowsAlong, judgedPaths } from '../../../../../src/tools/doctor/node-flows.ts'
+import { checkedPaths, flowsAlong } from '../../../../../src/tools/doctor/node-flows.ts'
 import { checkCloudRoutes } from '../../../../../src/tools/why/cloud.ts'
 import { PacketPath } from '../../../../../src/tools/why/path.ts'
 import type { Departure } from '../../../../../src/tools/why/position.ts'
@@ -29,7 +29,7 @@ test('doctor has a finding with a remedy for each condition of the cloud', () =>
 
 test('packets to the pods of a peer may take any gateway of the underlay', () => {
   const view = { ...nodeWith().view, peers: [peer(2)] }
-  const hops = flowsAlong(judgedPaths(view), view, []).flatMap(({ expected }) => expected ?? [])
+  const hops = flowsAlong(checkedPaths(view), view, []).flatMap(({ expected }) => expected ?? [])
   expect(hops).toEqual([{ device: 'eth0', gateway: null }])
 })
 

@@ -5,10 +5,10 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { BACKENDS } from '../../../../../src/config/backend-rows.ts'
 import {
+  evaluateTunnelSizes,
   findLargest,
-  holeAdvice,
-  judgeTunnelSizes,
-  type SizeAnswer,
+  holeRemedy,
+  type SizeResult,
 } from '../../../../../src/tools/doctor/ping/sizes.ts'
 import type { PathOrigin } from '../../../../../src/tools/node/path.ts'
 import { LOCAL, WITH_DF } from '../../../../support/commands/described-network.ts'
@@ -16,7 +16,7 @@ import { LOCAL, WITH_DF } from '../../../../support/commands/described-network.t
 /** A path with a limit: `named` when a router reports it. */
 function path(limit: number, named: boolean) {
   const asked: number[] = []
-  const ask = async (bytes: number): Promise<SizeAnswer> => {
+  const ask = async (bytes: number): Promise<SizeResult> => {
     asked.push(bytes)
     return { passes: bytes <= limit, limitBytes: bytes > limit && named ? limit : null }
   }
@@ -48,7 +48,7 @@ describe('the search', () => {
     await fc.assert(
       fc.asyncProperty(fc.integer({ min: 576, max: 8999 }), fc.integer({ min: 0, max: 40 }), async (limit, late) => {
         const { asked, ask } = path(limit, false)
-        const losing = async (bytes: number): Promise<SizeAnswer> => {
+        const losing = async (bytes: number): Promise<SizeResult> => {
           const isLate = asked.length === late
           const answer = await ask(bytes)
           return isLate ? { passes: false, limitBytes: null } : answer
@@ -60,7 +60,7 @@ describe('the search', () => {
 
   test('has one probe in flight, since probes that leave together may pass as one GSO batch', async () => {
     let inFlight = 0
-    const ask = async (bytes: number): Promise<SizeAnswer> => {
+    const ask = async (bytes: number): Promise<SizeResult> => {
       inFlight++
       await Promise.resolve()
       return { passes: inFlight-- > 1 || bytes <= 1254, limitBytes: null }
@@ -94,15 +94,15 @@ describe('the search', () => {
 
 const largest = (largestBytes: number | null, namedBytes: number | null = null) => ({ largestBytes, namedBytes })
 const refused = { passes: false, limitBytes: 1450 }
-const judge = (local: PathOrigin, ...measured: [ReturnType<typeof largest>, ReturnType<typeof largest> | null]) => {
-  return judgeTunnelSizes({ local, tunnel: local.tunnels.ipv4 }, measured[0], refused, measured[1])
+const evaluate = (local: PathOrigin, ...measured: [ReturnType<typeof largest>, ReturnType<typeof largest> | null]) => {
+  return evaluateTunnelSizes({ local, tunnel: local.tunnels.ipv4 }, measured[0], refused, measured[1])
 }
 
 test.each([
   ['measured below', largest(1400)],
   ['not proven below', null],
 ])('a hole is repaired by the MTU; with DF set also by letting ICMP through, or by DF clear: %s', (_, underlay) => {
-  const nextOf = (local: PathOrigin) => judge(local, largest(1350), underlay).next
+  const nextOf = (local: PathOrigin) => evaluate(local, largest(1350), underlay).next
   expect(nextOf(LOCAL)).toMatch(/set Backend\.MTU to 1400/)
   expect(nextOf(LOCAL)).not.toMatch(/ICMP|outer-df/)
   expect(nextOf(WITH_DF)).toMatch(
@@ -124,7 +124,7 @@ test.each([
   ],
   ['nothing large', largest(null), null, 'bad', /no large packet passes, 576 to 1450 are lost/],
 ])('with DF clear: %s', (_, tunnel, underlay, verdict, text) => {
-  expect(judge(LOCAL, tunnel, underlay)).toMatchObject({ verdict, text: expect.stringMatching(text) })
+  expect(evaluate(LOCAL, tunnel, underlay)).toMatchObject({ verdict, text: expect.stringMatching(text) })
 })
 
 test.each([
@@ -132,20 +132,20 @@ test.each([
   ['not reported', largest(1350), null, 'bad', /1351 to 1450 are lost/],
   ['below the reported one', largest(1300, 1350), null, 'bad', /1300 passes/],
 ])('with DF set: a path MTU that is %s', (_, tunnel, underlay, verdict, text) => {
-  expect(judge(WITH_DF, tunnel, underlay)).toMatchObject({ verdict, text: expect.stringMatching(text) })
+  expect(evaluate(WITH_DF, tunnel, underlay)).toMatchObject({ verdict, text: expect.stringMatching(text) })
 })
 
 test.each([
   [1400, 1350, 'bad', /expected 1450 \(1450 \+ 50 is more than the underlay's 1400\)$/],
   [1480, 1450, 'warning', /1450 passes/],
 ])('an overlay MTU too large for an underlay of %i, where %i passes', (underlayMtuBytes, passes, verdict, text) => {
-  const found = judge({ ...LOCAL, underlayMtuBytes }, largest(passes), largest(underlayMtuBytes))
+  const found = evaluate({ ...LOCAL, underlayMtuBytes }, largest(passes), largest(underlayMtuBytes))
   expect(found).toMatchObject({ verdict, text: expect.stringMatching(text) })
 })
 
 test('the backend udp has no Backend.MTU, so the remedy names the interface', () => {
-  const advice = (isPlainUdp: boolean) =>
-    holeAdvice(LOCAL.tunnels.ipv4, { ...LOCAL, backend: isPlainUdp ? BACKENDS.udp : BACKENDS.vxlan }, 1350)
-  expect(advice(false)).toContain('set Backend.MTU to 1400')
-  expect(advice(true)).toContain('set the MTU of the underlay interface to 1400')
+  const remedy = (isPlainUdp: boolean) =>
+    holeRemedy(LOCAL.tunnels.ipv4, { ...LOCAL, backend: isPlainUdp ? BACKENDS.udp : BACKENDS.vxlan }, 1350)
+  expect(remedy(false)).toContain('set Backend.MTU to 1400')
+  expect(remedy(true)).toContain('set the MTU of the underlay interface to 1400')
 })

@@ -96,8 +96,8 @@ describe('beside tcpdump', () => {
     ['reason no-route', '--reason'],
     ['ether host 2:0:0:0:0:1', 'from its IP header on'],
     ['ip6 protochain 6', 'avoid protochain'],
-  ])('%s is refused with a hint', async (inner, hint) => {
-    const refusal = { code: 'usage', message: expect.stringContaining(inner), remedy: expect.stringContaining(hint) }
+  ])('%s is refused with a hint', async (inner, remedy) => {
+    const refusal = { code: 'usage', message: expect.stringContaining(inner), remedy: expect.stringContaining(remedy) }
     await expect(compileFilter({ inner })).rejects.toMatchObject(refusal)
   })
 })

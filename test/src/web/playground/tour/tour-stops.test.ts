@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { type Build, changed, tryPing } from '../../../../../src/web/playground/tour/build.ts'
 import { followPing } from '../../../../../src/web/playground/tour/moments.ts'
-import { planTour, type StopName, stopInLink } from '../../../../../src/web/playground/tour/tour-stops.ts'
+import { type HopName, planTour, stopInLink } from '../../../../../src/web/playground/tour/tour-stops.ts'
 
 const { stops, values } = planTour()
 
@@ -11,7 +11,7 @@ function outcome(build: Build): string {
   return isAnswered ? 'answered' : `${moments[end]!.leg} lost at ${moments[end]!.box}`
 }
 
-function afterButton(name: StopName): Build {
+function afterButton(name: HopName): Build {
   return changed(stops[name].start, stops[name].change!)
 }
 
@@ -20,7 +20,7 @@ function restingHeaders(build: Build) {
   return moments[rest]!.headers
 }
 
-it.each<[StopName, string, string]>([
+it.each<[HopName, string, string]>([
   ['pods', 'request lost at pod1.1 pod', 'request lost at pod1.1 pod'],
   ['bridge', 'request lost at pod1.1 pod', 'request lost at host1 route'],
   ['route', 'request lost at host1 route', 'answered'],
@@ -39,7 +39,7 @@ it.each<[StopName, string, string]>([
 })
 
 it('gives the packet one envelope with the ARP row, and the others with the FDB row', () => {
-  const layers = (name: StopName) => restingHeaders(afterButton(name)).map(({ layer }) => layer)
+  const layers = (name: HopName) => restingHeaders(afterButton(name)).map(({ layer }) => layer)
   const ping = layers('tunnel')
   expect(ping.slice(0, 2)).toEqual(['ipv4', 'icmp'])
   expect(layers('arp')).toEqual(['ethernet', ...ping])

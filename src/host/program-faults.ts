@@ -32,7 +32,7 @@ async function findFault(program: string): Promise<ProgramFault | null> {
 }
 
 /**
- * For the programs of iproute2 and iputils, which all know `-V`. BusyBox's response with their usage.
+ * For the programs of iproute2 and iputils, which all know `-V`. BusyBox's respond with their usage.
  * @throws MissingProgramError also for one that is BusyBox's or too old
  */
 export async function requireProgram(program: string): Promise<void> {

@@ -30,7 +30,7 @@ import {
   userDirectoryPath,
 } from '../host/user-namespace.ts'
 import { labNames } from './lab-state.ts'
-import { namespaceRefusal } from './user-obstacles.ts'
+import { namespaceRefusal } from './user-blockers.ts'
 
 /** Longest wait for a command that holds the lock, milliseconds: it may be removing a stale lab. */
 const LOCK_LIMIT_MS = 30_000

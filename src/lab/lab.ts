@@ -45,7 +45,7 @@ import {
   writeLabState,
 } from './lab-state.ts'
 import { buildLab, claimName, DAEMON_GRACE_MS, type Removed, tearDown, type UpContext } from './lifecycle.ts'
-import { machineRefusal, readLabMachine } from './machine-obstacles.ts'
+import { machineRefusal, readLabMachine } from './machine-blockers.ts'
 import { hasFirstLayout, migrateLab, usesSharedStore } from './migration.ts'
 import { setCompletePackets } from './network.ts'
 import { type Endpoint, type PingOptions, type PingResult, ping, pingAll } from './ping.ts'
@@ -53,7 +53,7 @@ import { checkLabName, LAB_DEFAULTS, type LabOptions, planLab } from './plan.ts'
 import { followLease } from './pod-addresses.ts'
 import { checkTunnelLab, type RunningTunnel, spawnTunnel } from './tunnel/process.ts'
 import type { TunnelProgram } from './tunnel/program.ts'
-import { requireShortPaths } from './user-obstacles.ts'
+import { requireShortPaths } from './user-blockers.ts'
 
 /** Longest wait for another command that changes faults, milliseconds: it may wait for daemons to start. */
 const LOCK_LIMIT_MS = 120_000

@@ -35,7 +35,7 @@ import {
   removeLabFiles,
   writeLabState,
 } from './lab-state.ts'
-import { explainRefusedProgram } from './machine-obstacles.ts'
+import { explainRefusedProgram } from './machine-blockers.ts'
 import { buildPodNetwork, buildUnderlay } from './network.ts'
 import {
   belongsToLab,
@@ -47,7 +47,7 @@ import {
   UNDERLAY_INTERFACE,
 } from './plan.ts'
 import { withPodAddresses } from './pod-addresses.ts'
-import { namespaceRefusal } from './user-obstacles.ts'
+import { namespaceRefusal } from './user-blockers.ts'
 
 export interface UpContext {
   /** Prints one line of progress. */

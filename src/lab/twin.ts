@@ -10,7 +10,7 @@ import { isRoot } from '../host/user-namespace.ts'
 import { Lab } from './lab.ts'
 import type { UpContext } from './lifecycle.ts'
 import { UNDERLAY_INTERFACE } from './plan.ts'
-import { explainRefusedRule } from './user-obstacles.ts'
+import { explainRefusedRule } from './user-blockers.ts'
 
 /** Outer IP packets of one family. */
 export interface TwinFrames {

@@ -5,9 +5,9 @@ import type { Journey } from '../tools/trace/journey/journey.ts'
 import type { WhyResult } from '../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables, WhyQuestion } from './cluster.ts'
 import type { NodeVerdict } from './node-verdict.ts'
+import type { Network } from './path/network.ts'
+import type { Trip } from './path/trip.ts'
 import type { Sample } from './traffic-rates.ts'
-import type { Network } from './way/network.ts'
-import type { Trip } from './way/trip.ts'
 
 /** Each `watch…` returns the function that ends it. Promises reject with an Error whose message is shown. */
 export interface ClusterSource {

@@ -19,7 +19,7 @@ export function whyData({ legs, ...answer }: WhyResult) {
   }
 }
 
-/** The verdict and the next step, the blocker in its own words, and then each decision on the way. */
+/** The verdict and the next step, the drop cause in its own words, and then each decision on the way. */
 export function whyText(answer: WhyResult, from: string, to: string, terminal: Terminal): string {
   const diagnosis = diagnoseWhy(answer, from, to)
   const said = [WHY_WORDS.arrives, WHY_WORDS.notHere, `→ ${diagnosis.next}`]

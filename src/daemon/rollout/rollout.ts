@@ -26,7 +26,7 @@ interface RolloutOptions {
   readonly state: StateDirectory
   readonly clock: Clock
   readonly log: Log
-  /** For `--apply-config`: rejects with the drop cause of a start. Default: a changed config waits for the next start. */
+  /** For `--apply-config`: rejects with the blocker of a start. Default: a changed config waits for the next start. */
   readonly checkStart?: ((rawConfig: string) => Promise<unknown>) | undefined
 }
 

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { AFFECTS_ALL_BRIDGES } from '../kernel-features.ts'
 import type { NeededPacket } from '../packet.ts'
-import { findDropCauses } from './remedy/obstacles.ts'
+import { findDropCauses } from './remedy/drop-causes.ts'
 import { NETFILTER_NAMES } from './rules.ts'
 import type { HostRuleset } from './verdict/ruleset.ts'
 

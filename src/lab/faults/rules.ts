@@ -3,7 +3,7 @@ import { run } from '../../host/command.ts'
 import { loadRuleset, replaceTable } from '../../host/firewall/nftables.ts'
 import type { LabHost, LabState } from '../lab-state.ts'
 import { UNDERLAY_INTERFACE } from '../plan.ts'
-import { explainRefusedRule } from '../user-obstacles.ts'
+import { explainRefusedRule } from '../user-blockers.ts'
 
 /** Packets that a fault has affected at one place. */
 export interface FaultCount {

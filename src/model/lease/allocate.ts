@@ -16,7 +16,7 @@ import {
 import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
-import { withNetworkSet } from '../../config/network-set-advice.ts'
+import { withNetworkSet } from '../../config/network-set-remedy.ts'
 import type { SubnetRange } from '../../config/subnet-range.ts'
 import { collide } from './diff.ts'
 import type { Holder } from './holder.ts'

@@ -3,8 +3,8 @@ import { parseIpAddress, parseIpPrefix, type UnderlayAddress } from '../../../da
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import type { Report } from '../changes/report.ts'
-import { askAddresses } from './answers.ts'
 import type { NodeRow } from './node-table.ts'
+import { askAddresses } from './responses.ts'
 
 interface KnownNode {
   readonly subnet: string

@@ -19,7 +19,7 @@ import {
   readNodes,
   readOwnLease,
 } from '../store/network/node-list.ts'
-import { askAddresses } from './answers.ts'
+import { askAddresses } from './responses.ts'
 
 export interface NodeRow {
   readonly name: string | null

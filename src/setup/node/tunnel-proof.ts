@@ -8,7 +8,7 @@ import type { DaemonStatus, PeerStatus } from '../../model/status/daemon-status.
 import { addressAndName } from '../../model/status/node-names.ts'
 import { checkPaths } from '../../tools/doctor/ping/check-paths.ts'
 import { networkProbes, type Probes, readPathOrigin } from '../../tools/doctor/ping/network.ts'
-import type { StepResult } from '../../tools/doctor/ping/outcome.ts'
+import type { StepResult } from '../../tools/doctor/ping/step-verdict.ts'
 import type { NodeView } from '../../tools/node/node-view.ts'
 import { type Path, type PathOrigin, pathsTo } from '../../tools/node/path.ts'
 

@@ -14,12 +14,12 @@ import {
 } from './observation.ts'
 import { RecentMap } from './recent-map.ts'
 import { RequestSeries } from './request-series.ts'
-import { assessTcp } from './tcp-assessment.ts'
 import { isSyn, TcpConnection } from './tcp-connection.ts'
+import { assessTcp } from './tcp-verdict.ts'
 import { MIN_RETRANSMISSION_GAP_MS } from './transmissions.ts'
 import { UdpFlow } from './udp-flow.ts'
 import type { AssessedConnection } from './verdict.ts'
-import { longestWaitMs } from './wait-assessment.ts'
+import { longestWaitMs } from './wait-verdict.ts'
 
 /** Beyond this, the connection that has been idle longest gets its final verdict. The same limit holds for requests. */
 export const MAX_OPEN_CONNECTIONS = 10_000

@@ -1,4 +1,4 @@
-// Follows a TCP connection: its handshake, both directions, and its end. tcp-assessment.ts draws the conclusion.
+// Follows a TCP connection: its handshake, both directions, and its end. tcp-verdict.ts draws the conclusion.
 import type { CaptureContext } from './capture-context.ts'
 import { RequestExchange } from './exchange.ts'
 import { elapsedMs, isSamePoint, type Observation, type TcpMessage } from './observation.ts'

@@ -5,8 +5,8 @@ import { readHost } from '../../host/snapshot.ts'
 import { carriedNetworks } from '../node/family.ts'
 import { error, type Finding } from '../node/finding.ts'
 import { askNodeView } from '../node/node-view.ts'
+import { firewallFindings } from './flow-findings.ts'
 import { checkedPaths, defaultDeviceIn, flowsAlong, flowsOfAnyPeer, localPods } from './node-flows.ts'
-import { firewallFindings } from './obstacles.ts'
 
 /** A few peers show whether the node has direct routes beside its tunnel. */
 const MAX_PATHS = 8

@@ -3,9 +3,9 @@ import { type Diagnosis, notAnswering } from '../../base/diagnosis.ts'
 import { nameOperand, shellCommand } from '../../base/shell-command.ts'
 import { uniqueNames } from '../../model/status/node-names.ts'
 import type { ReportedFinding } from '../node/finding.ts'
-import { answersBy } from './answering-peers.ts'
 import { PATH_CHECKS } from './explain.ts'
 import type { Facts } from './facts.ts'
+import { answersBy } from './responding-peers.ts'
 
 /** Returns the names of the peers that have not answered the probes of this run. */
 export function silentHosts(facts: Facts): string[] {

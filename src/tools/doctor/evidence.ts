@@ -6,8 +6,8 @@ import type { DescribedPacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { DISCARD_PORT } from '../../host/tcp-probe.ts'
 import { type Finding, note } from '../node/finding.ts'
-import { probedPodSides, probedTunnels } from './answering-peers.ts'
 import type { Facts } from './facts.ts'
+import { probedPodSides, probedTunnels } from './responding-peers.ts'
 
 export function weighEvidence({ prediction, ...finding }: Finding, facts: Facts): Finding {
   const isRefuted = prediction?.flows.some((flow) =>

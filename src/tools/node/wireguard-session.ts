@@ -3,7 +3,7 @@
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { DEFAULT_KEEPALIVE_SECONDS } from '../../config/backends/wireguard.ts'
-import { withNetworkSet } from '../../config/network-set-advice.ts'
+import { withNetworkSet } from '../../config/network-set-remedy.ts'
 import type { SessionStatus } from '../../model/status/wireguard-status.ts'
 import type { PeerView } from './node-view.ts'
 

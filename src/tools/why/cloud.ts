@@ -1,5 +1,5 @@
 // What a node with `aws-vpc` or `gce` knows against a packet that it gives to the cloud. Only the daemon reads the cloud.
-import { withNetworkSet } from '../../config/network-set-advice.ts'
+import { withNetworkSet } from '../../config/network-set-remedy.ts'
 import type { PeerView } from '../node/node-view.ts'
 import { isInOwnSubnet } from './leases.ts'
 import type { PacketPath } from './path.ts'

@@ -1,7 +1,7 @@
 // Explains why an engine, or the kernel's VTEP for which it stands, drops a packet.
 import { DROP_REASONS, formatMac, type RemoteVtep } from '../../../dataplane/index.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
-import { sourceRemedy } from '../../model/status/source-advice.ts'
+import { sourceRemedy } from '../../model/status/source-remedy.ts'
 import type { EngineResult } from '../trace/simulate.ts'
 import { stepSentence } from '../trace/view/step-text.ts'
 import { DECIDED_BY } from './engine-steps.ts'

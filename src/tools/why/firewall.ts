@@ -2,7 +2,7 @@
 import { always, describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type FirewallVerdict, firewallVerdict, type NewSource } from '../../host/firewall/verdict/verdict.ts'
 import { type DescribedPacket, describePacket } from '../../host/packet.ts'
-import { firewallRemedy } from './firewall-advice.ts'
+import { firewallRemedy } from './firewall-remedy.ts'
 import type { PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
 

@@ -6,6 +6,8 @@ import { recordingOf } from '../../tools/why/hops/recording.ts'
 import type { WhyResult } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'
 import { decodeEvents } from '../events.ts'
+import type { Network } from '../path/network.ts'
+import { tripOfJourney, tripOfResult } from '../path/trip.ts'
 import {
   type ClusterSource,
   NO_JOURNEYS,
@@ -14,8 +16,6 @@ import {
   type Watcher,
   withJourneys,
 } from '../source.ts'
-import type { Network } from '../way/network.ts'
-import { tripOfJourney, tripOfResult } from '../way/trip.ts'
 
 const RETRY_MS = 1000
 /** Time for which a hidden tab still traces, milliseconds: its user may be sending packets from a terminal. */

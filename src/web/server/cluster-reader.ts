@@ -7,8 +7,8 @@ import type { PacketOptions } from '../../tools/why/question.ts'
 import type { WhyResult } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables } from '../cluster.ts'
 import type { NodeVerdict } from '../node-verdict.ts'
+import type { Network } from '../path/network.ts'
 import type { NodeOverview } from '../source.ts'
-import type { Network } from '../way/network.ts'
 
 export interface ClusterReader {
   snapshot(): Promise<ClusterSnapshot>

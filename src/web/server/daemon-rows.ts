@@ -4,7 +4,7 @@ import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { endpointOf, sessionOn } from '../../tools/node/wireguard-session.ts'
 import type { RouteRow } from '../../tools/why/hops/tables.ts'
 import { engineRows } from '../cluster.ts'
-import type { NetworkHost } from '../way/network.ts'
+import type { NetworkHost } from '../path/network.ts'
 
 export type HeldRows = Pick<NetworkHost, 'routes' | 'neighbours' | 'fdb'>
 

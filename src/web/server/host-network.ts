@@ -6,8 +6,8 @@ import { type HostSnapshot, readHost } from '../../host/snapshot.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import type { Device, FdbRow, NeighbourRow } from '../../tools/why/hops/tables.ts'
 import { deviceOf, isOfLink, routeRow, tunnelOfLink } from '../../tools/why/rows.ts'
-import { isInSubnet } from '../way/lookup.ts'
-import type { NetworkHost, NetworkStack } from '../way/network.ts'
+import { isInSubnet } from '../path/lookup.ts'
+import type { NetworkHost, NetworkStack } from '../path/network.ts'
 import { NO_ROWS, readDaemonRows } from './daemon-rows.ts'
 
 /** What a lab or a lease tells of a host. */

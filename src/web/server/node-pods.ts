@@ -1,8 +1,8 @@
 // The pods and containers that the page of a node shows.
 import type { PodPort } from '../../host/pod-ports.ts'
 import { type HostSnapshot, readHost } from '../../host/snapshot.ts'
-import { isInSubnet } from '../way/lookup.ts'
-import type { Pod } from '../way/network.ts'
+import { isInSubnet } from '../path/lookup.ts'
+import type { Pod } from '../path/network.ts'
 
 type BridgeTables = Pick<HostSnapshot, 'fdb' | 'neighbours'>
 export type PodTables = BridgeTables & Pick<HostSnapshot, 'podPorts'>

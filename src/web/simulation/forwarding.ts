@@ -4,7 +4,7 @@ import { containsAddress, formatIpv4, parseIpv4 } from '../../../dataplane/index
 import * as hops from '../../tools/why/hops/forwarding.ts'
 import { ipOf } from '../../tools/why/hops/headers.ts'
 import type { Device, RouteRow } from '../../tools/why/hops/tables.ts'
-import { deviceNamed, findNeighbour, hasAddress, kernelRoute } from '../way/lookup.ts'
+import { deviceNamed, findNeighbour, hasAddress, kernelRoute } from '../path/lookup.ts'
 import { POD_NETWORK } from './cluster-state.ts'
 import { hasSoundHeader } from './pod-packets.ts'
 import type { SimulatedHost } from './simulated-host.ts'

@@ -1,7 +1,7 @@
 // The IPv4 stack of simulated pods: messages to packets and back, with checksums, fragmentation and reassembly (RFC 791).
 
 import { finishChecksum, icmpv4, ipv4, sumPseudoHeader, sumWords, tcp, udp } from '../../../dataplane/index.ts'
-import type { IpFlags } from '../way/trip.ts'
+import type { IpFlags } from '../path/trip.ts'
 
 /** An unfragmented packet. Addresses are unsigned 32-bit numbers. */
 export type PodMessage = Transport & {

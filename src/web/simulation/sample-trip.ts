@@ -1,7 +1,7 @@
 // The path of a packet in a new, healthy cluster: for pictures that do not depend on what the user has changed.
 import { ENGINE_MEMORY_BYTES, PacketMemory } from '../../../dataplane/index.ts'
 import type { WhyQuestion } from '../cluster.ts'
-import type { Trip } from '../way/trip.ts'
+import type { Trip } from '../path/trip.ts'
 import { initialState } from './cluster-state.ts'
 import { drawsOf } from './random.ts'
 import { DEFAULT_SCENARIO, type Setup } from './scenario.ts'

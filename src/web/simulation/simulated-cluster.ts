@@ -3,7 +3,7 @@ import { containsAddress, formatIpv4, type PacketMemory, parseIpv4 } from '../..
 import type { Lease } from '../../model/lease/lease.ts'
 import { FIRST_TTL, recordedHeaders, withTtlChanged } from '../../tools/why/hops/headers.ts'
 import { HopList } from '../../tools/why/hops/hop-list.ts'
-import type { Network } from '../way/network.ts'
+import type { Network } from '../path/network.ts'
 import {
   type ClusterState,
   destinationAddress,

@@ -10,7 +10,7 @@ import {
 import type { TracedNode } from '../../tools/trace/packet-trace.ts'
 import type { Device, NeighbourRow, RouteRow } from '../../tools/why/hops/tables.ts'
 import { engineRows } from '../cluster.ts'
-import type { NetworkHost, Pod, Router } from '../way/network.ts'
+import type { NetworkHost, Pod, Router } from '../path/network.ts'
 import { type HostState, LINKS, type MemberState, POD_NETWORK, podGateway, routerOn } from './cluster-state.ts'
 import { HEALTHY_LINK } from './scenario.ts'
 

@@ -2,8 +2,8 @@
 
 import type { PathNode } from '../../tools/why/hops/hop-list.ts'
 import type { Device } from '../../tools/why/hops/tables.ts'
-import { deviceNamed, deviceWithRole, hasAddress, isInSubnet } from '../way/lookup.ts'
-import type { NetworkStack } from '../way/network.ts'
+import { deviceNamed, deviceWithRole, hasAddress, isInSubnet } from '../path/lookup.ts'
+import type { NetworkStack } from '../path/network.ts'
 import type { SimulatedHost } from './simulated-host.ts'
 import { SIMULATED_ROUTER } from './simulated-network.ts'
 

@@ -4,7 +4,7 @@ import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
 import { enginePassOf } from '../../tools/why/hops/recording.ts'
 import type { RouteRow } from '../../tools/why/hops/tables.ts'
 import { enterVtep, leaveKernelTunnel, passEngine, type TunnelEnd, wrapByFdb } from '../../tools/why/hops/tunnels.ts'
-import { deviceWithRole, findNeighbour } from '../way/lookup.ts'
+import { deviceWithRole, findNeighbour } from '../path/lookup.ts'
 import type { SimulatedHost } from './simulated-host.ts'
 import { type DropExplanation, discard, type Transit } from './transit.ts'
 

@@ -2,7 +2,7 @@
 // @module-tag firewall
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { findDropCauses } from '../../../src/host/firewall/remedy/obstacles.ts'
+import { findDropCauses } from '../../../src/host/firewall/remedy/drop-causes.ts'
 import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { flowsBetween } from '../../../src/host/flows.ts'
 import { ADDRESSES, FirewallHost, packetOn, type RuleFile } from '../../support/firewall/firewall-host.ts'

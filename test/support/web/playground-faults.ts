@@ -2,9 +2,9 @@
 import type { Fault } from '../../../src/lab/lab-state.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
 import type { PathHop } from '../../../src/tools/why/hops/hop.ts'
+import type { PacketLeg } from '../../../src/web/path/trip.ts'
 import { type Action, DEFAULT_SCENARIO, type LinkSettings, type Setup } from '../../../src/web/simulation/scenario.ts'
 import { Simulation } from '../../../src/web/simulation/simulation.ts'
-import type { PacketLeg } from '../../../src/web/way/trip.ts'
 
 /** A ping between two pods, by their names. */
 interface Ping {

@@ -15,7 +15,7 @@ import {
   pathDifference,
   peerAddressesOf,
   settingsBlocker,
-} from './tunnel-gso-obstacles.ts'
+} from './tunnel-gso-blockers.ts'
 import { TunnelGsoTap } from './tunnel-gso-tap.ts'
 
 /** Resolves with `null` if this daemon can never use tunnel GSO. With `--tunnel-gso`, `onFeature` then gets the reason. */

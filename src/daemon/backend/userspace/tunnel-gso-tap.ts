@@ -4,7 +4,7 @@ import { formatMac } from '../../../../dataplane/index.ts'
 import { closeDescriptor, errno, type SharedTap, TAP_USE, tunnelTapCalls } from '../../../../dataplane/linux.ts'
 import { batch, readLink } from '../../../host/ip.ts'
 import { kernelHasIpv6, writeSetting } from '../../../host/sysctl.ts'
-import { readProcFile, TAP_PREFIX, type TapPeers } from './tunnel-gso-obstacles.ts'
+import { readProcFile, TAP_PREFIX, type TapPeers } from './tunnel-gso-blockers.ts'
 
 /** Locally administered; it never appears on a wire. */
 const TAP_MAC = 0x0200_0067_736f

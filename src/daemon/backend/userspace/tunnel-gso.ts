@@ -11,7 +11,7 @@ import { hostFailureOf } from '../../../host/command.ts'
 import type { Lease } from '../../../model/lease/lease.ts'
 import type { LocalVtep } from '../node.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
-import { peerAddressesOf, type TapPeers } from './tunnel-gso-obstacles.ts'
+import { peerAddressesOf, type TapPeers } from './tunnel-gso-blockers.ts'
 import type { TunnelGsoTap } from './tunnel-gso-tap.ts'
 
 /** Shortest time between two checks, which list the whole firewall; milliseconds. */

@@ -37,7 +37,7 @@ import {
   openSockets,
   type UnderlaySockets,
 } from './underlay-sockets.ts'
-import { nodeSettings, WorkerPool } from './worker-supervisor.ts'
+import { nodeSettings, WorkerPool } from './worker-pool.ts'
 
 export interface UserspaceOptions {
   /** True if the VTEP that flanneld has left is replaced. Default: it is refused. */

@@ -4,7 +4,7 @@ import { nftGeneration } from '../../../../dataplane/internal.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { SAFETY_CHECK_MS } from '../../../base/reconciler.ts'
 import { readConfiguredBridges } from '../../../host/configured-bridges.ts'
-import { findDropCauses } from '../../../host/firewall/remedy/obstacles.ts'
+import { findDropCauses } from '../../../host/firewall/remedy/drop-causes.ts'
 import { readRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
 import { type Flow, podFlows, podsOfBridges } from '../../../host/flows.ts'
 import { type LinkInfo, showJson } from '../../../host/ip.ts'
@@ -50,7 +50,7 @@ export class ForwardPolicyCheck {
     const dropped = flows.filter((flow) => !flow.isBridgeAssumed && findDroppingPolicy([flow], ruleset) !== undefined)
     const faults = findDropCauses(dropped, ruleset).filter(({ kind }) => kind === 'fault')
     if (faults[0] === undefined) return []
-    const remedy = faults.map(({ command, remedy: fallback }) => command ?? fallback).join('; ')
+    const remedy = faults.map((fault) => fault.command ?? fault.remedy).join('; ')
     return [condition('forward-policy-drop', 'FORWARD', { cause: faults[0].cause, remedy })]
   }
 }

@@ -1,6 +1,6 @@
 // The ports of a run that the firewall of this machine closes to the other one, with the rules that open them.
 import { familyOf } from '../../../base/ip-family.ts'
-import { findDropCauses } from '../../../host/firewall/remedy/obstacles.ts'
+import { findDropCauses } from '../../../host/firewall/remedy/drop-causes.ts'
 import type { HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { LOCAL_PORTS } from '../../../host/flows.ts'
 import type { NeededPacket } from '../../../host/packet.ts'

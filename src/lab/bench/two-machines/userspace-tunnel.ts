@@ -10,7 +10,7 @@ import { closeQueues, type DeviceQueues, queuePacketsOf } from '../../../daemon/
 import { fittedToHost } from '../../../daemon/backend/userspace/host-settings.ts'
 import { openDevice } from '../../../daemon/backend/userspace/overlay-device.ts'
 import { closeSockets, openSockets, type UnderlaySockets } from '../../../daemon/backend/userspace/underlay-sockets.ts'
-import { WorkerPool } from '../../../daemon/backend/userspace/worker-supervisor.ts'
+import { WorkerPool } from '../../../daemon/backend/userspace/worker-pool.ts'
 import { batch } from '../../../host/ip.ts'
 
 interface TunnelEnd {

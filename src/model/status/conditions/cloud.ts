@@ -2,7 +2,7 @@
 
 import { withRemedy } from '../../../base/errors.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
-import { withNetworkSet } from '../../../config/network-set-advice.ts'
+import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { type Caused, type Failed, type Kind, kind, type NoData } from './kind.ts'
 
 const SUBNET = '10.244.1.0/24'

@@ -1,6 +1,6 @@
 // Conditions of the device, the engine and the underlay.
 
-import { withNetworkSet } from '../../../config/network-set-advice.ts'
+import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { goneOverlayFault } from '../../../host/faults/devices.ts'
 import type { HostFault } from '../../../host/faults/fault.ts'
 import { repeatedSetup } from '../setup-remedies.ts'

@@ -2,7 +2,7 @@
 
 import { shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
-import { withNetworkSet } from '../../../config/network-set-advice.ts'
+import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { REMOVE_NODE } from '../setup-remedies.ts'
 import { type ConditionLines, deleteLease, deleteUnneededRoute, kind, type NoData, type Route } from './kind.ts'
 

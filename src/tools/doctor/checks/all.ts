@@ -2,11 +2,11 @@
 
 import { inOneLine } from '../../../base/errors.ts'
 import { type Finding, GROUPS, type Group, note, type ReportedFinding, unreadable } from '../../node/finding.ts'
-import { withProbeResponses } from '../answering-peers.ts'
 import { weighEvidence } from '../evidence.ts'
 import { explain } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
 import { knownBackend } from '../known-backend.ts'
+import { withProbeResponses } from '../responding-peers.ts'
 import { DAEMON_CHECKS } from './daemon.ts'
 import { checkForFlanneld } from './flanneld.ts'
 import { HOST_CHECKS } from './host.ts'

@@ -33,11 +33,11 @@ import { commandsOf } from '../../../model/status/launch.ts'
 import { FAMILY_TOOLS } from '../../node/family.ts'
 import { atMostWarning, error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
 import { blockOf } from '../../why/passage.ts'
-import { answersBy } from '../answering-peers.ts'
 import { type Facts, overlayName, tunnelPort } from '../facts.ts'
+import { firewallFindings, onePerCause, routeFindings } from '../flow-findings.ts'
 import { knownBackend, tunnelPorts } from '../known-backend.ts'
 import { defaultDeviceIn, flowsOfAnyPeer, localPods, tunnelFlowsOf } from '../node-flows.ts'
-import { firewallFindings, onePerCause, routeFindings } from '../obstacles.ts'
+import { answersBy } from '../responding-peers.ts'
 
 export function firewallPort(facts: Facts): Finding[] {
   const [first, ...more] = tunnelPorts(facts)
@@ -66,7 +66,7 @@ export function storePortsOpen(facts: Facts): Finding[] {
 
 /**
  * The daemon appends its forward rules to the chain FORWARD of iptables. They accept the packets of pods in front of the
- * policy that Docker and ufw set, so that policy is no drop cause of a start.
+ * policy that Docker and ufw set, so that policy is no blocker of a start.
  */
 function withRulesToCome(ruleset: HostRuleset, { view, start, installed, kernel }: Facts): HostRuleset {
   const willAppendRules = start?.appendsForwardRules ?? installed.iptables

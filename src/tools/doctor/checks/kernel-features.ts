@@ -1,7 +1,7 @@
 // The check of what the kernel lacks, from a probe and from the conditions of a running daemon.
 import { withRemedy } from '../../../base/errors.ts'
 import { featureRemedy, KERNEL_FEATURES, type KernelFeatureName, lackInWords } from '../../../host/kernel-features.ts'
-import type { KernelProbe } from '../../../host/kernel-trial.ts'
+import type { KernelProbe } from '../../../host/kernel-probe.ts'
 import { error, type Finding, note, ok, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
 

@@ -2,10 +2,10 @@
 import { shellCommand } from '../../../base/shell-command.ts'
 import { linkWithAddress } from '../../../host/links.ts'
 import { error, type Finding, ok, oneForAllPeers, type PeerFinding, warning } from '../../node/finding.ts'
-import { hasAnsweredProbe, silentPeers } from '../answering-peers.ts'
 import type { Facts } from '../facts.ts'
 import { ownAddressFinding, peerAddressFinding } from '../node-addresses.ts'
 import { firstHostDoubt, sharedAddressFault } from '../ping/published-address.ts'
+import { hasAnsweredProbe, silentPeers } from '../responding-peers.ts'
 
 export function peerAddresses(facts: Facts): Finding[] {
   const { status } = facts.view

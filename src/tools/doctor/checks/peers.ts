@@ -2,7 +2,7 @@
 // path under `peer-matrix` with `--peers`, and under `large-packets` without it, where a fault of the peer is only a warning.
 
 import { shellCommand } from '../../../base/shell-command.ts'
-import { withNetworkSet } from '../../../config/network-set-advice.ts'
+import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
@@ -18,14 +18,14 @@ import {
 } from '../../node/finding.ts'
 import { askPeerRemedy, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
 import { natCause, silenceCauses } from '../../node/wireguard-session.ts'
-import { probedPodSides, probedTunnels } from '../answering-peers.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
 import { stopsTcp } from '../ping/forwarding.ts'
-import type { StepResult } from '../ping/outcome.ts'
 import { isBlackHole, type TunnelRow, tunnelRows } from '../ping/peer-matrix.ts'
 import type { PeerReport } from '../ping/peer-survey.ts'
 import { DIRECTION_REMEDY, holeRemedy, sizeRange } from '../ping/sizes.ts'
+import type { StepResult } from '../ping/step-verdict.ts'
+import { probedPodSides, probedTunnels } from '../responding-peers.ts'
 
 export const PEER_CHECKS: readonly Check[] = [
   { id: 'peer-matrix', evaluate: peerMatrix },

@@ -3,7 +3,7 @@
 import { shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
 import type { BackendRow } from '../../../config/backend-rows.ts'
-import { withNetworkSet } from '../../../config/network-set-advice.ts'
+import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { featureRemedy } from '../../../host/kernel-features.ts'
 import { isAttached } from '../../../host/overlay-link.ts'
 import { installCommand } from '../../../host/packages.ts'

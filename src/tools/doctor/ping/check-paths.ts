@@ -15,10 +15,10 @@ import type { Target } from '../../node/target.ts'
 import { flanneldStoreStep } from './flanneld.ts'
 import { despiteLoss, measureLoss } from './loss.ts'
 import { type Ask, askUnderlay, largestTo, type Probes } from './network.ts'
-import { outcome, type StepName, type StepResult, type StepVerdict } from './outcome.ts'
 import { askOnce, type PingRun } from './ping-run.ts'
 import { askPodSide } from './pod-side.ts'
 import { withAddressRemedy } from './published-address.ts'
+import { outcome, type StepName, type StepResult, type StepVerdict } from './step-verdict.ts'
 import { hostResult, STEPS } from './steps.ts'
 
 interface CheckOptions {

@@ -3,7 +3,7 @@
 import type { Diagnosis } from '../../../base/diagnosis.ts'
 import type { Target } from '../../node/target.ts'
 import { describeLoss } from './loss.ts'
-import type { StepName, StepResult } from './outcome.ts'
+import type { StepName, StepResult } from './step-verdict.ts'
 
 /** Returns the step that decides the verdict: the first that failed, else one that has measured loss, else the first with a warning. */
 function decidingStep(steps: readonly StepResult[]): StepResult | undefined {

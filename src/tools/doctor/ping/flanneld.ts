@@ -5,7 +5,7 @@ import { type FlanneldFinding, findingsThatBlock } from '../../node/flanneld-rep
 import type { NodeView } from '../../node/node-view.ts'
 import { leaseSubnets } from '../../node/path.ts'
 import type { Target } from '../../node/target.ts'
-import { outcome, type StepVerdict } from './outcome.ts'
+import { outcome, type StepVerdict } from './step-verdict.ts'
 
 /** Returns the outcome of the step `store` if the store was not read; otherwise `null`. */
 export function flanneldStoreStep(target: Target, { flanneld, status }: NodeView): StepVerdict | null {

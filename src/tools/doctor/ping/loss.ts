@@ -5,7 +5,7 @@ import { shellCommand } from '../../../base/shell-command.ts'
 import type { EchoOptions } from '../../../host/echo.ts'
 import type { Path } from '../../node/path.ts'
 import type { Ask, Probes } from './network.ts'
-import type { PacketLoss } from './outcome.ts'
+import type { PacketLoss } from './step-verdict.ts'
 
 /** If one of 16 source ports or paths fails, 95 % of the rounds meet it. */
 const FLOWS = { count: 48 } as const

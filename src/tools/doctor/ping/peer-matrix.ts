@@ -4,9 +4,9 @@ import type { EchoResult } from '../../../host/echo.ts'
 import type { Path } from '../../node/path.ts'
 import { despiteLoss } from './loss.ts'
 import { askUntilResponse } from './network.ts'
-import type { PacketLoss } from './outcome.ts'
 import { askOnce, type PingRun } from './ping-run.ts'
 import type { LargestPacket } from './sizes.ts'
+import type { PacketLoss } from './step-verdict.ts'
 
 /** Probe results of one tunnel or direct route to a peer. */
 export interface TunnelRow {

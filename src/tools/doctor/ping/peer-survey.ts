@@ -5,9 +5,9 @@ import type { NodeView, PeerView } from '../../node/node-view.ts'
 import { type Path, type PathOrigin, probedPaths } from '../../node/path.ts'
 import { startRun, storeStep, takeSteps } from './check-paths.ts'
 import type { Probes } from './network.ts'
-import type { StepResult } from './outcome.ts'
 import { type MatrixRow, matrixRowOf } from './peer-matrix.ts'
 import type { PingRun, PodSide } from './ping-run.ts'
+import type { StepResult } from './step-verdict.ts'
 
 export interface PeerReport {
   readonly row: MatrixRow

@@ -4,9 +4,9 @@ import type { EchoResult } from '../../../host/echo.ts'
 import type { Path } from '../../node/path.ts'
 import type { PeerForwarding } from './forwarding.ts'
 import type { Ask, Probes, UnderlayResponse } from './network.ts'
-import type { PacketLoss, StepVerdict } from './outcome.ts'
 import type { PodSourceProbe } from './pod-source.ts'
 import type { LargestPacket } from './sizes.ts'
+import type { PacketLoss, StepVerdict } from './step-verdict.ts'
 
 /** What the probes into the subnet of a peer have found. */
 export interface PodSide {

@@ -7,7 +7,6 @@ import { FAMILY_TOOLS } from '../../node/family.ts'
 import { askPeerRemedy, engineBridgeIp, hopsToPeer, type Path } from '../../node/path.ts'
 import type { PeerForwarding } from './forwarding.ts'
 import { askUntilResponse } from './network.ts'
-import { answered, outcome, type StepVerdict, silent } from './outcome.ts'
 import { askOnce, type PingRun, type PodSide } from './ping-run.ts'
 import {
   droppedSourceRemedy,
@@ -16,6 +15,7 @@ import {
   probePodSource,
   sourceFilterRemedy,
 } from './pod-source.ts'
+import { answered, outcome, type StepVerdict, silent } from './step-verdict.ts'
 
 const CLOUD_REMEDY =
   "the cloud's firewall must admit the pod network and the hosts; run flannelette doctor on the peer; "

@@ -3,7 +3,7 @@
 // would masquerade a packet from a pod's address to the peer's own.
 
 import { parseIpPrefix } from '../../../../dataplane/index.ts'
-import { configRemedy } from '../../../config/network-set-advice.ts'
+import { configRemedy } from '../../../config/network-set-remedy.ts'
 import { podAddress } from '../../../config/subnet-addresses.ts'
 import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import { hopsToPeer, type Path } from '../../node/path.ts'

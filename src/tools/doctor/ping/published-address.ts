@@ -8,8 +8,8 @@ import { hasPublicAddress } from '../../../model/status/lease-status.ts'
 import { PUBLISH_STORE_ADDRESS } from '../../../model/status/setup-remedies.ts'
 import type { Path } from '../../node/path.ts'
 import { peerAddressFinding, pingNodeAddresses } from '../node-addresses.ts'
-import { outcome, type StepVerdict } from './outcome.ts'
 import type { PingRun } from './ping-run.ts'
+import { outcome, type StepVerdict } from './step-verdict.ts'
 
 /** Returns the outcome of the underlay step, with other advice if the peer's address is in doubt. */
 export async function withAddressRemedy(

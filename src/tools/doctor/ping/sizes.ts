@@ -3,9 +3,9 @@
 // virtual links (veth, bridges) pass such a batch whatever the size of its segments.
 
 import { shellCommand } from '../../../base/shell-command.ts'
-import { configRemedy } from '../../../config/network-set-advice.ts'
+import { configRemedy } from '../../../config/network-set-remedy.ts'
 import { leastUnderlayBytes, type Path, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
-import { outcome, type StepVerdict } from './outcome.ts'
+import { outcome, type StepVerdict } from './step-verdict.ts'
 
 /** Probe result of one packet size. */
 export interface SizeResult {

@@ -10,12 +10,12 @@ import type { Finding } from '../../node/finding.ts'
 import type { Path, StepKind } from '../../node/path.ts'
 import { handshakeInWords, natCause, silenceCauses } from '../../node/wireguard-session.ts'
 import { blockOf } from '../../why/passage.ts'
-import { firewallFindings, routeFindings } from '../obstacles.ts'
+import { firewallFindings, routeFindings } from '../flow-findings.ts'
 import { describeLoss, despiteLoss, lossRemedy } from './loss.ts'
 import { askSize, largestTo, type PeerHost, type UnderlayResponse } from './network.ts'
-import { answered, outcome, type StepVerdict, silent } from './outcome.ts'
 import { askOnce, type PingRun } from './ping-run.ts'
 import { evaluateLinkSizes, evaluateTunnelSizes } from './sizes.ts'
+import { answered, outcome, type StepVerdict, silent } from './step-verdict.ts'
 
 type Step = (path: Path, run: PingRun) => Promise<StepVerdict>
 

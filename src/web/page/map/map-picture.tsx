@@ -1,8 +1,8 @@
 // The picture of the map: the hosts of a plan, and a packet at one of its hops.
 import { useContext, useMemo } from 'preact/hooks'
 import type { BrokenPart, NodePart } from '../../node-verdict.ts'
-import type { Network, NetworkHost } from '../../way/network.ts'
-import type { PacketLeg } from '../../way/trip.ts'
+import type { Network, NetworkHost } from '../../path/network.ts'
+import type { PacketLeg } from '../../path/trip.ts'
 import { useHidesVni } from '../hooks.ts'
 import { useTexts } from '../language.tsx'
 import { boxesIn, boxId } from '../picture/box.ts'

@@ -2,8 +2,8 @@
 import { useContext, useRef, useState } from 'preact/hooks'
 import type { Journey } from '../../../tools/trace/journey/journey.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
+import type { PacketLeg, Trip } from '../../path/trip.ts'
 import type { ViewProps } from '../../source.ts'
-import type { PacketLeg, Trip } from '../../way/trip.ts'
 import { Card, Problem } from '../elements.tsx'
 import { revisionOf, useResponse } from '../hooks.ts'
 import { ConnectionRows } from '../journey/connection-rows.tsx'
@@ -13,8 +13,8 @@ import { namesOf, useJourneys } from '../journey/recent.ts'
 import { useTexts } from '../language.tsx'
 import { QuestionFields, useQuestion } from '../question.tsx'
 import { Rechecks } from '../verdict.tsx'
+import { END_SIGNS, useHopTitle } from './hop-card.tsx'
 import { PacketMap } from './packet-map.tsx'
-import { END_SIGNS, useHopTitle } from './stop-card.tsx'
 
 export function MapView({ source, cluster }: ViewProps) {
   const { lastTrip, previewTrip } = source

@@ -4,15 +4,15 @@ import type { ComponentChildren } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { Journey } from '../../../tools/trace/journey/journey.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
-import type { Network } from '../../way/network.ts'
-import { type PacketLeg, stepsAt } from '../../way/trip.ts'
+import type { Network } from '../../path/network.ts'
+import { type PacketLeg, stepsAt } from '../../path/trip.ts'
 import { Steps } from '../journey/steps.tsx'
 import { useTexts } from '../language.tsx'
 import { ValueHues } from '../picture/value.tsx'
+import { HopCard, useHopTitle } from './hop-card.tsx'
 import { LeaseList } from './lease-list.tsx'
 import { MapPicture, useMapPlan } from './map-picture.tsx'
 import { PlayerControls, usePlayer } from './player.tsx'
-import { HopCard, useHopTitle } from './stop-card.tsx'
 
 /** Long enough to read one sentence. */
 const HOP_MS = 3200

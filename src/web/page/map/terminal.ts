@@ -5,9 +5,9 @@ import { shellCommand } from '../../../base/shell-command.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { ipOf } from '../../../tools/why/hops/headers.ts'
 import type { DropCause, Match, PathHop } from '../../../tools/why/hops/hop.ts'
+import { isHeldByDaemon } from '../../path/lookup.ts'
+import type { Network } from '../../path/network.ts'
 import { rowText } from '../../row-text.ts'
-import { isHeldByDaemon } from '../../way/lookup.ts'
-import type { Network } from '../../way/network.ts'
 
 export interface HopTerminal {
   /** Where the command runs, as `lab shell` names it. */

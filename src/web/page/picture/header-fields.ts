@@ -1,7 +1,7 @@
 // The name of a header, and the fields that its envelope shows.
 import type { HopHeader } from '../../../tools/why/hops/hop.ts'
+import type { IpFlags } from '../../path/trip.ts'
 import type { Texts } from '../../texts/languages.ts'
-import type { IpFlags } from '../../way/trip.ts'
 
 export interface EnvelopeField {
   readonly name: keyof Texts['picture']['fields']

@@ -3,15 +3,15 @@
 import { formatMac, parseMac } from '../../../../dataplane/index.ts'
 import type { LeaseRow } from '../../cluster.ts'
 import { boxId } from '../../page/picture/box.ts'
+import { deviceWithRole } from '../../path/lookup.ts'
+import type { NetworkHost } from '../../path/network.ts'
+import type { Trip } from '../../path/trip.ts'
 import { storedLease } from '../../simulation/cluster-view.ts'
 import { sampleCluster } from '../../simulation/sample-trip.ts'
 import type { Setup } from '../../simulation/scenario.ts'
 import type { SimulatedCluster } from '../../simulation/simulated-cluster.ts'
 import { DEFAULT_ROUTE } from '../../simulation/simulated-network.ts'
 import { tripOfSend } from '../../simulation/transit.ts'
-import { deviceWithRole } from '../../way/lookup.ts'
-import type { NetworkHost } from '../../way/network.ts'
-import type { Trip } from '../../way/trip.ts'
 
 export const TABLES = ['route', 'arp', 'fdb'] as const
 export type TourTable = (typeof TABLES)[number]

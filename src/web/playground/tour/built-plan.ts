@@ -4,12 +4,12 @@ import { type Box, type BoxRow, boxId, type HostBoxes } from '../../page/picture
 import { type EnvelopeFace, envelopeFields, envelopeTitle } from '../../page/picture/header-fields.ts'
 import { planHost } from '../../page/picture/host-plan.ts'
 import { DEFAULT_TARGET, type Hues, huesTowards } from '../../page/picture/table-rows.ts'
+import { addressesOf, deviceWithRole } from '../../path/lookup.ts'
+import type { NetworkHost } from '../../path/network.ts'
+import type { IpFlags } from '../../path/trip.ts'
 import type { Texts } from '../../texts/languages.ts'
-import { addressesOf, deviceWithRole } from '../../way/lookup.ts'
-import type { NetworkHost } from '../../way/network.ts'
-import type { IpFlags } from '../../way/trip.ts'
 import { type Build, isToPod, type PingAttempt, peerRoute, type TourTable } from './build.ts'
-import type { TourHop } from './tour-stops.ts'
+import type { TourHop } from './tour-hops.ts'
 
 export interface TourScene {
   readonly attempt: PingAttempt

@@ -2,7 +2,7 @@
 import { useTexts } from '../../page/language.tsx'
 import { type Build, NOTHING_BUILT } from './build.ts'
 import { plainFaces } from './built-plan.ts'
-import { planTour } from './tour-stops.ts'
+import { planTour } from './tour-hops.ts'
 
 const MAX_LENGTH_BYTES = 1550
 

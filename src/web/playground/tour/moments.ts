@@ -1,7 +1,7 @@
 // A ping as the tour shows it: the boxes of the picture that it passes, and the headers that it has in each.
 import type { HopHeader, PathHop } from '../../../tools/why/hops/hop.ts'
 import { boxIdAt } from '../../page/picture/box.ts'
-import type { PacketLeg, Trip } from '../../way/trip.ts'
+import type { PacketLeg, Trip } from '../../path/trip.ts'
 
 export interface Moment {
   readonly leg: PacketLeg['leg']

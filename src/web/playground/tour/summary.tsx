@@ -4,7 +4,7 @@ import { useTexts } from '../../page/language.tsx'
 import { Envelopes } from '../../page/picture/envelopes.tsx'
 import { Mapping, Value } from '../../page/picture/value.tsx'
 import { plainFaces } from './built-plan.ts'
-import { planTour } from './tour-stops.ts'
+import { planTour } from './tour-hops.ts'
 
 export function Summary() {
   const texts = useTexts()

@@ -8,12 +8,12 @@ import { HostPicture } from '../../page/picture/host-picture.tsx'
 import { NetworkPicture, PacketLane } from '../../page/picture/network-picture.tsx'
 import { BoxMarks, type PictureMarks } from '../../page/picture/part-box.tsx'
 import { Value } from '../../page/picture/value.tsx'
+import type { NetworkHost } from '../../path/network.ts'
 import type { Texts } from '../../texts/languages.ts'
-import type { NetworkHost } from '../../way/network.ts'
 import type { Build, PingAttempt } from './build.ts'
 import { builtHost, builtUnderlay, plainFaces, type TourScene } from './built-plan.ts'
 import { isBetweenHosts, type Moment, type PingPath } from './moments.ts'
-import type { TourHop } from './tour-stops.ts'
+import type { TourHop } from './tour-hops.ts'
 
 /** The fields that the tour explains, each with the part of the sending host that gives it its value. */
 const FIELD_ORIGINS = {

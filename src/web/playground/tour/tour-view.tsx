@@ -10,8 +10,8 @@ import { Guide } from './guide.tsx'
 import { LengthBar } from './length-bar.tsx'
 import { followPing, type PingPath } from './moments.ts'
 import { Summary } from './summary.tsx'
+import { HOP_NAMES, type HopName, planTour, stopInLink } from './tour-hops.ts'
 import { TourPicture } from './tour-picture.tsx'
-import { HOP_NAMES, type HopName, planTour, stopInLink } from './tour-stops.ts'
 
 /** What the reader has done at a hop. */
 interface Progress {

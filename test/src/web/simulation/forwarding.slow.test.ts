@@ -1,15 +1,15 @@
-// The ways of simulated packets. test/long/web/way.long.test.ts compares their stops with a lab and with tcpdump.
+// The ways of simulated packets. test/long/web/path.long.test.ts compares their stops with a lab and with tcpdump.
 import { describe, expect, it } from 'vitest'
 import type { Fault } from '../../../../src/lab/lab-state.ts'
 import { ipOf } from '../../../../src/tools/why/hops/headers.ts'
 import { terminalAt } from '../../../../src/web/page/map/terminal.ts'
+import { figuresOf } from '../../../../src/web/path/figures.ts'
+import { type PacketLeg, stepsAt, type Trip } from '../../../../src/web/path/trip.ts'
 import { exerciseFault, exerciseScenario } from '../../../../src/web/simulation/exercises.ts'
 import { drawsOf } from '../../../../src/web/simulation/random.ts'
 import { tripIn } from '../../../../src/web/simulation/sample-trip.ts'
 import type { Action, Send, Setup } from '../../../../src/web/simulation/scenario.ts'
 import { Simulation } from '../../../../src/web/simulation/simulation.ts'
-import { figuresOf } from '../../../../src/web/way/figures.ts'
-import { type PacketLeg, stepsAt, type Trip } from '../../../../src/web/way/trip.ts'
 import { randomScenario } from '../../../support/simulation/random-scenario.ts'
 import { playgroundEnd } from '../../../support/web/playground-faults.ts'
 

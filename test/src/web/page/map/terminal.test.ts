@@ -1,4 +1,4 @@
-// The commands and rows beside stops that no healthy lab has. test/long/web/way.long.test.ts runs the usual ones.
+// The commands and rows beside stops that no healthy lab has. test/long/web/path.long.test.ts runs the usual ones.
 import { expect, it } from 'vitest'
 import type { PathHop } from '../../../../../src/tools/why/hops/hop.ts'
 import type { RouteRow } from '../../../../../src/tools/why/hops/tables.ts'

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { shellCommand } from '../../base/shell-command.ts'
 import { pluralize } from '../../base/text.ts'
-import type { DropCause } from '../../host/firewall/remedy/obstacles.ts'
+import type { DropCause } from '../../host/firewall/remedy/drop-causes.ts'
 import { describeRule, type HostRuleset, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type Flow, reversed } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'

@@ -19,7 +19,7 @@ import {
   percentText,
   secondsText,
 } from './verdict.ts'
-import { isUnconfirmed, silentConnection, slowResponse, unansweredRequest } from './wait-assessment.ts'
+import { isUnconfirmed, silentConnection, slowResponse, unansweredRequest } from './wait-verdict.ts'
 
 /** A single retransmission is normal on a busy path. */
 const MIN_TRANSMISSIONS = 3

@@ -1,6 +1,6 @@
 // The advice about a rejected source, while its cause lasts and after it has gone.
 import { expect, test } from 'vitest'
-import { sourceRemedy } from '../../../../src/model/status/source-advice.ts'
+import { sourceRemedy } from '../../../../src/model/status/source-remedy.ts'
 import { peer } from '../../../support/commands/doctor-facts.ts'
 
 const PEERS = [

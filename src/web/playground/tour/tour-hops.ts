@@ -2,10 +2,10 @@
 import { formatIpv4 } from '../../../../dataplane/index.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import type { HopHeader } from '../../../tools/why/hops/hop.ts'
+import { figuresOf } from '../../path/figures.ts'
+import { deviceWithRole } from '../../path/lookup.ts'
 import { LINKS, routerOn } from '../../simulation/cluster-state.ts'
 import type { TourValues } from '../../texts/en/tour.ts'
-import { figuresOf } from '../../way/figures.ts'
-import { deviceWithRole } from '../../way/lookup.ts'
 import { type Build, changed, NOTHING_BUILT, type PingAttempt, peerRoute, TABLES, tryPing } from './build.ts'
 
 export const HOP_NAMES = [

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { type Build, changed, tryPing } from '../../../../../src/web/playground/tour/build.ts'
 import { followPing } from '../../../../../src/web/playground/tour/moments.ts'
-import { type HopName, planTour, stopInLink } from '../../../../../src/web/playground/tour/tour-stops.ts'
+import { type HopName, planTour, stopInLink } from '../../../../../src/web/playground/tour/tour-hops.ts'
 
 const { stops, values } = planTour()
 

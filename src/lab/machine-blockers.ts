@@ -5,7 +5,7 @@ import { orNull } from '../base/or-null.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { missingNamespaceCapabilities } from '../host/process.ts'
 import { isRoot } from '../host/user-namespace.ts'
-import { userRefusal } from './user-obstacles.ts'
+import { userRefusal } from './user-blockers.ts'
 
 const TUN = '/dev/net/tun'
 /** With --cap-add and --device, /proc/sys stays read-only, and AppArmor forbids the mounts of `ip netns`. */

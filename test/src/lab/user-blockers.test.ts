@@ -1,6 +1,6 @@
 // The message for each way in which a system forbids a lab without root.
 import { expect, test } from 'vitest'
-import { namespaceRefusal } from '../../../src/lab/user-obstacles.ts'
+import { namespaceRefusal } from '../../../src/lab/user-blockers.ts'
 
 const PERMISSIVE = {
   'sys/user/max_user_namespaces': '500\n',

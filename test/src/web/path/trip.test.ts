@@ -1,11 +1,11 @@
 // Trips and their tables. test/src/web/simulation/forwarding.slow.test.ts has the stops of simulated packets.
 import { describe, expect, it } from 'vitest'
 import { recordedHeaders } from '../../../../src/tools/why/hops/headers.ts'
+import type { Trip } from '../../../../src/web/path/trip.ts'
 import { withFewerRows } from '../../../../src/web/server/host-network.ts'
 import { tripIn } from '../../../../src/web/simulation/sample-trip.ts'
 import type { Action, Send, Setup } from '../../../../src/web/simulation/scenario.ts'
 import { Simulation } from '../../../../src/web/simulation/simulation.ts'
-import type { Trip } from '../../../../src/web/way/trip.ts'
 
 const PING: Send = { kind: 'send', protocol: 'icmp', from: 'pod1.1', to: 'pod2.1', sizeBytes: 84 }
 const VXLAN: Setup = { hosts: 3, encapsulation: 'vxlan' }

@@ -4,7 +4,7 @@ import {
   interfaceBlocker,
   queueDifference,
   settingsBlocker,
-} from '../../../../../src/daemon/backend/userspace/tunnel-gso-obstacles.ts'
+} from '../../../../../src/daemon/backend/userspace/tunnel-gso-blockers.ts'
 
 const SETTINGS = { driver: 'offload', tunOffload: true, outerDf: 'clear' } as const
 const PLAN = { encapsulation: 'vxlan', underlayAddress: 1, deviceName: 'flannel.1' } as const

@@ -1,6 +1,6 @@
 // The message for each combination of what a container withholds from a lab.
 import { expect, test } from 'vitest'
-import { type LabMachine, machineRefusal } from '../../../src/lab/machine-obstacles.ts'
+import { type LabMachine, machineRefusal } from '../../../src/lab/machine-blockers.ts'
 
 const SUITABLE: LabMachine = { tunError: null, tunMode: 0o666, missingCapabilities: [], isProcSysReadOnly: false }
 const OBSTACLES: readonly { cause: string; change: Partial<LabMachine> }[] = [

@@ -7,7 +7,7 @@ import { inNamespace } from '../../../src/host/command.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import type { HopHeader, PathHop } from '../../../src/tools/why/hops/hop.ts'
 import { terminalAt } from '../../../src/web/page/map/terminal.ts'
-import type { Trip } from '../../../src/web/way/trip.ts'
+import type { Trip } from '../../../src/web/path/trip.ts'
 import { flannelette } from '../lab/daemon-under-test.ts'
 import { linesOn } from '../lab/lab-under-test.ts'
 

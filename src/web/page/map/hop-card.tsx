@@ -1,8 +1,8 @@
 // One hop in words: what decides there, what it changes, the row that matched, and the command that shows it.
 import { useContext, useState } from 'preact/hooks'
 import { type Detail, type HopDecision, PATH_DROP_CAUSES, type PathHop } from '../../../tools/why/hops/hop.ts'
-import type { Network } from '../../way/network.ts'
-import type { PacketLeg } from '../../way/trip.ts'
+import type { Network } from '../../path/network.ts'
+import type { PacketLeg } from '../../path/trip.ts'
 import { IsExercise, useIsWhyOff } from '../hooks.ts'
 import { Prose, Reported, useLanguage, useTexts } from '../language.tsx'
 import { envelopeTitle } from '../picture/header-fields.ts'

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { parsePrefix } from '../../../../../dataplane/index.ts'
-import { findDropCauses } from '../../../../../src/host/firewall/remedy/obstacles.ts'
+import { findDropCauses } from '../../../../../src/host/firewall/remedy/drop-causes.ts'
 import { dropsOnlyUnusual } from '../../../../../src/host/firewall/remedy/selective-rules.ts'
 import { reachableRules } from '../../../../../src/host/firewall/verdict/reachable-rules.ts'
 import { podFlows, tunnelFlows } from '../../../../../src/host/flows.ts'

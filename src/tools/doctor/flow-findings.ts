@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { shellCommand } from '../../base/shell-command.ts'
 import { pluralize } from '../../base/text.ts'
-import type { DropCause } from '../../host/firewall/remedy/drop-causes.ts'
+import type { FirewallCause } from '../../host/firewall/remedy/drop-causes.ts'
 import { describeRule, type HostRuleset, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type Flow, reversed } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
@@ -23,7 +23,7 @@ export function firewallFindings(flows: readonly Flow[], ruleset: HostRuleset): 
 }
 
 function findingOf(
-  { kind, cause, command, remedy, rule, isRedirection, flows }: DropCause,
+  { kind, cause, command, remedy, rule, isRedirection, flows }: FirewallCause,
   ruleset: HostRuleset,
 ): Finding {
   const [flow] = flows

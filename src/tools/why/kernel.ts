@@ -19,7 +19,7 @@ import type { RouteRow } from './hops/tables.ts'
 import { isInPodNetwork, missingLease, peerHolding } from './leases.ts'
 import { changeSource, checkSameBridge, restoreSource, translateDestination } from './nat.ts'
 import { forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './packet.ts'
-import { arrivalFault, routePacket } from './passage.ts'
+import { arrivalFault, routeOnHost } from './passage.ts'
 import type { PacketPath } from './path.ts'
 import { podWith } from './pods.ts'
 import type { Departure, Position } from './position.ts'
@@ -105,7 +105,7 @@ async function lookUp(path: PacketPath, arrival: Position) {
   const direction = inputDevice === undefined ? 'output' : isLocal ? 'input' : 'forward'
   const described = { ...packet, ...nat, direction, inputDevice, hasReversePath } as const
   const source = inputDevice === undefined ? undefined : verdictBeforeRouting(stack.ruleset, described).source
-  const { packet: routed, routing } = await routePacket(stack, described, { reverse, source, boundDevice })
+  const { packet: routed, routing } = await routeOnHost(stack, described, { reverse, source, boundDevice })
   return { ...routing, translated, isLocal, routed, verdict: firewallVerdict(stack.ruleset, routed) }
 }
 

@@ -4,7 +4,7 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { duplicateAddressFault } from '../../host/faults/devices.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { misroutingFault, reversePathFault, routeGetCommand } from '../../host/faults/routes.ts'
-import { type DropCause, findDropCauses } from '../../host/firewall/remedy/drop-causes.ts'
+import { type FirewallCause, findDropCauses } from '../../host/firewall/remedy/drop-causes.ts'
 import type { HostRuleset, RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { evaluatePacket } from '../../host/firewall/verdict/verdict.ts'
 import { arrivalOf, type Flow, hasExpectedRoute, reversed } from '../../host/flows.ts'
@@ -24,7 +24,7 @@ interface RouteOptions {
 }
 
 /** Returns the route of a packet, and the packet as the firewall sees it on that route. */
-export async function routePacket<Packet extends DescribedPacket>(
+export async function routeOnHost<Packet extends DescribedPacket>(
   host: RoutingHost,
   packet: Packet,
   { reverse = null, source = packet.source, boundDevice }: RouteOptions = {},
@@ -41,8 +41,8 @@ export async function routePacket<Packet extends DescribedPacket>(
  */
 export function routeFlows(host: RoutingHost, flows: readonly Flow[]): Promise<Flow[]> {
   const routeFlow = async (flow: Flow): Promise<Flow> => {
-    const reverse = flow.packet.direction === 'output' ? null : (await routePacket(host, reversed(flow.packet))).routing
-    return { ...flow, ...(await routePacket(host, arrivalOf(flow, reverse), { reverse })) }
+    const reverse = flow.packet.direction === 'output' ? null : (await routeOnHost(host, reversed(flow.packet))).routing
+    return { ...flow, ...(await routeOnHost(host, arrivalOf(flow, reverse), { reverse })) }
   }
   return Promise.all(flows.map((flow) => (hasExpectedRoute(flow) ? routeFlow(flow) : flow)))
 }
@@ -96,7 +96,7 @@ export function misroutingOf({ kind, packet, expected, routing, network, usesAny
 }
 
 /** Returns everything in the firewall that stops the flows, each with its remedy. Faults come first. */
-export function firewallDropCauses(flows: readonly Flow[], ruleset: HostRuleset): DropCause[] {
+export function firewallDropCauses(flows: readonly Flow[], ruleset: HostRuleset): FirewallCause[] {
   // The kernel chooses the source of a packet from this host to a pod, so only the route of such a flow is known.
   const complete = flows.filter(({ kind, packet }) => kind !== 'pods' || packet.direction === 'forward')
   return findDropCauses(complete, ruleset)

@@ -146,6 +146,7 @@ function isWords(node: SyntaxNode): boolean {
 const KNOWS_RULES = /firewall\/|\.\.\/verdict\/|\bruleset\b/
 /** Files that turn listings into rules, or compare the daemon's own rules with their listing. */
 const READS_LISTINGS = /^src\/host\/firewall\/([\w-]+|verdict\/(iptables-\w+|nft-listing|read-ruleset))\.ts$/
+const UNPACKS_RULE = /\{ [\w, ]*\bchain, [\w, ]*\btext\b[\w, ]* \}/
 const SEARCHES_TEXT = /^(startsWith|endsWith|includes|(lastI|i)ndexOf|match|matchAll|search|split)$/
 
 /** The text of a firewall rule is for display. Its terms are in src/host/firewall/verdict/rule-terms.ts. */
@@ -153,9 +154,14 @@ export const ruleListingsAreNotSearched: Rule = (files) =>
   eachNode(
     files.filter((file) => {
       const { path, text } = file
-      return path.startsWith('src/') && isParsed(file) && KNOWS_RULES.test(path + text) && !READS_LISTINGS.test(path)
+      return (
+        path.startsWith('src/') && isParsed(file) && KNOWS_RULES.test(`${path} ${text}`) && !READS_LISTINGS.test(path)
+      )
     }),
-    (node) => (searchedParts(node).some(isRuleText) ? 'searches the listing of a rule: ask its terms' : undefined),
+    (node, file) =>
+      searchedParts(node).some((part) => isRuleText(part, file))
+        ? 'searches the listing of a rule: ask its terms'
+        : undefined,
   )
 
 /** Returns the expressions that the node compares with a literal, or searches. */
@@ -172,10 +178,11 @@ function searchedParts(node: SyntaxNode): SyntaxNode[] {
 }
 
 /** Also finds the text as a part of a longer one. */
-function isRuleText(expression: SyntaxNode): boolean {
+function isRuleText(expression: SyntaxNode, file: SourceFile): boolean {
   let isFound = false
   walk(expression, (node) => {
-    if (node.type === 'Identifier' && node.name === 'text') isFound = true
+    if (node.type === 'MemberExpression' && nameOf(node.property) === 'text') isFound = true
+    if (node.type === 'Identifier' && node.name === 'text' && UNPACKS_RULE.test(file.text)) isFound = true
   })
   return isFound
 }

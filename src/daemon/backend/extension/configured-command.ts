@@ -23,7 +23,7 @@ export interface CommandRun {
   readonly limitMs: number
 }
 
-export interface CommandResult {
+export interface ExtensionResult {
   /** Standard output and error, interleaved and trimmed, at most 64 KiB. */
   readonly output: string
   /** `null` for exit code 0, else the failure as a phrase. */
@@ -59,7 +59,7 @@ export function killRunningCommands(): void {
 }
 
 /** Never rejects: every failure is in the outcome. */
-export async function runConfigured({ text, shell }: ConfiguredCommand, run: CommandRun): Promise<CommandResult> {
+export async function runConfigured({ text, shell }: ConfiguredCommand, run: CommandRun): Promise<ExtensionResult> {
   const environment = { ...run.environment, ...run.variables }
   const [program = '', ...words] = shell ? ['/bin/sh', '-c', text] : wordsOfCommand(text, environment)
   let child: ChildProcess
@@ -96,7 +96,7 @@ async function waitForEnd(child: ChildProcess, limitMs: number): Promise<string 
   return isLate ? `did not end within ${limitMs / 1000} s, killed` : endFailure(code, signal)
 }
 
-function collect(child: ChildProcess): () => Omit<CommandResult, 'failure'> {
+function collect(child: ChildProcess): () => Omit<ExtensionResult, 'failure'> {
   let text = ''
   let isTruncated = false
   for (const stream of [child.stdout, child.stderr]) {

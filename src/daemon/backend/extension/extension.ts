@@ -16,7 +16,7 @@ import type { PeerPath } from '../../../model/status/peer-paths.ts'
 import type { Backend, BackendReport } from '../backend.ts'
 import { type LocalNode, localNetworks, networkFor } from '../node.ts'
 import { emptyReport } from '../report.ts'
-import { type CommandResult, runConfigured } from './configured-command.ts'
+import { type ExtensionResult, runConfigured } from './configured-command.ts'
 import type { ExtensionJournal } from './journal.ts'
 import { PeerCommands, type PeerEvent, type PendingPeer } from './peer-commands.ts'
 
@@ -145,7 +145,7 @@ export class ExtensionBackend implements Backend {
     return failure === null || output === '' ? failure : `${failure}: ${clipped(output)}`
   }
 
-  async #execute(name: CommandName, variables: Variables, input: string): Promise<CommandResult> {
+  async #execute(name: CommandName, variables: Variables, input: string): Promise<ExtensionResult> {
     const { environment, log, run = runConfigured } = this.#tools
     const command = { text: this.#commands[name] ?? '', shell: this.#commands.shell }
     const outcome = await run(command, { variables, environment, input, limitMs: COMMAND_LIMIT_MS })

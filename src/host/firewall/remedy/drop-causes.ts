@@ -23,7 +23,7 @@ import { dropsOnlyUnusual, similarPackets } from './selective-rules.ts'
 /** In the order of their weight. `intended`: a rule drops some packets on purpose, and the node works. */
 const KINDS = ['fault', 'doubt', 'unread', 'intended'] as const
 
-export interface DropCause {
+export interface FirewallCause {
   readonly kind: (typeof KINDS)[number]
   /** What happens to the first of the flows, as a clause. */
   readonly cause: string
@@ -42,13 +42,13 @@ export interface DropCause {
 const MAX_ROUNDS = 64
 
 /** Returns the drop causes, faults first. A pure function. */
-export function findDropCauses(flows: readonly NeededPacket[], ruleset: HostRuleset): DropCause[] {
+export function findDropCauses(flows: readonly NeededPacket[], ruleset: HostRuleset): FirewallCause[] {
   const search = new Search(ruleset)
   const undecided = flows.filter((flow) => !acceptsUnderlayNetwork(ruleset, flow))
   const all = [...undecided, ...toGuardedContainers(flows, ruleset)]
   let rounds = 0
   while (rounds < MAX_ROUNDS && search.round(all)) rounds++
-  return search.obstacles().sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind))
+  return search.dropCauses().sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind))
 }
 
 /**
@@ -113,7 +113,7 @@ class Search {
   readonly #ruleset: HostRuleset
   readonly #openings: Opening[] = []
   /** Obstacles that get no command, by their cause without the packet. */
-  readonly #explained = new Map<string, DropCause & { readonly flows: NeededPacket[] }>()
+  readonly #explained = new Map<string, FirewallCause & { readonly flows: NeededPacket[] }>()
   /** The rules of explained drop causes, which the flow passes over from then on. */
   readonly #skipped = new Map<NeededPacket, Set<RuleName>>()
 
@@ -128,7 +128,7 @@ class Search {
     return flows.map((flow) => this.#evaluate(flow, opened.get(coverageKey(flow))!)).includes(true)
   }
 
-  obstacles(): DropCause[] {
+  dropCauses(): FirewallCause[] {
     return [...this.#openings.map((opening) => dropCauseOf(opening, this.#ruleset)), ...this.#explained.values()]
   }
 
@@ -217,7 +217,7 @@ function mayStop(
   return true
 }
 
-type Explanation = Pick<DropCause, 'kind' | 'cause' | 'remedy' | 'rule' | 'isRedirection'>
+type Explanation = Pick<FirewallCause, 'kind' | 'cause' | 'remedy' | 'rule' | 'isRedirection'>
 
 /** Returns `null` unless the rule drops on purpose, so that no remedy may accept its packets. */
 function explanationOf(
@@ -248,7 +248,7 @@ function explanationOf(
     : null
 }
 
-function redirectionIn({ kind }: Stopping): Pick<DropCause, 'isRedirection'> {
+function redirectionIn({ kind }: Stopping): Pick<FirewallCause, 'isRedirection'> {
   return kind === 'redirected' ? { isRedirection: true } : {}
 }
 
@@ -290,7 +290,10 @@ function remedyOf(owner: Owner | undefined, flow: NeededPacket): string {
     : `change that rule so that it spares ${packets}`
 }
 
-function dropCauseOf({ chain, owner, verdict, rule, index, flows: stopped }: Opening, ruleset: HostRuleset): DropCause {
+function dropCauseOf(
+  { chain, owner, verdict, rule, index, flows: stopped }: Opening,
+  ruleset: HostRuleset,
+): FirewallCause {
   const flows = [...stopped]
   const known = flows.filter((flow) => !flow.isBridgeAssumed && !needsKnownPeer(flow))
   const first = flows[0]!

@@ -3,9 +3,9 @@ import { describe, expect, test } from 'vitest'
 import { parseIpv6 } from '../../../../../dataplane/wire/address.ts'
 import type { ExtensionCommands } from '../../../../../src/config/backend-config.ts'
 import type {
-  CommandResult,
   CommandRun,
   ConfiguredCommand,
+  ExtensionResult,
 } from '../../../../../src/daemon/backend/extension/configured-command.ts'
 import { ExtensionBackend } from '../../../../../src/daemon/backend/extension/extension.ts'
 import { ExtensionJournal } from '../../../../../src/daemon/backend/extension/journal.ts'
@@ -32,12 +32,12 @@ const LOCAL = localNodeWith({
   deviceName: '',
   networks: [networkOf('10.5.0.0/16', '10.5.1.0/24'), networkOf('fd00:5::/48', 'fd00:5:0:1::/64')],
 })
-const OK: CommandResult = { output: '', failure: null }
+const OK: ExtensionResult = { output: '', failure: null }
 
 /** Records commands instead of running them; `ends` has their outcomes. With a directory there is a journal. */
 function scripted(
   commands: Partial<ExtensionCommands> = {},
-  ends: Record<string, CommandResult> = {},
+  ends: Record<string, ExtensionResult> = {},
   directory: string | null = null,
 ) {
   const runs: (ConfiguredCommand & CommandRun)[] = []
@@ -183,7 +183,7 @@ describe('peers of the last run', () => {
   const PEERS = [2, 3, 4].map((n) => extensionLease(`10.5.${n}.0/24`, `192.0.2.${n}`, `key ${n}`))
 
   /** A run with this state directory. `ran` has its commands with their standard input. */
-  async function runWith(directory: string, peers: readonly Lease[], ends: Record<string, CommandResult> = {}) {
+  async function runWith(directory: string, peers: readonly Lease[], ends: Record<string, ExtensionResult> = {}) {
     const node = scripted({ postStartup: null }, ends, directory)
     await node.backend.start(LOCAL)
     await setPeers(node.backend, peers)

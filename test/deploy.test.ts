@@ -63,7 +63,7 @@ test('alert rules are complete, query metrics that exist, and have a description
 
 test('docs/monitoring.md names only metrics of its table', () => {
   expect(METRIC_NAMES.length).toBeGreaterThan(15)
-  expect(unknownMetrics(textOf('monitoring.md'))).toEqual([])
+  expect(unknownMetrics(textOf('docs/monitoring.md'))).toEqual([])
 })
 
 describe.each(UNITS)('%s', (name) => {

@@ -1,12 +1,24 @@
 // The operations of the CNI plugin (CNI specification 1.1.0, section 2). Each one makes or finds the config of the delegate,
 // usually `bridge` with `host-local`, and runs it.
+
+import { existsSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
+import { parseIpPrefix } from '../../dataplane/index.ts'
 import { goFields } from '../base/go-fields.ts'
 import { InputTooLargeError } from '../base/input-limits.ts'
 import { isJsonObject, type JsonObject, parseJsonObject } from '../base/json-object.ts'
 import { repairJson } from '../base/json-repair.ts'
 import { orNull } from '../base/or-null.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
+import {
+  bridgeOf,
+  countReserved,
+  describeUse,
+  namesIn,
+  podAddressesOf,
+  remedyForUse,
+  reservationFolder,
+} from '../host/reservations.ts'
 import { findPlugin, runDelegate, withAttachmentLock } from './delegate.ts'
 import {
   delegateConfig,
@@ -26,7 +38,6 @@ import {
   requireVariable,
 } from './protocol.ts'
 import { DEFAULT_DATA_DIRECTORY, SavedConfigs, USUAL_INTERFACE } from './saved-configs.ts'
-import { withUsedUpSubnet } from './used-up-subnet.ts'
 
 const VALID_ATTACHMENTS = 'cni.dev/valid-attachments'
 /** The keys of the plugin's own config that it reads. */
@@ -255,4 +266,26 @@ function validAttachments(own: JsonObject): JsonObject[] | null {
     if (valid.every(({ containerID }) => typeof containerID === 'string')) return valid
   }
   throw invalidConfig(`"${VALID_ATTACHMENTS}" is not a list of attachments`)
+}
+
+/** Returns the delegate's error, with reservations and pods compared if one of the subnets is used up. */
+function withUsedUpSubnet(error: unknown, config: JsonObject, subnets: readonly string[]): unknown {
+  const folder = reservationFolder(String(config.name), config.ipam)
+  if (!(error instanceof CniError) || folder === null) return error
+  try {
+    const names = namesIn(folder)
+    const prefixes = subnets.flatMap((text) => parseIpPrefix(text) ?? [])
+    const subnet = prefixes.find((one) => countReserved(names, one) >= podAddressesOf(one))
+    if (subnet === undefined) return error
+    const use = { folder, subnet, reserved: countReserved(names, subnet), pods: countPods(bridgeOf(config)) }
+    return new CniError(error.code, `${error.message}: ${describeUse(use)}`, remedyForUse(use))
+  } catch {
+    return error
+  }
+}
+
+/** The delegate has attached the new pod to the bridge before it asked for an address, and that port is not counted. */
+function countPods(bridge: string | null): number | null {
+  const ports = `/sys/class/net/${bridge}/brif`
+  return bridge !== null && existsSync(ports) ? Math.max(0, namesIn(ports).length - 1) : null
 }

@@ -1,7 +1,7 @@
 // A repeated `bench --save` loses no result.
 import { readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { ResultFiles } from '../../../../src/cli/bench/result-files.ts'
+import { ResultFiles } from '../../../../src/cli/bench/output.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 import { textOf } from '../../../support/rules/source-tree.ts'
 

@@ -1,9 +1,10 @@
 // The route tables of an AWS VPC, by the EC2 Query API: a signed form is posted, and the response is XML.
 import { createRequire } from 'node:module'
 import aws4 from 'aws4'
-import { formatPrefix, type Ipv4Prefix } from '../../../../dataplane/index.ts'
+import { formatPrefix, type Ipv4Prefix, parsePrefix } from '../../../../dataplane/index.ts'
 import { isJsonObject, type JsonObject } from '../../../base/json-object.ts'
 import { orNull } from '../../../base/or-null.ts'
+import { sanitize } from '../../../base/text.ts'
 import { condition } from '../../../model/status/conditions.ts'
 import { type AwsKeys, chooseKeySource, type KeySource } from './aws-keys.ts'
 import { ec2Endpoint, THROTTLING_CODES, TRANSIENT_CODES } from './aws-tables.ts'
@@ -12,6 +13,7 @@ import {
   type CloudClientOptions,
   CloudError,
   type CloudRoute,
+  type CloudTable,
   type CloudView,
   failedWith,
   unlessGone,
@@ -19,7 +21,6 @@ import {
 } from './cloud-client.ts'
 import { objectsAt, textAt, valueAt } from './documents.ts'
 import { Ec2Metadata } from './ec2-metadata.ts'
-import { idAt, itemsOf, readRouteTable, tableOfVpcSubnet } from './ec2-route-tables.ts'
 import { ExpiringCredentials } from './expiring-credentials.ts'
 import { CloudService, endpointIn, type Listing, quoteCloud } from './service.ts'
 
@@ -50,6 +51,22 @@ interface Instance {
   readonly region: string
   readonly api: CloudService
 }
+
+/** Members of a route that name its next hop, beside `networkInterfaceId`. */
+const OTHER_TARGETS = [
+  'gatewayId',
+  'natGatewayId',
+  'transitGatewayId',
+  'vpcPeeringConnectionId',
+  'localGatewayId',
+  'carrierGatewayId',
+  'coreNetworkArn',
+  'odbNetworkArn',
+]
+/** Origins of the routes that a VPN gateway or a route server propagates. A static route is preferred to them. */
+const PROPAGATED = ['EnableVgwRoutePropagation', 'Advertisement']
+/** States of an association that EC2 still lists, although the subnet does not follow the table, or soon will not. */
+const ENDED_ASSOCIATION = ['disassociating', 'disassociated', 'failed']
 
 export class Ec2Client implements CloudClient {
   readonly #options: CloudClientOptions
@@ -216,4 +233,50 @@ function addressesOfInterface(element: JsonObject): string[] {
 
 function routeForm({ table, destination }: Pick<CloudRoute, 'table' | 'destination'>): Form {
   return { RouteTableId: table, DestinationCidrBlock: formatPrefix(destination) }
+}
+
+function itemsOf(element: unknown, list: string): JsonObject[] {
+  return objectsAt(element, list, 'item')
+}
+
+function idAt(element: unknown, name: string): string {
+  return sanitize(textAt(element, name), 200)
+}
+
+/** Returns the table that the packets of a VPC subnet follow: the one associated with it, else the main table. */
+function tableOfVpcSubnet(tables: readonly JsonObject[], subnetId: string): JsonObject | undefined {
+  const associated = (name: string, value: string) => {
+    const isInForce = (association: JsonObject) =>
+      textAt(association, name) === value &&
+      !ENDED_ASSOCIATION.includes(textAt(association, 'associationState', 'state'))
+    return tables.find((table) => itemsOf(table, 'associationSet').some(isInForce))
+  }
+  return associated('subnetId', subnetId) ?? associated('main', 'true')
+}
+
+function readRouteTable(element: JsonObject): CloudTable {
+  const id = idAt(element, 'routeTableId')
+  return { id, routes: itemsOf(element, 'routeSet').flatMap((route) => readRoute(id, route) ?? []) }
+}
+
+/** Returns `null` for a route to a prefix list or to IPv6. */
+function readRoute(table: string, route: JsonObject): CloudRoute | null {
+  const destination = parsePrefix(textAt(route, 'destinationCidrBlock'))
+  if (destination === null) return null
+  const instance = idAt(route, 'networkInterfaceId') || idAt(route, 'instanceId')
+  const other = OTHER_TARGETS.map((name) => idAt(route, name)).find((id) => id !== '')
+  const origin = textAt(route, 'origin')
+  const state = textAt(route, 'state')
+  return {
+    table,
+    destination,
+    name: null,
+    target: other ?? (instance || 'another kind of next hop'),
+    isNodeRoute: other === undefined && instance !== '' && ['', 'CreateRoute'].includes(origin),
+    applies: state !== 'filtered',
+    isDead: state === 'blackhole',
+    // The route of a terminated instance keeps only its interface.
+    isOrphaned: state === 'blackhole' && textAt(route, 'instanceId') === '',
+    yields: PROPAGATED.includes(origin),
+  }
 }

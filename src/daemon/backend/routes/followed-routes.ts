@@ -7,8 +7,11 @@ import {
   containsPrefix,
   type ForwardingEntry,
   formatPrefix,
+  NON_UNICAST_IPV6_PREFIXES,
+  NON_UNICAST_PREFIXES,
   type Prefix,
   parseIpAddress,
+  parsePrefix,
   prefixAround,
   type RemoteVtep,
   samePrefix,
@@ -26,7 +29,6 @@ import { parseDestination } from '../../../host/routes/network-overlap.ts'
 import { destinationOfRule, type PossibleRoute, RouteChoice } from '../../../host/routes/route-choice.ts'
 import { gatewayTo } from '../../../model/lease/peer-vtep.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
-import { NOT_TUNNELLED } from './not-tunnelled.ts'
 
 export interface FollowedRoutes {
   readonly routes: readonly ForwardingEntry[]
@@ -46,6 +48,13 @@ export interface Overlay {
 
 /** Conditions in the result: a routing daemon may add thousands of routes with the same fault. */
 const MAX_CONDITIONS = 16
+
+/** Unspecified, loopback, multicast, reserved and link-local addresses never cross the tunnel, whatever the routes say. */
+export const NOT_TUNNELLED: readonly Prefix[] = [
+  ...NON_UNICAST_PREFIXES,
+  parsePrefix('169.254.0.0/16')!,
+  ...NON_UNICAST_IPV6_PREFIXES,
+]
 
 export function followRoutes(routing: HostRouting, overlay: Overlay): FollowedRoutes {
   const added = routing.routes.filter((route) => isAddedInto(overlay.deviceName, route))

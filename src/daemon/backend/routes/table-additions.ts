@@ -17,8 +17,7 @@ import type { Lease } from '../../../model/lease/lease.ts'
 import { forwardingEntries, type OwnTunnel, peerVtep } from '../../../model/lease/peer-vtep.ts'
 import type { Condition } from '../../../model/status/conditions.ts'
 import { isPartForPeers } from './conflicting-routes.ts'
-import { followRoutes } from './followed-routes.ts'
-import { NOT_TUNNELLED } from './not-tunnelled.ts'
+import { followRoutes, NOT_TUNNELLED } from './followed-routes.ts'
 
 export interface TableOwner extends OwnTunnel {
   readonly deviceName: string

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import type { OperatorSettings } from '../../../../../dataplane/index.ts'
 import { errno } from '../../../../../dataplane/linux.ts'
-import { WorkerPriority } from '../../../../../src/daemon/backend/userspace/worker-priority.ts'
+import { WorkerPriority } from '../../../../../src/daemon/backend/userspace/worker-pool.ts'
 import { condition, messageOf, remedyOf } from '../../../../../src/model/status/conditions.ts'
 import { RecordingLog } from '../../../../support/host/recording-log.ts'
 

@@ -1,17 +1,23 @@
-// HTTP requests to the API server, with the server and the credentials that kubectl would use.
+// HTTP requests to the API server, directly or through a proxy, with the server and the credentials that kubectl would use.
+
+import { once } from 'node:events'
 import { existsSync, statSync } from 'node:fs'
-import type { IncomingMessage } from 'node:http'
+import { type ClientRequest, request as httpRequest, type IncomingMessage } from 'node:http'
+import { request as httpsRequest, type RequestOptions } from 'node:https'
+import type { Socket } from 'node:net'
+import { unescape as percentDecode } from 'node:querystring'
 import { pipeline, type Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import type { Clock } from '../../../base/clock.ts'
 import { usageError } from '../../../base/errors.ts'
-import { withPort } from '../../../base/text.ts'
+import { sanitize, withPort } from '../../../base/text.ts'
 import { packageVersion } from '../../../base/version.ts'
 import { type KubernetesOptions, withScheme } from '../../../config/kubernetes-options.ts'
+import { tlsTrust } from '../tls-trust.ts'
 import { Credentials } from './credentials.ts'
+import { AccessError } from './failure.ts'
 import { emptyContext, type KubeContext, readKubeconfig } from './kubeconfig.ts'
-import { proxyOf } from './proxy-choice.ts'
-import { sendRequest } from './transport.ts'
+import { portOfUrl, proxyOf } from './proxy-choice.ts'
 
 export interface ApiRequest {
   /** From `/api` on, with the query. */
@@ -40,6 +46,12 @@ export interface ApiConnection {
 }
 
 const UNAUTHORIZED = 401
+
+/** Silence after which TCP probes the server, milliseconds. Node gives up after ten probes, one second apart. */
+const KEEPALIVE_MS = 10_000
+const PROXY_REMEDY = 'check HTTPS_PROXY or proxy-url of the kubeconfig, or add the server to NO_PROXY'
+
+type Options = RequestOptions & { readonly signal: AbortSignal }
 
 /** Each request has a new TCP connection, so that none waits behind a dead one. */
 export class HttpConnection implements ApiConnection {
@@ -154,4 +166,55 @@ function podContext(account: KubernetesOptions['serviceAccount']): KubeContext {
   const scheme = ['80', '8080', '8001'].includes(port ?? '') ? 'http' : 'https'
   const server = host ? `${scheme}://${withPort(host, port || null)}` : ''
   return { cluster: { ...cluster, server, ca: existsSync(path) ? { path } : null }, user: { ...user, tokenFile } }
+}
+
+/** Resolves with the head of the response. @throws AccessError, Error of the network or of TLS */
+async function sendRequest(url: URL, proxy: URL | null, options: Options, body?: string): Promise<IncomingMessage> {
+  const request = await openRequest(url, proxy, options)
+  const [response] = await once(request.end(body), 'response')
+  return response
+}
+
+async function openRequest(url: URL, proxy: URL | null, options: Options): Promise<ClientRequest> {
+  if (proxy === null) return open(url, options)
+  if (proxy.protocol.startsWith('socks')) {
+    const { throughSocks } = await import('./client-library.ts')
+    return open(url, await throughSocks(proxy, url.origin, options))
+  }
+  if (url.protocol === 'http:') {
+    return openAtProxy(proxy, { ...options, path: url.href, headers: { ...options.headers, host: url.host } })
+  }
+  const tunnel = { socket: await openTunnel(url, proxy, options) }
+  return open(url, { ...options, ...tunnel })
+}
+
+function open(url: URL, options: RequestOptions): ClientRequest {
+  const request = (url.protocol === 'https:' ? httpsRequest : httpRequest)(url, { agent: false, ...options })
+  request.setSocketKeepAlive(true, KEEPALIVE_MS)
+  return request.on('error', () => {}) // after the head, the body reports the error
+}
+
+/** The certificate of a proxy may be of the cluster's CA, as with kubectl, or of one of the system. */
+function openAtProxy(proxy: URL, { method, path, headers, signal, ca }: Options): ClientRequest {
+  const login = Buffer.from(percentDecode(`${proxy.username}:${proxy.password}`)).toString('base64')
+  const authorization = proxy.username === '' ? {} : { 'proxy-authorization': `Basic ${login}` }
+  const trust = proxy.protocol === 'https:' ? tlsTrust(proxy.hostname, null) : null
+  const tls = trust === null ? {} : { ...trust, ca: [trust.ca, ca ?? []].flat() }
+  return open(new URL(proxy.origin), { method, path, signal, headers: { ...headers, ...authorization }, ...tls })
+}
+
+/** RFC 9110, section 9.3.6. The proxy gets no credentials of the cluster. */
+async function openTunnel(url: URL, proxy: URL, { signal, ca }: Options): Promise<Socket> {
+  const target = `${url.hostname}:${portOfUrl(url)}`
+  const request = openAtProxy(proxy, { method: 'CONNECT', path: target, headers: { host: target }, signal, ca })
+  try {
+    const [{ statusCode }, socket] = (await once(request.end(), 'connect')) as [IncomingMessage, Socket]
+    signal.addEventListener('abort', () => socket.destroy())
+    if (statusCode === 200) return socket.on('error', () => {}) // the TLS socket on top of it reports the error
+    socket.destroy()
+    throw new AccessError(`the proxy ${proxy.host} answers with HTTP status ${statusCode}`, PROXY_REMEDY)
+  } catch (error) {
+    if (error instanceof AccessError) throw error
+    throw new AccessError(`the proxy ${proxy.host} fails: ${sanitize((error as Error).message, 200)}`, PROXY_REMEDY)
+  }
 }

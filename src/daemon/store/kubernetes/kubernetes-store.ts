@@ -27,9 +27,8 @@ import { hasStatus } from './failure.ts'
 import { NetConfFile } from './net-conf.ts'
 import { NodeApi, type NodeObject } from './node-api.ts'
 import { NodeCondition } from './node-condition.ts'
-import { pollNode } from './node-poll.ts'
 import { NodeTable } from './node-table.ts'
-import { MAX_PAUSE_MS, type NodeCache, NodeWatch } from './node-watch.ts'
+import { MAX_PAUSE_MS, type NodeCache, NodeWatch, pollNode } from './node-watch.ts'
 
 /** Writes that may lose against another writer of the Node, such as the kubelet, before the call fails. */
 const WRITE_ATTEMPTS = 5

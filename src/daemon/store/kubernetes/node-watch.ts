@@ -20,7 +20,7 @@ export interface NodeCache {
   set(name: string, node: NodeObject | null): boolean
 }
 
-export interface NodeWatchOptions extends NodeScope {
+interface NodeWatchOptions extends NodeScope {
   readonly api: NodeApi
   readonly cache: NodeCache
   readonly clock: Clock
@@ -130,5 +130,33 @@ export class NodeWatch {
       return (FIRST_PAUSE_MS / 4) * random()
     }
     return this.#backoff.next()
+  }
+}
+
+interface NodePollOptions extends Pick<NodeWatchOptions, 'cache' | 'clock' | 'random' | 'signal'> {
+  /** Resolves with the name of the Node, and with the Node unless it does not exist. */
+  readonly read: () => Promise<{ readonly name: string; readonly node: NodeObject | null }>
+  readonly intervalMs: number
+}
+
+/**
+ * Follows one Node by reading it at intervals, which takes only the verb `get`. With the backend `alloc` a node has no
+ * peers, and flanneld neither lists nor watches there. Yields what `NodeWatch.run` yields.
+ */
+export async function* pollNode(options: NodePollOptions): AsyncGenerator<string | FlanneletteError> {
+  const { cache, clock, random, signal, read, intervalMs } = options
+  /** The message of the error that the reader has seen last; empty after a snapshot, `null` at first. */
+  let reported: string | null = null
+  let resourceVersion = '0'
+  while (!signal.aborted) {
+    const found = await read().catch((error: FlanneletteError) => error)
+    if (signal.aborted) return
+    const isError = found instanceof Error
+    const message = isError ? found.message : ''
+    if (!isError) resourceVersion = found.node?.metadata.resourceVersion ?? resourceVersion
+    const isChanged = !isError && cache.set(found.name, found.node)
+    if (isChanged || message !== reported) yield isError ? found : resourceVersion
+    reported = message
+    await delay(clock, (isError ? MAX_PAUSE_MS : intervalMs) * (1 - random() / 4), signal)
   }
 }

@@ -8,7 +8,7 @@ import { MATCH_CONTESTANTS } from '../../lab/bench/match.ts'
 import { APPLICATION_LOADS, CLIENT_LOADS, MEASURE_NAMES, type MeasureName } from '../../lab/bench/measures.ts'
 import { OTHER_OVERLAYS, type OtherOverlay } from '../../lab/bench/peers/replace-daemons.ts'
 import type { BenchServer } from '../../lab/bench/remote.ts'
-import { SHORT_MEASURES } from '../../lab/bench/short-set.ts'
+import { SHORT_MEASURES } from '../../lab/bench/schedule.ts'
 import { CONTROL_PORT } from '../../lab/bench/two-machines/protocol.ts'
 
 /** The command line of every version, in a clone and in a package. */

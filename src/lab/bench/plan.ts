@@ -11,7 +11,7 @@ import { type BenchSetting, CONTESTANTS, type Contestant, type OpenContestant, o
 import { APPLICATION_LOADS, CLIENT_LOADS, MEASURE_NAMES, MEASURES, type MeasureName } from './measures.ts'
 import type { OtherOverlay } from './peers/replace-daemons.ts'
 import { type BenchServer, openRemote } from './remote.ts'
-import { SHORT_MEASURES } from './short-set.ts'
+import { SHORT_MEASURES } from './schedule.ts'
 
 type WantedMeasures = readonly MeasureName[] | 'all' | 'short'
 

@@ -1,7 +1,6 @@
 // How many rounds each measure gets, and how long they are.
 import { MEASURES, type MeasureName } from './measures.ts'
 import type { BenchResult } from './result.ts'
-import { SHORT_MEASURES } from './short-set.ts'
 
 export interface RoundSchedule extends Pick<BenchResult, 'rounds' | 'seconds' | 'set'> {
   /** A time of `performance.now()`. The short set leaves rounds out to end by then. Default: none. */
@@ -19,6 +18,12 @@ export interface PlannedRound {
 
 const WARM_UP_SECONDS = 1
 const OVERHEAD_SECONDS = 0.2
+
+/** The short set: what a tunnel costs, in five measures and two minutes. */
+export const SHORT_MEASURES: readonly MeasureName[] = ['tcp', 'tcp-back', 'udp-64', 'rtt', 'rtt-load']
+export const SHORT_ROUND_MS = 1000
+/** From the start of the process. The rest of the two minutes is for the clean-up, and for a round that takes longer. */
+export const SHORT_DEADLINE_MS = 110_000
 
 /** The short set warms up only before its first measure. */
 export function roundsOf({ rounds, seconds, set }: RoundSchedule, name: MeasureName): PlannedRound[] {

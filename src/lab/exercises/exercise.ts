@@ -1,5 +1,9 @@
 // An exercise is a lab with a fault that the lab does not list. Starts one, and checks a repair by traffic.
+
+import { spawn } from 'node:child_process'
+import { createInterface } from 'node:readline'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { inNamespace, run } from '../../host/command.ts'
 import { echo } from '../../host/echo.ts'
 import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../exercise-catalog.ts'
 import { Lab } from '../lab.ts'
@@ -8,7 +12,6 @@ import type { UpContext } from '../lifecycle.ts'
 import type { Endpoint } from '../ping.ts'
 import { checkLabName } from '../plan.ts'
 import { EXERCISE_HOSTS, SCENES, variantOf } from './scenes.ts'
-import { tcpEcho } from './tcp-echo.ts'
 
 /** Accepts a number from 1, or a name. @throws FlanneletteError `usage` */
 export function parseExercise(word: string): ExerciseName {
@@ -84,4 +87,36 @@ async function checkPair(from: Endpoint, to: Endpoint): Promise<PairCheck> {
     tcpEcho(from, to, LARGE_BYTES, WAIT_MS),
   ])
   return { from: from.name, to: to.name, ping: small.received > 0, largePing: large.received > 0, tcp }
+}
+
+/** Prints its port. Ends with its standard input, and so also when its parent is killed. */
+const SERVER = `
+  const server = net.createServer((socket) => socket.on('error', () => {}).pipe(socket))
+  server.listen(0, () => console.log(String(server.address().port)))
+  process.stdin.resume().on('end', () => process.exit())`
+
+/** Prints the number of bytes that came back. Its time limit does not include the start of the process. */
+const CLIENT = `
+  const { host, port, bytes, waitMs } = JSON.parse(process.argv[1])
+  const socket = net.connect({ host, port, timeout: waitMs }).resume().end(Buffer.alloc(bytes))
+  socket.on('error', () => {}).on('timeout', () => socket.destroy())
+  socket.on('close', () => console.log(String(socket.bytesRead)))`
+
+/**
+ * Returns whether `bytes` reach `to` and come back, with no silence longer than `waitMs`. Each end is a Node process in the
+ * member's namespace. iperf3 stops after a time, and on a busy machine may report no bytes for a path that works.
+ * @throws FlanneletteError `host-command` if an end cannot run
+ */
+async function tcpEcho(from: Endpoint, to: Endpoint, bytes: number, waitMs: number): Promise<boolean> {
+  const [program = '', ...words] = inNamespace(to.namespace, [process.execPath, '-e', SERVER])
+  const server = spawn(program, words, { stdio: ['pipe', 'pipe', 'inherit'] }).on('error', () => {})
+  try {
+    for await (const port of createInterface(server.stdout)) {
+      const argv = [process.execPath, '-e', CLIENT, JSON.stringify({ host: to.address, port, bytes, waitMs })]
+      return Number(await run(argv, { namespace: from.namespace })) === bytes
+    }
+    throw new FlanneletteError('host-command', `cannot start a TCP server in ${to.name}`)
+  } finally {
+    server.kill()
+  }
 }

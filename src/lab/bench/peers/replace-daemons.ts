@@ -9,11 +9,8 @@ import { lastLine, startInNamespace } from '../../daemon-process.ts'
 import type { Lab } from '../../lab.ts'
 import { labFiles } from '../../lab-state.ts'
 import { DAEMON_GRACE_MS } from '../../lifecycle.ts'
-import { FLANNELD } from './flanneld.ts'
-import { NEBULA } from './nebula.ts'
-import type { PeerSite } from './overlay.ts'
+import { FLANNELD, NEBULA, type PeerSite, WIREGUARD_GO } from './overlay.ts'
 import { OVS } from './ovs.ts'
-import { WIREGUARD_GO } from './wireguard-go.ts'
 
 const START_LIMIT_MS = 20_000
 const POLL_MS = 100

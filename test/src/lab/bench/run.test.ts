@@ -6,7 +6,7 @@ import { labsThatFit, type OpenContestant } from '../../../../src/lab/bench/cont
 import { MEASURES } from '../../../../src/lab/bench/measures.ts'
 import { type PlannedEntry, planBench } from '../../../../src/lab/bench/plan.ts'
 import { runBench } from '../../../../src/lab/bench/run.ts'
-import { SHORT_MEASURES } from '../../../../src/lab/bench/short-set.ts'
+import { SHORT_MEASURES } from '../../../../src/lab/bench/schedule.ts'
 import { runMain } from '../../../support/commands/command-line.ts'
 import { temporaryPath } from '../../../support/host/this-process.ts'
 

@@ -1,7 +1,7 @@
 // The /etc/cni of a lab's host, with a temporary directory in place of the machine's.
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { copyMachineCniConfig, writeDefaultCniConfig } from '../../../src/lab/cni-config.ts'
+import { copyMachineCniConfig, writeDefaultCniConfig } from '../../../src/lab/host-paths.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const FLANNEL = '10-flannel.conflist'

@@ -4,7 +4,7 @@ import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import { summarizePacket } from '../../tools/capture/packet-summary.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
 import { ipOf } from '../../tools/why/hops/headers.ts'
-import type { Followed, HopPlace, PathHop } from '../../tools/why/hops/hop.ts'
+import type { Followed, HopHeader, HopPlace, PathHop } from '../../tools/why/hops/hop.ts'
 import type { WhyResult } from '../../tools/why/walk.ts'
 import { memberIn } from './lookup.ts'
 import type { Network } from './network.ts'
@@ -75,4 +75,31 @@ export function tripOfResult(network: Network, { legs }: WhyResult): Trip {
 export function tripOfJourney(network: Network, journey: Journey, followed: Followed): Trip {
   const leg = summarizePacket(journey.traces[0].inner)?.echo?.isReply ? 'reply' : 'request'
   return { network, ways: [legOf(network, leg, followed, journey)] }
+}
+
+/** What a backend costs, for the comparison of backends: read off the path of a packet, so it agrees with the picture. */
+interface Figures {
+  /** Of the request, as it leaves the sending host. */
+  readonly headers: readonly HopHeader[]
+  /** Bytes that the tunnel adds. */
+  readonly overheadBytes: number
+  /** Of the sending pod. */
+  readonly mtuBytes: number
+  /** Number of times that the request passes from the kernel to a program, or back. */
+  readonly crossings: number
+}
+
+/** Returns `null` unless the request goes from a pod to the underlay. */
+export function figuresOf({ network, ways: [request] }: Trip): Figures | null {
+  const { stops, from } = request!
+  const headers = stops.find(({ place }) => place === 'nic')?.headers
+  const pod = network.hosts.flatMap(({ pods }) => pods).find(({ name }) => name === from)
+  if (headers === undefined || pod === undefined) return null
+  const isInProgram = stops.map(({ space }) => space === 'userspace')
+  return {
+    headers,
+    overheadBytes: headers.reduce((sum, { part, bytes }) => sum + (part === 'tunnel' ? bytes : 0), 0),
+    mtuBytes: pod.devices[0]!.mtuBytes,
+    crossings: isInProgram.filter((isIn, index) => index > 0 && isIn !== isInProgram[index - 1]).length,
+  }
 }

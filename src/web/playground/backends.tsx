@@ -1,18 +1,17 @@
 // The same ping over udp, vxlan and host-gw, side by side, with what each costs. Every picture is a cluster of its own.
-import './backends.css'
-import '../page/map/map.css'
 import { useMemo, useState } from 'preact/hooks'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { Prose, useTexts } from '../page/language.tsx'
 import { END_SIGNS, Sentence, useHopTitle } from '../page/map/hop-card.tsx'
 import { MapPicture, useMapPlan } from '../page/map/map-picture.tsx'
 import { PlayerControls, usePlayer } from '../page/map/player.tsx'
-import { figuresOf } from '../path/figures.ts'
-import type { PacketLeg, Trip } from '../path/trip.ts'
+import { figuresOf, type PacketLeg, type Trip } from '../path/trip.ts'
 import { tripIn } from '../simulation/sample-trip.ts'
 import type { Setup, SimulatedBackend } from '../simulation/scenario.ts'
 import type { Texts } from '../texts/languages.ts'
 import { FIRST_PING } from './session.ts'
+import './backends.css'
+import '../page/map/map.css'
 
 const SWITCHES = ['hasRouter', 'directRouting', 'isUserspace'] as const
 /** There is no sentence to read, and the point is which packet arrives first. */

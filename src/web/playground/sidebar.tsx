@@ -1,18 +1,31 @@
 // The controls beside the views: the form that sends packets, the timeline of actions, and the link to the result.
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { BACKENDS } from '../../config/backend-rows.ts'
 import type { ClusterSnapshot } from '../cluster.ts'
-import { KeyHint } from '../page/elements.tsx'
+import { Choice, KeyHint } from '../page/elements.tsx'
 import { useKeys } from '../page/hooks.ts'
 import { useTexts } from '../page/language.tsx'
 import { Pencil } from '../page/picture/part-box.tsx'
-import { ViewLinks } from '../page/view-links.tsx'
+import { revealView, ViewLinks } from '../page/view-links.tsx'
+import { PROTOCOL_OPTIONS } from '../page/wording.ts'
 import { actionText } from '../simulation/action-text.ts'
+import { RANGES, type Send, type Setup, SIMULATED_DEVICES } from '../simulation/scenario.ts'
 import { isLargeAction } from '../simulation/work.ts'
+import type { Texts } from '../texts/languages.ts'
 import { ExerciseCard } from './exercise.tsx'
+import { type Fields, Form, optionsOf } from './form.tsx'
 import { withoutWhy, writeLink } from './link.ts'
-import { ClusterPanel } from './new-cluster.tsx'
-import { SendForm } from './send.tsx'
-import type { Session } from './session.ts'
+import { FIRST_PING, type Session } from './session.ts'
+
+/** The value of the choice for an address, which no pod or host has as its name. */
+const TYPED_ADDRESS = 'address'
+
+/** The choices of the form, each of which fits any number of hosts. */
+interface Choices extends Pick<Setup, 'hosts' | 'encapsulation'> {
+  readonly kernel: 'none' | 'first' | 'all'
+  readonly hasRouter: boolean
+  readonly directRouting: boolean
+}
 
 /** Renders the component again after each change of the session. */
 function useChanges(session: Session): void {
@@ -127,5 +140,108 @@ function Share({ session }: { session: Session }) {
       <p role="status">{current && (current.isCopied ? copied : share.refused)}</p>
       {current?.isCopied === false && <input readOnly aria-label={share.title} value={current.link} />}
     </section>
+  )
+}
+
+function packetFields({ terms, playground: { send } }: Texts): Fields<Send> {
+  return {
+    protocol: { label: terms.protocol, options: PROTOCOL_OPTIONS },
+    sizeBytes: { label: terms.size, range: RANGES.sizeBytes },
+    count: { label: send.count, range: RANGES.count },
+    mayFragment: {
+      label: send.dontFragment,
+      options: [
+        [false, send.set],
+        [true, send.clear],
+      ],
+    },
+  }
+}
+
+function SendForm({ session }: { session: Session }) {
+  const texts = useTexts()
+  const { terms, playground } = texts
+  const [from, setFrom] = useState(FIRST_PING.from)
+  const [to, setTo] = useState(FIRST_PING.to)
+  const [last, setLast] = useState<Send>({ ...FIRST_PING, to: '10.244.99.7' })
+  const { hosts } = session.cluster
+  const members = [...hosts.flatMap(({ pods }) => pods), ...hosts].map(({ name }) => name)
+  const isTyped = to === TYPED_ADDRESS
+  const send = (edits: Partial<Send>) => {
+    const packet = { ...last, ...edits, from }
+    session.apply(isTyped ? packet : { ...packet, to })
+    setLast(packet)
+    revealView()
+  }
+  return (
+    <section aria-label={playground.send.title}>
+      <h2>{playground.send.title}</h2>
+      <Form<Send>
+        fields={{
+          ...(isTyped && { to: { label: playground.send.destination, fillsRow: true } }),
+          ...packetFields(texts),
+        }}
+        values={{ count: 1, mayFragment: false, ...last }}
+        submit={playground.send.submit}
+        onSubmit={send}
+      >
+        <Choice label={terms.from} value={from} options={optionsOf(members)} onChange={setFrom} />
+        <Choice
+          label={terms.to}
+          value={to}
+          options={[...optionsOf(members), [TYPED_ADDRESS, terms.anAddress]]}
+          onChange={setTo}
+        />
+      </Form>
+    </section>
+  )
+}
+
+function fieldsOf({ playground: { cluster } }: Texts): Fields<Choices> {
+  const either = (off: string, on: string) => [[false, off] as const, [true, on] as const]
+  return {
+    hosts: { label: cluster.hosts, range: RANGES.hosts },
+    encapsulation: { label: cluster.backend, options: optionsOf(Object.keys(SIMULATED_DEVICES)) },
+    hasRouter: { label: cluster.underlay, options: either(cluster.oneLink, cluster.router), fillsRow: true },
+    kernel: { label: cluster.kernel, options: Object.entries(cluster.kernelHosts), fillsRow: true },
+    directRouting: { label: cluster.directRouting, options: either(cluster.off, cluster.on), fillsRow: true },
+  }
+}
+
+function choicesOf({ hosts, encapsulation, kernel = [], routed = [], directRouting = false }: Setup): Choices {
+  const share = kernel.length === 0 ? 'none' : kernel.length === hosts ? 'all' : 'first'
+  return { hosts, encapsulation, kernel: share, hasRouter: routed.length > 0, directRouting }
+}
+
+/** Leaves out what the backend does not have. */
+function setupOf({ hosts, encapsulation, kernel, hasRouter, directRouting }: Choices): Setup {
+  const names = Array.from({ length: hosts }, (_, index) => `host${index + 1}`)
+  const { forwarders, hasDirectRouting } = BACKENDS[encapsulation]
+  return {
+    hosts,
+    encapsulation,
+    ...(forwarders.includes('kernel') && kernel !== 'none' && { kernel: kernel === 'all' ? names : names.slice(0, 1) }),
+    ...(hasRouter && { routed: names.slice(-1) }),
+    ...(hasDirectRouting && directRouting && { directRouting }),
+  }
+}
+
+/** The panel that starts another cluster: its size, backend, dataplane and underlay. */
+function ClusterPanel({ session }: { session: Session }) {
+  const texts = useTexts()
+  const { cluster } = texts.playground
+  const { setup, seed } = session.simulation.scenario
+  const values = choicesOf(setup)
+  return (
+    <details class="play-panel" aria-label={cluster.title}>
+      <summary>{cluster.title}</summary>
+      <p class="dim">{cluster.about}</p>
+      <Form<Choices>
+        fields={fieldsOf(texts)}
+        values={values}
+        submit={cluster.create}
+        onSubmit={(edits) => session.load({ setup: setupOf({ ...values, ...edits }), seed, actions: [FIRST_PING] })}
+      />
+    </details>
   )
 }

@@ -1,17 +1,16 @@
 // The view Learn: the reader builds the network, one thing at each hop, and a ping shows how far that takes it.
-import './tour.css'
 import { useMemo, useState } from 'preact/hooks'
 import { setHash, useHash } from '../../page/hooks.ts'
 import { Prose, useTexts } from '../../page/language.tsx'
-import { ValueHues } from '../../page/picture/value.tsx'
-import { type Build, changed, tryPing } from './build.ts'
-import { huesIn } from './built-plan.ts'
+import { Envelopes } from '../../page/picture/envelopes.tsx'
+import { Mapping, Value, ValueHues } from '../../page/picture/value.tsx'
+import { type Build, changed, NOTHING_BUILT, tryPing } from './build.ts'
+import { huesIn, plainFaces } from './built-plan.ts'
 import { Guide } from './guide.tsx'
-import { LengthBar } from './length-bar.tsx'
 import { followPing, type PingPath } from './moments.ts'
-import { Summary } from './summary.tsx'
 import { HOP_NAMES, type HopName, planTour, stopInLink } from './tour-hops.ts'
 import { TourPicture } from './tour-picture.tsx'
+import './tour.css'
 
 /** What the reader has done at a hop. */
 interface Progress {
@@ -22,6 +21,8 @@ interface Progress {
   /** True if the last change came from the button. */
   readonly plays: boolean
 }
+
+const MAX_LENGTH_BYTES = 1550
 
 export function TourView({ onExercise }: { onExercise(): void }) {
   const { tour } = useTexts()
@@ -106,5 +107,95 @@ function Outcome({ path: { isAnswered, moments, end }, sentBytes }: { path: Ping
     <p class="tour-outcome bad">
       ✗ {outcome.lost[leg]} {isTooLong ? outcome.tooLong : causes[stop.place]}
     </p>
+  )
+}
+
+/** The last picture of the tour, made to be printed: from the lease of host2 through three rows to the headers. */
+function Summary() {
+  const texts = useTexts()
+  const { summary } = texts.tour
+  const { finished, values, headers } = planTour()
+  const { subnet, mac, publicIp } = finished.leases[1]!
+  const rows = [
+    { words: summary.route, from: subnet, to: values.nextHop },
+    { words: summary.arp, from: values.nextHop, to: mac },
+    { words: summary.fdb, from: mac, to: publicIp },
+  ]
+  return (
+    <ol class="tour-summary">
+      <li>
+        <b>{summary.lease.title}</b>
+        <span class="tour-lease">
+          <Value text={subnet} /> <Value text={mac} /> <Value text={publicIp} />
+        </span>
+        <span class="dim">{summary.lease.text}</span>
+      </li>
+      {rows.map(({ words, from, to }) => (
+        <li key={words.title}>
+          <b>{words.title}</b>
+          <Mapping from={from} to={to} />
+          <span class="dim">{words.text}</span>
+        </li>
+      ))}
+      <li>
+        <b>{summary.packet}</b>
+        <Envelopes faces={plainFaces(headers, texts)} />
+      </li>
+    </ol>
+  )
+}
+
+/** The length of the ping as a slider, and as a bar to scale against what the underlay carries. */
+function LengthBar({ build, onChange }: { build: Build; onChange(change: Partial<Build>): void }) {
+  const { sizeBytes, forbidsFragments } = build
+  const texts = useTexts()
+  const { length } = texts.tour
+  const { values, headers } = planTour()
+  const { overheadBytes, podMtuBytes, linkMtuBytes } = values
+  const totalBytes = overheadBytes + sizeBytes
+  const isTooLong = totalBytes > linkMtuBytes
+  const width = (bytes: number) => ({ width: `${(100 * bytes) / (overheadBytes + MAX_LENGTH_BYTES)}%` })
+  const added = plainFaces(headers, texts).filter(({ header }) => header.part === 'tunnel')
+  return (
+    <div class="length" data-too-long={isTooLong}>
+      <label class="tour-slider">
+        {length.slider}
+        <input
+          type="range"
+          min={NOTHING_BUILT.sizeBytes}
+          max={MAX_LENGTH_BYTES}
+          value={sizeBytes}
+          onInput={(event) => onChange({ sizeBytes: event.currentTarget.valueAsNumber })}
+        />
+      </label>
+      <div class="length-brackets">
+        <span style={width(overheadBytes)}>{overheadBytes}</span>
+        <span style={width(podMtuBytes)}>{length.podMtu(podMtuBytes)}</span>
+      </div>
+      <div class="length-bar">
+        <span class="length-room" style={width(linkMtuBytes)} />
+        <span class="length-headers" style={width(overheadBytes)} />
+        <span class="length-ping" style={width(sizeBytes)} />
+      </div>
+      <div class="length-brackets" data-below>
+        <span style={width(linkMtuBytes)}>{length.linkMtu(linkMtuBytes)}</span>
+      </div>
+      <p>
+        <b class={isTooLong ? 'bad' : 'good'}>
+          {overheadBytes} + {sizeBytes} = {totalBytes} {isTooLong ? length.tooLong : length.fits}
+        </b>{' '}
+        <span class="dim">
+          {overheadBytes} = {added.map(({ header, title }) => `${header.bytes} ${title}`).join(' + ')}
+        </span>
+      </p>
+      <label class="length-flag">
+        <input
+          type="checkbox"
+          checked={forbidsFragments}
+          onChange={(event) => onChange({ forbidsFragments: event.currentTarget.checked })}
+        />
+        {length.forbidFragments} <code>ping -M do</code>
+      </label>
+    </div>
   )
 }

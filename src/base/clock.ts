@@ -12,7 +12,6 @@ export interface Clock {
   wallMs(): number
   /** Monotonic milliseconds that include suspend (CLOCK_BOOTTIME): for every deadline. */
   bootMs(): number
-  /** Runs `fire` once after `delayMs`. */
   after(delayMs: number, fire: () => void): Timer
 }
 

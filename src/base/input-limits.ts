@@ -9,7 +9,6 @@ interface InputLimit {
   readonly noun: string
   readonly most: number
   readonly unit: 'bytes' | 'characters' | 'terms' | 'tokens' | 'headers'
-  /** What to do about an input past the limit. */
   readonly remedy: string
 }
 
@@ -72,7 +71,6 @@ export function formatLimit(kind: InputKind): string {
   return most >= MIB ? `${most / MIB} MiB` : `${most / KIB} KiB`
 }
 
-/** An input is past the limit of its kind. */
 export class InputTooLargeError extends FlanneletteError {
   /** The message without the name of the input. */
   readonly why: string

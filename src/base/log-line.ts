@@ -8,7 +8,6 @@ export type LogFields = { readonly [name: string]: LogValue }
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
 export type LogFormat = 'auto' | 'text' | 'json' | 'klog'
 
-/** The content of a log line. */
 export interface LogEntry {
   /** `fatal`: the last line before the process ends. */
   readonly level: LogLevel | 'fatal'

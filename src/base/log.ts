@@ -55,7 +55,6 @@ const NODE_PAIR_OF = new Map(OPPOSITES_OF_THE_NODE.flatMap((pair) => pair.map((e
 /** Most lines of one pair of the node within {@link REPEAT_WINDOW_MS}; the last line is always written. */
 export const MAX_ALTERNATIONS = 5
 
-/** A log that writes nothing. */
 export const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {} }
 
 export interface LogOptions {

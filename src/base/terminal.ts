@@ -2,7 +2,6 @@
 import { styleText } from 'node:util'
 import { escapeControls, hasControls } from './text.ts'
 
-/** The capabilities of a terminal. */
 export interface Terminal {
   readonly colour: boolean
   /** True if it shows characters beyond ASCII. */
@@ -42,7 +41,6 @@ export function markColumn(sign: 'good' | 'bad' | '!' | 'i' | '?' | '-', termina
   return padded(text, 4)
 }
 
-/** Returns the text in colour, if the terminal has colours. */
 export function paint(colour: 'blue' | 'yellow' | 'bold' | 'dim', text: string, terminal: Terminal): string {
   return terminal.colour ? styleText(colour, text, { validateStream: false }) : text
 }

@@ -11,7 +11,6 @@ export interface SubnetEnv {
   readonly networks: readonly string[]
   readonly subnets: readonly string[]
   readonly mtuBytes: number
-  /** True if the daemon masquerades. */
   readonly ipMasq: boolean
 }
 

@@ -40,7 +40,6 @@ import {
 import { DEFAULT_DATA_DIRECTORY, SavedConfigs, USUAL_INTERFACE } from './saved-configs.ts'
 
 const VALID_ATTACHMENTS = 'cni.dev/valid-attachments'
-/** The keys of the plugin's own config that it reads. */
 const OWN_KEYS = [
   'cniVersion',
   'name',
@@ -55,7 +54,6 @@ const OWN_KEYS = [
 
 interface Invocation {
   readonly environment: CniEnvironment
-  /** The plugin's own config. */
   readonly own: JsonObject
   readonly subnetFile: string
   readonly saved: SavedConfigs

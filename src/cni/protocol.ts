@@ -30,7 +30,6 @@ export class CniError extends Error {
   }
 }
 
-/** An interface of a container in a network. */
 export interface Attachment {
   readonly containerID: string
   readonly ifname: string

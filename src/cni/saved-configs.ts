@@ -62,7 +62,6 @@ export class SavedConfigs {
     })
   }
 
-  /** Returns the paths of the configs of one network. */
   filesOf(network: unknown): string[] {
     const isOfNetwork = (attachment: Attachment) => {
       const config = this.read(attachment)

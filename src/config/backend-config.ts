@@ -66,15 +66,12 @@ export interface BackendConfig {
    * other family if it has one. Default: each family has its device.
    */
   readonly sharedDevice?: IpFamily
-  /** Set for the backend `wireguard`. */
   readonly wireguard?: WireguardConfig
   /** Underlay MTU in bytes; `null` to use that of the interface. */
   readonly mtuBytes: number | null
   /** `DirectRouting`: peers on the same link are reached by routes, without the tunnel. Default: no. */
   readonly directRouting?: boolean
-  /** Set for the backend of a cloud. */
   readonly cloud?: CloudBackend
-  /** Set for the backend `extension`. */
   readonly commands?: ExtensionCommands
   /** `GBP`: packet marks cross the tunnel. Default: no. */
   readonly groupPolicy?: boolean

@@ -94,7 +94,6 @@ const PROPERTIES = {
   gce: CLOUD,
 } satisfies Record<string, BackendProperties>
 
-/** A backend that this version runs. */
 export type BackendType = keyof typeof PROPERTIES
 
 /** A backend whose packets follow the routes of a cloud. */
@@ -113,7 +112,6 @@ export function backendNamed(name: string | undefined): BackendRow | undefined {
   return name !== undefined && Object.hasOwn(BACKENDS, name) ? BACKENDS[name as BackendType] : undefined
 }
 
-/** Returns the backends that have a property. */
 export function backendsWith(has: (backend: BackendRow) => boolean): BackendType[] {
   return BACKEND_TYPES.filter((type) => has(BACKENDS[type]))
 }

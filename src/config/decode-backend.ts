@@ -16,7 +16,6 @@ import type { NetworkConfig } from './network-config.ts'
 import { isRefused, unsupported } from './refused-backends.ts'
 
 interface BackendDecoder {
-  /** The keys of `Backend` that this type reads. */
   readonly keys: FieldKinds
   readonly decode: (config: NetworkConfig, fields: JsonFields, row: BackendRow) => BackendSettings
   /** The keys with which it carries the IPv6 of pods between IPv4 addresses of hosts; absent if it cannot. */

@@ -73,7 +73,6 @@ export function parseEndpoints(text: string, source = '--etcd-endpoints', scheme
 }
 
 const FORM = 'give http://HOST:PORT or https://HOST:PORT'
-/** etcd's port for clients. */
 const DEFAULT_PORT = 2379
 
 function parseEndpoint(text: string, source: string, defaultScheme: string): string {
@@ -118,7 +117,6 @@ export function cleanPrefix(text: string): string {
   return prefix === '.' ? '' : prefix
 }
 
-/** The key that flannel uses for `name` under a prefix. */
 export function keyUnder(prefix: string, name: string): string {
   return posix.join(prefix, name)
 }

@@ -23,7 +23,6 @@ export interface Flag {
   readonly kind: 'text' | 'list' | 'boolean' | 'integer' | 'choice'
   /** `flannel`: also read from `FLANNELD_*`. */
   readonly from: 'flannel' | 'own'
-  /** Name of the value in the help. */
   readonly value: string
   /** Default as text; empty for none. */
   readonly default: string
@@ -117,7 +116,6 @@ const STORE = [
   ),
 ]
 
-/** The flags of the Kubernetes store. */
 export const KUBERNETES_FLAGS = [
   flannel.toggle(
     'kube-subnet-mgr',
@@ -319,7 +317,6 @@ const COMPATIBILITY = [
   flannel.text('log_backtrace_at', 'file:line', '', 'no effect', IGNORED),
 ]
 
-/** The flags by their headings in the help. */
 export const FLAG_GROUPS: Readonly<Record<string, readonly Flag[]>> = {
   Store: STORE,
   Kubernetes: KUBERNETES_FLAGS,
@@ -339,7 +336,6 @@ export function flagNames(pattern: RegExp): string[] {
   return FLAGS.map(({ name }) => name).filter((name) => pattern.test(name))
 }
 
-/** The flags that lead to an etcd. */
 export const ETCD_FLAGS: readonly string[] = flagNames(/^etcd-/)
 
 export function flagOf(name: string): Flag | undefined {
@@ -349,7 +345,6 @@ export function flagOf(name: string): Flag | undefined {
 /** `FLANNELLETTE` is the spelling of version 0.1.0. */
 const OWN_PREFIXES = ['FLANNELETTE', 'FLANNELLETTE']
 
-/** Matches the prefix of the variables that set flags. */
 export const VARIABLE_PREFIX = new RegExp(`^(${OWN_PREFIXES.join('|')}|FLANNELD)_`)
 
 /** Returns the variables of a flag, such as `FLANNELETTE_ETCD_ENDPOINTS`; the first one that is set counts. */

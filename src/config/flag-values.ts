@@ -27,7 +27,6 @@ export interface FlagSetting {
 
 export class FlagValues {
   readonly settings: readonly FlagSetting[]
-  /** Notices for the operator. */
   readonly notices: readonly string[]
   readonly environment: Environment
 
@@ -57,7 +56,6 @@ export class FlagValues {
     return this.#setting(name).origin !== 'default'
   }
 
-  /** The flag or variable that set the value. */
   source(name: string): string {
     const { source, origin } = this.#setting(name)
     return origin === 'default' ? `--${name}` : source
@@ -176,7 +174,6 @@ function unknownVariables(environment: Environment): string[] {
   })
 }
 
-/** Returns the environment without the variables that set flags. */
 export function withoutFlagVariables(environment: Environment): Record<string, string | undefined> {
   return Object.fromEntries(Object.entries(environment).filter(([name]) => !VARIABLE_PREFIX.test(name)))
 }

@@ -64,7 +64,6 @@ function mappedAddress(text: string): bigint | null {
 export type FieldKind = keyof typeof KINDS
 type ValueOf<Name extends FieldKind> = NonNullable<ReturnType<(typeof KINDS)[Name]['parse']>>
 
-/** Names of fields with the kind of their values. */
 export type FieldKinds = Readonly<Record<string, FieldKind>>
 export type FieldValues<Kinds extends FieldKinds> = { readonly [Name in keyof Kinds]: ValueOf<Kinds[Name]> | null }
 

@@ -81,7 +81,6 @@ export interface RunOptions extends UnderlayOptions {
   readonly metricsAddress?: ListenAddress
   /** Absent: the web page is not served. */
   readonly webListen?: ListenAddress
-  /** True if each peer has metrics. */
   readonly metricsPeers: boolean
   /** DNS names under which probes and metrics are served; lower case, without a final dot. */
   readonly httpAllowHosts: readonly string[]
@@ -94,7 +93,6 @@ export interface RunOptions extends UnderlayOptions {
   readonly dataplane: DataplaneKind
   /** False if `dataplane` is the flag's default, which a backend may replace by `auto`. */
   readonly isDataplaneSet: boolean
-  /** Settings of the userspace dataplane. */
   readonly userspace: UserspaceSettings
   /** True if the daemon replaces `userspace.workers` by a number that suits the CPUs of its host. */
   readonly autoWorkers: boolean

@@ -17,9 +17,7 @@ export interface SubnetRange<Network extends Prefix = Ipv4Prefix> {
   readonly network: Network
   /** Prefix length of a node's subnet, 2 to 30 (IPv6: 126). */
   readonly subnetLength: number
-  /** Address of the first subnet that may be assigned. */
   readonly subnetMin: Network['address']
-  /** Address of the last subnet that may be assigned. */
   readonly subnetMax: Network['address']
 }
 

@@ -24,7 +24,6 @@ export function keyFileOf(subnetFile: string, flagged: string | null = null, var
   return flagged ?? (variable || join(dirname(subnetFile), 'wgkey'))
 }
 
-/** Returns the path at which the userspace program of a device listens. */
 export function programSocket(socketDirectory: string, device: string): string {
   return `${socketDirectory}/${device}.sock`
 }

@@ -91,13 +91,11 @@ export interface LabState {
   readonly exercise?: ExerciseState
 }
 
-/** Files that the hosts of a lab share. */
 export function labFiles(name: string) {
   const directory = `${labsDirectory()}/${name}`
   return { directory, state: `${directory}/state.json`, store: `${directory}/store` }
 }
 
-/** Files of the daemon of one host. */
 export function hostFiles(lab: string, host: string) {
   const directory = `${labFiles(lab).directory}/${host}`
   const stateDirectory = `${directory}/state`
@@ -200,7 +198,6 @@ export function removeLabFiles(name: string): boolean {
   return present
 }
 
-/** Names of the labs that have files here. */
 export function labNames(): string[] {
   const labs = labsDirectory()
   if (!existsSync(labs)) return []
@@ -237,7 +234,6 @@ export interface LabContext {
   readonly stateDirectory: string
   readonly subnetFile: string
   readonly log: string
-  /** The public address of each host by its name. */
   readonly names: ReadonlyMap<string, string>
 }
 

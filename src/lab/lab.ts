@@ -58,7 +58,6 @@ import { requireShortPaths } from './user-blockers.ts'
 /** Longest wait for another command that changes faults, milliseconds: it may wait for daemons to start. */
 const LOCK_LIMIT_MS = 120_000
 
-/** A host in the output of `status`. */
 export interface HostReport extends LabHost {
   readonly daemonPid: number | null
   readonly alive: boolean

@@ -50,7 +50,6 @@ import { withPodAddresses } from './pod-addresses.ts'
 import { namespaceRefusal } from './user-blockers.ts'
 
 export interface UpContext {
-  /** Prints one line of progress. */
   readonly progress?: (line: string) => void
   /** Aborts the start; the parts built so far are removed. */
   readonly signal?: AbortSignal
@@ -147,7 +146,6 @@ async function connectPods(plan: LabPlan, host: LabHost) {
   return pods.map((pod) => withPodAddresses(pod, leading, ipv6Subnet))
 }
 
-/** Namespaces that exist now and belong to the lab of that name. */
 export function existingNamespaces(lab: string): string[] {
   const directory = namespacesDirectory()
   const names = existsSync(directory) ? readdirSync(directory) : []
@@ -227,7 +225,6 @@ export async function claimName(state: LabState, progress: UpContext['progress']
   if (!claimLab(state)) throw taken('is being started by another process', 'wait for it')
 }
 
-/** A lab in the output of `lab list`. */
 export interface LabSummary {
   readonly name: string
   readonly state: 'up' | 'starting' | 'stale'

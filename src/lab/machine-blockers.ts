@@ -44,7 +44,6 @@ function openError(path: string, flags: number): string | null {
   }
 }
 
-/** Returns the error for a machine that cannot run the lab, else `null`. */
 export function machineRefusal(machine: LabMachine): FlanneletteError | null {
   const { tunError, tunMode, missingCapabilities, isProcSysReadOnly } = machine
   const tunCause = `${TUN} cannot be opened (${tunError})`

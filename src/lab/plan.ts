@@ -123,7 +123,6 @@ export interface LabPlan {
 
 /** Every namespace of a lab starts with this and the lab's name. */
 const NAMESPACE_PREFIX = 'flannelette-'
-/** Name of the underlay interface inside every host. */
 export const UNDERLAY_INTERFACE = 'eth0'
 export const UNDERLAY_PREFIX_LENGTH = 24
 /** Links of the hosts: the second one for hosts behind the router. */
@@ -225,7 +224,6 @@ function checkOptions(options: LabOptions): void {
   if (direct && hosts !== 2) throw usageError('--direct joins exactly two hosts', 'use it with --hosts 2')
 }
 
-/** Refuses an option that the backend does not have. */
 function checkBackend(options: LabOptions): void {
   const { backend, family } = options
   if (options.routed.length > 0 && LAB_BACKEND_ROWS[backend].carrier === 'routes') {
@@ -292,12 +290,10 @@ export function routedLinks(): { readonly link: string; readonly router: string 
 
 export const ETCD_PORT = 2379
 
-/** The URL of etcd in a lab that has one. */
 export function etcdUrlOf({ hosts }: LabPlan): string {
   return `http://${withPort(hosts[0]!.underlayAddress, ETCD_PORT)}`
 }
 
-/** The network config in the lab's store. */
 export function networkConfigJson(
   { network, ipv6Network }: LabPlan,
   options: Pick<LabOptions, 'backend' | 'backendKeys' | 'nftables' | 'family' | 'directRouting'>,

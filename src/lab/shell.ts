@@ -14,7 +14,6 @@ const SET_HOSTNAME =
   'if command -v hostname >/dev/null; then hostname "$0"; else echo "$0" >/proc/sys/kernel/hostname; fi && ' +
   'export HOSTNAME="$0" && exec "$@"'
 
-/** Returns the command line that runs `words` in a member. */
 export function inMember(lab: Lab, member: string, words: readonly string[]): string[] {
   const { name, namespace } = lab.member(member)
   const isHost = lab.hosts.some((host) => host.name === name)

@@ -86,7 +86,6 @@ export class RunOutput {
 export class ResultFiles {
   readonly #path: string
   readonly #earlier: 'none' | 'partial' | 'whole'
-  /** The files that this run has written last. */
   #written: string[] = []
 
   /** @param path of the files, without their endings */

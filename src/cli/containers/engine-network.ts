@@ -30,7 +30,6 @@ interface Flags extends NetworkOptions {
   readonly remove?: true
 }
 
-/** What differs between the two commands. */
 interface EngineCommand {
   readonly engine: ContainerEngine
   readonly setUp: (host: ContainerHost, options: NetworkOptions) => Promise<NetworkSetup>

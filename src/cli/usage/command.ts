@@ -3,7 +3,6 @@ import type { EventEmitter } from 'node:events'
 import { Command, Option } from 'commander'
 import type { EXIT } from '../../base/errors.ts'
 
-/** Meanings of exit codes, by the names of the codes. */
 type ExitMeanings = Readonly<Partial<Record<keyof typeof EXIT, string>>>
 
 export interface Example {
@@ -64,13 +63,11 @@ export class CliCommand extends Command {
     return [...(this.parent?.path ?? []), this.name()]
   }
 
-  /** The subcommands that the help lists. */
   get listedCommands(): CliCommand[] {
     const visible = this.createHelp().visibleCommands(this)
     return this.commands.filter((command) => visible.includes(command))
   }
 
-  /** This command and all listed commands below it. */
   get tree(): CliCommand[] {
     return [this, ...this.listedCommands.flatMap((command) => command.tree)]
   }

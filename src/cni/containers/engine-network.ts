@@ -10,7 +10,6 @@ import { containerRulesFile } from '../../host/firewall/container-rules.ts'
 import type { SubnetEnv } from '../delegate-config.ts'
 
 export const ENGINE_NETWORK = 'flannelette'
-/** Marks the network as made by flannelette. */
 export const OWN_LABEL = 'flannelette'
 /** The first command of Podman after a boot refreshes all its containers, and that of Docker may start its daemon. */
 export const ENGINE_LIMIT = { timeoutMs: 120_000 }

@@ -25,9 +25,7 @@ const NSFS_MAGIC = 0x6e736673
 /** One lock serves all namespaces, because they share the bridge. */
 const ALL: Attachment = { containerID: 'all', ifname: BRIDGE }
 
-/** An interface of a namespace in the pod network. */
 export interface Connection {
-  /** Path of the namespace. */
   readonly netns: string
   readonly interface: string
   /** With the lengths of their prefixes. */

@@ -5,7 +5,6 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { readSubnetEnv, type SubnetEnv } from '../delegate-config.ts'
 
-/** The files of the node that containers join. */
 export interface ContainerHost {
   readonly subnetFile: string
   readonly stateDirectory: string

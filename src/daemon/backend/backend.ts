@@ -20,7 +20,6 @@ import type { PeerState } from '../../model/status/peer-watch.ts'
 import type { SessionStatus, WireguardStatus } from '../../model/status/wireguard-status.ts'
 import type { LocalNode, LocalVtep, NodePlan, VtepPlan } from './node.ts'
 
-/** Records steps of the engine. */
 export interface Tracer {
   /** False until the workers run. */
   readonly isStarted: boolean
@@ -28,7 +27,6 @@ export interface Tracer {
   workers(): readonly WorkerTraces[]
 }
 
-/** The session of one device with a peer. */
 export interface PeerSession {
   readonly status: SessionStatus
   readonly state: PeerState
@@ -57,7 +55,6 @@ export interface BackendReport {
    * takes all of its packets, or a condition of the backend stops them. A subnet that is not listed has its usual path.
    */
   readonly paths: PeerPaths
-  /** Offloads of the driver. */
   readonly features: readonly Feature[]
   /** Absent without workers. */
   readonly scheduling?: Scheduling
@@ -123,5 +120,4 @@ export interface Backend<Plan = NodePlan, Node = LocalNode> {
   report(): BackendReport
 }
 
-/** The backend of one tunnel. */
 export type TunnelBackend = Backend<VtepPlan, LocalVtep>

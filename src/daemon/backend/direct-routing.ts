@@ -22,7 +22,6 @@ import { mergeReports } from './report.ts'
 import { allCarried, carriedSubnets, type PeerRoute, routesTo } from './routes/peer-route-plan.ts'
 import { PeerRoutes, ROUTE_CHECKS, type RouteTools } from './routes/peer-routes.ts'
 
-/** Set by the start. */
 interface Running {
   readonly routes: PeerRoutes
   /** `null` without direct routing. */
@@ -184,7 +183,6 @@ export class DirectRouting implements TunnelBackend {
     this.#paths = paths
   }
 
-  /** Why no direct route to this subnet is wanted. */
   #blockerOf(subnet: string): Condition | null {
     const blocker = this.#blockers.get(subnet)
     return blocker === undefined ? condition('peer-address-missing', subnet, {}) : blocker

@@ -44,7 +44,6 @@ export interface PlannedTunnel {
   readonly networks: readonly PlannedNetwork[]
 }
 
-/** A pod network. */
 export interface PlannedNetwork {
   readonly family: IpFamily
   readonly network: Prefix
@@ -76,7 +75,6 @@ interface FamilyNetwork<Family extends IpFamily, P extends Prefix> {
 export type VtepPlan = Omit<NodePlan, 'tunnels'> & PlannedTunnel
 export type LocalVtep = Omit<LocalNode, 'tunnels'> & LocalTunnel
 
-/** Changes each tunnel of a node. */
 export function mapTunnels<From, To>(
   tunnels: readonly [From, ...From[]],
   change: (tunnel: From, index: number) => To,
@@ -94,7 +92,6 @@ export function leasedNetworks(node: LocalNode): LocalNetwork[] {
   return [...localNetworks(node), ...(node.untunnelled ?? [])]
 }
 
-/** The networks that the backend carries, with their subnets. */
 export function localNetworks({ tunnels }: LocalNode): LocalNetwork[] {
   return tunnels.flatMap(({ networks }) => networks)
 }

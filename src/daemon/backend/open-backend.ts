@@ -20,7 +20,6 @@ import type { WireguardHost } from './wireguard/wireguard.ts'
 /** Makes the backend of one tunnel. `why`: why `auto` chose it, else `null`. So many `devices` share the host; default: 1. */
 type TunnelFactory = (why: string | null, devices?: number) => TunnelBackend
 
-/** What backends need of this host, and what the operator chose. */
 export interface BackendHost {
   readonly log: Log
   readonly dataplane: DataplaneKind
@@ -42,7 +41,6 @@ export interface BackendHost {
 
 type KernelProbes = Pick<BackendHost, 'vxlanBlocker' | 'ipipBlocker'>
 
-/** Ask the kernel of this host. */
 export const KERNEL_PROBES: KernelProbes = {
   vxlanBlocker: async () => (isInstalled('bridge') ? deviceKindBlocker('vxlan') : 'the program bridge is missing'),
   ipipBlocker: () => deviceKindBlocker('ipip'),

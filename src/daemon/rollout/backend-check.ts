@@ -16,7 +16,6 @@ import { PROBE_DEVICE } from '../backend/userspace/overlay-device.ts'
 export interface BackendCheck {
   readonly config: BackendConfig
   readonly node: NodePlan
-  /** The backend of the running daemon. */
   readonly running: BackendConfig
   /** It must share no descriptors with the daemon of this process. */
   readonly host: BackendHost

@@ -28,17 +28,14 @@ export interface DaemonStanding {
 
 export type DaemonMessage = { readonly type: DaemonEvent } | ({ readonly type: 'heartbeat' } & DaemonStanding)
 
-/** The daemon's end of the connection. */
 export interface SupervisorLink {
   readonly succession: Succession
   send(message: DaemonMessage): void
   /** Reports the end of the start; from then on each heartbeat carries the result of `readStanding`. */
   started(readStanding: () => DaemonStanding): void
-  /** Sends a heartbeat now. */
   beat(): void
 }
 
-/** Returns whether a supervisor has started this process. */
 export function isSupervised(): boolean {
   return process.env[SUCCESSION_VARIABLE] !== undefined && process.send !== undefined
 }

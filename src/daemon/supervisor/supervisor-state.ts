@@ -27,7 +27,6 @@ const HAND_BACK_LIMIT_MS = 7000
 /** Exit codes of a start that only the operator can correct. */
 const FINAL_CODES: readonly (number | null)[] = [EXIT.usage, EXIT.notPermitted]
 
-/** The last event that the daemon has reported. */
 type Progress = 'spawned' | DaemonEvent
 
 /** `knownClaim` is the latest claim of another supervisor at the daemon's start. Times are those of the boot clock. */

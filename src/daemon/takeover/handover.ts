@@ -47,7 +47,6 @@ export class Handover {
     this.#options = options
   }
 
-  /** Serves a successor that has connected. */
   async accept(stream: UnixStream): Promise<void> {
     const { agent, clock, descriptors, log } = this.#options
     const channel = new Channel(stream, UPGRADE_RESPONSE)

@@ -108,7 +108,6 @@ export class Predecessor {
     return step(this.#channel, report, 'done')
   }
 
-  /** Resolves when the replaced daemon has ended. */
   awaitExit(): Promise<void> {
     return this.#channel.awaitExit()
   }

@@ -95,9 +95,7 @@ const TABLE = {
 export type MeasureName = keyof typeof TABLE
 export const MEASURES: Readonly<Record<MeasureName, Measure>> = TABLE
 export const MEASURE_NAMES = Object.keys(TABLE) as readonly MeasureName[]
-/** What `--measure apps` stands for. */
 export const APPLICATION_LOADS = [...Object.keys(APPLICATION_MEASURES), 'tcp-ping'] as readonly MeasureName[]
-/** What `--measure clients` stands for. */
 export const CLIENT_LOADS = Object.keys(CLIENT_MEASURES) as readonly MeasureName[]
 
 /** The machine's CPU time says nothing here: all cores are busy. */

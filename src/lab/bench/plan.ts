@@ -15,7 +15,6 @@ import { SHORT_MEASURES } from './schedule.ts'
 
 type WantedMeasures = readonly MeasureName[] | 'all' | 'short'
 
-/** The flags of `bench` that select. */
 export interface BenchSelection {
   readonly contestant?: readonly string[]
   readonly variant?: Readonly<Record<string, Contestant>>

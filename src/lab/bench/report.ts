@@ -89,7 +89,6 @@ export function linkFacts({ machines, entries }: BenchResult): string[] {
   return [...new Set(lines)]
 }
 
-/** Returns what forwards for each contestant. */
 export function contestantFacts({ entries }: BenchResult): string[] {
   const lines = entries.map(({ contestant, about, dataplanes: [client, server] = [] }) => {
     if (client === undefined) return `${contestant}: ${about}`

@@ -30,7 +30,6 @@ export const FIGURES = {
 export type Figure = keyof typeof FIGURES
 export type RoundFigures = Readonly<Partial<Record<Figure, number>>>
 
-/** Returns whether more of a figure is better. */
 export function isRate(figure: Figure): boolean {
   return ['gbitPerSecond', 'kiloPacketsPerSecond', 'connectionsPerSecond', 'requestsPerSecond'].includes(figure)
 }
@@ -43,14 +42,12 @@ export interface Spread {
   readonly q3: number
 }
 
-/** One figure over all rounds. */
 export interface FigureSeries extends Spread {
   readonly rounds: readonly number[]
 }
 
 export type MeasureSeries = Readonly<Partial<Record<Figure, FigureSeries>>>
 
-/** The interface at one end of the underlay. */
 export interface BenchLink {
   /** Of the network card. Results before 0.7.0 lack it. */
   readonly driver?: string
@@ -102,7 +99,6 @@ export interface BenchResult {
   /** Percent of all cores that were in use before the run; with `--to`, on the busier machine. */
   readonly busyPercent: number
   readonly rounds: number
-  /** Length of one round. */
   readonly seconds: number
   /** TCP's congestion control in the labs, if `--congestion` replaced that of the machine. */
   readonly congestion?: string | undefined

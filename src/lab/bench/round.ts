@@ -61,7 +61,6 @@ export function runOwnClient(path: TestPath, seconds: number, argv: readonly (st
   return path.runOwnClient?.(seconds, argv) ?? runClient(path, seconds, argv)
 }
 
-/** Runs `use` while the responders listen. */
 export async function responding<T>(
   path: TestPath,
   kinds: readonly ResponderKind[],

@@ -13,7 +13,6 @@ import { type CloudLab, cloudFiles, readVpc } from './vpc-file.ts'
 const LIMIT_MS = 60_000
 const POLL_MS = 20
 
-/** The cloud in the output of `lab status`. */
 export interface LabCloudReport extends Vpc {
   /** The process of the API and the metadata service; `null` if it does not run. */
   readonly standInPid: number | null

@@ -21,7 +21,6 @@ export interface ServiceResponse {
   readonly body: string
 }
 
-/** The two services of a cloud. */
 export interface StandIn {
   api(call: ServiceCall): Promise<ServiceResponse>
   /** @param caller the instance whose address the call has */

@@ -98,7 +98,6 @@ export function rankedRoutes(vpc: Vpc, table: string): VpcRoute[] {
     .sort((a, b) => lengthOf(b) - lengthOf(a) || (a.priority ?? 0) - (b.priority ?? 0))
 }
 
-/** Returns the route of a table for an IPv4 address outside the VPC. */
 export function vpcRouteTo(vpc: Vpc, table: string, address: string): VpcRoute | undefined {
   const number = parseIpv4(address)!
   return rankedRoutes(vpc, table).find(({ destination }) => containsAddress(parsePrefix(destination)!, number))

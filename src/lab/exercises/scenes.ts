@@ -16,9 +16,7 @@ const DEVICE = 'flannel.1'
 /** The two lowest bits of the first byte of a MAC. */
 const LOCAL_UNICAST = 0b10
 
-/** What the seed decides. */
 export interface Variant {
-  /** The host with the fault. */
   readonly host: string
   /** Another host. */
   readonly peer: string

@@ -3,7 +3,6 @@
 import { openTaps } from '../../../dataplane/internal.ts'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 
-/** The timing of a link in one direction. */
 export interface Shape {
   readonly delayMs: number
   /** Upper bound of a uniformly distributed further delay. */
@@ -58,7 +57,6 @@ export class DelayQueue {
 
 export interface DelayLineOptions {
   readonly shape: Shape
-  /** Names of the TAPs to create. */
   readonly taps: readonly string[]
   /** Gets the dropped frames of each TAP as a JSON list, first when the TAPs exist. */
   readonly dropsFile: string

@@ -6,7 +6,6 @@ import type { FaultChain, FaultCount } from './rules.ts'
 
 export type FaultKind = Fault['kind']
 
-/** The lab to which a fault is applied. */
 export interface FaultTarget extends Pick<LabState, 'name' | 'options' | 'switchNamespace' | 'hosts'> {
   /** @throws FlanneletteError `usage` when there is no host of that name */
   host(name: string): LabHost

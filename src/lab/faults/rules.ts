@@ -5,7 +5,6 @@ import type { LabHost, LabState } from '../lab-state.ts'
 import { UNDERLAY_INTERFACE } from '../plan.ts'
 import { explainRefusedRule } from '../user-blockers.ts'
 
-/** Packets that a fault has affected at one place. */
 export interface FaultCount {
   /** A host, or its link in one direction: `link from host1`. */
   readonly where: string
@@ -43,7 +42,6 @@ export function portChain(port: Port, hook: 'ingress' | 'egress', rules: readonl
   return { namespace, family: 'netdev', hook: `${hook} device "${device}" priority ${priority}`, rules }
 }
 
-/** The nftables protocol of an address or prefix. */
 export function protocolOf(address: string): 'ip' | 'ip6' {
   return address.includes(':') ? 'ip6' : 'ip'
 }

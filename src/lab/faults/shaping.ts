@@ -46,7 +46,6 @@ interface PortGroup {
   readonly log: string
 }
 
-/** Combines the parts that faults give. */
 export function shapeOf(parts: readonly Partial<Shape>[]): Shape {
   const given: Partial<Shape> = Object.assign({}, ...parts)
   const { jitterMs = 0, reorderPercent = 0, bitsPerSecond = UNLIMITED_BITS_PER_SECOND } = given

@@ -84,7 +84,6 @@ export function crossBridge(path: PacketPath, owner: Stack, crossing: Crossing, 
   return passFirewall(path, owner, { ...packet, ...devices, direction: 'forward' })
 }
 
-/** Checks that the bridge sends frames for the MAC to the receiver. */
 export function checkLearned(path: PacketPath, owner: Stack, crossing: Crossing, receiver: Stack): void {
   const { departure, entry: neighbour, mac } = crossing
   const bridge = bridgeOf(owner, crossing)

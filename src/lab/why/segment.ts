@@ -24,19 +24,16 @@ export interface Segment {
   readonly members: readonly string[]
 }
 
-/** A member, and its device on a segment. */
 export interface LinkEnd {
   readonly stack: Stack
   readonly link: LinkInfo
 }
 
-/** A frame on a segment. */
 export interface Crossing {
   readonly departure: Departure
   readonly segment: Segment
   /** `undefined` if no member has the MAC or the address of the next hop. */
   readonly receiver: LinkEnd | undefined
-  /** The destination of the frame. */
   readonly mac: string
   /** The sender's entry with that MAC; `undefined` if the sender must ask for it first. */
   readonly entry: NeighborInfo | undefined
@@ -58,7 +55,6 @@ export function segmentOf(lab: Lab, { stack, link }: Departure): Segment {
   return { underlay, bridgeOwner: SWITCH, members: others([SWITCH, ...names]) }
 }
 
-/** Returns the name of the pod or the host that the lab has given the address. */
 export function memberWith({ pods, hosts }: Lab, address: string): string | undefined {
   const pod = pods.find((candidate) => [candidate.address, candidate.ipv6Address].includes(address))
   return (pod ?? hosts.find((host) => [host.underlayAddress, host.underlayIpv6].includes(address)))?.name

@@ -37,7 +37,6 @@ export interface InstanceFiles {
   readonly apiSocket: string | null
 }
 
-/** Network resources of its host that a daemon uses. */
 export interface NetworkResources {
   readonly devices: readonly string[]
   /** `10.244.0.0/16` */
@@ -106,7 +105,6 @@ export function recordPath(directory: string, number: number): string {
   return `${directory}/${networkNamespaceOf('self')}-${number}`
 }
 
-/** Returns the instance number of an open record. */
 export function numberOfRecord(fd: number): number {
   return Number.parseInt(readlinkSync(`/proc/self/fd/${fd}`).replace(/^.*-/, ''), 10)
 }

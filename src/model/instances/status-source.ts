@@ -73,7 +73,6 @@ export function readStatusFile(directory: string): DaemonStatus {
 /** A response that is not a status of this version: it comes from another version, or another program. */
 export class StatusProblem extends Error {}
 
-/** Parts that every version has, with the check of each. */
 const PARTS: Readonly<Record<string, (part: unknown) => boolean>> = {
   pid: (part) => typeof part === 'number',
   state: (part) => typeof part === 'string',

@@ -21,7 +21,6 @@ const LAYERS_BY_KIND = {
 
 type HeaderKind = keyof typeof LAYERS_BY_KIND
 
-/** Returns whether the header exists and is of one of these kinds. */
 export function isOfKind(header: { readonly layer: string } | undefined, ...kinds: HeaderKind[]): boolean {
   return header !== undefined && kinds.some((kind) => LAYERS_BY_KIND[kind].includes(header.layer))
 }

@@ -14,7 +14,6 @@ import { identityInWords, type Lease, tunnelFor } from '../../model/lease/lease.
 import { parseDotenv, parseSubnetFile } from '../../model/state/subnet-file.ts'
 import { addressesOfLink, type Evidence } from './evidence.ts'
 
-/** The pod network of one address family. */
 export interface FamilyOverlay {
   readonly family: IpFamily
   readonly network: Prefix

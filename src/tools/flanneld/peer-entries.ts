@@ -68,7 +68,6 @@ export class PeerEntries {
       .map(({ dst }) => dst)
   }
 
-  /** Returns the peers of which the kernel has a route or a neighbour entry. */
   peersInKernel(): PeerEnd[] {
     const { subnet: own } = this.overlay
     const routed = this.#peerRoutes().map(({ dst }) => dst)
@@ -126,7 +125,6 @@ export class PeerEntries {
     return host === publicIp ? null : fault('fdb', `${fdb} is stale: it sends ${mac} to ${host}, not to ${publicIp}`)
   }
 
-  /** Returns the entries that belong to no peer. */
   staleEntries(): FlanneldFinding[] {
     const { leases, unreadable } = this.#evidence.store
     const own = formatPrefix(this.overlay.subnet)

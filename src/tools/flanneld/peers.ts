@@ -86,7 +86,6 @@ function peersInKernel(entries: PeerEntries, node: FlanneldNode): Peer[] {
   }))
 }
 
-/** Returns the lease that a node with these values would have. */
 export function assumedLease(
   node: FlanneldNode,
   subnet: string,

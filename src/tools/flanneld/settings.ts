@@ -30,7 +30,6 @@ export interface FlanneldSettings {
   readonly launch: Launch
   readonly subnetFile: string
   readonly cniDirectory: string
-  /** The names or addresses of `--iface`. */
   readonly ifaces: readonly string[]
   /** Empty without `--public-ip`. */
   readonly publicIp: string

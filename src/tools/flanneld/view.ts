@@ -22,7 +22,6 @@ export interface FlanneldView extends NodeView {
 }
 
 interface ViewOptions {
-  /** Flags that replace those of flanneld. */
   readonly given?: GivenFlags
   /** Default: no store is asked. */
   readonly readStore?: (candidates: readonly RunOptions[]) => Promise<StoreContent>

@@ -11,7 +11,6 @@ export interface Network {
   readonly router: Router | null
 }
 
-/** A network namespace. */
 export interface NetworkStack {
   readonly name: string
   readonly devices: readonly Device[]

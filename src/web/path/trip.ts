@@ -81,7 +81,6 @@ export function tripOfJourney(network: Network, journey: Journey, followed: Foll
 interface Figures {
   /** Of the request, as it leaves the sending host. */
   readonly headers: readonly HopHeader[]
-  /** Bytes that the tunnel adds. */
   readonly overheadBytes: number
   /** Of the sending pod. */
   readonly mtuBytes: number

@@ -74,7 +74,6 @@ export class Session implements ClusterSource {
     this.#publish((texts) => texts.playground.link.refused(cause(texts)))
   }
 
-  /** Sets the language of all that the session tells. */
   speak(texts: Texts): void {
     if (texts === this.simulation.texts) return
     this.simulation.texts = texts

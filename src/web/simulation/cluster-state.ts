@@ -64,7 +64,6 @@ export const LINKS = [
   { name: 'switch2', prefix: parsePrefix('192.168.57.0/24')! },
 ] as const
 
-/** Returns the address of the router on a link. */
 export function routerOn({ prefix }: UnderlayLink): number {
   return prefix.address + 254
 }

@@ -50,7 +50,6 @@ export class Exchanges {
     return { ...shared, ...segment, protocol, sourcePort, destinationPort }
   }
 
-  /** Returns the responses of the server to a message of the client. */
   atServer(message: PodMessage): PodMessage[] {
     const back = reversed(message)
     if (back.protocol === 'icmp') return [{ ...back, type: icmpv4.TYPE_ECHO_REPLY }]
@@ -61,7 +60,6 @@ export class Exchanges {
     return []
   }
 
-  /** Returns the responses of the client to a message of the server. */
   atClient(message: PodMessage): PodMessage[] {
     const back = reversed(message)
     if (back.protocol !== 'tcp' || back.flags === tcp.FLAG_ACK || this.#isSingle) {

@@ -22,7 +22,6 @@ import { type DropExplanation, discard, type Transit } from './transit.ts'
 import { decapsulate, encapsulate } from './tunnel-ends.ts'
 import type { Underlay } from './underlay.ts'
 
-/** The traffic of one action. */
 export interface Traffic {
   readonly hosts: readonly SimulatedHost[]
   readonly underlay: Underlay
@@ -78,7 +77,6 @@ function followRoute(
   else if (encapsulate(transit, at.owner!, row)) routeDatagram(traffic, transit, at, false)
 }
 
-/** Routes the datagram of a tunnel, on its sender or on the router. */
 function routeDatagram(traffic: Traffic, transit: Transit, at: SimulatedStack, isForwarded: boolean): void {
   const destination = formatIpv4(transit.datagram!.address)
   const noHost: DropExplanation = (words) => words.noHost(destination, true)

@@ -21,7 +21,6 @@ export interface Scenario {
 /** Hosts are named as in the lab: `host1` has the pods `pod1.1` and `pod1.2`. IPv4 only. */
 export interface Setup {
   readonly hosts: number
-  /** The backend. */
   readonly encapsulation: SimulatedBackend
   /** Hosts whose VTEP is a device of the kernel; only with vxlan. */
   readonly kernel?: readonly string[]

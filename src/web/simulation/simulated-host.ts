@@ -50,7 +50,6 @@ export class SimulatedHost implements UnderlaySocket {
   readonly state: HostState
   readonly history = new TableHistory()
   selection: PeerSelection = { peers: [], leftOut: [], conflicts: [] }
-  /** Generation of the forwarding table. */
   generation = 0
   node: TracedNode
   /** False lets packets of its pods leave the pod network with their own source address. */

@@ -51,7 +51,6 @@ export class Simulation {
   #scenario: Scenario
   #run: Run
 
-  /** Runs all actions. */
   constructor(scenario: Scenario) {
     this.#scenario = parseScenario(scenario)
     this.#run = this.#start()
@@ -63,7 +62,6 @@ export class Simulation {
     return this.#scenario
   }
 
-  /** Number of actions that have run. */
   get position(): number {
     return this.#run.position
   }

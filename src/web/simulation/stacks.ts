@@ -13,7 +13,6 @@ export interface SimulatedStack extends PathNode {
   readonly owner: SimulatedHost | null
 }
 
-/** A stack on a link, and its device there. */
 export interface LinkedStack {
   readonly stack: SimulatedStack
   readonly device: Device
@@ -28,7 +27,6 @@ const ROUTER: SimulatedStack = {
   owner: null,
 }
 
-/** Returns the stack of the host, and those of its pods. */
 export function stacksOn(owner: SimulatedHost): [own: SimulatedStack, ...pods: SimulatedStack[]] {
   const { tables } = owner
   const host = tables.name
@@ -53,7 +51,6 @@ export function underlayLink({ kind, owner }: SimulatedStack, device: Device): s
   return kind === 'host' && device.role === 'nic' ? owner.state.link.name : null
 }
 
-/** Returns the stacks on the bridge of a host. */
 export function bridgeNeighbours(host: SimulatedHost): LinkedStack[] {
   return stacksOn(host).map((stack) => ({
     stack,
@@ -61,7 +58,6 @@ export function bridgeNeighbours(host: SimulatedHost): LinkedStack[] {
   }))
 }
 
-/** Returns the stacks on a link of the underlay. */
 export function linkNeighbours(hosts: readonly SimulatedHost[], link: string): LinkedStack[] {
   const neighbours = hosts
     .filter(({ state }) => state.link.name === link)

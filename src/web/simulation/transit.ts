@@ -53,7 +53,6 @@ export interface SendReport {
   readonly isComplete: boolean
 }
 
-/** Drops the packet where it is. */
 export function discard(transit: Transit, reason: DropCause, explanation: DropExplanation): void {
   // A trip outlasts a change of the page's language.
   const translations: Record<string, string> = Object.fromEntries(

@@ -5,7 +5,6 @@ import { FlanneletteError } from '../../../base/errors.ts'
 import { type Condition, condition, messageOf, remedyOf } from '../../../model/status/conditions.ts'
 
 export interface CloudRoute {
-  /** ID of its table. */
   readonly table: string
   readonly destination: Ipv4Prefix
   /** `null` in a cloud that knows a route by its destination. */
@@ -70,7 +69,6 @@ export interface CloudRequest {
 }
 
 export interface CloudResponse {
-  /** HTTP status code. */
   readonly status: number
   readonly body: string
 }

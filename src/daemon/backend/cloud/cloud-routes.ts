@@ -45,7 +45,6 @@ export interface CloudTools extends StaleRouteTools, Omit<CloudClientOptions, 's
   readonly onChange: () => void
 }
 
-/** What the start creates. */
 interface Running {
   readonly client: CloudClient
   readonly own: OwnRoute

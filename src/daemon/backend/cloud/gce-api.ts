@@ -33,10 +33,8 @@ interface GceCall {
 }
 
 interface Refusal {
-  /** HTTP status code. */
   readonly status: number
   readonly code: string
-  /** The cloud's explanation. */
   readonly text: string
 }
 

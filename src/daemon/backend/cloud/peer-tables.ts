@@ -20,7 +20,6 @@ export class PeerTables {
     this.#client = client
   }
 
-  /** Resolves with those of the tables that have the route of a peer. */
   async among(tables: readonly CloudTable[], peers: readonly Lease[], calls: CheckCalls): Promise<CloudTable[]> {
     const addresses = new Map(peers.map((peer) => [nameOf(peer), identityInWords(peer.attributes)]))
     const known = this.#responses

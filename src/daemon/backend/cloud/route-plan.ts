@@ -8,12 +8,10 @@ import type { PeerPath, PeerPaths } from '../../../model/status/peer-paths.ts'
 import type { CloudRoute, CloudTable, CloudView } from './cloud-client.ts'
 
 export interface CloudNode {
-  /** The pod network. */
   readonly network: Ipv4Prefix
   readonly subnet: Ipv4Prefix
   /** The subnets that nodes choose from; `null` where the store assigns them. */
   readonly range: SubnetRange<Ipv4Prefix> | null
-  /** The address of the underlay interface. */
   readonly address: string
 }
 

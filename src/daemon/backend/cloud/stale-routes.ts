@@ -22,7 +22,6 @@ export interface StaleRouteTools {
   readonly resyncMs: number
 }
 
-/** The last holder of a subnet. */
 interface Holder {
   readonly addresses: readonly string[]
   /** By next hop: whether it has one of the addresses. */

@@ -33,12 +33,10 @@ export interface ExtensionResult {
 }
 
 const LARGEST_OUTPUT = 65_536
-/** Commands that run now. */
 const running = new Set<ChildProcess>()
 /** Milliseconds for which output is read after the command has ended: processes that it started may keep its pipes open. */
 const DRAIN_MS = 200
 
-/** Words of a command, with the values of variables. */
 export function wordsOfCommand(text: string, variables: Readonly<Record<string, string | undefined>>): string[] {
   return text
     .split(/\s+/)

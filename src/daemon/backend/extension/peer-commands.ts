@@ -15,7 +15,6 @@ export interface PeerWork<Peer> {
   report(event: PeerEvent): void
 }
 
-/** The last command of a peer. */
 interface Attempt {
   what: 'add' | 'remove'
   /** `null` when the command has not failed. */

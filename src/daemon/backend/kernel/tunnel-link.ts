@@ -7,7 +7,6 @@ export type LinkProperty = readonly [name: string, actual: unknown, wanted: unkn
 export interface TunnelLink {
   /** The properties that decide the packets of a device of this kind. */
   readonly properties: (link: LinkInfo, local: VtepPlan, udpChecksum: boolean) => LinkProperty[]
-  /** The arguments of `ip link add NAME`. */
   readonly creationArguments: (local: LocalVtep, udpChecksum: boolean) => string
   /** The arguments of `ip link set` that give a device the underlay of `local`. */
   readonly moveArguments: (local: VtepPlan) => string

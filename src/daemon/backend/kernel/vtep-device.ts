@@ -240,7 +240,6 @@ function requireUsable(link: LinkInfo | null, local: VtepPlan, udpChecksum: bool
   throw new FlanneletteError('device-foreign', message, { remedy })
 }
 
-/** Adds a remedy to errors of the kernel. */
 export function explainDeviceFailure(error: unknown, local: VtepPlan): unknown {
   if (!(error instanceof FlanneletteError)) return error
   if (/Address already in use/.test(error.message)) return portBusy(local, error)

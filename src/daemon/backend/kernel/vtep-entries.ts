@@ -32,7 +32,6 @@ const RETRIES = { firstMs: 100, maxMs: 30_000 }
 export interface VtepEntriesOptions {
   readonly log: Log
   readonly tables: KernelTables
-  /** Name of the kernel's VTEP. */
   readonly device: string
 }
 
@@ -52,7 +51,6 @@ export class VtepEntries {
   #paths = NO_PATHS
   /** Why the last attempt to read the tables failed; `null` when it succeeded. */
   #unreadable: Condition | null = null
-  /** Passes in a row that have failed as a whole. */
   #failedPasses = 0
   /** `null` unless the tables are known to hold the settled rows. */
   #foreign: ForeignEntries | null = null

@@ -20,7 +20,6 @@ interface SubnetRow {
   readonly gateway: string
 }
 
-/** The rows of one peer. */
 export interface PeerRow {
   /** All behind the same VTEP. Each is programmed by itself: a failure of IPv6 does not affect IPv4. */
   readonly subnets: readonly [SubnetRow, ...SubnetRow[]]
@@ -100,7 +99,6 @@ function subnetRow(subnet: Prefix): SubnetRow {
   return { subnet: formatPrefix(subnet), gateway: formatAddress(subnet.address) }
 }
 
-/** All subnets of these peers. */
 export function subnetsOf(rows: readonly PeerRow[]): string[] {
   return rows.flatMap(({ subnets }) => subnets.map(({ subnet }) => subnet))
 }
@@ -128,7 +126,6 @@ export interface ProgramPlan {
   readonly blocked: ReadonlyMap<string, Condition>
 }
 
-/** Commands for the rows that `present` lacks. */
 export function planProgram(device: string, rows: readonly PeerRow[], present: PresentRows): ProgramPlan {
   const neighbors = new Map(present.neighbors.map((entry) => [entry.dst, entry]))
   const fdb = new Map(present.fdb.map((entry) => [entry.mac, entry]))

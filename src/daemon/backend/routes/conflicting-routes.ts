@@ -8,7 +8,6 @@ import { describeRoute, isOurRoute } from '../../../host/routes/route-entry.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
 import { NO_PATHS, type PeerPath, type PeerPaths } from '../../../model/status/peer-paths.ts'
 
-/** A route with what decides conflicts. */
 export interface ParsedRoute {
   readonly info: RouteInfo
   readonly prefix: Prefix

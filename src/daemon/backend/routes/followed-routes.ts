@@ -42,7 +42,6 @@ export interface Overlay {
   readonly encapsulation: Encapsulation
   readonly deviceName: string
   readonly networks: readonly Prefix[]
-  /** The subnets of peers. */
   readonly leased: readonly ForwardingEntry[]
 }
 
@@ -70,7 +69,6 @@ export function followedDestinations({ routes, rules }: HostRouting, device: str
   return [...new Map(all.map((prefix) => [formatPrefix(prefix), prefix])).values()]
 }
 
-/** A route, and the peer that it sends packets to. */
 interface Candidate extends PossibleRoute {
   readonly vtep: RemoteVtep
 }
@@ -112,7 +110,6 @@ class RouteFollower {
     return { routes, unrouted, sources, conditions: [...this.#conditions.values()] }
   }
 
-  /** Returns the entry of the lease that contains the prefix. */
   #holderOf(prefix: Prefix): ForwardingEntry | undefined {
     const holders = this.#lengths.map((length) => this.#peers.get(prefixAround(prefix.address, length).address))
     return holders.find((holder) => holder !== undefined && containsPrefix(holder.prefix, prefix))

@@ -31,10 +31,8 @@ export interface PeerRoute {
   readonly onlink?: boolean
 }
 
-/** The part of a node on which routes to peers depend. */
 export type RoutedNode = Carrier & Pick<LocalVtep, 'underlayInterface'>
 
-/** The peer's subnets of the families that this node carries, as text. */
 export function carriedSubnets(peer: Lease, node: Carrier): string[] {
   return carriedTunnels(peer, node).map(({ subnet }) => formatPrefix(subnet))
 }
@@ -53,7 +51,6 @@ export function routesTo(peer: Lease, node: RoutedNode): PeerRoute[] {
   })
 }
 
-/** The step for one wanted route. */
 export type RouteStep =
   | { readonly kind: 'none' }
   /** A route of another process has the same gateway and device: it is used, and left alone. */

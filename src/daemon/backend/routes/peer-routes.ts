@@ -16,7 +16,6 @@ import { hostUnreadable } from '../host-conditions.ts'
 import { parsedRoutes, partialConflicts } from './conflicting-routes.ts'
 import { type PeerRoute, planPeerRoutes, type RouteStep } from './peer-route-plan.ts'
 
-/** What backends with routes need of the host. */
 export interface RouteTools {
   readonly log: Log
   readonly clock: Clock

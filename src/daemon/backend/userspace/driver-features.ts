@@ -29,7 +29,6 @@ const COALESCED: readonly FeatureName[] = [
   'tun-checksum',
 ]
 
-/** The settings on which offloads depend. */
 export type OffloadSettings = Pick<OperatorSettings, 'driver' | 'tunOffload'>
 
 /** Open descriptors, and the address from which packets are sent. */
@@ -96,7 +95,6 @@ function reasonAgainst({ driver, tunOffload }: OffloadSettings): string | null {
   return tunOffload ? null : 'switched off by --tun-offload off'
 }
 
-/** Whether a driver's socket can receive GRO batches. */
 export function receivesGroBatches(driver: WorkerDriver): boolean {
   return driver === 'offload' || driver === 'raw'
 }

@@ -38,7 +38,6 @@ export class TunnelGsoTap {
     return this.#name
   }
 
-  /** Tells the workers whether to use the TAP, and for which peers. */
   enable(isEnabled: boolean, peers: TapPeers = 'all'): void {
     Atomics.store(this.shared.enabled, 0, TAP_USE[isEnabled ? peers : 'none'])
   }

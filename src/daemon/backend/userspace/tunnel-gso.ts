@@ -21,7 +21,6 @@ const LINGER_MS = 300_000
 
 /** Times are milliseconds. */
 interface Pace {
-  /** Interval at which the counters and the host are sampled. */
   readonly sampleMs: number
   /** Time without a packet after which sampling ends. It exceeds the second after which workers report one. */
   readonly silenceMs: number
@@ -41,7 +40,6 @@ export interface TunnelGsoOptions extends Pick<RouteTools, 'clock' | 'watch'> {
   readonly settings: OperatorSettings
   readonly node: () => LocalVtep
   readonly peers: () => readonly Lease[]
-  /** Returns the counters of the workers. */
   readonly counters: () => Readonly<Record<string, number>>
   /** Called with the first state, and with each change. */
   readonly onFeature: (feature: Feature) => void

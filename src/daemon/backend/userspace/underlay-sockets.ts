@@ -60,7 +60,6 @@ export interface UnderlaySockets {
 
 type OpenSockets = Omit<UnderlaySockets, 'rawPorts' | 'missingPorts'>
 
-/** All descriptors, by their role. */
 const ROLES = {
   receiving: ({ receiving }: OpenSockets) => receiving.map(({ fd }) => fd),
   'more-receiving': ({ moreReceivingFds = [] }: OpenSockets) => moreReceivingFds,
@@ -212,7 +211,6 @@ export async function closeSockets(sockets: OpenSockets): Promise<void> {
   for (const fd of Object.values(ROLES).flatMap((fdsOf) => fdsOf(sockets))) await closeDescriptor(fd)
 }
 
-/** The descriptors of the worker of that index. */
 export function socketsOfWorker({ receiving, moreReceivingFds = [], paths }: UnderlaySockets, index: number) {
   const pathFds = paths[index]
   const moreSocketFds = shareOfWorker(moreReceivingFds, index, receiving.length)

@@ -19,7 +19,6 @@ type Counts = Readonly<Record<string, number>>
 /** Prefix of the counters of refused features. */
 const DOWNGRADE = 'downgrade.'
 
-/** The counters of a group of workers. */
 export type CountingWorkers = Pick<WorkerGroup, 'counters' | 'traffic' | 'pathLimits' | 'restarts'>
 
 export class WorkerCounters {
@@ -60,7 +59,6 @@ export class WorkerCounters {
     else if (feature.downgrade) this.#logDowngrade(feature)
   }
 
-  /** Takes the workers that have started. */
   open(workers: CountingWorkers): void {
     this.#workers = workers
   }

@@ -41,7 +41,6 @@ export interface WorkerPoolOptions extends Pick<RouteTools, 'clock' | 'log'> {
   readonly onStall: (stallMs: number) => Promise<boolean>
 }
 
-/** The descriptors between which workers move packets. */
 export interface WorkerDescriptors {
   readonly device: DeviceQueues
   readonly sockets: UnderlaySockets

@@ -53,7 +53,6 @@ export class LeaseFiles {
     return { address: identityInWords(lease.attributes), name: hostName, machine, isInvited: false, isAsked: false }
   }
 
-  /** The text of a lease's file. */
   format(lease: Lease, { hostName, machine }: Pick<StoreOptions, 'hostName' | 'machine'>): string {
     if (lease.expiresAtMs === null) return formatLeaseFile(lease, null, hostName, machine)
     const lifetimeMs = lease.expiresAtMs - this.#clock.wallMs()

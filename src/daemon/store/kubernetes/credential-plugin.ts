@@ -72,7 +72,6 @@ export class CredentialPlugin {
     return this.#issued
   }
 
-  /** Returns the value of `KUBERNETES_EXEC_INFO`. */
   #execInfo(caText: string | null): string {
     const { server, tlsServerName, skipsVerification, proxyUrl, disablesCompression, pluginConfig } = this.#cluster
     const cluster = {

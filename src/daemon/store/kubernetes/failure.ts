@@ -5,7 +5,6 @@
 import { FlanneletteError } from '../../../base/errors.ts'
 import { sanitize } from '../../../base/text.ts'
 
-/** A call in the terms of RBAC. */
 export interface ApiAction {
   readonly verb: 'get' | 'list' | 'watch' | 'patch'
   readonly resource: 'nodes' | 'nodes/status' | 'pods'
@@ -25,7 +24,6 @@ export const TOO_MANY_REQUESTS = 429
 
 /** The server has answered with an error, in the status line or as an event of a watch. */
 export class ApiStatusError extends FlanneletteError {
-  /** HTTP status code. */
   readonly status: number
   /** Milliseconds for which the server has asked its client to wait; `null` if it has not. */
   readonly retryAfterMs: number | null

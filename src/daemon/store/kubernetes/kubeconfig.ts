@@ -53,7 +53,6 @@ export interface KubeContext {
 const EXEC_EXTENSION = 'client.authentication.k8s.io/exec'
 const KUBECTL_REMEDY = 'give a file that kubectl accepts'
 
-/** Returns a context in which nothing is set. */
 export function emptyContext(): KubeContext {
   const nothing = new Section(null, '', '')
   return { cluster: clusterOf(nothing), user: userOf(nothing) }

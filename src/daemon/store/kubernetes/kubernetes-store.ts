@@ -60,7 +60,6 @@ export class KubernetesStore implements LeaseStore {
   /** `null` if the operator has switched it off. */
   readonly #condition: NodeCondition | null
   #node: NonNullable<KubernetesOptions['node']>
-  /** The notices that were logged. */
   readonly #notices = new Set<string>()
   /** The annotations that chose the addresses of this node at its start, or at their last change; `null` before. */
   #chosen: string | null = null
@@ -237,7 +236,6 @@ export class KubernetesStore implements LeaseStore {
     throw new FlanneletteError('subnet-unassigned', `the Node ${name} ${problem}`, { remedy, retryable: true })
   }
 
-  /** Returns the lease of the Node if it is for exactly these subnets. */
   #leaseOf(node: NodeObject, subnets: LeaseKey): Lease | null {
     const found = this.#annotations.leaseOf(
       node,

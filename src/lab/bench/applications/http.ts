@@ -37,7 +37,6 @@ export async function http(path: PathInLab, seconds: number, load: HttpLoad): Pr
   }
 }
 
-/** Writes the config and the file that nginx serves. */
 export function prepareNginx(
   { directory, sender }: LabPath,
   fileBytes: number,

@@ -20,7 +20,6 @@ const ONE_CLIENT: HttpLoad = { ...SMALL_FILE, connections: 1 }
 /** Milliseconds for the downloads to open their windows. */
 const DOWNLOAD_LEAD_MS = 800
 
-/** The applications of `--measure apps`. */
 export const APPLICATION_MEASURES = {
   'http-1k': ofHttp('HTTP 1 kB, 64 connections', SMALL_FILE),
   'http-100k': ofHttp('HTTP 100 kB, 64 connections', LARGE_FILE),

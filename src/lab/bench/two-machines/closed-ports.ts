@@ -7,7 +7,6 @@ import type { NeededPacket } from '../../../host/packet.ts'
 import { LOAD_PORTS } from '../responders.ts'
 import { TUNNEL_PORTS } from './protocol.ts'
 
-/** Where the packets of the other machine arrive. */
 export interface Arrival extends Pick<NeededPacket, 'peer' | 'underlayNetwork'> {
   readonly local: string
   readonly device: string

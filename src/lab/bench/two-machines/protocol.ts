@@ -10,7 +10,6 @@ import type { ResponderKind } from '../responders.ts'
 import type { BenchLink, BenchMachine } from '../result.ts'
 
 export const CONTROL_PORT = 5300
-/** The UDP port of each tunnel, on both machines. */
 export const TUNNEL_PORTS = { kernel: 5299, ours: 5300 } as const
 
 export type TunnelKind = keyof typeof TUNNEL_PORTS
@@ -32,7 +31,6 @@ export interface MachineFacts {
   readonly closedPorts: readonly string[]
 }
 
-/** One machine's view of the control connection. */
 export interface ControlEnds {
   readonly role: 'client' | 'server'
   readonly local: string

@@ -27,7 +27,6 @@ const USE_PRINTED_LINE = 'type the line that `bench serve --tunnels` has printed
 
 export class TunnelServer {
   readonly #options: TunnelServerOptions
-  /** The address of the admitted client. */
   #client: string | null = null
 
   constructor(options: TunnelServerOptions) {
@@ -96,7 +95,6 @@ export class TunnelServer {
   }
 }
 
-/** Resolves when the channel has ended. */
 async function handleRequests(channel: ControlChannel, run: ServedRun): Promise<void> {
   while (!channel.signal.aborted) {
     try {

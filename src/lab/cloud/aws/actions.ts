@@ -67,7 +67,6 @@ function tableWithId(vpc: Vpc, id: string): string {
 
 type FilterValues<T> = Readonly<Record<string, (element: T) => readonly (string | boolean | undefined)[]>>
 
-/** Keeps the elements that have one of the values of each filter. */
 function filtered<T>(elements: readonly T[], form: URLSearchParams, filters: FilterValues<T>): readonly T[] {
   let kept = elements
   for (let number = 1; form.has(`Filter.${number}.Name`); number++) {

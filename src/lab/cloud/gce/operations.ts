@@ -27,7 +27,6 @@ export class GceOperations {
     return this.#operations.find((operation) => operation.requestId === requestId)?.resource
   }
 
-  /** Returns an operation that runs until `work` settles. */
   start(operationType: string, targetPath: string, requestId: string | null, work: Promise<void>): object {
     const name = `operation-${randomUUID()}`
     const resource = {

@@ -106,7 +106,6 @@ function quoteIndex(groups: readonly Group[]): number {
   return groups.findIndex((group, index) => isIpHeader(group) && isOfKind(groups[index - 1], 'icmp'))
 }
 
-/** Splits the fields of a walk into headers. */
 function grouped(notes: readonly FieldNote[], end: number): Group[] {
   const groups: Group[] = []
   for (const note of notes) {

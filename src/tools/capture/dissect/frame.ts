@@ -73,14 +73,12 @@ export function announcedLength(ip: Header): number {
     : ip.length + Number(fieldValue(ip, 'payloadLength'))
 }
 
-/** Returns whether the header marks its packet as one of several fragments. */
 export function marksFragment(header: HeaderFields): boolean {
   // "More fragments" is the lowest of the three flags of IPv4.
   const more = fieldValue(header, header.layer === 'IPv4' ? 'flags' : 'moreFragments')
   return Number(more) % 2 === 1 || Number(fieldValue(header, 'fragmentOffset')) > 0
 }
 
-/** Returns the writer of a field: that of its header, unless routers rewrite it. */
 export function fieldWriter(header: Header, { name }: FieldNote): ByteWriter {
   return isIpHeader(header) && ['ttl', 'hopLimit', 'checksum'].includes(name) ? 'router' : header.writer
 }

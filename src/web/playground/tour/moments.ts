@@ -6,7 +6,6 @@ import type { PacketLeg, Trip } from '../../path/trip.ts'
 export interface Moment {
   readonly leg: PacketLeg['leg']
   readonly stop: PathHop
-  /** The id of the box that the packet is in. */
   readonly box: string
   /** Without the Ethernet header that lasts for one link. */
   readonly headers: readonly HopHeader[]

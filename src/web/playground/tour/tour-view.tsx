@@ -12,7 +12,6 @@ import { HOP_NAMES, type HopName, planTour, stopInLink } from './tour-hops.ts'
 import { TourPicture } from './tour-picture.tsx'
 import './tour.css'
 
-/** What the reader has done at a hop. */
 interface Progress {
   readonly name: HopName
   readonly build: Build

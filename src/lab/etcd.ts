@@ -1,13 +1,12 @@
 // The etcd of a lab with `--etcd`. It runs on host1, and each other host has a proxy to it at etcdctl's default endpoint.
 // ETCDCTL_ENDPOINTS would not do: etcdctl refuses `--endpoints` beside that variable. All end with their namespaces.
-import { setTimeout as pause } from 'node:timers/promises'
 import { makeDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { attempt, isInstalled, MissingProgramError, run } from '../host/command.ts'
-import { isAlive } from '../host/process.ts'
 import { lastLine, startInNamespace } from './daemon-process.ts'
 import { hostFiles } from './lab-state.ts'
 import { ETCD_PORT, etcdUrlOf, type HostPlan, type LabPlan } from './plan.ts'
+import { pollUntil } from './polling.ts'
 
 const START_LIMIT_MS = 60_000
 const POLL_MS = 50
@@ -46,17 +45,11 @@ async function startOn(lab: string, host: HostPlan, flags: readonly string[], si
   const { directory } = hostFiles(lab, host.name)
   makeDirectory(directory)
   const log = `${directory}/etcd.log`
-  const etcd = startInNamespace(host.namespace, withoutOperatorVariables(['etcd', ...flags]), log)
-  const deadline = performance.now() + START_LIMIT_MS
-  while (!(await isListening(host))) {
-    signal?.throwIfAborted()
-    if (!isAlive(etcd) || performance.now() > deadline) {
-      throw new FlanneletteError('lab-state', `etcd did not start on ${host.name}: ${lastLine(log)}`, {
-        remedy: `check that ${directory} has 130 MB free, or leave --etcd out`,
-      })
-    }
-    await pause(POLL_MS)
-  }
+  const program = startInNamespace(host.namespace, withoutOperatorVariables(['etcd', ...flags]), log)
+  if (await pollUntil(() => isListening(host), { limitMs: START_LIMIT_MS, pollMs: POLL_MS, program, signal })) return
+  throw new FlanneletteError('lab-state', `etcd did not start on ${host.name}: ${lastLine(log)}`, {
+    remedy: `check that ${directory} has 130 MB free, or leave --etcd out`,
+  })
 }
 
 async function isListening({ namespace }: HostPlan): Promise<boolean> {

@@ -2,7 +2,6 @@
 // direct link, with offloads as of a virtual machine, a modern network card or a plain wire. On each host, the network
 // that a container engine would build from subnet.env: the bridge `cni0` with the first address of each subnet, and
 // pods on it, each a namespace with one interface and default routes.
-import { setTimeout as pause } from 'node:timers/promises'
 import type { Prefix } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { bridgeAddress, podAddress } from '../config/subnet-addresses.ts'
@@ -22,6 +21,7 @@ import {
   UNDERLAY_PREFIX_LENGTH,
   type UnderlayKind,
 } from './plan.ts'
+import { pollUntil } from './polling.ts'
 
 const NO_TUNNEL_OFFLOAD: Features = {
   tso: false,
@@ -162,14 +162,10 @@ const IPV6_POLL_MS = 10
 /** Waits until a socket may bind to the address. @throws FlanneletteError `lab-state` */
 async function awaitIpv6({ name, namespace, underlayIpv6 }: HostPlan): Promise<void> {
   if (underlayIpv6 === null) return
-  const deadline = performance.now() + IPV6_LIMIT_MS
   const query = ['-6', 'route', 'show', 'table', 'local', underlayIpv6]
-  while ((await showJson<RouteInfo>('ip', query, { namespace })).length === 0) {
-    if (performance.now() > deadline) {
-      throw new FlanneletteError('lab-state', `${name} cannot use its address ${underlayIpv6}`)
-    }
-    await pause(IPV6_POLL_MS)
-  }
+  const isUsable = async () => (await showJson<RouteInfo>('ip', query, { namespace })).length > 0
+  if (await pollUntil(isUsable, { limitMs: IPV6_LIMIT_MS, pollMs: IPV6_POLL_MS })) return
+  throw new FlanneletteError('lab-state', `${name} cannot use its address ${underlayIpv6}`)
 }
 
 /** A switch forwards packets unchanged: it must not merge them. */

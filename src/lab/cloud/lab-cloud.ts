@@ -1,5 +1,4 @@
 // The cloud of a lab as its commands see it: starts the stand-in, waits for the routes of the daemons, and reports both.
-import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
@@ -7,11 +6,11 @@ import { withOwnProgram } from '../../base/own-program.ts'
 import { isAlive, type ProcessIdentity } from '../../host/process.ts'
 import { lastLine, startInNamespace } from '../daemon-process.ts'
 import type { LabHost } from '../lab-state.ts'
+import { pollUntil } from '../polling.ts'
 import { type Vpc, vpcTables } from './vpc.ts'
 import { type CloudLab, cloudFiles, readVpc } from './vpc-file.ts'
 
 const LIMIT_MS = 60_000
-const POLL_MS = 20
 
 export interface LabCloudReport extends Vpc {
   /** The process of the API and the metadata service; `null` if it does not run. */
@@ -32,13 +31,8 @@ export async function startStandIn({ name, switchNamespace }: CloudLab): Promise
   if (runningStandIn(name) !== null) return
   const { log } = cloudFiles(name)
   const started = startInNamespace(switchNamespace!, withOwnProgram(['flannelette', 'lab', 'stand-in', name]), log)
-  const deadline = performance.now() + LIMIT_MS
-  while (runningStandIn(name) === null) {
-    if (!isAlive(started) || performance.now() > deadline) {
-      throw new FlanneletteError('lab-state', `the stand-in for the cloud did not start: ${lastLine(log)}`)
-    }
-    await pause(POLL_MS)
-  }
+  if (await pollUntil(() => runningStandIn(name) !== null, { limitMs: LIMIT_MS, program: started })) return
+  throw new FlanneletteError('lab-state', `the stand-in for the cloud did not start: ${lastLine(log)}`)
 }
 
 /**
@@ -46,15 +40,12 @@ export async function startStandIn({ name, switchNamespace }: CloudLab): Promise
  * @throws FlanneletteError `lab-state`
  */
 export async function awaitCloudRoutes(lab: string, hosts: readonly LabHost[], signal?: AbortSignal): Promise<void> {
-  const deadline = performance.now() + LIMIT_MS
-  for (let unrouted = firstUnrouted(readVpc(lab), hosts); unrouted; unrouted = firstUnrouted(readVpc(lab), hosts)) {
-    signal?.throwIfAborted()
-    if (performance.now() > deadline) {
-      const why = lastLine(cloudFiles(lab).log) || 'the stand-in has logged no call'
-      throw new FlanneletteError('lab-state', `the cloud has no route to ${unrouted.name}: ${why}`)
-    }
-    await pause(POLL_MS)
-  }
+  const unrouted = () => firstUnrouted(readVpc(lab), hosts)
+  if (await pollUntil(() => unrouted() === undefined, { limitMs: LIMIT_MS, signal })) return
+  const host = unrouted()
+  if (host === undefined) return
+  const why = lastLine(cloudFiles(lab).log) || 'the stand-in has logged no call'
+  throw new FlanneletteError('lab-state', `the cloud has no route to ${host.name}: ${why}`)
 }
 
 function firstUnrouted(vpc: Vpc, hosts: readonly LabHost[]): LabHost | undefined {

@@ -1,14 +1,14 @@
 // Delay, jitter, reordering and rate of the frames that each host receives: by netem at the far end of its link, else by
 // a delay line there. The daemons take no part (docs/design/tracing-and-lab.md).
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../../base/errors.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
 import { attempt, run } from '../../host/command.ts'
 import { batch, batchEach } from '../../host/ip.ts'
-import { endProcesses, isAlive } from '../../host/process.ts'
+import { endProcesses } from '../../host/process.ts'
 import { lastLine, startInNamespace } from '../daemon-process.ts'
 import { labFiles } from '../lab-state.ts'
+import { pollUntil } from '../polling.ts'
 import type { DelayLineOptions, Shape } from './delay-line.ts'
 import type { FaultTarget } from './fault.ts'
 import {
@@ -32,7 +32,6 @@ const LEAST_FRAMES = 32
 const MAX_FRAMES = 10_000
 const FRAME_BITS = 1514 * 8
 const START_LIMIT_MS = 60_000
-const POLL_MS = 20
 const STOP_LIMIT_MS = 1000
 const REDIRECTING_TABLE = 'fault-delay-line'
 
@@ -131,13 +130,8 @@ async function startDelayLine(group: PortGroup, shape: Shape): Promise<void> {
   const command = withOwnProgram(['flannelette', 'lab', 'delay-line', JSON.stringify(options)])
   const identity = startInNamespace(namespace, command, log)
   writeFileSync(group.processFile, JSON.stringify(identity))
-  const deadline = performance.now() + START_LIMIT_MS
-  while (!existsSync(dropsFile)) {
-    if (!isAlive(identity) || performance.now() > deadline) {
-      throw new FlanneletteError('lab-state', `the delay line did not start: ${lastLine(log)}`)
-    }
-    await pause(POLL_MS)
-  }
+  const hasStarted = await pollUntil(() => existsSync(dropsFile), { limitMs: START_LIMIT_MS, program: identity })
+  if (!hasStarted) throw new FlanneletteError('lab-state', `the delay line did not start: ${lastLine(log)}`)
   const commands = options.taps.flatMap((tap) => [
     `link set dev ${tap} addrgenmode none`,
     `link set dev ${tap} txqueuelen ${MAX_FRAMES} up`,

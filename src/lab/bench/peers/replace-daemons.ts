@@ -1,5 +1,4 @@
 // Other userspace overlays. Each replaces the daemons of a lab, so that it has the same hosts, link, bridges and pods.
-import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { attempt, firstLine, inNamespace } from '../../../host/command.ts'
@@ -9,6 +8,7 @@ import { lastLine, startInNamespace } from '../../daemon-process.ts'
 import type { Lab } from '../../lab.ts'
 import { labFiles } from '../../lab-state.ts'
 import { DAEMON_GRACE_MS } from '../../lifecycle.ts'
+import { pollUntil } from '../../polling.ts'
 import { FLANNELD, NEBULA, type PeerSite, WIREGUARD_GO } from './overlay.ts'
 import { OVS } from './ovs.ts'
 
@@ -59,17 +59,11 @@ function siteOf(lab: Lab, index: number, signal?: AbortSignal): PeerSite {
   const host = lab.hosts[index]!
   const file = (name: string) => `${labFiles(lab.name).directory}/${name}`
   const retry = async (argv: readonly string[]) => {
-    const deadline = performance.now() + START_LIMIT_MS
-    while ((await lab.exec(host.name, argv, { signal })).exitCode !== 0) {
-      if (performance.now() > deadline) {
-        const log = lastLine(file(`${host.name}.log`)) || 'empty'
-        throw new FlanneletteError(
-          'host-command',
-          `\`${shellCommand(...argv)}\` keeps failing on ${host.name}; the log: ${log}`,
-        )
-      }
-      await pause(POLL_MS)
-    }
+    const succeeds = async () => (await lab.exec(host.name, argv, { signal })).exitCode === 0
+    if (await pollUntil(succeeds, { limitMs: START_LIMIT_MS, pollMs: POLL_MS })) return
+    const log = lastLine(file(`${host.name}.log`)) || 'empty'
+    const message = `\`${shellCommand(...argv)}\` keeps failing on ${host.name}; the log: ${log}`
+    throw new FlanneletteError('host-command', message)
   }
   return { ...host, number: index + 1, other: lab.hosts[1 - index]!, file, retry }
 }

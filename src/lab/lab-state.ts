@@ -5,6 +5,7 @@ import { dirname } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { holdFileLock } from '../base/file-lock.ts'
 import { orNull } from '../base/or-null.ts'
 import { readOwnFile } from '../base/own-file.ts'
 import { shellCommand } from '../base/shell-command.ts'
@@ -268,4 +269,11 @@ export function currentNamespace(): string | null {
   } catch {
     return null
   }
+}
+
+/** Runs `work` while this process holds the lock file. @throws FlanneletteError `lab-state` with the message `busy` */
+export async function withLabLock<T>(path: string, limitMs: number, busy: string, work: () => Promise<T>): Promise<T> {
+  const release = await holdFileLock(path, limitMs)
+  if (release === null) throw new FlanneletteError('lab-state', busy, { remedy: 'end it first' })
+  return work().finally(release)
 }

@@ -2,7 +2,6 @@
 // line, the tests and the benchmark use this class. A lab consists of its namespaces and its state file: no resource is
 // held between calls, and any process may open it again.
 import { FlanneletteError, usageError } from '../base/errors.ts'
-import { holdFileLock } from '../base/file-lock.ts'
 import type { IpFamily } from '../base/ip-family.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { attempt, type CommandOptions, type CommandResult } from '../host/command.ts'
@@ -42,6 +41,7 @@ import {
   labNames,
   ownsLabs,
   requireLabState,
+  withLabLock,
   writeLabState,
 } from './lab-state.ts'
 import { buildLab, claimName, DAEMON_GRACE_MS, type Removed, tearDown, type UpContext } from './lifecycle.ts'
@@ -65,12 +65,8 @@ export interface HostReport extends LabHost {
   readonly status: DaemonStatus | null
 }
 
-export interface LabReport {
-  readonly name: string
-  readonly options: LabOptions
+export interface LabReport extends Pick<LabState, 'name' | 'options' | 'pods' | 'faults'> {
   readonly hosts: readonly HostReport[]
-  readonly pods: readonly LabPod[]
-  readonly faults: readonly Fault[]
   /** True in an exercise: `faults` is then empty. */
   readonly faultsHidden?: boolean
   /** Present in a lab with a cloud. */
@@ -374,20 +370,13 @@ export class Lab {
   }
 
   /** Runs `change` on the latest state, while no other command changes faults. */
-  async #exclusively<T>(change: () => Promise<T>): Promise<T> {
-    const release = await holdFileLock(`${labFiles(this.name).directory}/lock`, LOCK_LIMIT_MS)
-    if (release === null) {
-      throw new FlanneletteError('lab-state', 'another command is changing the faults of this lab', {
-        remedy: 'end it first',
-      })
-    }
-    try {
+  #exclusively<T>(change: () => Promise<T>): Promise<T> {
+    const busy = 'another command is changing the faults of this lab'
+    return withLabLock(`${labFiles(this.name).directory}/lock`, LOCK_LIMIT_MS, busy, async () => {
       this.#state = requireLabState(this.name)
       if (this.#state.version !== LAB_STATE_VERSION) this.#save(await migrateLab(this.#state, this.#target))
-      return await change()
-    } finally {
-      release()
-    }
+      return change()
+    })
   }
 
   get #target(): FaultTarget {

@@ -1,11 +1,9 @@
 // The cloud's network between commands: a file beside the lab's state. The stand-in and the lab's commands change it under
 // one lock, and the router together with it.
 import { writeFileAtomically } from '../../base/atomic-file.ts'
-import { FlanneletteError } from '../../base/errors.ts'
-import { holdFileLock } from '../../base/file-lock.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { jsonText } from '../../base/text.ts'
-import { type LabState, labFiles } from '../lab-state.ts'
+import { type LabState, labFiles, withLabLock } from '../lab-state.ts'
 import { buildRouter, updateRouter } from './router.ts'
 import type { Vpc } from './vpc.ts'
 
@@ -37,20 +35,13 @@ export async function createVpc(lab: CloudLab, vpc: Vpc): Promise<void> {
 
 /** Resolves when packets follow the change. @throws what `edit` throws; FlanneletteError `host-command`, `lab-state` */
 export async function changeVpc(lab: CloudLab, edit: (vpc: Vpc) => Vpc): Promise<void> {
-  const release = await holdFileLock(cloudFiles(lab.name).lock, LOCK_LIMIT_MS)
-  if (release === null) {
-    throw new FlanneletteError('lab-state', 'another process is changing the routes of this lab', {
-      remedy: 'end it first',
-    })
-  }
-  try {
+  const busy = 'another process is changing the routes of this lab'
+  await withLabLock(cloudFiles(lab.name).lock, LOCK_LIMIT_MS, busy, async () => {
     const before = readVpc(lab.name)
     const after = edit(before)
     await updateRouter(lab.switchNamespace!, before, after)
     writeVpc(lab.name, after)
-  } finally {
-    release()
-  }
+  })
 }
 
 function writeVpc(lab: string, vpc: Vpc): void {

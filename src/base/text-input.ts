@@ -1,7 +1,8 @@
 // Reads text as editors and shells save it, and never past the limit of its kind.
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
+import { closeSync, fstatSync, openSync, readFileSync, readSync } from 'node:fs'
 import { StringDecoder } from 'node:string_decoder'
 import { INPUT_LIMITS, type InputKind, refusePastLimit } from './input-limits.ts'
+import { orNull } from './or-null.ts'
 
 export type TextEncoding = 'UTF-8' | 'UTF-8 with a byte order mark' | 'UTF-16LE' | 'UTF-16BE' | 'UTF-32LE' | 'UTF-32BE'
 
@@ -116,4 +117,9 @@ function readWaiting(fd: number, into: Buffer): number {
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_MS)
     }
   }
+}
+
+/** Returns the text of a small file of the system, as below /proc; empty if it cannot be read. */
+export function systemFileText(path: string): string {
+  return orNull(() => readFileSync(path, 'utf8')) ?? ''
 }

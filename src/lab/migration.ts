@@ -1,8 +1,8 @@
 // Labs of state version 1, which has two layouts. The second one, of version 0.2.0, equals version 2. In the first one, of
 // version 0.1.0, the daemons use the lab's store without a link per host, and all link faults share the nftables tables
 // `faults`. A lab is migrated by the first command that changes it; commands that only read serve it as it is.
-import { lstatSync, readFileSync } from 'node:fs'
-import { orNull } from '../base/or-null.ts'
+import { lstatSync } from 'node:fs'
+import { systemFileText } from '../base/text-input.ts'
 import { loadRuleset, replaceTable } from '../host/firewall/nftables.ts'
 import type { FaultTarget } from './faults/fault.ts'
 import { affectsStore, injectFault } from './faults/table.ts'
@@ -34,6 +34,6 @@ export async function migrateLab(state: LabState, lab: FaultTarget): Promise<Lab
 
 /** Returns whether a daemon runs as the first layout started it. A store fault cannot reach such a daemon. */
 export function usesSharedStore(lab: string, { daemon }: LabHost): boolean {
-  const commandLine = orNull(() => readFileSync(`/proc/${daemon?.pid}/cmdline`, 'utf8')) ?? ''
+  const commandLine = systemFileText(`/proc/${daemon?.pid}/cmdline`)
   return commandLine.includes(`\0file:${labFiles(lab).store}\0`)
 }

@@ -1,11 +1,10 @@
 // Names the setting of the system that forbids a lab without root, and how an administrator changes it.
 
-import { readFileSync } from 'node:fs'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { MAX_SOCKET_PATH_BYTES } from '../base/local-socket.ts'
-import { orNull } from '../base/or-null.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { pluralize } from '../base/text.ts'
+import { systemFileText } from '../base/text-input.ts'
 import { firstLine } from '../host/command.ts'
 import { userDirectory } from '../host/user-namespace.ts'
 import { LAB_BACKEND_ROWS } from './backends.ts'
@@ -19,12 +18,8 @@ const AMPLE_LIMIT = 10_000
 /** Returns the text of a file below /proc; empty if there is no such file. */
 type ReadProc = (path: string) => string
 
-function readProc(path: string): string {
-  return orNull(() => readFileSync(path, 'latin1')) ?? ''
-}
-
 /** Returns the error for a program that could not create a namespace, or mount in it. `stderr` is in the C locale. */
-export function namespaceRefusal(stderr: string, read: ReadProc = readProc): FlanneletteError {
+export function namespaceRefusal(stderr: string, read: ReadProc = systemFileText): FlanneletteError {
   const setting = (name: string) => read(`/proc/sys/${name.replaceAll('.', '/')}`).trim()
   const forbiddenBy = (name: string, wanted: number) =>
     userRefusal(`${name} is ${setting(name)}`, shellCommand('sysctl', '-w', `${name}=${wanted}`))

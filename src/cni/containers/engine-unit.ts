@@ -1,10 +1,10 @@
 // The unit that repeats `podman-network` or `docker-network` after each start of the daemon: the node may then have another
 // subnet or MTU, and a boot removes the rules for Podman.
-import { existsSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, rmSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
-import { orNull } from '../../base/or-null.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
+import { systemFileText } from '../../base/text-input.ts'
 import { attempt, run } from '../../host/command.ts'
 import type { ContainerEngine } from './engine-network.ts'
 import type { ContainerHost } from './subnet-share.ts'
@@ -29,8 +29,7 @@ function unitName({ program }: ContainerEngine): string {
 
 /** Returns whether the unit runs this process. A flag would not reach the units that earlier versions have written. */
 export function isInEngineUnit(engine: ContainerEngine): boolean {
-  const cgroups = orNull(() => readFileSync('/proc/self/cgroup', 'utf8')) ?? ''
-  return cgroups.includes(`/${unitName(engine)}\n`)
+  return systemFileText('/proc/self/cgroup').includes(`/${unitName(engine)}\n`)
 }
 
 /** systemd also starts the unit after a failed start of the daemon. Waits while it tries again, until the node has a subnet. */

@@ -1,9 +1,9 @@
 // What a run reads from the machine: its description, the state of a link, and CPU time.
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { availableParallelism, cpus, release } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { orNull } from '../../base/or-null.ts'
+import { systemFileText } from '../../base/text-input.ts'
 import { packageVersion } from '../../base/version.ts'
 import { encapsulationOfLink } from '../../config/encapsulations.ts'
 import { attempt, type InNamespace, run } from '../../host/command.ts'
@@ -29,13 +29,13 @@ const TICKS_PER_SECOND = 100
 export async function describeMachine(): Promise<BenchMachine> {
   return {
     kernel: release(),
-    system: /^PRETTY_NAME="?([^"\n]*)/m.exec(textOrEmpty('/etc/os-release'))?.[1] ?? 'unknown',
+    system: /^PRETTY_NAME="?([^"\n]*)/m.exec(systemFileText('/etc/os-release'))?.[1] ?? 'unknown',
     cpu: cpus()[0]?.model.trim() ?? 'unknown',
     cores: availableParallelism(),
     node: process.version,
     flannelette: `${packageVersion()} ${await commit()}`.trim(),
     iperf3: (await run(['iperf3', '--version'])).split(/\s/)[1] ?? 'unknown',
-    congestion: textOrEmpty('/proc/sys/net/ipv4/tcp_congestion_control').trim(),
+    congestion: systemFileText('/proc/sys/net/ipv4/tcp_congestion_control').trim(),
   }
 }
 
@@ -108,16 +108,16 @@ function readTimes(pids: readonly number[]) {
   const seconds = (text: string) => numbers(text).map((ticks) => ticks / TICKS_PER_SECOND)
   const sum = (values: readonly number[]) => values.reduce((total, value) => total + value, 0)
   const [, user = 0, nice = 0, system = 0, idle = 0, wait = 0, irq = 0, softirq = 0, steal = 0] = seconds(
-    textOrEmpty('/proc/stat'),
+    systemFileText('/proc/stat'),
   )
   const busy = user + nice + system + irq + softirq
   const threads = pids
     .filter((pid) => existsSync(`/proc/${pid}`))
     .flatMap((pid) =>
-      readdirSync(`/proc/${pid}/task`).map((id) => numbers(textOrEmpty(`/proc/${pid}/task/${id}/schedstat`))),
+      readdirSync(`/proc/${pid}/task`).map((id) => numbers(systemFileText(`/proc/${pid}/task/${id}/schedstat`))),
     )
   // cutime and cstime: the programs that a daemon has run.
-  const children = pids.flatMap((pid) => seconds(textOrEmpty(`/proc/${pid}/stat`).replace(/.*\)/, '')).slice(13, 15))
+  const children = pids.flatMap((pid) => seconds(systemFileText(`/proc/${pid}/stat`).replace(/.*\)/, '')).slice(13, 15))
   return {
     clock: performance.now() / 1000,
     busy,
@@ -126,8 +126,4 @@ function readTimes(pids: readonly number[]) {
     processes: sum(threads.map(([nanoseconds = 0]) => nanoseconds / 1e9)) + sum(children),
     wakeUps: sum(threads.map(([, , timeSlices = 0]) => timeSlices)),
   }
-}
-
-function textOrEmpty(path: string): string {
-  return orNull(() => readFileSync(path, 'utf8')) ?? ''
 }

@@ -5,14 +5,14 @@
 // throughput would halve. Where the kernel segments in software, the TAP is faster only towards kernel peers. A lease does
 // not name the dataplane, so a userspace node chooses a MAC that starts with `fa`. A wrong guess costs only speed.
 
-import { accessSync, constants, readFileSync } from 'node:fs'
+import { accessSync, constants } from 'node:fs'
 import {
   formatAddress,
   type OperatorSettings,
   type UnderlayAddress,
   USERSPACE_MAC_OCTET,
 } from '../../../../dataplane/index.ts'
-import { orNull } from '../../../base/or-null.ts'
+import { systemFileText } from '../../../base/text-input.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { attempt } from '../../../host/command.ts'
 import { acceptDevicesCommand } from '../../../host/firewall/remedy/accept-rules.ts'
@@ -155,12 +155,7 @@ export async function pathDifference(
 }
 
 export function hasLegacyTables(): boolean {
-  return readProcFile('thread-self/net/ip_tables_names') !== ''
-}
-
-/** Returns the text of a file below /proc; empty if it cannot be read. */
-export function readProcFile(path: string): string {
-  return orNull(() => readFileSync(`/proc/${path}`, 'latin1')) ?? ''
+  return systemFileText('/proc/thread-self/net/ip_tables_names') !== ''
 }
 
 function canWriteSettings(): boolean {

@@ -2,9 +2,10 @@
 // descriptor, so that neither a crash nor a takeover leaves anything on the host.
 import { formatMac } from '../../../../dataplane/index.ts'
 import { closeDescriptor, errno, type SharedTap, TAP_USE, tunnelTapCalls } from '../../../../dataplane/linux.ts'
+import { systemFileText } from '../../../base/text-input.ts'
 import { batch, readLink } from '../../../host/ip.ts'
 import { kernelHasIpv6, writeSetting } from '../../../host/sysctl.ts'
-import { readProcFile, TAP_PREFIX, type TapPeers } from './tunnel-gso-blockers.ts'
+import { TAP_PREFIX, type TapPeers } from './tunnel-gso-blockers.ts'
 
 /** Locally administered; it never appears on a wire. */
 const TAP_MAC = 0x0200_0067_736f
@@ -76,7 +77,7 @@ export class TunnelGsoTap {
   /** Returns whether the device exists and has its settings. The rules of udev may overwrite those of a new device. */
   hasSettings(): boolean {
     return Object.entries(TAP_SETTINGS).every(
-      ([key, value]) => readProcFile(`sys/net/ipv4/conf/${this.#name}/${key}`) === `${value}\n`,
+      ([key, value]) => systemFileText(`/proc/sys/net/ipv4/conf/${this.#name}/${key}`) === `${value}\n`,
     )
   }
 

@@ -1,12 +1,11 @@
 // The workers of the userspace dataplane: their start and stop, their table, and what they report. Counters and the
 // generation of the table continue when a move replaces the workers.
 
-import { readFileSync } from 'node:fs'
 import { getSystemErrorName } from 'node:util'
 import { type OperatorSettings, shareOfWorker, WorkerGroup, type WorkerReport } from '../../../../dataplane/index.ts'
 import { errno as errnos, type Feature, type FeatureName } from '../../../../dataplane/linux.ts'
 import type { Log } from '../../../base/log.ts'
-import { orNull } from '../../../base/or-null.ts'
+import { systemFileText } from '../../../base/text-input.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { tunnelOf } from '../../../config/mtu.ts'
 import { mayUseRealtime } from '../../../host/realtime.ts'
@@ -251,5 +250,5 @@ export class WorkerPriority {
 }
 
 function readOwnProcFile(name: string): string {
-  return orNull(() => readFileSync(`/proc/self/${name}`, 'latin1')) ?? ''
+  return systemFileText(`/proc/self/${name}`)
 }

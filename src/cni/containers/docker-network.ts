@@ -9,6 +9,7 @@ import { DOCKER_BRIDGE } from '../../host/engine-bridges.ts'
 import { forgetFixedRange, needsFixedRange, recordFixedRange } from './address-ranges.ts'
 import { creationOptions, describePresent, describeWanted, type InspectedNetwork } from './docker-settings.ts'
 import {
+  createNetwork,
   DOCKER,
   ENGINE_NETWORK,
   foreignNetworkError,
@@ -58,8 +59,7 @@ export async function setUpDockerNetwork(
   if (present === null || outdated !== null) {
     const differsOnlyInMtu = present !== null && describePresent(present, share.mtuBytes) === wanted
     if (outdated !== null) changes.push(await removeOutdatedNetwork(DOCKER, outdated, differsOnlyInMtu))
-    await runEngine(DOCKER, 'network', 'create', ...options, '--label', `${OWN_LABEL}=true`, ENGINE_NETWORK)
-    changes.push(`created the Docker network ${ENGINE_NETWORK} with ${wanted}`)
+    changes.push(await createNetwork(DOCKER, options, wanted))
   }
   if (fixedRange) recordFixedRange(host.stateDirectory)
   const isPersistent = await isDaemonService()

@@ -105,6 +105,12 @@ export async function refuseContainers(engine: ContainerEngine, predicate: strin
   throw new FlanneletteError('device-busy', message, { remedy })
 }
 
+/** Resolves with the change. @throws FlanneletteError `host-command` */
+export async function createNetwork(engine: ContainerEngine, options: string[], settings: string): Promise<string> {
+  await runEngine(engine, 'network', 'create', ...options, '--label', `${OWN_LABEL}=true`, ENGINE_NETWORK)
+  return `created the ${engine.name} network ${ENGINE_NETWORK} with ${settings}`
+}
+
 /** Resolves with the change. @throws FlanneletteError `device-busy`, with `predicate` as the reason for the removal */
 export async function removeUnusedNetwork(engine: ContainerEngine, predicate: string): Promise<string> {
   await refuseContainers(engine, predicate)

@@ -9,6 +9,7 @@ import { KernelRefusal, programFailure } from '../../host/firewall/program-failu
 import { KERNEL_FEATURES } from '../../host/kernel-features.ts'
 import { forgetFixedRange, needsFixedRange, recordFixedRange, subnetOptions } from './address-ranges.ts'
 import {
+  createNetwork,
   DOCKER,
   describeShare,
   ENGINE_LIMIT,
@@ -68,18 +69,8 @@ export async function setUpPodmanNetwork(
     changes.push(`wrote ${file}: packets to other pods keep their source address`)
   }
   if (present === null || outdated !== null) {
-    await runEngine(
-      PODMAN,
-      'network',
-      'create',
-      ...subnetOptions(share.subnets, hasFixedRange),
-      '--opt',
-      `mtu=${share.mtuBytes}`,
-      '--label',
-      `${OWN_LABEL}=true`,
-      ENGINE_NETWORK,
-    )
-    changes.push(`created the Podman network ${ENGINE_NETWORK} with ${wanted}`)
+    const options = [...subnetOptions(share.subnets, hasFixedRange), '--opt', `mtu=${share.mtuBytes}`]
+    changes.push(await createNetwork(PODMAN, options, wanted))
   }
   await run(['nft', '-f', '-'], { input: rules })
   if (fixedRange) recordFixedRange(host.stateDirectory)

@@ -17,11 +17,6 @@ import { offsetAddress } from '../../config/subnet-addresses.ts'
 /** A smaller subnet has at most five addresses for containers, and is not divided. */
 const MIN_HOST_BITS = 4
 
-export interface AddressRange {
-  readonly first: string
-  readonly last: string
-}
-
 /**
  * Returns whether the network needs the range: the operator asks for it now, or did so earlier and the subnets still have room.
  * @throws FlanneletteError `config-invalid`
@@ -62,7 +57,7 @@ export function subnetOptions(subnets: readonly string[], hasFixedRange: boolean
 }
 
 /** Leaves out the last address of the subnet, which IPv4 uses for broadcasts. */
-export function fixedRange(subnet: string): AddressRange {
+export function fixedRange(subnet: string): { first: string; last: string } {
   const upper = prefixBehind(automaticRange(subnet))
   return { first: formatAddress(upper.address), last: formatAddress(offsetAddress(lastAddress(upper), -1)) }
 }

@@ -2,11 +2,6 @@
 import type { CloudClientOptions } from './cloud-client.ts'
 import { CloudService, endpointIn, METADATA_ADDRESS } from './service.ts'
 
-export interface Ec2Identity {
-  readonly instanceId: string
-  readonly region: string
-}
-
 /** A session serves a few requests in a row. */
 const SESSION_SECONDS = 60
 const ROLES = 'iam/security-credentials/'
@@ -25,7 +20,7 @@ export class Ec2Metadata {
   }
 
   /** @throws CloudError */
-  async identity(): Promise<Ec2Identity> {
+  async identity(): Promise<{ instanceId: string; region: string }> {
     const read = await this.#openSession()
     const instanceId = (await read('instance-id')) ?? ''
     const region = (await read('placement/region')) ?? ''

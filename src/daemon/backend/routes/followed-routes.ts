@@ -69,10 +69,6 @@ export function followedDestinations({ routes, rules }: HostRouting, device: str
   return [...new Map(all.map((prefix) => [formatPrefix(prefix), prefix])).values()]
 }
 
-interface Candidate extends PossibleRoute {
-  readonly vtep: RemoteVtep
-}
-
 class RouteFollower {
   readonly #routing: HostRouting
   readonly #overlay: Overlay
@@ -116,7 +112,7 @@ class RouteFollower {
   }
 
   #peerFor(destination: Prefix, holder: ForwardingEntry | undefined): RemoteVtep | null {
-    const candidates = this.#choice.possibleRoutes(destination).flatMap((possible): Candidate[] => {
+    const candidates = this.#choice.possibleRoutes(destination).flatMap((possible) => {
       const vtep = this.#peerOfRoute(possible, destination, holder)
       return vtep === undefined ? [] : [{ ...possible, vtep }]
     })

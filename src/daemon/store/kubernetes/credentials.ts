@@ -10,11 +10,6 @@ import { CredentialPlugin } from './credential-plugin.ts'
 import { AccessError } from './failure.ts'
 import type { KubeContext, PemSource } from './kubeconfig.ts'
 
-export interface RequestCredentials {
-  readonly authorization: string | null
-  readonly tls: ConnectionOptions
-}
-
 export class Credentials {
   readonly #context: KubeContext
   /** `null` also where the kubeconfig has other credentials: kubectl then does not run the plugin. */
@@ -36,7 +31,7 @@ export class Credentials {
   }
 
   /** @throws AccessError */
-  async get(): Promise<RequestCredentials> {
+  async get(): Promise<{ authorization: string | null; tls: ConnectionOptions }> {
     const { cluster, user } = this.#context
     const caText = cluster.skipsVerification ? null : readPem(cluster.ca)
     const trust = this.#trust(caText)

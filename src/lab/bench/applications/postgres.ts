@@ -13,11 +13,6 @@ export interface PostgresLoad {
   readonly script: 'tpcb-like' | 'select-only'
 }
 
-interface Database {
-  readonly directory: string
-  hasTables: boolean
-}
-
 /** Debian installs the server outside PATH, in a folder for each version. */
 const VERSIONS = '/usr/lib/postgresql'
 /** PostgreSQL refuses to run as root. On SIGQUIT it ends its own children. */
@@ -32,7 +27,7 @@ export function postgresProgram(name: string): string {
   return newestFirst.map((version) => `${VERSIONS}/${version}/bin/${name}`).find(existsSync) ?? name
 }
 
-const databaseIn = memoizeLast(async (parent: string): Promise<Database> => {
+const databaseIn = memoizeLast(async (parent: string): Promise<{ directory: string; hasTables: boolean }> => {
   const directory = mkdtempSync(`${parent}/flannelette-postgres-`)
   process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
   await run(['chown', 'postgres:', directory])

@@ -13,7 +13,7 @@ function fold(key: string): string {
 export function goFields(object: JsonObject, names: readonly string[]): JsonObject {
   const fields: Record<string, unknown> = {}
   for (const [key, value] of Object.entries(object)) {
-    const name = names.find((one) => fold(one) === fold(key))
+    const name = names.find((candidate) => fold(candidate) === fold(key))
     if (name === undefined) continue
     const before = fields[name]
     if (isJsonObject(before) && isJsonObject(value)) fields[name] = { ...before, ...value }

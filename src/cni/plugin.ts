@@ -77,16 +77,16 @@ export async function runPlugin(
 ): Promise<{ output: string; notices: readonly string[]; exitCode: number }> {
   const notices: string[] = []
   let own: JsonObject | null = null
-  const answer = (fields: JsonObject) =>
+  const response = (fields: JsonObject) =>
     `${JSON.stringify({ cniVersion: own?.cniVersion ?? CNI_VERSIONS.at(-1), ...fields })}\n`
   try {
     own = parseOwnConfig(readInput())
     if (environment.CNI_COMMAND === 'VERSION')
-      return { output: answer({ supportedVersions: CNI_VERSIONS }), notices, exitCode: 0 }
+      return { output: response({ supportedVersions: CNI_VERSIONS }), notices, exitCode: 0 }
     return { output: await runOperation(environment, own, notices), notices, exitCode: 0 }
   } catch (error) {
     const { code, message, details } = asCniError(error)
-    return { output: answer({ code, msg: message, ...(details === '' ? {} : { details }) }), notices, exitCode: 1 }
+    return { output: response({ code, msg: message, ...(details === '' ? {} : { details }) }), notices, exitCode: 1 }
   }
 }
 
@@ -149,7 +149,7 @@ function del(call: Invocation, attachment: Attachment): Promise<string> {
   const { environment, saved } = call
   return withAttachmentLock(attachment, async (lock) => {
     const config = saved.read(attachment) ?? configForRemoval(call)
-    const run = (one: JsonObject) => runDelegate(withResult(one, call.own), environment, lock)
+    const run = (delegate: JsonObject) => runDelegate(withResult(delegate, call.own), environment, lock)
     if (config !== null) await run(config).catch((error: CniError) => run(correctedConfig(call, config, error)))
     saved.remove(attachment)
     return ''
@@ -232,10 +232,14 @@ async function collectGarbage(call: Invocation): Promise<string> {
   // flannel's plugin saves the config of any interface under the name that means eth0 here.
   const isValid = ({ containerID, ifname }: Attachment) =>
     valid === null ||
-    valid.some((one) => one.containerID === containerID && (one.ifname === ifname || ifname === USUAL_INTERFACE))
+    valid.some(
+      (listed) => listed.containerID === containerID && (listed.ifname === ifname || ifname === USUAL_INTERFACE),
+    )
   const failures: CniError[] = []
   const remember = (error: CniError) => void failures.push(error)
-  for (const stale of saved.list().filter((one) => !isValid(one) && saved.read(one)?.name === own.name)) {
+  for (const stale of saved
+    .list()
+    .filter((attachment) => !isValid(attachment) && saved.read(attachment)?.name === own.name)) {
     const variables = {
       CNI_COMMAND: 'DEL',
       CNI_CONTAINERID: stale.containerID,
@@ -259,7 +263,7 @@ function validAttachments(own: JsonObject): JsonObject[] | null {
   // Go writes an empty list as null.
   const listed = own[VALID_ATTACHMENTS] ?? []
   if (Array.isArray(listed) && listed.every(isJsonObject)) {
-    const valid = listed.map((one) => goFields(one, ['containerID', 'ifname']))
+    const valid = listed.map((entry) => goFields(entry, ['containerID', 'ifname']))
     // An entry that is not understood may stand for any pod, so nothing is deleted.
     if (valid.every(({ containerID }) => typeof containerID === 'string')) return valid
   }
@@ -273,7 +277,7 @@ function withUsedUpSubnet(error: unknown, config: JsonObject, subnets: readonly 
   try {
     const names = namesIn(folder)
     const prefixes = subnets.flatMap((text) => parseIpPrefix(text) ?? [])
-    const subnet = prefixes.find((one) => countReserved(names, one) >= podAddressesOf(one))
+    const subnet = prefixes.find((prefix) => countReserved(names, prefix) >= podAddressesOf(prefix))
     if (subnet === undefined) return error
     const use = { folder, subnet, reserved: countReserved(names, subnet), pods: countPods(bridgeOf(config)) }
     return new CniError(error.code, `${error.message}: ${describeUse(use)}`, remedyForUse(use))

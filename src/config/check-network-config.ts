@@ -217,7 +217,7 @@ function hasName({ key }: JsonMember, name: string): boolean {
 function keysOf(backend: JsonNode): FieldKinds | null {
   const type = memberOf(backend, 'Type')
   const name = type?.kind === 'string' ? type.text.toLowerCase() : ''
-  const known = KNOWN_BACKENDS.find((one) => one === name)
+  const known = KNOWN_BACKENDS.find((type) => type === name)
   if (known === undefined) return VXLAN_KEYS
   return isRefused(known) ? null : BACKEND_DECODERS[known].keys
 }
@@ -252,7 +252,7 @@ function without(document: JsonNode, field: string): JsonNode {
   }
   const members = document.members.map((member) => {
     if (!hasName(member, outer) || member.value.kind !== 'object') return member
-    const left = member.value.members.filter((one) => !hasName(one, inner))
+    const left = member.value.members.filter((child) => !hasName(child, inner))
     return { ...member, value: { ...member.value, members: [...left, ...standIn] } }
   })
   return { ...document, members }

@@ -197,7 +197,7 @@ export class Lab {
         throw usageError(`${name} has no IPv6 address`, 'bring the lab up with --ipv6 or --family dual')
       return { name: pod.name, namespace: pod.namespace, address }
     }
-    const host = hosts.find((one) => [one.name, one.underlayAddress, one.underlayIpv6].includes(name))
+    const host = hosts.find((entry) => [entry.name, entry.underlayAddress, entry.underlayIpv6].includes(name))
     if (host !== undefined) {
       const address = family === 'ipv6' || name === host.underlayIpv6 ? host.underlayIpv6 : host.underlayAddress
       if (address === null) throw usageError(`${name} has no IPv6 address`, 'the underlay is IPv4: name pods')
@@ -252,8 +252,8 @@ export class Lab {
 
   async #inject(fault: Fault): Promise<void> {
     this.#refuseInExercise()
-    const earlier = this.#state.faults.find((one) => faultName(one) === faultName(fault))
-    const active = this.#state.faults.filter((one) => one !== earlier)
+    const earlier = this.#state.faults.find((other) => faultName(other) === faultName(fault))
+    const active = this.#state.faults.filter((other) => other !== earlier)
     checkFault(this.#target, fault, active)
     if (earlier?.kind === 'crash' && !this.host(earlier.host).alive) return
     if (earlier !== undefined) await this.#heal(earlier)
@@ -407,7 +407,7 @@ export class Lab {
   }
 
   async #heal(fault: Fault): Promise<void> {
-    const faults = this.#state.faults.filter((one) => one !== fault)
+    const faults = this.#state.faults.filter((other) => other !== fault)
     await healFault(this.#target, fault, faults)
     this.#save({ ...this.#state, faults })
   }

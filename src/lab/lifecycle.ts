@@ -141,7 +141,7 @@ async function connectPods(plan: LabPlan, host: LabHost) {
   const leading = subnet ?? ipv6Subnet
   if (leading === null) throw new FlanneletteError('lab-state', `${host.name} has no subnet`)
   const pods = plan.pods.filter((pod) => pod.host === host.name)
-  const subnets = [subnet, ipv6Subnet].filter((one) => one !== null)
+  const subnets = [subnet, ipv6Subnet].filter((prefix) => prefix !== null)
   await buildPodNetwork({ hostNamespace: host.namespace, subnets, mtuBytes: host.mtuBytes, pods })
   return pods.map((pod) => withPodAddresses(pod, leading, ipv6Subnet))
 }

@@ -97,11 +97,11 @@ export function compareTwins({ kernel, userspace }: TwinFrames): TwinDifference[
     if (kernel[offset] === userspace[offset]) continue
     const here = fields.filter(({ at, length }) => at <= offset && offset < at + length)
     // Several fields may share a byte.
-    const differs = (one: FieldNote) => here.some(({ name, value }) => name === one.name && value !== one.value)
+    const differs = (note: FieldNote) => here.some(({ name, value }) => name === note.name && value !== note.value)
     const rest = { layer: 'trailing', name: 'bytes', at: offset, length: end - offset }
     const { layer, name, at, length } = here.find(differs) ?? here[0] ?? rest
     const field = `${at < OUTER_BYTES[family] ? 'outer ' : ''}${layer} ${name}`
-    const problem = here.find((one) => one.problem !== undefined)?.problem
+    const problem = here.find((note) => note.problem !== undefined)?.problem
     const unexpected = { kind: 'unexpected', meaning: problem ?? 'both should send the same bytes' } as const
     const hex = (frame: Uint8Array) => Buffer.from(frame.subarray(at, at + length)).toString('hex')
     const verdict = (problem === undefined ? EXPECTED[field] : undefined) ?? unexpected

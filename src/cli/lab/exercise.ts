@@ -42,7 +42,11 @@ function listCommand(): CliCommand {
     .example("flannelette lab exercise list -o json | jq -r '.exercises[].title'", 'print the titles')
     .action((flags: Pick<LabFlags, 'output'>) => {
       const exercises = EXERCISE_NAMES.map((name) => ({ ...headingOf(name), needsKernel: EXERCISES[name].needsKernel }))
-      const rows = exercises.map((one) => [String(one.number), one.title, one.needsKernel ? 'kernel vxlan' : '-'])
+      const rows = exercises.map((exercise) => [
+        String(exercise.number),
+        exercise.title,
+        exercise.needsKernel ? 'kernel vxlan' : '-',
+      ])
       printResult(flags, { exercises }, table(['EXERCISE', 'TITLE', 'NEEDS'], rows, terminalOf(process.stdout)))
     })
 }

@@ -45,12 +45,12 @@ function twinText(
       .join(' ')
   const starts = Array.from({ length: Math.ceil(length / ROW_BYTES) }, (_, row) => row * ROW_BYTES)
   const dump = starts.map((start) => [`0x${twoDigits(start)}`, cell(kernel, start), cell(userspace, start)])
-  const rows = differences.map((one) => [
-    `0x${twoDigits(one.offset)}`,
-    one.field,
-    one.kernel,
-    one.userspace,
-    `${one.kind}: ${one.meaning}`,
+  const rows = differences.map((difference) => [
+    `0x${twoDigits(difference.offset)}`,
+    difference.field,
+    difference.kernel,
+    difference.userspace,
+    `${difference.kind}: ${difference.meaning}`,
   ])
   return [
     table(['OFFSET', 'KERNEL', 'USERSPACE'], dump, terminal),

@@ -24,13 +24,13 @@ export function pageOf(command: CliCommand): Page {
   const options = command.createHelp().visibleOptions(command)
   const explained = command.registeredArguments.filter(({ description }) => description !== '')
   const lists: TermList[] = [
-    { title: 'Arguments', entries: explained.map((one) => [one.name(), meaningOf(one)]) },
+    { title: 'Arguments', entries: explained.map((argument) => [argument.name(), meaningOf(argument)]) },
     ...grouped(command.listedCommands, (listed) => [
       listed.helpGroup() || 'Commands',
       listed.name(),
       listed.summary() || listed.description(),
     ]),
-    ...grouped(options, (one) => [one.helpGroupHeading ?? 'Options', termOf(one), meaningOf(one)]),
+    ...grouped(options, (option) => [option.helpGroupHeading ?? 'Options', termOf(option), meaningOf(option)]),
   ]
   const exits = Object.entries(EXIT).flatMap(([name, code]) => {
     const meaning = command.exits[name as keyof typeof EXIT]

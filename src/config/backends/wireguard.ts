@@ -78,7 +78,7 @@ export function wireguardBackend(config: NetworkConfig, fields: JsonFields): Bac
 /** A lease has public addresses of the enabled families only, so a mode needs its family. */
 function modeOf(config: NetworkConfig, fields: JsonFields): WireguardMode {
   const given = fields.get('Mode', 'string') ?? 'separate'
-  const mode = MODES.find((one) => one === given)
+  const mode = MODES.find((known) => known === given)
   if (mode === undefined) throw fields.refusal('Mode', 'must be "separate", "auto", "ipv4" or "ipv6"')
   if ((mode === 'ipv4' || mode === 'ipv6') && config[mode] === null) {
     throw fields.refusal('Mode', `"${mode}" needs ${mode === 'ipv4' ? 'EnableIPv4' : 'EnableIPv6'} to be true`)

@@ -53,7 +53,7 @@ export class HostGateway extends ReconciledBackend<LocalNode, Running> implement
     const gone = underlayGone(node)
     return {
       ...emptyReport('routes'),
-      conditions: [gone, routes.unreadable].filter((one) => one !== null),
+      conditions: [gone, routes.unreadable].filter((fault) => fault !== null),
       paths: gone === null || this.peers === null ? routes.paths : this.#allPending(this.peers, node, gone),
       counters: () => ({ 'routes.restored': routes.restored }),
     }

@@ -101,7 +101,7 @@ export function networkFor<Family extends IpFamily>(
   networks: readonly LocalNetwork[],
   family: Family,
 ): Extract<LocalNetwork, { family: Family }> | undefined {
-  return networks.find((one): one is Extract<LocalNetwork, { family: Family }> => one.family === family)
+  return networks.find((local): local is Extract<LocalNetwork, { family: Family }> => local.family === family)
 }
 
 /**

@@ -53,7 +53,7 @@ export class PerTunnel implements Backend {
       try {
         await work(backend, index)
       } catch (error) {
-        await Promise.allSettled(this.#backends.map((one, other) => one.stop(other < index ? undo : 'keep')))
+        await Promise.allSettled(this.#backends.map((tunnel, other) => tunnel.stop(other < index ? undo : 'keep')))
         throw error
       }
     }
@@ -63,8 +63,8 @@ export class PerTunnel implements Backend {
 /** Waits for all before it rejects with the first failure, so that nothing runs any more when the caller continues. */
 async function allOf<T>(work: readonly Promise<T>[]): Promise<T[]> {
   const done = await Promise.allSettled(work)
-  return done.map((one) => {
-    if (one.status === 'rejected') throw one.reason
-    return one.value
+  return done.map((result) => {
+    if (result.status === 'rejected') throw result.reason
+    return result.value
   })
 }

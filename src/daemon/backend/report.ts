@@ -31,7 +31,7 @@ export function emptyReport(dataplane: DataplaneName): BackendReport {
 /** The report of a backend that consists of several: the first report, completed by the others. */
 export function mergeReports(first: BackendReport, ...others: readonly Partial<BackendReport>[]): BackendReport {
   const all: readonly Partial<BackendReport>[] = [first, ...others]
-  const traffic = all.flatMap((one) => one.traffic ?? [])
+  const traffic = all.flatMap((report) => report.traffic ?? [])
   const workers = () => all.flatMap(({ tracer }) => tracer?.workers() ?? [])
   return {
     ...first,
@@ -57,7 +57,8 @@ export function mergeReports(first: BackendReport, ...others: readonly Partial<B
 export function sumCounters(counters: readonly Readonly<Record<string, number>>[]): Readonly<Record<string, number>> {
   if (counters.length === 1) return counters[0]!
   const sums: Record<string, number> = {}
-  for (const [name, value] of counters.flatMap((one) => Object.entries(one))) sums[name] = (sums[name] ?? 0) + value
+  for (const [name, value] of counters.flatMap((counts) => Object.entries(counts)))
+    sums[name] = (sums[name] ?? 0) + value
   return sums
 }
 

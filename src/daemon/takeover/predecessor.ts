@@ -115,7 +115,7 @@ export class Predecessor {
 
 /** Resolves with `null` if no daemon listens. @throws FlanneletteError `takeover-failed`, `not-permitted` */
 async function openChannel(files: Files): Promise<Channel | null> {
-  const running = (await listInstances()).find((one) => one.stateDirectory === resolve(files.stateDirectory))
+  const running = (await listInstances()).find((daemon) => daemon.stateDirectory === resolve(files.stateDirectory))
   const path = apiSocketPath(running ?? files)
   const stream = (await unixSockets()).UnixStream.connect(path)
   if (stream === -errno.ENOENT || stream === -errno.ECONNREFUSED) return null

@@ -65,7 +65,7 @@ class Run {
     const seconds = [...plan.values()]
       .flat()
       .map(({ measures }) => START_SECONDS + expectedSecondsOf(options, measures))
-    this.#timeLeft = new TimeLeft(seconds.reduce((sum, one) => sum + one, 0))
+    this.#timeLeft = new TimeLeft(seconds.reduce((sum, planned) => sum + planned, 0))
   }
 
   async all(): Promise<BenchResult> {

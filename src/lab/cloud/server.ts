@@ -34,13 +34,13 @@ export function standInServers(lab: StandInLab): Record<keyof typeof STAND_IN_PO
 function serve(
   lab: StandInLab,
   outage: 'api-away' | 'metadata-away',
-  answer: (call: ServiceCall, from: string | undefined) => ServiceResponse | Promise<ServiceResponse>,
+  respond: (call: ServiceCall, from: string | undefined) => ServiceResponse | Promise<ServiceResponse>,
 ): Server {
   const responseTo = async (request: IncomingMessage): Promise<ServiceResponse> => {
     const { method = '', url = '', headers, socket } = request
     const body = await bodyOf(request)
     if (body === null) return plainResponse(413, 'Content Too Large')
-    return answer({ method, url: new URL(url, 'http://stand-in'), headers, body }, socket.remoteAddress)
+    return respond({ method, url: new URL(url, 'http://stand-in'), headers, body }, socket.remoteAddress)
   }
   return createServer(async (request, response) => {
     if (hasFault(lab, outage)) return void request.socket.resetAndDestroy()

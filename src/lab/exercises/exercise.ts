@@ -15,7 +15,7 @@ import { EXERCISE_HOSTS, SCENES, variantOf } from './scenes.ts'
 
 /** Accepts a number from 1, or a name. @throws FlanneletteError `usage` */
 export function parseExercise(word: string): ExerciseName {
-  const name = EXERCISE_NAMES.find((one, index) => word === one || word === String(index + 1))
+  const name = EXERCISE_NAMES.find((known, index) => word === known || word === String(index + 1))
   if (name !== undefined) return name
   const remedy = `use 1 to ${EXERCISE_NAMES.length}; flannelette lab exercise list has their titles`
   throw usageError(`there is no exercise "${word}"`, remedy)
@@ -78,7 +78,7 @@ export async function checkTraffic(lab: Lab): Promise<PairCheck[]> {
 }
 
 async function checkPair(from: Endpoint, to: Endpoint): Promise<PairCheck> {
-  // One answer is enough: path MTU discovery may cost a request.
+  // One response is enough: path MTU discovery may cost a request.
   const options = { count: 3, anyResponse: true, waitMs: WAIT_MS }
   const where = { namespace: from.namespace }
   const [small, large, tcp] = await Promise.all([

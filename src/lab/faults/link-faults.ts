@@ -150,7 +150,7 @@ function dropChains(lab: FaultTarget, names: readonly string[], match: string): 
 
 /** Frames for a host: in a tunnel, routed to its pods, or ARP. */
 function destinationMatches({ underlayAddress, underlayIpv6, subnet, ipv6Subnet }: LabHost): string[] {
-  const addresses = new Set([underlayAddress, underlayIpv6, subnet, ipv6Subnet].filter((one) => one !== null))
+  const addresses = new Set([underlayAddress, underlayIpv6, subnet, ipv6Subnet].filter((ip) => ip !== null))
   const arp = protocolOf(underlayAddress) === 'ip' ? [`arp daddr ip ${underlayAddress}`] : []
   return [...[...addresses].map((address) => `${protocolOf(address)} daddr ${address}`), ...arp]
 }

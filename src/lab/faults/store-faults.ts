@@ -158,7 +158,7 @@ function withMac(lease: Lease, mac: number): Lease {
 }
 
 function keyOf({ subnet, ipv6Subnet }: LabHost): LeaseKey {
-  return [parsePrefix(subnet), parseIpv6Prefix(ipv6Subnet ?? '')].filter((one) => one !== null) as [Prefix, ...Prefix[]]
+  return [parsePrefix(subnet), parseIpv6Prefix(ipv6Subnet ?? '')].filter((net) => net !== null) as [Prefix, ...Prefix[]]
 }
 
 /** Another key with the host's first subnet: it differs in the other family, as after a change to or from dual stack. */

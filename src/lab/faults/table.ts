@@ -50,7 +50,7 @@ export function checkFault(lab: FaultTarget, fault: Fault, active: readonly Faul
     )
   }
   rowOf(fault).check?.(fault, lab)
-  const rival = active.filter(affectsStore).find((one) => hosts.length === 0 || isOnHost(one, hosts[0]!))
+  const rival = active.filter(affectsStore).find((other) => hosts.length === 0 || isOnHost(other, hosts[0]!))
   if (!affectsStore(fault) || rival === undefined) return
   const remedy = `heal that first: ${shellCommand('flannelette', 'lab', 'heal', rival.kind)}`
   throw usageError(`${fault.kind} cannot be combined with "${describeFault(rival)}"`, remedy)
@@ -126,7 +126,7 @@ export function isHealedBy(fault: Fault, what?: string): boolean {
 }
 
 function isOnlyLinkFault(fault: Fault, active: readonly Fault[]): boolean {
-  return rowOf(fault).layer === 'link' && active.every((one) => rowOf(one).layer !== 'link')
+  return rowOf(fault).layer === 'link' && active.every((other) => rowOf(other).layer !== 'link')
 }
 
 function reshape(lab: FaultTarget, faults: readonly Fault[]): Promise<void> {

@@ -30,5 +30,5 @@ export function apiSocketOf(pid: number | null, stateDirectory: string): string 
 
 function inEnvironment(pid: number): string | null {
   const variables = readFileSync(`/proc/${pid}/environ`, 'utf8').split('\0')
-  return variables.map((one) => /^FLANNEL(?:L?ETTE|D)_API_SOCKET=(.+)$/.exec(one)?.[1]).find(Boolean) ?? null
+  return variables.map((variable) => /^FLANNEL(?:L?ETTE|D)_API_SOCKET=(.+)$/.exec(variable)?.[1]).find(Boolean) ?? null
 }

@@ -177,7 +177,7 @@ export class OwnInstance {
     if (this.#fd === null) return null
     let holder: Instance | undefined
     await this.#guarded(async () => {
-      const others = (await readRecords(this.#directory)).filter((one) => !this.#isOwn(one))
+      const others = (await readRecords(this.#directory)).filter((record) => !this.#isOwn(record))
       holder = others.find(({ identities }) => identities.some((claimed) => isSame(claimed, identity)))
       if (holder !== undefined) return
       this.#identities.push(identity)
@@ -189,7 +189,7 @@ export class OwnInstance {
   /** Returns the other daemons of this network namespace. */
   async others(): Promise<readonly Instance[]> {
     const all = await listInstances(this.#directory)
-    return all.filter((one) => !this.#isOwn(one))
+    return all.filter((instance) => !this.#isOwn(instance))
   }
 
   #isOwn({ namespace, number }: Instance): boolean {
@@ -259,7 +259,7 @@ function refuseSharedResource({ devices, networks, tunnel }: NetworkResources, o
     const network = parseIpPrefix(text)
     const hit = resources.networks
       .map(parseIpPrefix)
-      .find((one) => one !== null && network !== null && overlaps(one, network))
+      .find((prefix) => prefix !== null && network !== null && overlaps(prefix, network))
     if (hit == null) continue
     const isSameNetwork = formatPrefix(hit) === text
     const what = `the pod network ${text} ${isSameNetwork ? 'is that of' : `overlaps ${formatPrefix(hit)} of`}`

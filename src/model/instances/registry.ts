@@ -155,7 +155,7 @@ export async function listInstances(directory = REGISTRY_DIRECTORY, sweep = fals
   const all = await readRecords(directory, sweep)
   // A daemon may have ended since its lock was tried.
   const runs = ({ pid }: Instance) => pid === UNREADABLE.pid || !hasEnded(pid)
-  return all.filter((one) => one.namespace === networkNamespaceOf('self') && runs(one))
+  return all.filter((record) => record.namespace === networkNamespaceOf('self') && runs(record))
 }
 
 /**
@@ -206,7 +206,7 @@ export async function instanceOf(
   directory = REGISTRY_DIRECTORY,
 ): Promise<Instance | undefined> {
   const path = resolve(stateDirectory)
-  return (await readRecords(directory)).find((one) => one.stateDirectory === path && !hasEnded(one.pid))
+  return (await readRecords(directory)).find((record) => record.stateDirectory === path && !hasEnded(record.pid))
 }
 
 export interface SelectedDaemon {
@@ -235,7 +235,7 @@ export async function selectDaemon(
       remedy: `select one with ${flagsOf(running).join(', or ')}`,
     })
   }
-  const others = flagsOf(running.filter((one) => one !== selected))
+  const others = flagsOf(running.filter((instance) => instance !== selected))
   const notice = others.length === 0 ? '' : `also running on this host: ${others.join(', ')}`
   return { stateDirectory: selected?.stateDirectory ?? usual, subnetFile: selected?.subnetFile ?? null, notice }
 }

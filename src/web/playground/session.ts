@@ -57,7 +57,7 @@ export class Session implements ClusterSource {
     this.seek(this.simulation.position)
   }
 
-  /** A long way is replayed in slices, between which the page shows its progress and takes input. */
+  /** Many actions are replayed in slices, between which the page shows its progress and takes input. */
   seek(position: number): void {
     const { simulation } = this
     const { actions } = simulation.scenario

@@ -45,7 +45,7 @@ const madeOnce = memoizeByObject((make: () => Trip) => make())
  * one instance and call `load`. Wrong input throws FlanneletteError `usage` and changes nothing.
  */
 export class Simulation {
-  /** The language of outcomes, snapshots and answers. */
+  /** The language of outcomes, snapshots and responses. */
   texts: Texts = LANGUAGES.en.texts
   readonly #memories = { cluster: [] as PacketMemory[], copy: [] as PacketMemory[] }
   #scenario: Scenario

@@ -48,13 +48,13 @@ test('the client of AWS works with moto, which checks its signatures and permiss
 
   const view = await client.read(first.address)
   expect(view).toMatchObject({ target: first.interfaceId, ownTable: first.table })
-  expect(view.obstacle?.code).toBe('cloud-source-check-on')
+  expect(view.blocker?.code).toBe('cloud-source-check-on')
   expect(view.tables.map(({ id }) => id).sort()).toEqual([first.table, second.table].sort())
   expect(view.tables.flatMap((table) => table.routes)).toMatchObject([{ isNodeRoute: false }, { isNodeRoute: false }])
   expect((await (await clientOf(users.node, second)).read(second.address)).ownTable).toBe(second.table)
 
   await client.enableForwarding(first.interfaceId)
-  expect((await client.read(first.address)).obstacle).toBeNull()
+  expect((await client.read(first.address)).blocker).toBeNull()
 
   await client.create(second.table, SUBNET, first.interfaceId)
   const [route] = await routes()

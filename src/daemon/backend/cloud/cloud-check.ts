@@ -12,8 +12,8 @@ export async function checkCloud(
   const done = new AbortController()
   try {
     const client = await openCloud(backend, { ...tools, signal: done.signal })
-    const { obstacle } = await client.read(address)
-    if (obstacle !== null && client.enableForwarding === undefined) throw new CloudError(obstacle)
+    const { blocker } = await client.read(address)
+    if (blocker !== null && client.enableForwarding === undefined) throw new CloudError(blocker)
   } finally {
     done.abort()
   }

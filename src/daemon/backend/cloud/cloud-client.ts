@@ -39,7 +39,7 @@ export interface CloudView {
   /** All tables that can have a route to this node. */
   readonly tables: readonly CloudTable[]
   /** The setting by which the cloud drops packets that this node forwards; `null` if it passes them. */
-  readonly obstacle: Condition | null
+  readonly blocker: Condition | null
   /** Addresses that the cloud may take for itself later; `null` if there are none. */
   readonly reserved: Ipv4Prefix | null
 }

@@ -107,7 +107,7 @@ export class Ec2Client implements CloudClient {
       target,
       ownTable: idAt(ownTable, 'routeTableId'),
       tables: tables.map(readRouteTable),
-      obstacle: textAt(own, 'sourceDestCheck') === 'false' ? null : condition('cloud-source-check-on', target, {}),
+      blocker: textAt(own, 'sourceDestCheck') === 'false' ? null : condition('cloud-source-check-on', target, {}),
       reserved: null,
     }
   }
@@ -160,7 +160,7 @@ export class Ec2Client implements CloudClient {
 
   async #interfaceWith(address: string): Promise<JsonObject> {
     const { instanceId } = await this.#identify()
-    const found = (await this.#interfacesOf(instanceId)).find((one) => addressesOfInterface(one).includes(address))
+    const found = (await this.#interfacesOf(instanceId)).find((nic) => addressesOfInterface(nic).includes(address))
     if (found !== undefined) return found
     throw new CloudError(condition('cloud-address-unknown', address, { instance: instanceId }))
   }
@@ -225,9 +225,9 @@ function parseXml(text: string): JsonObject | null {
 
 /** Its private addresses, and the public ones that AWS translates to them. */
 function addressesOfInterface(element: JsonObject): string[] {
-  return [element, ...itemsOf(element, 'privateIpAddressesSet')].flatMap((one) => [
-    textAt(one, 'privateIpAddress'),
-    textAt(one, 'association', 'publicIp'),
+  return [element, ...itemsOf(element, 'privateIpAddressesSet')].flatMap((entry) => [
+    textAt(entry, 'privateIpAddress'),
+    textAt(entry, 'association', 'publicIp'),
   ])
 }
 

@@ -14,7 +14,7 @@ const DEFAULT_API = 'https://compute.googleapis.com/compute/v1/'
 const OPERATION_POLL = { firstMs: 250, maxMs: 2000 }
 const OPERATION_LIMIT_MS = 120_000
 
-/** Reasons of errors, in lower case and without underscores: answers and operations spell them differently. */
+/** Reasons of errors, in lower case and without underscores: responses and operations spell them differently. */
 const THROTTLED = ['ratelimitexceeded', 'userratelimitexceeded', 'resourceoperationrateexceeded']
 const OUTDATED = ['notfound', 'resourcenotfound', 'alreadyexists', 'resourcealreadyexists']
 

@@ -72,7 +72,7 @@ export class GceClient implements CloudClient {
       target: projectOf(network) === projectOf(path) ? path : sanitize(textAt(own, 'networkIP')),
       ownTable: network,
       tables: [{ id: network, routes }],
-      obstacle: instance.canIpForward === true ? null : condition('cloud-ip-forward-off', path.split('/').at(-1)!, {}),
+      blocker: instance.canIpForward === true ? null : condition('cloud-ip-forward-off', path.split('/').at(-1)!, {}),
       reserved: await this.#reservedIn(network),
     }
   }

@@ -71,11 +71,11 @@ export class OwnRoute {
     return isMissing ? [condition('cloud-route-missing', subnet, { tables: lacking }), ...conditions] : conditions
   }
 
-  async #keepForwarding({ view: { obstacle, target }, calls }: CloudCheck): Promise<Condition[]> {
-    if (obstacle === null) this.#unseen.delete(FORWARDING)
-    if (obstacle === null || this.#mayLag(FORWARDING)) return []
+  async #keepForwarding({ view: { blocker, target }, calls }: CloudCheck): Promise<Condition[]> {
+    if (blocker === null) this.#unseen.delete(FORWARDING)
+    if (blocker === null || this.#mayLag(FORWARDING)) return []
     const enable = this.#client.enableForwarding?.bind(this.#client)
-    if (enable === undefined || (await calls.attempt(() => enable(target))) === null) return [obstacle]
+    if (enable === undefined || (await calls.attempt(() => enable(target))) === null) return [blocker]
     this.#unseen.set(FORWARDING, this.#clock.bootMs())
     this.#log.info('cloud-forwarding-enabled', `turned the source/destination check of ${target} off`)
     return []

@@ -49,11 +49,11 @@ export interface SubnetRoutes {
 export function routesOfSubnet({ routes }: CloudTable, { target }: CloudView, { subnet }: CloudNode): SubnetRoutes {
   const inside = routes.filter(({ destination }) => containsPrefix(subnet, destination))
   const present = inside.find(({ isNodeRoute, destination }) => isNodeRoute && samePrefix(destination, subnet))
-  const isInTheWay = (route: CloudRoute) => {
+  const conflicts = (route: CloudRoute) => {
     const isWhole = samePrefix(route.destination, subnet)
     return route !== present && route.applies && route.target !== target && !(isWhole && route.yields)
   }
-  return { present, foreign: inside.filter(isInTheWay) }
+  return { present, foreign: inside.filter(conflicts) }
 }
 
 const ROUTED: PeerPath = { kind: 'direct', reason: null }

@@ -35,7 +35,7 @@ const KINDS = {
 /** Pages of one listing; a server that always names a next page must not keep the daemon busy. */
 const MAX_PAGES = 200
 
-/** The pages of a listing are kept together, so they share the limit of one answer. */
+/** The pages of a listing are kept together, so they share the limit of one response. */
 export interface Listing {
   receivedBytes: number
 }
@@ -64,10 +64,10 @@ export class CloudService {
     signal.addEventListener('abort', abort)
     try {
       signal.throwIfAborted()
-      const answer = await send(request, call.signal)
-      listing.receivedBytes += Buffer.byteLength(answer.body)
+      const response = await send(request, call.signal)
+      listing.receivedBytes += Buffer.byteLength(response.body)
       refusePastLimit('its answer', 'cloudResponse', listing.receivedBytes)
-      return answer
+      return response
     } catch (error) {
       if (error instanceof InputTooLargeError) throw this.failure(error.message, error.remedy)
       throw this.failure(call.signal.aborted ? `no answer within ${timeoutMs / 1000} s` : causeOf(error))
@@ -109,7 +109,7 @@ export class CloudService {
     return new CloudError(condition('cloud-unreachable', this.name, { cause, remedy }))
   }
 
-  /** The error for a response in which the service reports a fault of its own: the way to it works. */
+  /** The error for a response in which the service reports a fault of its own: the path to it works. */
   fault(cause: string): CloudError {
     return this.failure(cause, "the daemon tries again by itself; if this lasts, read the cloud's status page")
   }

@@ -140,7 +140,7 @@ export class ExtensionBackend implements Backend {
       PUBLIC_IP: publicIp === 0 ? '' : formatAddress(publicIp),
       PUBLIC_IPV6: addressText(publicIpv6 ?? undefined),
     }
-    const data = [backendData, backendV6Data].find((one) => typeof one === 'string') ?? ''
+    const data = [backendData, backendV6Data].find((value) => typeof value === 'string') ?? ''
     const { output, failure } = await this.#execute(name, variables, `${data}\n`)
     return failure === null || output === '' ? failure : `${failure}: ${clipped(output)}`
   }

@@ -72,16 +72,16 @@ export function programmable(wanted: readonly PeerRow[]): { rows: PeerRow[]; ref
     }
     const [first, ...more] = row.subnets
     const ofPeer = duplicateMac(row, macs.get(row.mac)) ?? duplicateGateway(first, gateways.get(first.gateway))
-    for (const one of row.subnets) {
-      const holder = gateways.get(one.gateway)
-      const reason = ofPeer ?? duplicateGateway(one, holder)
-      if (reason === null) gateways.set(one.gateway, one)
+    for (const entry of row.subnets) {
+      const holder = gateways.get(entry.gateway)
+      const reason = ofPeer ?? duplicateGateway(entry, holder)
+      if (reason === null) gateways.set(entry.gateway, entry)
       // A subnet that two leases claim is programmed for the first of them, and not refused.
-      else if (holder?.subnet !== one.subnet) refused.set(one.subnet, { ...reason, subject: one.subnet })
+      else if (holder?.subnet !== entry.subnet) refused.set(entry.subnet, { ...reason, subject: entry.subnet })
     }
     if (ofPeer !== null) continue
     macs.set(row.mac, row)
-    rows.push({ ...row, subnets: [first, ...more.filter((one) => gateways.get(one.gateway) === one)] })
+    rows.push({ ...row, subnets: [first, ...more.filter((entry) => gateways.get(entry.gateway) === entry)] })
   }
   return { rows, refused }
 }

@@ -45,7 +45,7 @@ export function partialConflicts(
   routes: readonly ParsedRoute[],
 ): Map<string, Condition> {
   const conflicts = new Map<string, { route: string; others: number }>()
-  const known = new Map(subnets.map((one) => [one.subnet, one]))
+  const known = new Map(subnets.map((peer) => [peer.subnet, peer]))
   // There are few lengths: most networks allocate subnets of one length.
   const lengths = new Set(subnets.map(({ subnet }) => Number(subnet.slice(subnet.indexOf('/') + 1))))
   const shortest = Math.min(...lengths)
@@ -74,14 +74,14 @@ export function wholeConflicts(subnets: readonly PeerSubnet[], routes: readonly 
   const conflicts = new Map<string, Condition>()
   const byDestination = byPrefix(routes)
   const lengths = [...new Set(routes.map(({ prefix }) => prefix.length))].sort((a, b) => b - a)
-  for (const one of byDestination.size === 0 ? [] : subnets) {
-    const subnet = parseDestination(one.subnet)
+  for (const peer of byDestination.size === 0 ? [] : subnets) {
+    const subnet = parseDestination(peer.subnet)
     if (subnet === null) continue
     const around = lengths.filter((length) => length <= subnet.length)
     const candidates = around.map((length) => byDestination.get(formatPrefix(prefixAround(subnet.address, length))))
     const best = candidates.find((route) => route !== undefined)
-    if (best === undefined || best.isOurs || leadsTo(one, best)) continue
-    conflicts.set(one.subnet, condition('route-conflict', one.subnet, { route: describeRoute(best.info) }))
+    if (best === undefined || best.isOurs || leadsTo(peer, best)) continue
+    conflicts.set(peer.subnet, condition('route-conflict', peer.subnet, { route: describeRoute(best.info) }))
   }
   return conflicts
 }

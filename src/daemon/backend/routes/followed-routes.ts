@@ -130,7 +130,7 @@ class RouteFollower {
   #peerOfRoute({ route, prefix }: PossibleRoute, destination: Prefix, holder: ForwardingEntry | undefined) {
     const gateways = gatewaysInto(this.#overlay.deviceName, route)
     if (gateways.length === 0 || route.protocol === 'kernel') return undefined
-    const network = this.#overlay.networks.find((one) => containsPrefix(one, destination))
+    const network = this.#overlay.networks.find((pods) => containsPrefix(pods, destination))
     // Flannel has a route for each lease, which wins over a shorter one.
     const isShorter = network !== undefined && prefix.length < (holder?.prefix.length ?? network.length + 1)
     if (isShorter || (network !== undefined && gateways[0] === null)) return holder?.vtep

@@ -98,7 +98,7 @@ function hostSources(lease: Lease, local: OwnTunnel, networks: readonly Prefix[]
   if (peer === undefined) return []
   const { publicIp, publicIpv6 } = lease.attributes
   return [...new Set([publicIp, publicIpv6 ?? 0n, ...(lease.nodeAddresses ?? [])])]
-    .filter((address) => ![NOT_TUNNELLED, networks].some((list) => list.some((one) => containsAddress(one, address))))
+    .filter((address) => ![NOT_TUNNELLED, networks].some((list) => list.some((net) => containsAddress(net, address))))
     .map((address) => ({ prefix: prefixAround(address, typeof address === 'number' ? 32 : 128), peer }))
 }
 

@@ -237,12 +237,12 @@ export class WorkerPriority {
   }
 
   #refused(report: PriorityReport): Condition {
-    const data = { obstacle: this.#obstacle(report), error: getSystemErrorName(-report.errno) }
+    const data = { obstacle: this.#blocker(report), error: getSystemErrorName(-report.errno) }
     return condition('realtime-refused', 'workers', { ...data, startedBy: ownLaunch().by })
   }
 
   /** The kernel answers all of these with EPERM (sched_setscheduler(2)). */
-  #obstacle({ errno, isFiltered }: PriorityReport): RealtimeBlocker {
+  #blocker({ errno, isFiltered }: PriorityReport): RealtimeBlocker {
     if (isFiltered) return 'filter'
     if (errno !== errnos.EPERM) return 'other'
     return this.#isPermitted() ? 'budget' : 'permission'

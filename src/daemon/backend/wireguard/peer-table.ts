@@ -48,7 +48,7 @@ export class PeerTable {
   plan({ peers }: UniquePeers, present: DeviceState['peers'], contactsAll: boolean): DeviceChange {
     return {
       removed: [...present.keys()].filter((publicKey) => !peers.has(publicKey)),
-      changed: [...peers.values()].flatMap((one) => this.#changesOf(one, present.get(one.publicKey), contactsAll)),
+      changed: [...peers.values()].flatMap((peer) => this.#changesOf(peer, present.get(peer.publicKey), contactsAll)),
     }
   }
 
@@ -65,11 +65,11 @@ export class PeerTable {
       history?.update(peer, now)
       known.set(publicKey, { wanted, history: history ?? new SessionHistory(peer, now), heardFrom })
       if (peer.endpoint !== null) continue
-      const data = { cause: wanted.obstacle }
+      const data = { cause: wanted.blocker }
       pending.push(...wanted.subnets.map((subnet) => condition('wireguard-endpoint-missing', subnet, data)))
     }
     this.#known = known
-    this.#bySubnet = new Map([...known.values()].map((one) => [one.wanted.subnets[0], one]))
+    this.#bySubnet = new Map([...known.values()].map((peer) => [peer.wanted.subnets[0], peer]))
     this.#pending = pending
   }
 

@@ -74,7 +74,7 @@ function runToExit([program, ...args]: readonly [string, ...string[]]): Promise<
 
 /** Leaves out the box in which wireguard-go recommends the kernel's module, and the time, which would make each failure new. */
 function lastLine(output: string): string | null {
-  const line = output.split('\n').findLast((one) => /^\s*[^\s\u2500-\u257f]/.test(one))
+  const line = output.split('\n').findLast((text) => /^\s*[^\s\u2500-\u257f]/.test(text))
   return line === undefined ? null : sanitize(line.replace(/^.*\d\d:\d\d:\d\d /, ''), 200)
 }
 
@@ -88,7 +88,7 @@ export async function deleteDevice(device: string): Promise<void> {
 /** Returns the process of this network namespace that was started for the TUN device and has it open, if it is visible. */
 export function findProgram(device: string): ProcessIdentity | null {
   const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
-  const pid = pids.map(Number).find((one) => holdsDevice(one, device))
+  const pid = pids.map(Number).find((candidate) => holdsDevice(candidate, device))
   return pid === undefined ? null : identify(pid)
 }
 

@@ -151,7 +151,7 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
       blocker === null || this.peers === null
         ? this.#pendingPaths(this.#table.pending)
         : this.#allPending(this.peers, node, blocker)
-    const conditions = [this.#fault, gone, this.#routeWatch.unreadable, restarted].filter((one) => one !== null)
+    const conditions = [this.#fault, gone, this.#routeWatch.unreadable, restarted].filter((fault) => fault !== null)
     const counters = () => ({ 'wireguard.restarts': this.#restarts })
     return mergeReports({ ...report, conditions, paths, counters }, { paths: this.#routeWatch.paths })
   }

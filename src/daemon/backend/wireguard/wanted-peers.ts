@@ -26,7 +26,7 @@ export interface WantedPeer {
   /** `null` if this node cannot send to the address of the lease. The peer may still reach this node. */
   readonly endpoint: string | null
   /** Why there is no endpoint; else empty. */
-  readonly obstacle: string
+  readonly blocker: string
 }
 
 export type OwnDevice = Pick<LocalVtep, 'networks' | 'port' | 'underlayAddress' | 'publicAddresses'>
@@ -46,8 +46,8 @@ export function wantedPeers(leases: readonly Lease[], own: OwnDevice, mode: Wire
     const isPortTrue = mode === 'separate' || tunnel?.family === 'ipv4'
     const port = (isPortTrue ? data.port : null) ?? own.port
     const endpoint = address === null ? null : withPort(formatAddress(address), port)
-    const obstacle = endpoint === null ? blockers[0]! : ''
-    return { lease, publicKey: data.publicKey, subnets: [subnet, ...more] as const, endpoint, obstacle }
+    const blocker = endpoint === null ? blockers[0]! : ''
+    return { lease, publicKey: data.publicKey, subnets: [subnet, ...more] as const, endpoint, blocker }
   })
 }
 
@@ -97,9 +97,9 @@ export interface UniquePeers {
  */
 export function withUniqueKeys(wanted: readonly WantedPeer[], present: DeviceState['peers']): UniquePeers {
   const hasKey = ({ publicKey, subnets }: WantedPeer) => present.get(publicKey)?.subnets.includes(subnets[0]) === true
-  const beats = (one: WantedPeer, other: WantedPeer) => {
-    if (hasKey(one) !== hasKey(other) && !sameHolder(one.lease, other.lease)) return hasKey(one)
-    return one.lease.revision > other.lease.revision
+  const beats = (peer: WantedPeer, other: WantedPeer) => {
+    if (hasKey(peer) !== hasKey(other) && !sameHolder(peer.lease, other.lease)) return hasKey(peer)
+    return peer.lease.revision > other.lease.revision
   }
   const peers = new Map<string, WantedPeer>()
   for (const peer of wanted) {

@@ -49,9 +49,10 @@ export async function openWireguard(
   const { implementation, why } = await choose(present, host)
   const what = implementation === 'kernel' ? "the kernel's WireGuard" : host.options.program
   host.tools.log.info('dataplane-chosen', `using ${what}${why === null ? '' : `: ${why}`}`, { dataplane: 'wireguard' })
-  const devices = mapTunnels(ports, (one) => {
-    const device = implementation === 'kernel' ? new KernelDevice(one.name) : new ProgramDevice(one.name, host.options)
-    return { ...one, device }
+  const devices = mapTunnels(ports, (port) => {
+    const device =
+      implementation === 'kernel' ? new KernelDevice(port.name) : new ProgramDevice(port.name, host.options)
+    return { ...port, device }
   })
   return new WireguardBackend(devices, config, host, why)
 }

@@ -133,7 +133,7 @@ export class Annotations {
       return address !== null && isUnicast(address) ? address : null
     }
     const read = (ipv4: string, ipv6: string): UnderlayAddress[] =>
-      [this.#address(node, ipv4, hostIpv4), this.#address(node, ipv6, parseIpv6)].filter((one) => one !== null)
+      [this.#address(node, ipv4, hostIpv4), this.#address(node, ipv6, parseIpv6)].filter((ip) => ip !== null)
     try {
       return {
         local: read('node-public-ip', 'node-public-ipv6'),

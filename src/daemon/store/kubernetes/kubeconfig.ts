@@ -107,7 +107,8 @@ function clusterOf(cluster: Section): KubeCluster {
     skipsVerification: cluster.flag('insecure-skip-tls-verify'),
     proxyUrl: cluster.text('proxy-url'),
     disablesCompression: cluster.flag('disable-compression'),
-    pluginConfig: cluster.sections('extensions').find((one) => one.text('name') === EXEC_EXTENSION)?.members.extension,
+    pluginConfig: cluster.sections('extensions').find((item) => item.text('name') === EXEC_EXTENSION)?.members
+      .extension,
   }
 }
 
@@ -152,7 +153,7 @@ function execOf(exec: Section): ExecConfig {
   return {
     command: command.includes('/') ? exec.path('command') : command,
     args: exec.texts('args'),
-    env: Object.fromEntries(exec.sections('env').map((one) => [one.text('name'), one.text('value')])),
+    env: Object.fromEntries(exec.sections('env').map((entry) => [entry.text('name'), entry.text('value')])),
     apiVersion: exec.text('apiVersion') || 'client.authentication.k8s.io/v1',
     installHint: exec.text('installHint'),
     providesClusterInfo: exec.flag('provideClusterInfo'),
@@ -179,12 +180,12 @@ class Section {
   }
 
   sections(key: string): Section[] {
-    return this.#list(key).map((one) => new Section(one, key, this.#directory))
+    return this.#list(key).map((item) => new Section(item, key, this.#directory))
   }
 
   /** Returns the member `key` of the entry of a list that has this name. */
   named(list: string, key: string, name: string): Section | null {
-    const entry = this.sections(list).find((one) => one.text('name').trim() === name)
+    const entry = this.sections(list).find((section) => section.text('name').trim() === name)
     return entry?.section(key) ?? null
   }
 
@@ -193,7 +194,7 @@ class Section {
   }
 
   texts(key: string): string[] {
-    return this.#list(key).map((one) => textOf(one, key))
+    return this.#list(key).map((item) => textOf(item, key))
   }
 
   /** kubectl reads the booleans of YAML 1.1. */

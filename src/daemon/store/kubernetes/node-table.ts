@@ -50,7 +50,7 @@ export class NodeTable implements NodeCache {
     if (entry === undefined) this.#entries.delete(name)
     else this.#entries.set(name, entry)
     replaceLease(this.#leases, before?.lease ?? null, entry?.lease ?? null)
-    if (name !== this.#own?.nodeName) return [before, entry].some((one) => one?.lease || one?.unreadable)
+    if (name !== this.#own?.nodeName) return [before, entry].some((node) => node?.lease || node?.unreadable)
     this.#assigned = (node && (podCidrsOf(node, this.#families) ?? podCidrsOf(node))) ?? undefined
     return true
   }

@@ -36,7 +36,7 @@ export class AwsStandIn implements StandIn {
   }
 
   metadata(call: ServiceCall, caller: VpcInstance): ServiceResponse {
-    return this.#metadata.answer(call, caller)
+    return this.#metadata.respond(call, caller)
   }
 
   async api(call: ServiceCall): Promise<ServiceResponse> {
@@ -95,7 +95,7 @@ class AwsMetadata {
     this.#issuer = issuer
   }
 
-  answer({ method, url, headers }: ServiceCall, caller: VpcInstance): ServiceResponse {
+  respond({ method, url, headers }: ServiceCall, caller: VpcInstance): ServiceResponse {
     if (method === 'PUT' && url.pathname === '/latest/api/token') {
       const seconds = Number(headers[TTL_HEADER])
       if (!Number.isInteger(seconds) || seconds < 1 || seconds > MAX_TTL_SECONDS)

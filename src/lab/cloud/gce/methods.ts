@@ -28,7 +28,7 @@ interface GceMethod {
   readonly line: RegExp
   readonly permissions: readonly string[]
   /** Returns the resource of the response; `undefined` if there is none. @throws ServiceRefusal */
-  answer(call: GceCall): object | undefined
+  handle(call: GceCall): object | undefined
 }
 
 const UPDATE_POLICY = 'compute.networks.updatePolicy'
@@ -36,20 +36,20 @@ const MAX_PAGE = 500
 const NAME = /^[a-z](?:[-a-z0-9]{0,61}[a-z0-9])?$/
 
 export const GCE_METHODS: readonly GceMethod[] = [
-  { line: /^GET zones\/[^/]+\/instances\/[^/]+$/, permissions: ['compute.instances.get'], answer: getInstance },
+  { line: /^GET zones\/[^/]+\/instances\/[^/]+$/, permissions: ['compute.instances.get'], handle: getInstance },
   {
     line: /^GET global\/networks\/[^/]+$/,
     permissions: ['compute.networks.get'],
-    answer: ({ path }) => (path === GCE_NETWORK_PATH ? networkResource() : undefined),
+    handle: ({ path }) => (path === GCE_NETWORK_PATH ? networkResource() : undefined),
   },
-  { line: /^GET global\/routes$/, permissions: ['compute.routes.list'], answer: listRoutes },
-  { line: /^GET global\/routes\/[^/]+$/, permissions: ['compute.routes.get'], answer: getRoute },
-  { line: /^POST global\/routes$/, permissions: ['compute.routes.create', UPDATE_POLICY], answer: once(insertRoute) },
-  { line: /^DELETE global\/routes\/[^/]+$/, permissions: ['compute.routes.delete'], answer: once(deleteRoute) },
+  { line: /^GET global\/routes$/, permissions: ['compute.routes.list'], handle: listRoutes },
+  { line: /^GET global\/routes\/[^/]+$/, permissions: ['compute.routes.get'], handle: getRoute },
+  { line: /^POST global\/routes$/, permissions: ['compute.routes.create', UPDATE_POLICY], handle: once(insertRoute) },
+  { line: /^DELETE global\/routes\/[^/]+$/, permissions: ['compute.routes.delete'], handle: once(deleteRoute) },
   {
     line: /^GET global\/operations\/[^/]+$/,
     permissions: ['compute.globalOperations.get'],
-    answer: ({ path, operations }) => operations.named(lastPart(path)),
+    handle: ({ path, operations }) => operations.named(lastPart(path)),
   },
 ]
 
@@ -93,7 +93,7 @@ function listRoutes({ url: { searchParams }, lab }: GceCall): object {
 }
 
 /** A write that repeats the `requestId` of an earlier one gets the operation of that one. */
-function once(write: GceMethod['answer']): GceMethod['answer'] {
+function once(write: GceMethod['handle']): GceMethod['handle'] {
   return (call) => call.operations.repeated(call.url.searchParams.get('requestId')) ?? write(call)
 }
 

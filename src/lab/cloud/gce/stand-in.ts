@@ -78,8 +78,8 @@ export class GceStandIn implements StandIn {
     if (missing !== undefined) {
       throw new ServiceRefusal(403, 'forbidden', `Required '${missing}' permission for '${resource}'`)
     }
-    const answer = method?.answer({ ...call, path, host: credentials.host, lab, operations: this.#operations })
-    if (answer === undefined) throw new ServiceRefusal(404, 'notFound', `The resource '${resource}' was not found`)
-    return answer
+    const result = method?.handle({ ...call, path, host: credentials.host, lab, operations: this.#operations })
+    if (result === undefined) throw new ServiceRefusal(404, 'notFound', `The resource '${resource}' was not found`)
+    return result
   }
 }

@@ -40,7 +40,7 @@ export interface TourHop {
 /** Links of release 0.3 name a hop by its number. Each opens the hop that has its subject. */
 const NUMBERED_HOPS: readonly HopName[] = ['tunnel', 'arp', 'fdb', 'mtu', 'router', 'lease', 'etcd', 'summary']
 
-export function stopInLink(value: string | null): HopName {
+export function hopInLink(value: string | null): HopName {
   return HOP_NAMES.find((name) => name === value) ?? NUMBERED_HOPS[Number(value) - 1] ?? 'pods'
 }
 

@@ -8,7 +8,7 @@ import { type Build, changed, NOTHING_BUILT, tryPing } from './build.ts'
 import { huesIn, plainFaces } from './built-plan.ts'
 import { Guide } from './guide.tsx'
 import { followPing, type PingPath } from './moments.ts'
-import { HOP_NAMES, type HopName, planTour, stopInLink } from './tour-hops.ts'
+import { HOP_NAMES, type HopName, hopInLink, planTour } from './tour-hops.ts'
 import { TourPicture } from './tour-picture.tsx'
 import './tour.css'
 
@@ -26,7 +26,7 @@ const MAX_LENGTH_BYTES = 1550
 export function TourView({ onExercise }: { onExercise(): void }) {
   const { tour } = useTexts()
   const { stops, values } = planTour()
-  const name = stopInLink(useHash().get('stop'))
+  const name = hopInLink(useHash().get('stop'))
   const { start, change, touch, isReached } = stops[name]
   const [saved, save] = useState<Progress>()
   const progress = saved?.name === name ? saved : undefined

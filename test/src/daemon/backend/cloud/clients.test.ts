@@ -262,8 +262,8 @@ describe('Compute Engine', () => {
 
   test('has the default endpoints, and reads canIpForward and the mode of the network', async () => {
     const { client, options } = onInstance()
-    const { obstacle, reserved } = await client.read(ADDRESS)
-    expect([obstacle?.code, reserved]).toEqual(['cloud-ip-forward-off', parsePrefix('10.128.0.0/9')])
+    const { blocker, reserved } = await client.read(ADDRESS)
+    expect([blocker?.code, reserved]).toEqual(['cloud-ip-forward-off', parsePrefix('10.128.0.0/9')])
     expect(options.origins()).toEqual(['http://169.254.169.254', 'https://compute.googleapis.com'])
   })
 

@@ -57,7 +57,7 @@ test.each([
   ['224.0.0.1', 'is not usable between hosts'],
 ])('%s is not an endpoint', (address, why) => {
   const peers = wantedPeers([wireguardLease(2, { publicIp: ip(address) })], OVER_IPV4, 'separate')
-  expect(peers).toMatchObject([{ endpoint: null, obstacle: expect.stringContaining(why) }])
+  expect(peers).toMatchObject([{ endpoint: null, blocker: expect.stringContaining(why) }])
 })
 
 function unique(leases: Lease[], holder: number | null) {

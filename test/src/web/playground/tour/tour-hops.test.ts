@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { type Build, changed, tryPing } from '../../../../../src/web/playground/tour/build.ts'
 import { followPing } from '../../../../../src/web/playground/tour/moments.ts'
-import { type HopName, planTour, stopInLink } from '../../../../../src/web/playground/tour/tour-hops.ts'
+import { type HopName, hopInLink, planTour } from '../../../../../src/web/playground/tour/tour-hops.ts'
 
 const { stops, values } = planTour()
 
@@ -90,6 +90,6 @@ it('makes the same envelopes in userspace, but for the source port', () => {
 })
 
 it('opens a stop by its name, or by the number that its subject had in release 0.3', () => {
-  expect(['etcd', '1', '4', '5', '8'].map(stopInLink)).toEqual(['etcd', 'tunnel', 'mtu', 'router', 'summary'])
-  for (const value of [null, '0', '9', '1.5', '1e99', 'constructor']) expect(stopInLink(value)).toBe('pods')
+  expect(['etcd', '1', '4', '5', '8'].map(hopInLink)).toEqual(['etcd', 'tunnel', 'mtu', 'router', 'summary'])
+  for (const value of [null, '0', '9', '1.5', '1e99', 'constructor']) expect(hopInLink(value)).toBe('pods')
 })

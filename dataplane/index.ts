@@ -50,6 +50,7 @@ export {
   type OperatorSettings,
   type OuterDf,
   type RawPorts,
+  SENDER_PORTS,
   type SourceCheckMode,
   type UdpGsoMode,
   type WorkerDriver,

@@ -137,6 +137,12 @@ export async function openSendingSockets(address: UnderlayAddress, count: number
   return openSenders(address, count, outerDf)
 }
 
+/** Resolves with the port to which each socket is bound. */
+export async function portsOfSockets(fds: readonly number[]): Promise<number[]> {
+  const { localPort } = await import('./io/linux/udp-open.ts')
+  return fds.map((fd) => localPort(fd))
+}
+
 /** Uses sending sockets that another process has opened, and replaces those with a wrong port; see io/linux/udp-open.ts. */
 export async function adoptSendingSockets(
   fds: readonly number[],

@@ -10,15 +10,17 @@ import {
   prefixBehind,
 } from '../../dataplane/index.ts'
 import type { IpFamily } from '../base/ip-family.ts'
-import { ENCAPSULATIONS, type Encapsulation } from '../config/encapsulations.ts'
+import { ENCAPSULATIONS } from '../config/encapsulations.ts'
 import { DEFAULT_BRIDGE, offsetAddress, podAddress } from '../config/subnet-addresses.ts'
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
 import type { LinkInfo } from './ip.ts'
 import { linkNamed } from './links.ts'
-import type { DescribedPacket, NeededPacket } from './packet.ts'
+import type { DescribedPacket, NeededPacket, PortRange } from './packet.ts'
 import { type BridgedPod, bridgedPods, type ConfiguredBridge } from './pod-bridge.ts'
 import type { Hop, PacketRoute, RouteDecision } from './routes/route-lookup.ts'
 import type { HostSnapshot } from './snapshot.ts'
+import { likelySender, sourcePortsOf, type TunnelSender } from './source-ports.ts'
+import { DEFAULT_LOCAL_PORTS } from './sysctl.ts'
 import { tunnelTransport } from './tunnel-transport.ts'
 
 /** Most peers whose flows are evaluated: each flow passes all rules, of which a host may have tens of thousands. */
@@ -39,8 +41,8 @@ export interface HostFlows {
   readonly flows: readonly Flow[]
 }
 
-/** The ends of the kernel's default ip_local_port_range, from which VTEPs and pods take their source ports. */
-export const LOCAL_PORTS = [32768, 60999] as const
+/** The source port of a sample connection. */
+export const CLIENT_PORT = DEFAULT_LOCAL_PORTS.first
 /** A port of pods that rules have no reason to single out. */
 export const POD_PORT = 7777
 
@@ -50,8 +52,10 @@ export interface TunnelEnds {
   readonly local: string | undefined
   /** The peer's address. */
   readonly peer: string | undefined
-  readonly encapsulation: Encapsulation
-  readonly port: number
+  /** The MAC in the peer's lease. */
+  readonly peerMac?: string | null | undefined
+  /** This host's end. */
+  readonly sender: TunnelSender
   readonly underlayInterface: string | undefined
   readonly underlayNetwork?: string | undefined
   /** True if a loopback device holds the underlay address. Default: false. */
@@ -60,36 +64,33 @@ export interface TunnelEnds {
 
 /** Returns the datagrams from and to a peer. */
 export function tunnelFlows(ends: TunnelEnds): Flow[] {
-  const { family, local, peer, port, underlayInterface: device, usesAnyUplink = false } = ends
-  const tunnel = ENCAPSULATIONS[ends.encapsulation]
-  const hasPorts = tunnel.protocol === 'udp'
+  const { family, local, peer, sender, underlayInterface: device, usesAnyUplink = false } = ends
+  const tunnel = ENCAPSULATIONS[sender.encapsulation]
   const hop = (name?: string) =>
     peer === undefined || name === undefined ? undefined : { device: name, gateway: null }
-  // Both ends of WireGuard send from the port on which they listen.
-  const sourcePorts: readonly number[] = tunnel.nextHop === 'key' || !hasPorts ? [port] : LOCAL_PORTS
   const isAuthenticated = tunnel.nextHop === 'key'
   const flow = { kind: 'tunnel', peer, usesAnyUplink, isAuthenticated, underlayNetwork: ends.underlayNetwork } as const
-  return sourcePorts.flatMap((sourcePort): Flow[] => {
-    const outer = {
-      family,
-      state: 'new',
-      ...tunnelTransport(tunnel, port).packet,
-      ...(hasPorts ? { sourcePort } : {}),
-    } as const
-    const from = {
-      ...outer,
-      direction: 'input',
-      source: peer,
-      destination: local,
-      inputDevice: device,
-      hasReversePath: true,
-    } as const
-    const to = { ...outer, direction: 'output', source: local, destination: peer, outputDevice: device } as const
-    return [
-      { ...flow, packet: from, expected: hop('lo') },
-      { ...flow, packet: to, expected: hop(device) },
-    ]
-  })
+  const outer = { family, state: 'new', ...tunnelTransport(tunnel, sender.port).packet } as const
+  const from = {
+    ...outer,
+    direction: 'input',
+    source: peer,
+    destination: local,
+    inputDevice: device,
+    hasReversePath: true,
+  } as const
+  const to = { ...outer, direction: 'output', source: local, destination: peer, outputDevice: device } as const
+  return [
+    ...fromPorts({ ...flow, packet: from, expected: hop('lo') }, sourcePortsOf(likelySender(sender, ends.peerMac))),
+    ...fromPorts({ ...flow, packet: to, expected: hop(device) }, sourcePortsOf(sender)),
+  ]
+}
+
+/** Returns the flow from each end of a range of source ports. */
+export function fromPorts<Needed extends NeededPacket>(flow: Needed, sourcePorts: PortRange | undefined): Needed[] {
+  if (sourcePorts === undefined) return [flow]
+  const ends = new Set([sourcePorts.first, sourcePorts.last])
+  return [...ends].map((sourcePort) => ({ ...flow, sourcePorts, packet: { ...flow.packet, sourcePort } }))
 }
 
 /** Returns the network of an address of this host, unless it has room for no other host. */
@@ -105,7 +106,8 @@ export function storeFlows(ofTunnel: readonly Flow[], destinationPort: number): 
   return arriving.map((flow) => ({
     ...flow,
     kind: 'store',
-    packet: { ...flow.packet, protocol: 'tcp', sourcePort: LOCAL_PORTS[0], destinationPort },
+    sourcePorts: undefined,
+    packet: { ...flow.packet, protocol: 'tcp', sourcePort: CLIENT_PORT, destinationPort },
   }))
 }
 
@@ -247,7 +249,7 @@ function fromPod(
     state: 'new',
     source: pod ?? (subnet && podAddress(subnet, 1)),
     destination,
-    sourcePort: LOCAL_PORTS[0],
+    sourcePort: CLIENT_PORT,
     destinationPort: POD_PORT,
     hasSamplePorts: true,
     inputDevice: bridge ?? DEFAULT_BRIDGE,
@@ -262,7 +264,7 @@ export function flowsBetween(packet: DescribedPacket, network: string): Flow[] {
     ...packet,
     protocol: 'tcp',
     state: 'new',
-    sourcePort: LOCAL_PORTS[0],
+    sourcePort: CLIENT_PORT,
     destinationPort: POD_PORT,
     hasSamplePorts: true,
   } as const

@@ -2,6 +2,12 @@
 // route lookup (routes/route-lookup.ts) answer. No such packet is sent.
 import type { IpFamily } from '../base/ip-family.ts'
 
+/** Both ends are included. */
+export interface PortRange {
+  readonly first: number
+  readonly last: number
+}
+
 /** An unfragmented unicast packet without IP options or extension headers. An optional field that is absent is not known. */
 export interface DescribedPacket {
   readonly family: IpFamily
@@ -63,6 +69,8 @@ export interface NeededPacket {
   readonly isAuthenticated?: boolean
   /** For `store`: the remedy opens the ports from that of the packet to this one. Default: only the first. */
   readonly lastPort?: number | undefined
+  /** For a tunnel with ports: all that its sender uses. The packet has one of them. */
+  readonly sourcePorts?: PortRange | undefined
   readonly packet: DescribedPacket
 }
 

@@ -1,5 +1,6 @@
 // The interface of a backend, which connects the pods of this node with those of its peers: by the userspace engine, by the
 // kernel's VTEP, by routes, or by commands of the operator. docs/backends.md compares them; open-backend.ts chooses one.
+
 import type {
   OuterDf,
   PeerTraffic,
@@ -11,6 +12,7 @@ import type {
   WorkerTraces,
 } from '../../../dataplane/index.ts'
 import type { Feature } from '../../../dataplane/linux.ts'
+import type { PortRange } from '../../host/packet.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import type { Condition } from '../../model/status/conditions.ts'
@@ -41,6 +43,8 @@ export interface BackendReport {
   readonly driver: WorkerDriver | 'kernel' | 'program' | 'none'
   /** What distinguishes flows in the underlay: `none`, `16 source ports`, … */
   readonly entropy: string
+  /** The UDP source ports of tunnel packets; absent without such a tunnel, and for WireGuard. */
+  readonly sourcePorts?: PortRange | undefined
   /** DF of tunnel packets. `set` for ipip, whose packets have the DF of the packets inside them. */
   readonly outerDf: OuterDf
   /** `off` for every dataplane but the engine. */

@@ -1,6 +1,6 @@
 // Watches for policy rules (ip-rule(8)) that take the node's packets away from its routes, as VPN clients add them. The
 // backends see only the main table, in which all is well then. Such rules are left alone and reported.
-import { formatAddress, formatPrefix } from '../../../dataplane/index.ts'
+import { formatAddress, formatMac, formatPrefix } from '../../../dataplane/index.ts'
 import type { ChangeSignal } from '../../base/change-signal.ts'
 import type { Clock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
@@ -156,8 +156,14 @@ function flowsOf(
   return carried.flatMap(({ deviceName, underlayAddress, network, port = node.port }) => {
     const pods = podsIn(network, links)
     const local = formatAddress(underlayAddress)
+    const sender = {
+      encapsulation,
+      port,
+      isUserspace: backend.dataplane === 'userspace',
+      reported: backend.sourcePorts,
+    }
     return peers.peers.slice(0, MAX_CHECKED_PEERS).flatMap(({ tunnels, attributes }) => {
-      const subnet = tunnels.find(({ family }) => family === network.family)?.subnet
+      const { subnet, vtepMac = null } = tunnels.find(({ family }) => family === network.family) ?? {}
       const address = typeof underlayAddress === 'number' ? attributes.publicIp : attributes.publicIpv6
       if (subnet === undefined || address === null) return []
       const path = backend.paths.get(formatPrefix(subnet))?.kind ?? (deviceName === '' ? 'direct' : 'tunnel')
@@ -165,7 +171,8 @@ function flowsOf(
       if (path === 'none') return []
       const gateway = backend.dataplane === 'cloud' ? null : peer
       if (path === 'direct') return podFlows(pods, { device: underlayInterface, gateway }, { peer, subnet })
-      const ends = { encapsulation, local, peer, port, underlayInterface, usesAnyUplink }
+      const peerMac = vtepMac === null ? null : formatMac(vtepMac)
+      const ends = { sender, local, peer, peerMac, underlayInterface, usesAnyUplink }
       return [
         ...podFlows(pods, { device: deviceName, gateway: null }, { peer, subnet }),
         ...tunnelFlows({ family: familyOf(local), ...ends }),

@@ -75,6 +75,7 @@ export function statusOf(
     dataplane: backend.dataplane,
     dataplaneWhy: backend.why,
     entropy: backend.entropy,
+    ...(backend.sourcePorts === undefined ? {} : { sourcePorts: backend.sourcePorts }),
     driver: backend.driver,
     outerDf: backend.outerDf,
     sourceCheck: backend.sourceCheck,

@@ -1,8 +1,11 @@
 // Faults between this host and its pods that only the addresses of the pods reveal.
-import { formatPrefix, overlaps, parseIpPrefix } from '../../../dataplane/index.ts'
+
+import { formatPrefix, overlaps, type Prefix, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import { namedFew } from '../../base/text.ts'
 import { bridgeCidr, DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
+import { engineNetworkRemedy, isEngineBridge } from '../engine-bridges.ts'
 import type { AddressInfo, LinkInfo } from '../ip.ts'
 import { globalAddresses, linkNamed, linkWithAddress } from '../links.ts'
 import { bridgesIn } from '../pod-bridge.ts'
@@ -30,10 +33,76 @@ function prefixOf({ address }: AddressedPod): BridgeRange['range'] {
   return parseIpPrefix(`${address.local}/${address.prefixlen}`)!
 }
 
-export function rangesOfPods(pods: readonly AddressedPod[]): BridgeRange[] {
+/** Returns the pods that have addresses of the subnet's family, and none in the subnet. */
+function podsOutside({ podPorts }: Pick<HostSnapshot, 'podPorts'>, subnet: Prefix): AddressedPod[] {
+  return podPorts.flatMap((pod) => {
+    const ofFamily = pod.addresses.filter(({ local }) => familyOf(local) === familyOf(subnet.address))
+    const [address] = ofFamily
+    const isInside = ofFamily.some(({ local }) => covers(formatPrefix(subnet), local))
+    return address === undefined || isInside ? [] : [{ ...pod, address }]
+  })
+}
+
+/** Returns the prefixes of all pods on bridges. Those of another subnet count too, so that no remedy takes their gateway. */
+export function rangesOfPods(host: Pick<HostSnapshot, 'podPorts'>, subnets: readonly PodSubnet[]): BridgeRange[] {
+  const pods = subnets.flatMap(({ subnet }) => [
+    ...podsWithin(host, formatPrefix(subnet)),
+    ...podsOutside(host, subnet),
+  ])
   return pods.flatMap((pod) =>
     pod.port.master === undefined ? [] : [{ bridge: pod.port.master, range: prefixOf(pod) }],
   )
+}
+
+/**
+ * Returns one fault for each bridge and family with pods that have an address of another subnet. Peers send their replies to
+ * the holder of that subnet, whichever address the bridge has.
+ * @param podBridges the names of the bridges of this node's pods
+ */
+export function strayPodFaults(
+  host: HostSnapshot,
+  subnets: readonly PodSubnet[],
+  podBridges: readonly string[],
+): HostFault[] {
+  return subnets.flatMap(({ subnet, network }) => {
+    const strays = podsOutside(host, subnet).filter((pod) => isStray(host, pod, network, podBridges))
+    return [...new Set(strays.map(({ port }) => port.master!))].map((bridge) => {
+      const pods = strays.filter(({ port }) => port.master === bridge)
+      return strayFault(host, pods, bridge, subnet)
+    })
+  })
+}
+
+function isStray(
+  host: HostSnapshot,
+  { port: { master }, address }: AddressedPod,
+  network: Prefix | undefined,
+  podBridges: readonly string[],
+): boolean {
+  if (master === undefined) return false
+  const isInNetwork = network !== undefined && covers(formatPrefix(network), address.local)
+  if (!podBridges.includes(master)) return isInNetwork && isEngineBridge(master)
+  // The operator may run a second network on the bridge of the pods.
+  const gateways = globalAddresses(linkNamed(host, master))
+  return isInNetwork || !gateways.some(({ local, prefixlen }) => covers(`${local}/${prefixlen}`, address.local))
+}
+
+function strayFault(host: HostSnapshot, pods: readonly AddressedPod[], bridge: string, subnet: Prefix): HostFault {
+  const names = namedFew(
+    pods.map(({ name, address }) => (name === undefined ? address.local : `${name} (${address.local})`)),
+  )
+  const isOne = pods.length === 1
+  const subject = isOne
+    ? `the pod ${names} on ${bridge} has an address`
+    : `the pods ${names} on ${bridge} have addresses`
+  const recreation = isOne ? 'delete that pod or container, and create it again' : 'delete them, and create them again'
+  // An engine whose network has the right subnet gives new containers the right addresses.
+  const isBridgeRight = bridgesIn([subnet], host.links).some(({ ifname }) => ifname === bridge)
+  return {
+    device: bridge,
+    cause: `${subject} outside this node's subnet ${formatPrefix(subnet)}: other nodes do not reach ${isOne ? 'it' : 'them'}`,
+    remedy: isBridgeRight ? recreation : (engineNetworkRemedy(bridge) ?? `once ${bridge} is mended, ${recreation}`),
+  }
 }
 
 /** Returns at most one fault for each bridge of pods: its state, its address, its route, or that it is gone. */
@@ -43,7 +112,7 @@ export function podBridgeFaults(
   hints: BridgeHints = {},
 ): HostFault[] {
   const pods = subnets.flatMap(({ subnet }) => podsWithin(host, formatPrefix(subnet)))
-  const ranges = [...configuredRanges(host.configuredBridges), ...rangesOfPods(pods)]
+  const ranges = [...configuredRanges(host.configuredBridges), ...rangesOfPods(host, subnets)]
   const faults: HostFault[] = bridgeFaults(subnets, host.links, { ...hints, ranges, settings: host.settings })
   for (const pod of pods) {
     const fault = faultBehindPort(host, pod)

@@ -1,7 +1,9 @@
 // The status document of a daemon, version 1: the content of its local socket and of status.json. Fields are added,
 // never renamed, and incompatible changes increment `version`. docs/status.schema.json describes it for other programs.
+
 import type { SourceCheckMode, WorkerDriver } from '../../../dataplane/index.ts'
 import type { FeatureName } from '../../../dataplane/linux.ts'
+import type { PortRange } from '../../host/packet.ts'
 import type { ConditionStatus } from './condition-status.ts'
 import type { ConditionCode } from './conditions.ts'
 import type { Launch } from './launch.ts'
@@ -46,6 +48,8 @@ export interface DaemonStatus {
   readonly dataplaneWhy: string | null
   /** Header fields by which the underlay can distinguish flows. */
   readonly entropy: string
+  /** The UDP source ports of the first tunnel; absent without one, for WireGuard, and in the status of versions up to 0.8.0. */
+  readonly sourcePorts?: PortRange
   readonly driver: WorkerDriver | 'kernel' | 'program' | 'none'
   /** DF of tunnel packets. */
   readonly outerDf: 'clear' | 'set'

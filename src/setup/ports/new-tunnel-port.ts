@@ -1,4 +1,5 @@
 // Checks before `network set` moves the tunnel to another port or protocol that the hosts let its packets in.
+
 import { withRemedy } from '../../base/errors.ts'
 import { pluralize } from '../../base/text.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
@@ -6,6 +7,7 @@ import { BACKENDS } from '../../config/backend-rows.ts'
 import { type Flow, tunnelFlows } from '../../host/flows.ts'
 import { askUdpPort } from '../../host/udp-refusal.ts'
 import { checkedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
+import { peerAt, senderOf } from '../../tools/node/tunnel-sender.ts'
 import { closedTo, type PortFacts } from './closed-ports.ts'
 
 const PROBE_WAIT_MS = 1000
@@ -55,8 +57,9 @@ function newFlows({ view, links }: PortFacts, backend: BackendConfig): Flow[] {
     .flatMap(({ peer, underlayNetwork, packet: old }) => {
       const { family, destination: local, inputDevice: underlayInterface } = old
       const port = family === 'ipv6' ? (backend.ipv6Port ?? backend.port) : backend.port
-      const ends = { family, local, peer, port, underlayInterface, underlayNetwork }
-      return tunnelFlows({ ...ends, encapsulation: backend.encapsulation }).filter(
+      const sender = { encapsulation: backend.encapsulation, port, isUserspace: senderOf(view, port).isUserspace }
+      const peerMac = peerAt(view.peers, peer!)?.vtepMac
+      return tunnelFlows({ family, local, peer, peerMac, sender, underlayInterface, underlayNetwork }).filter(
         ({ packet }) => packet.protocol !== old.protocol || packet.destinationPort !== old.destinationPort,
       )
     })

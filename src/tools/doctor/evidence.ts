@@ -1,7 +1,7 @@
 // Evidence outranks prediction. A check that reads rules and routes has to assume some things, such as the device on which a
 // packet arrives. If its drop cause should also have stopped a probe that has passed, the finding becomes a note.
 import { familyOf } from '../../base/ip-family.ts'
-import { type Flow, LOCAL_PORTS } from '../../host/flows.ts'
+import { CLIENT_PORT, type Flow } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { DISCARD_PORT } from '../../host/tcp-probe.ts'
@@ -13,7 +13,19 @@ export function weighEvidence({ prediction, ...finding }: Finding, facts: Facts)
   const isRefuted = prediction?.flows.some((flow) =>
     passedPackets(flow, facts).some((packet) => prediction.appliesTo(packet, flow)),
   )
-  return isRefuted ? note(`a probe has passed, although by the tables of this host ${finding.message}`) : finding
+  if (isRefuted) return note(`a probe has passed, although by the tables of this host ${finding.message}`)
+  // A rule that accepts the packets would stand in front of the operator's policy, which a mere doubt does not justify.
+  if (prediction?.test !== undefined && !prediction.flows.some((flow) => hasFailedProbe(flow, facts))) {
+    return { ...finding, remedy: prediction.test }
+  }
+  return finding
+}
+
+function hasFailedProbe({ kind, peer }: Flow, facts: Facts): boolean {
+  if (kind !== 'tunnel') return (facts.connections ?? []).some(({ fault }) => fault !== undefined)
+  return probedTunnels(facts).some(
+    ({ publicIp, vtepMs, loss }) => publicIp === peer && (vtepMs === null || loss !== undefined),
+  )
 }
 
 /** Returns the packets of successful probes that have the path and the direction of the flow. */
@@ -55,11 +67,11 @@ function podPackets({ kind, peer, packet }: Flow, facts: Facts): DescribedPacket
 }
 
 function request(onPath: DescribedPacket, source?: string, destination?: string): DescribedPacket {
-  const ports = { sourcePort: LOCAL_PORTS[0], destinationPort: DISCARD_PORT }
+  const ports = { sourcePort: CLIENT_PORT, destinationPort: DISCARD_PORT }
   return { ...onPath, protocol: 'tcp', state: 'new', source, destination, ...ports }
 }
 
 function reply(onPath: DescribedPacket, source?: string, destination?: string): DescribedPacket {
-  const ports = { sourcePort: DISCARD_PORT, destinationPort: LOCAL_PORTS[0] }
+  const ports = { sourcePort: DISCARD_PORT, destinationPort: CLIENT_PORT }
   return { ...onPath, protocol: 'tcp', state: 'established', source, destination, ...ports }
 }

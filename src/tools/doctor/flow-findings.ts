@@ -29,7 +29,7 @@ function findingOf(
   const [flow] = flows
   if (kind === 'fault') {
     const ofRule = rule && { rule: describeRule(rule), ...(isRedirection && { isRedirection }) }
-    const appliesTo = (packet: DescribedPacket) => isDroppedBy(rule, ruleset, packet)
+    const appliesTo = (packet: DescribedPacket) => isStoppedBy(rule, 'dropped', ruleset, packet)
     return { ...error(cause, command ?? remedy), ...ofRule, prediction: { flows, appliesTo } }
   }
   if (kind === 'intended') return note(cause, remedy)
@@ -37,16 +37,21 @@ function findingOf(
   const client = flow!.kind === 'store' ? 'another host' : 'a pod'
   const test =
     flow!.kind === 'tunnel' ? shellCommand('flannelette', 'ping', flow!.peer ?? 'NODE') : `a connection from ${client}`
-  return warning(
-    cause,
-    `test it with ${test}, or ${command === null ? remedy : `accept these packets first: ${command}`}`,
-  )
+  const cure = command === null ? remedy : `accept these packets first: ${command}`
+  const appliesTo = (packet: DescribedPacket) => isStoppedBy(rule, 'unknown', ruleset, packet)
+  const prediction = { flows, appliesTo, test: `test it with ${test}` }
+  return { ...warning(cause, `${prediction.test}, or ${cure}`), prediction }
 }
 
-/** A redirected probe may get a response from elsewhere, so only a drop can be refuted. */
-function isDroppedBy(rule: RuleName | undefined, ruleset: HostRuleset, packet: DescribedPacket): boolean {
+/** A redirected probe may get a response from elsewhere, so a redirection cannot be refuted. */
+function isStoppedBy(
+  rule: RuleName | undefined,
+  kind: 'dropped' | 'unknown',
+  ruleset: HostRuleset,
+  packet: DescribedPacket,
+): boolean {
   const stop = blockOf(ruleset, [packet])
-  return stop?.kind === 'dropped' && isDeepStrictEqual(stop.rule, rule)
+  return stop?.kind === kind && isDeepStrictEqual(stop.rule, rule)
 }
 
 /** Returns whether the rules and routes that have decided for a flow select the packet too. */

@@ -18,10 +18,10 @@ import type { ConfiguredBridge } from '../../host/pod-bridge.ts'
 import type { Hop } from '../../host/routes/route-lookup.ts'
 import type { HostSnapshot } from '../../host/snapshot.ts'
 import { isLoopback } from '../../host/underlay/topology.ts'
-import { backendOf } from '../../model/status/status-backend.ts'
 import { carriedNetworks } from '../node/family.ts'
 import type { NodeView } from '../node/node-view.ts'
 import { type Path, pathOriginOf, pathsTo } from '../node/path.ts'
+import { peerAt, senderOf } from '../node/tunnel-sender.ts'
 import { routeFlows } from '../why/passage.ts'
 
 export const FLOW_PARTS = ['links', 'rules', 'ruleset', 'configuredBridges'] as const
@@ -84,10 +84,11 @@ export function flowsOfAnyPeer(
  * @param peer its public address; absent for any peer, in each family of tunnels
  * @param links the host's interfaces with addresses and kinds; the route to a peer and the remedy depend on them
  */
-export function tunnelFlowsOf({ status }: NodeView, peer?: string, links: readonly LinkInfo[] = []): Flow[] {
+export function tunnelFlowsOf(view: NodeView, peer?: string, links: readonly LinkInfo[] = []): Flow[] {
+  const { status } = view
   if (status?.node == null) return []
   const { port, underlayInterface, underlayAddress, ipv6Device } = status.node
-  const { encapsulation } = backendOf(status)
+  const peerMac = peer === undefined ? undefined : peerAt(view.peers, peer)?.vtepMac
   const addresses = [underlayAddress, ...(ipv6Device ? [ipv6Device.underlayAddress] : [])]
   const usesAnyUplink = addresses.some((address) => {
     const holders = links.filter(({ addr_info }) => addr_info?.some(({ local }) => local === address))
@@ -97,7 +98,7 @@ export function tunnelFlowsOf({ status }: NodeView, peer?: string, links: readon
     .filter((local) => familyOf(local) === familyOf(peer ?? local))
     .flatMap((local) => {
       const own = local === underlayAddress ? port : (ipv6Device?.port ?? port)
-      const ends = { encapsulation, local, peer, port: own, underlayInterface, usesAnyUplink }
+      const ends = { sender: senderOf(view, own), local, peer, peerMac, underlayInterface, usesAnyUplink }
       return tunnelFlows({ family: familyOf(local), underlayNetwork: networkOfAddress(local, links), ...ends })
     })
 }

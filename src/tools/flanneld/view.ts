@@ -1,10 +1,12 @@
 // The node view of a host that runs flanneld: the status that our daemon would report there, so that the tools need no
 // second set of checks.
+
 import { formatAddress, formatPrefix } from '../../../dataplane/index.ts'
 import type { BackendRow } from '../../config/backend-rows.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import type { GivenFlags } from '../../config/flag-values.ts'
 import type { RunOptions } from '../../config/options.ts'
+import { localPortRange } from '../../host/sysctl.ts'
 import type { DaemonStatus, DataplaneName } from '../../model/status/daemon-status.ts'
 import { type LeaseStatus, leaseStatus } from '../../model/status/lease-status.ts'
 import { unreadableLeases } from '../../model/status/unreadable-leases.ts'
@@ -71,6 +73,7 @@ function statusOf(
     dataplane: node === null ? 'kernel' : dataplaneOf(node.backend),
     dataplaneWhy: null,
     entropy: '',
+    ...(node?.backend.nextHop === 'vtep-mac' && { sourcePorts: localPortRange() }),
     driver: 'kernel',
     outerDf: node?.backend.copiesDfAndTtl ? 'set' : 'clear',
     features: {},

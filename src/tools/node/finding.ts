@@ -49,6 +49,8 @@ interface PredictedDrop {
   readonly flows: readonly Flow[]
   /** Returns whether the drop cause of the flow would stop this packet too, which has the same devices. */
   readonly appliesTo: (packet: DescribedPacket, flow: Flow) => boolean
+  /** Present if it is not known whether the rule drops: the remedy for as long as no probe has failed. */
+  readonly test?: string
 }
 
 /** A finding with the name of its check. */

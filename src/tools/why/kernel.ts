@@ -4,6 +4,7 @@ import { duplicateAddressFault } from '../../host/faults/devices.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { sysctlRemedy } from '../../host/faults/fault.ts'
 import { closedSettings, forwardingFault } from '../../host/faults/forwarding.ts'
+import { withSamplePort } from '../../host/firewall/verdict/sample-ports.ts'
 import { firewallVerdict, verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import type { IpsecPolicy } from '../../host/ipsec-policies.ts'
@@ -105,7 +106,8 @@ async function lookUp(path: PacketPath, arrival: Position) {
   const direction = inputDevice === undefined ? 'output' : isLocal ? 'input' : 'forward'
   const described = { ...packet, ...nat, direction, inputDevice, hasReversePath } as const
   const source = inputDevice === undefined ? undefined : verdictBeforeRouting(stack.ruleset, described).source
-  const { packet: routed, routing } = await routeOnHost(stack, described, { reverse, source, boundDevice })
+  const { packet: onRoute, routing } = await routeOnHost(stack, described, { reverse, source, boundDevice })
+  const routed = packet.sourcePorts ? withSamplePort(stack.ruleset, onRoute, packet.sourcePorts) : onRoute
   return { ...routing, translated, isLocal, routed, verdict: firewallVerdict(stack.ruleset, routed) }
 }
 

@@ -1,7 +1,7 @@
 // The packet that `why` follows. No such packet is sent.
 import { parseIpAddress, samplePacket } from '../../../dataplane/index.ts'
 import { FAMILY_NAMES } from '../../base/ip-family.ts'
-import type { DescribedPacket } from '../../host/packet.ts'
+import type { DescribedPacket, PortRange } from '../../host/packet.ts'
 
 export interface ImaginedPacket
   extends Pick<DescribedPacket, 'family' | 'protocol' | 'state' | 'sourcePort' | 'destinationPort'> {
@@ -16,6 +16,8 @@ export interface ImaginedPacket
   readonly hops?: number
   /** True for a datagram of a tunnel, which is not followed through NAT: the peer's engine checks its addresses. */
   readonly isOuter?: true
+  /** For such a datagram: the ports among which its sender chooses. */
+  readonly sourcePorts?: PortRange | undefined
 }
 
 /** Returns the packet as the JSON of a response has it. */
@@ -52,6 +54,7 @@ export function replyTo(packet: ImaginedPacket): ImaginedPacket {
     source: packet.destination,
     destination: packet.source,
     sourcePort: packet.destinationPort,
+    ...(packet.sourcePorts && { sourcePorts: undefined }),
     destinationPort: packet.sourcePort,
     mayFragment: packet.mayFragment || packet.protocol === 'icmp',
   }

@@ -1,4 +1,5 @@
 // Both ends of a tunnel. The daemon's engine is run in memory with the daemon's settings and table.
+
 import {
   DEFAULT_ENGINE_SETTINGS,
   type Direction,
@@ -11,8 +12,10 @@ import {
 import { familyOf } from '../../base/ip-family.ts'
 import { ENCAPSULATIONS, encapsulationOfLink } from '../../config/encapsulations.ts'
 import type { LinkInfo } from '../../host/ip.ts'
+import { likelySender, sourcePortsOf } from '../../host/source-ports.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import { commandsOf } from '../../model/status/launch.ts'
+import { peerAt, senderOf } from '../node/tunnel-sender.ts'
 import { type EngineResult, simulate } from '../trace/simulate.ts'
 import { checkDevice } from './devices.ts'
 import { recordDrop } from './engine-drops.ts'
@@ -155,12 +158,14 @@ export function enterTunnel(path: PacketPath, departure: Departure): Tunnelled |
   }
   if (sent === null) return recordDrop(path, { stack, isKernel, engine, simulation, inner: packet })
   if (!isKernel) checkGateway(path, departure, engine, sent.outer.destination)
-  return { ...withOuterDf(stack, sent), boundDevice: vtep?.boundDevice }
+  return { ...asSentBy(stack, sent), boundDevice: vtep?.boundDevice }
 }
 
-function withOuterDf({ view }: Stack, sent: Tunnelled): Tunnelled {
+/** Adds what depends on the settings of the sender. */
+function asSentBy({ view }: Stack, sent: Tunnelled): Tunnelled {
   const mayFragment = view?.status?.outerDf !== 'set' || (sent.inner.mayFragment && sent.inner.family === 'ipv4')
-  return { ...sent, outer: { ...sent.outer, mayFragment } }
+  const sourcePorts = view?.status ? sourcePortsOf(senderOf(view, sent.vtep.port)) : undefined
+  return { ...sent, outer: { ...sent.outer, mayFragment, sourcePorts } }
 }
 
 /** Returns the packet that an engine has sent, whatever its table says by now; `null` if it cannot be made again. */
@@ -174,7 +179,7 @@ export function sentAsRecorded(stack: Stack, pass: EnginePass, inner: ImaginedPa
   const vtep = { underlayAddress: addressValue(peer!.address), mac: parseMac(destinationMac ?? '') ?? 0, port, vni }
   const engine = withOnlyPeer({ settings, port, entries: [], generation: 0 }, vtep)
   const sent = tunnelled(new PacketPath(), engine, inner, send(engine, inner))
-  return sent && withOuterDf(stack, sent)
+  return sent && asSentBy(stack, sent)
 }
 
 /**
@@ -211,7 +216,9 @@ export function sentByPeer(path: PacketPath, arrival: Departure, behind: string)
   if (sent === null) return path.at(stack.name, 'size').cannotFollow(tooBig)
   const pass = passOf(arrival, engine, 'inbound', { steps: [], dropped: null }, sent)
   wrapAsReceived(path.hopList, { ...pass, peer: path.goal?.peer ?? pass.peer })
-  return sent
+  const view = stack.view!
+  const sender = likelySender(senderOf(view, engine.port), peerAt(view.peers, sent.outer.source)?.vtepMac)
+  return { ...sent, outer: { ...sent.outer, sourcePorts: sourcePortsOf(sender) } }
 }
 
 /** Hands a datagram that a stack has accepted to its VTEP. Returns `null` if the path has ended. */

@@ -31,11 +31,10 @@ async function hostOf(family: IpFamily) {
       { peer, subnet: parseIpPrefix(remote!)! },
     ),
     ...tunnelFlows({
-      encapsulation: 'vxlan',
+      sender: { encapsulation: 'vxlan', port: 8472, isUserspace: false },
       family,
       local: `${eth0}1`,
       peer,
-      port: 8472,
       underlayInterface: 'eth0',
     }),
   ]

@@ -116,6 +116,44 @@ describe('doctor on a host with faults', () => {
   })
 })
 
+describe('doctor and a firewall that filters by source port', () => {
+  const filtered = labUnderTest({ name: 'ports', ...LAYOUT })
+  const inHost1 = (line: string) => run(['sh', '-c', line], { namespace: filtered().namespace('host1') })
+
+  // host2 has the kernel's VTEP, and host3 the userspace dataplane.
+  test.each([
+    ['pod2.1', '192.168.56.12', '32768-60999', true],
+    ['pod3.1', '192.168.56.13', '61001-63999', true],
+    ['pod2.1', '192.168.56.12', '61001-63999', false],
+    ['pod3.1', '192.168.56.13', '32768-60999', false],
+  ])('agree with the ping to %s if %s may send from %s', async (pod, peer, ports, passes) => {
+    onTestFinished(async () => void (await inHost1('nft delete table inet test')))
+    await inHost1(`nft 'add table inet test; add chain inet test in { type filter hook input priority 0; }
+      add rule inet test in ip saddr ${peer} udp dport 8472 udp sport != ${ports} drop'`)
+    expect((await filtered().ping('pod1.1', pod, { count: 1 })).received).toBe(passes ? 1 : 0)
+    const { errors } = await askDoctor(filtered(), 'host1')
+    expect(errors.map(({ check }) => check)).toEqual(passes ? [] : ['firewall-port'])
+    expect((await runMain('why', pod, 'pod1.1', '--name', 'ports')).out).toMatch(passes ? /^\S+ Yes/ : /^\S+ No: /)
+  })
+
+  test('the status has the ports that the daemon has bound', async () => {
+    const bound = [...(await inHost1('ss -Hulnp')).matchAll(/:(6\d{4}) /g)].map(([, port]) => Number(port))
+    expect(statusOf(filtered(), 'host1').sourcePorts).toEqual({ first: Math.min(...bound), last: Math.max(...bound) })
+  })
+})
+
+describe('doctor and a pod of another subnet', () => {
+  const stray = labUnderTest({ name: 'stray', hosts: 2, pods: 2 })
+
+  test('names the pod, although the bridge is right', async () => {
+    const readdress = 'ip -4 address flush dev eth0; ip address add 10.244.8.3/24 dev eth0'
+    await run(['sh', '-c', readdress], { namespace: stray().namespace('pod1.2') })
+    const { errors, exitCode } = await askDoctor(stray(), 'host1')
+    expect(errors).toMatchObject([{ check: 'pod-addresses', message: expect.stringContaining('pod1.2 (10.244.8.3)') }])
+    expect(exitCode).toBe(1)
+  })
+})
+
 describe('doctor after a crash', () => {
   const crashed = labUnderTest({ name: 'crashed', ...LAYOUT })
 

@@ -72,11 +72,10 @@ class Twin {
     const pods = { family, network: parseIpPrefix(NETWORKS[family])!, subnet: subnetOn(bridge), bridge }
     this.#checks = [
       tunnelFlows({
-        encapsulation: 'vxlan',
+        sender: { encapsulation: 'vxlan', port: 8472, isUserspace: false },
         family,
         local: `${addresses.eth0}1`,
         peer,
-        port: 8472,
         underlayInterface: 'eth0',
       }),
       podFlows(pods, { device: 'flannel.1', gateway: null }, { peer, subnet: subnetOn('flannel.1') }).filter(

@@ -15,6 +15,7 @@ import { deleteOurDevice } from '../../../host/ownership.ts'
 import { requireNetworkAdmin } from '../../../host/process.ts'
 import { isElsewhere, sharedMonitor } from '../../../host/route-monitor.ts'
 import { refuseNetworkOverlap } from '../../../host/routes/network-overlap.ts'
+import { localPortRange } from '../../../host/sysctl.ts'
 import type { Lease } from '../../../model/lease/lease.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
@@ -139,6 +140,7 @@ export class KernelVtep extends ReconciledBackend<LocalVtep, Running> implements
     return {
       ...report,
       entropy: protocol === 'udp' ? report.entropy : 'none',
+      sourcePorts: protocol === 'udp' ? localPortRange() : undefined,
       outerDf: copiesDfAndTtl ? 'set' : report.outerDf,
       conditions: [impairment, ...this.#conditionLog.conditions, entries.unreadable].filter(
         (condition) => condition !== null,

@@ -22,6 +22,7 @@ import {
   openUnderlayPaths,
   openUnderlaySockets,
   type PathFds,
+  portsOfSockets,
   rawDriverFailure,
   receiveOnFirstUnderlaySockets,
 } from '../../../../dataplane/linux.ts'
@@ -32,6 +33,7 @@ import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { withPort } from '../../../base/text.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
+import type { PortRange } from '../../../host/packet.ts'
 import { localPortRange } from '../../../host/sysctl.ts'
 import type { VtepPlan } from '../node.ts'
 import { maxReceiveBytes, type QueueMemory } from './queue-memory.ts'
@@ -54,11 +56,13 @@ export interface UnderlaySockets {
   readonly idleFds?: readonly number[]
   /** The ports that the raw driver writes into its headers. */
   readonly rawPorts: RawPorts
+  /** The lowest and the highest port from which tunnel packets are sent; `undefined` for a tunnel without ports. */
+  readonly sourcePorts: PortRange | undefined
   /** Requested source ports that could not be opened. */
   readonly missingPorts: number
 }
 
-type OpenSockets = Omit<UnderlaySockets, 'rawPorts' | 'missingPorts'>
+type OpenSockets = Omit<UnderlaySockets, 'rawPorts' | 'sourcePorts' | 'missingPorts'>
 
 const ROLES = {
   receiving: ({ receiving }: OpenSockets) => receiving.map(({ fd }) => fd),
@@ -109,7 +113,7 @@ async function completePool(local: VtepPlan, settings: OperatorSettings, open: n
 }
 
 /** One socket for each source port. */
-export function senderFdsOf({ sendingFds, moreSendingFds = [] }: UnderlaySockets): number[] {
+export function senderFdsOf({ sendingFds, moreSendingFds = [] }: OpenSockets): number[] {
   return [...sendingFds, ...moreSendingFds]
 }
 
@@ -127,16 +131,19 @@ function wantedSenders({ sourcePorts, driver }: OperatorSettings): number {
   return sourcePorts <= 1 || driver === 'raw' ? 0 : sourcePorts
 }
 
-function withPorts(
+async function withPorts(
   sockets: OpenSockets,
   { encapsulation, port }: VtepPlan,
   settings: OperatorSettings,
-): UnderlaySockets {
+): Promise<UnderlaySockets> {
   const usesRange = settings.driver === 'raw' && settings.sourcePorts > 1
-  const rawPorts = usesRange ? localPortRange() : { firstPort: port, ports: 1 }
+  const unbound = usesRange ? localPortRange() : { first: port, last: port }
+  const rawPorts = { firstPort: unbound.first, ports: unbound.last - unbound.first + 1 }
+  const bound = await portsOfSockets(senderFdsOf(sockets))
+  const sourcePorts = bound.length === 0 ? unbound : { first: Math.min(...bound), last: Math.max(...bound) }
   const hasPorts = ENCAPSULATIONS[encapsulation].protocol === 'udp'
   const missingPorts = hasPorts ? wantedSenders(settings) - sockets.sendingFds.length : 0
-  return { ...sockets, rawPorts, missingPorts }
+  return { ...sockets, rawPorts, sourcePorts: hasPorts ? sourcePorts : undefined, missingPorts }
 }
 
 /** Uses the sockets of a predecessor; resolves with `null` without one. @throws FlanneletteError driver-unavailable */

@@ -317,6 +317,7 @@ export class UserspaceBackend implements TunnelBackend {
       outerDf: started !== null && ENCAPSULATIONS[started.node.encapsulation].copiesDfAndTtl ? 'set' : outerDf,
       sourceCheck,
       entropy: this.#sockets === null ? 'none' : entropyOf(this.#sockets),
+      sourcePorts: this.#sockets?.sourcePorts,
       conditions,
       // The engine accepts all peers at once: single subnets are pending only by conflicting routes.
       paths:

@@ -1,6 +1,6 @@
 // Watches the bridge of this node's pods. It belongs to the CNI plugin or the container engine: faults are reported, not repaired.
 
-import { formatPrefix, type Prefix } from '../../../../dataplane/index.ts'
+import type { Prefix } from '../../../../dataplane/index.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import type { Log } from '../../../base/log.ts'
@@ -16,7 +16,7 @@ import {
   type PodSubnet,
   presentRanges,
 } from '../../../host/faults/bridges.ts'
-import { podsWithin, rangesOfPods } from '../../../host/faults/pod-links.ts'
+import { rangesOfPods } from '../../../host/faults/pod-links.ts'
 import { type LinkInfo, showJson } from '../../../host/ip.ts'
 import { linkNamed } from '../../../host/links.ts'
 import { bridgesIn } from '../../../host/pod-bridge.ts'
@@ -115,10 +115,9 @@ export class BridgeWatch {
   async #readPodHints(ports: readonly LinkInfo[], earlier: readonly BridgeRange[]): Promise<BridgeHints> {
     const { subnets, readPods = readPodPorts } = this.#options
     const podPorts = await readPods(ports)
-    const pods = subnets.flatMap(({ subnet }) => podsWithin({ podPorts }, formatPrefix(subnet)))
     const unread = podPorts.filter(({ podLink }) => podLink === undefined)
     return {
-      ranges: [...rangesOfPods(pods), ...earlier],
+      ranges: [...rangesOfPods({ podPorts }, subnets), ...earlier],
       withUnreadPods: unread.flatMap(({ port }) => port.master ?? []),
     }
   }

@@ -13,6 +13,7 @@ import {
   type ParsedRule,
   type RuleName,
 } from '../verdict/ruleset.ts'
+import { innerSamplePorts } from '../verdict/sample-ports.ts'
 import { evaluatePacket, type FirewallVerdict, type RuleAction } from '../verdict/verdict.ts'
 import { needsKnownPeer } from './admitted-hosts.ts'
 import { isManager, openingCommands, settingOf } from './managers.ts'
@@ -45,7 +46,7 @@ const MAX_ROUNDS = 64
 export function findDropCauses(flows: readonly NeededPacket[], ruleset: HostRuleset): FirewallCause[] {
   const search = new Search(ruleset)
   const undecided = flows.filter((flow) => !acceptsUnderlayNetwork(ruleset, flow))
-  const all = [...undecided, ...toGuardedContainers(flows, ruleset)]
+  const all = [...undecided, ...fromInnerPorts(undecided, ruleset), ...toGuardedContainers(flows, ruleset)]
   let rounds = 0
   while (rounds < MAX_ROUNDS && search.round(all)) rounds++
   return search.dropCauses().sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind))
@@ -63,6 +64,15 @@ function acceptsUnderlayNetwork(ruleset: HostRuleset, { packet, peer, underlayNe
     (address) =>
       evaluatePacket(ruleset, { ...packet, [peerField]: formatAddress(address) }).verdict.kind === 'accepted',
   )
+}
+
+/** A rule may close a part of a sender's ports, between the two that its flows have. */
+function fromInnerPorts(flows: readonly NeededPacket[], ruleset: HostRuleset): NeededPacket[] {
+  return flows.flatMap((flow) => {
+    const { sourcePorts, packet } = flow
+    if (sourcePorts === undefined || packet.sourcePort !== sourcePorts.first) return []
+    return innerSamplePorts(ruleset, sourcePorts).map((sourcePort) => ({ ...flow, packet: { ...packet, sourcePort } }))
+  })
 }
 
 /** Docker's rules name each container, and the pod of the flows may not exist. */
@@ -264,6 +274,15 @@ function causeOf(flow: NeededPacket, { kind, rule }: Stopping, owner: Owner | un
   return `${what} is ${kind} by ${describeRule(rule)}${owner === undefined ? '' : `, a rule of ${owner.name}`}`
 }
 
+/** Names the sender's ports if the drop depends on them. */
+function sourcePortClause({ sourcePorts, packet }: NeededPacket, ruleset: HostRuleset): string {
+  if (sourcePorts === undefined) return ''
+  const kindWith = (sourcePort: number | undefined) => evaluatePacket(ruleset, { ...packet, sourcePort }).verdict.kind
+  if (kindWith(undefined) === kindWith(packet.sourcePort)) return ''
+  const { first, last } = sourcePorts
+  return `; the sender uses the source ${first === last ? `port ${first}` : `ports ${first}-${last}`}`
+}
+
 const AWAIT_BRIDGE =
   'the remedy depends on the bridge of the pods, which does not exist yet: docker-network, podman-network and attach print it, and so does doctor after the first pod'
 
@@ -299,7 +318,7 @@ function dropCauseOf(
   const first = flows[0]!
   const dropCause = {
     kind: kindOf(verdict),
-    cause: causeOf(first, verdict, owner),
+    cause: causeOf(first, verdict, owner) + sourcePortClause(first, ruleset),
     remedy: remedyOf(owner, first),
     rule,
     ...redirectionIn(verdict),

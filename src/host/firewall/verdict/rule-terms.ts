@@ -30,6 +30,7 @@ const FIELDS = {
   inputDevice: ['-i', 'meta iifname'],
   outputDevice: ['-o', 'meta oifname'],
   protocol: ['-p', 'meta l4proto'],
+  sourcePort: ['--sport', '--sports', 'tcp sport', 'udp sport', 'th sport'],
   destinationPort: ['--dport', '--dports', 'tcp dport', 'udp dport', 'th dport'],
   originalPort: ['--ctorigdstport', 'ct proto-dst'],
   ipset: ['--match-set'],
@@ -106,7 +107,7 @@ function iptablesMatches({ flag, values: [value = ''], isNegated, options }: Rul
   // These two get the form that they have in nft.
   if (field === 'fragment') return [{ field, op: isNegated ? '==' : '!=', values: ['0'] }]
   if (field === 'ipOption') return [{ field, op: '==', values: ['true'] }]
-  const isNumeric = field === 'destinationPort' || field === 'length'
+  const isNumeric = field === 'sourcePort' || field === 'destinationPort' || field === 'length'
   const values = isNumeric ? value.split(/[,:]/) : [value.replace(value.includes(':') ? /\/128$/ : /\/32$/, '')]
   return [{ field, op: OPERATORS[flag] ?? (isNegated ? '!=' : '=='), values }]
 }

@@ -1,9 +1,11 @@
 // The ports of a run that the firewall of this machine closes to the other one, with the rules that open them.
+
 import { familyOf } from '../../../base/ip-family.ts'
 import { findDropCauses } from '../../../host/firewall/remedy/drop-causes.ts'
 import type { HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
-import { LOCAL_PORTS } from '../../../host/flows.ts'
+import { CLIENT_PORT, fromPorts } from '../../../host/flows.ts'
 import type { NeededPacket } from '../../../host/packet.ts'
+import { sourcePortsOf } from '../../../host/source-ports.ts'
 import { LOAD_PORTS } from '../responders.ts'
 import { TUNNEL_PORTS } from './protocol.ts'
 
@@ -40,7 +42,7 @@ export function benchPortsText(controlPort: number): string {
 export function closedBenchPorts(ports: Ports, arrival: Arrival, ruleset: HostRuleset): string[] {
   return (['tcp', 'udp'] as const).flatMap((protocol) => {
     const faultsOf = (first: number, last: number) =>
-      findDropCauses([flowOf(arrival, protocol, first, last)], ruleset).filter(({ kind }) => kind === 'fault')
+      findDropCauses(flowsOf(arrival, protocol, first, last), ruleset).filter(({ kind }) => kind === 'fault')
     const closed = ports[protocol].filter((port) => faultsOf(port, port).length > 0)
     return rangesOf(closed).map(([first, last]) => {
       const name = first === last ? `port ${first}` : `ports ${first}-${last}`
@@ -48,6 +50,16 @@ export function closedBenchPorts(ports: Ports, arrival: Arrival, ruleset: HostRu
       return `open ${protocol.toUpperCase()} ${name}: ${remedies.join('; ')}`
     })
   })
+}
+
+/** The datagrams of a tunnel come from the ports of its dataplane. */
+function flowsOf(arrival: Arrival, protocol: Protocol, first: number, last: number): NeededPacket[] {
+  const flow = flowOf(arrival, protocol, first, last)
+  const tunnels = protocol === 'udp' ? TUNNELS.filter((port) => port >= first && port <= last) : []
+  if (tunnels.length === 0) return [flow]
+  return tunnels.flatMap((port) =>
+    fromPorts(flow, sourcePortsOf({ encapsulation: 'vxlan', port, isUserspace: port === TUNNEL_PORTS.ours })),
+  )
 }
 
 /** These ports are opened in the same way as those of the store. */
@@ -65,7 +77,7 @@ function flowOf(arrival: Arrival, protocol: Protocol, first: number, last: numbe
       state: 'new',
       source: peer,
       destination: local,
-      sourcePort: LOCAL_PORTS[0],
+      sourcePort: CLIENT_PORT,
       destinationPort: first,
       inputDevice: device,
       hasReversePath: true,

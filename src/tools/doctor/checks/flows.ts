@@ -37,13 +37,14 @@ import { type Facts, overlayName, tunnelPort } from '../facts.ts'
 import { firewallFindings, onePerCause, routeFindings } from '../flow-findings.ts'
 import { knownBackend, tunnelPorts } from '../known-backend.ts'
 import { defaultDeviceIn, flowsOfAnyPeer, localPods, tunnelFlowsOf } from '../node-flows.ts'
+import { tunnelFirewallFindings } from '../peer-ports.ts'
 import { answersBy } from '../responding-peers.ts'
 
 export function firewallPort(facts: Facts): Finding[] {
   const [first, ...more] = tunnelPorts(facts)
   const packets = [tunnelTransport(knownBackend(facts), first).shortName, ...more].join(' and ')
   return evaluateFirewall(facts, `the firewall accepts ${packets} from and to peers`, (ruleset) => {
-    return firewallFindings(flowsOfTunnel(facts), ruleset)
+    return tunnelFirewallFindings(flowsOfTunnel(facts), ruleset, facts)
   })
 }
 
@@ -286,9 +287,12 @@ function flowsOfAnyTunnel(facts: Facts): Flow[] {
     family: local === undefined ? 'ipv4' : familyOf(local),
     local,
     peer: undefined,
-    port: tunnelPort(facts),
     underlayInterface,
-    encapsulation: knownBackend(facts).encapsulation,
+    sender: {
+      encapsulation: knownBackend(facts).encapsulation,
+      port: tunnelPort(facts),
+      isUserspace: facts.start?.forwarder !== 'kernel',
+    },
   })
 }
 

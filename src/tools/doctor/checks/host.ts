@@ -31,10 +31,13 @@ export const HOST_CHECKS: readonly Check[] = [
   { id: 'managed-device', preflight: true, appliesTo: hasTunnel, evaluate: managedDevice },
 ]
 
-function ipForward(facts: Facts): Finding[] {
+function podFamilies(facts: Facts): readonly IpFamily[] {
   const carried = carriedNetworks(facts).map(({ family }) => family)
-  const families = carried.length > 0 ? carried : (facts.start?.network?.families ?? ['ipv4' as const])
-  return families.flatMap((family) => evaluateForwarding(family, facts))
+  return carried.length > 0 ? carried : (facts.start?.network?.families ?? ['ipv4'])
+}
+
+function ipForward(facts: Facts): Finding[] {
+  return podFamilies(facts).flatMap((family) => evaluateForwarding(family, facts))
 }
 
 function evaluateForwarding(family: IpFamily, facts: Facts): Finding[] {
@@ -64,9 +67,11 @@ function bridgeNetfilter(facts: Facts): Finding[] {
   if (facts.inOtherNamespace)
     return [unreadable('bridge-nf-call-iptables: the daemon runs in another network namespace')]
   const bridges = podBridges(facts).map(({ ifname }) => ifname)
-  const fault = bridgeNetfilterFault(facts, 'ipv4', bridges)
-  const isEachFiltered = bridges.length > 0 && bridges.every((bridge) => filtersBridged(facts, bridge, 'ipv4'))
-  if (fault === null || isEachFiltered) return [ok('bridged packets pass iptables (br_netfilter)')]
+  const [fault] = podFamilies(facts).flatMap((family) => {
+    const isEachFiltered = bridges.length > 0 && bridges.every((bridge) => filtersBridged(facts, bridge, family))
+    return isEachFiltered ? [] : (bridgeNetfilterFault(facts, family, bridges) ?? [])
+  })
+  if (fault === undefined) return [ok('bridged packets pass iptables (br_netfilter)')]
   const { cause, remedy } = fault
   if (!isInCluster(facts)) return [note(`${cause}, which matters only for the Services of Kubernetes`)]
   return [warning(`${cause}: ${KERNEL_FEATURES['bridge-netfilter'].lost}`, remedy)]

@@ -13,11 +13,12 @@ import { familyOf } from '../../../base/ip-family.ts'
 import { linkSetCommand } from '../../../base/shell-command.ts'
 import { sanitize } from '../../../base/text.ts'
 import { isFlannelPlugin } from '../../../host/cni-config.ts'
-import { podBridgeFaults } from '../../../host/faults/pod-links.ts'
+import type { PodSubnet } from '../../../host/faults/bridges.ts'
+import { podBridgeFaults, strayPodFaults } from '../../../host/faults/pod-links.ts'
 import { portFault } from '../../../host/faults/ports.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { globalAddresses, linkNamed } from '../../../host/links.ts'
-import { isBridge } from '../../../host/pod-bridge.ts'
+import { bridgesIn, isBridge } from '../../../host/pod-bridge.ts'
 import { type PodPort, podAddressIn } from '../../../host/pod-ports.ts'
 import { hasCarrier } from '../../../host/underlay/topology.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../../node/family.ts'
@@ -30,6 +31,7 @@ import { podReservations } from './reservations.ts'
 
 export const POD_CHECKS: readonly Check[] = [
   { id: 'bridge-address', evaluate: bridgeAddress },
+  { id: 'pod-addresses', evaluate: podAddresses },
   { id: 'bridge-ports', causes: ['bridge-address'], evaluate: bridgePorts },
   { id: 'subnet-twice', evaluate: subnetTwice },
   { id: 'reservations', causes: ['bridge-ports'], evaluate: podReservations },
@@ -66,18 +68,37 @@ function wrongAddresses(bridges: readonly LinkInfo[], subnet: Prefix): Interface
   return addressesOf(bridges, subnet).filter(({ prefix }) => !samePrefix(prefix, subnet))
 }
 
+function withNetworks(subnets: readonly Prefix[], facts: Facts): PodSubnet[] {
+  const networks = carriedNetworks(facts).map(({ network }) => network)
+  return subnets.map((subnet) => ({ subnet, network: networks.find((network) => overlaps(network, subnet)) }))
+}
+
+function podAddresses(facts: Facts): Finding[] {
+  const subnets = ownSubnets(facts)
+  if (subnets.length === 0 || facts.unread.links) return []
+  const bridges = podBridges(facts).map(({ ifname }) => ifname)
+  // The bridge of another daemon may look like a stale one of this node.
+  const foreign = bridgesIn(facts.foreignNetworks ?? [], facts.links).map(({ ifname }) => ifname)
+  const faults = strayPodFaults(facts, withNetworks(subnets, facts), bridges).filter(
+    ({ device }) => !foreign.includes(device!),
+  )
+  if (faults.length > 0) return faults.map((fault) => ({ ...faultFinding(fault), device: fault.device }))
+  const isHidden = facts.podPorts.some(
+    ({ port, podLink }) => bridges.includes(port.master ?? '') && podLink === undefined,
+  )
+  if (isHidden) return [note('the addresses of pods are not checked', 'run doctor as root on the host itself')]
+  return [ok("no pod has an address outside this node's subnet")]
+}
+
 function bridgeAddress(facts: Facts): Finding[] {
   const subnets = ownSubnets(facts)
   if (subnets.length === 0) return []
   const whyUnread = facts.unread.links ?? facts.unread.routes
   if (whyUnread) return [unreadable(`bridges: ${whyUnread}`)]
-  const carried = carriedNetworks(facts)
-  const networkOf = (subnet: Prefix) => carried.find(({ network }) => overlaps(network, subnet))?.network
   // The daemon remembers a bridge of any name that has lost its address.
   const conditions = facts.view.alive ? (facts.view.status?.conditions ?? []) : []
   const known = conditions.filter(({ code }) => code.startsWith('pod-bridge-')).map(({ subject }) => subject)
-  const own = subnets.map((subnet) => ({ subnet, network: networkOf(subnet) }))
-  const faults = podBridgeFaults(facts, own, { known, foreign: facts.foreignNetworks ?? [] })
+  const faults = podBridgeFaults(facts, withNetworks(subnets, facts), { known, foreign: facts.foreignNetworks ?? [] })
   if (faults.length > 0) return faults.map(faultFinding)
   // If the pods cannot be read, only the daemon knows the address that a second bridge has lost.
   const lost = conditions.filter(({ code, subject }) => {

@@ -3,6 +3,7 @@
 import { formatAddress } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
+import { namedFew } from '../../../base/text.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
 import { configRemedy, withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { engineNetworkRemedy } from '../../../host/engine-bridges.ts'
@@ -114,7 +115,10 @@ function mtu(facts: Facts): Finding[] {
     )
   }
   for (const { ifname, mtu: has } of podBridges(facts)) {
-    if (has <= node.mtu) continue
+    if (has <= node.mtu) {
+      found.push(...podsWithLargerMtu(facts, ifname, node.mtu))
+      continue
+    }
     // The kernel gives a bridge without ports the MTU 1500, and lowers it with the first port.
     if (!links.some(({ master }) => master === ifname)) continue
     const message = `${ifname} has MTU ${has}, the overlay ${node.mtu}: packets of pods are refused or fragmented`
@@ -131,6 +135,18 @@ function mtu(facts: Facts): Finding[] {
 function bridgeMtuRemedy(bridge: string, mtuBytes: number): string {
   const setMtu = `${linkSetCommand(bridge, 'mtu', mtuBytes)} # new pods get FLANNEL_MTU of subnet.env`
   return engineNetworkRemedy(bridge) ?? setMtu
+}
+
+/** A bridge has the lowest MTU of its ports, so one new pod hides all that were created with an earlier MTU. */
+function podsWithLargerMtu({ podPorts }: Facts, bridge: string, overlayMtu: number): Finding[] {
+  // `bridge-ports` reports a pod whose MTU exceeds that of its veth.
+  const pods = podPorts.filter(
+    ({ port, podLink }) => port.master === bridge && Math.min(port.mtu, podLink?.mtu ?? port.mtu) > overlayMtu,
+  )
+  if (pods.length === 0) return []
+  const names = namedFew(pods.map(({ name, port }) => `${name ?? port.ifname} (${port.mtu})`))
+  const message = `pods on ${bridge} have a larger MTU than the overlay's ${overlayMtu}, so their large packets are refused or lost: ${names}`
+  return [warning(message, engineNetworkRemedy(bridge) ?? 'delete these pods or containers, and create them again')]
 }
 
 function offloads({ offloads: reading, view }: Facts): Finding[] {

@@ -4,7 +4,7 @@ import { familyOf } from '../../../base/ip-family.ts'
 import { ownerOf } from '../../../host/firewall/remedy/owners.ts'
 import { reachableRules, ruleMatches } from '../../../host/firewall/verdict/reachable-rules.ts'
 import { describeRule, type RuleName } from '../../../host/firewall/verdict/ruleset.ts'
-import { LOCAL_PORTS, POD_PORT, reversed } from '../../../host/flows.ts'
+import { CLIENT_PORT, POD_PORT, reversed } from '../../../host/flows.ts'
 import { linkWithAddress } from '../../../host/links.ts'
 import type { DescribedPacket, NeededPacket } from '../../../host/packet.ts'
 import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
@@ -35,7 +35,7 @@ export function firstPacket(
   let direction: DescribedPacket['direction'] = 'forward'
   if (linkWithAddress(node, ends.destination)) direction = 'input'
   if (linkWithAddress(node, ends.source)) direction = 'output'
-  const ports = { sourcePort: LOCAL_PORTS[0], destinationPort: port }
+  const ports = { sourcePort: CLIENT_PORT, destinationPort: port }
   return {
     ...ends,
     ...ports,

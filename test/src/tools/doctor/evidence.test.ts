@@ -28,6 +28,28 @@ const TO_PEER: ConnectionRow = {
   reason: null,
 }
 
+const UNDECIDED = '-m conntrack --ctorigdst 10.96.0.0/12 -j DROP'
+
+test.each([
+  [`-A FORWARD ${UNDECIDED}`, TO_PEER, 'note', null],
+  [`-A FORWARD -p udp ${UNDECIDED}`, TO_PEER, 'warning', 'test it with a connection from a pod'],
+  [
+    `-A FORWARD ${UNDECIDED}`,
+    {
+      ...TO_PEER,
+      result: 'fails',
+      reason: 'no response',
+      fault: { severity: 'warning', isCauseKnown: false, remedy: '' },
+    },
+    'warning',
+    expect.stringContaining('-j ACCEPT'),
+  ],
+] as const)('the undecided rule %s is bypassed only after a probe has failed', async (rule, row, severity, remedy) => {
+  const { survey } = await surveyed(healthy(), LOCAL, probesOf({ answers: ['192.0.2.2', '10.244.2.0', '10.244.2.1'] }))
+  const facts = healthy({ ...iptables(rule), survey, connections: [row] })
+  expect(findingsOf('forward-policy', facts)).toMatchObject([{ severity, remedy }])
+})
+
 test.each([
   ['-A FORWARD -o flannel.1 -j DROP', {}, 'note'],
   ['-A FORWARD -i flannel.1 -j DROP', {}, 'note'],

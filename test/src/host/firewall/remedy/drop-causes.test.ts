@@ -19,8 +19,7 @@ function tunnel(...peers: string[]) {
   const ends = {
     family: 'ipv4',
     local: '192.0.2.1',
-    encapsulation: 'vxlan',
-    port: 8472,
+    sender: { encapsulation: 'vxlan', port: 8472, isUserspace: false },
     underlayInterface: 'eth0',
   } as const
   return peers.flatMap((peer) => tunnelFlows({ ...ends, peer }))
@@ -53,8 +52,7 @@ test('IP in IP is opened by its protocol number; ufw has no command for that', (
   const ends = {
     family: 'ipv4',
     local: '192.0.2.1',
-    encapsulation: 'ipip',
-    port: 0,
+    sender: { encapsulation: 'ipip', port: 0, isUserspace: false },
     underlayInterface: 'eth0',
   } as const
   const flows = tunnelFlows({ ...ends, peer: '192.0.2.2' })
@@ -91,7 +89,14 @@ test.each([
 ] as const)('%s on the link %s with the peer %s is opened with %j', (encapsulation, underlayNetwork, peer, source) => {
   const family = peer?.includes(':') ? 'ipv6' : 'ipv4'
   const local = underlayNetwork?.split('/')[0] ?? '20.0.0.1'
-  const flows = tunnelFlows({ family, local, peer, encapsulation, port: 7, underlayInterface: 'eth0', underlayNetwork })
+  const flows = tunnelFlows({
+    family,
+    local,
+    peer,
+    sender: { encapsulation, port: 7, isUserspace: false },
+    underlayInterface: 'eth0',
+    underlayNetwork,
+  })
   const { command, remedy } = findDropCauses(flows, savedRules(family, ':INPUT DROP'))[0]!
   if (source !== null) expect(command).toContain(`-A INPUT -i eth0 ${source}-p udp --dport 7 -j ACCEPT`)
   else expect({ command, remedy }).toEqual({ command: null, remedy: expect.stringContaining('only to peers') })

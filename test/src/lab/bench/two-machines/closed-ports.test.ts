@@ -1,6 +1,6 @@
 // The rules for the closed ports of a benchmark open those ports, and no others.
 import { expect, test } from 'vitest'
-import { closedBenchPorts, serverPorts } from '../../../../../src/lab/bench/two-machines/closed-ports.ts'
+import { CLIENT_PORTS, closedBenchPorts, serverPorts } from '../../../../../src/lab/bench/two-machines/closed-ports.ts'
 import { savedRules } from '../../../../support/firewall/described-host.ts'
 
 const ARRIVAL = { local: '192.0.2.2', peer: '192.0.2.1', device: 'eth0' }
@@ -13,4 +13,12 @@ test.each([
 ])('a server on port %d behind %j', (port, rules, matches) => {
   const closed = closedBenchPorts(serverPorts(port), ARRIVAL, savedRules('ipv4', ...rules))
   expect(closed).toEqual(matches.map((match) => expect.stringMatching(`-s 192.0.2.1 .*${match} `)))
+})
+
+test.each([
+  ['32768:60999', 5300],
+  ['61001:63999', 5299],
+])('a firewall that admits UDP from the ports %s closes the tunnel on port %d', (ports, closed) => {
+  const ruleset = savedRules('ipv4', ':INPUT DROP [0:0]', `-A INPUT -p udp -m udp --sport ${ports} -j ACCEPT`)
+  expect(closedBenchPorts(CLIENT_PORTS, ARRIVAL, ruleset)).toEqual([expect.stringContaining(`open UDP port ${closed}:`)])
 })

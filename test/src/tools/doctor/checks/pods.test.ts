@@ -1,14 +1,20 @@
 // What doctor finds between subnet.env and the pods: bridges, CNI, and a container engine.
-import { describe } from 'vitest'
+
+import { describe, expect, test } from 'vitest'
 import type { LinkInfo } from '../../../../../src/host/ip.ts'
+import type { PodPort } from '../../../../../src/host/pod-ports.ts'
 import {
+  address,
   bridge,
+  findingsOf,
+  healthy,
   iptables,
   link,
   links,
   readable,
   sysctl,
   testCheck,
+  withIpv6,
   withoutLink,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
@@ -110,4 +116,56 @@ testCheck('bridge-address', [
     'error',
     'has no address',
   ],
+])
+
+function pod(name: string, cidr: string, master = 'cni0', mtu = 1450): PodPort {
+  const port = link(`veth-${name}`, { master, mtu })
+  return { port, podLink: link('eth0', { mtu }), netns: `/run/netns/${name}`, name, addresses: [address(cidr)] }
+}
+
+function withPods(bridges: readonly LinkInfo[], ...podPorts: PodPort[]) {
+  return { ...links(...bridges, ...podPorts.map(({ port }) => port)), podPorts }
+}
+
+const WEB = pod('web', '10.244.1.2/24')
+const STRAY = pod('db', '10.244.8.2/24')
+const TWO_NETWORKS = { ...bridge('cni0', '10.244.1.1/24'), addr_info: ['10.244.1.1/24', '10.9.0.1/24'].map(address) }
+
+testCheck('pod-addresses', [
+  ['of another subnet', withPods([], WEB, STRAY), 'error', 'the pod db (10.244.8.2) on cni0 has an address outside'],
+  ['of an earlier network', withPods([], pod('db', '10.88.0.2/16')), 'error', 'db (10.88.0.2)'],
+  [
+    'on the bridge of an engine beside a right one',
+    withPods([bridge('podman1', '10.244.8.129/25')], WEB, pod('db', '10.244.8.130/25', 'podman1')),
+    'error',
+    'db (10.244.8.130) on podman1',
+  ],
+  ['of a second network on the bridge', withPods([TWO_NETWORKS], WEB, pod('db', '10.9.0.2/24')), 'ok', 'no pod'],
+  [
+    "of Podman's own network",
+    withPods([bridge('podman0', '10.88.0.1/16')], pod('db', '10.88.0.2/16', 'podman0')),
+    'ok',
+    'no pod',
+  ],
+  ['that cannot be read', withPods([], { ...STRAY, podLink: undefined, addresses: [] }), 'note', 'not checked'],
+])
+
+test('the remedy for a wrong bridge takes no gateway from a pod that uses it', () => {
+  const remedyWith = (...pods: PodPort[]) =>
+    findingsOf('bridge-address', healthy(withPods([bridge('cni0', '10.244.8.1/24')], ...pods)))[0]!.remedy
+  expect(remedyWith(WEB)).toContain('ip address delete 10.244.8.1/24')
+  expect(remedyWith(WEB, STRAY)).toMatch(/^drain the node/)
+})
+
+testCheck('mtu', [
+  [
+    'an old pod beside a new one',
+    withPods([], WEB, pod('old', '10.244.1.3/24', 'cni0', 1500)),
+    'warning',
+    'old (1500)',
+  ],
+])
+
+testCheck('br-netfilter', [
+  ['off for IPv6 alone', withIpv6(sysctl('net/bridge/bridge-nf-call-ip6tables', '0')), 'note', 'ip6tables is 0'],
 ])

@@ -19,6 +19,8 @@ export interface ClusterSnapshot {
   readonly leases: readonly LeaseRow[]
   /** Faults that were caused on purpose. That of a running exercise is not listed. */
   readonly faults: readonly ActiveFault[]
+  /** Only in the demo: the pods of the ping that its terminal has followed. */
+  readonly demoPing?: Pick<WhyQuestion, 'from' | 'to'>
 }
 
 export interface ClusterHost {

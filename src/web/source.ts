@@ -35,6 +35,8 @@ export interface ClusterSource {
   trip?(question: WhyQuestion): Promise<Trip>
   /** Without `lastTrip`: the way of a packet that engines have recorded. */
   tripOf?(journey: Journey): Promise<Trip>
+  /** If the snapshot has a `demoPing`: the path that it took. */
+  demoTrip?(): Promise<Trip>
 }
 
 /** What a view of the page is given. */

@@ -13,6 +13,7 @@ import { Lab } from '../../lab/lab.ts'
 import { labFiles } from '../../lab/lab-state.ts'
 import { labDaemons } from '../../lab/traced-daemons.ts'
 import { summarizePacket } from '../../tools/capture/packet-summary.ts'
+import type { Journey } from '../../tools/trace/journey/journey.ts'
 import { followJourneys } from '../../tools/trace/journey/live.ts'
 import { journeyTree } from '../../tools/trace/view/journey-text.ts'
 import { interruption } from '../interruption.ts'
@@ -71,13 +72,14 @@ async function runDemo(flags: DemoFlags): Promise<number> {
       isVerbose: flags.verbose,
       show: (text) => stream.write(text),
     }
-    worked = await tour(lab, screen, signal)
+    const result = await tour(lab, screen, signal)
+    worked = result.worked
     isTourComplete = !signal.aborted
     if (isTourComplete) printResult(flags, { name: lab.name, worked }, '')
     if (flags.once !== true && isTourComplete) {
-      await serveUntil(signal, lab, {}, (url) =>
+      await serveUntil(signal, lab, { demoPing: result.ping }, (url) =>
         progress(
-          `\nWatch the packets in a browser: ${url}\n\nThree things to try in a second terminal:\n` +
+          `\nWatch this ping in a browser: ${url}\n\nThree things to try in a second terminal:\n` +
             `${thingsToTry(lab.report())}\nThe lab stays up until Ctrl-C.`,
         ),
       )
@@ -96,7 +98,18 @@ async function runDemo(flags: DemoFlags): Promise<number> {
 /** A title, and a function that prints its result and returns whether it succeeded. */
 type Part = readonly [title: string, run: () => Promise<boolean>]
 
-async function tour(lab: Lab, screen: Screen, signal: AbortSignal): Promise<boolean> {
+interface TourResult {
+  readonly worked: boolean
+  /** The ping that was followed, if it has arrived. */
+  readonly ping: Journey | undefined
+}
+
+async function tour(lab: Lab, screen: Screen, signal: AbortSignal): Promise<TourResult> {
+  let ping: Journey | undefined
+  const showPing = async () => {
+    ping = await followPing(lab, screen)
+    return ping !== undefined
+  }
   const details: readonly Part[] = [
     ['Throughput, TCP, from host to host', () => measure(lab, screen, signal)],
     ['Leases, and the forwarding table of host1', async () => showLeases(lab, screen)],
@@ -105,15 +118,15 @@ async function tour(lab: Lab, screen: Screen, signal: AbortSignal): Promise<bool
     ['Three hosts with two pods each, in network namespaces of this machine', async () => showMembers(lab, screen)],
     ['Every pod pings every other pod', () => pingEveryPair(lab, screen)],
     ...(screen.isVerbose ? details : []),
-    ['The way of one ping from pod1.1 to pod3.1', () => followPing(lab, screen)],
+    ['The way of one ping from pod1.1 to pod3.1', showPing],
   ]
   let worked = true
   for (const [title, part] of parts) {
-    if (signal.aborted) return false
+    if (signal.aborted) return { worked: false, ping }
     screen.show(`\n${paint('bold', title, screen.terminal)}\n`)
     if (!(await part())) worked = false
   }
-  return worked
+  return { worked, ping }
 }
 
 function showMembers(lab: Lab, { terminal, isVerbose, show }: Screen): boolean {
@@ -167,8 +180,11 @@ function showLeases(lab: Lab, { terminal, show }: Screen): boolean {
   return status.peers.length === lab.hosts.length - 1
 }
 
-/** Prints the last of several echo requests: the first ones are slow, because Node still compiles code. */
-async function followPing(lab: Lab, { terminal, isVerbose, show }: Screen): Promise<boolean> {
+/**
+ * Prints the last of several echo requests: the first ones are slow, because Node still compiles code. Resolves with it if all
+ * have arrived.
+ */
+async function followPing(lab: Lab, { terminal, isVerbose, show }: Screen): Promise<Journey | undefined> {
   const { daemons, names } = await labDaemons(lab.name)
   const limit = new AbortController()
   const source = await followJourneys(daemons, names, { maxDelayMs: TRACE_LIMIT_MS, signal: limit.signal })
@@ -183,7 +199,7 @@ async function followPing(lab: Lab, { terminal, isVerbose, show }: Screen): Prom
     const path = pathText(journey, names, terminal)
     if (path !== null) show(path)
     if (path === null || isVerbose) show(`\n${journeyTree(journey, { names, verbosity: 3 }, terminal)}`)
-    return received === TRACED_PINGS && journey.verdict === 'delivered'
+    return received === TRACED_PINGS && journey.verdict === 'delivered' ? journey : undefined
   }
-  return false
+  return undefined
 }

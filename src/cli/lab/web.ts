@@ -1,7 +1,9 @@
 // `flannelette lab web`: serves the web page of a lab until Ctrl-C.
+
 import { once } from 'node:events'
 import { parseListenAddress } from '../../config/options.ts'
 import { Lab } from '../../lab/lab.ts'
+import type { Journey } from '../../tools/trace/journey/journey.ts'
 import { interruption } from '../interruption.ts'
 import type { CliCommand } from '../usage/command.ts'
 import { type LabFlags, labSubcommand } from './subcommand.ts'
@@ -28,13 +30,13 @@ export function webCommand(): CliCommand {
 export async function serveUntil(
   signal: AbortSignal,
   lab: Lab,
-  { listen }: WebFlags,
+  { listen, demoPing }: WebFlags & { readonly demoPing?: Journey | undefined },
   announce: (url: string) => void,
 ): Promise<void> {
   const address =
     listen === undefined ? undefined : parseListenAddress({ text: listen, asWritten: `--listen ${listen}` })
   const { serveLabPage } = await import('../../web/server/lab-page.ts')
-  const server = await serveLabPage(lab.name, address)
+  const server = await serveLabPage(lab.name, address, demoPing)
   announce(server.url)
   if (!signal.aborted) await once(signal, 'abort')
   await server.close()

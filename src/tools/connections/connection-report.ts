@@ -106,7 +106,14 @@ export class ConnectionReport {
   }
 
   #overviewOf(grouped: GroupedConnections): Overview {
-    return overviewOf(grouped, { names: this.#names, detailsOf: (connection) => this.#detailsOf(connection) })
+    return overviewOf(grouped, {
+      names: this.#names,
+      detailsOf: (connection) => this.#detailsOf(connection),
+      causeOf: (connection) => {
+        const cause = this.#causeOf(connection)
+        return cause?.isFound ? cause.lines : []
+      },
+    })
   }
 
   #detailsOf(connection: AssessedConnection): string[] {

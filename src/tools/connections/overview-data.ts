@@ -13,6 +13,8 @@ export interface OverviewRow extends Readonly<Omit<ConnectionGroup, 'worst'>> {
   readonly protocol: AssessedConnection['protocol']
   readonly client: EndData
   readonly server: EndData
+  /** Those of the `details` that name the cause and its remedy; empty unless a cause was found. */
+  readonly cause: readonly string[]
   /** That of the worst connection. */
   readonly outcome: ConnectionOutcome
   /** Sentences about the worst connection: the evidence, the cause and the next step. */
@@ -33,6 +35,7 @@ export interface Overview {
 
 interface OverviewOptions {
   readonly names: AddressNames
+  readonly causeOf?: (connection: AssessedConnection) => readonly string[]
   readonly detailsOf?: (connection: AssessedConnection) => readonly string[]
 }
 
@@ -45,13 +48,14 @@ export function overviewOf(grouped: GroupedConnections, options: OverviewOptions
 
 function rowOf(
   { worst, ...figures }: ConnectionGroup,
-  { names, detailsOf = evidenceAndRemedy }: OverviewOptions,
+  { names, causeOf, detailsOf = evidenceAndRemedy }: OverviewOptions,
 ): OverviewRow {
   const { protocol, server, outcome } = worst
   const client = { host: worst.client.host, port: null }
   return {
     ...figures,
     title: connectionTitle({ ...worst, client }, names),
+    cause: causeOf?.(worst) ?? [],
     protocol,
     client: endData(client, names),
     server: endData(server, names),

@@ -55,6 +55,7 @@ export function liveSource(): ClusterSource {
     why: askWhy,
     verdict: () => ask('verdict', {}),
     network: () => askNetwork([]),
+    demoTrip: () => ask('demo-trip', {}),
     async trip(question) {
       const result = await askWhy(question)
       const { source, destination } = result.legs[0]!.packet

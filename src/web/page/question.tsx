@@ -57,15 +57,19 @@ export function setQuestion({ from, to, protocol, port, sizeBytes }: WhyQuestion
 export function useQuestion(cluster: ClusterSnapshot): WhyQuestion {
   const hash = useHash()
   const failure = questionOfFailure(useContext(LatestOverview).overview, useContext(LatestVerdict))
-  if (failure !== null && !QUESTION_KEYS.some((key) => hash.has(key))) return failure
+  if (failure !== null && !hasQuestion(hash)) return failure
   const [first = '', second = ''] = cluster.hosts.flatMap((host) => endpointsOf(host, cluster)[0]?.[0] ?? [])
   return {
-    from: hash.get('from') ?? first,
-    to: hash.get('to') ?? second,
+    from: hash.get('from') ?? cluster.demoPing?.from ?? first,
+    to: hash.get('to') ?? cluster.demoPing?.to ?? second,
     protocol: PROTOCOL_OPTIONS.find(([name]) => name === hash.get('protocol'))?.[0] ?? 'icmp',
     port: hash.get('port') ?? '',
     sizeBytes: Number.parseInt(hash.get('size') ?? '', 10) || PING_BYTES,
   }
+}
+
+export function hasQuestion(hash: URLSearchParams): boolean {
+  return QUESTION_KEYS.some((key) => hash.has(key))
 }
 
 /** A node knows only its own pods. Of each host it offers the address of the tunnel device, or else that of the bridge. */

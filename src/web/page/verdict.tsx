@@ -1,7 +1,8 @@
 // doctor's verdict, which stands above every view of a node.
+import { LatestOverview, worstProblem } from './node-overview.ts'
 import './verdict.css'
 import { type ComponentChildren, createContext } from 'preact'
-import { useState } from 'preact/hooks'
+import { useContext, useState } from 'preact/hooks'
 import type { ClusterSnapshot } from '../cluster.ts'
 import type { NodeVerdict } from '../node-verdict.ts'
 import type { ClusterSource } from '../source.ts'
@@ -36,12 +37,16 @@ export function WithVerdict({ source, cluster, children }: VerdictProps) {
   const parts = [...new Set(value?.broken.map(({ part }) => texts.parts[part]))]
   const sign = value?.sign ?? '?'
   const title = parts.length > 0 ? terms.labelled(texts.titles[sign], terms.list(parts)) : texts.titles[sign]
+  // A healthy set-up is a side note while a connection fails.
+  const isAside = worstProblem(useContext(LatestOverview).overview?.rows ?? []) !== undefined && sign === 'good'
   return (
     <LatestVerdict.Provider value={value ?? null}>
       {state !== undefined && (
-        <section class="verdict" data-sign={sign} aria-label={texts.label} aria-busy={isLoading}>
+        <section class="verdict" data-sign={sign} data-aside={isAside} aria-label={texts.label} aria-busy={isLoading}>
           <h2 aria-live="polite">{value || problem ? `${VERDICT_SIGNS[sign]} ${title}` : texts.checking}</h2>
-          <div class="verdict-body">{value ? <Report verdict={value} /> : <Reported text={problem ?? ''} />}</div>
+          <div class="verdict-body" hidden={isAside && value?.others.length === 0}>
+            {value ? <Report verdict={value} /> : <Reported text={problem ?? ''} />}
+          </div>
           {(value || problem) && (
             <p class="verdict-again">
               <span class="dim">{isLoading ? texts.checking : value && texts.checkedAt(clockTime(value.at))}</span>

@@ -8,6 +8,7 @@ import type { WhyResult } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables } from '../cluster.ts'
 import type { NodeVerdict } from '../node-verdict.ts'
 import type { Network } from '../path/network.ts'
+import type { Trip } from '../path/trip.ts'
 import type { NodeOverview } from '../source.ts'
 
 export interface ClusterReader {
@@ -26,4 +27,6 @@ export interface ClusterReader {
   /** Only a node has them. It captures packets until the signal. */
   connections?(signal: AbortSignal): AsyncIterable<NodeOverview>
   way(recording: Recording): Promise<Followed>
+  /** Only the demo has one. */
+  readonly demoTrip?: Trip | undefined
 }

@@ -1,4 +1,5 @@
 // The page of a lab. The lab is opened for each reading, because other commands change its faults and daemons.
+
 import type { BpfProgram } from '../../../dataplane/index.ts'
 import type { ListenAddress } from '../../config/options.ts'
 import { attempt, firstLine, isInstalled } from '../../host/command.ts'
@@ -15,7 +16,9 @@ import { socketOfView } from '../../tools/node/node-view.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
 import { followJourneys } from '../../tools/trace/journey/live.ts'
 import { selectJourneys } from '../../tools/trace/journey/selection.ts'
+import { recordingOf } from '../../tools/why/hops/recording.ts'
 import type { ClusterHost, ClusterSnapshot, HostTables, LeaseRow } from '../cluster.ts'
+import { type Trip, tripOfJourney } from '../path/trip.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { distinct, hostOfLease, hostOfStatus, leaseRow, readTables } from './host-rows.ts'
 import { readLabNetwork } from './lab-network.ts'
@@ -25,13 +28,20 @@ const STATUS_LIMIT_MS = 2000
 /** Interval at which a trace checks for daemons that have started or ended, milliseconds. */
 const DAEMON_CHECK_MS = 1000
 
-/** @throws FlanneletteError `port-busy`, `usage` */
-export function serveLabPage(
+/** `demoPing` is a packet that has just crossed the lab, with which the map opens. @throws FlanneletteError `port-busy`, `usage` */
+export async function serveLabPage(
   name: string,
   address: ListenAddress = { host: '127.0.0.1', port: 0 },
+  demoPing?: Journey,
 ): Promise<WebServer> {
+  const demoTrip = demoPing && (await tripOfLatest(Lab.open(name), demoPing))
+  const [leg] = demoTrip?.ways ?? []
   const reader: ClusterReader = {
-    snapshot: async () => snapshotOf(Lab.open(name)),
+    demoTrip,
+    snapshot: async () => ({
+      ...(await snapshotOf(Lab.open(name))),
+      ...(leg && { demoPing: { from: leg.from, to: leg.to } }),
+    }),
     trace: (filter, signal) => traceLab(name, filter, signal),
     why: async (...question) => askLab(Lab.open(name), ...question),
     way: async (recording) => followInLab(Lab.open(name), recording),
@@ -45,6 +55,14 @@ export function serveLabPage(
     },
   }
   return new WebServer(reader).listen(address, '--listen')
+}
+
+/** The hosts are still those that the packet has met, also where a slow machine has taken seconds to get here. */
+async function tripOfLatest(lab: Lab, journey: Journey): Promise<Trip> {
+  const network = await readLabNetwork(lab, [])
+  const neverOld = { ...recordingOf(journey), timeMs: Infinity }
+  const followed = await followInLab(lab, neverOld)
+  return tripOfJourney(network, journey, followed)
 }
 
 function cloudRoutesOf(vpc: Vpc, host: string): HostTables['routes'] {

@@ -9,6 +9,7 @@
 //   GET /TOKEN/network?about                            one event; `about` lists addresses, with commas
 //   GET /TOKEN/way?recording                            one event: the stops of a recorded packet
 //   GET /TOKEN/verdict                                  one event: the verdict of doctor, which sends probes; only on a node
+//   GET /TOKEN/demo-trip                                one event: the ping that the demo has followed; only there
 //   GET /TOKEN/refusals                                 JSON: refused requests by reason
 //
 // A cookie cannot replace the token, because the browser would also send it to servers of other users on the same host.
@@ -179,6 +180,7 @@ export class WebServer {
     if (path === 'why') return this.#ask(() => this.#why(text), response)
     if (path === 'way') return this.#ask(async () => this.#reader.way(parseRecording(text('recording'))), response)
     if (path === 'verdict' && this.#reader.verdict) return this.#verdict(response)
+    if (path === 'demo-trip' && this.#reader.demoTrip) return this.#ask(async () => this.#reader.demoTrip, response)
     const file =
       path === 'refusals' ? { type: 'application/json', body: JSON.stringify(this.#refusals) } : this.#files.get(path)
     if (file === undefined) return 'path'

@@ -7,7 +7,7 @@ import { attempt } from '../../../src/host/command.ts'
 import { startServerProgram } from '../../../src/lab/bench/responders.ts'
 import { FlanneldHost } from '../../support/flanneld/flanneld-host.ts'
 import { imitatedNode } from '../../support/flanneld/imitated-node.ts'
-import { browserUnderTest, expectAccessible, showView } from '../../support/web/browser.ts'
+import { browserUnderTest, expectAccessibleAtBothWidths, showView } from '../../support/web/browser.ts'
 import { unmarkedEnglish } from '../../support/web/chinese-page.ts'
 import { nodeWithPage, pageOfFlanneld } from '../../support/web/node-page.ts'
 
@@ -23,15 +23,6 @@ const expectMark = (page: Page, place: string) => expectText(page, `[data-box$="
 
 async function checkAgain(page: Page): Promise<void> {
   await page.locator('.verdict[aria-busy=false] button:not(.link)').click(SLOW)
-}
-
-async function expectAccessibleAtBothWidths(page: Page, name: string): Promise<void> {
-  const folder = process.env.SCREENSHOTS
-  for (const width of [390, 1280]) {
-    await page.setViewportSize({ width, height: 800 })
-    if (folder !== undefined) await page.screenshot({ path: `${folder}/${name}-${width}.png`, fullPage: true })
-    await expectAccessible(page)
-  }
 }
 
 test('the page of flanneld opens with the verdict, marks each fault, and offers only what exists', async () => {
@@ -144,10 +135,14 @@ test('the page of a kernel node shows one failure among 400 requests without scr
     attempt(['curl', '-s', '--noproxy', '*', ...words], { namespace: other.namespace, timeoutMs: 60_000 })
   await curl('-m3', `10.244.${number}.2:5432`)
   await curl('-H', 'Connection: close', `${daemon.overlayAddress}/[1-400]`)
-  await expectText(page, '.overview-details').toContain('FORWARD rule 1')
+  await expectText(page, '.overview-details p').toMatch(/^Cause on [^|]*FORWARD rule 1/)
   await page.locator('.verdict[aria-busy=false]').waitFor(SLOW)
   await expectText(page, '.overview [data-label=Count]').toBe('1|400')
   await expectText(page, '.picture-box[data-end=dropped] > b').toBe('firewall')
+  const sizeOf = (selector: string) =>
+    page.evaluate<number>(`parseFloat(getComputedStyle(document.querySelector('${selector}')).fontSize)`)
+  await expectText(page, '.verdict h2').toContain('✓')
+  expect(await sizeOf('.overview-cause p')).toBeGreaterThan(await sizeOf('.verdict h2'))
   await expectAccessibleAtBothWidths(page, 'kernel-connections')
   await page.setViewportSize({ width: 390, height: 800 })
   expect(

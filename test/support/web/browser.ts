@@ -65,3 +65,13 @@ export async function expectAccessible(page: Pick<BrowserTab, 'evaluate'>, chang
   const findings = `${run}.then(({ violations }) => violations.map(({ id, nodes }) => id + ': ' + nodes[0].html))`
   expect(await page.evaluate(findings)).toEqual([])
 }
+
+/** With SCREENSHOTS=FOLDER, the page is saved there under its name. */
+export async function expectAccessibleAtBothWidths(page: Page, name: string): Promise<void> {
+  const folder = process.env.SCREENSHOTS
+  for (const width of [390, 1280]) {
+    await page.setViewportSize({ width, height: 800 })
+    if (folder !== undefined) await page.screenshot({ path: `${folder}/${name}-${width}.png`, fullPage: true })
+    await expectAccessible(page)
+  }
+}

@@ -5,13 +5,13 @@ import type { ClusterSnapshot } from '../../cluster.ts'
 import type { PacketLeg, Trip } from '../../path/trip.ts'
 import type { ViewProps } from '../../source.ts'
 import { Card, Problem } from '../elements.tsx'
-import { revisionOf, useResponse } from '../hooks.ts'
+import { revisionOf, useHash, useResponse } from '../hooks.ts'
 import { ConnectionRows } from '../journey/connection-rows.tsx'
 import { useConnections } from '../journey/connections.ts'
 import { journeyKey, PacketList } from '../journey/packet-list.tsx'
 import { namesOf, useJourneys } from '../journey/recent.ts'
 import { useTexts } from '../language.tsx'
-import { QuestionFields, useQuestion } from '../question.tsx'
+import { hasQuestion, QuestionFields, useQuestion } from '../question.tsx'
 import { Rechecks } from '../verdict.tsx'
 import { END_SIGNS, useHopTitle } from './hop-card.tsx'
 import { PacketMap } from './packet-map.tsx'
@@ -55,22 +55,28 @@ function LiveMap({ source, cluster }: ViewProps) {
   const rechecks = useContext(Rechecks)
   // Another question ends the choice of a recorded packet.
   const journey = choice?.asked === asked ? choice.journey : null
+  // After a fault, the path of the demo's ping is out of date.
+  const isUntouched = !hasQuestion(useHash()) && repeats === 0 && cluster.faults.length === 0
+  const showsDemo = cluster.demoPing !== undefined && journey === null && isUntouched
+  const isRecorded = journey !== null || showsDemo
   const ask = async () => {
+    if (showsDemo) return source.demoTrip!()
     if (journey !== null) return source.tripOf!(journey)
     return question.from === '' || question.to === '' ? null : source.trip!(question)
   }
   const { value, problem, isLoading } = useResponse(
     ask,
-    journey ? journeyKey(journey) : asked,
-    journey ? null : revisionOf(cluster, repeats + rechecks),
+    journey ? journeyKey(journey) : `${showsDemo} ${asked}`,
+    isRecorded ? null : revisionOf(cluster, repeats + rechecks),
   )
   // The last picture stays while the next one loads, so that the controls below it do not jump.
   const kept = useRef<{ trip: Trip; isRecorded: boolean } | null>(null)
-  if (value !== undefined || !isLoading) kept.current = value ? { trip: value, isRecorded: journey !== null } : null
+  if (value !== undefined || !isLoading) kept.current = value ? { trip: value, isRecorded } : null
   const imagine = () => {
     setChoice(null)
     setRepeats(repeats + 1)
   }
+  const recordedNote = showsDemo ? map.recorded.ofDemo : map.recorded.isShown
   const listed = journey && recent.journeys.find((one) => journeyKey(one) === journeyKey(journey))
   return (
     <>
@@ -79,7 +85,7 @@ function LiveMap({ source, cluster }: ViewProps) {
         <button type="button" onClick={imagine}>
           {map.show}
         </button>
-        <p class="dim">{journey === null ? why.nothingSent : map.recorded.isShown}</p>
+        <p class="dim">{isRecorded ? recordedNote : why.nothingSent}</p>
       </div>
       <Problem text={problem} />
       {kept.current && <TripMap trip={kept.current.trip} cluster={cluster} autoplay={kept.current.isRecorded} />}

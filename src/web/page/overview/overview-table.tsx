@@ -67,7 +67,7 @@ function Rows({ rows }: { rows: readonly OverviewRow[] }) {
             <th scope="col">{texts.connection}</th>
             <th scope="col">{texts.verdict}</th>
             {FIGURES.map((name) => (
-              <th key={name} scope="col">
+              <th key={name} scope="col" class="overview-figure">
                 {texts.figures[name]}
               </th>
             ))}
@@ -104,7 +104,7 @@ function Row({ row, isOpen, onChoose }: { row: OverviewRow; isOpen: boolean; onC
   }
   return (
     <tbody data-sign={sign}>
-      <tr>
+      <tr class="overview-row">
         <td>
           <button type="button" lang="en" class="overview-choose" aria-pressed={isOpen} onClick={onChoose}>
             {row.title}
@@ -114,7 +114,7 @@ function Row({ row, isOpen, onChoose }: { row: OverviewRow; isOpen: boolean; onC
           {VERDICT_SIGNS[sign]} {journey.outcomes[row.outcome]}
         </td>
         {FIGURES.map((name) => (
-          <td key={name} data-label={texts.figures[name]}>
+          <td key={name} class="overview-figure" data-label={texts.figures[name]}>
             {figures[name] || null}
           </td>
         ))}
@@ -122,11 +122,7 @@ function Row({ row, isOpen, onChoose }: { row: OverviewRow; isOpen: boolean; onC
       {isOpen && (
         <tr class="overview-details">
           <td colSpan={2 + FIGURES.length}>
-            {row.details.map((sentence) => (
-              <p key={sentence}>
-                <RemedyText text={sentence} />
-              </p>
-            ))}
+            <Explanation row={row} />
             <button type="button" class="link" onClick={showPath}>
               {texts.showPath}
             </button>
@@ -134,5 +130,33 @@ function Row({ row, isOpen, onChoose }: { row: OverviewRow; isOpen: boolean; onC
         </tr>
       )}
     </tbody>
+  )
+}
+
+/** The cause comes first, and what the capture has shown follows as its evidence. */
+function Explanation({ row: { cause, details } }: { row: OverviewRow }) {
+  const evidence = details.filter((sentence) => !cause.includes(sentence))
+  if (cause.length === 0) return <Sentences sentences={evidence} />
+  return (
+    <>
+      <div class="overview-cause">
+        <Sentences sentences={cause} />
+      </div>
+      <div class="overview-evidence">
+        <Sentences sentences={evidence} />
+      </div>
+    </>
+  )
+}
+
+function Sentences({ sentences }: { sentences: readonly string[] }) {
+  return (
+    <>
+      {sentences.map((sentence) => (
+        <p key={sentence}>
+          <RemedyText text={sentence} />
+        </p>
+      ))}
+    </>
   )
 }

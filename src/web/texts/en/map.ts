@@ -156,6 +156,7 @@ export const map = {
     about:
       'Ping a pod on another host. Packets that pass a userspace engine appear here, with their bytes. “Lost between” two hosts means that the second engine did not get the packet. Outside the engines, the map shows what the hosts would do with the packet now. They may have changed, so the way of a packet that is more than a few seconds old ends behind its last engine.',
     start: 'Record real packets',
+    ofDemo: 'A real packet: the ping that the terminal has followed.',
     isShown: 'The map shows the real packet that is chosen below it.',
     noEngine:
       'No host here forwards with flannelette’s engine, which alone records packets. To see a real one, ping a pod and run the tcpdump command of a stop.',

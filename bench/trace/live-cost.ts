@@ -7,8 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { withOwnProgram } from '../../src/base/own-program.ts'
 import { attempt, inNamespace, run } from '../../src/host/command.ts'
 import { LOAD_PORTS, startResponder } from '../../src/lab/bench/responders.ts'
-import { median } from '../median.ts'
-import { type BusyLab, ROUNDS, runWrk } from './busy-lab.ts'
+import { type BusyLab, countOpenedConnections, ROUNDS, ratioText, runWrk } from './busy-lab.ts'
 
 const SECONDS = 5
 const HANG_SECONDS = 5
@@ -37,16 +36,12 @@ export async function measureLiveTrace(lab: BusyLab): Promise<Record<string, str
     run(['iperf3', '-Rc', server.address, `-p${LOAD_PORTS.iperf3}`, '-b300M', `-t${seconds}`], { ...client, signal })
   const besideDownload = await timeToNameHang(lab, download).finally(endIperf)
   return {
-    'rate of wrk, traced ÷ untraced': `${median(rates).toFixed(2)} (${Math.min(...rates).toFixed(2)} to ${Math.max(...rates).toFixed(2)})`,
+    'rate of wrk, traced ÷ untraced': ratioText(rates),
     "connections counted ÷ those of the client's kernel, worst round": Math.min(...shares).toFixed(3),
     'peak memory': `${Math.max(...peaks).toFixed(0)} MiB`,
     'a hanging connection is named beside wrk': besideWrk,
     'the same beside 300 Mbit/s': besideDownload,
   }
-}
-
-async function countOpenedConnections({ client }: BusyLab): Promise<number> {
-  return JSON.parse(await run(['nstat', '-asjz', 'TcpActiveOpens'], client)).kernel.TcpActiveOpens
 }
 
 async function timeToNameHang(lab: BusyLab, load: (seconds: number) => Promise<unknown>): Promise<string> {

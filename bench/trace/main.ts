@@ -1,12 +1,22 @@
 // `npm run bench:trace`: what `trace --connections` costs a busy node and sees of it, and `explain` beside tshark.
-// The arguments select parts: kernel, userspace, explain.
+// The arguments select parts: short, long, kernel, userspace, explain.
+
 import { addSbinToPath } from '../../src/host/search-path.ts'
-import { withBusyLab } from './busy-lab.ts'
+import { SHORT_CONNECTIONS, withBusyLab } from './busy-lab.ts'
 import { measureExplain } from './explain-cost.ts'
 import { measureLiveTrace } from './live-cost.ts'
+import { measureAtServer } from './server-cost.ts'
 
 const interruption = new AbortController()
 const PARTS: Readonly<Record<string, () => Promise<Record<string, string>>>> = {
+  short: () =>
+    withBusyLab(
+      'kernel',
+      interruption.signal,
+      (lab) => measureAtServer(lab, ['table', 'text', 'json']),
+      SHORT_CONNECTIONS,
+    ),
+  long: () => withBusyLab('kernel', interruption.signal, (lab) => measureAtServer(lab, ['table'])),
   kernel: () => withBusyLab('kernel', interruption.signal, measureLiveTrace),
   userspace: () => withBusyLab('ours', interruption.signal, measureLiveTrace),
   explain: () => withBusyLab('kernel', interruption.signal, measureExplain),

@@ -1,6 +1,7 @@
 // The page of `lab demo` in Chromium. With SCREENSHOTS=FOLDER, it is saved there.
 import { expect, test } from 'vitest'
-import { runMain } from '../../support/commands/command-line.ts'
+import { run } from '../../../src/host/command.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { browserUnderTest, expectAccessibleAtBothWidths } from '../../support/web/browser.ts'
 import { atEachStop, stopCard } from '../../support/web/map.ts'
 import { servingCommand } from '../../support/web/served-page.ts'
@@ -18,7 +19,7 @@ test("opens with the whole path of the terminal's real ping, and shows a fault o
   const cards = await atEachStop(page, () => stopCard(page).textContent())
   expect(cards.join()).toContain('observed')
 
-  expect((await runMain('lab', 'fault', 'firewall', 'host3', '--name', 'demopage')).code).toBe(0)
+  await run(flannelette('lab', 'fault', 'firewall', 'host3', '--name', 'demopage'))
   await expectText('.map-legs').toMatch(/dropped.*pod1\.1 → pod3\.1/)
   await expectText('.map-question').toContain('No packet is sent')
 })

@@ -10,12 +10,19 @@ export function RemedyText({ text }: { text: string }) {
         part.isCommand ? (
           <Command key={part.text} command={part.text} />
         ) : (
-          <span key={part.text} lang="en">
-            {part.text}
-          </span>
+          <UnbrokenWords key={part.text} text={part.text} />
         ),
       )}
     </>
+  )
+}
+
+/** A line must not break at the hyphen of a flag. */
+export function UnbrokenWords({ text }: { text: string }) {
+  return (
+    <span lang="en" class="verdict-words">
+      {text.split(/( )/).map((word, index) => (word.includes('-') ? <span key={index}>{word}</span> : word))}
+    </span>
   )
 }
 

@@ -9,7 +9,7 @@ import type { ClusterSource } from '../source.ts'
 import { wordFor } from '../texts/translation.ts'
 import { useResponse } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
-import { RemedyText } from './remedy.tsx'
+import { RemedyText, UnbrokenWords } from './remedy.tsx'
 import { openView } from './view-links.tsx'
 
 export const VERDICT_SIGNS = { good: '✓', bad: '✗', '!': '!', '?': '?', i: 'i', '-': '–' } as const
@@ -123,16 +123,13 @@ function Report({ verdict: { sentence, found, next, connections, others, broken 
   )
 }
 
-/** A line must not break at the hyphen of a flag. */
 function Labelled({ label, text }: { label: string; text: string | null }) {
   const { terms } = useTexts()
   if (text === null) return null
   return (
     <p>
       <b>{terms.labelled(label, '')}</b>
-      <span lang="en" class="verdict-words">
-        {text.split(/( )/).map((word, index) => (word.includes('-') ? <span key={index}>{word}</span> : word))}
-      </span>
+      <UnbrokenWords text={text} />
     </p>
   )
 }

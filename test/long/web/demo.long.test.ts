@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { run } from '../../../src/host/command.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { browserUnderTest, expectAccessibleAtBothWidths } from '../../support/web/browser.ts'
-import { atEachStop, stopCard } from '../../support/web/map.ts'
+import { stopCard } from '../../support/web/map.ts'
 import { servingCommand } from '../../support/web/served-page.ts'
 
 const open = browserUnderTest()
@@ -16,8 +16,7 @@ test("opens with the whole path of the terminal's real ping, and shows a fault o
   await expectText('.map-legs').toMatch(/✓.*pod1\.1 → pod3\.1$/)
   await expectText('.map-question').toContain('A real packet')
   await expectAccessibleAtBothWidths(page, 'demo')
-  const cards = await atEachStop(page, () => stopCard(page).textContent())
-  expect(cards.join()).toContain('observed')
+  expect(await stopCard(page).textContent()).not.toContain('Derived')
 
   await run(flannelette('lab', 'fault', 'firewall', 'host3', '--name', 'demopage'))
   await expectText('.map-legs').toMatch(/dropped.*pod1\.1 → pod3\.1/)

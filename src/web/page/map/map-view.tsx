@@ -70,8 +70,9 @@ function LiveMap({ source, cluster }: ViewProps) {
     isRecorded ? null : revisionOf(cluster, repeats + rechecks),
   )
   // The last picture stays while the next one loads, so that the controls below it do not jump.
-  const kept = useRef<{ trip: Trip; isRecorded: boolean } | null>(null)
-  if (value !== undefined || !isLoading) kept.current = value ? { trip: value, isRecorded } : null
+  const kept = useRef<Omit<TripMapProps, 'cluster'> | null>(null)
+  const opening = { autoplay: journey !== null, opensAtEngine: showsDemo }
+  if (value !== undefined || !isLoading) kept.current = value ? { trip: value, ...opening } : null
   const imagine = () => {
     setChoice(null)
     setRepeats(repeats + 1)
@@ -88,7 +89,7 @@ function LiveMap({ source, cluster }: ViewProps) {
         <p class="dim">{isRecorded ? recordedNote : why.nothingSent}</p>
       </div>
       <Problem text={problem} />
-      {kept.current && <TripMap trip={kept.current.trip} cluster={cluster} autoplay={kept.current.isRecorded} />}
+      {kept.current && <TripMap {...kept.current} cluster={cluster} />}
       {!kept.current && isLoading && <p class="dim">{why.reading}</p>}
       {!kept.current && !isLoading && <MapAtRest source={source} cluster={cluster} note={map.chooseEnds} />}
       <div class="map-recorded" hidden={cluster.kind === 'node' && !hasEngine}>
@@ -117,15 +118,25 @@ function LiveMap({ source, cluster }: ViewProps) {
   )
 }
 
+interface TripMapProps {
+  readonly trip: Trip
+  readonly cluster: ClusterSnapshot
+  readonly autoplay: boolean
+  /** Opens where the sender's engine has recorded the wrapped packet. */
+  readonly opensAtEngine?: boolean
+}
+
 /** A trip opens where a packet is dropped, or where its fate is in doubt. */
-function TripMap({ trip, cluster, autoplay }: { trip: Trip; cluster: ClusterSnapshot; autoplay: boolean }) {
+function TripMap({ trip, cluster, autoplay, opensAtEngine }: TripMapProps) {
   const { map, terms } = useTexts()
   const titleOf = useHopTitle()
   const [chosen, setChosen] = useState<PacketLeg | null>(null)
   const { network, ways } = trip
   const isChosen = chosen !== null && ways.includes(chosen)
   const way = isChosen ? chosen : (ways.find(isInTrouble) ?? ways[0]!)
-  const startAt = isInTrouble(way) ? way.stops.length - 1 : 0
+  const wrappedAt = way.stops.findLastIndex(({ evidence, side }) => evidence === 'observed' && side === 'out')
+  const usualStart = opensAtEngine && !isChosen ? Math.max(0, wrappedAt) : 0
+  const startAt = isInTrouble(way) ? way.stops.length - 1 : usualStart
   const outcomeOf = ({ leg, end, stops }: PacketLeg) =>
     terms.labelled(map.legs[leg], map.endsAt[end](titleOf(stops.at(-1)!)))
   return (

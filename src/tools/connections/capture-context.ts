@@ -59,6 +59,8 @@ export class CaptureContext {
   /** The destination hosts of each source host. */
   readonly #directions = new Map<string, Set<string>>()
   #directionCount = 0
+  /** Source and destination of the two directions that were added last. */
+  readonly #recentHosts = ['', '', '', '']
   /** The latest error, by the ends of the packet that it quotes. */
   readonly #errors = new RecentMap<string, CountedError>(MAX_ENTRIES)
   /** The latest error whose quote is known only in part, by that part. */
@@ -75,13 +77,25 @@ export class CaptureContext {
     const { message, timeMs, tunnel } = packet
     if (timeMs !== null) this.advance(timeMs)
     if (message.kind === 'arp') return
-    this.#addDirection(packet.source.host, packet.destination.host)
+    if (!this.#hasRecentHosts(packet)) this.#addDirection(packet.source.host, packet.destination.host)
     if (tunnel !== null) this.#addDirection(tunnel.source.host, tunnel.destination.host)
     if (message.kind === 'icmp-error') this.#addError({ ...message, packet })
     else this.#previous = packet
   }
 
+  /** Spares the lookup for a request and its response, which take turns. */
+  #hasRecentHosts({ source, destination }: PacketEnds): boolean {
+    const recent = this.#recentHosts
+    const isLatest = source.host === recent[0] && destination.host === recent[1]
+    return isLatest || (source.host === recent[2] && destination.host === recent[3])
+  }
+
   #addDirection(source: string, destination: string): void {
+    const recent = this.#recentHosts
+    recent[2] = recent[0]!
+    recent[3] = recent[1]!
+    recent[0] = source
+    recent[1] = destination
     if (this.#directions.get(source)?.has(destination)) return
     // The directions that are in use return with their next packets.
     if (this.#directionCount === MAX_ENTRIES) {

@@ -1,5 +1,6 @@
 // Sorts the packets of one capture into connections, and gives each connection a verdict. It reads no clock and
 // no host, so it also runs in a browser. Memory is bounded for a capture of any size.
+
 import { CaptureContext } from './capture-context.ts'
 import { EndsMap } from './ends-map.ts'
 import { RequestExchange } from './exchange.ts'
@@ -12,6 +13,7 @@ import {
   type PacketEnd,
   type PacketEnds,
 } from './observation.ts'
+import { RecentEnds } from './recent-ends.ts'
 import { RecentMap } from './recent-map.ts'
 import { RequestSeries } from './request-series.ts'
 import { isSyn, TcpConnection } from './tcp-connection.ts'
@@ -25,11 +27,16 @@ import { longestWaitMs } from './wait-verdict.ts'
 export const MAX_OPEN_CONNECTIONS = 10_000
 /** Closed connections stay for their last packets. */
 const MAX_CLOSED_CONNECTIONS = 2000
+/** So few are collected as young objects, which costs next to nothing. */
+const MAX_COMPLETE_CONNECTIONS = 50
 const MAX_FIRST_PACKETS = 2000
 /** A connection has one more pair of ends for each NAT on its path. */
 const MAX_ENDS = 4
 /** An active connection moves to the end of its queue only once in so many packets of the capture. */
 const REQUEUE_PACKETS = 1000
+
+/** Nothing reads these fields of an entry that has left the table. */
+const RELEASED = { state: null, settled: null, client: null, server: null, endpoint: null }
 
 interface Entry<State = TcpConnection | UdpFlow | RequestSeries>
   extends Pick<AssessedConnection, 'id' | 'protocol' | 'client' | 'server' | 'startMs'> {
@@ -60,9 +67,13 @@ export class ConnectionTable {
   readonly context = new CaptureContext()
   /** The number of the latest packet. A source that takes the place of another one goes on from there. */
   lastNumber = 0
+  /** A live source sets it. A connection that is complete then leaves the table soon, and its late packets are ignored. */
+  retiresEarly = false
   readonly #onFinal: (verdict: AssessedConnection) => void
   readonly #open = new RecentMap<number, Entry>(MAX_OPEN_CONNECTIONS, (entry) => this.#retire(entry))
   readonly #closed = new RecentMap<number, Entry>(MAX_CLOSED_CONNECTIONS, (entry) => this.#retire(entry))
+  readonly #complete = new RecentMap<number, Entry>(MAX_COMPLETE_CONNECTIONS, (entry) => this.#retireEarly(entry))
+  readonly #retiredEarly = new RecentEnds(MAX_CLOSED_CONNECTIONS)
   readonly #tcpSides = new EndsMap<Side>()
   readonly #udpSides = new EndsMap<Side>()
   readonly #series = new Map<string, Entry<RequestSeries>>()
@@ -96,7 +107,7 @@ export class ConnectionTable {
     entry.isSelected ||= isSelected
     entry.packets++
     entry.settled = null
-    const queue = entry.state instanceof TcpConnection && entry.state.isClosed ? this.#closed : this.#open
+    const queue = this.#queueOf(entry)
     if (queue !== entry.queue || packet.number - entry.queuedAt >= REQUEUE_PACKETS) {
       entry.queue?.delete(entry.id)
       entry.queue = queue
@@ -106,9 +117,16 @@ export class ConnectionTable {
     return entry.id
   }
 
+  #queueOf({ state }: Entry): Map<number, Entry> {
+    if (!(state instanceof TcpConnection) || !state.isClosed) return this.#open
+    const isComplete = this.retiresEarly && state.isComplete && state.opening?.isAcknowledged === true
+    return isComplete ? this.#complete : this.#closed
+  }
+
   /** Returns the present verdicts of the connections in the table, the oldest first. */
   verdicts(): AssessedConnection[] {
-    const entries = [...this.#closed.values(), ...this.#open.values()].filter(({ isSelected }) => isSelected)
+    const all = [...this.#complete.values(), ...this.#closed.values(), ...this.#open.values()]
+    const entries = all.filter(({ isSelected }) => isSelected)
     return entries.sort((a, b) => a.id - b.id).map((entry) => this.#verdictOf(entry))
   }
 
@@ -132,6 +150,14 @@ export class ConnectionTable {
     return verdict
   }
 
+  #retireEarly(entry: Entry): void {
+    for (const ends of entry.ends) this.#retiredEarly.add(ends)
+    this.#firstSegments.delete(segmentKey((entry.state as TcpConnection).first))
+    this.#retire(entry)
+    // V8 leaves the entry in the tables that its maps have outgrown, which would keep all of its state until a full collection.
+    Object.assign(entry, RELEASED)
+  }
+
   #retire(entry: Entry): void {
     const sides = entry.protocol === 'tcp' ? this.#tcpSides : this.#udpSides
     for (const { source, destination } of entry.ends.splice(0)) {
@@ -142,10 +168,17 @@ export class ConnectionTable {
     if (entry.isSelected) this.#onFinal(this.#verdictOf(entry))
   }
 
-  #addToFlow(packet: Observation): Entry {
+  #addToFlow(packet: Observation): Entry | null {
     const { source, destination, message } = packet
     const sides = message.kind === 'tcp' ? this.#tcpSides : this.#udpSides
     let side = sides.get(source, destination)
+    if (
+      side === undefined &&
+      message.kind === 'tcp' &&
+      !message.flags.includes('SYN') &&
+      this.#retiredEarly.has(packet)
+    )
+      return null
     if (side === undefined || (side.entry.state instanceof TcpConnection && side.entry.state.isReplacedBy(packet))) {
       side = this.#translatedSide(packet) ?? this.#openFlow(packet)
       sides.set(destination, source, { entry: side.entry, isFromClient: !side.isFromClient })

@@ -3,14 +3,38 @@ import type { PacketEnd } from './observation.ts'
 
 const PORTS = 65_536
 
+interface Lookup<Value> {
+  source: PacketEnd | null
+  destination: PacketEnd | null
+  value: Value | undefined
+}
+
 export class EndsMap<Value> {
   readonly #bySource = new Map<string, Map<string, Map<number | string, Value>>>()
+  /** Packets come in runs, and a live capture gives those of one direction the same objects as ends. */
+  #latest: Lookup<Value> = { source: null, destination: null, value: undefined }
+  #beforeLatest: Lookup<Value> = { source: null, destination: null, value: undefined }
 
   get(source: PacketEnd, destination: PacketEnd): Value | undefined {
-    return this.#bySource.get(source.host)?.get(destination.host)?.get(portsKey(source, destination))
+    const latest = this.#latest
+    if (latest.source === source && latest.destination === destination) return latest.value
+    const other = this.#beforeLatest
+    if (other.source === source && other.destination === destination) return other.value
+    other.source = source
+    other.destination = destination
+    other.value = this.#bySource.get(source.host)?.get(destination.host)?.get(portsKey(source, destination))
+    this.#latest = other
+    this.#beforeLatest = latest
+    return other.value
+  }
+
+  #forgetLookups(): void {
+    this.#latest.source = null
+    this.#beforeLatest.source = null
   }
 
   set(source: PacketEnd, destination: PacketEnd, value: Value): void {
+    this.#forgetLookups()
     const byDestination = this.#bySource.get(source.host) ?? new Map()
     const byPorts = byDestination.get(destination.host) ?? new Map()
     byPorts.set(portsKey(source, destination), value)
@@ -19,6 +43,7 @@ export class EndsMap<Value> {
   }
 
   delete(source: PacketEnd, destination: PacketEnd): void {
+    this.#forgetLookups()
     const byDestination = this.#bySource.get(source.host)
     const byPorts = byDestination?.get(destination.host)
     if (byDestination === undefined || byPorts === undefined) return

@@ -111,7 +111,7 @@ export function cookedSighting(timeMs: number | null, first: Layer, layout: Fram
   return { run: ONLY_RUN, timeMs, device, direction: isOutgoing ? 'out' : 'in' }
 }
 
-function deviceName(index: number): string {
+export function deviceName(index: number): string {
   const known = DEVICE_NAMES.get(index)
   if (known !== undefined) return known
   const name = `interface ${index}`
@@ -144,12 +144,13 @@ function arpMessage(view: DataView, at: number, { source, destination }: PacketE
 
 function messageOf(layout: FrameLayout, packet: IpLayout, ends: PacketEnds): PacketMessage {
   const { transport, transportHeaderBytes } = packet
-  if (hasTcpValues(packet)) return tcpMessage(layout.view, packet)
+  if (hasTcpValues(packet)) return tcpMessageAt(layout.view, packet.transportAt, packet.end)
   if (transport === null || transportHeaderBytes < fixedHeaderBytes(transport)) return OTHER
   return transport === 'UDP' ? udpMessage(layout, packet, ends) : icmpMessage(layout, packet)
 }
 
-function tcpMessage(view: DataView, { transportAt: at, end }: IpLayout): TcpMessage {
+/** `end` is that of the IP packet. */
+export function tcpMessageAt(view: DataView, at: number, end: number): TcpMessage {
   const flags = tcp.getFlags(view, at)
   return {
     kind: 'tcp',

@@ -55,6 +55,7 @@ export class LiveCapture {
       onGap: (sinceMs: number, untilMs: number) => table.context.addGap(sinceMs, untilMs),
       warn,
     }
+    table.retiresEarly = true
     this.#table = table
     this.#nodes = nodes.map((node) => new NodeCapture({ ...node, ...common }))
     this.#warn = warn

@@ -1,4 +1,5 @@
 // The packets of one node, one at a time. If a way to capture them fails, the next one takes its place.
+
 import { inOneLine } from '../../base/errors.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { CaptureRun } from '../connections/observation.ts'
@@ -6,6 +7,7 @@ import { cookedSighting, type DraftObservation, observeFrame } from '../connecti
 import { isOwnProbe } from '../connections/own-probe.ts'
 import type { OpenTap, PacketTap, TapOptions, TapStatistics } from './packet-tap.ts'
 import { RecordCursor } from './record-cursor.ts'
+import { SegmentCache } from './segment-cache.ts'
 
 export interface NodeCaptureOptions extends TapOptions {
   readonly name: string
@@ -37,11 +39,13 @@ export class NodeCapture {
   readonly #options: NodeCaptureOptions
   readonly #untried: OpenTap[]
   readonly #isLocalByHost = new Map<string, boolean>()
+  readonly #segments: SegmentCache
   #open: OpenCapture | null = null
   #failure: unknown = null
 
   constructor(options: NodeCaptureOptions) {
     this.#options = options
+    this.#segments = new SegmentCache(options.run, options.name)
     this.#untried = [...options.taps]
   }
 
@@ -111,6 +115,17 @@ export class NodeCapture {
   }
 
   #observe(record: RecordCursor): DraftObservation | null {
+    const segments = this.#segments
+    if (!segments.find(record)) return this.#observeAnyFrame(record)
+    if (!segments.isKnown(record)) {
+      const packet = this.#observeAnyFrame(record)
+      if (packet === null) return null
+      segments.remember(record, packet, this.#isLocal(packet.source.host))
+    }
+    return segments.isNeedlessCopy(record) ? null : segments.observe(record)
+  }
+
+  #observeAnyFrame(record: RecordCursor): DraftObservation | null {
     const layout = record.layout()
     const sighting = cookedSighting(record.timeMs, record.first, layout)
     if (sighting === null || (this.#options.hidesOwnProbes && isOwnProbe(layout))) return null

@@ -19,6 +19,8 @@ import { usualLayoutAt } from '../capture/values/usual-layout.ts'
 export class RecordCursor {
   /** The first header of all frames. */
   first: Layer = 'data'
+  /** Of the record, milliseconds since 1970. */
+  timeMs = 0
   #bytes: Uint8Array = new Uint8Array(0)
   #view = viewOfBytes(this.#bytes)
   #hasFileHeader = false
@@ -48,18 +50,26 @@ export class RecordCursor {
     if (end > this.#bytes.length) return false
     this.#at = this.#end
     this.#end = end
+    this.timeMs = 1000 * this.#uint32(this.#at) + this.#uint32(this.#at + TICKS_AT) / 1000
     return true
   }
 
-  /** Milliseconds since 1970. */
-  get timeMs(): number {
-    return 1000 * this.#uint32(this.#at) + this.#uint32(this.#at + TICKS_AT) / 1000
+  /** The captured bytes of the frame are `view[frameAt, frameEnd)`. */
+  get view(): DataView {
+    return this.#view
+  }
+
+  get frameAt(): number {
+    return this.#at + RECORD_HEADER_BYTES
+  }
+
+  get frameEnd(): number {
+    return this.#end
   }
 
   /** Treats every frame as shortened, so that no transport checksum is verified: the verdicts do not use them. */
   layout(): FrameLayout {
-    const { first } = this
-    const frameAt = this.#at + RECORD_HEADER_BYTES
+    const { first, frameAt } = this
     const usual = usualLayoutAt(this.#view, first, frameAt, this.#end, true)
     if (usual !== null) return usual
     return frameLayout({

@@ -13,7 +13,7 @@ export interface OverviewRow extends Readonly<Omit<ConnectionGroup, 'worst'>> {
   readonly protocol: AssessedConnection['protocol']
   readonly client: EndData
   readonly server: EndData
-  /** Those of the `details` that name the cause and its remedy; empty unless a cause was found. */
+  /** The last of the `details`, which name the cause and its remedy; empty unless a cause was found. */
   readonly cause: readonly string[]
   /** That of the worst connection. */
   readonly outcome: ConnectionOutcome

@@ -3,8 +3,6 @@
 export class RecentMap<Key, Value> extends Map<Key, Value> {
   readonly #maxSize: number
   readonly #onForget: ((value: Value) => void) | undefined
-  /** An iterator also visits later entries. A new one would first step over the holes that deleted entries have left. */
-  #oldest: Iterator<[Key, Value]> | null = null
 
   constructor(maxSize: number, onForget?: (value: Value) => void) {
     super()
@@ -16,8 +14,7 @@ export class RecentMap<Key, Value> extends Map<Key, Value> {
     this.delete(key)
     super.set(key, value)
     if (this.size <= this.#maxSize) return this
-    this.#oldest ??= this.entries()
-    const [oldestKey, oldest] = this.#oldest.next().value!
+    const [oldestKey, oldest] = this.entries().next().value!
     this.delete(oldestKey)
     this.#onForget?.(oldest)
     return this

@@ -135,7 +135,7 @@ function Row({ row, isOpen, onChoose }: { row: OverviewRow; isOpen: boolean; onC
 
 /** The cause comes first, and what the capture has shown follows as its evidence. */
 function Explanation({ row: { cause, details } }: { row: OverviewRow }) {
-  const evidence = details.filter((sentence) => !cause.includes(sentence))
+  const evidence = details.slice(0, details.length - cause.length)
   if (cause.length === 0) return <Sentences sentences={evidence} />
   return (
     <>

@@ -17,7 +17,7 @@ export interface WebLoad {
 }
 
 /** nginx's default number of requests, so that connections begin and end during a round. */
-export const LONG_CONNECTIONS: WebLoad = { fileBytes: 1000, requestsOfConnection: 1000 }
+const LONG_CONNECTIONS: WebLoad = { fileBytes: 1000, requestsOfConnection: 1000 }
 export const SHORT_CONNECTIONS: WebLoad = { fileBytes: 8000, requestsOfConnection: 5 }
 
 export interface BusyLab {

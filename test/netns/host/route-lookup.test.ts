@@ -48,7 +48,7 @@ async function hostOf(family: IpFamily) {
     const conflicts = await findRuleConflicts({ rules, ruleset }, flows)
     await ip('rule delete priority 100')
     const loss = all.find((one) => one?.effect === 'lost' && one.rule !== null)
-    expect(conflicts).toMatchObject(loss ? [{ message: expect.stringContaining(loss.cause), remedy: loss.remedy }] : [])
+    expect(conflicts).toMatchObject(loss ? [{ data: { cause: loss.cause, remedy: loss.remedy } }] : [])
     const found = all.find(Boolean)
     return found && `${found.effect}: ${found.cause}`
   }

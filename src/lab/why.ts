@@ -11,7 +11,7 @@ import type { Recording } from '../tools/why/hops/recording.ts'
 import type { ImaginedPacket } from '../tools/why/packet.ts'
 import type { PacketPath } from '../tools/why/path.ts'
 import type { Departure, Position } from '../tools/why/position.ts'
-import { addressIn, type PacketOptions, packetOf } from '../tools/why/question.ts'
+import { addressIn, type PacketOptions, packetOf, seenEndpointOf } from '../tools/why/question.ts'
 import { followRecording } from '../tools/why/recorded.ts'
 import { type Stack, stackOf } from '../tools/why/stack.ts'
 import { explainPath, type Scope, type WhyResult } from '../tools/why/walk.ts'
@@ -32,7 +32,7 @@ export async function askLab(lab: Lab, from: string, to: string, flags: PacketOp
   const packet = packetOf(sender.address, addressIn(to) ?? lab.endpoint(to, family).address, flags)
   const scope = new LabScope(lab)
   const stack = await scope.stack(sender.name)
-  if (addressIn(from) !== null) return explainPath(scope, packet)
+  if (addressIn(from) !== null) return explainPath(scope, packet, seenEndpointOf(packet, flags))
   // A host has several addresses, of which its route selects one.
   const route = await stack.kernel.routeDetails({ packet: { ...packet, source: undefined, direction: 'output' } })
   return explainPath(scope, { ...packet, source: route?.prefsrc ?? packet.source })

@@ -125,4 +125,6 @@ export interface WhyQuestion {
   readonly port?: string
   /** Length of the IP packet. */
   readonly sizeBytes: number
+  /** `ADDRESS:PORT` to which a connection was seen to go. Without it, the rules choose among the endpoints of a Service. */
+  readonly endpoint?: string
 }

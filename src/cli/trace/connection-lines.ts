@@ -10,6 +10,7 @@ import { RecentMap } from '../../tools/connections/recent-map.ts'
 import {
   type AssessedConnection,
   type ConnectionOutcome,
+  isWait,
   jsonVerdict,
   worstFirst,
 } from '../../tools/connections/verdict.ts'
@@ -50,7 +51,7 @@ export class ConnectionLines {
       this.#hasWarned = true
     }
     const changed = this.#present().filter((connection) => this.#isNew(connection) && this.#isDue(connection))
-    for (const connection of changed) this.#printed.set(connection.id, printedOutcome(connection))
+    for (const connection of changed) this.#printed.set(connection.id, this.#printedOutcome(connection))
     await this.#print(report, changed)
   }
 
@@ -84,7 +85,7 @@ export class ConnectionLines {
     if (this.#printedKinds === null) return connections
     const firsts: AssessedConnection[] = []
     for (const connection of connections) {
-      const key = similarityKey(connection)
+      const key = this.#kindOf(connection)
       if (this.#printedKinds.has(key)) continue
       this.#printedKinds.set(key, true)
       firsts.push(connection)
@@ -97,7 +98,17 @@ export class ConnectionLines {
   }
 
   #isNew(connection: AssessedConnection): boolean {
-    return this.#printed.get(connection.id) !== printedOutcome(connection)
+    return this.#printed.get(connection.id) !== this.#printedOutcome(connection)
+  }
+
+  /** A connection of a pool changes between ok and idle with each request, and a stream between the kinds of waits. */
+  #printedOutcome(connection: AssessedConnection): ConnectionOutcome {
+    if (this.#form === 'text' && isWait(connection)) return 'waiting'
+    return connection.outcome === 'idle' ? 'in-order' : connection.outcome
+  }
+
+  #kindOf(connection: AssessedConnection): string {
+    return similarityKey({ ...connection, outcome: this.#printedOutcome(connection) })
   }
 
   #isDue({ id, outcome, startMs, isProvisional }: AssessedConnection): boolean {
@@ -110,15 +121,10 @@ export class ConnectionLines {
   #onFinal(connection: AssessedConnection): void {
     const isNew = connection.protocol !== 'arp' && this.#isNew(connection)
     this.#printed.delete(connection.id)
-    if (!isNew || this.#printedKinds?.has(similarityKey(connection))) return
+    if (!isNew || this.#printedKinds?.has(this.#kindOf(connection))) return
     // Healthy connections leave room for the others.
     const limit = connection.outcome === 'in-order' ? 3 * MAX_OPEN_CONNECTIONS : 4 * MAX_OPEN_CONNECTIONS
     if (this.#retired.length < limit) this.#retired.push(connection)
     else this.#skipped++
   }
-}
-
-/** A connection of a pool changes between these two with each request. */
-function printedOutcome({ outcome }: AssessedConnection): ConnectionOutcome {
-  return outcome === 'idle' ? 'in-order' : outcome
 }

@@ -1,7 +1,8 @@
 // `trace --nat`: asks conntrack(8) how the kernel of a node translated a packet before or behind the TUN.
 
 import { withPort } from '../../base/text.ts'
-import { isInstalled, MissingProgramError, run } from '../../host/command.ts'
+import { isInstalled, MissingProgramError } from '../../host/command.ts'
+import { type ConntrackTuple, listConntrack } from '../../host/conntrack.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { withOwnNamespaces } from '../../host/user-namespace.ts'
 import type { FoundDaemons } from '../../lab/traced-daemons.ts'
@@ -51,22 +52,16 @@ export class NatLookup {
   }
 }
 
-const TUPLE = /src=(\S+) dst=(\S+) (?:sport=(\d+) dport=(\d+)|type=\d+ code=\d+ id=(\d+))/g
-
 /** Finds the entry of which the packet is one tuple. `conntrack -G` prints an entry only for its original tuple. */
 async function otherTuple(pid: number, packet: PacketSummary): Promise<Endpoints | undefined> {
   const { protocol, source, destination, echo } = packet
   const enter = sharesNetwork(pid) ? [] : withOwnNamespaces(['nsenter', '-t', `${pid}`, '-n'])
-  const list = [...enter, 'conntrack', '-L', '-p', protocol.toLowerCase()]
-  for (const [index, side] of ['orig', 'reply'].entries()) {
-    const entries = await run([...list, `--${side}-src`, source, `--${side}-dst`, destination])
-    for (const entry of entries.split('\n')) {
-      const tuples = [...entry.matchAll(TUPLE)].map(([, from, to, fromPort, toPort, id]) => {
-        return { id, ends: { source: withPort(from!, fromPort ?? null), destination: withPort(to!, toPort ?? null) } }
-      })
-      const own = tuples[index]
-      if (own && own.id === echo?.identifier.toString() && isEqual(own.ends, endpointsOf(packet)))
-        return tuples[1 - index]?.ends
+  for (const side of ['orig', 'reply']) {
+    const filter = ['-p', protocol.toLowerCase(), `--${side}-src`, source, `--${side}-dst`, destination]
+    for (const { original, reply } of await listConntrack(enter, filter)) {
+      const [own, other] = side === 'orig' ? [original, reply] : [reply, original]
+      const hasId = own.id === (echo?.identifier.toString() ?? null)
+      if (hasId && isEqual(endpointsOf(own), endpointsOf(packet))) return endpointsOf(other)
     }
   }
   return undefined
@@ -76,7 +71,7 @@ function replyTo(packet: PacketSummary): PacketSummary {
   return { ...packet, ...reversed(packet), sourcePort: packet.destinationPort, destinationPort: packet.sourcePort }
 }
 
-function endpointsOf({ source, sourcePort, destination, destinationPort }: PacketSummary): Endpoints {
+function endpointsOf({ source, sourcePort, destination, destinationPort }: PacketSummary | ConntrackTuple): Endpoints {
   return { source: withPort(source, sourcePort), destination: withPort(destination, destinationPort) }
 }
 

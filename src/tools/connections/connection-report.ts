@@ -1,17 +1,34 @@
 // What the nodes add to the verdicts of connections: names, the side on which packets vanish, and what `why` finds.
 import type { Terminal } from '../../base/terminal.ts'
+import { listConntrack } from '../../host/conntrack.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { AddressNames } from '../trace/packet-trace.ts'
 import { connectionData, connectionText, evidenceSentence, lossPlace, similarityKey } from './connection-text.ts'
-import { type AskWhy, type FailureCause, findCause, type ServerLocation } from './failure-cause.ts'
+import { clientPortOf } from './conntrack-cause.ts'
+import { type AskWhy, type ConnectionSite, type FailureCause, findCause } from './failure-cause.ts'
+import type { Observation } from './observation.ts'
 import { type ConnectionOverview, type GroupedConnections, MAX_GROUPS } from './overview.ts'
 import { MAX_OVERVIEW_ROWS, type Overview, overviewOf } from './overview-data.ts'
 import { RecentMap } from './recent-map.ts'
-import { type AssessedConnection, BACKLOG_REMEDY, hasUnansweredSyn, isFailure, pending } from './verdict.ts'
+import { type AssessedConnection, BACKLOG_REMEDY, hasUnansweredSyn, isFailure, isWait, pending } from './verdict.ts'
+import { LONG_WAIT_MS } from './wait-verdict.ts'
 import { whyCommandFor } from './why-question.ts'
 
+interface ReadableNode {
+  readonly name: string
+  readonly subnets: readonly string[]
+  /** The words that run a program on the node. */
+  readonly enter: readonly string[]
+}
+
+/** With the ID and the port of the connection that was asked about. */
+interface KnownCause extends FailureCause {
+  readonly id: number
+  readonly clientPort: string | null
+}
+
 interface ReadableNetwork {
-  readonly nodes: readonly { readonly name: string; readonly subnets: readonly string[] }[]
+  readonly nodes: readonly ReadableNode[]
   readonly podNetworks: readonly string[]
   readNames(): Promise<AddressNames>
   readonly why: AskWhy
@@ -26,8 +43,7 @@ export class ConnectionReport {
   readonly #network: ReadableNetwork | null
   readonly #tracedNodes: readonly string[]
   readonly #names: Map<string, string>
-  /** By the key of similar connections, with the ID of the one that was asked about. */
-  readonly #causes = new RecentMap<string, FailureCause & { readonly id: number }>(MAX_GROUPS)
+  readonly #causes = new RecentMap<string, KnownCause>(MAX_GROUPS)
   readonly #askedInPeriod = new Set<string>()
   readonly #namelessPods = new Set<string>()
   #periodEndMs = 0
@@ -44,12 +60,15 @@ export class ConnectionReport {
   async prepare(connections: readonly AssessedConnection[]): Promise<void> {
     if (this.#network === null) return
     await this.#readNames(this.#network, connections)
-    await this.#findCauses(this.#network, connections.filter(isFailure))
+    await this.#findCauses(this.#network, connections.filter(mayHaveCause))
   }
 
   /** Returns at once, and reads names and causes in the background for a later call. */
   liveOverview(overview: ConnectionOverview): Overview {
-    const grouped = overview.snapshot(overview.table.verdicts().map(withoutEarlySuccess))
+    const { table } = overview
+    const grouped = overview.snapshot(
+      table.verdicts().map((one) => withoutEarlySuccess(one, table.context.timeMs ?? 0)),
+    )
     this.#preparing ??= this.prepare(worstOfRows(grouped)).finally(() => {
       this.#preparing = null
     })
@@ -59,6 +78,8 @@ export class ConnectionReport {
   async finalOverview(overview: ConnectionOverview): Promise<Overview> {
     const grouped = overview.snapshot()
     await this.#preparing
+    // Later connections may have added to the evidence.
+    this.#askedInPeriod.clear()
     await this.prepare(worstOfRows(grouped))
     return this.#overviewOf(grouped)
   }
@@ -68,11 +89,12 @@ export class ConnectionReport {
   }
 
   data(connection: AssessedConnection) {
+    const lines = this.#causeOf(connection)?.lines ?? []
     return {
       version: 1,
       type: 'connection',
       ...connectionData(connection, this.#names),
-      why: this.#causeOf(connection)?.lines ?? null,
+      why: lines.length > 0 ? lines : null,
     }
   }
 
@@ -93,14 +115,20 @@ export class ConnectionReport {
   async #findCauses({ why }: ReadableNetwork, failed: readonly AssessedConnection[]): Promise<void> {
     if (performance.now() > this.#periodEndMs) this.#askedInPeriod.clear()
     const unexplained = failed.filter((connection) => this.#causeOf(connection) === undefined)
-    const repeated = failed.filter((connection) => connection.id > (this.#causeOf(connection)?.id ?? Infinity))
+    const repeated = failed.filter((connection) => {
+      const cause = this.#causeOf(connection)
+      // Data that is lost on a full link would be asked about for ever.
+      const isWorthAsking = isFailure(connection) || connection.fault === 'unanswered'
+      return isWorthAsking && cause !== undefined && isLaterThan(cause, connection)
+    })
     for (const connection of [...unexplained, ...repeated]) {
-      const key = similarityKey(connection)
+      const key = this.#keyOf(connection)
       if (this.#askedInPeriod.has(key) || this.#askedInPeriod.size === MAX_QUESTIONS) continue
       this.#askedInPeriod.add(key)
-      const cause = await findCause(why, connection, this.#locationOfServer(connection))
+      const cause = await findCause(why, connection, this.#siteOf(connection))
       const earlier = this.#causes.get(key)
-      this.#causes.set(key, { ...(earlier?.isFound && !cause.isFound ? outdated(earlier) : cause), id: connection.id })
+      const kept = earlier?.isFound && !cause.isFound && !earlier.isOfOneEntry ? outdated(earlier) : cause
+      this.#causes.set(key, { ...kept, id: connection.id, clientPort: clientPortOf(connection) })
       this.#periodEndMs = performance.now() + PERIOD_MS
     }
   }
@@ -117,50 +145,88 @@ export class ConnectionReport {
   }
 
   #detailsOf(connection: AssessedConnection): string[] {
+    if (isWait(connection)) return []
     const cause = this.#causeOf(connection)
     // A remedy lists possible causes.
-    const remedy = cause?.isFound ? null : connection.remedy
+    const isExplained = cause?.isFound && (isFailure(connection) || connection.fault === 'unanswered')
+    const remedy = isExplained ? null : connection.remedy
     const lines = [evidenceSentence(connection), this.#placeOf(connection), remedy].flatMap((line) => line || [])
-    if (!isFailure(connection)) return lines
+    if (!isFailure(connection)) return [...lines, ...(cause?.lines ?? [])]
     if (cause === undefined) return [...lines, `To find the rule or route: ${whyCommandFor(connection)}`]
     const mayBeBacklog = !cause.isFound && hasUnansweredSyn(connection)
     return [...lines, ...cause.lines, ...(mayBeBacklog ? [BACKLOG_REMEDY] : [])]
   }
 
-  #causeOf(connection: AssessedConnection): (FailureCause & { readonly id: number }) | undefined {
-    return isFailure(connection) ? this.#causes.get(similarityKey(connection)) : undefined
+  #causeOf(connection: AssessedConnection): KnownCause | undefined {
+    return mayHaveCause(connection) ? this.#causes.get(this.#keyOf(connection)) : undefined
   }
 
-  #nodeOf(address: string): string | undefined {
-    return this.#network?.nodes.find(({ subnets }) => subnets.some((subnet) => covers(subnet, address)))?.name
+  /** Similar connections to one endpoint share a cause, unless that lies in the conntrack entry of one of them. */
+  #keyOf(connection: AssessedConnection): string {
+    const key = `${similarityKey(connection)} ${connection.endpoint?.host}`
+    const shared = this.#causes.get(key)
+    const port = clientPortOf(connection)
+    return shared?.isOfOneEntry && shared.clientPort !== port ? `${key} ${port}` : key
+  }
+
+  #nodeOf(address: string): ReadableNode | undefined {
+    return this.#network?.nodes.find(({ subnets }) => subnets.some((subnet) => covers(subnet, address)))
+  }
+
+  #tracedNodeOf(address: string): string | undefined {
+    return this.#tracedNodes.find((node) => node === this.#nodeOf(address)?.name)
   }
 
   #isPod(address: string): boolean {
     return this.#network?.podNetworks.some((network) => covers(network, address)) ?? true
   }
 
-  #locationOfServer({ server, endpoint }: AssessedConnection): ServerLocation {
+  #siteOf(connection: AssessedConnection): ConnectionSite {
+    const { client, server, endpoint } = connection
     const { host } = endpoint ?? server
-    if (!this.#isPod(host)) return 'outside'
-    return this.#tracedNodes.some((node) => node === this.#nodeOf(host)) ? 'traced' : 'peer'
+    const node = this.#nodeOf(client.host)
+    const lastSeen = this.#lastSeenOf(connection)
+    return {
+      // Without conntrack(8), the packets and the rules remain.
+      client: node && { node: node.name, listEntries: (filter) => listConntrack(node.enter, filter).catch(() => null) },
+      serverNode: this.#tracedNodeOf(host),
+      isServerPod: this.#isPod(host),
+      lossNode: lastSeen?.direction === 'in' ? lastSeen.node : undefined,
+    }
   }
 
-  #placeOf({ lastSeen }: AssessedConnection): string | null {
-    if (lastSeen === undefined) return null
-    const { destination, run, nextNode } = lastSeen
+  /** Returns the last copy of a lost packet, unless the capture would not show a later one. */
+  #lastSeenOf({ lastSeen }: AssessedConnection): Observation | undefined {
     // A packet that leaves the pod network is masqueraded, and then no longer captured.
-    if (!this.#isPod(destination.host) || run.filter === 'one-way') return null
-    const receiver = this.#tracedNodes.find((node) => node === this.#nodeOf(destination.host))
-    return lossPlace(lastSeen, nextNode ?? receiver)
+    const isVisible = lastSeen && this.#isPod(lastSeen.destination.host) && lastSeen.run.filter !== 'one-way'
+    return isVisible ? lastSeen : undefined
   }
+
+  #placeOf(connection: AssessedConnection): string | null {
+    const lastSeen = this.#lastSeenOf(connection)
+    if (lastSeen === undefined) return null
+    return lossPlace(lastSeen, lastSeen.nextNode ?? this.#tracedNodeOf(lastSeen.destination.host))
+  }
+}
+
+function mayHaveCause(connection: AssessedConnection): boolean {
+  return isFailure(connection) || connection.outcome === 'slowed-by-loss'
+}
+
+/** The DNS requests of a client are one connection, whose latest failure has another port. */
+function isLaterThan({ id, clientPort }: KnownCause, connection: AssessedConnection): boolean {
+  return connection.id > id || (connection.id === id && clientPortOf(connection) !== clientPort)
 }
 
 function worstOfRows({ groups }: GroupedConnections): AssessedConnection[] {
   return groups.slice(0, MAX_OVERVIEW_ROWS).map(({ worst }) => worst)
 }
 
-function withoutEarlySuccess(connection: AssessedConnection): AssessedConnection {
-  return connection.isProvisional ? { ...connection, ...pending('the connection has just begun') } : connection
+function withoutEarlySuccess(connection: AssessedConnection, nowMs: number): AssessedConnection {
+  if (!connection.isProvisional) return connection
+  // A stream to the server stays provisional.
+  if (nowMs - (connection.startMs ?? nowMs) >= LONG_WAIT_MS) return { ...connection, outcome: 'waiting' }
+  return { ...connection, ...pending('the connection has just begun') }
 }
 
 function outdated({ lines }: FailureCause): FailureCause {

@@ -8,6 +8,7 @@ import {
   type ExchangeMessage,
   elapsedMs,
   hostAndPort,
+  isSameEnd,
   isSamePoint,
   type Observation,
   type PacketEnd,
@@ -34,12 +35,17 @@ const MAX_FIRST_PACKETS = 2000
 const MAX_ENDS = 4
 /** An active connection moves to the end of its queue only once in so many packets of the capture. */
 const REQUEUE_PACKETS = 1000
+/** The copies of a packet follow each other closely, but other cores put their packets in between. */
+const RECENT_PACKETS = 32
+/** The longest timeout of glibc's resolver. */
+const MAX_RETRY_MS = 30_000
 
 /** Nothing reads these fields of an entry that has left the table. */
 const RELEASED = { state: null, settled: null, client: null, server: null, endpoint: null }
 
 interface Entry<State = TcpConnection | UdpFlow | RequestSeries>
-  extends Pick<AssessedConnection, 'id' | 'protocol' | 'client' | 'server' | 'startMs'> {
+  extends Pick<AssessedConnection, 'id' | 'protocol' | 'client' | 'startMs'> {
+  server: PacketEnd
   readonly state: State
   /** The ends by which the table finds it; empty after it has left the table. */
   readonly ends: PacketEnds[]
@@ -83,6 +89,9 @@ export class ConnectionTable {
   /** By the fields that NAT does not change. */
   readonly #firstSegments = new RecentMap<string, Side & { readonly packet: Observation }>(MAX_FIRST_PACKETS)
   readonly #latestRequests = new RecentMap<string, KnownRequest>(MAX_FIRST_PACKETS)
+  /** A ring of the latest packets of flows. */
+  readonly #recent: Observation[] = []
+  #nextRecent = 0
   #lastId = -1
 
   /** `onFinal` receives the verdict of each connection that leaves the table to make room. */
@@ -180,14 +189,31 @@ export class ConnectionTable {
     )
       return null
     if (side === undefined || (side.entry.state instanceof TcpConnection && side.entry.state.isReplacedBy(packet))) {
-      side = this.#translatedSide(packet) ?? this.#openFlow(packet)
+      side = this.#translatedSide(packet) ?? this.#sideOfRecentCopy(packet, sides) ?? this.#openFlow(packet)
       sides.set(destination, source, { entry: side.entry, isFromClient: !side.isFromClient })
       sides.set(source, destination, side)
       side.entry.ends.push(packet)
       if (side.isFromClient) noteEndpoint(side.entry, destination)
+      else noteService(side.entry, packet)
     }
+    this.#recent[this.#nextRecent] = packet
+    this.#nextRecent = (this.#nextRecent + 1) % RECENT_PACKETS
     side.entry.state.add(packet, side.isFromClient)
     return side.entry
+  }
+
+  /** Finds the flow of a translated datagram, or of a TCP connection whose translation changes after its first segment. */
+  #sideOfRecentCopy(packet: Observation, sides: EndsMap<Side>): Side | null {
+    const { message } = packet
+    // In tcpdump's text, the relative numbers of different connections are equal.
+    if (isSyn(packet) || (message.kind === 'tcp' && message.acknowledgment === 1)) return null
+    for (let age = 1; age <= this.#recent.length; age++) {
+      const earlier = this.#recent.at(this.#nextRecent - age)!
+      if (!isTranslatedCopy(earlier, packet)) continue
+      const side = sides.get(earlier.source, earlier.destination)
+      return side !== undefined && side.entry.ends.length < MAX_ENDS ? side : null
+    }
+    return null
   }
 
   /** Finds the connection of a TCP segment whose addresses or ports NAT has changed. */
@@ -248,15 +274,16 @@ export class ConnectionTable {
       noteEndpoint(known.entry, destination)
     } else {
       known?.entry.state.forget(known.exchange)
-      known = this.#openExchange(packet, message)
+      const isRetry = latest !== undefined && isNewAttempt(latest.exchange, packet)
+      known = this.#openExchange(packet, message, isRetry ? latest.exchange.firstAttempt : packet)
       this.#latestRequests.set(latestKey, known)
     }
     this.#requests.set(key, known)
     return known.entry
   }
 
-  #openExchange(packet: Observation, { kind }: ExchangeMessage): KnownRequest {
-    const exchange = new RequestExchange(packet)
+  #openExchange(packet: Observation, { kind }: ExchangeMessage, firstAttempt: Observation): KnownRequest {
+    const exchange = new RequestExchange(packet, firstAttempt)
     const client = { host: packet.source.host, port: null }
     const key = seriesKey(kind, client, packet.destination)
     let entry = this.#series.get(key)
@@ -304,8 +331,33 @@ function noteEndpoint(entry: Entry, destination: PacketEnd): void {
   if (!isSameEnd(entry.server, destination)) entry.endpoint = destination
 }
 
-function isSameEnd(a: PacketEnd, b: PacketEnd): boolean {
-  return a.host === b.host && a.port === b.port
+/** If the capture begins with a packet of the endpoint, only its copy for the client shows the address that was asked. */
+function noteService(entry: Side['entry'], packet: Observation): void {
+  const { state, server, endpoint } = entry
+  if (!(state instanceof TcpConnection) || endpoint !== null || isSameEnd(server, packet.source)) return
+  if (!isSameEnd(state.first.source, server) || !isLeavingCopy(state.first, packet)) return
+  entry.endpoint = server
+  entry.server = packet.source
+}
+
+/** Returns whether `packet` is `earlier` at its next capture point, with other ends. */
+function isTranslatedCopy(earlier: Observation, packet: Observation): boolean {
+  if (isSamePoint(earlier, packet) || (elapsedMs(earlier, packet) ?? Infinity) >= MIN_RETRANSMISSION_GAP_MS)
+    return false
+  const before = earlier.message
+  const after = packet.message
+  const hasSameSource = isSameEnd(earlier.source, packet.source)
+  if (before.kind === 'datagram' && after.kind === 'datagram') return hasSameSource && before.bytes === after.bytes
+  if (before.kind !== 'tcp' || after.kind !== 'tcp') return false
+  const hasSameNumbers = before.sequence === after.sequence && before.acknowledgment === after.acknowledgment
+  return hasSameNumbers && (hasSameSource || isLeavingCopy(earlier, packet))
+}
+
+/** Returns whether the client repeats a request from a new socket. */
+function isNewAttempt({ request, isAnswered }: RequestExchange, packet: Observation): boolean {
+  const { source, message } = request.first
+  const isSoon = (elapsedMs(request.last, packet) ?? Infinity) <= MAX_RETRY_MS
+  return message.kind === 'dns' && !isAnswered && isSoon && source.host === packet.source.host
 }
 
 /** Returns whether `packet` can be `first` with another source: a node masquerades a packet as it leaves. */

@@ -6,22 +6,26 @@ import type { AddressNames } from '../trace/packet-trace.ts'
 import type { Observation, PacketEnd } from './observation.ts'
 import {
   type AssessedConnection,
+  isWait,
   jsonVerdict,
   OUTCOME_SIGNS,
   OUTCOME_WORDS,
   percentText,
   secondsText,
+  shownWaitMs,
 } from './verdict.ts'
 
 const PROTOCOL_WORDS = { tcp: 'TCP', udp: 'UDP', echo: 'ping', dns: 'DNS', arp: 'ARP', handshake: 'WireGuard' }
 
-/** `TCP pod1.1:40000 → 10.96.0.7:80 (pod2.1:8080)`. */
+/** `TCP pod1.1:40000 → 10.96.0.7:80 (pod2.1:8080)`. Where names hide the family, `over IPv6` follows. */
 export function connectionTitle(
   { protocol, client, server, endpoint }: AssessedConnection,
   names: AddressNames,
 ): string {
   const named = ({ host, port }: PacketEnd) => withPort(sanitize(names.get(host) ?? host), port)
-  return `${PROTOCOL_WORDS[protocol]} ${named(client)} → ${named(server)}${endpoint === null ? '' : ` (${named(endpoint)})`}`
+  const behind = endpoint === null ? '' : ` (${named(endpoint)})`
+  const family = client.host.includes(':') && names.has(client.host) && names.has(server.host) ? ' over IPv6' : ''
+  return `${PROTOCOL_WORDS[protocol]} ${named(client)} → ${named(server)}${behind}${family}`
 }
 
 /** Returns an empty text if the outcome says all. */
@@ -71,7 +75,7 @@ export function connectionText(
   const roundTrip = roundTripText(verdict)
   const retransmitted = retransmittedText(verdict)
   const facts = [
-    OUTCOME_WORDS[verdict.outcome],
+    `${OUTCOME_WORDS[verdict.outcome]} ${isWait(verdict) ? durationText(shownWaitMs(verdict)) : ''}`.trim(),
     roundTrip && `round trip ${roundTrip}`,
     retransmitted && `${retransmitted} retransmitted`,
   ]

@@ -1,50 +1,133 @@
-// Asks `why` for the rule or route that stops a failed connection.
+// Looks for what stops a connection. The search starts from the endpoint that was seen, and asks conntrack and `why`.
 import { inOneLine } from '../../base/errors.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { sanitize, withPort } from '../../base/text.ts'
+import { TRACE_REMEDY } from '../why/firewall.ts'
+import type { Decision } from '../why/path.ts'
 import type { PacketOptions } from '../why/question.ts'
 import { causeOfFailure } from '../why/verdict.ts'
 import type { WhyResult } from '../why/walk.ts'
-import type { AssessedConnection } from './verdict.ts'
-import { whyCommandFor, whyFlagsFor } from './why-question.ts'
+import { peersOf } from '../why/wording.ts'
+import { type ConntrackCause, type ListEntries, lowPortCause, translationCause } from './conntrack-cause.ts'
+import { type AssessedConnection, isFailure } from './verdict.ts'
+import { questionFor, whyCommandFor } from './why-question.ts'
 
 export type AskWhy = (from: string, to: string, flags: PacketOptions) => Promise<WhyResult>
 
-/** A pod of a traced node, a pod of another node, or an address outside the pod network. */
-export type ServerLocation = 'traced' | 'peer' | 'outside'
+/** Where a connection runs. A node is absent unless it is traced. */
+export interface ConnectionSite {
+  readonly client: { readonly node: string; readonly listEntries: ListEntries } | undefined
+  /** The node of the server, or of the endpoint behind it. */
+  readonly serverNode: string | undefined
+  readonly isServerPod: boolean
+  /** The node whose kernel the lost packets enter, and do not leave. */
+  readonly lossNode: string | undefined
+}
 
 export interface FailureCause {
   readonly isFound: boolean
   readonly lines: readonly string[]
+  /** The lines name the port of the client, so they do not hold for similar connections. */
+  readonly isOfOneEntry?: boolean
 }
 
-/** Never rejects. */
+const COUNTER_REMEDY = 'see whether that rule is meant for these packets, and whether its counter rises'
+
+/** For a connection that fails, or is slowed by loss. Never rejects. */
 export async function findCause(
   why: AskWhy,
   connection: AssessedConnection,
-  server: ServerLocation,
+  site: ConnectionSite,
 ): Promise<FailureCause> {
-  const ask = () => why(connection.client.host, connection.server.host, whyFlagsFor(connection))
+  const { server } = connection
+  const { from, to, endpoint = withPort(server.host, server.port), ...flags } = questionFor(connection)
+  const ask = () => why(from, to, { ...flags, endpoint })
   try {
     // Ctrl-C also kills the programs of a question that is under way.
     const result = await ask().catch(ask)
-    // A step that is only unusual can explain why nothing came back, but not a failure after a response.
-    const isUnanswered = connection.fault === 'unanswered' || connection.fault === 'rejected'
-    const cause = (isUnanswered ? causeOfFailure(result) : null) ?? result.obstacle
-    if (cause === null) return { isFound: false, lines: [nextStep(result, connection, server)] }
-    const { where, text, notes = [], remedy } = cause
-    const heading = `${result.verdict === 'no' ? 'Cause' : 'Possible cause'} on ${where}`
-    return { isFound: true, lines: [`${heading}: ${text}`, ...notes, ...(remedy ? [`→ ${remedy}`] : [])] }
+    const ofConntrack = await conntrackCause(result, connection, site)
+    if (ofConntrack !== null) {
+      const { isCertain, text, remedy, isOfOneEntry = false } = ofConntrack
+      return { isFound: true, lines: causeLines(isCertain, { where: site.client!.node, text, remedy }), isOfOneEntry }
+    }
+    const place = endpointPlace(result, connection, site)
+    const cause = ruleCause(result, connection, site)
+    if (cause !== null) return { isFound: true, lines: [...place, ...causeLines(result.verdict === 'no', cause)] }
+    return { isFound: false, lines: isFailure(connection) ? [...place, nextStep(result, connection, site)] : place }
   } catch (error) {
     return { isFound: false, lines: [`Rules and routes were not read: ${inOneLine(error)}`] }
   }
 }
 
-function nextStep({ verdict }: WhyResult, connection: AssessedConnection, server: ServerLocation): string {
+async function conntrackCause(
+  { natTargets = [] }: WhyResult,
+  connection: AssessedConnection,
+  { client, isServerPod }: ConnectionSite,
+): Promise<ConntrackCause | null> {
+  // Loss within a connection that works says nothing about its entry.
+  if (
+    client === undefined ||
+    (!isFailure(connection) && connection.protocol === 'tcp' && connection.fault !== 'unanswered')
+  )
+    return null
+  const cause = await translationCause(connection, natTargets, client.listEntries)
+  return cause ?? (isServerPod ? null : lowPortCause(connection, client.listEntries))
+}
+
+function ruleCause(result: WhyResult, connection: AssessedConnection, { lossNode }: ConnectionSite): Decision | null {
+  const { obstacle } = result
+  if (!isFailure(connection)) {
+    // A rule that drops only some packets cannot be decided. It is no suspect if they were seen to pass the node.
+    const hasPassed = connection.lastSeen?.direction === 'out' && lossNode === undefined
+    return obstacle?.step === 'firewall' && !hasPassed ? obstacle : null
+  }
+  // A step that is only unusual can explain why nothing came back, but not a failure after a response.
+  const isUnanswered = connection.fault === 'unanswered' || connection.fault === 'rejected'
+  return (isUnanswered ? causeOfFailure(result) : null) ?? obstacle
+}
+
+function causeLines(isCertain: boolean, cause: Pick<Decision, 'where' | 'text' | 'notes' | 'remedy'>): string[] {
+  const { where, text, notes = [] } = cause
+  const remedy = cause.remedy === TRACE_REMEDY ? COUNTER_REMEDY : cause.remedy
+  return [
+    `${isCertain ? 'Cause' : 'Possible cause'} on ${where}: ${text}`,
+    ...notes,
+    ...(remedy ? [`→ ${remedy}`] : []),
+  ]
+}
+
+function endpointPlace(
+  { legs }: WhyResult,
+  { endpoint }: AssessedConnection,
+  { serverNode }: ConnectionSite,
+): string[] {
+  const node = serverNode ?? peersOf(legs).receiver
+  if (endpoint === null || node === undefined) return []
+  return [`It went to the endpoint ${withPort(endpoint.host, endpoint.port)} on ${sanitize(node)}.`]
+}
+
+/** The advice follows the packets that were lost, so it does not lead back to a node that they have passed. */
+function nextStep({ verdict, legs }: WhyResult, connection: AssessedConnection, site: ConnectionSite): string {
+  const { fault, lastSeen, client } = connection
+  const { serverNode, lossNode } = site
+  if (lossNode !== undefined) {
+    return `No rule or route of ${lossNode} stops a new connection. Look there for a rule that drops only some packets, or did so: nft list ruleset; iptables-save -c`
+  }
   if (verdict === 'yes') return 'No rule or route stops a new connection now.'
-  if (server === 'traced' && connection.fault === 'refused')
-    return 'No rule of this node rejects it. Check the ports of the server in its pod: ss -lntu'
   const passes = 'No rule or route of this node stops it.'
-  if (server === 'traced' && connection.fault === 'unanswered')
-    return `${passes} Check the server and the firewall in its pod.`
-  if (server === 'outside') return `${passes} Check the server, and the routers and firewalls in front of it.`
-  return `${passes} Run on the other node: ${whyCommandFor(connection)}`
+  const { sender, receiver } = peersOf(legs)
+  const isLostTowardsClient = lastSeen?.destination.host === client.host
+  const peer = isLostTowardsClient ? sender : receiver
+  if (peer !== undefined) {
+    const name = sanitize(peer)
+    const question = `${passes} Run on ${name}: ${whyCommandFor(connection)}`
+    return lastSeen === undefined
+      ? question
+      : `${question}; to test the underlay, run here: ${shellCommand('flannelette', 'ping', name)}`
+  }
+  if (isLostTowardsClient) return `${passes} Check the client, and the firewall in its pod or in front of it.`
+  if (serverNode === undefined) return `${passes} Check the server, and the routers and firewalls in front of it.`
+  if (fault === 'refused' || fault === 'rejected')
+    return 'No rule of this node rejects it. Check the ports of the server in its pod: ss -lntu'
+  return `${passes} Check the server and the firewall in its pod.`
 }

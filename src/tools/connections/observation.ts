@@ -44,7 +44,7 @@ export type PacketMessage =
   | TcpMessage
   | ExchangeMessage
   | IcmpErrorMessage
-  | { readonly kind: 'datagram' }
+  | { readonly kind: 'datagram'; readonly bytes?: number }
   | { readonly kind: 'other' }
 
 export interface PacketEnds {
@@ -96,7 +96,7 @@ const HANDSHAKE_RESPONSE_BYTES = 92
 export function opaqueUdpMessage({ source, destination }: PacketEnds, payloadBytes: number): PacketMessage {
   const isRequest = payloadBytes === INITIATION_BYTES && HANDSHAKE_PORTS.includes(destination.port)
   const isResponse = payloadBytes === HANDSHAKE_RESPONSE_BYTES && HANDSHAKE_PORTS.includes(source.port)
-  return isRequest || isResponse ? { kind: 'handshake', isResponse, id: '' } : { kind: 'datagram' }
+  return isRequest || isResponse ? { kind: 'handshake', isResponse, id: '' } : { kind: 'datagram', bytes: payloadBytes }
 }
 
 export function usesDnsPort({ source, destination }: PacketEnds): boolean {
@@ -124,6 +124,10 @@ export function elapsedMs(from: Pick<Sighting, 'timeMs'>, to: Pick<Sighting, 'ti
 
 export function millisecondsOfNs(timeNs: bigint): number {
   return Number(timeNs / 1000n) / 1000
+}
+
+export function isSameEnd(a: PacketEnd, b: PacketEnd): boolean {
+  return a.host === b.host && a.port === b.port
 }
 
 export function isSamePoint(a: Observation, b: Observation): boolean {

@@ -2,8 +2,8 @@
 import type { AddressNames } from '../trace/packet-trace.ts'
 import { connectionTitle, type EndData, endData, evidenceSentence } from './connection-text.ts'
 import type { ConnectionGroup, GroupedConnections } from './overview.ts'
-import { type AssessedConnection, type ConnectionOutcome, isFailure } from './verdict.ts'
-import { whyFlagsFor } from './why-question.ts'
+import { type AssessedConnection, type ConnectionOutcome, isFailure, isProblem, isWait } from './verdict.ts'
+import { questionFor } from './why-question.ts'
 
 export const MAX_OVERVIEW_ROWS = 200
 
@@ -17,10 +17,10 @@ export interface OverviewRow extends Readonly<Omit<ConnectionGroup, 'worst'>> {
   readonly cause: readonly string[]
   /** That of the worst connection. */
   readonly outcome: ConnectionOutcome
-  /** Sentences about the worst connection: the evidence, the cause and the next step. */
+  /** Sentences about the worst connection: the evidence, the cause and the next step. A wait has none. */
   readonly details: readonly string[]
   /** The question for `why` that follows its packets. */
-  readonly question: { readonly from: string; readonly to: string } & ReturnType<typeof whyFlagsFor>
+  readonly question: ReturnType<typeof questionFor>
 }
 
 export interface Overview {
@@ -41,9 +41,23 @@ interface OverviewOptions {
 
 export function overviewOf(grouped: GroupedConnections, options: OverviewOptions): Overview {
   const { groups, connections, failures, isBehind } = grouped
-  const rows = groups.slice(0, MAX_OVERVIEW_ROWS).map((group) => rowOf(group, options))
+  const shown = firstRows(groups, MAX_OVERVIEW_ROWS, ({ worst }) => worst)
+  const rows = shown.map((group) => rowOf(group, options))
   const behind = isBehind ? { filter: filterWithoutBusiest(groups) } : null
   return { rows, moreRows: groups.length - rows.length, connections, failures, behind }
+}
+
+/** Returns so many rows. The longest wait may be a hung server, so it takes the last place unless a problem has that. */
+export function firstRows<Row>(
+  rows: readonly Row[],
+  count: number,
+  verdictOf: (row: Row) => { readonly outcome: ConnectionOutcome },
+): Row[] {
+  const first = rows.slice(0, count)
+  const last = first.at(-1)
+  const longestWait = rows.findIndex((row) => isWait(verdictOf(row)))
+  if (last === undefined || longestWait < count || isProblem(verdictOf(last))) return first
+  return [...first.slice(0, -1), rows[longestWait]!]
 }
 
 function rowOf(
@@ -60,8 +74,8 @@ function rowOf(
     client: endData(client, names),
     server: endData(server, names),
     outcome,
-    details: detailsOf(worst),
-    question: { from: client.host, to: server.host, ...whyFlagsFor(worst) },
+    details: isWait(worst) ? [] : detailsOf(worst),
+    question: questionFor(worst),
   }
 }
 

@@ -4,7 +4,7 @@ import { markColumn, type Terminal } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { durationText } from './connection-text.ts'
-import type { Overview, OverviewRow } from './overview-data.ts'
+import { firstRows, type Overview, type OverviewRow } from './overview-data.ts'
 import { type ConnectionOutcome, OUTCOME_SIGNS, OUTCOME_WORDS, percentText } from './verdict.ts'
 
 const MAX_TABLE_LINES = 22
@@ -20,9 +20,6 @@ const SHORT_WORDS: Readonly<Partial<Record<ConnectionOutcome, string>>> = {
   'slowed-by-window': 'zero window',
   'too-big': 'too big',
   unanswered: 'unanswered',
-  waiting: 'waiting',
-  silent: 'silent',
-  'slow-response': 'slow server',
 }
 
 const HEADING: readonly Column[] = [
@@ -43,11 +40,11 @@ export function lineCount(text: string): number {
 /** Returns the worst rows that fit, and the totals if some are left out; an empty text without connections. */
 export function overviewTable(overview: Overview, terminal: Terminal, maxLines = MAX_TABLE_LINES): string {
   const { rows, moreRows, connections, failures } = overview
-  const cells = rows.slice(0, Math.max(0, maxLines)).map((row) => cellsOf(row, terminal))
-  for (let shown = cells.length; shown > 0; shown--) {
+  for (let shown = Math.min(rows.length, maxLines); shown > 0; shown--) {
+    const cells = firstRows(rows, shown, (row) => row).map((row) => cellsOf(row, terminal))
     const hidden = rows.length + moreRows - shown
     const totals = `${pluralize(hidden, 'more row')}; in all ${pluralize(connections, 'connection')}, ${failures} failed`
-    const text = table(HEADING, cells.slice(0, shown), terminal) + (hidden > 0 ? paragraph(totals, terminal) : '')
+    const text = table(HEADING, cells, terminal) + (hidden > 0 ? paragraph(totals, terminal) : '')
     if (lineCount(text) <= maxLines) return text
   }
   return ''

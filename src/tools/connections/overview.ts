@@ -1,7 +1,7 @@
 // Sums up the connections of one client to one service. Memory is bounded, and healthy traffic never displaces a problem.
 import { ConnectionTable } from './connection-table.ts'
 import { RecentMap } from './recent-map.ts'
-import { type AssessedConnection, isFailure, isProblem, OUTCOMES } from './verdict.ts'
+import { type AssessedConnection, isFailure, isProblem, isWait, OUTCOMES, shownWaitMs } from './verdict.ts'
 
 /** So many groups with a problem are kept, and as many others. */
 export const MAX_GROUPS = 1000
@@ -23,7 +23,7 @@ export interface ConnectionGroup {
 }
 
 export interface GroupedConnections {
-  /** The worst first, and then those with the most connections. */
+  /** The problems, the worst first; then healthy rows, by their connections; then waits, the longest first. */
   readonly groups: readonly ConnectionGroup[]
   /** Also counts the groups that are no longer kept. */
   readonly connections: number
@@ -77,7 +77,7 @@ export class ConnectionOverview {
       groups.set(key, group)
     }
     return {
-      groups: [...groups.values()].sort((a, b) => rank(a.worst) - rank(b.worst) || b.connections - a.connections),
+      groups: [...groups.values()].sort(inOrderOfRows),
       connections: this.#connections + counted.length,
       failures: this.#failures + counted.filter(isFailure).length,
       isBehind: this.table.context.isBehind,
@@ -88,6 +88,17 @@ export class ConnectionOverview {
 /** A busy client always has a connection that is too young for a verdict, which must not stand for the others. */
 function rank({ outcome, fault }: AssessedConnection): number {
   return outcome === 'not-known' && fault === undefined ? OUTCOMES.length : OUTCOMES.indexOf(outcome)
+}
+
+/** Rows keep their place while they change between ok and idle, or between the kinds of waits. */
+function placeOf({ worst }: ConnectionGroup): number {
+  if (isWait(worst)) return OUTCOMES.indexOf('idle')
+  return worst.outcome === 'idle' ? OUTCOMES.indexOf('in-order') : rank(worst)
+}
+
+function inOrderOfRows(a: ConnectionGroup, b: ConnectionGroup): number {
+  const byWait = isWait(a.worst) ? (b.longestWaitMs ?? 0) - (a.longestWaitMs ?? 0) : 0
+  return placeOf(a) - placeOf(b) || byWait || b.connections - a.connections
 }
 
 function emptyGroup(key: string, worst: AssessedConnection): ConnectionGroup {
@@ -106,7 +117,8 @@ function emptyGroup(key: string, worst: AssessedConnection): ConnectionGroup {
 }
 
 function addToGroup(group: ConnectionGroup, connection: AssessedConnection): void {
-  const { packets, roundTripMs, longestWaitMs, data } = connection
+  const { packets, roundTripMs, data } = connection
+  const longestWaitMs = shownWaitMs(connection)
   const order = rank(connection) - rank(group.worst)
   if (order < 0) {
     group.worst = connection

@@ -2,8 +2,10 @@
 import { pluralize } from '../../base/text.ts'
 import { assessIcmpError, type CaptureContext, GAP_TEXT, RESPONSE_WAIT_MS } from './capture-context.ts'
 import type { RequestExchange } from './exchange.ts'
-import { type ExchangeMessage, fromTo, type Observation } from './observation.ts'
+import { type ExchangeMessage, elapsedMs, fromTo, hostAndPort, type Observation } from './observation.ts'
+import { RecentMap } from './recent-map.ts'
 import {
+  type AssessedConnection,
   BACKLOG_REMEDY,
   type ConnectionFigures,
   type ConnectionVerdict,
@@ -13,6 +15,7 @@ import {
   MTU_REMEDY,
   notKnown,
   pending,
+  untranslatedResponse,
 } from './verdict.ts'
 
 type RequestKind = ExchangeMessage['kind'] | 'syn'
@@ -30,6 +33,9 @@ const REQUESTS: Readonly<Record<RequestKind, { readonly noun: string; readonly w
 const MIN_SERIES = 3
 /** A healthy DNS server also fails for some names. */
 const MIN_FAILURE_SHARE = 0.05
+/** A healthy endpoint of a Service also misses a single request. */
+const MIN_LOSSES_OF_ENDPOINT = 2
+const MAX_ENDPOINTS = 100
 const LOST_SYN_REMEDY = `The path loses packets, or a link is full. ${BACKLOG_REMEDY}`
 const LOSS_REMEDY =
   'The path works at times, or for some flows. If tcpdump reported "packets dropped by kernel", the capture may ' +
@@ -45,6 +51,8 @@ class Totals {
   responses = 0
   unansweredInRow = 0
   firstLost: RequestExchange | null = null
+  /** The latest exchange that lost a packet, or else the latest for which the server failed. */
+  latestFailed: RequestExchange | null = null
   smallestLostBytes = Infinity
   largestAnsweredBytes = 0
   roundTripMs: number | null = null
@@ -56,12 +64,18 @@ class Totals {
   failure: string | null = null
 }
 
-function countLookup({ failure }: ExchangeMessage, waitMs: number | null, totals: Totals): void {
-  if (waitMs !== null) totals.longestWaitMs = Math.max(totals.longestWaitMs ?? 0, waitMs)
+function countWait({ isAnswered, waitMs, firstAttempt, request }: RequestExchange, totals: Totals): void {
+  // Without a response, the client is known to have waited until its latest attempt.
+  const knownMs = isAnswered ? waitMs : elapsedMs(firstAttempt, request.counted) || null
+  if (knownMs !== null) totals.longestWaitMs = Math.max(totals.longestWaitMs ?? 0, knownMs)
+}
+
+function countLookup(exchange: RequestExchange, { failure }: ExchangeMessage, totals: Totals): void {
   totals.failuresInRow = failure === undefined ? 0 : totals.failuresInRow + 1
   if (failure === undefined) return
   totals.failure = failure
   totals.failures++
+  if (totals.firstLost === null) totals.latestFailed = exchange
 }
 
 function assessFailures({ failure, failures, failuresInRow, responses }: Totals): ConnectionVerdict {
@@ -71,12 +85,17 @@ function assessFailures({ failure, failures, failuresInRow, responses }: Totals)
   return { outcome: isFailing ? 'refused' : 'in-order', text: `the DNS server responds with ${failure}${share}` }
 }
 
+function endpointKey({ endpoint }: RequestExchange): string | null {
+  return endpoint && hostAndPort(endpoint)
+}
+
 export class RequestSeries {
   readonly first: RequestExchange
   readonly #kind: RequestKind
   readonly #context: CaptureContext
   readonly #exchanges = new Set<RequestExchange>()
   readonly #forgotten = new Totals()
+  #forgottenByEndpoint: RecentMap<string, Totals> | null = null
 
   constructor(kind: RequestKind, first: RequestExchange, context: CaptureContext) {
     this.first = first
@@ -91,7 +110,14 @@ export class RequestSeries {
 
   /** Keeps only the counts of the exchange. */
   forget(exchange: RequestExchange): void {
-    if (this.#exchanges.delete(exchange)) this.#count(exchange, this.#forgotten)
+    if (!this.#exchanges.delete(exchange)) return
+    this.#count(exchange, this.#forgotten)
+    const key = endpointKey(exchange)
+    if (key === null) return
+    this.#forgottenByEndpoint ??= new RecentMap(MAX_ENDPOINTS)
+    const totals = this.#forgottenByEndpoint.get(key) ?? new Totals()
+    this.#count(exchange, totals)
+    this.#forgottenByEndpoint.set(key, totals)
   }
 
   figures(): ConnectionFigures {
@@ -99,8 +125,31 @@ export class RequestSeries {
     return { roundTripMs, longestWaitMs, responses, data: null }
   }
 
-  assess(): ConnectionVerdict {
+  /** If requests have failed, the verdict has the endpoint to which they went. */
+  assess(): ConnectionVerdict & Partial<Pick<AssessedConnection, 'endpoint'>> {
     const totals = this.#totals()
+    const failed = totals.latestFailed
+    if (failed === null) return this.#assessTotals(totals)
+    const verdict = this.#failureOfEndpoint(failed) ?? this.#assessTotals(totals)
+    const { device, source } = failed.request.first
+    // Without the names of devices, an exchange cannot tell a translation from a request to another server.
+    if (device === null) return verdict
+    return { ...verdict, endpoint: failed.endpoint, clientPort: source.port }
+  }
+
+  /** The healthy endpoints of a Service must not hide a dead one. */
+  #failureOfEndpoint(failed: RequestExchange): ConnectionVerdict | null {
+    const key = endpointKey(failed)
+    if (key === null) return null
+    const totals = { ...(this.#forgottenByEndpoint?.get(key) ?? new Totals()) }
+    for (const exchange of this.#exchanges) if (endpointKey(exchange) === key) this.#count(exchange, totals)
+    if (totals.firstLost === null) return null
+    const verdict = this.#assessLoss(totals.firstLost, totals)
+    const isCertain = totals.lost >= MIN_LOSSES_OF_ENDPOINT || verdict.fault !== 'unanswered'
+    return isCertain && isFailure(verdict) ? verdict : null
+  }
+
+  #assessTotals(totals: Totals): ConnectionVerdict {
     const { firstLost, responses, open, failure } = totals
     const { request, response } = this.first
     if (firstLost !== null) return this.#assessLoss(firstLost, totals)
@@ -133,17 +182,19 @@ export class RequestSeries {
       return
     }
     totals.sent += request.count
+    if (this.#kind === 'dns') countWait(exchange, totals)
     totals.unansweredInRow = isAnswered ? 0 : totals.unansweredInRow + 1
     if (isAnswered && response !== null) {
       totals.responses++
       totals.largestAnsweredBytes = Math.max(totals.largestAnsweredBytes, bytes)
       if (roundTripMs !== null) totals.roundTripMs = Math.min(totals.roundTripMs ?? Infinity, roundTripMs)
-      if (response.last.message.kind === 'dns') countLookup(response.last.message, roundTripMs, totals)
+      if (response.last.message.kind === 'dns') countLookup(exchange, response.last.message, totals)
     }
     const losses = this.#lossesOf(exchange)
     if (losses === 0) return
     totals.lost += losses
     totals.firstLost ??= exchange
+    totals.latestFailed = exchange
     totals.smallestLostBytes = Math.min(totals.smallestLostBytes, bytes)
   }
 
@@ -179,6 +230,9 @@ export class RequestSeries {
     const share = isSilent ? pluralize(sent + open, noun) : `${lost} of ${pluralize(sent, noun)}`
     const text = `no response to ${share} ${fromTo(request.last)}`
     const evidence = request.first
+    const latest = totals.latestFailed ?? example
+    if (latest.untranslatedResponse !== null && !latest.isAnswered)
+      return untranslatedResponse(latest.request.first, latest.untranslatedResponse)
     const error = this.#context.errorAbout(request, bytes)
     if (error !== undefined && !example.isAnswered) {
       const rejection = assessIcmpError(error, text, evidence)
@@ -205,6 +259,7 @@ export class RequestSeries {
       text,
       remedy: this.#kind === 'syn' ? LOST_SYN_REMEDY : LOSS_REMEDY,
       evidence,
+      lastSeen: latest.lastSeen,
     }
   }
 

@@ -8,6 +8,12 @@ export interface Silence {
   /** The size of that request or response. */
   readonly bytes: number
   readonly since: Observation
+  /** The first packet of that request or response. */
+  readonly first: Observation
+  /** The longest wait that had ended with a response by then. */
+  readonly earlierWaitMs: number
+  /** An end has gone on sending without data from the other one, so the two do not simply take turns. */
+  readonly isInStream: boolean
   /** `null` while the silence lasts. */
   readonly end: { readonly packet: Observation; readonly isByClient: boolean } | null
 }
@@ -33,6 +39,7 @@ const MAX_TICKET_BYTES = 600
 /** The data that one end sends before the other end sends any. */
 interface Turn {
   readonly isOfClient: boolean
+  readonly first: Observation
   /** The packet from which the silence counts. */
   since: Observation
   last: Observation
@@ -44,7 +51,12 @@ export class ResponseTimer {
   responses = 0
   /** Of the requests that got a response. */
   longestWaitMs: number | null = null
-  readonly #first: Observation
+  /** The longest time for which data of the client had none in return, also if the client sent more meanwhile. */
+  longestSilenceMs = 0
+  /** The end of the handshake, or else the first packet. */
+  #start: Observation
+  #hasHandshake = false
+  #isStream = false
   #turn: Turn | null = null
   #previousRequest: Turn | null = null
   /** The silence that a short message of the client has ended. If a close follows, that message was no request. */
@@ -58,7 +70,13 @@ export class ResponseTimer {
   readonly #afterFinished: number[] = []
 
   constructor(first: Observation) {
-    this.#first = first
+    this.#start = first
+  }
+
+  /** Takes the end of the handshake, from which a client waits for a server that speaks first. */
+  establish(packet: Observation): void {
+    this.#start = packet
+    this.#hasHandshake = true
   }
 
   /** The silence in which the connection was closed, or else the present one. */
@@ -83,6 +101,8 @@ export class ResponseTimer {
     else if (this.#followsPause(packet)) this.#beforeClosing = this.#silenceUntil({ packet, isByClient: true })
     const turn = this.#turn
     if (turn?.isOfClient) {
+      this.#noteSilence(turn, packet)
+      this.#noteStream(turn, packet)
       turn.bytes += bytes
       turn.last = packet
       // A stream to the server waits only from its end.
@@ -92,7 +112,7 @@ export class ResponseTimer {
     const mayFollowHello = this.responses === 1 && (this.#previousRequest?.bytes ?? 0) >= MIN_CLIENT_HELLO_BYTES
     if (mayFollowHello) this.#mayBeTls = true
     if (mayFollowHello && TLS13_FINISHED_BYTES.includes(bytes)) this.#isTls13 = true
-    this.#turn = { isOfClient: true, since: packet, last: packet, bytes }
+    this.#turn = { isOfClient: true, first: packet, since: packet, last: packet, bytes }
   }
 
   /** Takes new data of the server. */
@@ -103,18 +123,22 @@ export class ResponseTimer {
     if (turn !== null && !turn.isOfClient) {
       const mayBeHeader = this.#previousRequest !== null && this.isOpening && turn.bytes <= HEADER_BYTES.max
       // A server also sends an alert when it closes an idle connection.
-      if (mayBeHeader && !TLS_ALERT_BYTES.includes(bytes)) this.#noteWait(turn, packet)
+      if (mayBeHeader && !TLS_ALERT_BYTES.includes(bytes)) this.#noteWait(turn.last, packet)
+      this.#noteStream(turn, packet)
       if (this.#mayBeTls) this.#laterBytes += bytes
       turn.bytes += bytes
       turn.since = packet
       turn.last = packet
       return
     }
-    if (turn !== null) this.#noteWait(turn, packet)
+    if (turn !== null) {
+      this.#noteWait(turn.last, packet)
+      this.#noteSilence(turn, packet)
+    } else if (this.#hasHandshake) this.#noteWait(this.#start, packet)
     if (this.#mayBeTls) this.#laterBytes += bytes
     this.responses++
     this.#previousRequest = turn
-    this.#turn = { isOfClient: false, since: packet, last: packet, bytes }
+    this.#turn = { isOfClient: false, first: packet, since: packet, last: packet, bytes }
   }
 
   /** Takes the first FIN of an end, or a reset. */
@@ -128,19 +152,30 @@ export class ResponseTimer {
     else if (!mayBeHalfClose) this.#atClose = silence
   }
 
-  #noteWait({ last }: Turn, response: Observation): void {
-    const waitMs = elapsedMs(last, response)
+  #noteSilence({ since }: Turn, packet: Observation): void {
+    this.longestSilenceMs = Math.max(this.longestSilenceMs, elapsedMs(since, packet) ?? 0)
+  }
+
+  #noteStream({ first }: Turn, packet: Observation): void {
+    if ((elapsedMs(first, packet) ?? 0) >= MIN_TIMEOUT_MS) this.#isStream = true
+  }
+
+  #noteWait(since: Observation, response: Observation): void {
+    const waitMs = elapsedMs(since, response)
     if (waitMs !== null) this.longestWaitMs = Math.max(this.longestWaitMs ?? 0, waitMs)
   }
 
   #followsPause(packet: Observation): boolean {
-    return (elapsedMs(this.#turn?.last ?? this.#first, packet) ?? 0) >= MIN_TIMEOUT_MS
+    return (elapsedMs(this.#turn?.last ?? this.#start, packet) ?? 0) >= MIN_TIMEOUT_MS
   }
 
   #silenceUntil(end: Silence['end']): Silence {
-    if (this.#turn === null) return { after: 'handshake', bytes: 0, since: this.#first, end }
-    const { isOfClient, bytes, since } = this.#turn
-    return { after: isOfClient ? 'request' : 'response', bytes, since, end }
+    const isInStream = this.#isStream
+    const earlierWaitMs = this.longestWaitMs ?? 0
+    if (this.#turn === null)
+      return { after: 'handshake', bytes: 0, first: this.#start, since: this.#start, earlierWaitMs, isInStream, end }
+    const { isOfClient, bytes, first, since } = this.#turn
+    return { after: isOfClient ? 'request' : 'response', bytes, first, since, earlierWaitMs, isInStream, end }
   }
 
   /**

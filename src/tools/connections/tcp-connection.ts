@@ -1,6 +1,7 @@
 // Follows a TCP connection: its handshake, both directions, and its end. tcp-verdict.ts draws the conclusion.
 import type { CaptureContext } from './capture-context.ts'
 import { RequestExchange } from './exchange.ts'
+import { Keepalive } from './keepalive.ts'
 import { elapsedMs, isSamePoint, type Observation, type TcpMessage } from './observation.ts'
 import { ResponseTimer } from './response-timer.ts'
 import { TcpFlow } from './tcp-flow.ts'
@@ -22,6 +23,8 @@ export class TcpConnection {
   isClosedByClient = false
   /** `isClose`: the sender has closed its socket, and the reset only takes the place of a FIN or follows one. */
   reset: { readonly packet: Observation; readonly isFromClient: boolean; readonly isClose: boolean } | null = null
+  /** Has no response yet. */
+  keepalive: Keepalive | null = null
   readonly #context: CaptureContext
   #handshakeMs: number | null = null
 
@@ -83,6 +86,8 @@ export class TcpConnection {
         retransmittedBytes: fromClient.retransmittedBytes + fromServer.retransmittedBytes,
         retransmissions: fromClient.retransmissions + fromServer.retransmissions,
         isAcknowledged: fromClient.largestAcknowledgedBytes + fromServer.largestAcknowledgedBytes > 0,
+        isEstablished: opening?.isAcknowledged ?? true,
+        lastMs: this.last.timeMs,
       },
     }
   }
@@ -114,6 +119,7 @@ export class TcpConnection {
     }
     const own = isFromClient ? this.fromClient : this.fromServer
     const other = isFromClient ? this.fromServer : this.fromClient
+    this.#followKeepalive(packet, message, isFromClient)
     const hadFin = own.hasFin
     const hasNewData = own.send(packet, message)
     if (hasNewData && isFromClient) this.timer.addRequest(packet, message.payloadBytes)
@@ -126,9 +132,31 @@ export class TcpConnection {
     if (arrived !== null) this.#context.onArrival(arrived.sent)
   }
 
+  #followKeepalive(packet: Observation, message: TcpMessage, isFromClient: boolean): void {
+    const { keepalive } = this
+    if (keepalive !== null && keepalive.isFromClient !== isFromClient) {
+      keepalive.exchange.addResponse(packet)
+      if (keepalive.exchange.hasReturned) this.keepalive = null
+    } else if (keepalive?.isRepeatedBy(message)) keepalive.exchange.addRequest(packet)
+    else {
+      const isKeepalive = this.#isKeepalive(message, isFromClient)
+      this.keepalive = isKeepalive === false ? null : new Keepalive(packet, isFromClient, isKeepalive === true)
+    }
+  }
+
+  /** Returns `null` if that is not known. */
+  #isKeepalive(message: TcpMessage, isFromClient: boolean): boolean | null {
+    const isKeepalive = (isFromClient ? this.fromClient : this.fromServer).isKeepalive(message)
+    if (isKeepalive !== null || this.opening === null) return isKeepalive
+    // Before any data, a keepalive has the number of the SYN.
+    const syn = isFromClient ? this.opening.request : this.opening.response
+    return syn !== null && (syn.first.message as TcpMessage).sequence === message.sequence
+  }
+
   #establish(opening: RequestExchange, packet: Observation): void {
     const { request, response } = opening
     opening.isAcknowledged = true
+    this.timer.establish(packet)
     this.#context.onArrival(request)
     if (response === null) this.#context.synWithHiddenResponse = request.last
     else this.#context.onArrival(response)

@@ -61,6 +61,15 @@ export class TcpFlow {
     return message.kind === 'tcp' && this.isAcknowledged((message.sequence ?? 0) + message.payloadBytes - 1)
   }
 
+  /** A keepalive has the number of the last byte that was sent (RFC 9293 §3.8.4). Returns `null` if that is not known. */
+  isKeepalive({ sequence, payloadBytes, flags }: TcpMessage): boolean | null {
+    if (sequence === null || payloadBytes > 1) return false
+    if (this.#next !== null && distance(sequence, this.#next) !== -1) return false
+    if (this.hasFin || flags.includes('FIN')) return false
+    if (this.#next === null) return payloadBytes === 0 ? null : false
+    return payloadBytes === 0 || this.isAcknowledged(sequence)
+  }
+
   /** Takes a packet of this direction, other than a SYN or a reset. Returns whether it has new data. */
   send(packet: Observation, { sequence, payloadBytes, flags, hasZeroWindow }: TcpMessage): boolean {
     const next = this.#next

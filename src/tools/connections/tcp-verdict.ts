@@ -19,7 +19,7 @@ import {
   percentText,
   secondsText,
 } from './verdict.ts'
-import { isUnconfirmed, silentConnection, slowResponse, unansweredRequest } from './wait-verdict.ts'
+import { isUnconfirmed, LONG_WAIT_MS, silentConnection, slowResponse, unansweredRequest } from './wait-verdict.ts'
 
 /** A single retransmission is normal on a busy path. */
 const MIN_TRANSMISSIONS = 3
@@ -44,6 +44,7 @@ export function assessTcp(connection: TcpConnection, context: CaptureContext): C
   return (
     inEitherFlow(stalledSegment) ??
     inEitherFlow(missingData) ??
+    unansweredKeepalive(connection, context) ??
     abortion(connection) ??
     inEitherFlow(closedWindow) ??
     (isProblem(handshake) ? handshake : null) ??
@@ -53,7 +54,7 @@ export function assessTcp(connection: TcpConnection, context: CaptureContext): C
     hiddenPackets(connection, context) ??
     inEitherFlow(unacknowledgedData) ??
     endedUpload(connection) ??
-    silentServer(connection) ??
+    silentServer(connection, context) ??
     slowResponse(connection) ??
     silentConnection(connection, context) ??
     (connection.timer.silence.end === null && isUnconfirmed(connection) ? PROVISIONAL : IN_ORDER)
@@ -174,6 +175,12 @@ function abortion(connection: TcpConnection): ConnectionVerdict | null {
   return { outcome: 'reset', text: `${reset.packet.source.host} resets the connection`, remedy, evidence: reset.packet }
 }
 
+function unansweredKeepalive({ keepalive, reset }: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
+  // The other end may also respond with a reset.
+  if (keepalive === null || (reset !== null && reset.isFromClient !== keepalive.isFromClient)) return null
+  return keepalive.assess(reset?.packet ?? null, context)
+}
+
 function closedWindow(flow: TcpFlow, connection: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
   // A gap may hide the packet that opened the window.
   if (flow.point === null || hasGap(connection, context)) return null
@@ -238,12 +245,11 @@ function unacknowledgedData(
   return notKnown(`the capture has no acknowledgment of ${segment}`)
 }
 
-function silentServer({ opening, fromClient, fromServer }: TcpConnection): ConnectionVerdict | null {
+function silentServer(connection: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
+  const { opening, fromClient, fromServer, timer, last, isClosed } = connection
   const isRequest = opening !== null && fromClient.sentBytes > 0 && fromClient.sentBytes <= MAX_REQUEST_BYTES
   if (!isRequest || fromServer.sentBytes > 0) return null
-  const remedy = 'If the client waits for a response, the server is slow, or its packets are too large for the path.'
-  return {
-    ...notKnown(`the client has sent ${pluralize(fromClient.sentBytes, 'byte')}, and the server no data`),
-    remedy,
-  }
+  const text = `the client has sent ${pluralize(fromClient.sentBytes, 'byte')}, and the server no data`
+  const isLong = (elapsedMs(timer.silence.first, isClosed ? last : context) ?? 0) >= LONG_WAIT_MS
+  return isLong ? { outcome: 'silent', text, silenceMs: timer.longestSilenceMs } : notKnown(text)
 }

@@ -10,6 +10,8 @@ export class Transmissions {
   last: Observation
   /** The last copy of the transmission that got farthest. The latest one may still be under way. */
   farthest: Observation
+  /** The last copy of the transmission before the latest one. */
+  beforeRepeat: Observation | null = null
   count = 1
   /** Whether any copy of the latest transmission has a wrong checksum. */
   hasWrongChecksum: boolean
@@ -28,11 +30,13 @@ export class Transmissions {
 
   /** A response follows its `request` at once, so a repeated request tells it from a copy where the time cannot. */
   add(packet: Observation, request?: Transmissions): this {
+    const previous = this.last
     this.last = packet
     const gapMs = elapsedMs(this.counted, packet) ?? Infinity
     const wasRequestedAgain = request !== undefined && request.counted.number > this.counted.number
     if (isSamePoint(this.first, packet) && (gapMs >= MIN_RETRANSMISSION_GAP_MS || wasRequestedAgain)) {
       this.count++
+      this.beforeRepeat = previous
       this.#copies = 0
       this.counted = packet
       this.hasWrongChecksum = false

@@ -2,7 +2,7 @@
 import { assessIcmpError, type CaptureContext } from './capture-context.ts'
 import { RequestExchange } from './exchange.ts'
 import { fromTo, type Observation } from './observation.ts'
-import { type ConnectionFigures, type ConnectionVerdict, notKnown } from './verdict.ts'
+import { type ConnectionFigures, type ConnectionVerdict, notKnown, untranslatedResponse } from './verdict.ts'
 
 /** Path MTU discovery causes an error or two, and so does a datagram that arrives after its socket was closed. */
 const MIN_ERRORS = 3
@@ -35,6 +35,10 @@ export class UdpFlow {
     const isRejected =
       error !== undefined && error.sent.count >= MIN_ERRORS && error.packet.number > (response?.last.number ?? 0)
     if (hasReturned && !isRejected) return { outcome: 'in-order', text: 'datagrams go both ways; UDP shows no loss' }
+    const untranslated = this.#exchange.untranslatedResponse
+    // A socket that is not connected takes a response from any source, so only the client's ICMP error shows a fault.
+    if (untranslated !== null && this.#context.errorAbout(response!, 0) !== undefined)
+      return untranslatedResponse(request.first, untranslated)
     const text = `no response to datagrams ${fromTo(request.last)}`
     if (error !== undefined) return assessIcmpError(error, text, request.first)
     const lastSeen = (response ?? request).last

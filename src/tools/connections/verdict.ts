@@ -1,5 +1,5 @@
 // The verdict of one connection, as `trace`, `explain` and the web page show it.
-import type { ExchangeMessage, Observation, PacketEnd } from './observation.ts'
+import { type ExchangeMessage, hostAndPort, type Observation, type PacketEnd } from './observation.ts'
 
 /** The names of the outcomes, the worst first, with their words. */
 export const OUTCOME_WORDS = {
@@ -11,9 +11,9 @@ export const OUTCOME_WORDS = {
   'too-big': 'datagram too big',
   'slowed-by-loss': 'slowed by loss',
   'slowed-by-window': "slowed by the receiver's window",
-  waiting: 'waiting for the server',
-  'slow-response': 'slow response',
-  silent: 'idle or waiting',
+  waiting: 'waiting',
+  'slow-response': 'waiting',
+  silent: 'waiting',
   'not-known': 'not known',
   'in-order': 'ok',
   idle: 'idle',
@@ -23,7 +23,7 @@ export type ConnectionOutcome = keyof typeof OUTCOME_WORDS
 
 export const OUTCOMES = Object.keys(OUTCOME_WORDS) as ConnectionOutcome[]
 
-export const OUTCOME_SIGNS: Readonly<Record<ConnectionOutcome, 'bad' | '!' | '?' | 'i' | 'good' | '-'>> = {
+export const OUTCOME_SIGNS: Readonly<Record<ConnectionOutcome, 'bad' | '!' | '?' | 'good' | '-'>> = {
   'no-response': 'bad',
   refused: 'bad',
   reset: 'bad',
@@ -32,9 +32,9 @@ export const OUTCOME_SIGNS: Readonly<Record<ConnectionOutcome, 'bad' | '!' | '?'
   'too-big': '!',
   'slowed-by-loss': '!',
   'slowed-by-window': '!',
-  waiting: '?',
-  'slow-response': 'i',
-  silent: '?',
+  waiting: '-',
+  'slow-response': '-',
+  silent: '-',
   'not-known': '?',
   'in-order': 'good',
   idle: '-',
@@ -74,6 +74,10 @@ export interface ConnectionVerdict {
   readonly evidence?: Observation
   /** The last copy of a packet that did not arrive. */
   readonly lastSeen?: Observation
+  /** The port from which a lost DNS request was sent. */
+  readonly clientPort?: string | null
+  /** For how long the server has sent no data, where the packets do not show that a request waits for it. */
+  readonly silenceMs?: number
   /** A sentence about the cause, or about the doubt. */
   readonly remedy?: string
   /** The outcome is not known because the capture ends too early, or lacks packets. */
@@ -96,6 +100,9 @@ export interface ConnectionFigures {
     /** Packets as they were captured, so a super-packet is one. */
     readonly retransmissions: number
     readonly isAcknowledged: boolean
+    readonly isEstablished: boolean
+    /** The time of the latest packet. */
+    readonly lastMs: number | null
   } | null
 }
 
@@ -132,8 +139,30 @@ export function pending(text: string): ConnectionVerdict {
   return { outcome: 'not-known', text, isPending: true }
 }
 
-export function isProblem({ outcome }: ConnectionVerdict): boolean {
+export function untranslatedResponse(request: Observation, response: Observation): ConnectionVerdict {
+  const asked = hostAndPort(request.destination)
+  return {
+    outcome: 'no-response',
+    fault: 'response-lost',
+    text: `${request.source.host} asks ${asked}, and cannot accept the response, which comes from ${hostAndPort(response.source)}`,
+    remedy:
+      "The response is not translated back. Between pods of one bridge that needs br_netfilter; to check it, run flannelette doctor on the client's node.",
+    evidence: response,
+  }
+}
+
+export function isProblem({ outcome }: Pick<ConnectionVerdict, 'outcome'>): boolean {
   return OUTCOME_SIGNS[outcome] === 'bad' || OUTCOME_SIGNS[outcome] === '!'
+}
+
+/** A healthy stream has the same packets as a server that hangs, so people see these outcomes as one neutral state. */
+export function isWait({ outcome }: Pick<ConnectionVerdict, 'outcome'>): boolean {
+  return outcome === 'waiting' || outcome === 'slow-response' || outcome === 'silent'
+}
+
+/** Returns the figure that people see as the wait. */
+export function shownWaitMs({ longestWaitMs, silenceMs }: AssessedConnection): number | null {
+  return silenceMs === undefined ? longestWaitMs : Math.max(silenceMs, longestWaitMs ?? 0)
 }
 
 export function isFailure({ outcome }: ConnectionVerdict): boolean {

@@ -7,7 +7,7 @@ import { HEADER_BYTES, MAX_CLOSING_BYTES, MAX_REQUEST_BYTES, MIN_TIMEOUT_MS, typ
 import type { TcpConnection } from './tcp-connection.ts'
 import { type ConnectionVerdict, LARGE_BYTES, secondsText } from './verdict.ts'
 
-const LONG_WAIT_MS = 1000
+export const LONG_WAIT_MS = 1000
 
 const SERVER_REMEDY =
   'The network works, so check the server and what it waits for. A long poll, or data that needs no response, looks the same.'
@@ -35,16 +35,29 @@ function mayHideLargePackets({ fromServer }: TcpConnection): boolean {
 /** Returns the wait for the response to an acknowledged request that has none; `null` without such a request. */
 function unansweredMs(connection: TcpConnection, context: CaptureContext): number | null {
   const { silence } = connection.timer
-  if (silence.after !== 'request' || !connection.fromClient.hasDelivered(silence.since)) return null
+  // The latest data of a stream may be under way.
+  const arrived = silence.isInStream ? silence.first : silence.since
+  if (silence.after !== 'request' || !connection.fromClient.hasDelivered(arrived)) return null
   return lengthMs(silence, connection, context)
 }
 
 export function longestWaitMs(connection: TcpConnection, context: CaptureContext): number | null {
-  const { first, last, timer } = connection
+  const { first, last, timer, opening } = connection
   const mayLackPackets = first.run.filter === 'one-way' || context.hasGap(first, last, 0)
   const answeredMs = mayLackPackets ? null : timer.longestWaitMs
   const openMs = unansweredMs(connection, context)
-  return openMs === null ? answeredMs : Math.max(openMs, answeredMs ?? 0)
+  const connectMs = opening !== null && opening.request.count > 1 ? opening.waitMs : null
+  if (openMs === null && connectMs === null) return answeredMs
+  return Math.max(openMs ?? 0, answeredMs ?? 0, connectMs ?? 0)
+}
+
+/** Returns whether the packets show that the client wanted a response when the connection was closed. */
+function hasGivenUp(waitMs: number, connection: TcpConnection, context: CaptureContext): boolean {
+  const { isInStream, earlierWaitMs, end } = connection.timer.silence
+  // A client that has waited longer before has not run into a timeout.
+  if (!isInStream && (waitMs > earlierWaitMs || !end?.isByClient)) return true
+  // The receiver of a healthy stream reads the end of it, and closes too.
+  return end?.isByClient === true && !connection.isClosed && (context.ageMs(end.packet) ?? 0) >= LONG_WAIT_MS
 }
 
 export function unansweredRequest(connection: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
@@ -62,8 +75,15 @@ export function unansweredRequest(connection: TcpConnection, context: CaptureCon
   const arrived = `the request has arrived at ${since.destination.host}`
   const wait = secondsText(waitMs)
   const remedy = mayHideLargePackets(connection) ? SERVER_OR_MTU_REMEDY : SERVER_REMEDY
-  if (end === null)
-    return { outcome: 'waiting', text: `${arrived}, and the client has waited ${wait} for a response`, remedy }
+  if (end === null) {
+    const text = `${arrived}, and the client has waited ${wait} for a response`
+    return { outcome: 'waiting', text, remedy, silenceMs: connection.timer.longestSilenceMs }
+  }
+  if (!hasGivenUp(waitMs, connection, context))
+    return {
+      outcome: 'silent',
+      text: `data has arrived at ${since.destination.host}, which sent none back for ${wait}`,
+    }
   const text = `${arrived}, but had no response when the ${end.isByClient ? 'client' : 'server'} closed after ${wait}`
   return {
     outcome: 'unanswered',
@@ -72,11 +92,17 @@ export function unansweredRequest(connection: TcpConnection, context: CaptureCon
   }
 }
 
-export function slowResponse({ timer, roundTripMs }: TcpConnection): ConnectionVerdict | null {
-  const waitMs = timer.longestWaitMs ?? 0
-  if (waitMs - (roundTripMs ?? 0) < LONG_WAIT_MS) return null
-  const text = `a request arrived, and the client waited ${secondsText(waitMs)} for the response`
-  return { outcome: 'slow-response', text, remedy: SERVER_REMEDY }
+export function slowResponse({ timer, roundTripMs, isClosed }: TcpConnection): ConnectionVerdict | null {
+  const { longestWaitMs: waitMs, longestSilenceMs: silenceMs } = timer
+  const limitMs = LONG_WAIT_MS + (roundTripMs ?? 0)
+  if (waitMs !== null && waitMs >= limitMs) {
+    const text = `the client waited ${secondsText(waitMs)} for a response`
+    return { outcome: 'slow-response', text, remedy: SERVER_REMEDY }
+  }
+  // An open stream keeps its state between the messages of the two ends.
+  if (isClosed || silenceMs < limitMs) return null
+  const text = `the client sent data, and got none back for ${secondsText(silenceMs)}`
+  return { outcome: 'slow-response', text, silenceMs }
 }
 
 function isYoung({ opening, timer }: TcpConnection): boolean {
@@ -105,5 +131,10 @@ export function silentConnection(connection: TcpConnection, context: CaptureCont
     after === 'handshake'
       ? `the connection was established, but carried no data for ${period}`
       : `${arrived}the server sent ${pluralize(bytes, 'byte')}, and then nothing for ${period}`
-  return { outcome: 'silent', text, remedy: mayHideLargePackets(connection) ? REST_OR_MTU_REMEDY : REST_REMEDY }
+  return {
+    outcome: 'silent',
+    text,
+    silenceMs,
+    remedy: mayHideLargePackets(connection) ? REST_OR_MTU_REMEDY : REST_REMEDY,
+  }
 }

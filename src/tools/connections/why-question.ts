@@ -1,5 +1,6 @@
 // The question for `why` that follows the packets of a connection.
 import { shellCommand } from '../../base/shell-command.ts'
+import { withPort } from '../../base/text.ts'
 import type { AssessedConnection } from './verdict.ts'
 
 const IP_HEADER_BYTES = { ipv4: 20, ipv6: 40 }
@@ -8,17 +9,37 @@ const TCP_HEADER_BYTES = 32
 /** More data in one packet is a super-packet, whose segments have an unknown size. */
 const MAX_SEGMENT_BYTES = 9000
 
-/** Returns flags of `why`. */
-export function whyFlagsFor(connection: AssessedConnection): { tcp?: number; udp?: number; size?: number } {
+interface WhyFlags {
+  readonly tcp?: number
+  readonly udp?: number
+  readonly size?: number
+}
+
+interface Question extends WhyFlags {
+  readonly from: string
+  readonly to: string
+  /** `ADDRESS:PORT` to which the packets were seen to go. */
+  readonly endpoint?: string
+}
+
+export function questionFor(connection: AssessedConnection): Question {
+  const { client, server, endpoint } = connection
+  const question = { from: client.host, to: server.host, ...whyFlagsFor(connection) }
+  return endpoint === null ? question : { ...question, endpoint: withPort(endpoint.host, endpoint.port) }
+}
+
+function whyFlagsFor(connection: AssessedConnection): WhyFlags {
   const { protocol, server, outcome } = connection
   const size = outcome === 'stalled-on-large-packets' ? lostPacketBytes(connection) : null
   const port = protocol === 'echo' ? {} : { [protocol === 'tcp' ? 'tcp' : 'udp']: Number(server.port) }
   return size === null ? port : { ...port, size }
 }
 
+/** Asks about the endpoint: other nodes do not translate the address of a Service for this client. */
 export function whyCommandFor(connection: AssessedConnection): string {
-  const flags = Object.entries(whyFlagsFor(connection)).flatMap(([name, value]) => [`--${name}`, value])
-  return shellCommand('flannelette', 'why', connection.client.host, connection.server.host, ...flags)
+  const server = connection.endpoint ?? connection.server
+  const flags = Object.entries(whyFlagsFor({ ...connection, server })).flatMap(([name, value]) => [`--${name}`, value])
+  return shellCommand('flannelette', 'why', connection.client.host, server.host, ...flags)
 }
 
 function lostPacketBytes({ lastSeen, evidence, server }: AssessedConnection): number | null {

@@ -7,7 +7,7 @@ import type { DropCause } from './hops/hop.ts'
 import type { Decision } from './path.ts'
 import { SERVICE_STEP } from './services.ts'
 import type { WhyResult } from './walk.ts'
-import { affectedLeg, WHY_WORDS } from './wording.ts'
+import { affectedLeg, nextStepOf } from './wording.ts'
 
 /** `packet` is `the request` or `the reply`. */
 type Phrase = (where: string, packet: string) => string
@@ -53,7 +53,7 @@ export function diagnoseWhy({ verdict, obstacle, legs, endpoints }: WhyResult, f
   }
   if (obstacle === null) {
     const sentence = 'Not here: nothing on this host stops the request or its reply. The other hosts were not read.'
-    return { sign: 'good', sentence, next: WHY_WORDS.askOthers }
+    return { sign: 'good', sentence, next: nextStepOf(legs) }
   }
   const where = obstacle.where === 'link' ? 'a link' : obstacle.where
   const packet = `the ${affectedLeg(obstacle, legs)}`

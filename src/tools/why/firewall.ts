@@ -7,6 +7,7 @@ import type { PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
 
 export const SPARE_PODS = 'change that rule so that it spares the packets of pods'
+export const TRACE_REMEDY = 'send a real packet, and watch the receiving node: flannelette trace --connections'
 
 export function passFirewall(path: PacketPath, stack: Stack, packet: DescribedPacket): null {
   return recordVerdict(path, stack, packet, firewallVerdict(stack.ruleset, packet))
@@ -15,7 +16,7 @@ export function passFirewall(path: PacketPath, stack: Stack, packet: DescribedPa
 export function recordVerdict(path: PacketPath, stack: Stack, packet: DescribedPacket, verdict: FirewallVerdict): null {
   const record = path.at(stack.name, 'firewall', 'firewall')
   const what = describePacket(packet)
-  const remedy = 'send a real packet, and watch the receiving node: flannelette trace --connections'
+  const remedy = TRACE_REMEDY
   if (verdict.kind === 'unread') return record.mayDrop(`cannot read the rules: ${verdict.why}`)
   if (verdict.kind === 'accepted') {
     checkTracking(path, stack, packet)

@@ -41,7 +41,7 @@ export async function translateDestination(
   if (packet.isOuter || stack.ruleset.chains.length === 0) return unchanged
   const described = await describeArrival(position, hasReversePath)
   if (described === null) return unchanged
-  const targets = destinationTargets(stack.ruleset, described)
+  const targets = seenTarget(path, stack, described) ?? destinationTargets(stack.ruleset, described)
   const isFirstChoice = targets.length > 1 && path.endpoints.length === 0
   const target = targets[isFirstChoice ? path.endpointIndex : 0]
   if (target === undefined) return unchanged
@@ -55,6 +55,18 @@ export async function translateDestination(
     nat: { original: { destination, destinationPort, isLocal, outputDevice: described.outputDevice } },
     isStateless: target.isStateless ?? false,
   }
+}
+
+/** Returns the one target to which a real packet went; `null` unless the rules of this stack can choose it. */
+function seenTarget(path: PacketPath, stack: Stack, packet: DescribedPacket): [NatTarget] | null {
+  if (path.seenEndpoint === undefined) return null
+  const targets = destinationTargets(stack.ruleset, packet, 'possible')
+  const endpoints = targets.map(({ address, port }) => withPort(address, port))
+  if (stack.view !== null) path.natTargets ??= endpoints
+  const target = targets[endpoints.indexOf(path.seenEndpoint)]
+  if (target === undefined) return null
+  path.hasChosenSeenEndpoint = true
+  return [target]
 }
 
 /** Returns `null` for a packet of this stack without a route: the sender gets an error before any rule sees the packet. */

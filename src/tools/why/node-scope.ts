@@ -25,7 +25,7 @@ import { replyTranslation, restoreBridged } from './nat.ts'
 import { checkArpRules, checkNextHop } from './neighbours.ts'
 import { arriveByOverlay } from './overlay.ts'
 import { forwarded, type ImaginedPacket } from './packet.ts'
-import type { PacketPath } from './path.ts'
+import type { Decision, PacketPath } from './path.ts'
 import { checkEndpointExists, checkIsolation, checkPodAddress, checkPodGateway, passPodPort, podWith } from './pods.ts'
 import { type Departure, isDeparture, type Position } from './position.ts'
 import { checkPeerPath, checkPodRoute, routingFault } from './routing.ts'
@@ -99,10 +99,13 @@ async function arrive(
 function receiveFrom(path: PacketPath, from: Departure): Position | null {
   const { stack, packet, link } = from
   const { hopList } = path
-  const sender = nodeNote('from', peerAt(stack, packet.source))
+  const peer = peerAt(stack, packet.source)
   path
     .at(stack.name, 'arrive')
-    .outOfSight(`assumed: the packet from ${packet.source} arrives on ${link.ifname}${sender}`)
+    .outOfSight(
+      `assumed: the packet from ${packet.source} arrives on ${link.ifname}${nodeNote('from', peer)}`,
+      peerField(peer),
+    )
   passPodPort(path, stack, packet, 'source')
   checkDevice(path, stack, link)
   const device = deviceIn(stack, link)
@@ -143,6 +146,10 @@ function peerAt(stack: Stack, address: string): PeerView | undefined {
 function nodeNote(preposition: 'from' | 'to', peer: PeerView | undefined): string {
   const name = peer && nameOfNode(peer)
   return name === undefined ? '' : ` (${preposition} the node ${name})`
+}
+
+function peerField(peer: PeerView | undefined): Pick<Decision, 'peer'> {
+  return peer === undefined ? {} : { peer: nameOfNode(peer) ?? peer.publicIp }
 }
 
 /** A network may route the addresses of pods, so this is no fault by itself. */
@@ -189,7 +196,10 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
     if (code === 'store-went-back') continue // the node has written its lease again
     path.at(stack.name, 'lease').mayDrop(message, { isSymptom: true, ...(remedy !== null && { remedy }) })
   }
-  return record.outOfSight(`${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}${nodeNote('to', peer)}`)
+  return record.outOfSight(
+    `${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}${nodeNote('to', peer)}`,
+    peerField(peer),
+  )
 }
 
 /** The hooks for IP to which br_netfilter shows a switched frame. */

@@ -33,6 +33,8 @@ export interface Decision {
   readonly affects?: 'reply'
   /** The device that has the fault, where one is known. */
   readonly device?: string
+  /** The name, or else the address, of the node that a packet out of sight comes from or goes to. */
+  readonly peer?: string
   /** Set on a passed step that is unusual, and may be the cause if a real packet is lost. */
   readonly isSuspect?: true
   /** Set on a doubt that shows a loss, but not its cause. */
@@ -58,6 +60,7 @@ interface PathOptions {
   /** For the path of a reply, those of its request. */
   readonly translations?: RequestTranslation[]
   readonly endpointIndex?: number
+  readonly seenEndpoint?: string
   readonly isReal?: boolean
   readonly goal?: EnginePass | undefined
 }
@@ -78,6 +81,11 @@ export class PacketPath {
   endpoints: readonly string[] = []
   /** Selects the one of them that is followed. */
   readonly endpointIndex: number
+  /** `ADDRESS:PORT` to which a real packet went. It is followed if the rules can choose it. */
+  readonly seenEndpoint: string | undefined
+  hasChosenSeenEndpoint = false
+  /** With `seenEndpoint`: the destinations that the rules of the first node can give the packet. */
+  natTargets: readonly string[] | null = null
   /** In the order of the request's path. */
   readonly translations: RequestTranslation[]
   /** True for a packet that an engine has recorded. It has met the hosts as they were a moment ago. */
@@ -94,12 +102,14 @@ export class PacketPath {
     hopList = new HopList([]),
     translations = [],
     endpointIndex = 0,
+    seenEndpoint,
     isReal = false,
     goal,
   }: PathOptions = {}) {
     this.hopList = hopList
     this.translations = translations
     this.endpointIndex = endpointIndex
+    this.seenEndpoint = seenEndpoint
     this.isReal = isReal
     this.goal = goal
   }

@@ -22,7 +22,7 @@ import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import { followRecording } from './recorded.ts'
 import { isRoutedUnicast } from './rows.ts'
 import { type Stack, stackOf } from './stack.ts'
-import { explainPath, type WhyResult } from './walk.ts'
+import { explainPath, type SeenEndpoint, type WhyResult } from './walk.ts'
 
 /** The flags of `why` that describe the packet. Default: a ping. */
 export interface PacketOptions {
@@ -31,6 +31,8 @@ export interface PacketOptions {
   readonly udp?: number
   readonly size?: number
   readonly mayFragment?: boolean
+  /** No flag: `ADDRESS:PORT`, or for a ping the address, to which a trace has seen the packet go. */
+  readonly endpoint?: string
 }
 
 /** Returns the address as `ip` prints it; `null` for other text. */
@@ -59,6 +61,19 @@ export function packetOf(source: string, destination: string, flags: PacketOptio
   checkCount('--size', sizeBytes, least, 65535)
   const ports = destinationPort === undefined ? {} : { sourcePort: SOURCE_PORT, destinationPort }
   return { family, protocol, state: 'new', source, destination, ...ports, sizeBytes, mayFragment }
+}
+
+/** @throws FlanneletteError `usage` */
+export function seenEndpointOf(packet: ImaginedPacket, { endpoint }: PacketOptions): SeenEndpoint | undefined {
+  if (endpoint === undefined) return undefined
+  const hasPort = packet.destinationPort !== undefined
+  const [, host = '', port] = hasPort ? (/^\[?([^\]]*)\]?:(\d+)$/.exec(endpoint) ?? []) : ['', endpoint]
+  const destination = addressIn(host)
+  if (destination === null || familyOf(destination) !== packet.family || !isRoutedUnicast(destination))
+    throw usageError('the endpoint does not fit the packet', 'give ADDRESS:PORT in the family of the packet, or none')
+  if (!hasPort) return { destination }
+  checkCount('the port of the endpoint', Number(port), 1, 65535)
+  return { destination, destinationPort: Number(port) }
 }
 
 /** A node comes before a pod of the same name. @throws FlanneletteError `usage` */
@@ -127,7 +142,7 @@ export async function askNode(
     const remedy = `run the command on the node of one of them; this node has ${view.status?.lease?.subnet}`
     throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
   }
-  return explainPath(nodeScope(stack), packet)
+  return explainPath(nodeScope(stack), packet, seenEndpointOf(packet, flags))
 }
 
 /** Follows a packet that the engine of this node has recorded under that name. @throws FlanneletteError */

@@ -1,5 +1,6 @@
 // Follows an imagined packet and its reply from stack to stack, until they arrive, are stopped, or leave what can be read.
 
+import { withPort } from '../../base/text.ts'
 import { hasCarrier } from '../../host/underlay/topology.ts'
 import { checkDevice } from './devices.ts'
 import { combineEndpoints, type EndpointChoice, MAX_FOLLOWED } from './endpoints.ts'
@@ -32,7 +33,12 @@ export interface WhyResult extends WhyVerdict {
   readonly legs: readonly WhyLeg[]
   /** Present if the request may get one of several destinations, as for a Service. */
   readonly endpoints?: EndpointChoice
+  /** Present if a real packet was seen: the destinations that the rules of the sender's node can give it now. */
+  readonly natTargets?: readonly string[]
 }
+
+/** Where a real packet went. That is the destination of the request if no translation was seen. */
+export type SeenEndpoint = Pick<ImaginedPacket, 'destination' | 'destinationPort'>
 
 export interface WhyLeg extends Followed, Pick<PacketPath, 'decisions' | 'frame'> {
   readonly name: 'request' | 'reply'
@@ -40,7 +46,8 @@ export interface WhyLeg extends Followed, Pick<PacketPath, 'decisions' | 'frame'
 }
 
 /** Sends no packet. @throws FlanneletteError `host-command`, `not-permitted`, `daemon-unreachable` */
-export async function explainPath(scope: Scope, request: ImaginedPacket): Promise<WhyResult> {
+export async function explainPath(scope: Scope, request: ImaginedPacket, seen?: SeenEndpoint): Promise<WhyResult> {
+  if (seen !== undefined) return explainSeenPath(scope, request, seen)
   const towards = (endpointIndex: number) =>
     new PacketPath({ hopList: new HopList(imaginedHeaders(request)), endpointIndex })
   const first = towards(0)
@@ -52,6 +59,20 @@ export async function explainPath(scope: Scope, request: ImaginedPacket): Promis
     answers.push(await followRoundTrip(towards(index), scope, request))
   }
   return combineEndpoints(endpoints, answers)
+}
+
+/** Follows the translation that was seen, also if the rules no longer choose it. */
+async function explainSeenPath(scope: Scope, request: ImaginedPacket, seen: SeenEndpoint): Promise<WhyResult> {
+  const seenEndpoint = withPort(seen.destination, seen.destinationPort)
+  const path = new PacketPath({ hopList: new HopList(imaginedHeaders(request)), seenEndpoint })
+  const answer = await followRoundTrip(path, scope, request)
+  const natTargets = path.natTargets ?? []
+  // A Service that has lost all its endpoints rejects the request.
+  const isRejected = natTargets.length === 0 && answer.verdict === 'no' && answer.obstacle?.step === 'firewall'
+  if (path.hasChosenSeenEndpoint || isRejected) return { ...answer, natTargets }
+  const isUntranslated = seenEndpoint === withPort(request.destination, request.destinationPort)
+  if (isUntranslated && path.endpoints.length === 0) return { ...answer, natTargets }
+  return { ...(await explainPath(scope, { ...request, ...seen })), natTargets }
 }
 
 async function followRoundTrip(outward: PacketPath, scope: Scope, request: ImaginedPacket): Promise<WhyResult> {

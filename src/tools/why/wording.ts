@@ -1,4 +1,5 @@
 // The sentences of a response, shared by the terminal and the web page, which passes the words of its language.
+import { withPort } from '../../base/text.ts'
 import { describePacket } from '../../host/packet.ts'
 import { endpointsWith, listEndpoints, WORST_FIRST } from './endpoints.ts'
 import type { ImaginedPacket } from './packet.ts'
@@ -14,7 +15,11 @@ export const WHY_WORDS = {
   obstacle: (leg: string, where: string, text: string) => `${leg}, ${where}: ${text}`,
   arrives: 'the request arrives, and so does a reply',
   notHere: 'nothing on this node stops the request or a reply; pods, underlay and other nodes were not read',
-  askOthers: 'ask the other node too, and test the underlay with flannelette ping NODE',
+  askReceiver: (peer: string, server: string) =>
+    `ask ${peer} about ${server} too, and test the underlay with flannelette ping ${peer}`,
+  checkServer: (server: string) => `check that ${server} is up, and the firewall in its pod or in front of it`,
+  checkSender: (peer: string) =>
+    `; if ${peer} finds no obstacle either, test the underlay with flannelette ping ${peer}`,
   replyUnchecked: 'the path of the reply was not checked',
   earlierStep: 'an earlier step may also stop it:',
   endpoints: {
@@ -48,9 +53,27 @@ export function conclusionOf(answer: WhyResult, words = WHY_WORDS): string[] {
   return lines
 }
 
+/** Returns the nodes from which the request comes, and to which it goes, unless that is the node that was read. */
+export function peersOf([request]: readonly WhyLeg[]): { sender: string | undefined; receiver: string | undefined } {
+  const peerAt = (wanted: string) => request?.decisions.find(({ step, peer }) => step === wanted && peer)?.peer
+  return { sender: peerAt('arrive'), receiver: peerAt('leave') }
+}
+
+/** For a path without an obstacle on this node. The advice follows the request, so it never leads back. */
+export function nextStepOf(legs: readonly WhyLeg[], words = WHY_WORDS): string {
+  const { sender, receiver } = peersOf(legs)
+  const [request, reply] = legs
+  // The reply comes from the address behind NAT.
+  const server = reply
+    ? withPort(reply.packet.source, reply.packet.sourcePort)
+    : withPort(request!.packet.destination, request!.packet.destinationPort)
+  if (receiver !== undefined) return words.askReceiver(receiver, server)
+  return words.checkServer(server) + (sender === undefined ? '' : words.checkSender(sender))
+}
+
 function verdictLines({ verdict, obstacle, legs }: WhyResult, words: WhyWords): string[] {
   if (verdict === 'yes') return [words.arrives]
-  if (obstacle === null) return [words.notHere, `→ ${words.askOthers}`]
+  if (obstacle === null) return [words.notHere, `→ ${nextStepOf(legs, words)}`]
   const lines = dropCauseLines(obstacle, legs, words)
   if (verdict === 'no' && legs.length === 1 && obstacle.step === 'deliver') lines.push(words.replyUnchecked)
   const doubt = legs.flatMap(({ decisions }) => decisions).find(({ result }) => result === 'unknown')

@@ -2,6 +2,7 @@
 import { createContext } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { OverviewRow } from '../../tools/connections/overview-data.ts'
+import { isProblem } from '../../tools/connections/verdict.ts'
 import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'
 import type { NodeVerdict } from '../node-verdict.ts'
 import type { ClusterSource, NodeOverview } from '../source.ts'
@@ -29,16 +30,17 @@ export function useNodeOverview(source: ClusterSource, cluster: ClusterSnapshot 
   return state
 }
 
-export function questionOfRow({ from, to, tcp, udp, size }: OverviewRow['question']): WhyQuestion {
+export function questionOfRow({ from, to, tcp, udp, size, endpoint }: OverviewRow['question']): WhyQuestion {
   const port = tcp ?? udp
   const sizeBytes = size ?? PING_BYTES
-  if (port === undefined) return { from, to, protocol: 'icmp', port: '', sizeBytes }
-  return { from, to, protocol: tcp === undefined ? 'udp' : 'tcp', port: `${port}`, sizeBytes }
+  const seen = endpoint === undefined ? {} : { endpoint }
+  if (port === undefined) return { from, to, protocol: 'icmp', port: '', sizeBytes, ...seen }
+  return { from, to, protocol: tcp === undefined ? 'udp' : 'tcp', port: `${port}`, sizeBytes, ...seen }
 }
 
 /** Returns the row that the page explains until the user chooses another. */
 export function worstProblem([worst]: readonly OverviewRow[]): OverviewRow | undefined {
-  return worst === undefined || ['in-order', 'not-known', 'idle'].includes(worst.outcome) ? undefined : worst
+  return worst !== undefined && isProblem(worst) ? worst : undefined
 }
 
 /** Prefers a failed connection to a failed probe of doctor, and that to a slow connection. Returns `null` if nothing fails. */

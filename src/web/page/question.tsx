@@ -21,7 +21,9 @@ export function QuestionFields({ question, cluster }: { question: WhyQuestion; c
   const change = (values: Readonly<Record<string, string>>) => {
     // On a node the other fields may be those of a failure, which the link does not have yet.
     if (cluster.kind === 'node') setQuestion(question)
-    setHash(values)
+    // The endpoint belongs to the connection that was seen.
+    const losesEndpoint = question.endpoint !== undefined && !('size' in values)
+    setHash(losesEndpoint ? { ...values, endpoint: '' } : values)
   }
   return (
     <>
@@ -49,8 +51,8 @@ export function QuestionFields({ question, cluster }: { question: WhyQuestion; c
   )
 }
 
-export function setQuestion({ from, to, protocol, port, sizeBytes }: WhyQuestion): void {
-  setHash({ from, to, protocol, port: port ?? '', size: `${sizeBytes}` })
+export function setQuestion({ from, to, protocol, port, sizeBytes, endpoint = '' }: WhyQuestion): void {
+  setHash({ from, to, protocol, port: port ?? '', size: `${sizeBytes}`, endpoint })
 }
 
 /** Without a question in the link, asks about what fails on a node, or else for a ping between the first two hosts' pods. */
@@ -59,12 +61,14 @@ export function useQuestion(cluster: ClusterSnapshot): WhyQuestion {
   const failure = questionOfFailure(useContext(LatestOverview).overview, useContext(LatestVerdict))
   if (failure !== null && !hasQuestion(hash)) return failure
   const [first = '', second = ''] = cluster.hosts.flatMap((host) => endpointsOf(host, cluster)[0]?.[0] ?? [])
+  const endpoint = cluster.kind === 'node' ? hash.get('endpoint') : null
   return {
     from: hash.get('from') ?? cluster.demoPing?.from ?? first,
     to: hash.get('to') ?? cluster.demoPing?.to ?? second,
     protocol: PROTOCOL_OPTIONS.find(([name]) => name === hash.get('protocol'))?.[0] ?? 'icmp',
     port: hash.get('port') ?? '',
     sizeBytes: Number.parseInt(hash.get('size') ?? '', 10) || PING_BYTES,
+    ...(endpoint && { endpoint }),
   }
 }
 

@@ -5,7 +5,7 @@
 //   GET /TOKEN/cluster                                  events: a snapshot each second
 //   GET /TOKEN/journeys?filter                          events: new journeys, and the number of skipped ones
 //   GET /TOKEN/connections                              events: the overview of connections each second; only on a node
-//   GET /TOKEN/tables?host, why?from&to&protocol&port&sizeBytes   one event
+//   GET /TOKEN/tables?host, why?from&to&protocol&port&sizeBytes&endpoint   one event
 //   GET /TOKEN/network?about                            one event; `about` lists addresses, with commas
 //   GET /TOKEN/way?recording                            one event: the stops of a recorded packet
 //   GET /TOKEN/verdict                                  one event: the verdict of doctor, which sends probes; only on a node
@@ -214,7 +214,9 @@ export class WebServer {
 
   async #why(text: (name: string) => string): Promise<unknown> {
     const packet = transportOptions(text('protocol'), text('port'))
-    const result = await this.#reader.why(text('from'), text('to'), { ...packet, size: Number(text('sizeBytes')) })
+    const seen = text('endpoint') === '' ? {} : { endpoint: text('endpoint') }
+    const size = Number(text('sizeBytes'))
+    const result = await this.#reader.why(text('from'), text('to'), { ...packet, ...seen, size })
     return { ...result, legs: result.legs.map((leg) => ({ ...leg, packet: packetData(leg.packet) })) }
   }
 

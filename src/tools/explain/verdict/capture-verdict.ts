@@ -20,6 +20,7 @@ import {
   type ConnectionOutcome,
   hasUnansweredSyn,
   isProblem,
+  isWait,
   jsonVerdict,
   OUTCOME_SIGNS,
   worstFirst,
@@ -122,7 +123,7 @@ export class CaptureAnalysis {
       const text = `${fromTo({ source: client, destination: server })}, ${atEnd.text}`
       return { ...verdict, hints, worstConnection: { outcome, text, hint: remedy } }
     }
-    hints.push(`Apart from the network, ${atEnd.text}. ${atEnd.remedy ?? ''}`.trim())
+    if (!isWait(atEnd)) hints.push(`Apart from the network, ${atEnd.text}. ${atEnd.remedy ?? ''}`.trim())
     return { ...verdict, hints }
   }
 
@@ -190,9 +191,7 @@ function isBadPacket(explanation: Explanation): boolean {
 
 /** Returns whether something is wrong or slow at an end of the connection, while its packets arrive. */
 function concernsProgram(connection: AssessedConnection): boolean {
-  const { outcome, fault } = connection
-  const isWaiting = outcome === 'waiting' || outcome === 'silent' || outcome === 'slow-response'
-  return fault === undefined && (isWaiting || isProblem(connection))
+  return connection.fault === undefined && (isWait(connection) || isProblem(connection))
 }
 
 /** Returns whether a server responds to the SYNs of some connections, and not to those of others. */
@@ -213,7 +212,7 @@ function symptomOf(connection: AssessedConnection, runs: readonly Run[]): Sympto
   if (fault === undefined || evidence === undefined) return null
   const hints = remedy === undefined ? [] : [remedy]
   const symptom = { kind: fault, certain: jsonVerdict(outcome) !== 'not-known', text, hints, packet: evidence.number }
-  if (lastSeen === undefined || fault === 'large-packets-lost') return symptom
+  if (lastSeen === undefined || fault === 'large-packets-lost' || outcome === 'slowed-by-loss') return symptom
   const other = fault === 'unanswered' ? runs.find(({ table }) => table.hasResponseTo(evidence)) : undefined
   if (other === undefined) return { ...symptom, hints: [...hints, ...pathHints(lastSeen, whyCommandFor(connection))] }
   const between = `Capture ${other.number} has the response that capture ${evidence.run.number} lacks, so it is lost on its way back.`

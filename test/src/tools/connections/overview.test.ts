@@ -1,6 +1,7 @@
 // The overview of a busy node: its rows, its limits, its causes and its screen.
 import { expect, test, vi } from 'vitest'
 import { ConnectionReport } from '../../../../src/tools/connections/connection-report.ts'
+import { connectionTitle } from '../../../../src/tools/connections/connection-text.ts'
 import { ConnectionOverview, MAX_GROUPS } from '../../../../src/tools/connections/overview.ts'
 import { overviewOf } from '../../../../src/tools/connections/overview-data.ts'
 import { overviewText } from '../../../../src/tools/connections/overview-text.ts'
@@ -95,4 +96,30 @@ test('a live overview does not wait for the cause, and keeps it', async () => {
 test('a live overview does not call a header alone ok', () => {
   const { rows } = new ConnectionReport(null, [], new Map()).liveOverview(overviewWith([conversation('>80 <200')]))
   expect(rows).toMatchObject([{ outcome: 'not-known' }])
+})
+
+test('waits stand below the healthy rows without a paragraph, and the longest one is never left out', () => {
+  const overview = new ConnectionOverview()
+  addServices(overview, 40, HEALTHY)
+  for (const [port, steps] of [
+    ['1883', '>30 <4 +8000 >20 +1000 >20'],
+    ['6379', '>30 <7 >30'],
+  ] as const) {
+    overview.addFinal({ ...tableOf(conversation(steps), 10_010).verdicts()[0]!, server: { ...SERVER, port } })
+  }
+  const data = overviewOf(overview.snapshot(), NO_NAMES)
+  expect(data.rows.slice(-2)).toMatchObject([
+    { server: { port: 6379 }, details: [] },
+    { server: { port: 1883 }, details: [] },
+  ])
+  const { screen } = overviewText(data, { colour: false, unicode: true, columns: 120 })
+  expect(screen).toMatch(/^ *CONNECTION.*\n(✓.*\n)+.*:6379 +waiting .* 10\.0 s\n.*more rows/)
+})
+
+test('a title whose names hide the family says IPv6', () => {
+  const [connection] = tableOf(HEALTHY).verdicts()
+  const ends = { client: { host: 'fd00::1', port: null }, server: { host: 'fd00::2', port: '80' } }
+  const names = new Map(Object.entries({ 'fd00::1': 'app', 'fd00::2': 'db' }))
+  expect(connectionTitle({ ...connection!, ...ends }, names)).toBe('TCP app → db:80 over IPv6')
+  expect(connectionTitle({ ...connection!, ...ends }, new Map())).toBe('TCP fd00::1 → [fd00::2]:80')
 })

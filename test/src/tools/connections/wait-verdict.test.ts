@@ -1,5 +1,6 @@
 // The wait of a client for its server, from the sizes and times of segments.
 import { expect, test } from 'vitest'
+import { isWait } from '../../../../src/tools/connections/verdict.ts'
 import { conversation, tableOf } from '../../../support/trace/observations.ts'
 
 const END_MS = 10_010
@@ -28,9 +29,25 @@ test.each([
   ['a connection in a pool', SESSION, 'idle', 0],
   ['a pool that closes with a message', `${SESSION} +5000 >5 <FIN >FIN`, 'idle', 0],
   ['a pause of the client', '>30 <7 +5000 >30 <7 >FIN <FIN', 'in-order', 0],
+  ['a server that greets late', '+9000 <80 >200 <11 >5 >FIN <FIN', 'slow-response', 9007],
+  ['a publisher that disconnects', `>30 <4 ${'>20 +1000 '.repeat(4)} >2 >FIN <FIN`, 'silent', 4000],
+  ['a publisher that closes behind its last message', `>30 <4 ${'+1000 >20 '.repeat(4)} >FIN <FIN`, 'silent', 3000],
+  ['a log shipper that closes', `${'>120 +400 '.repeat(5)} >FIN <FIN`, 'silent', 400],
+  ['a log shipper between two lines', `${'>120 +2400 '.repeat(4)} >120`, 'silent', 400],
+  ['a sink that ends a stream', `>30 <4 ${'>120 +400 '.repeat(5)} <FIN >FIN`, 'silent', 2000],
+  ['a WebSocket that closes after a pong', `>200 <130 ${'+1500 <2 >6 '.repeat(3)} +700 >FIN <FIN`, 'silent', 1500],
+  ['a stream to a server that does not even close', `${SESSION} ${'>30 +1000 '.repeat(3)} >FIN`, 'unanswered', 3000],
   ['a long upload', `${'>20000 +500 '.repeat(10)} <200 >FIN <FIN`, 'in-order', 500],
 ])('%s', (_, steps, outcome, longestWaitMs) => {
   expect(tableOf(conversation(steps), END_MS).verdicts()).toMatchObject([{ outcome, longestWaitMs }])
+})
+
+test('a stream shows as a wait at every moment, also just after a ping of the server', () => {
+  const packets = conversation(`${SESSION} ${`${'>50 +300 '.repeat(6)} <2 >6 `.repeat(3)}`)
+  for (let endMs = 1500; endMs < 5400; endMs += 100) {
+    const seen = packets.filter(({ timeMs }) => timeMs! <= endMs)
+    expect(tableOf(seen, endMs).verdicts().map(isWait), `after ${endMs} ms`).toEqual([true])
+  }
 })
 
 test('a request has not arrived without its acknowledgment', () => {

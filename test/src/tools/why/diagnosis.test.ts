@@ -7,8 +7,8 @@ const PASSED = { where: 'host1', step: 'route', result: 'passed', text: 'routed'
 
 function diagnose(request: object[], reply: object[] = []) {
   const legs = [
-    { name: 'request', decisions: request },
-    { name: 'reply', decisions: reply },
+    { name: 'request', decisions: request, packet: { destination: '10.96.0.7', destinationPort: 80 } },
+    { name: 'reply', decisions: reply, packet: { source: '10.244.3.2', sourcePort: 8080 } },
   ] as never
   return diagnoseWhy({ ...verdictOf(legs), legs }, 'pod1.1', 'pod3.1')
 }
@@ -36,9 +36,13 @@ test.each([
   expect(diagnose([{ where: 'host3', text: '', ...decision }]).sentence).toBe(sentence)
 })
 
-test('sends the operator to the other node if only this one was read', () => {
-  expect(diagnose([{ ...PASSED, result: 'out-of-sight' }])).toMatchObject({
+test.each([
+  [{ step: 'leave', peer: 'host3' }, /^ask host3 about 10.244.3.2:8080 too/],
+  [{ step: 'arrive', peer: 'host1' }, /^check that 10.244.3.2:8080 is up.*flannelette ping host1$/],
+  [{ step: 'leave' }, /^check that 10.244.3.2:8080 is up[^;]*$/],
+])('if only this node was read, the next step follows the request: %o', (decision, next) => {
+  expect(diagnose([{ ...PASSED, result: 'out-of-sight', ...decision }])).toMatchObject({
     sentence: expect.stringMatching(/^Not here: /),
-    next: expect.stringContaining('ask the other node too'),
+    next: expect.stringMatching(next),
   })
 })

@@ -8,7 +8,13 @@ import { inNamespace } from '../../src/host/command.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import type { WhyResult } from '../../src/tools/why/walk.ts'
 import { runMain } from '../support/commands/command-line.ts'
-import { clusterIps, createService, startKubeProxy, type TestService } from '../support/kubernetes/kube-proxy.ts'
+import {
+  clusterIps,
+  createService,
+  deleteService,
+  startKubeProxy,
+  type TestService,
+} from '../support/kubernetes/kube-proxy.ts'
 import { realServerUnderTest, TOOLS } from '../support/kubernetes/real-server.ts'
 import { flannelette } from '../support/lab/daemon-under-test.ts'
 import { downAtEnd, eventually, outputOn } from '../support/lab/lab-under-test.ts'
@@ -91,11 +97,7 @@ test.for(['iptables', 'nftables'])(
     const options = { name: 'services', hosts: 2, pods: 2, family: 'dual', nftables: mode === 'nftables' } as const
     const lab = await Lab.up({ ...options, daemonArguments: ['--ip-masq'] })
     for (const [name, service] of Object.entries(SERVICES)) {
-      await server().call('DELETE', `namespaces/default/services/${name}`)
-      await server().call(
-        'DELETE',
-        `/apis/discovery.k8s.io/v1/namespaces/default/endpointslices?labelSelector=kubernetes.io/service-name=${name}`,
-      )
+      await deleteService(server(), name)
       await createService(server(), lab, name, service)
     }
     const log = await startKubeProxy(server(), lab, 'host1', mode)

@@ -187,6 +187,7 @@ export class ConnectionReport {
     const node = this.#nodeOf(client.host)
     const lastSeen = this.#lastSeenOf(connection)
     return {
+      nodes: this.#tracedNodes,
       // Without conntrack(8), the packets and the rules remain.
       client: node && { node: node.name, listEntries: (filter) => listConntrack(node.enter, filter).catch(() => null) },
       serverNode: this.#tracedNodeOf(host),
@@ -196,10 +197,11 @@ export class ConnectionReport {
   }
 
   /** Returns the last copy of a lost packet, unless the capture would not show a later one. */
-  #lastSeenOf({ lastSeen }: AssessedConnection): Observation | undefined {
+  #lastSeenOf({ lastSeen, endpoint }: AssessedConnection): Observation | undefined {
+    if (lastSeen === undefined || lastSeen.run.filter === 'one-way') return undefined
     // A packet that leaves the pod network is masqueraded, and then no longer captured.
-    const isVisible = lastSeen && this.#isPod(lastSeen.destination.host) && lastSeen.run.filter !== 'one-way'
-    return isVisible ? lastSeen : undefined
+    const staysInside = this.#isPod(lastSeen.destination.host) || (endpoint !== null && this.#isPod(endpoint.host))
+    return staysInside ? lastSeen : undefined
   }
 
   #placeOf(connection: AssessedConnection): string | null {

@@ -5,7 +5,7 @@ import { sanitize, withPort } from '../../base/text.ts'
 import { TRACE_REMEDY } from '../why/firewall.ts'
 import type { Decision } from '../why/path.ts'
 import type { PacketOptions } from '../why/question.ts'
-import { causeOfFailure } from '../why/verdict.ts'
+import { causeOfFailure, verdictOf } from '../why/verdict.ts'
 import type { WhyResult } from '../why/walk.ts'
 import { peersOf } from '../why/wording.ts'
 import { type ConntrackCause, type ListEntries, lowPortCause, translationCause } from './conntrack-cause.ts'
@@ -16,6 +16,8 @@ export type AskWhy = (from: string, to: string, flags: PacketOptions) => Promise
 
 /** Where a connection runs. A node is absent unless it is traced. */
 export interface ConnectionSite {
+  /** All that are traced. */
+  readonly nodes: readonly string[]
   readonly client: { readonly node: string; readonly listEntries: ListEntries } | undefined
   /** The node of the server, or of the endpoint behind it. */
   readonly serverNode: string | undefined
@@ -74,16 +76,27 @@ async function conntrackCause(
   return cause ?? (isServerPod ? null : lowPortCause(connection, client.listEntries))
 }
 
-function ruleCause(result: WhyResult, connection: AssessedConnection, { lossNode }: ConnectionSite): Decision | null {
-  const { obstacle } = result
-  if (!isFailure(connection)) {
-    // A rule that drops only some packets cannot be decided. It is no suspect if they were seen to pass the node.
-    const hasPassed = connection.lastSeen?.direction === 'out' && lossNode === undefined
-    return obstacle?.step === 'firewall' && !hasPassed ? obstacle : null
-  }
+function ruleCause({ legs }: WhyResult, connection: AssessedConnection, site: ConnectionSite): Decision | null {
+  const suspects = legs.map(({ decisions }) => ({
+    decisions: decisions.filter(
+      ({ isAboutForwarding, where }) => !isAboutForwarding || mayEndOn(where, connection, site),
+    ),
+  }))
+  const { obstacle } = verdictOf(suspects)
+  // A rule that drops only some packets cannot be decided.
+  if (!isFailure(connection)) return obstacle?.step === 'firewall' ? obstacle : null
   // A step that is only unusual can explain why nothing came back, but not a failure after a response.
   const isUnanswered = connection.fault === 'unanswered' || connection.fault === 'rejected'
-  return (isUnanswered ? causeOfFailure(result) : null) ?? obstacle
+  return (isUnanswered ? causeOfFailure({ legs: suspects }) : null) ?? obstacle
+}
+
+/** Returns false if the capture shows that this node has forwarded the packets. */
+function mayEndOn(where: string, connection: AssessedConnection, { nodes }: ConnectionSite): boolean {
+  const { outcome, evidence, lastSeen = connection.farthest } = connection
+  // A reset that a rule sends in the name of an end does not arrive on the node.
+  if (outcome === 'reset') return evidence?.direction !== 'in'
+  if (lastSeen === undefined) return true
+  return lastSeen.direction === 'in' && (nodes.length === 1 || lastSeen.node === where)
 }
 
 function causeLines(isCertain: boolean, cause: Pick<Decision, 'where' | 'text' | 'notes' | 'remedy'>): string[] {

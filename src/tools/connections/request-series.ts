@@ -134,7 +134,7 @@ export class RequestSeries {
     const { device, source } = failed.request.first
     // Without the names of devices, an exchange cannot tell a translation from a request to another server.
     if (device === null) return verdict
-    return { ...verdict, endpoint: failed.endpoint, clientPort: source.port }
+    return { ...verdict, endpoint: failed.endpoint, clientPort: source.port, farthest: failed.request.farthest }
   }
 
   /** The healthy endpoints of a Service must not hide a dead one. */

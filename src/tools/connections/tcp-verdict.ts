@@ -77,6 +77,7 @@ function assessHandshake(
       text: `a connection ${ends} is refused with a TCP reset`,
       remedy,
       evidence: reset.packet,
+      farthest: request.farthest,
     }
   }
   const minRepeats = isAcknowledged || request.first.timeMs === null ? MIN_TRANSMISSIONS : 2

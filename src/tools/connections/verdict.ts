@@ -74,6 +74,8 @@ export interface ConnectionVerdict {
   readonly evidence?: Observation
   /** The last copy of a packet that did not arrive. */
   readonly lastSeen?: Observation
+  /** The last copy of a request that failed, also if it got an error in response. */
+  readonly farthest?: Observation
   /** The port from which a lost DNS request was sent. */
   readonly clientPort?: string | null
   /** For how long the server has sent no data, where the packets do not show that a request waits for it. */

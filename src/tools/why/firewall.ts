@@ -27,7 +27,10 @@ export function recordVerdict(path: PacketPath, stack: Stack, packet: DescribedP
     return record.cannotFollow(text, { remedy })
   }
   const rule = describeRule(verdict.rule)
-  if (verdict.kind === 'unknown') return record.mayDrop(`cannot decide what ${rule} does to ${what}`, { remedy })
+  if (verdict.kind === 'unknown') {
+    const forwarding = packet.direction === 'forward' ? ({ isAboutForwarding: true } as const) : {}
+    return record.mayDrop(`cannot decide what ${rule} does to ${what}`, { remedy, ...forwarding })
+  }
   if (verdict.kind === 'redirected') {
     return record.cannotFollow(`${what} is redirected by ${rule}`, { remedy: 'ask again with the new destination' })
   }

@@ -2,13 +2,13 @@
 // the cases, and a seed also selects its lab.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { createReadStream } from 'node:fs'
+import { createReadStream, existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { inNamespace, isInstalled } from '../../../src/host/command.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import type { connectionData } from '../../../src/tools/connections/connection-text.ts'
-import { OUTCOME_SIGNS } from '../../../src/tools/connections/verdict.ts'
+import { isProblem, OUTCOME_SIGNS } from '../../../src/tools/connections/verdict.ts'
 import { explainPacket } from '../../../src/tools/explain/explanation.ts'
 import { CaptureAnalysis } from '../../../src/tools/explain/verdict/capture-verdict.ts'
 import { labUnderTest, NO_KEEPALIVES } from '../../support/lab/lab-under-test.ts'
@@ -27,7 +27,7 @@ import { drawSession, installServices, runSession } from '../../support/trace/se
 import { SESSION_PROGRAMS, startBackgroundLoad, startSessionServers } from '../../support/trace/session-servers.ts'
 import { readPackets } from '../../support/trace/single-packets.ts'
 
-type Line = ReturnType<typeof connectionData>
+type Line = ReturnType<typeof connectionData> & { readonly why: readonly string[] | null }
 
 const SEEDS =
   process.env.FLANNELETTE_TEST_SEEDS?.match(/\d+/g)?.map(Number) ?? Array.from({ length: 100 }, (_, n) => n + 1)
@@ -115,6 +115,14 @@ async function expectRetransmissionsOfTshark(file: string): Promise<void> {
   expect(total).toBeGreaterThanOrEqual(0.9 * ports.length)
 }
 
+/** Returns the nodes on which the advice finds a cause, or to which it sends the operator. */
+function blamedNodes(why: readonly string[]): string[] {
+  const matches = why
+    .join('\n')
+    .matchAll(/(?:[Cc]ause on|Run on|No rule or route of(?= host)) (this node|the other node|host\d)/g)
+  return [...matches].map(([, node]) => (node === 'this node' ? 'host1' : node!))
+}
+
 /** Resolves with the exit codes, a second after the last client. */
 async function runClients<Case>(
   cases: readonly Case[],
@@ -135,9 +143,10 @@ describe.each(LABS)('in the lab $name', (options) => {
   const seeds = SEEDS.filter((seed) => LABS[seed % LABS.length] === options)
   const cases = seeds.map(drawCase)
 
-  test('beside other traffic, no session that failed is ok, and no healthy one fails', async (context) => {
+  test('beside other traffic, no session that failed is ok, and no healthy one has a problem, and advice names the right node', async (context) => {
     needCaptureTools(context)
     if (!SESSION_PROGRAMS.every(isInstalled)) context.skip('curl, nginx, wrk, redis or PostgreSQL is not installed')
+    context.skip(!existsSync('/proc/sys/net/bridge'), 'the module br_netfilter is not loaded')
     const sessions = seeds.map(drawSession)
     await installServices(lab(), sessions)
     for (const family of ['ipv4', 'ipv6'] as const) await lab().pingAll({ family })
@@ -152,14 +161,20 @@ describe.each(LABS)('in the lab $name', (options) => {
 
     for (const one of sessions) {
       const found = lines.filter(({ server }) => server.address === one.address)
-      const label = JSON.stringify({ ...one, found: found.map(({ outcome, text }) => `${outcome} ${text}`) })
+      const label = JSON.stringify({
+        ...one,
+        found: found.map(({ outcome, text, why }) => `${outcome} ${text} ${why}`),
+      })
       expect.soft(exitCodes.get(one) !== 0, label).toBe(one.fails === true)
       expect.soft(found, label).toHaveLength(traces.length)
-      for (const { verdict, outcome } of found) {
-        expect.soft(OUTCOME_SIGNS[verdict], label).not.toBe(one.fails ? 'good' : 'bad')
+      for (const { verdict, outcome, why } of found) {
+        if (one.fails) expect.soft(verdict, label).not.toBe('in-order')
+        else expect.soft(isProblem({ outcome }), label).toBe(false)
+        for (const node of blamedNodes(why ?? [])) expect.soft(node, label).toBe(one.faultyNode)
         if (one.outcomes !== undefined) expect.soft(one.outcomes, label).toContain(outcome)
       }
     }
+    console.log(`${sessions.length} sessions, ${lines.filter(({ why }) => why !== null).length} lines with advice`)
     const background = lines.filter(({ server }) => server.port === 80)
     expect(background.filter(({ outcome }) => OUTCOME_SIGNS[outcome] === 'bad')).toEqual([])
     expect(background.filter(({ outcome }) => outcome === 'in-order').length).toBeGreaterThan(background.length / 2)

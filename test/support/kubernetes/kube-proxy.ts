@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { connect, type Server } from 'node:net'
 import { expect, onTestFinished } from 'vitest'
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { inNamespace } from '../../../src/host/command.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import { ADMIN_TOKEN } from './api-model.ts'
@@ -17,22 +18,47 @@ const LISTEN = `const server = net.createServer().listen(6443, '127.0.0.1', () =
 export interface TestService {
   /** The last part of both cluster addresses, and of the node port. */
   readonly number: number
-  /** Names of pods, or of hosts for pods with the host's network. */
+  /** Names of pods, or of hosts for pods with the host's network. `gone:POD` is an unused address in the subnet of that pod. */
   readonly endpoints: readonly string[]
   readonly spec?: object
+  /** Adds the port 53 of UDP. */
+  readonly hasDns?: boolean
 }
 
 export const clusterIps = (number: number) => ({ ipv4: `10.96.0.${number}`, ipv6: `fd00:10:96::${number}` })
 
+const GONE = 'gone:'
+
+export function endpointAddress(lab: Lab, member: string, family: IpFamily): string {
+  const { address } = lab.endpoint(member.replace(GONE, ''), family)
+  return member.startsWith(GONE) ? `${address}9` : address
+}
+
+export async function deleteService(server: ApiServer, name: string): Promise<void> {
+  const slices = '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices'
+  await server.call('DELETE', `namespaces/default/services/${name}`)
+  await server.call('DELETE', `${slices}?labelSelector=kubernetes.io/service-name=${name}`)
+}
+
+/** Gives the IPv4 slice of a Service other pods, and keeps its ports. */
+export async function moveService(server: ApiServer, lab: Lab, name: string, pods: readonly string[]): Promise<void> {
+  const path = `/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/${name}-ipv4`
+  const endpoints = pods.map((pod) => ({ addresses: [endpointAddress(lab, pod, 'ipv4')] }))
+  const slice = await server.call('PUT', path, { ...(await server.call('GET', path)), endpoints })
+  expect(slice).toMatchObject({ kind: 'EndpointSlice' })
+}
+
 /** Creates a Service of both families with the port 80, whose endpoints have the port 8080. */
 export async function createService(server: ApiServer, lab: Lab, name: string, service: TestService): Promise<void> {
-  const { number, endpoints } = service
+  const { number, endpoints, hasDns } = service
+  const dns = hasDns ? [{ name: 'dns', protocol: 'UDP', port: 53 }] : []
+  const portName = hasDns ? 'web' : ''
   const spec = {
     type: 'NodePort',
     ipFamilyPolicy: 'RequireDualStack',
     clusterIP: clusterIps(number).ipv4,
     clusterIPs: Object.values(clusterIps(number)),
-    ports: [{ port: 80, targetPort: 8080, nodePort: 30_000 + number }],
+    ports: [{ name: portName, port: 80, targetPort: 8080, nodePort: 30_000 + number }, ...dns],
     ...service.spec,
   }
   const created = await server.call('POST', 'namespaces/default/services', { metadata: { name }, spec })
@@ -41,10 +67,10 @@ export async function createService(server: ApiServer, lab: Lab, name: string, s
     const slice = await server.call('POST', '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices', {
       metadata: { name: `${name}-${family}`, labels: { 'kubernetes.io/service-name': name } },
       addressType: family === 'ipv4' ? 'IPv4' : 'IPv6',
-      ports: [{ name: '', port: 8080 }],
+      ports: [{ name: portName, port: 8080 }, ...dns],
       endpoints: endpoints.map((member) => ({
-        addresses: [lab.endpoint(member, family).address],
-        nodeName: lab.pods.find((pod) => pod.name === member)?.host ?? member,
+        addresses: [endpointAddress(lab, member, family)],
+        nodeName: lab.pods.find((pod) => pod.name === member.replace(GONE, ''))?.host ?? member,
       })),
     })
     expect(slice).toMatchObject({ kind: 'EndpointSlice' })

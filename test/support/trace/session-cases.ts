@@ -6,15 +6,18 @@ import type { ConnectionOutcome } from '../../../src/tools/connections/verdict.t
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { outputOn } from '../lab/lab-under-test.ts'
 import { seededRandom } from '../wire/seeded-random.ts'
-import { PORTS, SERVER_POD } from './session-servers.ts'
+import { NEIGHBOUR_POD, PORTS, SERVER_POD } from './session-servers.ts'
 
 interface Session {
   readonly client: keyof typeof CLIENTS
   /** For bash, in which `client` runs the program. */
   readonly script: string
   readonly fails?: true
-  readonly losesLargePackets?: true
-  /** What the trace must find. Without it, any outcome but a failure is right, because a busy machine delays any server. */
+  /** What a rule on the client's node drops. */
+  readonly drops?: 'large-packets' | 'keepalives'
+  /** The endpoints of the Service, which get its connections in turn. Default: the remote one. */
+  readonly endpoints?: readonly ('remote' | 'neighbour' | 'dead')[]
+  /** What the trace must find. Without it, any outcome but a problem is right, because a busy machine delays any server. */
   readonly outcomes?: readonly ConnectionOutcome[]
 }
 
@@ -22,6 +25,13 @@ const CURL = `curl -skg --noproxy '*' -m $LIMIT -o /dev/null`
 const REDIS = 'timeout $LIMIT redis-cli -h $ADDRESS -p $PORT "$@"'
 const PSQL = 'timeout $LIMIT psql -X -h $ADDRESS -p $PORT -U postgres "$@"'
 const LOOKUP = `unshare -m sh -c 'mount --bind $RESOLVER /etc/resolv.conf && getent ahosts $0' "$@"`
+const SOCKET = 'exec 3<>/dev/tcp/$ADDRESS/$PORT'
+const KEEPALIVES = "-d 'keepalives_idle=1 keepalives_interval=1 keepalives_count=3'"
+const MAIL = 'client; read -t $LIMIT <&3; echo HELO >&3; read <&3'
+const WAITS = ['waiting', 'slow-response', 'silent'] as const
+
+/** Prints a line, and pauses, so many times. */
+const lines = (count: number, seconds: number) => `for n in {1..${count}}; do echo line $n; sleep ${seconds}; done`
 
 /** The variants of each client, with the port of the server. */
 const CLIENTS = {
@@ -39,6 +49,17 @@ const CLIENTS = {
     [PORTS.postgres, `PGSSLMODE=require ${PSQL}`],
   ],
   dns: [[PORTS.dns, LOOKUP]],
+  plainWeb: [[PORTS.http, `${CURL} http://$TARGET/$1`]],
+  upload: [
+    [PORTS.http, `${CURL} -T - http://$TARGET/upload`],
+    [PORTS.https, `${CURL} -T - https://$TARGET/upload`],
+  ],
+  syslog: [[PORTS.sink, 'logger --tcp --server $ADDRESS --port $PORT']],
+  rawRedis: [[PORTS.redis, SOCKET]],
+  greeter: [[PORTS.greeter, SOCKET]],
+  lateGreeter: [[PORTS.lateGreeter, SOCKET]],
+  muteGreeter: [[PORTS.muteGreeter, SOCKET]],
+  pinger: [[PORTS.pinger, SOCKET]],
 } as const
 
 const SESSIONS: readonly Session[] = [
@@ -51,7 +72,7 @@ const SESSIONS: readonly Session[] = [
     client: 'web',
     script: 'client header-first',
     fails: true,
-    losesLargePackets: true,
+    drops: 'large-packets',
     outcomes: ['stalled-on-large-packets'],
   },
   { client: 'redis', script: 'client -r 50 incr counter' },
@@ -66,6 +87,45 @@ const SESSIONS: readonly Session[] = [
   { client: 'dns', script: 'for n in {1..10}; do client name$n.test.; done', outcomes: ['in-order'] },
   { client: 'dns', script: 'client servfail.test.', fails: true, outcomes: ['refused'] },
   { client: 'dns', script: 'client hang.test.', fails: true, outcomes: ['no-response'] },
+  // Services
+  { client: 'web', script: 'client small', endpoints: ['remote', 'dead'] },
+  { client: 'web', script: 'client small', endpoints: ['dead', 'remote'], fails: true, outcomes: ['no-response'] },
+  { client: 'plainWeb', script: 'client small', endpoints: [], fails: true, outcomes: ['refused'] },
+  { client: 'plainWeb', script: 'client large', endpoints: ['neighbour'] },
+  { client: 'dns', script: 'for n in {1..6}; do client name$n.test.; done', endpoints: ['neighbour', 'remote'] },
+  {
+    client: 'dns',
+    script: 'export RES_OPTIONS=attempts:1; client first.test.; client second.test.',
+    endpoints: ['remote', 'dead'],
+    fails: true,
+    outcomes: ['no-response'],
+  },
+  { client: 'dns', script: 'client name.test.', endpoints: [], fails: true, outcomes: ['refused'] },
+  // One-way streams
+  { client: 'syslog', script: `${lines(3, 1.5)} | client`, outcomes: WAITS },
+  { client: 'syslog', script: `{ ${lines(40, 0.05)}; sleep 2; } | client`, outcomes: WAITS },
+  { client: 'upload', script: `${lines(3, 1.2)} | client` },
+  {
+    client: 'rawRedis',
+    script: `client; echo ping >&3; read <&3; echo client reply off >&3; ${lines(4, 1)} | sed -u 's/^/publish /' >&3`,
+    outcomes: WAITS,
+  },
+  // Subscribers
+  { client: 'web', script: 'client events' },
+  { client: 'redis', script: 'LIMIT=3 client subscribe news || [ $? = 124 ]' },
+  { client: 'pinger', script: 'client; for n in 1 2 3; do read <&3; echo pong >&3; done; sleep 0.6' },
+  { client: 'postgres', script: `client ${KEEPALIVES} -c 'listen news' -c '\\! sleep 5' -c 'select 1'` },
+  {
+    client: 'postgres',
+    script: `LIMIT=50 client ${KEEPALIVES} -c 'listen news' -c 'select pg_sleep(20)'`,
+    drops: 'keepalives',
+    fails: true,
+    outcomes: ['no-response'],
+  },
+  // Servers that speak first
+  { client: 'greeter', script: MAIL },
+  { client: 'lateGreeter', script: MAIL, outcomes: ['slow-response'] },
+  { client: 'muteGreeter', script: MAIL, fails: true, outcomes: ['silent'] },
 ]
 
 export type SessionCase = ReturnType<typeof drawSession>
@@ -79,22 +139,46 @@ export function drawSession(seed: number) {
   const high = (seed >> 8) & 255
   const low = seed & 255
   const address = family === 'ipv4' ? `10.97.${high}.${low}` : `fd00:97::${high + 1}:${low + 1}`
-  return { seed, ...session, port, command, family, address }
+  // The node on which advice must look for the cause of a failure.
+  const faultyNode = session.drops !== undefined || session.endpoints?.length === 0 ? 'host1' : 'host2'
+  return { seed, ...session, port, command, family, address, faultyNode }
 }
 
 export async function installServices(lab: Lab, cases: readonly SessionCase[]): Promise<void> {
   const translations: string[] = []
   const drops: string[] = []
-  for (const { family, address, losesLargePackets } of cases) {
+  for (const { family, address, drops: dropped, endpoints = ['remote'] } of cases) {
     const ip = family === 'ipv4' ? 'ip' : 'ip6'
-    translations.push(`${ip} daddr ${address} dnat ${ip} to ${lab.endpoint(SERVER_POD, family).address};`)
-    if (losesLargePackets) drops.push(`ct original ${ip} daddr ${address} meta length > 1300 drop;`)
+    const remote = lab.endpoint(SERVER_POD, family).address
+    const addresses = { remote, neighbour: lab.endpoint(NEIGHBOUR_POD, family).address, dead: `${remote}9` }
+    const choices = endpoints.map((endpoint, index) => `${index} : ${addresses[endpoint]}`)
+    const target = `numgen inc mod ${choices.length} map { ${choices.join(', ')} }`
+    if (endpoints.length === 0) drops.push(`${ip} daddr ${address} reject;`)
+    else translations.push(`${ip} daddr ${address} dnat ${ip} to ${target};`)
+    const ofService = `ct original ${ip} daddr ${address}`
+    const emptySegment = `tcp flags == ack meta length ${family === 'ipv4' ? 52 : 72}`
+    if (dropped === 'large-packets') drops.push(`${ofService} meta length > 1300 drop;`)
+    if (dropped === 'keepalives') drops.push(`${ofService} ct direction original ${emptySegment} drop;`)
   }
   const rules = `table inet sessions {
     chain services { type nat hook prerouting priority -111; ${translations.join(' ')} }
     chain faults { type filter hook forward priority -5; ${drops.join(' ')} }
   }`
   await outputOn(lab, 'host1', 'nft', rules)
+  // A node rejects a packet only if it has a route for it, and sends few ICMP errors.
+  for (const [family, range] of [
+    ['ipv4', '10.97.0.0/16'],
+    ['ipv6', 'fd00:97::/64'],
+  ] as const) {
+    await outputOn(lab, 'host1', 'ip', 'route', 'replace', range, 'via', lab.endpoint('host2', family).address)
+  }
+  const settings = [
+    'ipv4.icmp_ratelimit=0',
+    'ipv6.icmp.ratelimit=0',
+    'bridge.bridge-nf-call-iptables=1',
+    'bridge.bridge-nf-call-ip6tables=1',
+  ]
+  await outputOn(lab, 'host1', 'sysctl', ...settings.map((setting) => `net.${setting}`))
 }
 
 /** Resolves with the exit code of the client. */

@@ -10,8 +10,11 @@ import { outputOn } from '../lab/lab-under-test.ts'
 import { ROOT } from '../rules/source-tree.ts'
 
 export const SERVER_POD = 'pod2.1'
+/** Has only the servers of session-backend.mjs, on the node of the client. */
+export const NEIGHBOUR_POD = 'pod1.2'
 export const SESSION_PROGRAMS = [
   'curl',
+  'logger',
   'nginx',
   'wrk',
   'redis-server',
@@ -19,7 +22,20 @@ export const SESSION_PROGRAMS = [
   'psql',
   postgresProgram('postgres'),
 ]
-export const PORTS = { dns: 53, nginx: 443, http: 8080, https: 8443, redis: 6379, frozenRedis: 6380, postgres: 5432 }
+export const PORTS = {
+  dns: 53,
+  nginx: 443,
+  http: 8080,
+  https: 8443,
+  redis: 6379,
+  frozenRedis: 6380,
+  postgres: 5432,
+  sink: 514,
+  greeter: 25,
+  lateGreeter: 26,
+  muteGreeter: 27,
+  pinger: 28,
+}
 
 const NGINX_CONFIG = `
   daemon off; master_process off; pid nginx.pid; error_log stderr notice; events {}
@@ -52,7 +68,8 @@ export async function startSessionServers(lab: Lab): Promise<void> {
   const start = (ready: string, ...argv: (string | number)[]) => startIn(lab, SERVER_POD, ready, argv)
   const postgresFlags = ['-D', data, '-h', '*', '-k', '', '-l', `--ssl_key_file=${key}`, `--ssl_cert_file=${cert}`]
   const redis = ['redis-server', '--protected-mode', 'no', '--save', '', '--dir', directory, '--port']
-  await start('ready', process.execPath, `${ROOT}/test/support/trace/session-backend.mjs`, directory)
+  const backend = [process.execPath, `${ROOT}/test/support/trace/session-backend.mjs`, directory]
+  for (const pod of [SERVER_POD, NEIGHBOUR_POD]) await startIn(lab, pod, 'ready', backend)
   await start('getrlimit', 'nginx', '-e', 'stderr', '-p', directory, '-c', 'nginx.conf')
   await start('ready to accept', ...AS_POSTGRES, postgresProgram('postgres'), ...postgresFlags)
   await start('Ready to accept', ...redis, PORTS.redis)

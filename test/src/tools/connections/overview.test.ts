@@ -5,7 +5,16 @@ import { connectionTitle } from '../../../../src/tools/connections/connection-te
 import { ConnectionOverview, MAX_GROUPS } from '../../../../src/tools/connections/overview.ts'
 import { overviewOf } from '../../../../src/tools/connections/overview-data.ts'
 import { overviewText } from '../../../../src/tools/connections/overview-text.ts'
-import { CLIENT, client, conversation, type Packet, SERVER, tableOf, tcp } from '../../../support/trace/observations.ts'
+import {
+  at,
+  CLIENT,
+  client,
+  conversation,
+  type Packet,
+  SERVER,
+  tableOf,
+  tcp,
+} from '../../../support/trace/observations.ts'
 
 const HEALTHY = conversation('>80 +20 <200 >FIN <FIN')
 const DROPPED = [client(0, tcp('SYN', 100)), client(1000, tcp('SYN', 100))]
@@ -123,3 +132,25 @@ test('a title whose names hide the family says IPv6', () => {
   expect(connectionTitle({ ...connection!, ...ends }, names)).toBe('TCP app → db:80 over IPv6')
   expect(connectionTitle({ ...connection!, ...ends }, new Map())).toBe('TCP fd00::1 → [fd00::2]:80')
 })
+
+test.each([
+  ['in', /^Possible cause on this node: cannot decide/],
+  ['out', /Run on host2: flannelette why 10.244.1.2 10.244.2.2 --tcp 80/],
+] as const)(
+  'an undecided rule is a suspect only where the packets end; last seen going %s',
+  async (direction, advice) => {
+    const doubt = {
+      where: 'this node',
+      step: 'firewall',
+      result: 'unknown',
+      text: 'cannot decide',
+      isAboutForwarding: true,
+    }
+    const decisions = [doubt, { step: 'leave', result: 'out-of-sight', peer: 'host2' }]
+    const why = vi.fn().mockResolvedValue({ verdict: 'unknown', obstacle: doubt, legs: [{ decisions }] })
+    const network = { nodes: [], podNetworks: ['10.244.0.0/16'], readNames: async () => new Map(), why }
+    const overview = overviewWith([DROPPED.map((packet) => at(packet, 'host1', direction))])
+    const { rows } = await new ConnectionReport(network, ['host1'], new Map()).finalOverview(overview)
+    expect(rows[0]!.details).toContainEqual(expect.stringMatching(advice))
+  },
+)

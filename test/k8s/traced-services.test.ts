@@ -33,7 +33,7 @@ const SERVICES = {
   remote: { number: 21, endpoints: ['pod2.1', 'pod2.2'] },
   neighbour: { number: 22, endpoints: ['pod1.2'] },
   hairpin: { number: 23, endpoints: ['pod1.1'] },
-  halfDead: { number: 24, endpoints: ['pod2.1', 'gone:pod2.1'] },
+  mixed: { number: 24, endpoints: ['pod2.1', 'gone:pod2.1'] },
   empty: { number: 25, endpoints: [] },
   moving: { number: 26, endpoints: ['pod2.2'] },
   idle: { number: 27, endpoints: ['pod2.1'] },
@@ -90,9 +90,7 @@ async function adviceFor(lab: Lab, protocols: readonly Protocol[], act: () => Pr
   const failureOf = (lines: Line[], wanted: Protocol) =>
     lines.find(({ protocol, why, outcome }) => protocol === wanted && why !== null && outcome !== 'slowed-by-loss')
   const lines = await traced(lab, act, (soFar) => protocols.every((protocol) => failureOf(soFar, protocol)))
-  const advice = protocols.map((protocol) => failureOf(lines, protocol)!.why!.join('\n'))
-  console.log(advice.join('\n\n'))
-  return advice
+  return protocols.map((protocol) => failureOf(lines, protocol)!.why!.join('\n'))
 }
 
 function expectBothFail(lab: Lab, address: string): Promise<unknown> {
@@ -134,7 +132,7 @@ async function checkDeadEndpoint(lab: Lab): Promise<void> {
     const results: string[] = []
     const failures = () => results.filter((result) => result === 'failed').length
     while ((failures() < 2 || !results.includes('ok')) && results.length < 40)
-      results.push(await askOnce(startClient(lab, protocol, addressOf('halfDead'), 4000)))
+      results.push(await askOnce(startClient(lab, protocol, addressOf('mixed'), 4000)))
   }
   const dead = endpointAddress(lab, 'gone:pod2.1', 'ipv4')
   const [tcp, dns] = await adviceFor(lab, PROTOCOLS, () => Promise.all(PROTOCOLS.map(failTwice)))

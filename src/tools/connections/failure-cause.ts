@@ -54,7 +54,10 @@ export async function findCause(
     }
     const place = endpointPlace(result, connection, site)
     const cause = ruleCause(result, connection, site)
-    if (cause !== null) return { isFound: true, lines: [...place, ...causeLines(result.verdict === 'no', cause)] }
+    if (cause !== null) {
+      const notes = [...(cause.notes ?? []), ...place]
+      return { isFound: true, lines: causeLines(result.verdict === 'no', { ...cause, notes }) }
+    }
     return { isFound: false, lines: isFailure(connection) ? [...place, nextStep(result, connection, site)] : place }
   } catch (error) {
     return { isFound: false, lines: [`Rules and routes were not read: ${inOneLine(error)}`] }
@@ -116,7 +119,7 @@ function endpointPlace(
 ): string[] {
   const node = serverNode ?? peersOf(legs).receiver
   if (endpoint === null || node === undefined) return []
-  return [`It went to the endpoint ${withPort(endpoint.host, endpoint.port)} on ${sanitize(node)}.`]
+  return [`The connection went to the endpoint ${withPort(endpoint.host, endpoint.port)} on ${sanitize(node)}.`]
 }
 
 /** The advice follows the packets that were lost, so it does not lead back to a node that they have passed. */
@@ -133,7 +136,8 @@ function nextStep({ verdict, legs }: WhyResult, connection: AssessedConnection, 
   const peer = isLostTowardsClient ? sender : receiver
   if (peer !== undefined) {
     const name = sanitize(peer)
-    const question = `${passes} Run on ${name}: ${whyCommandFor(connection)}`
+    const check = connection.endpoint !== null && !isLostTowardsClient ? ' Check that the endpoint is up.' : ''
+    const question = `${passes}${check} Run on ${name}: ${whyCommandFor(connection)}`
     return lastSeen === undefined
       ? question
       : `${question}; to test the underlay, run here: ${shellCommand('flannelette', 'ping', name)}`

@@ -247,10 +247,10 @@ function unacknowledgedData(
 }
 
 function silentServer(connection: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
-  const { opening, fromClient, fromServer, timer, last, isClosed } = connection
+  const { opening, fromClient, fromServer, timer, first, last, isClosed } = connection
   const isRequest = opening !== null && fromClient.sentBytes > 0 && fromClient.sentBytes <= MAX_REQUEST_BYTES
   if (!isRequest || fromServer.sentBytes > 0) return null
   const text = `the client has sent ${pluralize(fromClient.sentBytes, 'byte')}, and the server no data`
-  const isLong = (elapsedMs(timer.silence.first, isClosed ? last : context) ?? 0) >= LONG_WAIT_MS
+  const isLong = (elapsedMs(first, isClosed ? last : context) ?? 0) >= LONG_WAIT_MS
   return isLong ? { outcome: 'silent', text, silenceMs: timer.longestSilenceMs } : notKnown(text)
 }

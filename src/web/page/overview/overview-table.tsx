@@ -3,7 +3,7 @@ import './overview.css'
 import { useContext, useState } from 'preact/hooks'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { durationText } from '../../../tools/connections/connection-text.ts'
-import type { OverviewRow } from '../../../tools/connections/overview-data.ts'
+import { firstRows, type OverviewRow } from '../../../tools/connections/overview-data.ts'
 import { OUTCOME_SIGNS, percentText } from '../../../tools/connections/verdict.ts'
 import type { NodeOverview } from '../../source.ts'
 import { Problem } from '../elements.tsx'
@@ -55,6 +55,7 @@ function Rows({ rows }: { rows: readonly OverviewRow[] }) {
   const [chosenKey, setChosenKey] = useState<string | null>(null)
   const [showsAll, setShowsAll] = useState(false)
   const openKey = chosenKey ?? worstProblem(rows)?.key
+  const first = firstRows(rows, FIRST_ROWS, (row) => row)
   const choose = ({ key, question }: OverviewRow) => {
     setChosenKey(key)
     setQuestion(questionOfRow(question))
@@ -74,7 +75,7 @@ function Rows({ rows }: { rows: readonly OverviewRow[] }) {
           </tr>
         </thead>
         {rows
-          .filter(({ key }, index) => showsAll || index < FIRST_ROWS || key === openKey)
+          .filter((row) => showsAll || first.includes(row) || row.key === openKey)
           .map((row) => (
             <Row key={row.key} row={row} isOpen={row.key === openKey} onChoose={() => choose(row)} />
           ))}

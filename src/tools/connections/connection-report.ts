@@ -117,9 +117,7 @@ export class ConnectionReport {
     const unexplained = failed.filter((connection) => this.#causeOf(connection) === undefined)
     const repeated = failed.filter((connection) => {
       const cause = this.#causeOf(connection)
-      // Data that is lost on a full link would be asked about for ever.
-      const isWorthAsking = isFailure(connection) || connection.fault === 'unanswered'
-      return isWorthAsking && cause !== undefined && isLaterThan(cause, connection)
+      return cause !== undefined && isLaterThan(cause, connection)
     })
     for (const connection of [...unexplained, ...repeated]) {
       const key = this.#keyOf(connection)
@@ -148,8 +146,7 @@ export class ConnectionReport {
     if (isWait(connection)) return []
     const cause = this.#causeOf(connection)
     // A remedy lists possible causes.
-    const isExplained = cause?.isFound && (isFailure(connection) || connection.fault === 'unanswered')
-    const remedy = isExplained ? null : connection.remedy
+    const remedy = cause?.isFound ? null : connection.remedy
     const lines = [evidenceSentence(connection), this.#placeOf(connection), remedy].flatMap((line) => line || [])
     if (!isFailure(connection)) return [...lines, ...(cause?.lines ?? [])]
     if (cause === undefined) return [...lines, `To find the rule or route: ${whyCommandFor(connection)}`]
@@ -211,8 +208,10 @@ export class ConnectionReport {
   }
 }
 
+/** For retransmitted data of a connection that works, the capture does not show where it was lost. */
 function mayHaveCause(connection: AssessedConnection): boolean {
-  return isFailure(connection) || connection.outcome === 'slowed-by-loss'
+  const { outcome, fault } = connection
+  return isFailure(connection) || (outcome === 'slowed-by-loss' && (fault === 'unanswered' || fault === 'rejected'))
 }
 
 /** The DNS requests of a client are one connection, whose latest failure has another port. */

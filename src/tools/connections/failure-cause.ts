@@ -2,7 +2,6 @@
 import { inOneLine } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { sanitize, withPort } from '../../base/text.ts'
-import { TRACE_REMEDY } from '../why/firewall.ts'
 import type { Decision } from '../why/path.ts'
 import type { PacketOptions } from '../why/question.ts'
 import { causeOfFailure, verdictOf } from '../why/verdict.ts'
@@ -35,7 +34,7 @@ export interface FailureCause {
 
 const COUNTER_REMEDY = 'see whether that rule is meant for these packets, and whether its counter rises'
 
-/** For a connection that fails, or is slowed by loss. Never rejects. */
+/** For a connection that fails, or has lost some of its requests. Never rejects. */
 export async function findCause(
   why: AskWhy,
   connection: AssessedConnection,
@@ -69,12 +68,7 @@ async function conntrackCause(
   connection: AssessedConnection,
   { client, isServerPod }: ConnectionSite,
 ): Promise<ConntrackCause | null> {
-  // Loss within a connection that works says nothing about its entry.
-  if (
-    client === undefined ||
-    (!isFailure(connection) && connection.protocol === 'tcp' && connection.fault !== 'unanswered')
-  )
-    return null
+  if (client === undefined) return null
   const cause = await translationCause(connection, natTargets, client.listEntries)
   return cause ?? (isServerPod ? null : lowPortCause(connection, client.listEntries))
 }
@@ -82,7 +76,7 @@ async function conntrackCause(
 function ruleCause({ legs }: WhyResult, connection: AssessedConnection, site: ConnectionSite): Decision | null {
   const suspects = legs.map(({ decisions }) => ({
     decisions: decisions.filter(
-      ({ isAboutForwarding, where }) => !isAboutForwarding || mayEndOn(where, connection, site),
+      ({ undecidedRuleFor, where }) => undecidedRuleFor !== 'forward' || mayEndOn(where, connection, site),
     ),
   }))
   const { obstacle } = verdictOf(suspects)
@@ -102,9 +96,10 @@ function mayEndOn(where: string, connection: AssessedConnection, { nodes }: Conn
   return lastSeen.direction === 'in' && (nodes.length === 1 || lastSeen.node === where)
 }
 
-function causeLines(isCertain: boolean, cause: Pick<Decision, 'where' | 'text' | 'notes' | 'remedy'>): string[] {
+function causeLines(isCertain: boolean, cause: Omit<Decision, 'step' | 'result'>): string[] {
   const { where, text, notes = [] } = cause
-  const remedy = cause.remedy === TRACE_REMEDY ? COUNTER_REMEDY : cause.remedy
+  // `why` advises a trace for such a rule.
+  const remedy = cause.undecidedRuleFor === undefined ? cause.remedy : COUNTER_REMEDY
   return [
     `${isCertain ? 'Cause' : 'Possible cause'} on ${where}: ${text}`,
     ...notes,

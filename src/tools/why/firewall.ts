@@ -7,7 +7,6 @@ import type { PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
 
 export const SPARE_PODS = 'change that rule so that it spares the packets of pods'
-export const TRACE_REMEDY = 'send a real packet, and watch the receiving node: flannelette trace --connections'
 
 export function passFirewall(path: PacketPath, stack: Stack, packet: DescribedPacket): null {
   return recordVerdict(path, stack, packet, firewallVerdict(stack.ruleset, packet))
@@ -16,7 +15,7 @@ export function passFirewall(path: PacketPath, stack: Stack, packet: DescribedPa
 export function recordVerdict(path: PacketPath, stack: Stack, packet: DescribedPacket, verdict: FirewallVerdict): null {
   const record = path.at(stack.name, 'firewall', 'firewall')
   const what = describePacket(packet)
-  const remedy = TRACE_REMEDY
+  const remedy = 'send a real packet, and watch the receiving node: flannelette trace --connections'
   if (verdict.kind === 'unread') return record.mayDrop(`cannot read the rules: ${verdict.why}`)
   if (verdict.kind === 'accepted') {
     checkTracking(path, stack, packet)
@@ -28,8 +27,7 @@ export function recordVerdict(path: PacketPath, stack: Stack, packet: DescribedP
   }
   const rule = describeRule(verdict.rule)
   if (verdict.kind === 'unknown') {
-    const forwarding = packet.direction === 'forward' ? ({ isAboutForwarding: true } as const) : {}
-    return record.mayDrop(`cannot decide what ${rule} does to ${what}`, { remedy, ...forwarding })
+    return record.mayDrop(`cannot decide what ${rule} does to ${what}`, { remedy, undecidedRuleFor: packet.direction })
   }
   if (verdict.kind === 'redirected') {
     return record.cannotFollow(`${what} is redirected by ${rule}`, { remedy: 'ask again with the new destination' })

@@ -37,8 +37,8 @@ export interface Decision {
   readonly peer?: string
   /** Set on a passed step that is unusual, and may be the cause if a real packet is lost. */
   readonly isSuspect?: true
-  /** Set on a doubt about a rule for forwarded packets, which a capture on that node can clear up. */
-  readonly isAboutForwarding?: true
+  /** Set if a firewall rule cannot be decided: the direction of the packet that it may drop. */
+  readonly undecidedRuleFor?: DescribedPacket['direction']
   /** Set on a doubt that shows a loss, but not its cause. */
   readonly isSymptom?: true
   readonly notes?: readonly string[]

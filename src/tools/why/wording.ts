@@ -1,4 +1,5 @@
 // The sentences of a response, shared by the terminal and the web page, which passes the words of its language.
+import { shellCommand } from '../../base/shell-command.ts'
 import { withPort } from '../../base/text.ts'
 import { describePacket } from '../../host/packet.ts'
 import { endpointsWith, listEndpoints, WORST_FIRST } from './endpoints.ts'
@@ -16,10 +17,10 @@ export const WHY_WORDS = {
   arrives: 'the request arrives, and so does a reply',
   notHere: 'nothing on this node stops the request or a reply; pods, underlay and other nodes were not read',
   askReceiver: (peer: string, server: string) =>
-    `ask ${peer} about ${server} too, and test the underlay with flannelette ping ${peer}`,
+    `ask ${peer} about ${server} too, and test the underlay with ${shellCommand('flannelette', 'ping', peer)}`,
   checkServer: (server: string) => `check that ${server} is up, and the firewall in its pod or in front of it`,
   checkSender: (peer: string) =>
-    `; if ${peer} finds no obstacle either, test the underlay with flannelette ping ${peer}`,
+    `; if ${peer} finds no obstacle either, test the underlay with ${shellCommand('flannelette', 'ping', peer)}`,
   replyUnchecked: 'the path of the reply was not checked',
   earlierStep: 'an earlier step may also stop it:',
   endpoints: {

@@ -154,15 +154,14 @@ test('the page of a kernel node shows one failure among 400 requests without scr
   // Of two endpoints, the map draws the one that the connection took, although the rules may choose the other.
   const service = `10.244.${number}.77`
   const translate = `iptables -t nat -A PREROUTING -d ${service} -p tcp`
-  node.shell(`${translate} -m statistic --mode nth --every 2 --packet 0 -j DNAT --to ${daemon.overlayAddress}:80`)
+  node.shell(`${translate} -m statistic --mode nth --every 2 --packet 0 -j DNAT --to 10.244.${number}.2:81`)
   node.shell(`${translate} -j DNAT --to 10.244.${number}.2:5432`)
   await curl('-m3', `${service}:7000`)
-  await curl('-m3', `${service}:7000`)
-  await page.getByRole('button', { name: /:7000 .*:5432\)$/ }).click()
-  await expectText(page, '.picture-box[data-end=dropped] > b').toBe('firewall')
-  expect(decodeURIComponent(page.url())).toContain(`endpoint=10.244.${number}.2:5432`)
-  await page.evaluate(`location.hash = location.hash.replace(/endpoint=[^&]*/, 'endpoint=${daemon.overlayAddress}:80')`)
+  await page.getByRole('button', { name: /:7000 .*:81\)$/ }).click()
+  await expectText(page, '.map-legs').toContain(service)
   await expectText(page, '.map-legs').not.toContain('dropped')
+  await page.evaluate("location.hash = location.hash.replace('%3A81', '%3A5432')")
+  await expectText(page, '.picture-box[data-end=dropped] > b').toBe('firewall')
 
   const countCaptures = async () =>
     (await attempt(['ss', '-H0'], { namespace: host.namespace })).stdout.split('\n').length - 1

@@ -144,7 +144,7 @@ test.each([
       step: 'firewall',
       result: 'unknown',
       text: 'cannot decide',
-      isAboutForwarding: true,
+      undecidedRuleFor: 'forward',
     }
     const decisions = [doubt, { step: 'leave', result: 'out-of-sight', peer: 'host2' }]
     const why = vi.fn().mockResolvedValue({ verdict: 'unknown', obstacle: doubt, legs: [{ decisions }] })

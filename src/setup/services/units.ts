@@ -10,15 +10,19 @@ export const UNIT_DIRECTORY = '/etc/systemd/system'
 
 const HEADER = '# Written by `flannelette init` or `join`, removed by `leave`. Change it with `systemctl edit`.\n'
 
+const LOG_RATE_LIMIT = ['LogRateLimitIntervalSec=10s', 'LogRateLimitBurst=10']
+/** What release 0.8.0 has written. */
+const FORMER_LOG_RATE_LIMIT = '\nLogRateLimitIntervalSec=5min\nLogRateLimitBurst=100\n'
+
 /** For etcd and its keeper. */
 const STORE_PROTECTIONS = [
   // Without memory the kernel ends them after containers, and before the daemon.
   'OOMScoreAdjust=-900',
   'SystemCallFilter=@system-service',
   'SystemCallErrorNumber=EPERM',
-  // etcd logs each connection that it rejects, and a member of a lost store makes some twenty a second.
-  'LogRateLimitIntervalSec=5min',
-  'LogRateLimitBurst=100',
+  // etcd logs each connection that it rejects, and a member of a lost store makes some twenty a second. The interval is
+  // short, because the limit also hides the cause of a crash until the interval ends.
+  ...LOG_RATE_LIMIT,
 ]
 
 export function unitPath(name: string): string {
@@ -111,10 +115,12 @@ export function withCommandOf({ argv }: Service, unit: string): string {
   return unit.replace(/^ExecStart=.*$/m, () => `ExecStart=${argv.map(unitWord).join(' ')}`)
 }
 
-/** Adds the settings that an earlier version did not write to the unit of etcd or its keeper. A value of the operator stays. */
+/** Brings the protections in the unit of etcd or its keeper up to date. A value of the operator stays. */
 export function withStoreProtections(unit: string): string {
   const missing = STORE_PROTECTIONS.filter((setting) => !unit.includes(`\n${setting.split('=')[0]}=`))
-  return unit.replace(/^\[Service\]$/m, ['[Service]', ...missing].join('\n'))
+  return unit
+    .replace(FORMER_LOG_RATE_LIMIT, `\n${LOG_RATE_LIMIT.join('\n')}\n`)
+    .replace(/^\[Service\]$/m, ['[Service]', ...missing].join('\n'))
 }
 
 /** Returns whether the sandbox of the daemon's unit hides a path. */

@@ -44,3 +44,11 @@ test('etcd and its keeper outlast containers without memory, also with the unit 
   }
   expect(withStoreProtections('[Service]\nOOMScoreAdjust=0\n')).not.toContain('-900')
 })
+
+test('an upgrade shortens the interval of the log limit, unless the operator has changed that limit', () => {
+  const unitWith = (interval: string, burst: number) =>
+    withStoreProtections(`[Service]\nLogRateLimitIntervalSec=${interval}\nLogRateLimitBurst=${burst}\n`)
+  expect(unitWith('5min', 100)).toContain('\nLogRateLimitIntervalSec=10s\nLogRateLimitBurst=10\n')
+  expect(unitWith('5min', 100)).not.toContain('5min')
+  expect(unitWith('5min', 999)).toContain('\nLogRateLimitIntervalSec=5min\nLogRateLimitBurst=999\n')
+})

@@ -228,7 +228,11 @@ export class HostSetup {
   async startNode(): Promise<ReadyNode> {
     const { record, options, services } = this
     const { report } = this.request
-    if (!this.isRepeated) options.setDefault('ip-masq', 'true')
+    if (!this.isRepeated) {
+      options.setDefault('ip-masq', 'true')
+      // A stateless firewall may admit replies only to the ports that Linux chooses for clients.
+      options.setDefault('ip-masq-fully-random-disable', 'true')
+    }
     options.setDefault('apply-config', 'true')
     keepKeyOnDisk(options, (path, text, mode) => this.putFile(path, text, mode))
     const { stateDirectory, subnetFile, wireguard } = options.run

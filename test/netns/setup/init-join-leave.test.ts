@@ -35,6 +35,9 @@ test('two commands make a network, can be repeated, and leave restores both host
   await expectPing(second, first)
   expect((await statusOf(second)).lease.publicIp).toBe('192.0.2.2')
   expect(await second.sh('grep IPMASQ /run/flannel/subnet.env; cat /etc/sysctl.d/*flannelette*')).toMatch(/true.*= 1/s)
+  const natRules = await second.sh('nft list ruleset; iptables-save -t nat')
+  expect(natRules).toMatch(/masquerade/i)
+  expect(natRules, 'masquerading keeps the source port').not.toContain('random')
   expect((await second.command('doctor --preflight --environment-file /etc/default/flannelette')).exitCode).toBe(0)
 
   const password = /PASSWORD='(\w+)'/.exec(await second.sh(`cat ${OPTIONS_FILE}`))![1]!
@@ -44,6 +47,8 @@ test('two commands make a network, can be repeated, and leave restores both host
   expect(await second.sh('ps -eww -o args')).not.toContain(password)
   expect(join.output.stderr + init.output.stderr).not.toMatch(new RegExp(`FLT1|${password}`))
 
+  // A host of an earlier release lacks this option, and a repetition must not add it.
+  await second.sh(`sed -i /FULLY_RANDOM/d ${OPTIONS_FILE}`)
   const setupFiles = 'find /etc /var/lib/flannelette-etcd -name data -prune -o -type f -exec md5sum {} + || true'
   for (const [host, again] of [
     [first, 'init'],

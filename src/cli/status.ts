@@ -12,8 +12,15 @@ import { currentLabHost } from '../lab/lab-state.ts'
 import { findStatus, type StatusLocation } from '../model/instances/status-source.ts'
 import { readSetupRole } from '../model/state/setup-record.ts'
 import { isForwarding } from '../model/status/status-line.ts'
-import { exitCodeOf, reportOf, type StatusReport, withStoreHealth } from '../model/status/status-report.ts'
+import {
+  exitCodeOf,
+  reportOf,
+  type StatusReport,
+  withHostFault,
+  withStoreHealth,
+} from '../model/status/status-report.ts'
 import { peerNames, statusText } from '../model/status/status-text.ts'
+import type { StoreHealth } from '../model/status/store-health.ts'
 import { withFlanneldRemedy } from './flanneld.ts'
 import { drain, interruption } from './interruption.ts'
 import { chooseStateDirectory, parseDuration } from './option-values.ts'
@@ -162,21 +169,34 @@ function isReached({ daemon, ready, status }: StatusReport, goal: Goal): boolean
 }
 
 async function render(report: StatusReport, form: Output, location: StatusLocation): Promise<string> {
-  if (form === 'json' || form === 'yaml') return resultText(form, await withMembers(report, location))
+  if (form === 'json' || form === 'yaml') return resultText(form, await withSetupFacts(report, location))
   if (form === 'name') return peerNames(report)
   if (form === 'table') {
     const { daemonTableText } = await import('./status-table.ts')
     return daemonTableText(report.status, location)
   }
-  return statusText(await withMembers(report, location), terminalOf(process.stdout), Date.now(), form === 'wide')
+  return statusText(await withSetupFacts(report, location), terminalOf(process.stdout), Date.now(), form === 'wide')
 }
 
 /** Loads TLS only on a node of `init` or `join`. */
-async function withMembers(report: StatusReport, { stateDirectory }: StatusLocation): Promise<StatusReport> {
-  if (readSetupRole(stateDirectory) === null) return report
+async function withSetupFacts(report: StatusReport, { stateDirectory }: StatusLocation): Promise<StatusReport> {
+  const role = readSetupRole(stateDirectory)
+  if (role === null) return report
+  const { findHostFault } = await import('./status-fault.ts')
+  const fault = await findHostFault(report, role)
+  const health = await readHealth(report, stateDirectory)
+  const withHealth = health === null ? report : withStoreHealth(report, health)
+  return fault === null ? withHealth : withHostFault(withHealth, fault)
+}
+
+/** Logs in to the store only if a peer may have yet to join it: such a peer has neither a name nor an expiry. */
+async function readHealth({ status }: StatusReport, stateDirectory: string): Promise<StoreHealth | null> {
+  if (status.peers.some(({ hostName, expiresAt }) => hostName === undefined && expiresAt === null)) {
+    const { readStoreHealth } = await import('./hosts/store-health.ts')
+    return readStoreHealth(stateDirectory, { asksHosts: false })
+  }
   const { readHealthAsNode } = await import('../setup/health/read-health.ts')
-  const health = await readHealthAsNode(stateDirectory)
-  return health === null ? report : withStoreHealth(report, health)
+  return readHealthAsNode(stateDirectory)
 }
 
 function goalText(goal: Goal): string {

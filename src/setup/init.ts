@@ -9,7 +9,6 @@ import { shellCommand } from '../base/shell-command.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import { readStoredConfig } from '../daemon/preflight.ts'
 import { isEngineBridge } from '../host/engine-bridges.ts'
-import type { Lease } from '../model/lease/lease.ts'
 import { WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
 import { SECRET_MODE } from './changes/files.ts'
 import type { NodeFlags } from './changes/node-options.ts'
@@ -33,7 +32,7 @@ import { findEtcd, prepareStore, type StorePlan } from './store/first-host/prepa
 import { provisionStore, rootOptions } from './store/first-host/provision.ts'
 import { refuseReplacedHost } from './store/first-host/replaced-host.ts'
 import { recordMemberHost } from './store/members/member-host.ts'
-import { readAwaitedLeases } from './store/network/node-list.ts'
+import { type ListedNode, readAwaitedNodes } from './store/network/node-list.ts'
 
 /** What is not given is chosen for a new network, and taken as it is from an existing one. */
 export interface InitRequest extends SetupRequest {
@@ -50,7 +49,7 @@ export interface FirstNode extends ReadyNode {
   /** `null` with an etcd of the operator. The token is `null` if only invitations admit hosts. */
   readonly join: { readonly address: string; readonly token: string | null; readonly port: number } | null
   /** With `--same-host`: the nodes of a lost store that have yet to join this one. */
-  readonly awaited?: readonly Lease[]
+  readonly awaited?: readonly ListedNode[]
 }
 
 export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
@@ -89,7 +88,7 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
     const node = await setup.startNode()
     reportSuccession(succession, node, setup)
     if (isNew) request.report.note(WHAT_A_BACKUP_ADDS)
-    const awaited = request.isSameHost && !request.isAfterRestore ? await readAwaitedLeases(setup.options.run) : []
+    const awaited = request.isSameHost ? await readAwaitedNodes(rootOptions(STORE_DIRECTORY)) : []
     return { ...node, join: { address: store.address, token, port }, awaited }
   })
 }

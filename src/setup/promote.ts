@@ -5,17 +5,19 @@
 // repetition either begins again, or is the usual `init` of a first host.
 import { existsSync } from 'node:fs'
 import { formatAddress } from '../../dataplane/index.ts'
+import { FlanneletteError } from '../base/errors.ts'
 import { namedFew } from '../base/text.ts'
 import { parseInvitedUser } from '../config/invited-user.ts'
 import type { RunOptions } from '../config/options.ts'
 import { interfaceWith } from '../host/underlay/own-address.ts'
-import { type Lease, leaseKey } from '../model/lease/lease.ts'
+import { identityInWords, identityOf, type Lease, leaseKey } from '../model/lease/lease.ts'
 import { hostIn } from '../model/state/store-members.ts'
 import { joinNewStore, RUNS_ANOTHER_STORE, WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
 import { isServing } from '../model/status/store-health.ts'
 import type { NodeOptions } from './changes/node-options.ts'
 import { SetupRecord, setupError } from './changes/record.ts'
 import { surveyStores } from './health/store-survey.ts'
+import { askAddresses } from './hosts/responses.ts'
 import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
 import { type FirstNode, type InitRequest, refuseOtherConfig, startStore, storeAddresses } from './init.ts'
 import { selectNodeUnderlay } from './member/member-address.ts'
@@ -33,8 +35,12 @@ import { inviteHost } from './store/first-host/invite.ts'
 import { findEtcd } from './store/first-host/prepare.ts'
 import { provisionStore, rootOptions } from './store/first-host/provision.ts'
 import { copyLeases, readConfigWrite } from './store/network/carry-over.ts'
+import { readAwaitedNodes } from './store/network/node-list.ts'
 
 const STOP_MEMBER = `systemctl stop ${STORE_SERVICE}`
+
+/** Asks the operator; `null` if nobody can be asked. */
+type Agrees = ((question: string) => Promise<boolean>) | null
 
 /** `--subnet` implies `--same-host`, but asks for the subnet of another host. */
 export function isPromotion({ isSameHost, subnets }: InitRequest): boolean {
@@ -44,17 +50,18 @@ export function isPromotion({ isSameHost, subnets }: InitRequest): boolean {
 }
 
 /** @throws FlanneletteError `setup-failed`, and those of the store; the host is then still a node of its previous store */
-export function promoteNode(request: InitRequest): Promise<FirstNode> {
-  return setUpHost('joined', request, (setup) => promote(setup, request))
+export function promoteNode(request: InitRequest, agrees: Agrees): Promise<FirstNode> {
+  return setUpHost('joined', request, (setup) => promote(setup, request, agrees))
 }
 
-async function promote(setup: HostSetup, request: InitRequest): Promise<FirstNode> {
+async function promote(setup: HostSetup, request: InitRequest, agrees: Agrees): Promise<FirstNode> {
   const { options } = setup
   const { report } = request
   const remembered = await readRememberedNetwork(options.run.stateDirectory, null)
   refuseOtherConfig(remembered.config, request, 'leave it out: the addresses of containers depend on it')
   await refuseRunningStores(options.run)
   const etcd = findEtcd()
+  await confirmIfCutOff(remembered.peers, request, agrees)
   await keepInterface(options)
   const addresses = await storeAddresses(setup, request, true)
   const port = request.storePort ?? Number(new URL(options.run.etcd.endpoints[0]!).port)
@@ -70,7 +77,11 @@ async function promote(setup: HostSetup, request: InitRequest): Promise<FirstNod
   const node = await restartWithStore(setup, store.access, config, 'first')
   report.changed('made this host the first host of the network')
   report.note(WHAT_A_BACKUP_ADDS)
-  return { ...node, join: { address: store.address, token, port }, awaited: remembered.peers }
+  return {
+    ...node,
+    join: { address: store.address, token, port },
+    awaited: await readAwaitedNodes(rootOptions(STORE_DIRECTORY)),
+  }
 }
 
 /** Checks that the node's store is lost, and not replaced yet. A second store would split the network. */
@@ -92,6 +103,20 @@ async function refuseRunningStores(options: RunOptions): Promise<void> {
     'to stay a node, use flannelette join; if the first host is lost and you have a backup, run flannelette init --restore BACKUP on a member; ' +
       `to replace the store and its CA, repeat this command after you have run on each member: ${STOP_MEMBER}`,
   )
+}
+
+/** A node that reaches no other cannot tell a lost first host from a fault of its own link. */
+async function confirmIfCutOff(peers: readonly Lease[], { report }: InitRequest, agrees: Agrees): Promise<void> {
+  if (peers.length === 0) return
+  // A firewall may drop echo requests to a host, and admit them in its tunnel.
+  const addresses = peers.flatMap(({ attributes, tunnels }) => [identityOf(attributes), tunnels[0].subnet.address])
+  const responses = await askAddresses(addresses)
+  if ([...responses.values()].includes(true)) return
+  const silent = namedFew(peers.map(({ attributes }) => identityInWords(attributes)))
+  const risk = `reaches no other node (${silent}); if only its own link is down, the network will have two stores`
+  if (agrees === null) return report.warn(`this host ${risk}; flannelette doctor then says how to keep one`)
+  if (await agrees(`This host ${risk}. Is the first host really lost?`)) return
+  throw new FlanneletteError('interrupted', 'nothing was changed')
 }
 
 /** The lease of an invited host does not expire. */
@@ -121,6 +146,6 @@ async function fillStore(
   }
   const provision = (signal: AbortSignal) => provisionStore({ directory, networkConfig: config, invitedLogin, signal })
   const store = await setup.awaiting(STORE_SERVICE, provision, () => 'it does not answer')
-  await copyLeases(peers, rootOptions(directory), setup.request.report, { keepsReservations: true })
+  await copyLeases(peers, setup.options.run.stateDirectory, rootOptions(directory), setup.request.report)
   return store
 }

@@ -89,7 +89,8 @@ function responseText({ isThisHost, answers, hostResponses }: NodeRow): string {
   return answers === false && hostResponses === true ? 'host only' : yesOrNo(answers)
 }
 
-function admissionText({ admitted, hasInvitation }: NodeRow): string {
+function admissionText({ admitted, hasInvitation, isAwaited }: NodeRow): string {
+  if (isAwaited) return 'not joined yet'
   if (admitted === 'shared-token') return hasInvitation ? 'shared token (invited)' : 'shared token'
   if (admitted === 'invitation-unused') return 'invitation (unused)'
   return admitted ?? '-'

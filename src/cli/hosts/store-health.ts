@@ -1,15 +1,16 @@
-// The health of the store of `init` for `doctor`, which also searches for a second store.
+// The health of the store of `init` with what a repair has left to do, for `doctor` and `status`.
 import { orNull } from '../../base/or-null.ts'
 import type { StoreHealth } from '../../model/status/store-health.ts'
 import { NodeOptions } from '../../setup/changes/node-options.ts'
 import { readHealthAsNode } from '../../setup/health/read-health.ts'
-import { withSecondStore } from '../../setup/health/two-stores.ts'
+import { withUnfinishedRepair } from '../../setup/health/unfinished-repair.ts'
 import { unitStartOf } from '../start-flags.ts'
 
-export async function readStoreHealth(stateDirectory: string): Promise<StoreHealth | null> {
+/** @param asksHosts see `withUnfinishedRepair` */
+export async function readStoreHealth(stateDirectory: string, { asksHosts = true } = {}): Promise<StoreHealth | null> {
   const health = await readHealthAsNode(stateDirectory)
   if (health === null) return null
   // Another check reports options that cannot be read.
   const options = orNull(() => new NodeOptions(unitStartOf).run)
-  return options === null ? health : withSecondStore(health, options)
+  return options === null ? health : withUnfinishedRepair(health, options, asksHosts)
 }

@@ -10,7 +10,7 @@ import { paragraph } from '../../base/wrap.ts'
 import { backendsWith } from '../../config/backend-rows.ts'
 import { ETCD_FLAGS } from '../../config/flag-table.ts'
 import { FlagValues } from '../../config/flag-values.ts'
-import { identityInWords, type Lease, type LeaseKey, subnetTexts } from '../../model/lease/lease.ts'
+import { identityInWords, type LeaseKey, subnetTexts } from '../../model/lease/lease.ts'
 import { inviteAgain } from '../../model/status/setup-remedies.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import type { NodeFlags } from '../../setup/changes/node-options.ts'
@@ -19,7 +19,8 @@ import { isPromotion, promoteNode } from '../../setup/promote.ts'
 import { restoreFirstHost } from '../../setup/restore.ts'
 import type { Consent } from '../../setup/store/backup/restore-plan.ts'
 import { DEFAULT_STORE_PORT } from '../../setup/store/etcd/layout.ts'
-import { agreement } from '../confirm.ts'
+import { type ListedNode, needsInvitation } from '../../setup/store/network/node-list.ts'
+import { agreement, confirm } from '../confirm.ts'
 import { wholeNumber } from '../option-values.ts'
 import { addRunFlags, givenFlags } from '../run.ts'
 import { CliCommand } from '../usage/command.ts'
@@ -76,7 +77,7 @@ export function initCommand(writers: Writers): CliCommand {
         .argParser(parseSubnetFlag)
         .implies({ sameHost: true }),
     )
-    .option('-y, --yes', 'with --restore: do not ask; this never ends encryption')
+    .option('-y, --yes', 'with --restore or --same-host: do not ask; this never ends encryption')
   addRunFlags(addNewNodeFlags(command, 'that of the default route', 'a restored store'), ETCD_FLAGS)
   // The default of `run` would read as if `init` used an etcd on port 2379.
   command.options.find(({ long }) => long === '--etcd-endpoints')?.default(undefined)
@@ -99,8 +100,10 @@ export function initCommand(writers: Writers): CliCommand {
     const agrees = async (question: string, consent: Consent): Promise<boolean> =>
       consent === 'optional' && !process.stdin.isTTY ? true : ask(question)
     if (flags.restore !== undefined) await restoreFirstHost(request, flags.restore, agrees)
-    const withOwnStore = isPromotion(request) ? promoteNode : initWithOwnStore
-    const node = await (etcd === null ? withOwnStore(request) : initWithEtcd(request, etcd))
+    const canAsk = process.stdin.isTTY === true && flags.yes !== true
+    const withOwnStore = () =>
+      isPromotion(request) ? promoteNode(request, canAsk ? confirm : null) : initWithOwnStore(request)
+    const node = await (etcd === null ? withOwnStore() : initWithEtcd(request, etcd))
     const line = node.join === null ? initLine(etcd ?? {}) : joinLine(node.join)
     const data = { join: { ...node.join, command: line } }
     await finishSetup(node, request, writers, { command: 'init', form, data, text: invitation(node, line) })
@@ -169,21 +172,21 @@ function parsePort(text: string): number {
  * Returns what `init --same-host` tells the nodes that have yet to join the new store.
  * @param join the command with the shared token; `null` without one
  */
-function rejoinText(awaited: readonly Lease[], join: string | null, terminal: Terminal): string {
+function rejoinText(awaited: readonly ListedNode[], join: string | null, terminal: Terminal): string {
   if (awaited.length === 0) return ''
-  const addressOf = ({ attributes }: Lease): string => identityInWords(attributes)
-  const invited = awaited.filter(({ expiresAtMs }) => expiresAtMs === null || join === null)
-  const others = awaited.filter((lease) => !invited.includes(lease)).map(addressOf)
+  const addressOf = ({ lease }: ListedNode): string => identityInWords(lease.attributes)
+  const invited = awaited.filter((node) => needsInvitation(node) || join === null)
+  const others = awaited.filter((node) => !invited.includes(node)).map(addressOf)
   let text = ''
   if (others.length > 0) {
-    text += paragraph(`Within 24 hours, run this on each node of the old store (${namedFew(others)}):`, terminal)
+    text += paragraph(`Run this on each node of the old store (${namedFew(others)}):`, terminal)
     text += `\n  ${join} --same-host\n\n`
   }
   if (invited.length > 0) {
-    const lines = invited.map((lease) => `  ${inviteAgain('NAME', subnetTexts(lease))}  # ${addressOf(lease)}\n`)
+    const lines = invited.map((node) => `  ${inviteAgain('NAME', subnetTexts(node.lease))}  # ${addressOf(node)}\n`)
     text += paragraph('Invite the nodes of the old store, and add --same-host to each join:', terminal)
     text += `\n${lines.join('')}\n`
   }
-  text += paragraph('In flannelette nodes, those that have yet to join have no name.', terminal)
+  text += paragraph('Until a node has joined, it keeps its subnet, and flannelette status names it.', terminal)
   return `${text}Remove a host that is lost for good:\n\n  flannelette remove-node ADDRESS\n\n`
 }

@@ -55,6 +55,8 @@ export type SubnetChoice =
 export interface SubnetRequest extends Omit<AcquireRequest, 'attributes'> {
   /** Returns the record of a lease with the public IP of the request. Default: the store has no records. */
   readonly readHolder?: (lease: Lease) => Holder | null
+  /** Subnets of hosts that may return, which are drawn only if no other is free. Default: none. */
+  readonly avoided?: readonly Prefix[]
 }
 
 /**
@@ -70,7 +72,7 @@ export function chooseSubnets(
   blocked: readonly Prefix[],
   random: () => number,
 ): SubnetChoice {
-  const { network, publicIp, reserved } = request
+  const { network, publicIp, reserved, avoided = [] } = request
   if (reserved !== undefined) return { action: 'adopt', lease: findReserved(reserved, network, leases), discard: [] }
   const own = ownLeases(request, leases)
   const fitting = own.find((lease) => fitsNetwork(network, lease))
@@ -85,12 +87,22 @@ export function chooseSubnets(
     const note = previous === undefined ? null : whyUnavailable(range, previous, publicIp, leases, blocked)
     if (previous !== undefined && note === null) return previous
     if (note !== null) notes.push(note)
-    const subnet = allocate(range, taken, random)
+    const subnet = allocateAvoiding(range, taken, avoided, random)
     if (subnet === null) throw outOfSubnets(range, leases, blocked.length)
     return subnet
   }
   const subnets = rangesOf(network).map(choose) as [Prefix, ...Prefix[]]
   return { action: 'create', subnets, discard, note: notes.join('; ') || null }
+}
+
+/** Returns a free subnet, if possible one that overlaps none of `avoided`; `null` if all are taken. */
+export function allocateAvoiding(
+  range: FamilyRange,
+  taken: readonly Prefix[],
+  avoided: readonly Prefix[],
+  random: () => number,
+): Prefix | null {
+  return allocate(range, [...taken, ...avoided], random) ?? allocate(range, taken, random)
 }
 
 /** The leases of this node, first those with a subnet that its pods may use. Addresses pass from host to host. */

@@ -7,6 +7,15 @@ import { identityInWords, identityOf, type Lease, nameOf } from './lease.ts'
 
 const HOLDER_VERSION = 1
 
+/** Where the keeper of the store of `init` notes the last holder of each subnet. A lease key follows. */
+export const LAST_HOLDERS_PREFIX = '/flannelette/last-holders/'
+
+/** Replaces the record of a host that has left, or was removed. A lease that expires leaves no record. */
+export const DEPARTED_HOLDER = JSON.stringify({ Version: HOLDER_VERSION, Departed: true })
+
+/** The kind of login that a host had in its previous store. */
+export type PreviousLogin = 'shared-token' | 'invitation'
+
 export interface Holder {
   /** The address of the lease. A record with another address is left from an earlier holder of the subnet. */
   readonly address: string
@@ -19,9 +28,11 @@ export interface Holder {
   readonly isAsked: boolean
   /** Present if the daemon applies a changed network config by itself. */
   readonly appliesConfig?: true
+  /** Present if the holder has yet to join this store. Until then its lease does not expire. */
+  readonly awaited?: PreviousLogin
 }
 
-export function formatHolder({ address, name, machine, isInvited, isAsked, appliesConfig }: Holder): string {
+export function formatHolder({ address, name, machine, isInvited, isAsked, appliesConfig, awaited }: Holder): string {
   // JSON leaves out the fields that are undefined.
   return JSON.stringify({
     Version: HOLDER_VERSION,
@@ -31,12 +42,13 @@ export function formatHolder({ address, name, machine, isInvited, isAsked, appli
     Invited: isInvited || undefined,
     Asked: isAsked || undefined,
     AppliesConfig: appliesConfig,
+    Awaited: awaited,
   })
 }
 
 /** Returns `null` for other text, and for another version. Unknown fields are ignored. */
 export function parseHolder(text: string): Holder | null {
-  const { Version, Name, Address, Machine, Invited, Asked, AppliesConfig } = parseJsonObject(text) ?? {}
+  const { Version, Name, Address, Machine, Invited, Asked, AppliesConfig, Awaited } = parseJsonObject(text) ?? {}
   if (Version !== HOLDER_VERSION || typeof Address !== 'string') return null
   return {
     address: Address,
@@ -45,7 +57,17 @@ export function parseHolder(text: string): Holder | null {
     isInvited: Invited === true,
     isAsked: Asked === true,
     ...(AppliesConfig === true && { appliesConfig: true }),
+    ...((Awaited === 'shared-token' || Awaited === 'invitation') && { awaited: Awaited }),
   }
+}
+
+/** Returns the holder in a record; `null` unless the record belongs to this lease. */
+export function holderOfLease(lease: Lease, record: { value: string; modRevision: number }): Holder | null {
+  const holder = parseHolder(record.value)
+  if (holder?.address !== identityInWords(lease.attributes)) return null
+  // flanneld joins by writing only the lease.
+  const hasJoined = holder.awaited !== undefined && record.modRevision < lease.revision
+  return hasJoined ? null : holder
 }
 
 /** Returns true only if both machines are known. */

@@ -391,10 +391,18 @@ export class LeaseManager {
       return
     }
     const verdict = evaluateOwnKey(seen, this.#own, this.#circumstances())
-    if (verdict === 'ours') this.#confirm(seen)
+    if (verdict === 'ours') await this.#takeOver(seen)
     else if (verdict === 'outdated') await this.#replaceOutdated(seen)
     else if (verdict === 'overwritten') await this.#replaceOverwritten(storeRevision)
     else if (verdict !== 'same') this.#lose(verdict)
+  }
+
+  /** A store that awaits this node learns of it only by a write. */
+  async #takeOver(seen: Lease): Promise<void> {
+    const { store } = this.#options
+    const holder = seen.expiresAtMs === null && store.readHolder ? await this.#call(store.readHolder(seen)) : null
+    this.#confirm(seen)
+    if (holder?.awaited !== undefined) await this.#writeBack(seen)
   }
 
   /** A successor that failed may have renewed the lease: that counts as an unanswered write of this node. */

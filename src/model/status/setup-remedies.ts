@@ -43,6 +43,12 @@ export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record
   },
 }
 
+/** For a node whose certificate or key is damaged, as after a kill between their writes. */
+export const WRITE_TLS_FILES: Readonly<Record<'first' | 'joined', string>> = {
+  first: 'if init was interrupted, repeat it; flannelette init writes these files again',
+  joined: 'if join was interrupted, repeat it; flannelette join ADDRESS --token TOKEN writes these files again',
+}
+
 export const REMOVE_NODE =
   'flannelette nodes shows which node does not answer; if it is gone for good, free its lease on the first host: flannelette remove-node NAME'
 
@@ -61,9 +67,24 @@ export function inviteAgain(name: string, subnets: readonly string[]): string {
   return shellCommand('flannelette', 'invite', name, ...flags)
 }
 
+/** Returns the command that takes a node to the store at an address or `ADDRESS:PORT`. */
+export function rejoinCommand(store: string): string {
+  return shellCommand('flannelette', 'join', store, '--token', 'TOKEN', '--same-host')
+}
+
+/** For a network with two stores that both work. Each is given as `rejoinCommand` takes it. */
+export function keepEitherStore(own: string, other: string): string {
+  return (
+    `to keep this store, run on each node of the other: ${rejoinCommand(own)}; ` +
+    `to keep the other, run on each node of this one: ${rejoinCommand(other)}; ` +
+    'nodes keep their subnets and containers, and the first host of the store that ends joins last; ' +
+    'get TOKEN on the first host that stays, with flannelette token, or for an invited host with flannelette invite NAME --subnet CIDR'
+  )
+}
+
 /** For a node whose first host has a new store. @param username that of the node in the lost store */
 export function joinNewStore(endpoint: string, username: string | null): string {
-  const join = shellCommand('flannelette', 'join', new URL(endpoint).host, '--token', 'TOKEN', '--same-host')
+  const join = rejoinCommand(new URL(endpoint).host)
   const invitee = parseInvitedUser(username)
   const source = invitee === null ? 'flannelette token' : inviteAgain(invitee.name, [formatPrefix(invitee.subnet)])
   return `if you have made that host the first host, get a token there with ${source}; this node then keeps its subnet and its containers with: ${join}`

@@ -3,6 +3,7 @@
 
 import { EXIT, withRemedy } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
 import { type ConditionCode, condition, messageOf, remedyOf } from './conditions.ts'
 import type { DaemonStatus, StatusFound } from './daemon-status.ts'
 import { type DropCount, dropCounts } from './drop-counts.ts'
@@ -29,6 +30,8 @@ export interface StatusReport {
   readonly status: DaemonStatus
   /** Present for root on a node of the store of `init`. */
   readonly storeHealth?: StoreHealth
+  /** Present on a node of `init` or `join` whose host has a fault that a start of the daemon would meet. */
+  readonly hostFault?: Pick<HostFault, 'cause' | 'remedy'>
 }
 
 /** @param flags arguments by which commands find the same daemon; empty for the default daemon */
@@ -52,6 +55,10 @@ export function reportOf({ isLive, status }: StatusFound, flags: readonly string
 export function withStoreHealth(report: StatusReport, storeHealth: StoreHealth): StatusReport {
   const problems = storeHealth.problems.map(({ message, remedy }) => withRemedy(message, remedy))
   return { ...report, warnings: [...problems, ...report.warnings], storeHealth }
+}
+
+export function withHostFault(report: StatusReport, { cause, remedy }: HostFault): StatusReport {
+  return { ...report, warnings: [withRemedy(cause, remedy), ...report.warnings], hostFault: { cause, remedy } }
 }
 
 export function exitCodeOf(report: StatusReport): number {

@@ -229,6 +229,9 @@ function diagnoseStatus(report: StatusReport): Diagnosis {
   const next = nextWithName(report)
   const host = (status.lease && nameOfNode(status.lease)) ?? 'this host'
   const subject = host === 'this host' ? 'This host' : host
+  if (daemon === 'dead' && report.hostFault !== undefined) {
+    return { sign: 'bad', sentence: `The daemon of ${host} does not run, and ${report.hostFault.cause}.`, next }
+  }
   if (daemon === 'dead') {
     return { sign: 'bad', sentence: `The daemon of ${host} ${endInWords(status, 'does not answer')}.`, next }
   }

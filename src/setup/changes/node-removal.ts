@@ -15,10 +15,20 @@ import { endProcesses, identify, sharesNetwork } from '../../host/process.ts'
 import { instanceOf } from '../../model/instances/registry.ts'
 import { identifyHost } from '../../model/lease/host-identity.ts'
 import { InvitationEndedError } from '../../model/lease/invitation-ended.ts'
-import { holderOf, identityOf, type Lease, sameHolder, sameSubnet, subnetsInWords } from '../../model/lease/lease.ts'
+import {
+  holderOf,
+  identityOf,
+  type Lease,
+  leaseKey,
+  sameHolder,
+  sameSubnet,
+  subnetsInWords,
+} from '../../model/lease/lease.ts'
 import { type LeaseStore, RESPONSE_TIMEOUT_MS } from '../../model/lease/lease-store.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { type PersistedLease, StateDirectory } from '../../model/state/state-directory.ts'
+import { knownMembers } from '../../model/state/store-members.ts'
+import { recordDeparture } from '../hosts/absent-hosts.ts'
 import { removeEmptyBuiltIns } from './netfilter.ts'
 import type { Report } from './report.ts'
 import { keyFileIn } from './wireguard-key.ts'
@@ -111,6 +121,11 @@ export async function releaseLease(options: RunOptions, { changed, warn }: Repor
       return warn(`the lease of ${subnetsInWords(own)} stays, because it is that of another host: ${why}`)
     await store.release(stored)
     changed(`released the lease of ${subnetsInWords(own)}`)
+    // An invited host leaves a vacant lease behind.
+    const members = knownMembers(options.stateDirectory)
+    if (members === undefined || parseInvitedUser(options.etcd.username) !== null) return
+    const login = { ...options.etcd, endpoints: members.endpoints(options.etcd.endpoints) }
+    await recordDeparture(login, leaseKey(stored))
   }
   await withStore(options, release, isAtAddress ? STORE_LIMIT_MS : STORE_LIMIT_MS + RESPONSE_TIMEOUT_MS)
 }

@@ -2,6 +2,7 @@
 import { sanitize } from '../../base/text.ts'
 import {
   joinNewStore,
+  keepEitherStore,
   REPLACE_FIRST_HOST,
   RUNS_ANOTHER_STORE,
   STORE_REMEDIES,
@@ -15,6 +16,7 @@ import {
   type StoreProblem,
 } from '../../model/status/store-health.ts'
 import { STORE_SERVICE } from '../services/service.ts'
+import { httpsUrl } from '../store/etcd/layout.ts'
 import { isAtLeast, minorsAhead } from '../store/etcd/version.ts'
 import { limitationOf } from './limitation.ts'
 import type { LocalEtcd } from './local-etcd.ts'
@@ -61,8 +63,14 @@ function memberProblem(
   const replaced = failed.find(({ otherStore }) => otherStore !== undefined)
   if (replaced?.otherStore !== undefined) {
     const message = `${replaced.address} ${RUNS_ANOTHER_STORE}; ${state}`
-    const severity = hasQuorum ? 'warning' : 'error'
-    return { about: 'members', severity, message, remedy: joinNewStore(replaced.otherStore, username) }
+    const serving = members.find(isServing)
+    if (serving === undefined) {
+      return { about: 'members', severity: 'error', message, remedy: joinNewStore(replaced.otherStore, username) }
+    }
+    // All members of a store have one port.
+    const other = new URL(replaced.otherStore)
+    const own = new URL(httpsUrl(serving.address, Number(other.port)))
+    return { about: 'members', severity: 'warning', message, remedy: keepEitherStore(own.host, other.host) }
   }
   if (hasQuorum) {
     const remedy = `on that host: systemctl status ${STORE_SERVICE}; if it is lost, on the first host: flannelette remove-node ADDRESS; ${REPLACE_FIRST_HOST}`

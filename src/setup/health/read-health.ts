@@ -25,13 +25,13 @@ import { evaluateStore } from './problems.ts'
 /** A member that is switched off delays `status` by this time. */
 const RESPONSE_MS = 3000
 
+export const NODE_TLS = { caFile: NODE_TLS_FILES.ca, certFile: NODE_TLS_FILES.cert, keyFile: NODE_TLS_FILES.key }
+
 /** Asks the members that a node has last learned. Resolves with `null` for another store, and for a user who is not root. */
 export async function readHealthAsNode(stateDirectory: string): Promise<StoreHealth | null> {
   const urls = knownMembers(stateDirectory)?.read().members ?? []
-  const read = (path: string): string => readOwnFile(path, 'certificate')
-  const { ca, cert, key } = NODE_TLS_FILES
-  // The daemon reports a file that is missing.
-  const tls = orNull(() => ({ ca: read(ca), cert: read(cert), key: read(key) }))
+  // The daemon reports files that it cannot use, and so does `findHostFault`.
+  const tls = orNull(() => readTlsMaterial(NODE_TLS))
   return tls === null ? null : probeStore(urls, tls, STORE_DIRECTORY)
 }
 

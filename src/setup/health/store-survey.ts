@@ -16,15 +16,23 @@ export interface StoreProbe extends Pick<MemberHealth, 'state' | 'version' | 'ot
   readonly url: string
 }
 
-/** Takes seconds if a host is off. @param options those of the node */
-export function surveyStores({ etcd, stateDirectory }: RunOptions, tls: TlsMaterial): Promise<StoreProbe[]> {
+/**
+ * Takes seconds if a host is off.
+ * @param options those of the node
+ * @param addresses those of further hosts to ask
+ */
+export function surveyStores(
+  { etcd, stateDirectory }: RunOptions,
+  tls: TlsMaterial,
+  addresses: readonly string[] = [],
+): Promise<StoreProbe[]> {
   const endpoints = new KnownMembers(stateDirectory).endpoints(etcd.endpoints)
   const port = Number(new URL(endpoints[0]!).port)
   const ofNodes = new StateDirectory(stateDirectory, silentLog)
     .readLeases()
     .filter((lease) => !isVacant(lease))
     .map(({ attributes }) => httpsUrl(identityInWords(attributes), port))
-  const urls = [...new Set([...endpoints, ...ofNodes])]
+  const urls = [...new Set([...endpoints, ...addresses.map((address) => httpsUrl(address, port)), ...ofNodes])]
     .filter((url) => !LOOPBACK_NAMES.includes(hostIn(url)))
     .slice(0, MAX_ASKED_NODES)
   return Promise.all(urls.map(async (url) => ({ url, ...(await probeMember(url, tls, RESPONSE_MS)) })))

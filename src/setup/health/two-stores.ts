@@ -1,54 +1,78 @@
 // Finds a second store in one network. A node that takes the place of the first host makes one with another CA. A restore makes
 // one with the same CA and logins if it cannot reach the members that have survived; only the cluster IDs tell those apart.
 import { orNull } from '../../base/or-null.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { interfaceWith } from '../../host/underlay/own-address.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
 import { hostIn } from '../../model/state/store-members.ts'
-import { joinNewStore, RUNS_ANOTHER_STORE } from '../../model/status/setup-remedies.ts'
+import { joinNewStore, keepEitherStore, RUNS_ANOTHER_STORE } from '../../model/status/setup-remedies.ts'
 import type { StoreHealth, StoreProblem } from '../../model/status/store-health.ts'
 import { readTlsMaterial, withCalls } from '../store/etcd/client.ts'
+import type { HolderRecord } from '../store/first-host/last-holders.ts'
+import type { ListedNode } from '../store/network/node-list.ts'
 import { type StoreProbe, surveyStores } from './store-survey.ts'
 
-/** Asks all nodes, which may take seconds. @param options those of the node */
-export async function withSecondStore(health: StoreHealth, options: RunOptions): Promise<StoreHealth> {
-  // Other checks report a file that is missing.
-  const tls = orNull(() => readTlsMaterial(options.etcd))
-  if (tls === null) return health
-  const probes = await surveyStores(options, tls)
-  let problem = await findOtherCa(probes, health, options)
-  if (problem === null && health.hasQuorum) problem = await findOtherCluster(probes, options.etcd)
-  return problem === null ? health : { ...health, problems: [problem, ...health.problems] }
+/** The hosts of the network that do not use this node's store. */
+export interface MissingHosts {
+  /** They have a lease, and have yet to join. */
+  readonly awaited: readonly ListedNode[]
+  /** Their leases have expired. */
+  readonly absent: readonly HolderRecord[]
 }
 
-async function findOtherCa(
-  probes: readonly StoreProbe[],
-  { members, hasQuorum }: StoreHealth,
+/**
+ * Asks all hosts, which may take seconds.
+ * @param ownStore `ADDRESS:PORT` of a member that serves this node; `null` without one
+ * @param options those of the node
+ */
+export async function findSecondStore(
+  health: StoreHealth,
+  ownStore: string | null,
+  missing: MissingHosts,
   options: RunOptions,
 ): Promise<StoreProblem | null> {
+  // Other checks report a file that is missing.
+  const tls = orNull(() => readTlsMaterial(options.etcd))
+  if (tls === null) return null
+  const absent = missing.absent.map(({ holder }) => holder.address)
+  const probes = await surveyStores(options, tls, absent)
+  const url = findOtherCa(probes, health)
+  if (url === undefined) return health.hasQuorum ? findOtherCluster(probes, options.etcd) : null
+  if (ownStore !== null) return twoWorkingStores(ownStore, url, missing)
+  const remedy = joinNewStore(url, options.etcd.username)
+  return { about: 'members', severity: 'error', message: `${hostIn(url)} ${RUNS_ANOTHER_STORE}`, remedy }
+}
+
+/** Returns the URL of a store with another CA that nothing else reports. */
+function findOtherCa(probes: readonly StoreProbe[], { members, hasQuorum }: StoreHealth): string | undefined {
   // The daemon reports another store in place of the only member, and `evaluateStore` one beside a member that responds.
   const reported = members.length === 1 || hasQuorum !== null ? members : []
   const isOfPeer = (url: string): boolean =>
     interfaceWith(hostIn(url)) === undefined && !reported.some(({ otherStore }) => otherStore === url)
-  const url = probes.flatMap(({ otherStore }) => otherStore ?? []).find(isOfPeer)
-  if (url === undefined) return null
-  const address = hostIn(url)
-  if (hasQuorum && (await isAwaited(address, options))) {
-    // Two nodes that became the first host at the same moment each wait for the other.
-    const message = `${address} has not joined this store, and runs another one`
-    const remedy = 'to keep this store, run flannelette token here, and there the join that it prints, with --same-host'
-    return { about: 'members', severity: 'warning', message, remedy }
-  }
-  const remedy = joinNewStore(url, options.etcd.username)
-  return { about: 'members', severity: 'error', message: `${address} ${RUNS_ANOTHER_STORE}`, remedy }
+  return probes.flatMap(({ otherStore }) => otherStore ?? []).find(isOfPeer)
 }
 
-/** Tells which store is the newer one: its host has been a node of the older, but not the reverse. */
-async function isAwaited(address: string, options: RunOptions): Promise<boolean> {
-  const { readAwaitedLeases } = await import('../store/network/node-list.ts')
-  const leases = await readAwaitedLeases(options)
-  return leases.some(({ attributes }) => identityInWords(attributes) === address)
+function twoWorkingStores(ownStore: string, otherUrl: string, { awaited, absent }: MissingHosts): StoreProblem {
+  const address = hostIn(otherUrl)
+  const remedy = keepEitherStore(ownStore, new URL(otherUrl).host)
+  if (awaited.some(({ lease }) => identityInWords(lease.attributes) === address)) {
+    const message = `${address} has not joined this store, and runs another one`
+    return { about: 'members', severity: 'warning', message, remedy }
+  }
+  const message = `${address} ${RUNS_ANOTHER_STORE}`
+  if (!absent.some(({ holder }) => holder.address === address)) {
+    return { about: 'members', severity: 'error', message, remedy }
+  }
+  // A host that has left without reaching the store may have started an unrelated network.
+  const remove = shellCommand('flannelette', 'remove-node', address)
+  return {
+    about: 'members',
+    severity: 'warning',
+    message: `${message}, and its lease here has expired`,
+    remedy: `${remedy}; if that host belongs to another network now, run on the first host: ${remove}`,
+  }
 }
 
 async function findOtherCluster(probes: readonly StoreProbe[], login: EtcdOptions): Promise<StoreProblem | null> {

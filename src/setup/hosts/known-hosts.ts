@@ -1,10 +1,10 @@
 // Reads the hosts that have a subnet in a store, and those that had one which is free now.
 import { keyUnder } from '../../config/etcd-options.ts'
 import { collide } from '../../model/lease/diff.ts'
+import { LAST_HOLDERS_PREFIX } from '../../model/lease/holder.ts'
 import { hasKey, leaseKey } from '../../model/lease/lease.ts'
 import { isPermissionDenied, withEtcd } from '../store/etcd/client.ts'
 import { type HolderRecord, readHolders } from '../store/first-host/last-holders.ts'
-import { LAST_HOLDERS_PREFIX } from '../store/logins/accounts.ts'
 import { type NetworkHandle, nodeAddress, readNodes } from '../store/network/node-list.ts'
 import type { KnownHost } from './predecessor.ts'
 
@@ -27,6 +27,7 @@ export async function readKnownHosts(network: NetworkHandle): Promise<KnownHost[
         machine: record?.holder.machine ?? null,
         lease: address === null ? null : node.lease,
         invitation: node.invitation?.name ?? null,
+        ...(node.awaited && { isAwaited: true }),
       }
     })
   const former = notes

@@ -32,6 +32,8 @@ export interface NodeRow {
   readonly hostResponses: boolean | null
   readonly admitted: Admission | null
   readonly hasInvitation: boolean
+  /** Present for a node of a previous store that has yet to join this one. */
+  readonly isAwaited?: true
   /** `null` if the store has no members, or does not list them. */
   readonly isMember: boolean | null
   readonly isThisHost: boolean
@@ -61,6 +63,7 @@ export async function readNodeTable(network: NetworkHandle, report: Report): Pro
       hostResponses: responseAt(hostOf(lease)),
       admitted,
       hasInvitation: invitation !== null,
+      ...(node.awaited && { isAwaited: true as const }),
       isMember: members === null ? null : isAmong(node, members),
       isThisHost: isOwnNode(node, own),
     }

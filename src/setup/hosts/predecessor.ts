@@ -18,6 +18,8 @@ export interface KnownHost {
   readonly lease: Lease | null
   /** The name of the invitation that reserves the subnets. */
   readonly invitation: string | null
+  /** Present if it has yet to join this store. */
+  readonly isAwaited?: true
 }
 
 export interface ThisHost {

@@ -7,7 +7,7 @@ import { nameOperand, shellCommand } from '../../base/shell-command.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
 import { withStore } from '../../daemon/with-store.ts'
-import { identityInWords, type Lease, sameHolder, subnetsInWords } from '../../model/lease/lease.ts'
+import { identityInWords, type Lease, leaseKey, sameHolder, subnetsInWords } from '../../model/lease/lease.ts'
 import { canonicalNodeWord } from '../../model/lease/node-word.ts'
 import { ON_FIRST_HOST, REPLACE_FIRST_HOST } from '../../model/status/setup-remedies.ts'
 import { setupError } from '../changes/record.ts'
@@ -31,6 +31,7 @@ import {
   readNodes,
   readOwnLease,
 } from '../store/network/node-list.ts'
+import { readAbsentHosts, recordDeparture } from './absent-hosts.ts'
 import { readKnownHosts } from './known-hosts.ts'
 import { endOpenWatches } from './store-restart.ts'
 
@@ -58,7 +59,7 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
   if (network.directory !== null) await refuseReplacedHost(network.directory)
   const nodes = await readNodes(network)
   const node = findNode(word, nodes)
-  if (node === null) return { outcome: await removeLostMember(request), node }
+  if (node === null) return { outcome: await removeWithoutLease(request, nodes), node }
   refuseRemoval(node, network)
   const member = await findMember(node, nodes, network)
   if (!(await agrees(question(node, member !== null)))) return { outcome: 'declined', node }
@@ -73,6 +74,7 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
     await deleteLease(node.lease, network)
     report.changed(`freed ${subnetsInWords(node.lease)}`)
   }
+  if (network.isMadeByInit) await recordDeparture(network.options.etcd, leaseKey(node.lease))
   const hasOtherLogin = node.admitted === null || node.admitted === 'shared-token'
   const hasReturned = hasOtherLogin && (await awaitReturn(node.lease, network))
   return { outcome: hasReturned ? 'returned' : 'removed', node }
@@ -99,6 +101,31 @@ async function endMember({ id, address }: PublishedMember, { network, report }: 
   report.changed(`removed the member ${address} of the store`)
   warnOfTwoMembers(staying, report)
   report.warn('that host has a copy of the store and the key of a member: if you do not trust it, create a new network')
+}
+
+async function removeWithoutLease(request: RemovalRequest, nodes: readonly ListedNode[]): Promise<Removal['outcome']> {
+  const outcome = await removeLostMember(request)
+  if (outcome === 'declined') return outcome
+  const isForgotten = await forgetAbsentHosts(request, nodes)
+  return isForgotten ? 'removed' : outcome
+}
+
+/** Resolves with whether the word names a host whose lease has expired. That cuts no traffic, so it needs no question. */
+async function forgetAbsentHosts(
+  { network, word, report }: RemovalRequest,
+  nodes: readonly ListedNode[],
+): Promise<boolean> {
+  if (network.directory === null) return false
+  const { etcd } = network.options
+  const wanted = canonicalNodeWord(word)
+  const named = (await readAbsentHosts(etcd, nodes)).filter(({ subnets, holder }) =>
+    [holder.name?.toLowerCase(), holder.address, ...subnets.map(formatPrefix)].includes(wanted),
+  )
+  for (const { subnets } of named) {
+    await recordDeparture(etcd, subnets)
+    report.changed(`removed the last holder of ${formatPrefix(subnets[0])}, whose lease had expired`)
+  }
+  return named.length > 0
 }
 
 /** Removes a lost member whose lease has expired, or has gone to a replacement at another address. */

@@ -199,9 +199,9 @@ function predecessorWith(
   const holder = known.find(
     (host) => (host.lease ?? host.invitation) !== null && samePrefix(host.subnets[0], subnets[0]),
   )
-  const host = holder ?? { subnets, name: null, address: null, machine: null, lease: null, invitation: null }
+  const host: KnownHost = holder ?? { subnets, name: null, address: null, machine: null, lease: null, invitation: null }
   const evidence = compareHosts(own, host)
-  if (host.name === null) return { ...host, evidence: { ...evidence, hasName: true } }
+  if (host.name === null || host.isAwaited) return { ...host, evidence: { ...evidence, hasName: true } }
   if (evidence.hasName || evidence.hasAddress) return { ...host, evidence }
   const remove = shellCommand('flannelette', 'remove-node', formatPrefix(subnets[0]))
   throw setupError(`${knownHostInWords(host)} has that subnet`, `if that host is gone for good, run first: ${remove}`)

@@ -31,7 +31,7 @@ export async function changeStore(setup: HostSetup, access: NodeAccess): Promise
 
   // Once the store has these leases, a repetition of the command gives no advice.
   for (const warning of warnings) report.warn(warning)
-  await copyLeases(peers, login, report)
+  await copyLeases(peers, stateDirectory, login, report)
   followStoreAddress(setup.options, access.endpoints[0]!)
   const node = await restartWithStore(setup, access, config, 'joined')
   report.changed(`changed to the new store with the subnet ${nameOf(remembered.own)}`)

@@ -3,6 +3,7 @@ import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { readTextFile } from '../../../base/text-input.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
+import { WRITE_TLS_FILES } from '../../../model/status/setup-remedies.ts'
 import { certificatesIn } from '../tls-trust.ts'
 
 /** Texts in PEM form. */
@@ -14,12 +15,14 @@ export interface TlsMaterial {
   readonly cert?: string
 }
 
+type TlsFiles = Pick<EtcdOptions, 'keyFile' | 'certFile' | 'caFile' | 'pem' | 'setupRole'>
+
 /**
  * Reads the files again for each connection, since certificates are renewed in place. They are checked here, since an
  * error inside TLS would contain neither flag nor file.
  * @throws FlanneletteError `usage` when a given file cannot be read, or key and certificate are not a pair; `input-too-large`
  */
-export function readTlsMaterial({ keyFile, certFile, caFile, pem }: EtcdOptions): TlsMaterial {
+export function readTlsMaterial({ keyFile, certFile, caFile, pem, setupRole }: TlsFiles): TlsMaterial {
   if (pem !== undefined) return pem
   const ca = caFile === null ? null : readCertificates(caFile, '--etcd-cafile')
   if (keyFile === null || certFile === null) return { ca }
@@ -27,7 +30,7 @@ export function readTlsMaterial({ keyFile, certFile, caFile, pem }: EtcdOptions)
   const cert = readCertificates(certFile, '--etcd-certfile')
   if (new X509Certificate(cert).checkPrivateKey(parseKey(key, keyFile))) return { ca, key, cert }
   const message = `--etcd-keyfile ${keyFile} is not the key of the certificate in --etcd-certfile ${certFile}`
-  throw usageError(message, 'give the key that belongs to it')
+  throw usageError(message, setupRole === undefined ? 'give the key that belongs to it' : WRITE_TLS_FILES[setupRole])
 }
 
 function readCertificates(path: string, flag: string): string {

@@ -1,6 +1,7 @@
 // Stores leases in etcd v3, at the keys and in the format of flannel: `<prefix>/config` is the network config,
 // `<prefix>/subnets/<key>` a lease, which the server deletes at the end of its etcd lease of 24 h. A key without an
-// etcd lease is a reservation: it never expires, and a write keeps it a reservation.
+// etcd lease is a reservation: it never expires, and a write keeps it a reservation. The exception is the lease of
+// an awaited host, which expires again from its first write on.
 //
 // Every write is a transaction whose conditions are the values read before. A write that loses a race revokes its etcd
 // lease and reads again. A write that succeeds revokes the etcd lease that the key had before.
@@ -11,6 +12,7 @@
 // A key begins with its IPv4 subnet, so a condition on that prefix keeps two nodes from claiming the same one. No condition
 // can do that for IPv6. The transaction therefore also reads the leases written since the listing, and the later node gives
 // up.
+import type { Prefix } from '../../../../dataplane/index.ts'
 import { delay } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { nameOperand } from '../../../base/shell-command.ts'
@@ -19,8 +21,8 @@ import { type Invitee, parseInvitedUser } from '../../../config/invited-user.ts'
 import { chooseSubnets, lowestSubnet, reportTakenSubnets, type SubnetChoice } from '../../../model/lease/allocate.ts'
 import { LEASE_TTL_MS, LeaseConflictError } from '../../../model/lease/allocations.ts'
 import { collide } from '../../../model/lease/diff.ts'
-import { formatLeaseValue, makeLease } from '../../../model/lease/flannel-json.ts'
-import type { Holder, HostNames } from '../../../model/lease/holder.ts'
+import { formatLeaseValue, makeLease, parseSubnetKey } from '../../../model/lease/flannel-json.ts'
+import { type Holder, type HostNames, LAST_HOLDERS_PREFIX } from '../../../model/lease/holder.ts'
 import { identityOf, type Lease, leaseKey, sameSubnet } from '../../../model/lease/lease.ts'
 import type {
   AcquireRequest,
@@ -37,9 +39,11 @@ import {
   type KeyCondition,
   type KeyRange,
   type KeyValue,
+  keysUnder,
   type WatchMessage,
 } from './calls.ts'
 import { EtcdConnection } from './connection.ts'
+import { isRefusal } from './failure.ts'
 import { LeaseKeys, LeaseTable } from './lease-table.ts'
 import { LeaseWatch } from './lease-watch.ts'
 import { learningMembers } from './member-list.ts'
@@ -285,7 +289,8 @@ export class EtcdStore implements LeaseStore {
     for (const lease of request.isForeign === undefined ? [] : table.leases) {
       if (identityOf(lease.attributes) === request.publicIp) holders.set(lease, await this.readHolder(lease))
     }
-    const withHolders = { ...request, readHolder: (lease: Lease) => holders.get(lease) ?? null }
+    const avoided = await this.#readFormerSubnets()
+    const withHolders = { ...request, avoided, readHolder: (lease: Lease) => holders.get(lease) ?? null }
     const random = this.#etcd.setupRole === 'first' && table.leases.length === 0 ? lowestSubnet : this.#options.random
     const choose = (leases: readonly Lease[]) => chooseSubnets(withHolders, leases, table.blocked, random)
     try {
@@ -298,6 +303,18 @@ export class EtcdStore implements LeaseStore {
       if (oldest === undefined) throw error
       const dated = await this.#withExpiry(oldest, table.sourceOf(oldest)?.leaseId ?? null)
       return choose(table.leases.map((lease) => (lease === oldest ? dated : lease)))
+    }
+  }
+
+  /** Only the store of `init` notes the subnets that hosts have held. */
+  async #readFormerSubnets(): Promise<Prefix[]> {
+    if (this.#members === undefined) return []
+    try {
+      const { pairs } = await this.#calls.range(keysUnder(LAST_HOLDERS_PREFIX))
+      return pairs.flatMap(({ key }) => parseSubnetKey(key.slice(LAST_HOLDERS_PREFIX.length)) ?? [])
+    } catch (error) {
+      if (!isRefusal(error)) throw error
+      return [] // the first host runs a release without such notes
     }
   }
 
@@ -379,7 +396,7 @@ export class EtcdStore implements LeaseStore {
    * reservation.
    */
   async #write(lease: Lease, { when, deletes = [], absentAt }: Write): Promise<Written> {
-    const lifetime = lease.expiresAtMs === null ? null : await this.#grant()
+    const lifetime = (await this.#isReservation(lease)) ? null : await this.#grant()
     const put = {
       key: this.#keyOf(lease),
       value: formatLeaseValue(lease.attributes),
@@ -418,6 +435,12 @@ export class EtcdStore implements LeaseStore {
       const other = pair.key === key ? null : this.#keys.read(pair).lease
       return other !== null && collide(other, leaseKey(lease)) && pair.createRevision < lease.revision
     })
+  }
+
+  async #isReservation(lease: Lease): Promise<boolean> {
+    if (lease.expiresAtMs !== null) return false
+    if (this.#invitee !== null || this.#members === undefined) return true
+    return !(await this.#names.isAwaited(lease))
   }
 
   async #grant(): Promise<Lifetime> {

@@ -7,7 +7,14 @@ import { isHostName } from '../../../base/host-name.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'
 import { formatSubnetKey, parseSubnetKey } from '../../../model/lease/flannel-json.ts'
-import { formatHolder, type Holder, type HostNames, holdingKey, parseHolder } from '../../../model/lease/holder.ts'
+import {
+  formatHolder,
+  type Holder,
+  type HostNames,
+  holderOfLease,
+  holdingKey,
+  parseHolder,
+} from '../../../model/lease/holder.ts'
 import { identityInWords, type Lease, type LeaseKey, leaseKey } from '../../../model/lease/lease.ts'
 import type { HolderState, LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
 import {
@@ -116,10 +123,17 @@ export class NameKeys {
     return (await this.#readRecord(lease))?.holder ?? null
   }
 
+  /** Resolves with whether the holder of the subnet has yet to join. `lease` may have the holder's new address. */
+  async isAwaited(lease: Lease): Promise<boolean> {
+    const pair = await this.#readPair(lease)
+    return pair !== undefined && pair.modRevision >= lease.revision && parseHolder(pair.value)?.awaited !== undefined
+  }
+
   /** See `LeaseStore.askHolder`. */
   async askHolder(lease: Lease, signal: AbortSignal): Promise<HolderState> {
     const record = await this.#readRecord(lease)
-    if (record === null) return 'unknown'
+    // An awaited host may run with another store.
+    if (record === null || record.holder.awaited !== undefined) return 'unknown'
     return askHolder(record.pair, record.holder, { calls: this.#calls, clock: this.#options.clock, signal })
   }
 
@@ -177,17 +191,20 @@ export class NameKeys {
     })
   }
 
-  async #readRecord(lease: Lease): Promise<{ readonly pair: KeyValue; readonly holder: Holder } | null> {
-    let pair: KeyValue | undefined
+  async #readPair(lease: Lease): Promise<KeyValue | undefined> {
     try {
-      pair = (await this.#calls.range({ from: this.#recordKey(lease), to: null })).pairs[0]
+      return (await this.#calls.range({ from: this.#recordKey(lease), to: null })).pairs[0]
     } catch (error) {
       if (!isRefusal(error)) throw error
-      return null // the role has no rights on the names
+      return undefined // the role has no rights on the names
     }
+  }
+
+  async #readRecord(lease: Lease): Promise<{ readonly pair: KeyValue; readonly holder: Holder } | null> {
+    const pair = await this.#readPair(lease)
     if (pair === undefined) return null
-    const holder = parseHolder(pair.value)
-    return holder?.address === identityInWords(lease.attributes) ? { pair, holder } : null
+    const holder = holderOfLease(lease, pair)
+    return holder === null ? null : { pair, holder }
   }
 
   async #response(own: Lease, signal: AbortSignal): Promise<void> {
@@ -225,7 +242,7 @@ export class NameKeys {
       }
       const subnets = parseSubnetKey(lastPart)
       const holder = parseHolder(value)
-      if (subnets === null || !holder?.name) continue
+      if (subnets === null || !holder?.name || holder.awaited !== undefined) continue
       names.set(holdingKey(formatPrefix(subnets[0]), holder.address), holder.name)
       holders.push(holder)
     }

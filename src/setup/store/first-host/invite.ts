@@ -11,11 +11,12 @@ import { type EtcdOptions, keyUnder } from '../../../config/etcd-options.ts'
 import { invitedUser } from '../../../config/invited-user.ts'
 import { type NetworkConfig, parseNetworkConfig } from '../../../config/network-config.ts'
 import { type Change, type EtcdCalls, keysUnder } from '../../../daemon/store/etcd/calls.ts'
-import { allocate, fitsRange, lowestSubnet } from '../../../model/lease/allocate.ts'
+import { allocateAvoiding, fitsRange, lowestSubnet } from '../../../model/lease/allocate.ts'
 import { formatLeaseValue, formatSubnetKey } from '../../../model/lease/flannel-json.ts'
+import { LAST_HOLDERS_PREFIX } from '../../../model/lease/holder.ts'
 import { type LeaseKey, leaseKey } from '../../../model/lease/lease.ts'
 import { VACANT_ATTRIBUTES } from '../../../model/lease/vacant-lease.ts'
-import { NETWORK_PREFIX, withCalls } from '../etcd/client.ts'
+import { NETWORK_PREFIX, withCalls, withEtcd } from '../etcd/client.ts'
 import { deleteAccount, hasUser } from '../logins/accounts.ts'
 import {
   createInvitedUser,
@@ -28,6 +29,7 @@ import {
 import { atOldestMember } from '../logins/passwords.ts'
 import { newPassword } from '../logins/token.ts'
 import { findNode, type ListedNode, listAdmittedNodes, nodeInWords, nodeWithSubnet } from '../network/node-list.ts'
+import { readHolders } from './last-holders.ts'
 import { repairLogin } from './login-repair.ts'
 import { asRoot, rootOptions, withAccountsLock } from './provision.ts'
 import { upgradeStore } from './upgrade.ts'
@@ -81,7 +83,7 @@ async function tryToInvite(request: InviteRequest, root: EtcdOptions): Promise<I
     await repairLogin(root, invitedUser(existing), passwordOf(existing))
     return { invitation: existing, password: passwordOf(existing), node, isNew: false, isFirst: false }
   }
-  const subnets = node === null ? freeSubnets(await readConfig(root), request.subnets, nodes) : leaseKey(node.lease)
+  const subnets = node === null ? await freeSubnets(root, request.subnets, nodes) : leaseKey(node.lease)
   const invitation = newInvitation(existing?.name ?? request.name, subnets, newPassword())
   const password = passwordOf(invitation)
   await asRoot(await atOldestMember(root), async (etcd) => {
@@ -136,7 +138,14 @@ async function readConfig(root: EtcdOptions): Promise<NetworkConfig> {
 }
 
 /** Returns a subnet of each family: the wanted one, else any free one. */
-function freeSubnets({ ipv4, ipv6 }: NetworkConfig, wanted: readonly Prefix[], nodes: readonly ListedNode[]): LeaseKey {
+async function freeSubnets(
+  root: EtcdOptions,
+  wanted: readonly Prefix[],
+  nodes: readonly ListedNode[],
+): Promise<LeaseKey> {
+  const { ipv4, ipv6 } = await readConfig(root)
+  const notes = await withEtcd(root, (etcd) => readHolders(etcd, LAST_HOLDERS_PREFIX))
+  const former = notes.flatMap(({ subnets }) => subnets)
   const taken = nodes.flatMap(({ lease }) => leaseKey(lease))
   const ranges = [ipv4, ipv6].filter((range) => range !== null)
   for (const subnet of wanted) {
@@ -145,7 +154,7 @@ function freeSubnets({ ipv4, ipv6 }: NetworkConfig, wanted: readonly Prefix[], n
   }
   const subnets = ranges.map((range): Prefix => {
     const given = wanted.find(({ address }) => familyOf(address) === familyOf(range.subnetMin))
-    const subnet = given ?? allocate(range, taken, nodes.length === 0 ? lowestSubnet : Math.random)
+    const subnet = given ?? allocateAvoiding(range, taken, former, nodes.length === 0 ? lowestSubnet : Math.random)
     if (subnet !== null) return subnet
     const remedy = 'free one with flannelette remove-node'
     throw new FlanneletteError('out-of-subnets', `all subnets of ${formatPrefix(range.network)} are taken`, { remedy })

@@ -1,13 +1,12 @@
 // The last holder of each subnet, which the keeper of the first host notes in the store. A lease ends with `leave`, or a day
-// after its host has died, and the host may return later than that. The note reserves nothing.
+// after its host has died, and the host may return later than that. New nodes take a noted subnet only if no other is free.
 import type { Etcd3 } from 'etcd3'
 import { keyUnder } from '../../../config/etcd-options.ts'
 import { parseSubnetKey } from '../../../model/lease/flannel-json.ts'
-import { formatHolder, type Holder, parseHolder } from '../../../model/lease/holder.ts'
+import { formatHolder, type Holder, LAST_HOLDERS_PREFIX, parseHolder } from '../../../model/lease/holder.ts'
 import { identifyHost } from '../../../model/lease/host-identity.ts'
 import type { LeaseKey } from '../../../model/lease/lease.ts'
 import { NETWORK_PREFIX } from '../etcd/client.ts'
-import { LAST_HOLDERS_PREFIX } from '../logins/accounts.ts'
 
 export interface HolderRecord {
   /** The last part of the key in etcd. */
@@ -18,7 +17,8 @@ export interface HolderRecord {
 
 /** Writes only what has changed. @param etcd the connection of root */
 export async function noteLastHolders(etcd: Etcd3): Promise<void> {
-  const present = await readHolders(etcd, keyUnder(NETWORK_PREFIX, 'names/'))
+  const records = await readHolders(etcd, keyUnder(NETWORK_PREFIX, 'names/'))
+  const present = records.filter(({ holder }) => holder.awaited === undefined)
   const noted = new Map((await readHolders(etcd, LAST_HOLDERS_PREFIX)).map(({ key, holder }) => [key, holder]))
   for (const { key, holder } of present) {
     const before = noted.get(key)

@@ -7,6 +7,7 @@ import type { Etcd3 } from 'etcd3'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'
 import { type KeyRange, keysUnder } from '../../../daemon/store/etcd/calls.ts'
+import { LAST_HOLDERS_PREFIX } from '../../../model/lease/holder.ts'
 import { NETWORK_PREFIX } from '../etcd/client.ts'
 import type { StoreRecord } from '../etcd/layout.ts'
 import { MEMBER_KEYS } from '../etcd/member-keys.ts'
@@ -17,7 +18,6 @@ export const STORE_USERS = { root: 'root', join: 'join', node: 'node' } as const
 /** The role with which each invited host reads. */
 export const INVITED_ROLE = 'invited'
 export const INVITATIONS_PREFIX = '/flannelette/hosts/'
-export const LAST_HOLDERS_PREFIX = '/flannelette/last-holders/'
 
 const NODE_PASSWORD_KEY = '/flannelette/node-password'
 

@@ -1,15 +1,17 @@
 // The calls by which a node carries its state over to a new store.
-import { systemClock } from '../../../base/clock.ts'
-import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { silentLog } from '../../../base/log.ts'
 import { namedFew } from '../../../base/text.ts'
 import { type EtcdOptions, keyUnder } from '../../../config/etcd-options.ts'
+import { type Change, keysUnder } from '../../../daemon/store/etcd/calls.ts'
+import { holderKey } from '../../../daemon/store/etcd/name-keys.ts'
 import { type ConfigWrite, RestoreGuard } from '../../../daemon/store/etcd/restore-guard.ts'
-import { LEASE_TTL_MS } from '../../../model/lease/allocations.ts'
-import { identityInWords, type Lease, nameOf } from '../../../model/lease/lease.ts'
+import { findStatus } from '../../../model/instances/status-source.ts'
+import { collide } from '../../../model/lease/diff.ts'
+import { formatLeaseValue, formatSubnetKey } from '../../../model/lease/flannel-json.ts'
+import { formatHolder, type Holder } from '../../../model/lease/holder.ts'
+import { identityInWords, type Lease, leaseKey, nameOf } from '../../../model/lease/lease.ts'
 import type { Report } from '../../changes/report.ts'
 import { withCalls } from '../etcd/client.ts'
-import { withLeaseStore } from './node-list.ts'
 
 export type { ConfigWrite }
 
@@ -27,31 +29,55 @@ export function acceptConfig(config: ConfigWrite, stateDirectory: string): void 
 }
 
 /**
- * For a day, these leases keep the peers that have not joined yet reachable, and their subnets from new hosts.
- * @param keepsReservations true if a lease without an expiry, as that of an invited host, is to stay so
+ * Writes the leases of peers that have yet to join. They do not expire, so those peers stay reachable, and keep their subnets.
+ * @param stateDirectory that of the node which remembers the peers
  */
 export async function copyLeases(
   peers: readonly Lease[],
+  stateDirectory: string,
   login: EtcdOptions,
   report: Report,
-  { keepsReservations = false } = {},
 ): Promise<void> {
   if (peers.length === 0) return
-  const clock = systemClock()
-  const copied: string[] = []
-  await withLeaseStore(login, async (store) => {
+  const names = await readPeerNames(stateDirectory)
+  const copied: Lease[] = []
+  await withCalls(login, async (calls) => {
     for (const peer of peers) {
-      const expiresAtMs = keepsReservations && peer.expiresAtMs === null ? null : clock.wallMs() + LEASE_TTL_MS
-      try {
-        // At revision 0 the write succeeds only if the key does not exist.
-        await store.renew({ ...peer, revision: 0, expiresAtMs })
-        copied.push(identityInWords(peer.attributes))
-      } catch (error) {
-        if (!(error instanceof FlanneletteError) || error.code !== 'lease-conflict') throw error
-        report.note(`left out the lease ${nameOf(peer)}: ${inOneLine(error)}`)
-      }
+      const isFree = !copied.some((other) => collide(other, leaseKey(peer)))
+      const change = awaitedLease(peer, names.get(nameOf(peer)) ?? null, login.prefix)
+      if (isFree && (await calls.commit(change)).done) copied.push(peer)
+      else report.note(`left out the lease ${nameOf(peer)}: another node has its subnet`)
     }
   })
-  const duration = keepsReservations ? '' : ' for 24 hours'
-  if (copied.length > 0) report.changed(`gave the new store the leases of ${namedFew(copied)}${duration}`)
+  const addresses = copied.map(({ attributes }) => identityInWords(attributes))
+  if (copied.length > 0) report.changed(`gave the new store the leases of ${namedFew(addresses)}`)
+}
+
+/** Resolves with the names by subnet. A daemon that has started without its store knows none. */
+async function readPeerNames(stateDirectory: string): Promise<Map<string, string | undefined>> {
+  const found = await findStatus({ stateDirectory }).catch(() => null)
+  return new Map(found?.status.peers.map(({ subnet, hostName }) => [subnet, hostName]))
+}
+
+/** Returns the transaction that writes a lease and the record of its awaited holder, unless the subnet is taken. */
+function awaitedLease(peer: Lease, name: string | null, prefix: string): Change {
+  const subnets = leaseKey(peer)
+  const key = keyUnder(prefix, `subnets/${formatSubnetKey(subnets)}`)
+  const rivals = keysUnder(keyUnder(prefix, `subnets/${formatSubnetKey([subnets[0]])}`))
+  const holder: Holder = {
+    address: identityInWords(peer.attributes),
+    name,
+    machine: null,
+    isInvited: false,
+    isAsked: false,
+    awaited: peer.expiresAtMs === null ? 'invitation' : 'shared-token',
+  }
+  return {
+    when: [{ ...rivals, version: 0 }],
+    puts: [
+      { key, value: formatLeaseValue(peer.attributes), leaseId: null },
+      { key: holderKey(prefix, subnets), value: formatHolder(holder), leaseId: null },
+    ],
+    readOtherwise: { from: key, to: null },
+  }
 }

@@ -12,7 +12,7 @@ import { holderKey } from '../../../daemon/store/etcd/name-keys.ts'
 import { withStore } from '../../../daemon/with-store.ts'
 import { inAddressOrder } from '../../../model/lease/diff.ts'
 import { makeLease } from '../../../model/lease/flannel-json.ts'
-import { hostNameOf, parseHolder } from '../../../model/lease/holder.ts'
+import { type Holder, holderOfLease, hostNameOf, parseHolder } from '../../../model/lease/holder.ts'
 import { hasKey, identityInWords, type Lease, leaseKey, nameOf, sameSubnet } from '../../../model/lease/lease.ts'
 import type { LeaseStore, UnreadableEntry } from '../../../model/lease/lease-store.ts'
 import { canonicalNodeWord } from '../../../model/lease/node-word.ts'
@@ -32,6 +32,8 @@ export interface ListedNode {
   readonly invitation: Invitation | null
   /** `null` in a store that `init` has not made. */
   readonly admitted: Admission | null
+  /** Present for a node of a previous store that has yet to join this one. It has published no name. */
+  readonly awaited?: Holder
 }
 
 /** The network of a command, and its access to the store. */
@@ -81,7 +83,11 @@ export async function listAdmittedNodes(etcd: EtcdOptions): Promise<ListedNode[]
     const others = named
       .filter(({ lease }) => !invitations.some(({ subnets }) => hasKey(lease, subnets)))
       .map((node): ListedNode => ({ ...node, invitation: null, admitted: 'shared-token' }))
-    const nodes = [...invited, ...others]
+    const nodes = [...invited, ...others].map((node): ListedNode => {
+      const record = nameKeys.get(holderKey(etcd.prefix, leaseKey(node.lease)))
+      const holder = record && holderOfLease(node.lease, record)
+      return holder?.awaited === undefined ? node : { ...node, awaited: holder }
+    })
     return nodes.sort((a, b) => inAddressOrder(a.lease, b.lease))
   })
 }
@@ -121,15 +127,16 @@ export async function readSnapshot(
   }
 }
 
-/** Resolves with the leases that a new store has only from another node: a node publishes its holder once it uses the store. */
-export function readAwaitedLeases(options: RunOptions): Promise<Lease[]> {
-  const reading = withStore(options, async (store) => {
-    const leases = (await readSnapshot(store)).leases.filter((lease) => !isVacant(lease))
-    const holders = await Promise.all(leases.map((lease) => store.readHolder?.(lease)))
-    return leases.filter((_, index) => !holders[index])
-  })
+/** Resolves with the nodes that have yet to join the store of `init`. */
+export async function readAwaitedNodes(login: EtcdOptions): Promise<ListedNode[]> {
   // The result serves only advice, and the daemon reports a store that cannot be read.
-  return reading.catch(() => [])
+  const nodes = await listAdmittedNodes(login).catch(() => [])
+  return nodes.filter(({ awaited }) => awaited !== undefined)
+}
+
+/** Returns whether an awaited node has had a login of its own, or has been given one. */
+export function needsInvitation({ invitation, awaited }: ListedNode): boolean {
+  return invitation !== null || awaited?.awaited === 'invitation'
 }
 
 /** Returns the lease that the daemon of this host has last held, unless it has lost it. */
@@ -150,7 +157,7 @@ export function nodeAddress({ lease }: ListedNode): string | null {
 /** `db1 (192.0.2.11, 10.244.3.0/24)` */
 export function nodeInWords(node: ListedNode): string {
   const place = [nodeAddress(node), nameOf(node.lease)].filter((part) => part !== null).join(', ')
-  return `${node.name ?? 'the node'} (${place})`
+  return `${node.name ?? node.awaited?.name ?? 'the node'} (${place})`
 }
 
 /**
@@ -163,7 +170,7 @@ export function findNode(word: string, nodes: readonly ListedNode[]): ListedNode
   if (invited !== undefined) return invited
   const found = nodes.filter((node) => {
     const subnets = leaseKey(node.lease).map(formatPrefix)
-    const words = [node.name?.toLowerCase(), nodeAddress(node), ...subnets, subnets.join()]
+    const words = [(node.name ?? node.awaited?.name)?.toLowerCase(), nodeAddress(node), ...subnets, subnets.join()]
     return words.includes(wanted)
   })
   if (found.length <= 1) return found[0] ?? null

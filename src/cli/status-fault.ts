@@ -1,0 +1,32 @@
+// What `flannelette status` finds on a host of `init` or `join` that keeps its daemon from starting. A start that fails leaves
+// the status of the previous run, which knows nothing of it.
+import { FlanneletteError } from '../base/errors.ts'
+import type { HostFault } from '../host/faults/fault.ts'
+import { type LinkInfo, showJson } from '../host/ip.ts'
+import { WRITE_TLS_FILES } from '../model/status/setup-remedies.ts'
+import type { SetupRole } from '../model/status/setup-role.ts'
+import type { StatusReport } from '../model/status/status-report.ts'
+import { NODE_TLS } from '../setup/health/read-health.ts'
+import { readTlsMaterial } from '../setup/store/etcd/client.ts'
+import { nodeUnderlayFault } from '../tools/node/node-underlay.ts'
+
+export async function findHostFault({ daemon, status }: StatusReport, role: SetupRole): Promise<HostFault | null> {
+  const ofFiles = tlsFault(role)
+  // A daemon that runs reports its underlay itself.
+  if (ofFiles !== null || daemon === 'running') return ofFiles
+  // Without `ip`, doctor names that as the fault.
+  const links = await showJson<LinkInfo>('ip', ['address', 'show']).catch(() => null)
+  return links === null ? null : nodeUnderlayFault(status, links)
+}
+
+function tlsFault(setupRole: SetupRole): HostFault | null {
+  // Only root may read the key.
+  if (setupRole === 'external' || process.geteuid?.() !== 0) return null
+  try {
+    readTlsMaterial(NODE_TLS)
+    return null
+  } catch (error) {
+    if (!(error instanceof FlanneletteError)) throw error
+    return { cause: error.message, remedy: WRITE_TLS_FILES[setupRole] }
+  }
+}

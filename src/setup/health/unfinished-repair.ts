@@ -1,0 +1,69 @@
+// Finds what the repair of a network has left to do: nodes that have yet to join the new store, and a second store.
+import { shellCommand } from '../../base/shell-command.ts'
+import type { EtcdOptions } from '../../config/etcd-options.ts'
+import type { RunOptions } from '../../config/options.ts'
+import { identityInWords, subnetTexts } from '../../model/lease/lease.ts'
+import { inviteAgain, rejoinCommand } from '../../model/status/setup-remedies.ts'
+import { isServing, type StoreHealth, type StoreProblem } from '../../model/status/store-health.ts'
+import { readAbsentHosts } from '../hosts/absent-hosts.ts'
+import { httpsUrl } from '../store/etcd/layout.ts'
+import { type ListedNode, listAdmittedNodes, needsInvitation, nodeInWords } from '../store/network/node-list.ts'
+import { findSecondStore, type MissingHosts } from './two-stores.ts'
+
+/** Awaited nodes that get a problem of their own. */
+const MAX_NAMED_NODES = 8
+const NO_HOSTS: MissingHosts = { awaited: [], absent: [] }
+
+/**
+ * @param options those of the node
+ * @param asksHosts true to ask all hosts for a second store, which may take seconds
+ */
+export async function withUnfinishedRepair(
+  health: StoreHealth,
+  options: RunOptions,
+  asksHosts: boolean,
+): Promise<StoreHealth> {
+  const serving = health.members.find(isServing)
+  const port = Number(new URL(options.etcd.endpoints[0]!).port)
+  let store: string | null = null
+  let missing = NO_HOSTS
+  if (serving !== undefined) {
+    store = new URL(httpsUrl(serving.address, port)).host
+    // A host behind NAT does not reach its own member at the published address.
+    const endpoint = httpsUrl(serving.isThisHost ? '127.0.0.1' : serving.address, port)
+    // The daemon reports a store that cannot be read.
+    missing = await readMissingHosts({ ...options.etcd, endpoints: [endpoint] }, asksHosts).catch(() => NO_HOSTS)
+  }
+  const second = asksHosts ? await findSecondStore(health, store, missing, options) : null
+  const ofNodes = store === null ? [] : awaitedProblems(missing.awaited, store)
+  return { ...health, problems: [...(second === null ? [] : [second]), ...health.problems, ...ofNodes] }
+}
+
+async function readMissingHosts(login: EtcdOptions, readsAbsent: boolean): Promise<MissingHosts> {
+  const nodes = await listAdmittedNodes(login)
+  const absent = readsAbsent ? await readAbsentHosts(login, nodes) : []
+  return { awaited: nodes.filter(({ awaited }) => awaited !== undefined), absent }
+}
+
+/** @param store see `rejoinCommand` */
+export function awaitedProblems(nodes: readonly ListedNode[], store: string): StoreProblem[] {
+  const warning = (message: string, remedy: string): StoreProblem => ({
+    about: 'members',
+    severity: 'warning',
+    message,
+    remedy,
+  })
+  const problems = nodes.slice(0, MAX_NAMED_NODES).map((node) => {
+    const { lease, invitation, awaited } = node
+    const name = invitation?.name ?? awaited?.name ?? 'NAME'
+    const source = needsInvitation(node) ? inviteAgain(name, subnetTexts(lease)) : 'flannelette token'
+    const remove = shellCommand('flannelette', 'remove-node', identityInWords(lease.attributes))
+    return warning(
+      `${nodeInWords(node)} has not joined this store yet: it keeps its subnet, but learns of no change`,
+      `get a token on the first host with ${source}; then run on that node, or on its replacement: ${rejoinCommand(store)}; if it is lost for good: ${remove}`,
+    )
+  })
+  const others = nodes.length - problems.length
+  if (others > 0) problems.push(warning(`${others} more have not joined yet`, 'flannelette nodes lists them'))
+  return problems
+}

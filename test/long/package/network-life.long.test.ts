@@ -63,9 +63,9 @@ class Life {
   }
 
   get unusedSteps(): string[] {
-    // etcd-upgrade.long.test.ts and promotion.long.test.ts do these tasks.
+    // etcd-upgrade.long.test.ts, promotion.long.test.ts and owner.long.test.ts do these tasks.
     return this.#page.unused.filter(
-      (step) => !/^(Upgrade etcd|When the quorum is lost|Replace the first host) /.test(step),
+      (step) => !/^(Upgrade etcd|When the quorum is lost|Replace the first host|Two stores) /.test(step),
     )
   }
 

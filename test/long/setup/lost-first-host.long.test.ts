@@ -5,20 +5,8 @@ import { PATIENCE } from '../../support/host/member-steps.ts'
 import { joinLineIn } from '../../support/host/setup-steps.ts'
 import { keyOf } from '../../support/host/wireguard-leases.ts'
 import { outputOf, replaceStore, restoreBesideMembers, restoreOnMember } from '../../support/owner/lost-first-host.ts'
-import { initNetwork, perform } from '../../support/owner/operations.ts'
-import { createNetwork, type OwnedNetwork } from '../../support/owner/owned-network.ts'
-
-async function threeNodes(flags: string): Promise<OwnedNetwork> {
-  const network = await createNetwork()
-  const { first } = network
-  await first.boot(`init --iface vpn0 ${flags}`)
-  first.isNode = true
-  first.isMember = true
-  network.token = (await first.command('token -q')).trim()
-  for (const host of [1, 2] as const) await perform({ kind: 'join', host, at: 0 }, network)
-  await network.checkAll()
-  return network
-}
+import { initNetwork, perform, threeNodes } from '../../support/owner/operations.ts'
+import { createNetwork } from '../../support/owner/owned-network.ts'
 
 test('a node trusts no new store by itself, and reaches the peers that have not joined yet', async () => {
   const network = await threeNodes('--subnet 10.244.200.0/24')

@@ -1,10 +1,11 @@
-// Random operations of an owner on real etcd members: protection never weakens, no host loses its subnet, and ready nodes
-// forward (docs/contributing.md).
+// Random operations of an owner on real etcd members: protection never weakens, no host loses its subnet, ready nodes
+// forward, and no outage is silent, however slow the owner is (docs/contributing.md).
 // @module-tag debian-etcd
 import { onTestFailed, test } from 'vitest'
 import { initNetwork, perform } from '../../support/owner/operations.ts'
 import { createNetwork } from '../../support/owner/owned-network.ts'
-import { planOperations } from '../../support/owner/plan.ts'
+import { planDays, planOperations } from '../../support/owner/plan.ts'
+import { checkDoctorPasses, slowDownOwner } from '../../support/owner/slow-owner.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
 const OPERATIONS = 9
@@ -21,9 +22,11 @@ test.each(SEEDS)('the network survives the operations of seed %i', async (seed) 
     console.error(`seed ${seed}:\n${begun.join('\n')}`)
   })
   await initNetwork(network)
+  slowDownOwner(network, planDays(seed))
   for (const operation of planOperations(seed, OPERATIONS)) {
     begun.push(`${new Date().toISOString()} ${JSON.stringify(operation)}`)
     await perform(operation, network)
     await network.checkAll()
   }
+  await checkDoctorPasses(network)
 })

@@ -13,9 +13,9 @@ import {
 } from './disk-operations.ts'
 import { replaceStore, restoreBesideMembers } from './lost-first-host.ts'
 import { type OwnedHost, VPN } from './owned-host.ts'
-import type { OwnedNetwork } from './owned-network.ts'
+import { createNetwork, type OwnedNetwork } from './owned-network.ts'
 import type { Operation } from './plan.ts'
-import { promote } from './promotion.ts'
+import { promote, promoteDuringSplit } from './promotion.ts'
 
 /** Longer than the interval at which a keeper checks its address, milliseconds. */
 const LINK_GONE_MS = 3000
@@ -26,6 +26,18 @@ export async function initNetwork(network: OwnedNetwork): Promise<void> {
   first.isNode = true
   first.isMember = true
   network.token = (await first.command('token -q')).trim()
+}
+
+export async function threeNodes(flags: string): Promise<OwnedNetwork> {
+  const network = await createNetwork()
+  const { first } = network
+  await first.boot(`init --iface vpn0 ${flags}`)
+  first.isNode = true
+  first.isMember = true
+  network.token = (await first.command('token -q')).trim()
+  for (const host of [1, 2] as const) await perform({ kind: 'join', host, at: 0 }, network)
+  await network.checkAll()
+  return network
 }
 
 export async function perform(operation: Operation, network: OwnedNetwork): Promise<void> {
@@ -80,6 +92,10 @@ export async function perform(operation: Operation, network: OwnedNetwork): Prom
     case 'promote':
       if (operation.addsMembers) await addAllMembers(network)
       return promote(operation, network)
+    case 'split':
+      if (operation.addsMembers) await addAllMembers(network)
+      await promoteDuringSplit(operation, network)
+      return restoreLostMembers(network)
     case 'restore-beside-members':
       return restoreBesideMembers(network)
   }
@@ -127,6 +143,11 @@ async function addAllMembers(network: OwnedNetwork): Promise<void> {
     await addMember(host, network)
     await network.checkAll()
   }
+}
+
+/** The old store still lists the member that a promotion has ended. */
+async function restoreLostMembers(network: OwnedNetwork): Promise<void> {
+  for (const host of network.members.filter(({ hasStore }) => !hasStore)) await addMember(host, network)
 }
 
 async function replaceDisk(host: OwnedHost, network: OwnedNetwork): Promise<void> {

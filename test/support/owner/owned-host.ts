@@ -7,6 +7,7 @@ import { get } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { expect, onTestFinished } from 'vitest'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
+import { STORE_DIRECTORY } from '../../../src/setup/store/etcd/layout.ts'
 import { etcdFolder } from '../etcd/etcd-versions.ts'
 import { ip, ownNamespace } from '../host/own-namespace.ts'
 import { PrivateHost, type Started } from '../host/private-host.ts'
@@ -36,11 +37,15 @@ export class OwnedHost {
   /** True from when the node encrypts until the owner chooses another backend. */
   mustEncrypt = false
   invitation: { readonly name: string; readonly token: string } | null = null
+  /** Runs before each command that the owner types to change something. */
+  beforeStep: () => Promise<void> = async () => {}
+  readonly #switches: string
   readonly #history: Started[] = []
   readonly #running: Started[] = []
 
-  private constructor(machine: PrivateHost, number: number) {
+  private constructor(machine: PrivateHost, number: number, switches: string) {
     this.machine = machine
+    this.#switches = switches
     this.number = number
     this.address = `${VPN}${number + 1}`
   }
@@ -55,7 +60,7 @@ export class OwnedHost {
       ip('-n', namespace, 'link', 'set', link, 'up')
     }
     const machine = await PrivateHost.inNamespace(namespace)
-    const host = new OwnedHost(machine.withProgram(program), number)
+    const host = new OwnedHost(machine.withProgram(program), number, switches)
     // wireguard-go outlives the daemon, and ends with its device.
     onTestFinished(() => host.switchOff())
     await machine.sh(`ip route add default via ${OUTSIDE}254; ${COUNT_LEAKS}`)
@@ -66,6 +71,10 @@ export class OwnedHost {
 
   get isOn(): boolean {
     return this.#running.length > 0
+  }
+
+  get hasStore(): boolean {
+    return existsSync(this.machine.pathOf(STORE_DIRECTORY))
   }
 
   get log(): string {
@@ -96,6 +105,7 @@ export class OwnedHost {
 
   /** Resolves with the standard output of a command that must succeed. */
   async command(line: string): Promise<string> {
+    await this.beforeStep()
     const { exitCode, stdout, stderr } = await this.machine.command(line, this.#variables)
     expect(exitCode, `${line}: ${stderr}`).toBe(0)
     return stdout
@@ -110,6 +120,7 @@ export class OwnedHost {
 
   /** Also resolves when the command fails. */
   async tryToBoot(line: string): Promise<string> {
+    await this.beforeStep()
     const { output } = this.#start(line, [])
     await expect.poll(() => output.stderr, START).toMatch(/running in the foreground|^flannelette: /m)
     return output.stderr
@@ -154,6 +165,17 @@ export class OwnedHost {
   async setLink(state: 'up' | 'down'): Promise<void> {
     const address = state === 'up' ? `ip address add ${this.address}/24 dev vpn0` : ''
     await this.machine.sh(`ip -4 address flush dev vpn0; ip link set vpn0 ${state}; ${address}`)
+  }
+
+  /** Separates vpn0 from the other hosts, or ends that. The link keeps its carrier and its address. */
+  setCutOff(isCutOff: boolean): void {
+    ip('-n', this.#switches, 'link', 'set', `vpn0-${this.number}`, ...(isCutOff ? ['nomaster'] : ['master', 'vpn0']))
+  }
+
+  /** Moves the expiry of the lease on the disk into the past. */
+  async ageLease(): Promise<void> {
+    const path = `${STATE_DIRECTORY}/lease.json`
+    await this.machine.sh(`[ ! -f ${path} ] || sed -i -E 's/(Expires[\\":]+)[0-9]{4}/\\12001/' ${path}`)
   }
 
   /** Resolves with `null` while no daemon answers. */

@@ -22,6 +22,14 @@ export type Operation =
       readonly returns: 'never' | 'early' | 'late'
       readonly cutAfter: (typeof PROMOTION_STEPS)[number] | null
     }
+  | {
+      /** A node is cut off, and takes the place of a first host that still runs. */
+      readonly kind: 'split'
+      readonly survivor: number
+      readonly addsMembers: boolean
+      /** The store that the owner prefers afterwards. */
+      readonly keeps: 'old' | 'new'
+    }
   | { readonly kind: 'backup' | 'replace-token' | 'restore-beside-members' }
   | {
       readonly kind: 'new-store'
@@ -61,10 +69,9 @@ interface Model {
 type Picker = <T>(choices: readonly T[]) => T
 type Choice = readonly [weight: number, operations: readonly Operation[]]
 
-/** Each plan begins with a second node and a backup, and ends with a loss of the first disk, and then of the first host. */
+/** Each plan begins with a second node and a backup, and ends with a loss of the first disk, and then with a promotion. */
 export function planOperations(seed: number, count: number): Operation[] {
-  // Neighbouring seeds of the generator begin with nearly the same number.
-  const random = seededRandom(createHash('sha256').update(String(seed)).digest().readUInt32BE())
+  const random = randomOf(String(seed))
   const pick: Picker = (choices) => choices[Math.floor(random() * choices.length)]!
   const model: Model = {
     nodes: new Set([0]),
@@ -100,14 +107,27 @@ export function planOperations(seed: number, count: number): Operation[] {
     add({ kind: 'restore-beside-members' })
   }
   for (const host of others) if (!model.nodes.has(host)) add({ kind: pick(['invite', 'join'] as const), host, at: 0 })
-  add({
-    kind: 'promote',
-    survivor: pick([0, 1]),
-    addsMembers: pick([true, false, false]),
-    returns: pick(['never', 'early', 'late'] as const),
-    cutAfter: pick([null, pick(PROMOTION_STEPS)]),
-  })
+  add(drawPromotion(pick))
   return plan
+}
+
+/** Returns a function that decides before each step of the owner whether days pass first. */
+export function planDays(seed: number): () => boolean {
+  const random = randomOf(`days of ${seed}`)
+  return () => random() < 0.5
+}
+
+/** Neighbouring seeds of the generator begin with nearly the same number. */
+function randomOf(seed: string): () => number {
+  return seededRandom(createHash('sha256').update(seed).digest().readUInt32BE())
+}
+
+function drawPromotion(pick: Picker): Operation {
+  const hosts = { survivor: pick([0, 1]), addsMembers: pick([true, false, false]) }
+  const returns = pick(['never', 'early', 'late'] as const)
+  const cutAfter = pick([null, pick(PROMOTION_STEPS)])
+  const keeps = pick([null, null, 'old', 'new'] as const)
+  return keeps === null ? { kind: 'promote', ...hosts, returns, cutAfter } : { kind: 'split', ...hosts, keeps }
 }
 
 function choicesIn(model: Model, pick: Picker): Choice[] {

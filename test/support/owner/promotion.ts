@@ -1,14 +1,13 @@
-// A node takes the place of a lost first host, which may return. The owner types what is printed.
+// A node takes the place of a lost first host, which may return, or of one that it merely cannot reach. The owner types what is printed.
 import { expect } from 'vitest'
-import { joinLineIn } from '../host/setup-steps.ts'
 import { outputOf } from './lost-first-host.ts'
 import type { OwnedHost } from './owned-host.ts'
 import type { OwnedNetwork } from './owned-network.ts'
 import type { Operation } from './plan.ts'
+import { checkNoSilentOutage, diagnose } from './slow-owner.ts'
 
 const WAIT = { timeout: 90_000, interval: 500 }
 const PROMOTE = 'init --same-host'
-const JOIN_ADVICE = /get a token there with flannelette (.*?);.*? with: flannelette (join .*?--same-host)/
 
 export async function promote(
   { survivor, returns, cutAfter }: Extract<Operation, { kind: 'promote' }>,
@@ -33,24 +32,61 @@ export async function promote(
   network.revoked.push(network.token)
   await network.checkPaths()
   expect(await other.tryToBoot(PROMOTE)).toContain(`flannelette join ${successor.address}`)
+  const awaitedAdvice = `flannelette remove-node ${lost.address}`
+  for (const line of ['status', 'doctor']) expect(await outputOf(successor, line)).toContain(awaitedAdvice)
 
   if (returns === 'never') {
     await successor.command(`remove-node ${lost.subnet} --yes`)
     lost.isNode = false
   }
   if (returns === 'early') await bringBack(lost)
-  await joinAsAdvised(other, successor)
+  await joinAsAdvised(other, successor, network)
   if (returns === 'late') await bringBack(lost)
   if (returns !== 'never') {
-    expect(await outputOf(successor, 'doctor')).not.toMatch(JOIN_ADVICE)
-    await joinAsAdvised(lost, successor)
+    await joinAsAdvised(lost, successor, network)
     expect(await lost.machine.sh('ss -Hltn')).not.toContain(':2479')
   }
   expect(successor.config()).toBe(config)
+  await checkLeases(network)
+}
+
+export async function promoteDuringSplit(
+  { survivor, keeps }: Extract<Operation, { kind: 'split' }>,
+  network: OwnedNetwork,
+): Promise<void> {
+  const previous = network.first
+  const others = network.nodes.filter((host) => host !== previous)
+  const promoted = others[survivor]!
+  const third = others.find((host) => host !== promoted)!
+  const losesQuorum = promoted.isMember && network.members.length === 2
+  promoted.setCutOff(true)
+  await expect.poll(() => outputOf(promoted, 'status'), WAIT).toContain(`flannelette ${PROMOTE}`)
+  expect(await promoted.boot(PROMOTE)).toContain('reaches no other node')
+  promoted.setCutOff(false)
+
+  if (keeps === 'old' && !losesQuorum) {
+    await joinAsAdvised(promoted, previous, network)
+    expect(promoted.hasStore).toBe(false)
+  } else {
+    for (const host of [third, previous]) await joinAsAdvised(host, promoted, network)
+    network.first = promoted
+    for (const host of network.hosts) host.isMember = host === promoted
+    network.revoked.push(network.token)
+  }
+  await checkLeases(network)
+}
+
+/** Each node has its subnet and its kind of login, and only the lease of an invited host does not expire. */
+async function checkLeases(network: OwnedNetwork): Promise<void> {
   expect((await network.leasedSubnets()).sort()).toEqual(network.nodes.map(({ subnet }) => subnet).sort())
-  const { nodes } = JSON.parse(await successor.command('nodes --json'))
+  const { nodes } = JSON.parse(await network.first.command('nodes --json'))
   for (const { invitation, subnet } of network.nodes.filter((host) => host.invitation !== null)) {
     expect(nodes).toContainEqual(expect.objectContaining({ name: invitation!.name, subnet, admitted: 'invitation' }))
+  }
+  for (const host of network.nodes) {
+    expect((await host.status())?.lease?.expiresAt === null, `host ${host.number} has a reservation`).toBe(
+      host.invitation !== null,
+    )
   }
 }
 
@@ -61,12 +97,14 @@ async function bringBack(host: OwnedHost): Promise<void> {
   if (Members.length === 1) await host.boot('init')
 }
 
-async function joinAsAdvised(host: OwnedHost, first: OwnedHost): Promise<void> {
-  const diagnosis = await outputOf(host, 'doctor')
-  expect(diagnosis).toMatch(JOIN_ADVICE)
-  const [, getToken, join] = JOIN_ADVICE.exec(diagnosis)!
-  const token = joinLineIn(await first.command(getToken!))
-    .split(' ')
-    .at(-1)!
-  await host.boot(join!.replace('TOKEN', token))
+/** The owner reads `doctor` on the host that is to join, and types the command that leads to the store of `first`. */
+async function joinAsAdvised(host: OwnedHost, first: OwnedHost, network: OwnedNetwork): Promise<void> {
+  await host.beforeStep()
+  await checkNoSilentOutage(network)
+  const join = `join ${first.address}:2479 --token TOKEN --same-host`
+  const advice = { exitCode: 1, text: expect.stringContaining(`flannelette ${join}`) }
+  await expect.poll(() => diagnose(host), WAIT).toEqual(advice)
+  const source = host.invitation === null ? 'token' : `invite ${host.invitation.name} --subnet ${host.subnet}`
+  const token = (await first.command(`${source} -q`)).trim()
+  await host.boot(join.replace('TOKEN', token))
 }

@@ -1,0 +1,83 @@
+// Repairs that the owner leaves unfinished for days, in the forms that the seeded test of an owner does not draw.
+// @module-tag debian-etcd
+import { expect, test } from 'vitest'
+import { PATIENCE } from '../../support/host/member-steps.ts'
+import { joinLineIn } from '../../support/host/setup-steps.ts'
+import { outputOf } from '../../support/owner/lost-first-host.ts'
+import { threeNodes } from '../../support/owner/operations.ts'
+import { type OwnedHost, VPN } from '../../support/owner/owned-host.ts'
+import { checkDoctorPasses, diagnose, letDaysPass } from '../../support/owner/slow-owner.ts'
+
+test('days after a promotion, the hosts that have not joined are reachable, and doctor names both stores', async () => {
+  const network = await threeNodes('--network 10.244.0.0/16')
+  const [first, second, third] = network.hosts as [OwnedHost, OwnedHost, OwnedHost]
+  await checkDoctorPasses(network)
+  await first.switchOff()
+  expect(await second.boot('init --same-host')).not.toContain('reaches no other node')
+  await letDaysPass(network)
+  await network.checkPaths()
+  expect(await outputOf(second, 'status')).toContain(`host2 (${third.address}, ${third.subnet}) has not joined`)
+  expect(await outputOf(second, 'nodes')).toContain('not joined yet')
+
+  await first.boot('init')
+  await letDaysPass(network)
+  expect(await network.leasedSubnets()).not.toContain(second.subnet)
+  for (const host of network.hosts) {
+    const { exitCode, text } = await diagnose(host)
+    expect(exitCode).toBe(1)
+    for (const { address } of [first, second]) expect(text).toContain(`join ${address}:2479 --token TOKEN --same-host`)
+  }
+
+  // The owner declares them two networks.
+  await first.command(`remove-node ${second.address}`)
+  for (const name of ['host0', 'host2']) await second.command(`remove-node ${name} --yes`)
+  await checkDoctorPasses(network)
+})
+
+test('a lost first host gets its subnet back on new hardware, and a host that has left is not missed', async () => {
+  const network = await threeNodes('--network 10.244.0.0/16')
+  const [lost, second, third] = network.hosts as [OwnedHost, OwnedHost, OwnedHost]
+  await lost.switchOff()
+  await second.boot('init --same-host')
+  network.first = second
+  for (const host of network.hosts) host.isMember = host === second
+  await letDaysPass(network)
+  await lost.installSystem()
+  lost.address = `${VPN}20`
+  await lost.setLink('up')
+  const join = joinLineIn(await second.command('token'))
+  for (const host of [lost, third]) await host.boot(`${join} --same-host`)
+  await network.checkAll()
+  for (const host of network.hosts) expect((await host.status())?.lease?.expiresAt).toEqual(expect.any(String))
+
+  const notes = '. /var/lib/flannelette-etcd/etcdctl.env; etcdctl get --prefix /flannelette/last-holders/'
+  await expect.poll(() => second.machine.sh(notes), PATIENCE).toContain('host2')
+  await third.command('leave --yes')
+  third.isNode = false
+  await third.boot('init --iface vpn0 --network 10.245.0.0/16')
+  await checkDoctorPasses(network)
+})
+
+test('status names what keeps a daemon from starting, and the remedy for a key of another store works', async () => {
+  const network = await threeNodes('--network 10.244.0.0/16')
+  const host = network.hosts[1]!
+  await host.switchOff()
+  await host.machine.sh('ip -4 address flush dev vpn0')
+  expect(await outputOf(host, 'status')).toMatch(/does not run, and vpn0 .*10\.8\.0\.2/)
+  await host.setLink('up')
+  expect(await outputOf(host, 'status')).toContain('was stopped')
+
+  // A kill between the writes of certificate and key leaves such a pair.
+  const joins = new Map([
+    [host, joinLineIn(await network.first.command('token'))],
+    [network.first, 'init'],
+  ])
+  for (const [damaged, line] of joins) {
+    await damaged.switchOff()
+    await damaged.machine.sh('openssl genpkey -algorithm ed25519 -out /etc/flannelette/client.key')
+    expect(await outputOf(damaged, 'status')).toMatch(/does not run, and .* is not the key of .* was interrupted/)
+    for (const command of ['doctor', 'nodes']) expect(await outputOf(damaged, command)).not.toContain('unexpected')
+    await damaged.boot(line)
+  }
+  await network.checkAll()
+})

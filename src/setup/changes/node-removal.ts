@@ -125,7 +125,8 @@ export async function releaseLease(options: RunOptions, { changed, warn }: Repor
     const members = knownMembers(options.stateDirectory)
     if (members === undefined || parseInvitedUser(options.etcd.username) !== null) return
     const login = { ...options.etcd, endpoints: members.endpoints(options.etcd.endpoints) }
-    await recordDeparture(login, leaseKey(stored))
+    // Without this record, doctor may ask this host for a second store, as it asks one whose lease has expired.
+    await recordDeparture(login, leaseKey(stored)).catch(() => {})
   }
   await withStore(options, release, isAtAddress ? STORE_LIMIT_MS : STORE_LIMIT_MS + RESPONSE_TIMEOUT_MS)
 }

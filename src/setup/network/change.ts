@@ -207,7 +207,7 @@ function refuseStranding(leases: readonly Lease[], { before, after, mayDropIpv6 
   const listed = reservations.map((lease) => described(lease, nameOf(lease)))
   throw setupError(
     `other address families would strand ${pluralize(reservations.length, 'reservation')}: ${namedFew(listed)}`,
-    'free them with flannelette remove-node, and invite or reserve these hosts again after the change',
+    'let the hosts join that flannelette status names; free the others with flannelette remove-node, and invite or reserve them again after the change',
   )
 }
 

@@ -1,8 +1,10 @@
 // Repairs that the owner leaves unfinished for days, in the forms that the seeded test of an owner does not draw.
 // @module-tag debian-etcd
 import { expect, test } from 'vitest'
+import { etcdFolder } from '../../support/etcd/etcd-versions.ts'
 import { PATIENCE } from '../../support/host/member-steps.ts'
 import { joinLineIn } from '../../support/host/setup-steps.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { outputOf } from '../../support/owner/lost-first-host.ts'
 import { threeNodes } from '../../support/owner/operations.ts'
 import { type OwnedHost, VPN } from '../../support/owner/owned-host.ts'
@@ -56,6 +58,18 @@ test('a lost first host gets its subnet back on new hardware, and a host that ha
   third.isNode = false
   await third.boot('init --iface vpn0 --network 10.245.0.0/16')
   await checkDoctorPasses(network)
+})
+
+test('at a terminal, a node that is cut off asks before it becomes the first host', async () => {
+  const network = await threeNodes('--network 10.244.0.0/16')
+  const host = network.hosts[1]!
+  host.setCutOff(true)
+  const promote = `PATH=${etcdFolder('3.4')}:$PATH ${flannelette('init', '--same-host').join(' ')}`
+  const printed = await host.machine.sh(`echo n | script -qc '${promote}' /dev/null`)
+  expect(printed).toMatch(/reaches no other node.*\[y\/N\].*nothing was changed/s)
+  expect(host.hasStore).toBe(false)
+  host.setCutOff(false)
+  await network.checkAll()
 })
 
 test('status names what keeps a daemon from starting, and the remedy for a key of another store works', async () => {

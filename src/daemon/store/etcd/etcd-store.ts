@@ -439,8 +439,7 @@ export class EtcdStore implements LeaseStore {
 
   async #isReservation(lease: Lease): Promise<boolean> {
     if (lease.expiresAtMs !== null) return false
-    if (this.#invitee !== null || this.#members === undefined) return true
-    return !(await this.#names.isAwaited(lease))
+    return this.#invitee !== null || !(await this.#names.isAwaited(lease))
   }
 
   async #grant(): Promise<Lifetime> {

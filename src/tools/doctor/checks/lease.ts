@@ -114,7 +114,11 @@ function evaluateExpiry(lease: NonNullable<DaemonStatus['lease']>, now: number):
   if (expiresAt === null) return ok(`lease ${subnet}, never expires`)
   const left = Date.parse(expiresAt) - now
   const remedy = 'restore the connection to the store, then restart the daemon'
-  if (left <= 0) return error(`the lease ${subnet} expired ${formatSpan(-left)} ago: peers remove this node`, remedy)
+  if (left <= 0) {
+    const message = `the lease ${subnet} expired ${formatSpan(-left)} ago: peers remove this node`
+    // A store that has replaced this node's keeps the lease, and needs a join.
+    return { ...error(message, remedy), causes: ['store-members'] }
+  }
   // A small --subnet-lease-renew-margin puts the renewal close to the expiry.
   const isOnSchedule = state === 'held' && renewsAt !== null && Date.parse(renewsAt) > now
   if (left >= LATE_MS || isOnSchedule) return ok(`lease ${subnet} for ${formatSpan(left)} more`)

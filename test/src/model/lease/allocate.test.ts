@@ -49,6 +49,16 @@ describe('chooseSubnets', () => {
     expect(choice.discard).toEqual(old)
   })
 
+  test('the subnet of a host that may return is taken last, except by that host', () => {
+    const network = rangeOf('10.244.0.0/16', { SubnetMin: '10.244.1.0', SubnetMax: '10.244.2.0' })
+    const avoided = prefixes('10.244.1.0/24')
+    const chosen = (leases: Lease[], previousSubnets: Ipv4Prefix[] = []) =>
+      outcome(chooseSubnets({ network, publicIp: A, previousSubnets, avoided }, leases, [], () => 0))
+    expect(chosen([])).toBe('create 10.244.2.0/24')
+    expect(chosen([hostLease(2, '10.244.2.0/24')])).toBe('create 10.244.1.0/24')
+    expect(chosen([], [parsePrefix('10.244.1.0/24')!])).toBe('create 10.244.1.0/24')
+  })
+
   test('a remembered subnet that is free is taken again', () => {
     expect(outcome(choose([hostLease(2)], '10.244.1.0/24'))).toBe('create 10.244.1.0/24')
   })

@@ -56,3 +56,11 @@ test('an invited member is sent to a new store with its own invitation', () => {
   const { problems } = evaluateStore([member(0, 'waiting', null), replaced], null, username)
   expect(problems[0]?.remedy).toContain('flannelette invite db1 --subnet 10.244.7.0/24')
 })
+
+test('if a former member runs another store beside one that works, the owner may keep either', () => {
+  const replaced = { ...member(1, 'unreachable', null), otherStore: 'https://192.0.2.2:2479' }
+  const { problems } = evaluateStore([member(0, 'healthy', null), replaced, member(2, 'healthy', null)], null)
+  expect(problems[0]?.remedy).toMatch(
+    /keep this store.* join 192\.0\.2\.1:2479 .*keep the other.* join 192\.0\.2\.2:2479 /,
+  )
+})

@@ -1,0 +1,77 @@
+// The leases that a new store gets from a node, and the hosts that it has lost sight of, with a real etcd.
+// @module-tag etcd
+import { expect, onTestFinished, test } from 'vitest'
+import { systemClock } from '../../../src/base/clock.ts'
+import { silentLog } from '../../../src/base/log.ts'
+import { openEtcdStore } from '../../../src/daemon/store/etcd/etcd-store.ts'
+import { type Lease, nameOf } from '../../../src/model/lease/lease.ts'
+import { KnownMembers } from '../../../src/model/state/store-members.ts'
+import type { Report } from '../../../src/setup/changes/report.ts'
+import { awaitedProblems } from '../../../src/setup/health/unfinished-repair.ts'
+import { readAbsentHosts } from '../../../src/setup/hosts/absent-hosts.ts'
+import { clientOptions, withEtcd } from '../../../src/setup/store/etcd/client.ts'
+import { noteLastHolders } from '../../../src/setup/store/first-host/last-holders.ts'
+import { rootOptions } from '../../../src/setup/store/first-host/provision.ts'
+import { copyLeases } from '../../../src/setup/store/network/carry-over.ts'
+import { listAdmittedNodes, readAwaitedNodes } from '../../../src/setup/store/network/node-list.ts'
+import { PREFIX } from '../../support/etcd/etcd-network.ts'
+import { firstHost, joinAs } from '../../support/etcd/first-host.ts'
+import { createOwnStore, etcdctlAsRoot } from '../../support/etcd/own-store.ts'
+import { request, startManager } from '../../support/etcd/store-harness.ts'
+import { hostLease } from '../../support/host/peer-lease.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+
+const TOOLS = { clock: systemClock(), log: silentLog, random: () => 0, hostName: 'host' }
+const SILENT: Report = { changed: () => {}, note: () => {}, warn: () => {} }
+
+function peer(number: number, expiresAtMs: number | null = 1): Lease {
+  return { ...hostLease(number, `10.244.${number}.0/24`), expiresAtMs }
+}
+
+test('a copied lease does not expire until its host has joined, in whatever way it does', async () => {
+  const { directory, access } = await createOwnStore()
+  const login = clientOptions(access)
+  const etcdctl = (words: string) => etcdctlAsRoot(directory, words).text.trim()
+  await copyLeases([peer(1), peer(2), peer(3), peer(4, null), peer(5)], temporaryDirectory(), login, SILENT)
+  expect(etcdctl('lease list')).toBe('found 0 leases')
+  const problems = awaitedProblems(await readAwaitedNodes(login), '192.0.2.9:2479')
+  expect(problems).toHaveLength(5)
+  expect(problems[0]?.remedy).toMatch(/flannelette token.*join 192.0.2.9:2479 .*remove-node 192.0.2.1$/)
+  expect(problems[3]?.remedy).toContain('flannelette invite NAME --subnet 10.244.4.0/24')
+
+  const { lease } = await joinAs(access, 'host1', '192.0.2.1')
+  expect(nameOf(lease)).toBe('10.244.1.0/24')
+  expect(lease.expiresAtMs).not.toBeNull()
+
+  // This daemon has started without the store, and so acquires nothing.
+  const store = openEtcdStore(login, TOOLS)
+  onTestFinished(() => store.close())
+  const { owned } = startManager(peer(2), { ...TOOLS, store }, false)
+  await expect.poll(() => owned.at(-1)?.expiresAtMs, { timeout: 30_000 }).toBeGreaterThan(Date.now())
+
+  // flanneld writes only the lease.
+  etcdctl(`put ${PREFIX}/subnets/10.244.3.0-24 '{"PublicIP":"192.0.2.3"}'`)
+  await firstHost(directory).removeNode('192.0.2.5', '--yes')
+  expect((await readAwaitedNodes(login)).map((node) => nameOf(node.lease))).toEqual(['10.244.4.0/24'])
+})
+
+test('a host whose lease has expired stays known until it is removed, and a new node avoids its subnet', async () => {
+  const { directory, access } = await createOwnStore()
+  const root = rootOptions(directory)
+  const readAbsent = async () => (await readAbsentHosts(root, await listAdmittedNodes(root))).map(({ key }) => key)
+  const { store, lease } = await joinAs(access, 'host1', '192.0.2.1', '10.244.1.0/24')
+  await withEtcd(root, noteLastHolders)
+  expect(await readAbsent()).toEqual([])
+  // An expiry deletes the same keys.
+  await store.release(lease)
+  expect(await readAbsent()).toEqual(['10.244.1.0-24'])
+
+  const ofNewNode = openEtcdStore(clientOptions(access), TOOLS, new KnownMembers(temporaryDirectory()))
+  onTestFinished(() => ofNewNode.close())
+  expect(nameOf(await ofNewNode.acquire(request('192.0.2.2')))).toBe('10.244.2.0/24')
+
+  const { removeNode } = firstHost(directory)
+  expect((await removeNode('host1')).outcome).toBe('removed')
+  expect(await readAbsent()).toEqual([])
+  expect((await removeNode('host1')).outcome).toBe('nothing-to-do')
+})

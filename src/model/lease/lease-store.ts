@@ -138,6 +138,8 @@ export interface LeaseStore {
   readReservation?(): Promise<Lease | null>
   /** Returns what the holder of a lease has published about itself; absent or `null` without that. */
   readHolder?(lease: Lease): Promise<Holder | null>
+  /** For the store of `init`: records that the holder of these subnets has gone for good, unless a lease has them. */
+  recordDeparture?(subnets: LeaseKey): Promise<void>
   /** Asks the holder of a lease whether it runs; that takes up to `RESPONSE_TIMEOUT_MS`. Absent: `unknown`. */
   askHolder?(lease: Lease, signal: AbortSignal): Promise<HolderState>
   /** Reads `hostNames` now, for a command that does not watch. */

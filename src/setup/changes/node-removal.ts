@@ -28,7 +28,6 @@ import { type LeaseStore, RESPONSE_TIMEOUT_MS } from '../../model/lease/lease-st
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { type PersistedLease, StateDirectory } from '../../model/state/state-directory.ts'
 import { knownMembers } from '../../model/state/store-members.ts'
-import { recordDeparture } from '../hosts/absent-hosts.ts'
 import { removeEmptyBuiltIns } from './netfilter.ts'
 import type { Report } from './report.ts'
 import { keyFileIn } from './wireguard-key.ts'
@@ -121,12 +120,9 @@ export async function releaseLease(options: RunOptions, { changed, warn }: Repor
       return warn(`the lease of ${subnetsInWords(own)} stays, because it is that of another host: ${why}`)
     await store.release(stored)
     changed(`released the lease of ${subnetsInWords(own)}`)
-    // An invited host leaves a vacant lease behind.
-    const members = knownMembers(options.stateDirectory)
-    if (members === undefined || parseInvitedUser(options.etcd.username) !== null) return
-    const login = { ...options.etcd, endpoints: members.endpoints(options.etcd.endpoints) }
+    if (knownMembers(options.stateDirectory) === undefined) return
     // Without this record, doctor may ask this host for a second store, as it asks one whose lease has expired.
-    await recordDeparture(login, leaseKey(stored)).catch(() => {})
+    await store.recordDeparture?.(leaseKey(stored)).catch(() => {})
   }
   await withStore(options, release, isAtAddress ? STORE_LIMIT_MS : STORE_LIMIT_MS + RESPONSE_TIMEOUT_MS)
 }

@@ -7,7 +7,14 @@ import { nameOperand, shellCommand } from '../../base/shell-command.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
 import { withStore } from '../../daemon/with-store.ts'
-import { identityInWords, type Lease, leaseKey, sameHolder, subnetsInWords } from '../../model/lease/lease.ts'
+import {
+  identityInWords,
+  type Lease,
+  type LeaseKey,
+  leaseKey,
+  sameHolder,
+  subnetsInWords,
+} from '../../model/lease/lease.ts'
 import { canonicalNodeWord } from '../../model/lease/node-word.ts'
 import { ON_FIRST_HOST, REPLACE_FIRST_HOST } from '../../model/status/setup-remedies.ts'
 import { setupError } from '../changes/record.ts'
@@ -15,6 +22,7 @@ import type { Report } from '../changes/report.ts'
 import { noteLimitation } from '../health/read-health.ts'
 import { withCalls, withEtcd } from '../store/etcd/client.ts'
 import { type PublishedMember, readMembers } from '../store/etcd/member-keys.ts'
+import { readAbsentHosts } from '../store/first-host/last-holders.ts'
 import { asRoot, withAccountsLock } from '../store/first-host/provision.ts'
 import { refuseReplacedHost } from '../store/first-host/replaced-host.ts'
 import { deleteAccount } from '../store/logins/accounts.ts'
@@ -30,8 +38,8 @@ import {
   nodeInWords,
   readNodes,
   readOwnLease,
+  withLeaseStore,
 } from '../store/network/node-list.ts'
-import { readAbsentHosts, recordDeparture } from './absent-hosts.ts'
 import { readKnownHosts } from './known-hosts.ts'
 import { endOpenWatches } from './store-restart.ts'
 
@@ -126,6 +134,10 @@ async function forgetAbsentHosts(
     report.changed(`removed the last holder of ${formatPrefix(subnets[0])}, whose lease had expired`)
   }
   return named.length > 0
+}
+
+function recordDeparture(login: EtcdOptions, subnets: LeaseKey): Promise<void> {
+  return withLeaseStore(login, async (store) => store.recordDeparture?.(subnets))
 }
 
 /** Removes a lost member whose lease has expired, or has gone to a replacement at another address. */

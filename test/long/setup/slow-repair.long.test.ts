@@ -18,7 +18,8 @@ test('days after a promotion, the hosts that have not joined are reachable, and 
   expect(await second.boot('init --same-host')).not.toContain('reaches no other node')
   await letDaysPass(network)
   await network.checkPaths()
-  expect(await outputOf(second, 'status')).toContain(`host2 (${third.address}, ${third.subnet}) has not joined`)
+  const awaited = `host2 (${third.address}, ${third.subnet}) has not joined`
+  await expect.poll(() => outputOf(second, 'status'), PATIENCE).toContain(awaited)
   expect(await outputOf(second, 'nodes')).toContain('not joined yet')
 
   await first.boot('init')

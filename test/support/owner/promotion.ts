@@ -33,7 +33,8 @@ export async function promote(
   await network.checkPaths()
   expect(await other.tryToBoot(PROMOTE)).toContain(`flannelette join ${successor.address}`)
   const awaitedAdvice = `flannelette remove-node ${lost.address}`
-  for (const line of ['status', 'doctor']) expect(await outputOf(successor, line)).toContain(awaitedAdvice)
+  for (const line of ['status', 'doctor'])
+    await expect.poll(() => outputOf(successor, line), WAIT).toContain(awaitedAdvice)
 
   if (returns === 'never') {
     await successor.command(`remove-node ${lost.subnet} --yes`)

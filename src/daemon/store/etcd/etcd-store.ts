@@ -23,7 +23,7 @@ import { LEASE_TTL_MS, LeaseConflictError } from '../../../model/lease/allocatio
 import { collide } from '../../../model/lease/diff.ts'
 import { formatLeaseValue, makeLease, parseSubnetKey } from '../../../model/lease/flannel-json.ts'
 import { type Holder, type HostNames, LAST_HOLDERS_PREFIX } from '../../../model/lease/holder.ts'
-import { identityOf, type Lease, leaseKey, sameSubnet } from '../../../model/lease/lease.ts'
+import { identityOf, type Lease, type LeaseKey, leaseKey, sameSubnet } from '../../../model/lease/lease.ts'
 import type {
   AcquireRequest,
   HolderState,
@@ -160,6 +160,10 @@ export class EtcdStore implements LeaseStore {
 
   readHolder(lease: Lease): Promise<Holder | null> {
     return this.#names.readHolder(lease)
+  }
+
+  recordDeparture(subnets: LeaseKey): Promise<void> {
+    return this.#names.recordDeparture(subnets)
   }
 
   askHolder(lease: Lease, signal: AbortSignal): Promise<HolderState> {

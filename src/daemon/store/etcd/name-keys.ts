@@ -8,6 +8,7 @@ import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'
 import { formatSubnetKey, parseSubnetKey } from '../../../model/lease/flannel-json.ts'
 import {
+  DEPARTED_HOLDER,
   formatHolder,
   type Holder,
   type HostNames,
@@ -127,6 +128,14 @@ export class NameKeys {
   async isAwaited(lease: Lease): Promise<boolean> {
     const pair = await this.#readPair(lease)
     return pair !== undefined && pair.modRevision >= lease.revision && parseHolder(pair.value)?.awaited !== undefined
+  }
+
+  /** See `LeaseStore.recordDeparture`. */
+  async recordDeparture(subnets: LeaseKey): Promise<void> {
+    const key = formatSubnetKey(subnets)
+    const lease = { from: this.#leasePrefix + key, to: null }
+    const puts = [{ key: this.#range.from + key, value: DEPARTED_HOLDER, leaseId: null }]
+    await this.#calls.commit({ when: [{ ...lease, version: 0 }], puts, readOtherwise: lease })
   }
 
   /** See `LeaseStore.askHolder`. */

@@ -1,12 +1,22 @@
 // The last holder of each subnet, which the keeper of the first host notes in the store. A lease ends with `leave`, or a day
 // after its host has died, and the host may return later than that. New nodes take a noted subnet only if no other is free.
 import type { Etcd3 } from 'etcd3'
-import { keyUnder } from '../../../config/etcd-options.ts'
+import { type EtcdOptions, keyUnder } from '../../../config/etcd-options.ts'
+import { keysUnder } from '../../../daemon/store/etcd/calls.ts'
+import { holderKey } from '../../../daemon/store/etcd/name-keys.ts'
+import { collide } from '../../../model/lease/diff.ts'
 import { parseSubnetKey } from '../../../model/lease/flannel-json.ts'
-import { formatHolder, type Holder, LAST_HOLDERS_PREFIX, parseHolder } from '../../../model/lease/holder.ts'
+import {
+  DEPARTED_HOLDER,
+  formatHolder,
+  type Holder,
+  LAST_HOLDERS_PREFIX,
+  parseHolder,
+} from '../../../model/lease/holder.ts'
 import { identifyHost } from '../../../model/lease/host-identity.ts'
 import type { LeaseKey } from '../../../model/lease/lease.ts'
-import { NETWORK_PREFIX } from '../etcd/client.ts'
+import { NETWORK_PREFIX, withCalls, withEtcd } from '../etcd/client.ts'
+import type { ListedNode } from '../network/node-list.ts'
 
 export interface HolderRecord {
   /** The last part of the key in etcd. */
@@ -52,4 +62,18 @@ export async function readHolders(etcd: Etcd3, prefix: string): Promise<HolderRe
     const holder = parseHolder(pair.value.toString())
     return subnets === null || holder === null ? [] : [{ key, subnets, holder }]
   })
+}
+
+/**
+ * Resolves with the last holders whose leases have expired. Unlike hosts that have left or were removed, they still belong to
+ * the network, and may run a second store of it.
+ * @throws FlanneletteError of the store
+ */
+export async function readAbsentHosts(login: EtcdOptions, nodes: readonly ListedNode[]): Promise<HolderRecord[]> {
+  const notes = await withEtcd(login, (etcd) => readHolders(etcd, LAST_HOLDERS_PREFIX))
+  const former = notes.filter(({ subnets }) => !nodes.some(({ lease }) => collide(lease, subnets)))
+  if (former.length === 0) return []
+  const { pairs } = await withCalls(login, (calls) => calls.range(keysUnder(keyUnder(login.prefix, 'names/'))))
+  const departed = new Set(pairs.filter(({ value }) => value === DEPARTED_HOLDER).map(({ key }) => key))
+  return former.filter(({ subnets }) => !departed.has(holderKey(login.prefix, subnets)))
 }

@@ -1,7 +1,7 @@
 // The formats that began with version 0.6.0. The first host of a release writes them, and this build opens them.
 import { expect, test } from 'vitest'
+import { LAST_HOLDERS_PREFIX } from '../../src/model/lease/holder.ts'
 import { STORE_DIRECTORY } from '../../src/setup/store/etcd/layout.ts'
-import { LAST_HOLDERS_PREFIX } from '../../src/setup/store/logins/accounts.ts'
 import { keysBelow } from '../support/compat/host-samples.ts'
 import { programOf, RELEASE_0_6_0, requireBuild, withLastRelease } from '../support/compat/releases.ts'
 import { filesIn, recordAndOpen } from '../support/compat/stored.ts'

@@ -14,7 +14,7 @@ export const LAST_HOLDERS_PREFIX = '/flannelette/last-holders/'
 export const DEPARTED_HOLDER = JSON.stringify({ Version: HOLDER_VERSION, Departed: true })
 
 /** The kind of login that a host had in its previous store. */
-export type PreviousLogin = 'shared-token' | 'invitation'
+type PreviousLogin = 'shared-token' | 'invitation'
 
 export interface Holder {
   /** The address of the lease. A record with another address is left from an earlier holder of the subnet. */

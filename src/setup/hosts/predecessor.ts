@@ -42,11 +42,11 @@ export function findPredecessors(own: ThisHost, known: readonly KnownHost[]): Pr
   const hosts = known.map((host) => ({ ...host, evidence: compareHosts(own, host) }))
   const original = hosts.find(({ evidence }) => identifyHost(evidence) === 'clone' && evidence.hasName)
   if (original !== undefined) return [original]
-  const fitting = hosts.filter(({ evidence }) => {
+  const fitting = hosts.filter(({ evidence, isAwaited }) => {
     if (evidence.hasState) return false
     const relation = identifyHost(evidence)
-    // A node does not go back to a subnet that it has given up for its present one.
-    return relation === 'replacement' || (relation === 'same' && own.subnets === null)
+    // A node does not go back to a subnet that it has given up. It has never held an awaited one in this store.
+    return relation === 'replacement' || (relation === 'same' && (own.subnets === null || isAwaited === true))
   })
   const byName = fitting.filter(({ evidence }) => evidence.hasName)
   const byBoth = byName.find(({ evidence }) => evidence.hasAddress)

@@ -3,8 +3,10 @@
 # or if that fails, the command names the programs that it lacks.
 set -euo pipefail
 
+bash test/support/setup.sh unit
+# Nothing is installed for a command line that asks for help, or that the command refuses.
+packages=$(node dist/bench/packages/main.js "$@") || exec node dist/src/main.js bench "$@"
 bash test/support/setup.sh lab
-packages=$(node dist/bench/packages/main.js "$@")
 if [ -n "$packages" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
   echo "setup: installing Debian packages: $packages" >&2
   # shellcheck disable=SC2086 — the list is split on purpose

@@ -1,7 +1,10 @@
 // Prints the Debian packages that `flannelette bench` lacks for these arguments. `npm run bench` installs them.
+// Exits with code 1 if the arguments measure nothing.
 import { PROGRAMS } from '../../src/host/programs.ts'
 import { hasBenchProgram } from '../../src/lab/bench/plan.ts'
-import { programsOfBench } from './programs.ts'
+import { programsOfBench } from './needs.ts'
 
-const missing = programsOfBench(process.argv.slice(2)).filter((program) => !hasBenchProgram(program))
+const programs = programsOfBench(process.argv.slice(2))
+if (programs === null) process.exit(1)
+const missing = programs.filter((program) => !hasBenchProgram(program))
 console.log([...new Set(missing.map((program) => PROGRAMS.get(program)!.debianPackage))].join(' '))

@@ -66,7 +66,7 @@ export async function measureAndReport(flags: BenchFlags, isGiven: IsGiven, writ
   return result.failures.length === 0 ? EXIT.ok : EXIT.failed
 }
 
-function checkFlags({ rounds, time, mtu = [], to, secret }: BenchFlags, save: string | false): void {
+export function checkFlags({ rounds, time, mtu = [], to, secret }: BenchFlags, save: string | false): void {
   checkCount('--rounds', rounds, 1, 100)
   checkCount('--time', time / 1000, 1, MAX_ROUND_SECONDS)
   for (const bytes of mtu) checkCount('--mtu', bytes, 1400, 9216)

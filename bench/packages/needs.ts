@@ -1,0 +1,49 @@
+// The programs that a command line of `flannelette bench` needs beyond those of a lab. The command's own parser reads the line.
+import { benchCommand } from '../../src/cli/bench/bench.ts'
+import { type BenchFlags, checkFlags } from '../../src/cli/bench/measure.ts'
+import { CONTESTANTS, type Contestant } from '../../src/lab/bench/contestants.ts'
+import { isMatch, matchSettings } from '../../src/lab/bench/match.ts'
+import { MEASURE_NAMES, MEASURES } from '../../src/lab/bench/measures.ts'
+import { isStandardSet } from '../../src/lab/bench/plan.ts'
+
+const ignore = (): void => {}
+
+/** Returns `null` for a line that measures nothing: one that is wrong, asks for help, or compares files. */
+export function programsOfBench(args: readonly string[]): string[] | null {
+  let programs: string[] | null = null
+  const bench = benchCommand({ out: ignore, err: ignore }, ignore)
+  for (const command of bench.tree) command.exitOverride().configureOutput({ writeOut: ignore, writeErr: ignore })
+  for (const command of bench.commands) {
+    command.action(() => {
+      if (command.name() === 'serve') programs = []
+      if (command.name() === 'run') programs = programsOfRun(command.opts())
+    })
+  }
+  try {
+    bench.parse(args, { from: 'user' })
+  } catch {
+    // The command itself says what is wrong.
+    return null
+  }
+  return programs
+}
+
+function programsOfRun(given: BenchFlags): string[] {
+  const flags = isMatch(given) ? { ...given, ...matchSettings(given) } : given
+  checkFlags(flags, flags.save ?? false)
+  const hasLabs = flags.to === undefined && flags.between === undefined
+  const isStandard = hasLabs && isStandardSet(flags)
+  const wanted = isStandard || flags.measure === 'all' ? MEASURE_NAMES : flags.measure
+  const measures = wanted === undefined || wanted === 'short' ? [] : wanted
+  const known: Readonly<Record<string, Contestant>> = CONTESTANTS
+  const names = flags.contestant ?? (isStandard ? Object.keys(known) : [])
+  const contestants = [...names.map((name) => known[name]), ...Object.values({ ...flags.variant, ...flags.build })]
+  const peers = (flags.peer ?? []).map(({ name }) => name)
+  const usesWireguard = peers.includes('wireguard-go') || contestants.some((one) => one?.backend === 'wireguard')
+  return [
+    ...measures.flatMap((name) => (hasLabs || !MEASURES[name].needsLab ? (MEASURES[name].programs ?? []) : [])),
+    ...(measures.includes('sockperf') ? ['sockperf'] : []),
+    ...(usesWireguard ? ['wireguard-go', 'wg'] : []),
+    ...(peers.includes('flanneld') ? ['etcd', 'etcdctl', 'iptables'] : []),
+  ]
+}

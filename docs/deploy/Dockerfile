@@ -26,9 +26,6 @@ RUN npm run dist -- --out /release --node "$(node -p process.execPath)" \
  && mkdir /tree && tar -xzf /release/*.tar.gz -C /tree --strip-components=1 \
  && rm -r /tree/install /tree/share /tree/lib/systemd \
  && strip /tree/lib/flannelette/node
-# The bill of materials also lists Debian's packages.
-COPY --from=system /var/lib/dpkg/status /usr/lib/os-release /system/
-RUN node src/build/sbom/main.mjs image /tree/lib/flannelette /system
 
 FROM system
 COPY --from=build /tree /opt/flannelette

@@ -2,16 +2,16 @@
 //
 //   main.mjs bundles               the build: the packages in the bundles; also writes their licenses
 //   main.mjs package ROOT          a .deb or tarball: ROOT/node_modules, and ROOT/node if it exists
-//   main.mjs image ROOT SYSTEM     the image: Debian's packages, by the files `status` and `os-release` in SYSTEM
 //
+// The image adds nothing. Scanners read dpkg's own list there, and Trivy would let ours replace it, and so miss advisories.
 // The list has no time and no serial number, so that the same commit gives the same bytes.
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { readBundledPackages } from './bundled-packages.mjs'
-import { debianComponents, installedComponents, nodeComponent, npmComponent } from './components.mjs'
+import { installedComponents, nodeComponent, npmComponent } from './components.mjs'
 
 const PROJECT = fileURLToPath(new URL('../../..', import.meta.url))
-const [step, root = PROJECT, system] = process.argv.slice(2)
+const [step, root = PROJECT] = process.argv.slice(2)
 const listFile = `${root}/dist/flannelette.cdx.json`
 
 /** @param {import('./components.mjs').Component[]} components */
@@ -49,8 +49,6 @@ if (step === 'bundles') {
 } else if (step === 'package') {
   const runtimes = existsSync(`${root}/node`) ? [nodeComponent(`${root}/node`)] : []
   extendList([...installedComponents(`${root}/node_modules`), ...runtimes])
-} else if (step === 'image') {
-  extendList(debianComponents(system))
 } else {
-  throw new Error('usage: main.mjs bundles | package ROOT | image ROOT SYSTEM')
+  throw new Error('usage: main.mjs bundles | package ROOT')
 }

@@ -1,8 +1,8 @@
-// The bill of materials of the build, and what a package and the image add to it.
+// The bill of materials of the build, and what a package adds to it.
 import { linkSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { expect, test } from 'vitest'
-import { isInstalled, run } from '../../../src/host/command.ts'
+import { run } from '../../../src/host/command.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { purlsOfValidSbom, SBOM_FILE } from '../../support/package/sbom.ts'
 import { ROOT, textOf } from '../../support/rules/source-tree.ts'
@@ -20,8 +20,8 @@ function treeWith(files: Record<string, string>): string {
   return root
 }
 
-async function purlsAfter(step: string, root: string, ...words: string[]): Promise<string[]> {
-  await run([process.execPath, `${ROOT}/src/build/sbom/main.mjs`, step, root, ...words], { timeoutMs: 120_000 })
+async function purlsAfter(step: string, root: string): Promise<string[]> {
+  await run([process.execPath, `${ROOT}/src/build/sbom/main.mjs`, step, root], { timeoutMs: 120_000 })
   return purlsOfValidSbom(readFileSync(`${root}/${SBOM_FILE}`, 'utf8'))
 }
 
@@ -51,20 +51,4 @@ test("a package adds its npm packages and its Node, and does not change another 
     'pkg:npm/b@2.0.0',
   ])
   expect(readFileSync(`${root}/other`, 'utf8')).toBe(EMPTY_LIST)
-})
-
-test("the image adds Debian's installed packages, with their sources", async (context) => {
-  if (!isInstalled('dpkg-query')) context.skip('dpkg-query is not installed')
-  const fields = 'Architecture: amd64\nMaintainer: none\nDescription: none\n'
-  const root = treeWith({
-    'os-release': 'ID=debian\nVERSION_ID="13"\n',
-    status: [
-      `Package: libstdc++6\nStatus: install ok installed\nSource: gcc-14 (14.2-1)\nVersion: 14.2-1+b1\n${fields}`,
-      `Package: removed\nStatus: deinstall ok config-files\nVersion: 1\n${fields}`,
-    ].join('\n'),
-  })
-  expect(await purlsAfter('image', root, root)).toEqual([
-    'pkg:deb/debian/libstdc%2B%2B6@14.2-1%2Bb1?arch=amd64&distro=debian-13&upstream=gcc-14%4014.2-1',
-    'pkg:generic/debian@13',
-  ])
 })

@@ -69,7 +69,9 @@ export class LifeCycle {
       expect(await inImage('sh', '-c', 'flannelette trace --connections --for 1s 2>&1')).toContain('tracing')
       const purls = purlsOfValidSbom(await inImage('cat', `/opt/flannelette/lib/flannelette/${SBOM_FILE}`))
       const names = purls.map((purl) => purl.split('@')[0])
-      expect(names).toEqual(expect.arrayContaining(['pkg:npm/etcd3', 'pkg:generic/node', 'pkg:deb/debian/nftables']))
+      expect(names).toEqual(expect.arrayContaining(['pkg:npm/etcd3', 'pkg:generic/node']))
+      expect(names.filter((name) => name!.startsWith('pkg:deb/'))).toEqual([])
+      expect(await inImage('cat', '/var/lib/dpkg/status')).toContain('Source: glibc')
     })
   }
 

@@ -11,8 +11,8 @@ import { OWN_NODE } from './stores.ts'
 /** The checks that follow a start end within this time. */
 const SETTLE_MS = 10_000
 const IDLE_MS = 6000
-/** The work that follows the last join is counted for so long. */
-const AFTERMATH_MS = 2000
+/** The work that follows the last join is counted for so long. It includes the writes of leases.json and status.json. */
+const AFTERMATH_MS = 10_000
 const EVENT_LIMIT_MS = 120_000
 const MS_PER_TICK = 10
 

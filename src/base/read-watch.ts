@@ -8,9 +8,6 @@ import { orNull } from './or-null.ts'
 const IN_CLOEXEC = 0o2000000
 const IN_CLOSE_NOWRITE = 0x10
 
-/** Time after a read in which a file is kept current for its reader, milliseconds. */
-export const READER_MS = 900_000
-
 export class ReadWatch {
   readonly #path: string
   readonly #events = Buffer.alloc(4096)

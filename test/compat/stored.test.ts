@@ -19,10 +19,11 @@ import {
   RELEASE_0_4_0,
   RELEASE_0_5_0,
   RELEASE_0_7_0,
+  RELEASE_0_8_0,
   requireBuild,
   withLastRelease,
 } from '../support/compat/releases.ts'
-import { callPluginOf, expectOpens, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
+import { callPluginOf, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
 import { PAUSED_UNITS, runServiceScript } from '../support/compat/stored-by-package.ts'
 import { LEASE_FILES, saveLeaseChanges, stateOfBuild } from '../support/compat/stored-lease-changes.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
@@ -176,12 +177,12 @@ describe.each(withLastRelease(RELEASE_0_3_0))('what version $version has just wr
   })
 })
 
-test('after a rollback, 0.7.0 reads a large leases.json, and what it writes outdates the changes', async (context) => {
+test('the changes that 0.8.0 keeps beside a large leases.json count until another version replaces that file', async (context) => {
   const directory = temporaryDirectory()
   const earlier = await stateOfBuild(requireBuild(RELEASE_0_7_0, context), directory)
   const current = await stateOfBuild(ROOT, directory)
-  const base = await saveLeaseChanges(current)
-  await expectOpens('changes of the leases', filesIn(directory, LEASE_FILES))
+  const base = await saveLeaseChanges(requireBuild(RELEASE_0_8_0, context), directory)
+  await recordAndOpen(RELEASE_0_8_0, 'changes of the leases', filesIn(directory, LEASE_FILES))
 
   expect(earlier.readLeases()).toEqual(base)
   await earlier.writeLeases(base.slice(0, -1))
@@ -200,12 +201,6 @@ describe(`what the last release, ${LAST_RELEASE.version}, has just written`, () 
     const hostRoot = temporaryDirectory()
     await runServiceScript(requireBuild(LAST_RELEASE, context), hostRoot, 'pausing')
     await recordAndOpen(LAST_RELEASE, 'paused units', filesIn(hostRoot, [PAUSED_UNITS]))
-  })
-
-  test('changes of the leases', async (context) => {
-    const directory = temporaryDirectory()
-    await saveLeaseChanges(await stateOfBuild(requireBuild(LAST_RELEASE, context), directory))
-    await recordAndOpen(LAST_RELEASE, 'changes of the leases', filesIn(directory, LEASE_FILES))
   })
 
   test('trace file and lab state', async (context) => {

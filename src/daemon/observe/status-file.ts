@@ -30,8 +30,10 @@ import { peerStatuses } from './peer-status.ts'
 import { isInMemory, isLarge, StatusWrites, withoutHealthyPeers } from './status-writes.ts'
 
 const PERIOD_MS = 1000
-/** The shortest period while a large file has no reader. */
-const UNREAD_PERIOD_MS = 5000
+/** The shortest period while a large file is skimmed. */
+const SKIMMING_PERIOD_MS = 4000
+/** The longest period of a busy node, however long a check takes: the file must list a new peer within ten seconds. */
+const MAX_BUSY_PERIOD_MS = 5000
 /** Interval at which an idle node with an unwritten status looks for a reader of the file, milliseconds. */
 const READER_POLL_MS = 4000
 
@@ -156,7 +158,7 @@ export class StatusFile {
   #isWatching = false
   #last = ''
   #isUnwritten = false
-  /** True while a large file has no reader. Its healthy peers are then not compared. */
+  /** True while a large file has no reader, or collects changes of its peers. Its healthy peers are then not compared. */
   #isSkimmed = false
   #readerPoll: Timer | undefined
   #lastCheckMs = 0
@@ -196,12 +198,16 @@ export class StatusFile {
     // A single slow check is a process that was suspended, not a large cluster.
     const costMs = Math.min(tookMs, this.#lastCheckMs)
     this.#lastCheckMs = tookMs
-    const usualMs = this.#isSkimmed ? UNREAD_PERIOD_MS : PERIOD_MS
+    const usualMs = this.#isSkimmed ? SKIMMING_PERIOD_MS : PERIOD_MS
     this.#isSlow = this.#checksSinceChange >= this.#pace.afterChecks
     this.#checksSinceChange += usualMs / PERIOD_MS
     this.#awaitReader()
     const periodMs = this.#isSlow ? this.#pace.periodMs : PERIOD_MS
-    return { retryInMs: Math.max(usualMs, periodMs, costMs / LARGEST_SHARE) }
+    const restMs = Math.max(usualMs, periodMs, Math.min(costMs / LARGEST_SHARE, MAX_BUSY_PERIOD_MS))
+    const nowMs = this.#clock.bootMs()
+    const untilPeersMs = this.#writes.peersDueMs(nowMs) - nowMs
+    // A time in the past belongs to a write that has failed.
+    return { retryInMs: untilPeersMs > 0 ? Math.min(restMs, untilPeersMs) : restMs }
   }
 
   #awaitReader(): void {
@@ -241,7 +247,8 @@ export class StatusFile {
       this.#pace = this.#changes === undefined ? POLLED : paceOf(status)
       const isLimited = this.#limitsWrites(status)
       if (isLimited) this.#lookForReader()
-      this.#isSkimmed = isLimited && isLarge(status) && !this.#writes.hasReader(this.#clock.bootMs())
+      this.#writes.notePeers(status, this.#clock.bootMs())
+      this.#isSkimmed = isLimited && isLarge(status) && !this.#writes.writesEachChange(status, this.#clock.bootMs())
       if (this.#isSkimmed) this.#isUnwritten = true
       const text = textOf(this.#isSkimmed ? withoutHealthyPeers(status) : status)
       const isPause = text === this.#last

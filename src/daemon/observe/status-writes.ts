@@ -1,10 +1,10 @@
 // When a changed status is worth a write to a disk. With its journal, each write costs a file system tens of kilobytes, and
-// traffic changes the status every second, which would wear an SD card out. So the file is always current only while it has a
+// traffic changes the status every second, which would wear an SD card out. So its counters are current only while it has a
 // reader. It cannot be a link into /run, which released programs refuse and containers cannot follow. Nor can a file lease hold
 // the first reader back until the file is written: tar and grep -r open it with O_NONBLOCK, and would fail.
 import { statfsSync } from 'node:fs'
 import { orNull } from '../../base/or-null.ts'
-import { READER_MS } from '../../base/read-watch.ts'
+import { MAX_USUAL_PEERS, WriteDelay } from '../../model/state/write-delay.ts'
 import type { DaemonStatus, PeerStatus } from '../../model/status/daemon-status.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
 
@@ -16,8 +16,10 @@ const USUAL_BYTES = 32 * 1024
 const MAX_EVENT_WRITES = 100
 /** Pauses of the traffic that are written without a rest. */
 const MAX_PAUSE_WRITES = 20
-/** With more peers, the file has hundreds of kilobytes, and a peer that joins or leaves is no event. */
-const MAX_USUAL_PEERS = 500
+/** Time after a read in which the file is kept current for its reader, milliseconds. */
+const READER_MS = 900_000
+/** Time from the check that finds other peers to their write, unless that is an event. Checks are at most 5 s apart. */
+const PEERS_DELAY_MS = 4000
 /** The types of tmpfs and ramfs in statfs(2). */
 const MEMORY_TYPES: readonly number[] = [0x01021994, 0x858458f6]
 
@@ -40,9 +42,8 @@ class WriteBudget {
   }
 }
 
-interface LastWrite extends Pick<DaemonStatus, 'state' | 'generation'> {
+interface LastWrite extends Pick<DaemonStatus, 'state'> {
   readonly events: string
-  readonly atMs: number
   /** When changed counters are written. */
   readonly dueMs: number
 }
@@ -51,13 +52,31 @@ export class StatusWrites {
   #last: LastWrite | null = null
   readonly #events = new WriteBudget(MAX_EVENT_WRITES)
   readonly #pauses = new WriteBudget(MAX_PAUSE_WRITES)
+  readonly #peers = new WriteDelay(PEERS_DELAY_MS)
+  #generation: number | null = null
   #readMs = -Infinity
+
+  /** Call it with each status, before the other methods. */
+  notePeers({ generation }: DaemonStatus, nowMs: number): void {
+    if (generation !== this.#generation) this.#peers.noteChange(nowMs)
+    this.#generation = generation
+  }
+
+  /** Returns when a change of the peers must be written; `Infinity` if the file has them all. */
+  peersDueMs(nowMs: number): number {
+    return this.#hasReader(nowMs) ? this.#peers.usualDueMs : this.#peers.dueMs
+  }
+
+  /** Returns whether any difference from the file must be written now. Peers that join a large file are collected first. */
+  writesEachChange(status: DaemonStatus, nowMs: number): boolean {
+    return this.#hasReader(nowMs) && !(isLarge(status) && this.#peers.hasChanges)
+  }
 
   noteRead(nowMs: number): void {
     this.#readMs = nowMs
   }
 
-  hasReader(nowMs: number): boolean {
+  #hasReader(nowMs: number): boolean {
     return nowMs < this.#readMs + READER_MS
   }
 
@@ -65,21 +84,19 @@ export class StatusWrites {
   isDue(status: DaemonStatus, nowMs: number, isPause = false): boolean {
     const last = this.#last
     if (last === null || status.state !== last.state || nowMs >= last.dueMs) return true
-    if (this.hasReader(nowMs)) return true
-    if (isLarge(status) && status.generation !== last.generation && nowMs >= last.atMs + REST_MS) return true
+    if (this.writesEachChange(status, nowMs) || nowMs >= this.peersDueMs(nowMs)) return true
     if (isPause && !isLarge(status) && this.#pauses.allows(nowMs)) return true
-    return this.#events.allows(nowMs) && eventsOf(status) !== last.events
+    return (this.#hasReader(nowMs) || this.#events.allows(nowMs)) && eventsOf(status) !== last.events
   }
 
   record(status: DaemonStatus, bytes: number, nowMs: number, isPause = false): void {
     const events = eventsOf(status)
     if (events !== this.#last?.events) this.#events.spend(nowMs)
     if (isPause) this.#pauses.spend(nowMs)
+    this.#peers.noteWrite()
     this.#last = {
       state: status.state,
-      generation: status.generation,
       events,
-      atMs: nowMs,
       dueMs: nowMs + REST_MS * Math.max(1, bytes / USUAL_BYTES),
     }
   }
@@ -93,7 +110,7 @@ export function withoutHealthyPeers(status: DaemonStatus): DaemonStatus {
   return { ...status, peers: status.peers.filter((peer) => isSilent(peer) || peer.state === 'pending') }
 }
 
-/** Returns the status without the parts that traffic and time change. */
+/** Returns the status without the parts that traffic and time change. In a large file, a peer that joins or leaves is no event. */
 function eventsOf(status: DaemonStatus): string {
   const compared = isLarge(status) ? { ...withoutHealthyPeers(status), generation: 0 } : status
   const { since, counters, offenders, health, conditions, peers, ...rest } = compared

@@ -13,5 +13,5 @@ export const STORE_MEMBERS_FILE = 'store-members.json'
 export const SEEN_CONFIG_FILE = 'seen-config.json'
 /** Holds which leases a node has last seen in the store of `init`. */
 export const SEEN_LEASES_FILE = 'seen-leases.json'
-/** Holds how the leases differ from a large leases.json. */
+/** Holds how the leases differ from a large leases.json. Only version 0.8.0 writes it. */
 export const LEASE_CHANGES_FILE = 'lease-changes.json'

@@ -3,7 +3,6 @@
 // store is unreachable. Files are replaced as a whole; an unreadable one is warned about and counts as absent. So does
 // a file that was written for another store or key prefix. A file of a newer version is named, and is never replaced.
 
-import { lutimesSync } from 'node:fs'
 import { formatAddress, formatMac, parseIpAddress, parseMac, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { sweepTemporaryFiles, writeFileAtomically, writeFileInBackground } from '../../base/atomic-file.ts'
 import { isDirectory, makeDirectory } from '../../base/directories.ts'
@@ -23,7 +22,7 @@ import { formatSubnetKey, parseSubnetKey } from '../lease/flannel-json.ts'
 import { identityOf, type Lease, leaseKey, sameSubnet } from '../lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
 import { LEASE_CHANGES_FILE, SEEN_CONFIG_FILE, STATUS_FILE } from './file-names.ts'
-import { applyLeaseChanges, LeaseBase, parseLeaseChanges } from './lease-changes.ts'
+import { applyLeaseChanges, parseLeaseChanges } from './lease-changes.ts'
 
 /** The name under which a successor gets the lock of the directory. */
 export const STATE_LOCK = 'state lock'
@@ -36,9 +35,6 @@ export const STATE_VERSION = 1
 
 /** Number of earlier public addresses that lease.json keeps. */
 const MAX_FORMER_ADDRESSES = 64
-
-/** Up to this number of leases, each change rewrites leases.json. */
-export const MAX_REWRITTEN_LEASES = 500
 
 /** MACs by the family of the tunnel's underlay addresses. */
 const MAC_FILES: Readonly<Record<IpFamily, string>> = { ipv4: 'mac', ipv6: 'mac-v6' }
@@ -92,8 +88,6 @@ export class StateDirectory {
   readonly #isNewerFile = new Map<string, boolean>()
   /** The text of the status file at the time of the claim; `null` without one. */
   #previousStatus: string | null = null
-  /** What this process has last written to leases.json, if that was large. */
-  #leaseBase: LeaseBase | null = null
 
   /** `store`: the locations of the daemon's store. Default: the state of any store is read. */
   constructor(path: string, log: Log, store?: readonly string[]) {
@@ -228,10 +222,6 @@ export class StateDirectory {
       .slice(0, MAX_FORMER_ADDRESSES)
   }
 
-  get leasesPath(): string {
-    return `${this.path}/leases.json`
-  }
-
   /** The last set of leases, own one included; empty when there is none. */
   readLeases(): readonly Lease[] {
     if (this.#isNewer('leases.json')) return []
@@ -247,32 +237,13 @@ export class StateDirectory {
   /** Resolves when they are on disk, or a warning is written. Of several concurrent calls any may win. */
   async writeLeases(leases: readonly Lease[]): Promise<void> {
     if (this.#isNewer('leases.json')) return
-    const path = this.leasesPath
-    this.#leaseBase = null
+    const path = `${this.path}/leases.json`
     try {
       const content = `${JSON.stringify({ Version: STATE_VERSION, Store: this.#store, Leases: leases.map(toWritten) })}\n`
       await writeFileInBackground(path, content, { mode: 0o644, durable: true })
       removeOwnFile(`${this.path}/${LEASE_CHANGES_FILE}`)
-      if (leases.length > MAX_REWRITTEN_LEASES) this.#leaseBase = new LeaseBase(leases, content)
     } catch (error) {
       this.#warnUnwritable(path, error)
-    }
-  }
-
-  /** Writes only how the leases differ from the last `writeLeases`. Resolves with false if that must be called instead. */
-  async writeLeaseChanges(leases: readonly Lease[]): Promise<boolean> {
-    const content = this.#leaseBase?.formatChanges(leases, toWritten) ?? null
-    if (content === null) return false
-    const path = `${this.path}/${LEASE_CHANGES_FILE}`
-    try {
-      if (kindAt(this.leasesPath) === null) return false
-      await writeFileInBackground(path, content, { mode: 0o644, durable: true })
-      // Programs such as flannelette-names learn of a change from the time of that file.
-      lutimesSync(this.leasesPath, new Date(), new Date())
-      return true
-    } catch (error) {
-      this.#warnUnwritable(path, error)
-      return false
     }
   }
 

@@ -21,7 +21,7 @@ export const RELEASE_0_4_1: Release = { version: '0.4.1', commit: 'e0ff9d5e' }
 export const RELEASE_0_5_0: Release = { version: '0.5.0', commit: '0b792ab4' }
 export const RELEASE_0_6_0: Release = { version: '0.6.0', commit: 'e701a530' }
 export const RELEASE_0_7_0: Release = { version: '0.7.0', commit: '005a4b46' }
-const RELEASE_0_8_0: Release = { version: '0.8.0', commit: '8c1426e6' }
+export const RELEASE_0_8_0: Release = { version: '0.8.0', commit: '8c1426e6' }
 /** Oldest first. */
 export const RELEASES: readonly Release[] = [
   RELEASE_0_1_0,

@@ -1,8 +1,8 @@
-// The check that this build opens the changes of a large leases.json. That format began with version 0.8.0.
+// The check that this build opens the changes of a large leases.json. Only version 0.8.0 writes that format.
 import { expect } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import type { Lease } from '../../../src/model/lease/lease.ts'
-import { MAX_REWRITTEN_LEASES, StateDirectory, toWritten } from '../../../src/model/state/state-directory.ts'
+import { StateDirectory, toWritten } from '../../../src/model/state/state-directory.ts'
 import { numberedLease } from '../host/peer-lease.ts'
 import { RecordingLog } from '../host/recording-log.ts'
 import type { FormatCheck } from './format-check.ts'
@@ -15,9 +15,17 @@ export async function stateOfBuild(build: string, directory: string): Promise<St
   return new module.StateDirectory(directory, silentLog)
 }
 
-/** Saves a large set of leases. Then its first peer leaves, and another joins. Resolves with the leases of leases.json. */
-export async function saveLeaseChanges(state: StateDirectory): Promise<Lease[]> {
-  const base = Array.from({ length: MAX_REWRITTEN_LEASES + 1 }, (_, index) => numberedLease(index + 1))
+interface ChangeWriter {
+  writeLeaseChanges(leases: readonly Lease[]): Promise<boolean>
+}
+
+/**
+ * Saves a large set of leases with the build of 0.8.0. Then its first peer leaves, and another joins. Resolves with the leases
+ * of leases.json.
+ */
+export async function saveLeaseChanges(build: string, directory: string): Promise<Lease[]> {
+  const state = (await stateOfBuild(build, directory)) as StateDirectory & ChangeWriter
+  const base = Array.from({ length: 501 }, (_, index) => numberedLease(index + 1))
   await state.writeLeases(base)
   expect(await state.writeLeaseChanges([...base.slice(1), numberedLease(base.length + 1)])).toBe(true)
   return base

@@ -17,7 +17,7 @@ test.each<[string, number, (minute: number) => Partial<DaemonStatus>, number?]>(
   ['the counters of a large file', 15, (minute) => ({ counters: { packets: minute } }), 320 * 1024],
   ['traffic with pauses', 144, (minute) => ({ peers: [peer(2, { state: minute % 2 ? 'active' : 'idle' })] })],
   ['renewals of peers', 144, (minute) => ({ peers: [peer(2, { revision: minute })] })],
-  ['endless changes of the table', 244, (minute) => ({ generation: minute })],
+  ['a fault that comes and goes', 244, (minute) => ({ store: { ...HEALTHY.store, why: `${minute}` } })],
   ['changes of the state', MINUTES_PER_DAY, (minute) => ({ state: minute % 2 ? 'ready' : 'degraded' })],
 ])('%s cause %i writes a day', (_name, expected, changeAt, bytes = 8000) => {
   const writes = new StatusWrites()
@@ -108,26 +108,72 @@ describe('the file on a disk', () => {
   })
 })
 
-test('a large file gets a fault at once, and a new peer after ten minutes or for a reader', async () => {
-  const directory = temporaryDirectoryOnDisk()
-  const path = `${directory}/status.json`
-  const clock = new VirtualClock()
-  const changes = new ChangeSignal()
-  const peers = Array.from({ length: 600 }, () => peer(2, { state: 'idle' }))
-  const status = () => ({ ...HEALTHY, keepaliveSeconds: 0, peers, generation: peers.length })
-  const file = new StatusFile(directory, clock, status, changes)
-  onTestFinished(() => file.release())
-  await file.start()
-  const isWrittenAfter = async (waitMs: number, state: 'idle' | 'no-answer' = 'idle'): Promise<boolean> => {
-    const before = statSync(path).size
-    peers.push(peer(3, { state }))
-    changes.notify()
-    await clock.advance(waitMs)
-    return statSync(path).size > before
+describe('the peers in the file', () => {
+  async function startCluster(size: number) {
+    const directory = temporaryDirectoryOnDisk()
+    const path = `${directory}/status.json`
+    const clock = new VirtualClock()
+    const changes = new ChangeSignal()
+    const peers = Array.from({ length: size }, () => peer(2, { state: 'idle' }))
+    const status = () => ({ ...HEALTHY, keepaliveSeconds: 0, peers, generation: peers.length })
+    const file = new StatusFile(directory, clock, status, changes)
+    onTestFinished(() => file.release())
+    await file.start()
+    await clock.advance(120_000)
+    const waitsMs: number[] = []
+    let unwrittenMs: number[] = []
+    let writes = 0
+    /** The size shows a write. A read would make the test a reader of the file. */
+    async function wait(ms: number): Promise<void> {
+      for (let waitedMs = 0; waitedMs < ms; waitedMs += 500) {
+        const before = statSync(path).size
+        await clock.advance(500)
+        if (statSync(path).size === before) continue
+        writes++
+        waitsMs.push(...unwrittenMs.map((joinedMs) => clock.bootMs() - joinedMs))
+        unwrittenMs = []
+      }
+    }
+    /** Lets peers join, and expects them all in the file ten seconds after the last. */
+    async function join(count: number, intervalMs: number, state: 'idle' | 'no-answer' = 'idle') {
+      for (let joined = 0; joined < count; joined++) {
+        peers.push(peer(3, { state }))
+        unwrittenMs.push(clock.bootMs())
+        changes.notify()
+        await wait(intervalMs)
+      }
+      await wait(10_000 - intervalMs)
+      expect(readPeers()).toHaveLength(peers.length)
+      return { writes, longestWaitMs: Math.max(...waitsMs) }
+    }
+    const readPeers = (): unknown[] => JSON.parse(readFileSync(path, 'utf8')).peers
+    return { join, readPeers }
   }
-  expect(await isWrittenAfter(60_000)).toBe(false)
-  expect(await isWrittenAfter(600_000)).toBe(true)
-  expect(await isWrittenAfter(5000, 'no-answer')).toBe(true)
-  expect(JSON.parse(readFileSync(path, 'utf8')).peers).toHaveLength(603)
-  expect(await isWrittenAfter(5000)).toBe(true)
+
+  test.each([
+    { count: 1, intervalMs: 500, hasReader: false, writes: 1 },
+    { count: 20, intervalMs: 500, hasReader: false, writes: 2 },
+    { count: 20, intervalMs: 500, hasReader: true, writes: 2 },
+    { count: 6, intervalMs: 9000, hasReader: false, writes: 6 },
+  ])('are current after ten seconds in a large cluster: %o', async ({ count, intervalMs, hasReader, writes }) => {
+    const { join, readPeers } = await startCluster(600)
+    if (hasReader) readPeers()
+    const seen = await join(count, intervalMs)
+    expect(seen.writes).toBe(writes)
+    expect(seen.longestWaitMs).toBeLessThan(10_000)
+  })
+
+  test.each([
+    { size: 600, maxWrites: 12 },
+    { size: 2, maxWrites: 125 },
+  ])('are current after a minute under constant change among $size peers', async ({ size, maxWrites }) => {
+    const { writes, longestWaitMs } = await (await startCluster(size)).join(150, 2000)
+    expect(writes).toBeLessThanOrEqual(maxWrites)
+    expect(longestWaitMs).toBeLessThan(60_000)
+  })
+
+  test('include a silent one at once', async () => {
+    const { join } = await startCluster(600)
+    expect(await join(1, 500, 'no-answer')).toEqual({ writes: 1, longestWaitMs: 500 })
+  })
 })

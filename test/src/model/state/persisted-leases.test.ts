@@ -1,8 +1,8 @@
 // The leases of all nodes are written at most once a second, not with each change.
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import type { Lease } from '../../../../src/model/lease/lease.ts'
 import { PersistedLeases, REST_MS } from '../../../../src/model/state/persisted-leases.ts'
-import { hostLease } from '../../../support/host/peer-lease.ts'
+import { hostLease, numberedLease } from '../../../support/host/peer-lease.ts'
 import { settle, VirtualClock } from '../../../support/host/virtual-clock.ts'
 
 /** A set of leases that is told apart by its size. */
@@ -24,7 +24,7 @@ function onSlowDisk() {
   const clock = new VirtualClock()
   return {
     clock,
-    persisted: new PersistedLeases({ leasesPath: '', writeLeases, writeLeaseChanges: async () => false }, clock),
+    persisted: new PersistedLeases({ writeLeases }, clock),
     begun,
     done,
   }
@@ -83,4 +83,52 @@ test('the end waits for a write, writes what still waits, and leaves no timer be
   await closed
   await persisted.offer(setOf(3))
   expect([begun, clock.timers]).toEqual([[1, 2], 0])
+})
+
+describe('a large set', () => {
+  const ALL = Array.from({ length: 1000 }, (_, index) => numberedLease(index + 1))
+  const FIRST_SIZE = 600
+
+  /** Lets peers join. Resolves with the number of writes for them, and with the time that each has waited. */
+  async function join(count: number, intervalMs: number) {
+    const clock = new VirtualClock()
+    const waitsMs: number[] = []
+    let unwrittenMs: number[] = []
+    let writes = -1
+    const writeLeases = async () => {
+      writes++
+      waitsMs.push(...unwrittenMs.map((joinedMs) => clock.bootMs() - joinedMs))
+      unwrittenMs = []
+    }
+    const persisted = new PersistedLeases({ writeLeases }, clock)
+    await persisted.offer(ALL.slice(0, FIRST_SIZE))
+    await clock.advance(60_000)
+    for (let joined = 1; joined <= count; joined++) {
+      unwrittenMs.push(clock.bootMs())
+      await persisted.offer(ALL.slice(0, FIRST_SIZE + joined))
+      await clock.advance(intervalMs)
+    }
+    await clock.advance(8000)
+    expect(waitsMs).toHaveLength(count)
+    return { writes, longestWaitMs: Math.max(...waitsMs) }
+  }
+
+  test.each([
+    { count: 1, intervalMs: 500, writes: 1, longestWaitMs: 7000 },
+    { count: 20, intervalMs: 500, writes: 2, longestWaitMs: 7000 },
+    { count: 20, intervalMs: 9000, writes: 20, longestWaitMs: 7000 },
+    { count: 300, intervalMs: 2000, writes: 16, longestWaitMs: 45_000 },
+  ])('is written $writes times for $count joins, $intervalMs ms apart', async ({ count, intervalMs, ...expected }) => {
+    expect(await join(count, intervalMs)).toEqual(expected)
+  })
+
+  test.each(['flush', 'close'] as const)('is written at once by %s', async (method) => {
+    const sizes: number[] = []
+    const writeLeases = async (leases: readonly Lease[]) => void sizes.push(leases.length)
+    const persisted = new PersistedLeases({ writeLeases }, new VirtualClock())
+    await persisted.offer(ALL.slice(0, FIRST_SIZE))
+    await persisted.offer(ALL)
+    await persisted[method]()
+    expect(sizes).toEqual([FIRST_SIZE, ALL.length])
+  })
 })

@@ -17,6 +17,7 @@ import type { NodeView } from '../node/node-view.ts'
 import { tunnelPorts } from './known-backend.ts'
 import type { PeerSurvey } from './ping/peer-survey.ts'
 import type { ConnectionRow } from './probes/connection-row.ts'
+import type { NameFacts } from './read-names.ts'
 import type { ReservationFolder } from './read-reservations.ts'
 
 /** A value of the host, or the reason for which it could not be read. */
@@ -124,6 +125,8 @@ export interface Facts extends PartlyReadHost {
   readonly movedStoreAddress?: string | undefined
   /** The text of the drop-in with the limits of the unit; `null` without one. */
   readonly sandboxDropIn?: string | null
+  /** The names of containers; absent or `null` on a host of a lab or of flanneld. */
+  readonly names?: NameFacts | null
   /** The TCP ports of the store's member on this host; absent without one. */
   readonly storePorts?: readonly [client: number, peer: number]
   /** The environment file of the unit; absent or `null` if there is none that doctor may read. */

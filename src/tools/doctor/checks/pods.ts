@@ -26,6 +26,7 @@ import { error, type Finding, faultFinding, note, ok, unreadable, warning } from
 import { type Check, type CniConfig, type Facts, overlayNames } from '../facts.ts'
 import { connectionFindings } from './connections.ts'
 import { podsDns, podsMasqueraded, podsOutside } from './flows.ts'
+import { namesCopy, sharedAliases } from './names.ts'
 import { ownSubnets, podBridges } from './pod-bridges.ts'
 import { podReservations } from './reservations.ts'
 
@@ -41,6 +42,8 @@ export const POD_CHECKS: readonly Check[] = [
   { id: 'pods-masqueraded', evaluate: podsMasqueraded },
   { id: 'pods-outside', evaluate: podsOutside },
   { id: 'pods-dns', evaluate: podsDns },
+  { id: 'names-copy', evaluate: namesCopy },
+  { id: 'shared-alias', evaluate: sharedAliases },
   { id: 'connections', evaluate: connectionFindings },
 ]
 

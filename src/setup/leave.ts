@@ -16,6 +16,7 @@ import { undoChange } from './changes/undo.ts'
 import { withdrawMember } from './member/member.ts'
 import { recordMember } from './member/store-services.ts'
 import { Foreground } from './services/foreground.ts'
+import { stopNames } from './services/names.ts'
 import { KEEPER_SERVICE, type ServiceManager, STORE_SERVICE } from './services/service.ts'
 import { Systemd } from './services/systemd.ts'
 import { unitPath } from './services/units.ts'
@@ -68,7 +69,7 @@ export function planLeave(host: LeaveFacts, request: Pick<LeaveRequest, 'deletes
   steps.push('ask')
   if (isMember) steps.push(host.isStartedByHand && !request.deletesStore ? 'keep-member' : 'withdraw-member')
   if (deletesStore && !host.isReplaced) steps.push('withdraw-first-member')
-  if (host.hasNode) steps.push('remove-container-networks')
+  if (host.hasNode) steps.push('stop-names', 'remove-container-networks')
   if (host.role !== null) steps.push('undo-changes')
   steps.push(deletesStore ? 'delete-store' : 'note-kept-store')
   return steps
@@ -112,6 +113,7 @@ const STEPS = {
     const node = record?.kind.role === 'first' ? options : null
     if (hasStore(STORE_DIRECTORY)) await withdrawMember(node, isForced, report)
   },
+  'stop-names': ({ report }) => stopNames(report),
   async 'remove-container-networks'({ options, report }) {
     const { changes, failures } = await removeContainerNetworks(options!)
     for (const line of changes) report.changed(line)

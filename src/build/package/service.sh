@@ -54,12 +54,22 @@ replace_keeper() {
     echo 'flannelette: the store will not follow a new address of this host; repeat flannelette init or join' >&2
 }
 
-stop_service() {
-  if has_systemd; then
-    systemctl stop flannelette
-    systemctl reset-failed flannelette 2>/dev/null || true
+# Earlier versions had the operator copy this service. Such a copy does not change with the package.
+replace_names() {
+  has_systemd || return 0
+  if [ -f /etc/systemd/system/flannelette-names.service ] || [ -f /usr/local/sbin/flannelette-names ]; then
+    echo 'flannelette: a copy of flannelette-names hides the one of the package; flannelette doctor says how to switch'
+  else
+    systemctl try-restart --no-block flannelette-names 2>/dev/null || true # it may be masked
   fi
-  if command -v systemctl >/dev/null; then systemctl --quiet disable flannelette || true; fi
+}
+
+stop_service() { # unit
+  if has_systemd; then
+    systemctl stop "$1"
+    systemctl reset-failed "$1" 2>/dev/null || true
+  fi
+  if command -v systemctl >/dev/null; then systemctl --quiet disable "$1" || true; fi
 }
 
 # The daemon's keys and endpoints for aws-vpc and gce, one word each. systemd's format is not a script.
@@ -108,10 +118,11 @@ clean_host() {
 
 # The units that `pause` has disabled, one on each line.
 paused_units=/var/lib/flannelette/paused-units
+pausable_units='flannelette flannelette-etcd-keeper flannelette-names'
 
 # Lease, login, the store and the networks of the engines stay. etcd runs without this package.
 pause() {
-  for unit in flannelette flannelette-etcd-keeper; do
+  for unit in $pausable_units; do
     if [ "$(systemctl is-enabled $unit 2>/dev/null)" = enabled ]; then
       echo $unit >>$paused_units
       systemctl --quiet disable $unit
@@ -123,7 +134,7 @@ pause() {
 
 resume() {
   [ -f $paused_units ] || return 0
-  for unit in flannelette flannelette-etcd-keeper; do
+  for unit in $pausable_units; do
     grep -qx $unit $paused_units || continue
     systemctl --quiet enable $unit || continue
     ! has_systemd || systemctl start --no-block $unit
@@ -136,6 +147,7 @@ case $1 in
   installed)
     replace_daemon "${2:-}"
     print_sandbox_exceptions
+    replace_names
     resume
     replace_keeper
     [ -n "${2:-}" ] || echo "flannelette: start a network with flannelette init, or see $prefix/share/doc/flannelette/docs/install.md"
@@ -154,7 +166,8 @@ case $1 in
     ! has_docker_network || disconnect_containers docker --host unix:///var/run/docker.sock
     leave_network
     remove_engine_networks
-    stop_service
+    stop_service flannelette-names
+    stop_service flannelette
     remove_drop_in $sandbox
     rm -f /run/flannelette/flannelette.service.extension-failed
     # Version 0.6.0 wrote these.

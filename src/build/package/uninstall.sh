@@ -1,6 +1,6 @@
 #!/bin/sh
 # Removes what the `install` of a tarball has created, and the node's devices, routes and rules.
-#   --purge        also removes /etc/default/flannelette and /var/lib/flannelette
+#   --purge        also removes /etc/default/flannelette, /var/lib/flannelette and /var/lib/flannelette-names
 #   --files-only   leaves the daemon running, for an upgrade
 set -eu
 LIB=/usr/local/lib/flannelette
@@ -33,7 +33,7 @@ case $* in
   '' | --purge)
     [ ! -x "$LIB/service" ] || "$LIB/service" removing
     remove_files
-    [ "$*" != --purge ] || rm -rf /etc/default/flannelette /var/lib/flannelette
+    [ "$*" != --purge ] || rm -rf /etc/default/flannelette /var/lib/flannelette /var/lib/flannelette-names
     [ ! -d /run/systemd/system ] || systemctl daemon-reload
     ;;
   *) fail 'usage: uninstall [--purge]' ;;

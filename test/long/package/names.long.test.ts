@@ -66,7 +66,8 @@ async function expectNoAmbiguousName(engine: string, host: CleanMachine): Promis
     (await host.attempt(`busybox nslookup -type=a ${name}.host1.internal ${nameServer}`)).stdout
   const start = (name: string, service: string) =>
     host.run(`${engine} run -d --name ${name} --network flannelette --stop-signal KILL \
-      -l com.docker.compose.project=shop -l com.docker.compose.service=${service} ${BUSYBOX_IMAGE} httpd -f`)
+      -l com.docker.compose.project=shop -l com.docker.compose.service=${service} \
+      -l com.docker.compose.container-number=1 ${BUSYBOX_IMAGE} httpd -f`)
   await start('shop-redis-1', 'redis')
   for (const replica of ['shop-api-1', 'shop-api-2']) await start(replica, 'api')
   await expect.poll(async () => (await lookUp('api')).match(/^Name:/gm), HOST_POLL).toHaveLength(2)
@@ -113,6 +114,13 @@ test('the recipe does no harm beside other projects of Docker', LIMIT, async (co
     echo '[{"name":"host1","address":"10.244.250.0"}]' >/var/lib/flannelette-names/nodes.json
     systemctl start flannelette-names`)
   await site.expectNextVisit('beside the lease of an earlier host1')
+
+  // The name follows the lease later, and does not change it.
+  await first.run(`. /var/lib/flannelette-etcd/etcdctl.env
+    ./etcdctl put /coreos.com/network/names/10.244.250.0-24 "$(./etcdctl get --print-value-only \
+      /coreos.com/network/names/10.244.200.0-24 | sed 's/host1/late/; s/192.0.2.1/192.0.2.9/')"`)
+  const servers = () => site.host(2).run('cat /run/flannelette-names/servers')
+  await expect.poll(servers, HOST_POLL).toContain('server=/late.internal/10.244.250.0')
 })
 
 test('three hosts behind ufw lose the first disk, and no other host restarts a container', LIMIT, async (context) => {
@@ -164,7 +172,9 @@ test(
     expect(await lookUp('outside.test')).toContain('Address: 192.0.2.254')
 
     await expectNoAmbiguousName('podman', first)
-    const label = `--label "com.docker.compose.service=$(printf 'x\\n192.0.2.66 other')"`
+    const label = ['service', 'project', 'container-number']
+      .map((key) => `--label "com.docker.compose.${key}=$(printf 'x\\nserve 192.0.2.66 other')"`)
+      .join(' ')
     await first.run(
       `podman run -d --name Odd_1 ${label} --network flannelette --stop-signal KILL ${BUSYBOX_IMAGE} httpd -f`,
     )

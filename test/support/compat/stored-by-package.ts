@@ -23,9 +23,11 @@ export async function runServiceScript(build: string, hostRoot: string, action: 
 }
 
 export const PACKAGE_CHECKS = {
-  'paused units': async (_files, directory) => {
+  'paused units': async (files, directory) => {
     const calls = await runServiceScript(ROOT, directory, 'installed')
-    expect(calls).toEqual(['--quiet enable flannelette', '--quiet enable flannelette-etcd-keeper'])
+    const units = files[PAUSED_UNITS]!.trimEnd().split('\n')
+    expect(units).toEqual(expect.arrayContaining(['flannelette', 'flannelette-etcd-keeper']))
+    expect(calls).toEqual(units.map((unit) => `--quiet enable ${unit}`))
     expect(existsSync(`${directory}/${PAUSED_UNITS}`)).toBe(false)
   },
 } satisfies Record<string, FormatCheck>

@@ -20,17 +20,17 @@ export async function packNameServers(shared: string): Promise<void> {
   }
 }
 
-export async function installNames(host: CleanMachine): Promise<void> {
+export async function installNames(host: CleanMachine, recipe = containersStep(SECTION, 0)): Promise<void> {
   await host.run('. /etc/os-release; tar -xf names-$VERSION_ID.tar --skip-old-files -C /')
-  await host.run(containersStep(SECTION, 0).replace(/^apt-get .*/m, ''))
+  await host.run(recipe.replace(/^apt-get .*/m, ''))
   await host.run(containersStep(SECTION, 1))
 }
 
-/** Edits the example as the manual says. */
+/** Edits the example as the manual says. Its directory, and so its project, is `mnt`. */
 export function withNames(composeFile: string, nameServer: string): string {
   const dns = codeBlocks(textOf('docs/containers.md'), 'yaml')[1]!.trim().replace('10.244.2.0', nameServer)
   return composeFile
     .replace(/ *ipv4_address.*\n/, '')
-    .replace('nc redis', 'nc redis.host1.internal')
+    .replace('nc redis', 'nc redis.mnt.host1.internal')
     .replace(/extra_hosts.*/, dns)
 }

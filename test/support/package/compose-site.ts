@@ -19,9 +19,11 @@ cp --parents --dereference /usr/bin/redis-server $(ldd /usr/bin/redis-server | g
 tar -c -C /tmp/redis . | ${engine} import --change 'ENV PATH=/usr/bin' --change 'WORKDIR /data' - docker.io/library/redis`
 
 /** Each installation has its own machine ID. */
-const INSTALL = `
+const NEW_MACHINE = `
 systemd-id128 new >/etc/machine-id
-systemctl restart systemd-journald
+systemctl restart systemd-journald`
+
+const INSTALL = `
 systemctl disable --now etcd
 install wireguard-go /usr/bin
 dpkg --install flannelette_*.deb`
@@ -66,11 +68,11 @@ export class ComposeSite {
   }
 
   /** Boots a host from a fresh disk, and installs the package. */
-  async install(number: number): Promise<CleanMachine> {
+  async install(number: number, installation = INSTALL): Promise<CleanMachine> {
     const { debian, firewall } = this.#plans[number - 1]!
     const host = await this.lan.boot(number, MANAGER_ROOTS[debian], this.#shared, this.#addresses.get(number))
     this.#machines.set(number, host)
-    await host.run(INSTALL)
+    await host.run(`${NEW_MACHINE}\n${installation}`)
     if (firewall !== undefined) await host.run(MANAGERS[firewall].start())
     if (this.#engine === 'docker' && number <= 2) await startDocker(host)
     if (number === 1) {

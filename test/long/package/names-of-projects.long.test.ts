@@ -94,7 +94,7 @@ async function expectNamesWithoutUnit(hosts: NamedProjects): Promise<void> {
   const second = hosts.site.host(2)
   await second.run(IMITATE_SNAP)
   await hosts.expectNames(ONLY_SHOP, "with Docker's snap")
-  await second.run('mv /snap/bin/docker /usr/bin')
+  await second.run('cp /snap/bin/docker /usr/bin')
 }
 
 /** The journal says how the second project gets the short name. */

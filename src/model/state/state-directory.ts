@@ -11,6 +11,7 @@ import { openLockedWithDirectory } from '../../base/file-lock.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import type { Log } from '../../base/log.ts'
+import { memoizeByObject } from '../../base/memoize.ts'
 import { orNull } from '../../base/or-null.ts'
 import { fileProblem, kindAt, readOwnFile, refuseForeignFile, removeOwnFile } from '../../base/own-file.ts'
 import { maskSecrets } from '../../base/secrets.ts'
@@ -239,7 +240,7 @@ export class StateDirectory {
     if (this.#isNewer('leases.json')) return
     const path = `${this.path}/leases.json`
     try {
-      const content = `${JSON.stringify({ Version: STATE_VERSION, Store: this.#store, Leases: leases.map(toWritten) })}\n`
+      const content = `${JSON.stringify({ Version: STATE_VERSION, Store: this.#store, Leases: leases.map(writtenOnce) })}\n`
       await writeFileInBackground(path, content, { mode: 0o644, durable: true })
       removeOwnFile(`${this.path}/${LEASE_CHANGES_FILE}`)
     } catch (error) {
@@ -334,6 +335,9 @@ function readAddresses({ Local, Published }: WrittenAddresses): AnnotatedAddress
 export function toWritten(lease: Lease): WrittenLease {
   return { Key: formatSubnetKey(leaseKey(lease)), Content: formatLeaseFile(lease) }
 }
+
+/** A store keeps the object of a lease until it changes, so a write of thousands formats only the new ones. */
+const writtenOnce = memoizeByObject(toWritten)
 
 /** @throws Error when key or content is invalid */
 export function fromWritten({ Key, Content }: WrittenLease): Lease {

@@ -39,7 +39,7 @@ function programsOfRun(given: BenchFlags): string[] {
   const names = flags.contestant ?? (isStandard ? Object.keys(known) : [])
   const contestants = [...names.map((name) => known[name]), ...Object.values({ ...flags.variant, ...flags.build })]
   const peers = (flags.peer ?? []).map(({ name }) => name)
-  const usesWireguard = peers.includes('wireguard-go') || contestants.some((one) => one?.backend === 'wireguard')
+  const usesWireguard = peers.includes('wireguard-go') || contestants.some((one) => one?.forwarder === 'wireguard-go')
   return [
     ...measures.flatMap((name) => (hasLabs || !MEASURES[name].needsLab ? (MEASURES[name].programs ?? []) : [])),
     ...(measures.includes('sockperf') ? ['sockperf'] : []),

@@ -1,4 +1,5 @@
 // The checks of container names. Both find setups that may be intended, so neither gives a warning, which would fail `--strict`.
+import { shellCommand } from '../../../base/shell-command.ts'
 import { sanitize } from '../../../base/text.ts'
 import { type Finding, note } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
@@ -10,7 +11,7 @@ export function namesCopy({ names }: Pick<Facts, 'names'>): Finding[] {
   if (!names || names.copies.length === 0) return []
   const message = `a copy hides flannelette-names of the package, and gets none of its fixes: ${names.copies.join(', ')}`
   const restart = ['systemctl reenable flannelette-names', 'systemctl restart flannelette-names']
-  const commands = [`rm ${names.copies.join(' ')}`, ...(names.isEnabled ? restart : ['systemctl daemon-reload'])]
+  const commands = [shellCommand('rm', ...names.copies), ...(names.isEnabled ? restart : ['systemctl daemon-reload'])]
   return [{ ...note(message, `unless you have edited it, run: ${commands.join(' && ')}`), isAlwaysShown: true }]
 }
 

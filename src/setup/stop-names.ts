@@ -1,7 +1,7 @@
 // Turns off flannelette-names, which the operator may have enabled. Without a node it would fail every ten seconds.
 import { rmSync } from 'node:fs'
-import type { Report } from '../changes/report.ts'
-import { Systemd } from './systemd.ts'
+import type { Report } from './changes/report.ts'
+import { Systemd } from './services/systemd.ts'
 
 const NAMES_SERVICE = 'flannelette-names'
 /** Holds the nodes of this network, and the projects that own names in it. */

@@ -10,7 +10,15 @@ import type { Observation } from './observation.ts'
 import { type ConnectionOverview, type GroupedConnections, MAX_GROUPS } from './overview.ts'
 import { MAX_OVERVIEW_ROWS, type Overview, overviewOf } from './overview-data.ts'
 import { RecentMap } from './recent-map.ts'
-import { type AssessedConnection, BACKLOG_REMEDY, hasUnansweredSyn, isFailure, isWait, pending } from './verdict.ts'
+import {
+  type AssessedConnection,
+  BACKLOG_REMEDY,
+  hasUnansweredSyn,
+  isFailure,
+  isSilentUdpService,
+  isWait,
+  pending,
+} from './verdict.ts'
 import { LONG_WAIT_MS } from './wait-verdict.ts'
 import { whyCommandFor } from './why-question.ts'
 
@@ -143,8 +151,8 @@ export class ConnectionReport {
   }
 
   #detailsOf(connection: AssessedConnection): string[] {
-    if (isWait(connection)) return []
     const cause = this.#causeOf(connection)
+    if (isWait(connection)) return cause?.isFound ? [...cause.lines] : []
     // A remedy lists possible causes.
     const remedy = cause?.isFound ? null : connection.remedy
     const lines = [evidenceSentence(connection), this.#placeOf(connection), remedy].flatMap((line) => line || [])
@@ -211,7 +219,8 @@ export class ConnectionReport {
 /** For retransmitted data of a connection that works, the capture does not show where it was lost. */
 function mayHaveCause(connection: AssessedConnection): boolean {
   const { outcome, fault } = connection
-  return isFailure(connection) || (outcome === 'slowed-by-loss' && (fault === 'unanswered' || fault === 'rejected'))
+  if (isFailure(connection) || isSilentUdpService(connection)) return true
+  return outcome === 'slowed-by-loss' && (fault === 'unanswered' || fault === 'rejected')
 }
 
 /** The DNS requests of a client are one connection, whose latest failure has another port. */

@@ -8,7 +8,7 @@ import { causeOfFailure, verdictOf } from '../why/verdict.ts'
 import type { WhyResult } from '../why/walk.ts'
 import { peersOf } from '../why/wording.ts'
 import { type ConntrackCause, type ListEntries, lowPortCause, translationCause } from './conntrack-cause.ts'
-import { type AssessedConnection, isFailure } from './verdict.ts'
+import { type AssessedConnection, isFailure, isSilentUdpService } from './verdict.ts'
 import { questionFor, whyCommandFor } from './why-question.ts'
 
 export type AskWhy = (from: string, to: string, flags: PacketOptions) => Promise<WhyResult>
@@ -34,7 +34,7 @@ export interface FailureCause {
 
 const COUNTER_REMEDY = 'see whether that rule is meant for these packets, and whether its counter rises'
 
-/** For a connection that fails, or has lost some of its requests. Never rejects. */
+/** For a connection that fails, has lost some of its requests, or is silent UDP to a Service. Never rejects. */
 export async function findCause(
   why: AskWhy,
   connection: AssessedConnection,
@@ -51,6 +51,7 @@ export async function findCause(
       const { isCertain, text, remedy, isOfOneEntry = false } = ofConntrack
       return { isFound: true, lines: causeLines(isCertain, { where: site.client!.node, text, remedy }), isOfOneEntry }
     }
+    if (isSilentUdpService(connection)) return { isFound: false, lines: [] }
     const place = endpointPlace(result, connection, site)
     const cause = ruleCause(result, connection, site)
     if (cause !== null) {

@@ -74,12 +74,13 @@ function rowOf(
     client: endData(client, names),
     server: endData(server, names),
     outcome,
-    details: isWait(worst) ? [] : detailsOf(worst),
+    details: detailsOf(worst),
     question: questionFor(worst),
   }
 }
 
 function evidenceAndRemedy(connection: AssessedConnection): string[] {
+  if (isWait(connection)) return []
   return [evidenceSentence(connection), connection.remedy].flatMap((line) => line || [])
 }
 

@@ -1,17 +1,27 @@
 // Follows the datagrams between two UDP ports. Their protocol is not known, so silence is no fault.
 import { assessIcmpError, type CaptureContext } from './capture-context.ts'
 import { RequestExchange } from './exchange.ts'
-import { fromTo, type Observation } from './observation.ts'
-import { type ConnectionFigures, type ConnectionVerdict, notKnown, untranslatedResponse } from './verdict.ts'
+import { elapsedMs, fromTo, type Observation } from './observation.ts'
+import {
+  type ConnectionFigures,
+  type ConnectionVerdict,
+  notKnown,
+  secondsText,
+  untranslatedResponse,
+} from './verdict.ts'
 
 /** Path MTU discovery causes an error or two, and so does a datagram that arrives after its socket was closed. */
 const MIN_ERRORS = 3
+/** A client that goes on sending for so long without a response is shown as waiting. */
+const MIN_SILENCE_MS = 2000
 const TOO_BIG_REMEDY =
   'A sender that does not adapt loses all large datagrams. QUIC needs an MTU of 1280 or more. To check the MTU of the pods, run flannelette doctor'
 
 export class UdpFlow {
   readonly #exchange: RequestExchange
   readonly #context: CaptureContext
+  /** The client's first datagram since the last response. */
+  #unansweredSince: Observation | null = null
 
   constructor(first: Observation, context: CaptureContext) {
     this.#exchange = new RequestExchange(first)
@@ -19,8 +29,13 @@ export class UdpFlow {
   }
 
   add(packet: Observation, isFromClient: boolean): void {
-    if (isFromClient) this.#exchange.addRequest(packet)
-    else this.#exchange.addResponse(packet)
+    if (isFromClient) {
+      this.#exchange.addRequest(packet)
+      this.#unansweredSince ??= packet
+    } else {
+      this.#exchange.addResponse(packet)
+      this.#unansweredSince = null
+    }
   }
 
   figures(): ConnectionFigures {
@@ -34,7 +49,7 @@ export class UdpFlow {
     const error = this.#context.errorAbout(request, 0)
     const isRejected =
       error !== undefined && error.sent.count >= MIN_ERRORS && error.packet.number > (response?.last.number ?? 0)
-    if (hasReturned && !isRejected) return { outcome: 'in-order', text: 'datagrams go both ways; UDP shows no loss' }
+    if (hasReturned && !isRejected) return this.#assessSilence()
     const untranslated = this.#exchange.untranslatedResponse
     // A socket that is not connected takes a response from any source, so only the client's ICMP error shows a fault.
     if (untranslated !== null && this.#context.errorAbout(response!, 0) !== undefined)
@@ -46,6 +61,15 @@ export class UdpFlow {
     return notKnown(
       response === null ? `${text}, which may need none` : 'a response is sent, but is not seen to arrive',
     )
+  }
+
+  /** A stream may need no further response, so its silence is only a wait. */
+  #assessSilence(): ConnectionVerdict {
+    const since = this.#unansweredSince
+    const silenceMs = (since && elapsedMs(since, this.#exchange.request.last)) ?? 0
+    if (silenceMs < MIN_SILENCE_MS) return { outcome: 'in-order', text: 'datagrams go both ways; UDP shows no loss' }
+    const text = `the client has sent datagrams for ${secondsText(silenceMs)} since the last response`
+    return { outcome: 'silent', text, silenceMs }
   }
 
   #assessSize(): ConnectionVerdict | null {

@@ -171,6 +171,12 @@ export function isFailure({ outcome }: ConnectionVerdict): boolean {
   return OUTCOME_SIGNS[outcome] === 'bad'
 }
 
+/** The packets cannot show that such datagrams need a response, but conntrack can show that they go to a former endpoint. */
+export function isSilentUdpService(connection: AssessedConnection): boolean {
+  const { protocol, endpoint, outcome } = connection
+  return protocol === 'udp' && endpoint !== null && (isWait(connection) || outcome === 'not-known')
+}
+
 export function hasUnansweredSyn({ protocol, fault, outcome }: AssessedConnection): boolean {
   return protocol === 'tcp' && fault === 'unanswered' && outcome === 'no-response'
 }

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { parseConntrack } from '../../../../src/host/conntrack.ts'
 import { lowPortCause, translationCause } from '../../../../src/tools/connections/conntrack-cause.ts'
+import { findCause } from '../../../../src/tools/connections/failure-cause.ts'
 import type { PacketEnd, PacketMessage } from '../../../../src/tools/connections/observation.ts'
 import { questionFor } from '../../../../src/tools/connections/why-question.ts'
 import { CLIENT, client, type Packet, SERVER, tableOf, tcp } from '../../../support/trace/observations.ts'
@@ -84,6 +85,28 @@ test('datagrams through a Service are one flow', () => {
   const datagram = { kind: 'datagram', bytes: 48 } as const
   const verdicts = tableOf([...request(0, datagram), ...response(1, datagram)]).verdicts()
   expect(verdicts).toMatchObject([{ outcome: 'in-order', server: SERVICE, endpoint: SERVER }])
+})
+
+test.each([
+  [[500, 1000], 'in-order'],
+  [[500, 1500, 2500], 'silent'],
+])('datagrams at %j ms after the last response are %s', (times, outcome) => {
+  const datagram = { kind: 'datagram', bytes: 48 } as const
+  const packets = [...request(0, datagram), ...response(1, datagram), ...times.flatMap((ms) => request(ms, datagram))]
+  expect(tableOf(packets).verdicts()).toMatchObject([{ outcome }])
+  expect(tableOf([...packets, ...response(2501, datagram)]).verdicts()).toMatchObject([{ outcome: 'in-order' }])
+})
+
+test.each([
+  ['10.244.2.2:53', /stale entry of conntrack.*conntrack -D/s],
+  ['10.244.2.9:53', /^$/],
+])('silent datagrams get a cause only from conntrack, where the rules choose %s', async (target, cause) => {
+  const datagram = { kind: 'datagram', bytes: 48 } as const
+  const [silent] = tableOf([...request(0, datagram, DEAD), ...request(3000, datagram, DEAD)]).verdicts()
+  const listEntries = listing(entry(CLIENT.port, DEAD.host, CLIENT.port))
+  const site = { nodes: ['host1'], client: { node: 'host1', listEntries }, isServerPod: true }
+  const { lines } = await findCause(async () => ({ natTargets: [target], legs: [] }), silent!, site)
+  expect(lines.join('\n')).toMatch(cause)
 })
 
 test('a capture that begins with data of the endpoint still knows the Service', () => {

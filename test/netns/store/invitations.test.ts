@@ -102,7 +102,11 @@ test('an invited host writes its lease and its name and nothing else, and after 
   expect(etcdctl(`get ${PREFIX}/config`).text).toMatch(/authentication failed/)
   await expect.poll(() => peers().peers, PATIENCE).toEqual([])
   await expect.poll(() => contact.conditions(true), PATIENCE).toMatchObject([{ code: 'node-removed', subject: 'db1' }])
-  expect(allKeys() + etcdctlAsRoot(directory, 'role list').text).not.toMatch(/\bdb1\b|10\.244\.1\.0/)
+  // Only the mark stays that tells a removed host from one whose lease has expired.
+  const departure = `${PREFIX}/names/10.244.1.0-24\n{"Version":1,"Departed":true}\n`
+  expect(allKeys()).toContain(departure)
+  const remains = allKeys().replace(departure, '') + etcdctlAsRoot(directory, 'role list').text
+  expect(remains).not.toMatch(/\bdb1\b|10\.244\.1\.0/)
   expect((await host.removeNode('db1', '--yes')).outcome).toBe('nothing-to-do')
 
   expect((await host.invite('db1', '--subnet', '10.244.1.0/24')).token).not.toBe(token)

@@ -20,5 +20,7 @@ test.each([
   ['61001:63999', 5299],
 ])('a firewall that admits UDP from the ports %s closes the tunnel on port %d', (ports, closed) => {
   const ruleset = savedRules('ipv4', ':INPUT DROP [0:0]', `-A INPUT -p udp -m udp --sport ${ports} -j ACCEPT`)
-  expect(closedBenchPorts(CLIENT_PORTS, ARRIVAL, ruleset)).toEqual([expect.stringContaining(`open UDP port ${closed}:`)])
+  expect(closedBenchPorts(CLIENT_PORTS, ARRIVAL, ruleset)).toEqual([
+    expect.stringContaining(`open UDP port ${closed}:`),
+  ])
 })

@@ -21,7 +21,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
   const silent = IDS.filter((id) => !findings.some(({ check }) => check === id))
   const ofWireguard = ['wireguard-program', 'wireguard-offloads', 'wireguard-ports', 'wireguard-handshakes']
   const ofTunnels = [...ofWireguard, 'ipip-module', 'raw-sockets', 'ipip-devices']
-  // The others run only with --preflight, --ip-masq or --peers, or on a host with a unit or a store.
+  // The others run only with --preflight, --ip-masq or --peers, or on a host with a unit, a store or containers.
   // `checksums` and `packet-loss` speak only of damage.
   expect(silent).toEqual([
     'checksums',
@@ -38,6 +38,8 @@ test('finds nothing on a healthy host, and looks at everything', () => {
     'docker-zone',
     'pods-outside',
     'pods-dns',
+    'names-copy',
+    'shared-alias',
     'connections',
     'peer-matrix',
     'peer-steps',

@@ -84,9 +84,9 @@ function cellsOf(node: NodeRow): string[] {
   ]
 }
 
-function responseText({ isThisHost, answers, hostResponses }: NodeRow): string {
+function responseText({ isThisHost, answers, hostAnswers }: NodeRow): string {
   if (isThisHost) return 'this host'
-  return answers === false && hostResponses === true ? 'host only' : yesOrNo(answers)
+  return answers === false && hostAnswers === true ? 'host only' : yesOrNo(answers)
 }
 
 function admissionText({ admitted, hasInvitation, isAwaited }: NodeRow): string {

@@ -29,7 +29,7 @@ export interface NodeRow {
   readonly ipv6Subnet: string | null
   /** Whether it answers through the tunnel; where this host has none, at its address. `null` if it was not asked. */
   readonly answers: boolean | null
-  readonly hostResponses: boolean | null
+  readonly hostAnswers: boolean | null
   readonly admitted: Admission | null
   readonly hasInvitation: boolean
   /** Present for a node of a previous store that has yet to join this one. */
@@ -60,7 +60,7 @@ export async function readNodeTable(network: NetworkHandle, report: Report): Pro
       subnet,
       ipv6Subnet,
       answers: responseAt(targetOf(lease)),
-      hostResponses: responseAt(hostOf(lease)),
+      hostAnswers: responseAt(hostOf(lease)),
       admitted,
       hasInvitation: invitation !== null,
       ...(node.awaited && { isAwaited: true as const }),

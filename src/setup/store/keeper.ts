@@ -22,7 +22,7 @@ import { keyIdOf, memberOptions, readMemberCertificate } from './logins/member-l
 import { requestCertificate, signRequests } from './members/certificate-requests.ts'
 import { actAsFirstMember } from './members/first-member.ts'
 import { recordMemberHost, refuseClone } from './members/member-host.ts'
-import { listedMember, responses, updatePeerUrl } from './members/membership.ts'
+import { listedMember, responds, updatePeerUrl } from './members/membership.ts'
 
 /** What the keeper needs of its host. */
 export interface KeeperHost {
@@ -113,7 +113,7 @@ class Keeper {
     for (const { id, url, isFirst, isLearner } of await readMembers(etcd)) {
       if (isLearner || this.#checked.has(id)) continue
       const endpoint = isFirst ? rootOptions(directory).endpoints[0]! : url
-      if (!(await responses(rootOptions(directory), [endpoint]))) continue
+      if (!(await responds(rootOptions(directory), [endpoint]))) continue
       await repairLoginsAt(endpoint, directory, log)
       this.#checked.add(id)
     }

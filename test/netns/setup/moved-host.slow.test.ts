@@ -70,5 +70,8 @@ test('a host keeps its lease at another address, and neither the start nor leave
   await moved.interrupt()
   await readdress(host, 21)
   expect((await host.command('leave --yes')).exitCode).toBe(0)
-  expect(await readKeys()).not.toContain(subnet.replace('/', '-'))
+  const key = subnet.replace('/', '-')
+  const departure = `/names/${key}\n{"Version":1,"Departed":true}`
+  expect(await readKeys()).toContain(departure)
+  expect((await readKeys()).replace(departure, '')).not.toContain(key)
 })

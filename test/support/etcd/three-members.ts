@@ -6,7 +6,7 @@ import { httpsUrl, storePaths } from '../../../src/setup/store/etcd/layout.ts'
 import { addMember } from '../../../src/setup/store/first-host/add-member.ts'
 import { prepareStore } from '../../../src/setup/store/first-host/prepare.ts'
 import { provisionStore, rootOptions } from '../../../src/setup/store/first-host/provision.ts'
-import { answers, promoteMember } from '../../../src/setup/store/members/membership.ts'
+import { promoteMember, responds } from '../../../src/setup/store/members/membership.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { CONFIG } from './etcd-network.ts'
 import { type EtcdVersion, etcdFolder } from './etcd-versions.ts'
@@ -28,7 +28,7 @@ export async function threeMembers(version: EtcdVersion) {
     shareLoopback(home, address)
     const process = new MemberProcess(home, undefined, programOf(version))
     const url = httpsUrl(address, port)
-    const serves = () => expect.poll(() => answers(root, [url]), PATIENCE).toBe(true)
+    const serves = () => expect.poll(() => responds(root, [url]), PATIENCE).toBe(true)
     const restart = async (next: EtcdVersion): Promise<void> => {
       await process.stop()
       process.start(programOf(next))

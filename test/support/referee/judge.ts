@@ -1,12 +1,12 @@
 // Holds a way of the map against what was observed of a real packet. It reads the places of the stops and the end of the
 // way, and knows nothing of how they come about.
 import type { PathHop } from '../../../src/tools/why/hops/hop.ts'
-import type { Way } from '../../../src/web/path/trip.ts'
+import type { PacketLeg } from '../../../src/web/path/trip.ts'
 import type { Sighting } from './captures.ts'
 import type { Observation } from './probe.ts'
 
 export type JudgedStop = Pick<PathHop, 'place' | 'host' | 'pod' | 'device'>
-export type JudgedWay = Pick<Way, 'leg' | 'end'> & { readonly stops: readonly JudgedStop[] }
+export type JudgedWay = Pick<PacketLeg, 'leg' | 'end'> & { readonly stops: readonly JudgedStop[] }
 
 /** The places of the map that stand for a device, on which tcpdump sees a packet. */
 const CAPTURE_PLACES: readonly PathHop['place'][] = ['pod', 'veth', 'bridge', 'tunnel', 'nic', 'underlay']

@@ -5,7 +5,7 @@ import type { Journey } from '../../../src/tools/trace/journey/journey.ts'
 import type { Followed } from '../../../src/tools/why/hops/hop.ts'
 import type { WhyResult } from '../../../src/tools/why/walk.ts'
 import type { Network } from '../../../src/web/path/network.ts'
-import { type Trip, tripOfJourney, tripOfResult, type Way } from '../../../src/web/path/trip.ts'
+import { type PacketLeg, type Trip, tripOfJourney, tripOfResult } from '../../../src/web/path/trip.ts'
 import { newRecording } from '../web/new-recording.ts'
 import { answerOf, servingCommand } from '../web/served-page.ts'
 
@@ -31,7 +31,7 @@ export class LabMap {
     return { verdict: answer.verdict, ways: tripOfResult(this.#network, answer).ways }
   }
 
-  async waysOfJourney(journey: Journey): Promise<readonly Way[]> {
+  async waysOfJourney(journey: Journey): Promise<readonly PacketLeg[]> {
     const followed = await ask<Followed>(`${this.#url}way`, { recording: JSON.stringify(newRecording(journey)) })
     return tripOfJourney(this.#network, journey, followed).ways
   }

@@ -5,7 +5,7 @@ import type { Lab } from '../../../src/lab/lab.ts'
 import { labDaemons } from '../../../src/lab/traced-daemons.ts'
 import type { Journey } from '../../../src/tools/trace/journey/journey.ts'
 import { followJourneys } from '../../../src/tools/trace/journey/live.ts'
-import type { Way } from '../../../src/web/path/trip.ts'
+import type { PacketLeg } from '../../../src/web/path/trip.ts'
 import { type Leg, PROBE_BYTES } from './captures.ts'
 import { describeObservation, describeWay, untruthIn } from './judge.ts'
 import { holdArpEntries, hostState } from './lab-kernel.ts'
@@ -25,9 +25,9 @@ const ICMP_TYPES = { request: 8, reply: 0 } as const
 /** One ping, as the map shows it and as it went. */
 export interface Comparison {
   /** The request and, if it arrives, its reply. */
-  readonly imagined: readonly Way[]
+  readonly imagined: readonly PacketLeg[]
   /** The same of the real ping, as far as engines have recorded it. */
-  readonly real: readonly Way[]
+  readonly real: readonly PacketLeg[]
   readonly observation: Observation
   /** What is untrue, and the evidence; `null` if the map is right. */
   readonly mismatch: string | null
@@ -77,7 +77,7 @@ export class Referee {
       await pause(POLL_MS)
       observation = await this.#prober.observe()
     }
-    const real: Way[] = []
+    const real: PacketLeg[] = []
     for (const journey of await recording(observation)) real.push(...(await this.#map.waysOfJourney(journey)))
     // Only the imagined ways have been waited for so far.
     if (real.length > 0) observation = await this.#prober.observe()

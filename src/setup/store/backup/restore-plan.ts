@@ -9,7 +9,7 @@ import { clientIdentity } from '../etcd/client-identity.ts'
 import { httpsUrl, parseStoreRecord, storePorts } from '../etcd/layout.ts'
 import { STORE_USERS } from '../logins/accounts.ts'
 import { findMembers, listenForMembers } from '../members/find-members.ts'
-import { responses } from '../members/membership.ts'
+import { responds } from '../members/membership.ts'
 import type { Backup } from './backup-format.ts'
 
 /** `optional`: a script, which has no terminal, goes on without `--yes`. */
@@ -58,7 +58,7 @@ export async function refuseWorkingStore({ backup, knownEndpoints, nodeAddresses
   const callers = knownEndpoints.length === 0 ? await listenForMembers(storePorts(port)[1]) : []
   const found = await findMembers([...callers, ...nodeAddresses], port, readTlsMaterial(root))
   const others = [...new Set([...knownEndpoints, ...backup.members, ...found])]
-  const answered = await Promise.all(others.map((url) => responses(root, [url])))
+  const answered = await Promise.all(others.map((url) => responds(root, [url])))
   const working = others.find((_, index) => answered[index])
   if (working === undefined) return found
   throw setupError(

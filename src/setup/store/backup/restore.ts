@@ -19,7 +19,7 @@ import { ETCD_START_MS } from '../first-host/prepare.ts'
 import { replaceToken, rootOptions } from '../first-host/provision.ts'
 import { hasSharedLogin, STORE_USERS } from '../logins/accounts.ts'
 import { answersPeers, refuseLearner } from '../members/learner.ts'
-import { removeMember, respondingId, responses, warnOfTwoMembers } from '../members/membership.ts'
+import { removeMember, respondingId, responds, warnOfTwoMembers } from '../members/membership.ts'
 import { backupAge } from './restore-effects.ts'
 import { askToRestore, type RestorePlan, refuseWorkingStore, rootLoginIn } from './restore-plan.ts'
 import { restoreSnapshot, writeSecrets } from './restore-snapshot.ts'
@@ -130,7 +130,7 @@ async function removeLostFirstMember(plan: RestorePlan, root: EtcdOptions): Prom
   const ownId = await withEtcd(root, respondingId)
   const lost = (await withEtcd(root, readMembers)).find(({ id, isFirst }) => isFirst && id !== ownId)
   if (lost === undefined) return
-  if (await responses(root, [lost.url])) {
+  if (await responds(root, [lost.url])) {
     const remedy = 'a network has one first host; to retire it, run there: flannelette leave --force --delete-store'
     throw setupError(`the first host still answers at ${lost.url}`, remedy)
   }

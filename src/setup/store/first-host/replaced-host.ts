@@ -9,7 +9,7 @@ import { readMembers } from '../etcd/member-keys.ts'
 import { keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
 import { rootOptions } from '../logins/root-login.ts'
 import { refuseClone } from '../members/member-host.ts'
-import { responses } from '../members/membership.ts'
+import { responds } from '../members/membership.ts'
 
 /** Resolves with the address of the present first host; with `null` unless a member confirms that this host was replaced. */
 export async function findSuccessor(): Promise<string | null> {
@@ -19,7 +19,7 @@ export async function findSuccessor(): Promise<string | null> {
   const urls = stateDirectory === undefined ? [] : new KnownMembers(stateDirectory).read().members
   // A store that has just been restored has no certificate yet.
   const ownKeyId = orNull(() => keyIdOf(readMemberCertificate(STORE_DIRECTORY)))
-  if (urls.length === 0 || ownKeyId === null || (await responses(root, root.endpoints))) return null
+  if (urls.length === 0 || ownKeyId === null || (await responds(root, root.endpoints))) return null
   const lists = await Promise.allSettled(urls.map((url) => withEtcd({ ...root, endpoints: [url] }, readMembers)))
   const members = lists.flatMap((list) => (list.status === 'fulfilled' ? list.value : []))
   if (members.some(({ keyId }) => keyId === ownKeyId)) return null

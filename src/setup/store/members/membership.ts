@@ -90,7 +90,7 @@ export async function respondingId({ cluster }: Etcd3): Promise<string> {
 }
 
 /** Resolves with whether a member with a quorum accepts the login at one of the endpoints. */
-export function responses(login: EtcdOptions, endpoints: readonly string[]): Promise<boolean> {
+export function responds(login: EtcdOptions, endpoints: readonly string[]): Promise<boolean> {
   if (endpoints.length === 0) return Promise.resolve(false)
   return withEtcd({ ...login, endpoints }, readMembers).then(
     () => true,

@@ -4,16 +4,16 @@ import { type AddressInfo, connect, createServer, Socket } from 'node:net'
 import fc from 'fast-check'
 import { expect, onTestFinished, test } from 'vitest'
 import {
-  type Answer,
   createHttpServer,
   HTTP_LIMITS,
   type HttpLimits,
+  type RequestHandler,
 } from '../../../../src/daemon/observe/http-server.ts'
 import { rounds } from '../../../support/seed.ts'
 
-const HELLO: Answer = (url, response) => void response.end(`hello ${url.pathname}`)
+const HELLO: RequestHandler = (url, response) => void response.end(`hello ${url.pathname}`)
 
-async function serve(answer: Answer, limits: Partial<HttpLimits> = {}) {
+async function serve(answer: RequestHandler, limits: Partial<HttpLimits> = {}) {
   const server = createHttpServer(answer, { ...HTTP_LIMITS, ...limits })
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -86,7 +86,7 @@ test('a request that does not end is refused', async () => {
 test('a client that does not read its answer is disconnected', async () => {
   const large = Buffer.alloc(32 * 1024 * 1024)
   let asked = 0
-  const answer: Answer = (_, response) => {
+  const answer: RequestHandler = (_, response) => {
     asked++
     response.end(large)
   }

@@ -75,7 +75,7 @@ export class ConnectionReport {
   liveOverview(overview: ConnectionOverview): Overview {
     const { table } = overview
     const grouped = overview.snapshot(
-      table.verdicts().map((one) => withoutEarlySuccess(one, table.context.timeMs ?? 0)),
+      table.verdicts().map((connection) => withoutEarlySuccess(connection, table.context.timeMs ?? 0)),
     )
     this.#preparing ??= this.prepare(worstOfRows(grouped)).finally(() => {
       this.#preparing = null

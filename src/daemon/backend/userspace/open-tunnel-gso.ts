@@ -6,12 +6,12 @@ import { readRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
 import { readFeatures } from '../../../host/interface.ts'
 import { type TapVerdict, type TunnelGsoOptions, TunnelGsoSupervisor } from './tunnel-gso.ts'
 import {
-  CHECKED_PEERS,
   forwardingBlocker,
   gainingPeers,
   hasLegacyTables,
   hostDifference,
   interfaceBlocker,
+  MAX_TAP_PEERS,
   pathDifference,
   peerAddressesOf,
   settingsBlocker,
@@ -47,7 +47,7 @@ async function evaluateRequested(options: TunnelGsoOptions, device: TunnelGsoTap
   const slower = interfaceBlocker(node.underlayInterface, await readFeatures(node.underlayInterface))
   if (slower !== null) return { blocker: slower }
   const name = await device.repair()
-  const peers = peerAddressesOf(options.peers().slice(0, CHECKED_PEERS), node)
+  const peers = peerAddressesOf(options.peers().slice(0, MAX_TAP_PEERS), node)
   const blocker = await forwardingBlocker(name, node, peers, await readRuleset())
   return blocker === null ? { blocker, holds: () => !hasNewRules() } : { blocker }
 }

@@ -29,7 +29,7 @@ import type { LocalVtep, VtepPlan } from '../node.ts'
 /** The kernel adds a number: each daemon has one TAP, also during a takeover. */
 export const TAP_PREFIX = 'flannel-gso'
 /** Peers whose routes and firewall verdicts are evaluated. With `--tunnel-gso` they stand for all. */
-export const CHECKED_PEERS = 256
+export const MAX_TAP_PEERS = 256
 /** Qdiscs that report no drop to a socket either, so that the TAP hides none. */
 const QUIET_QDISCS = ['noqueue', 'fq_codel']
 
@@ -134,7 +134,7 @@ export async function pathDifference(
   peers: readonly UnderlayAddress[],
   ruleset: HostRuleset,
 ): Promise<string | null> {
-  if (peers.length > CHECKED_PEERS) return `only the paths to ${CHECKED_PEERS} peers are judged`
+  if (peers.length > MAX_TAP_PEERS) return `only the paths to ${MAX_TAP_PEERS} peers are judged`
   const marking = ruleset.chains.find(({ type, rules }) => type === 'route' && rules.length > 0)?.rules[0]
   if (marking !== undefined) return `its packets would bypass ${describeRule(marking.name)}`
   const forwarded = peers.map((peer) => ({

@@ -27,7 +27,7 @@ export function findMasquerading(flows: readonly NeededPacket[], ruleset: HostRu
     return { flow, rule, to, isCertain: verdict.source.kind === 'translated', translation: translation! }
   })
   return [...new Set(evaluated.map(({ rule }) => rule))].map((rule) => {
-    const same = evaluated.filter((one) => one.rule === rule)
+    const same = evaluated.filter((match) => match.rule === rule)
     const { flow, to, isCertain, translation } = same[0]!
     const what = describePacket(flow.packet)
     const flows = same.map((one) => one.flow)

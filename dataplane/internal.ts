@@ -1,5 +1,5 @@
-// System calls that the daemon, the lab and the tools need, and that move no packet of the overlay. They are in this tree
-// because all native calls are. This file is no export of the package. The first call loads native code, the import does not.
+// The multicast relay, and system calls of the daemon, the lab and the tools that move no packet of the overlay. They are in this
+// tree because all native calls are. This file is no export of the package. The first call loads native code, the import does not.
 import type { DatagramSender } from './io/linux/datagram-sender.ts'
 import type { EchoSocket } from './io/linux/echo-socket.ts'
 import type { PcapCaptureOptions } from './io/linux/pcap-capture.ts'
@@ -9,7 +9,16 @@ export type { ProbeResponse, ProbeTarget } from './io/linux/connection-probe.ts'
 export type { BlastResult } from './io/linux/load/blast.ts'
 export type { RequestsResult } from './io/linux/load/requests.ts'
 export type { UnixStream } from './io/linux/unix-stream.ts'
+export { isCarriedGroup } from './multicast/filter.ts'
+export { MAX_BRIDGES } from './multicast/forwarder.ts'
+export type { MulticastRelay } from './multicast/relay.ts'
+export { MAX_GROUPS, RELAY_PORT } from './wire/relay-message.ts'
 export type { DatagramSender, EchoSocket }
+
+/** Loads the multicast relay; see multicast/relay.ts. */
+export async function loadMulticastRelay() {
+  return (await import('./multicast/relay.ts')).MulticastRelay
+}
 
 /** Creates TAP devices that end with the process; see io/linux/tap-set.ts. @throws Error with the errno */
 export async function openTaps(names: readonly string[]): Promise<TapSet> {

@@ -30,7 +30,7 @@ const GROUPS = [
     test: /\/src\/(base\/atomic-file|cli\/usage\/result|model\/(instances\/status-source|status\/status-(text|report)))\.js$/,
   },
   // Drivers and workers stay apart, because they import native code, which is loaded by its first use.
-  { name: 'dataplane', test: /\/dist\/dataplane\/(?!io\/|worker\/)[^/]+\//, minShareCount: 2 },
+  { name: 'dataplane', test: /\/dist\/dataplane\/(?!io\/|worker\/|multicast\/relay)[^/]+\//, minShareCount: 2 },
   { name: 'shared', test: /\/dist\/src\/(base|config|host|model)\//, minShareCount: 2 },
 ]
 

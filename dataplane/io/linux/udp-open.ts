@@ -112,9 +112,9 @@ export function openPathSockets(address: number | bigint): PathFds | UdpFailure 
 }
 
 /** With CAP_NET_ADMIN beyond the sysctl limit, else up to it. */
-export function enlargeSendBuffer(fd: number): void {
-  if (libc.setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, BUFFER_BYTES) < 0) {
-    libc.setsockopt(fd, SOL_SOCKET, SO_SNDBUF, BUFFER_BYTES)
+export function enlargeSendBuffer(fd: number, bytes = BUFFER_BYTES): void {
+  if (libc.setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, bytes) < 0) {
+    libc.setsockopt(fd, SOL_SOCKET, SO_SNDBUF, bytes)
   }
 }
 

@@ -34,6 +34,8 @@ const OTHER_HEADERS: Readonly<Record<string, readonly string[]>> = {
   TCP: ['tcp.ts'],
   ICMP: ['icmpv4.ts', 'icmpv6.ts'],
   ARP: ['arp.ts'],
+  IGMP: ['igmp.ts'],
+  'the datagrams of multicast relays': ['relay-message.ts'],
   WireGuard: ['wireguard.ts'],
   'VLAN tags and Linux cooked captures': ['link-headers.ts'],
 }

@@ -51,7 +51,7 @@ export const aNameStandsForOneThing: Rule = (files) => {
 }
 
 /** Header offsets live in dataplane/wire; structures of the kernel in dataplane/io/linux. */
-const KNOWS_NO_OFFSET = /^(src|dataplane\/(driver|encap|engine|forwarding|worker|io\/memory))\//
+const KNOWS_NO_OFFSET = /^(src|dataplane\/(driver|encap|engine|forwarding|multicast|worker|io\/memory))\//
 const ACCESSOR = /^[gs]et(Big)?(Ui|I)nt(8|16|32|64)$/
 const BYTES = /^(u8|bytes?|buf|buffer|packet|frame|datagram|view|mem|memory)$/i
 

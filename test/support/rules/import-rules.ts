@@ -37,7 +37,8 @@ const DATAPLANE_MAY: Readonly<Record<string, readonly string[]>> = {
     ...['driver', 'encap', 'forwarding', 'io', 'memory', 'settings.ts', 'step.ts'],
   ],
   'linux.ts': ['driver', 'forwarding', 'io', 'settings.ts', 'internal.ts'],
-  'internal.ts': ['io'],
+  multicast: ['driver', 'io', 'memory', 'wire'],
+  'internal.ts': ['io', 'multicast', 'wire'],
   'headers.ts': ['wire'],
   'settings.ts': ['forwarding', 'wire'],
   'step.ts': ['forwarding', 'drop-reason.ts'],
@@ -48,7 +49,7 @@ const DATAPLANE_SURFACE = ['dataplane/index.ts', 'dataplane/linux.ts', 'dataplan
 const CONCRETE_STORE = /^src\/daemon\/store\/[^/]+\//
 const NAMES_STORES = /^src\/(daemon\/(store\/|daemon\.ts$)|setup\/store\/)/
 /**
- * The entries of `src` from top to bottom. An entry imports only those of later floors, so the three products, which
+ * The entries of `src` from top to bottom. An entry imports only those of later floors, so the four products, which
  * share a floor, never import each other.
  */
 const FLOORS: readonly (readonly string[])[] = [
@@ -57,7 +58,7 @@ const FLOORS: readonly (readonly string[])[] = [
   ['cli'],
   ['web'],
   ['lab', 'setup'],
-  ['daemon', 'tools', 'cni'],
+  ['daemon', 'tools', 'cni', 'multicast'],
   ['model'],
   ['host'],
   ['config'],

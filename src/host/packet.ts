@@ -54,9 +54,19 @@ export interface NeededPacket {
    * `outside`: from a pod to an address outside the pod network. `neighbours`: between a pod and its bridge.
    * `store`: from another host to a server of this one, such as etcd. `dns`: from a pod to the name server on its bridge.
    * `local`: between two pods of this node. `service`: between a pod and an endpoint of a Service. `published`: between
-   * another machine and a pod, through a port of this host.
+   * another machine and a pod, through a port of this host. `multicast`: between two relays, or from a pod to a group.
    */
-  readonly kind: 'tunnel' | 'pods' | 'outside' | 'neighbours' | 'store' | 'dns' | 'local' | 'service' | 'published'
+  readonly kind:
+    | 'tunnel'
+    | 'pods'
+    | 'outside'
+    | 'neighbours'
+    | 'store'
+    | 'dns'
+    | 'local'
+    | 'service'
+    | 'published'
+    | 'multicast'
   /** True if the pods have no bridge yet, so that the packet has the usual name of one, which no remedy may print. */
   readonly isBridgeAssumed?: boolean
   /** Public address of the peer; absent where the flow stands for any peer. */

@@ -23,6 +23,16 @@ export function bridgesIn(prefixes: readonly Prefix[], links: readonly LinkInfo[
   })
 }
 
+/** Returns the name of the TAP that the multicast relay puts on a bridge. */
+export function relayPortName({ ifindex }: LinkInfo): string {
+  return `mcast${ifindex}`
+}
+
+/** Returns the ports of a bridge without that of the multicast relay, which is no reason to keep the bridge. */
+export function podPortsOf(bridge: LinkInfo, links: readonly LinkInfo[]): LinkInfo[] {
+  return links.filter(({ master, ifname }) => master === bridge.ifname && ifname !== relayPortName(bridge))
+}
+
 /** A bridge in the config of Podman or of the CNI plugin, with one of its subnets. */
 export interface ConfiguredBridge {
   readonly name: string
@@ -68,7 +78,7 @@ function bridgeRanges(subnet: Prefix, links: readonly LinkInfo[], configured: re
   })
   const ranges = bridgesIn([subnet], links).map((link): PodRange => {
     const nameServer = planned.find(({ bridge }) => bridge === link.ifname)?.nameServer
-    return { bridge: link.ifname, range: rangeOf(link, subnet), nameServer }
+    return { bridge: link.ifname, range: rangeOnLink(link, subnet), nameServer }
   })
   for (const bridge of planned) {
     if (!ranges.some(({ range }) => overlaps(range, bridge.range))) ranges.push(bridge)
@@ -77,7 +87,7 @@ function bridgeRanges(subnet: Prefix, links: readonly LinkInfo[], configured: re
 }
 
 /** Returns the part of the subnet that is on the link. */
-function rangeOf({ addr_info = [] }: LinkInfo, subnet: Prefix): Prefix {
+export function rangeOnLink({ addr_info = [] }: LinkInfo, subnet: Prefix): Prefix {
   const prefixes = addr_info.flatMap(({ local, prefixlen }) => parseIpPrefix(`${local}/${prefixlen}`) ?? [])
   return prefixes.find(({ address, length }) => length > subnet.length && containsAddress(subnet, address)) ?? subnet
 }

@@ -75,7 +75,7 @@ export interface FirewallCommand {
   readonly input?: string
 }
 
-const MULTICAST: Readonly<Record<IpFamily, string>> = { ipv4: '224.0.0.0/4', ipv6: 'ff00::/8' }
+export const MULTICAST: Readonly<Record<IpFamily, string>> = { ipv4: '224.0.0.0/4', ipv6: 'ff00::/8' }
 
 /**
  * Packets between pods and multicast keep their source address, as do packets from outside to this node's pods; all

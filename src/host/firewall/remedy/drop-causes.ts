@@ -109,9 +109,9 @@ function isBetweenHosts({ kind }: NeededPacket): boolean {
   return kind === 'tunnel' || kind === 'store'
 }
 
-/** Returns whether the flow is needed for one translated port, so that similar packets say nothing about it. */
+/** Returns whether the flow is needed for one port or group, so that similar packets say nothing about it. */
 function isToOnePort({ kind }: NeededPacket): boolean {
-  return kind === 'service' || kind === 'published'
+  return kind === 'service' || kind === 'published' || kind === 'multicast'
 }
 
 /** The rule for a tunnel names the peers; the rule for pods covers the whole network. */
@@ -300,6 +300,10 @@ function remedyOf(owner: Owner | undefined, flow: NeededPacket): string {
     local: `packets within ${network} from ${packet.inputDevice} to ${packet.outputDevice}`,
     service: `connections from ${network} to the endpoints of Services`,
     published: 'connections to published ports',
+    multicast:
+      packet.direction === 'forward'
+        ? `multicast from ${network} on ${packet.inputDevice}`
+        : `UDP port ${packet.destinationPort} within ${network}`,
     neighbours: `the ICMPv6 types 135 and 136 on ${packet.inputDevice ?? packet.outputDevice}`,
     dns: `UDP and TCP port ${packet.destinationPort} from ${packet.inputDevice} to ${packet.destination}`,
     outside: `connections from ${network} on ${packet.inputDevice} to ${packet.outputDevice}`,

@@ -2,6 +2,7 @@
 import type { IpFamily } from '../../../base/ip-family.ts'
 import type { NeededPacket } from '../../packet.ts'
 import { covers } from '../../routes/policy-rules.ts'
+import { MULTICAST } from '../rules.ts'
 import { admittedHosts } from './admitted-hosts.ts'
 
 /** Packets in one direction. A field that is absent or empty allows every value. */
@@ -14,7 +15,7 @@ export interface Passage {
   /** Addresses or prefixes, text form. */
   readonly sources: readonly string[]
   readonly destinations: readonly string[]
-  /** Present for a tunnel, the store, DNS and a Service. */
+  /** Present for a tunnel, the store, DNS, a Service and a relay. */
   readonly protocol?: NeededPacket['packet']['protocol']
   /** The destination port of that protocol, if it has ports. */
   readonly port?: number | undefined
@@ -58,6 +59,10 @@ export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
     if (kind === 'neighbours') return [{ ...path, sources: [], destinations: [] }]
     const pods = network === undefined ? [] : [network]
     if (kind === 'pods' || kind === 'local') return [{ ...path, sources: pods, destinations: pods }]
+    if (kind === 'multicast') {
+      if (direction === 'forward') return [{ ...path, sources: pods, destinations: [MULTICAST[family]] }]
+      return [{ ...path, sources: pods, destinations: pods, protocol: packet.protocol, port: packet.destinationPort }]
+    }
     const isReply = packet.state === 'established'
     if (kind === 'published') {
       const ends = isReply ? { sources: pods, destinations: [] } : { sources: [], destinations: pods }

@@ -100,10 +100,12 @@ export function destinationFields({
   destinationPort,
   isLocal,
 }: Pick<DescribedPacket, 'destination' | 'destinationPort'> & { readonly isLocal: boolean }): DestinationFields {
+  const address = numberOf(destination)
+  const remoteType = address !== undefined && address >> 28n === 0xen ? 'multicast' : 'unicast' // 224.0.0.0/4
   return {
-    destination: numberOf(destination),
+    destination: address,
     destinationPort: destinationPort === undefined ? undefined : BigInt(destinationPort),
-    destinationType: ADDRESS_TYPES[isLocal ? 'local' : 'unicast'],
+    destinationType: ADDRESS_TYPES[isLocal ? 'local' : remoteType],
   }
 }
 

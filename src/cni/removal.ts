@@ -7,6 +7,7 @@ import { isJsonObject, type JsonObject } from '../base/json-object.ts'
 import { kindAt, readRegularFile } from '../base/own-file.ts'
 import { isCniConfigName, pluginsIn } from '../host/cni-config.ts'
 import { type LinkInfo, showJson } from '../host/ip.ts'
+import { podPortsOf } from '../host/pod-bridge.ts'
 import { bridgeOf, namesIn, reservationFolder } from '../host/reservations.ts'
 import { isInstalledPlugin, RUNTIME_NAME } from './launcher.ts'
 import { DEFAULT_DATA_DIRECTORY, SavedConfigs } from './saved-configs.ts'
@@ -65,7 +66,8 @@ async function findNetwork({ name, delegate, ipam, dataDir }: JsonObject): Promi
   const saved = new SavedConfigs(dataDirectory).filesOf(name)
   const bridge = bridgeOf(isJsonObject(delegate) ? delegate : {})
   const links = await showJson<LinkInfo>('ip', ['link', 'show'])
-  const ports = links.filter(({ master }) => master === bridge)
+  const link = links.find(({ ifname }) => ifname === bridge)
+  const ports = link === undefined ? [] : podPortsOf(link, links)
   // A saved config outlives its pod after a crash of the host, so it counts only where there is no bridge to ask.
   const pods = bridge === null ? saved.length : ports.filter(({ linkinfo }) => linkinfo?.info_kind === 'veth').length
   if (pods > 0) return { ...NOTHING, pods }
@@ -78,7 +80,7 @@ async function findNetwork({ name, delegate, ipam, dataDir }: JsonObject): Promi
           .map((file) => join(folder, file))
   const files = [...saved, ...reserved]
   const isEmptied = (path: string) => namesIn(path).every((file) => files.includes(join(path, file)))
-  const isBridge = links.some(({ ifname, linkinfo }) => ifname === bridge && linkinfo?.info_kind === 'bridge')
+  const isBridge = link?.linkinfo?.info_kind === 'bridge'
   return {
     ...NOTHING,
     bridges: bridge !== null && isBridge && ports.length === 0 ? [bridge] : [],

@@ -13,6 +13,7 @@ import { cniPluginPath } from '../../host/cni-config.ts'
 import { attempt, commandFailure, run } from '../../host/command.ts'
 import { ipFamilies, type LinkInfo, parseIpJson, showJson } from '../../host/ip.ts'
 import { installCommand } from '../../host/packages.ts'
+import { podPortsOf } from '../../host/pod-bridge.ts'
 import { findPlugin, runDelegate, withAttachmentLock } from '../delegate.ts'
 import { delegateConfig, type SubnetEnv } from '../delegate-config.ts'
 import { type Attachment, CniError } from '../protocol.ts'
@@ -237,8 +238,8 @@ function requirePlugins(): void {
 /** Resolves with `null` if the bridge does not exist. */
 async function portsOfBridge(): Promise<string[] | null> {
   const links = await showJson<LinkInfo>('ip', ['link', 'show'])
-  if (!links.some(({ ifname }) => ifname === BRIDGE)) return null
-  return links.filter(({ master }) => master === BRIDGE).map(({ ifname }) => ifname)
+  const bridge = links.find(({ ifname }) => ifname === BRIDGE)
+  return bridge === undefined ? null : podPortsOf(bridge, links).map(({ ifname }) => ifname)
 }
 
 /** @throws FlanneletteError `usage` for a namespace of another kind, `not-permitted` */

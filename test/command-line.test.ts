@@ -20,7 +20,8 @@ async function expectAccepted(line: string): Promise<void> {
   const words = call!.match(/(?:'[^']*'|"[^"]*"|\S)+/g)!.map((word) => word.replace(/^(['"])(.*)\1$/, '$2'))
   const tree = await commandTree(words)
   const action = vi.fn()
-  for (const leaf of tree.filter(({ commands }) => commands.length === 0)) leaf.action(action)
+  // `multicast` has both an action and a subcommand, which Commander shows only in a private field.
+  for (const command of tree.filter((candidate) => Reflect.get(candidate, '_actionHandler'))) command.action(action)
   expect.soft(() => tree[0]!.parse(normalizeFlags(words), { from: 'user' }), line).not.toThrow()
   expect.soft(action, line).toHaveBeenCalledOnce()
 }

@@ -17,6 +17,7 @@ export const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>
     attach: 'connect a network namespace',
     detach: 'disconnect a network namespace',
     'install-cni': 'install the CNI plugin for Kubernetes',
+    multicast: 'carry multicast between the pods of different hosts',
   },
   'Diagnose and measure': {
     doctor: 'check this host, and print a remedy for each fault',

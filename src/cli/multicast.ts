@@ -1,0 +1,79 @@
+// `flannelette multicast`: runs the relay. `multicast list` shows what it knows.
+import { resolve } from 'node:path'
+import { systemClock } from '../base/clock.ts'
+import { FlanneletteError } from '../base/errors.ts'
+import { createLog } from '../base/log.ts'
+import { readerOf } from '../base/log-line.ts'
+import { table } from '../base/table.ts'
+import { type Terminal, terminalOf } from '../base/terminal.ts'
+import { paragraph } from '../base/wrap.ts'
+import { askRelay, type RelayPeer, type RelayReport, relayPeerLabel, START_RELAY } from '../model/api/relay-report.ts'
+import { interruption, surviveLostOutput } from './interruption.ts'
+import { CliCommand } from './usage/command.ts'
+import { type OutputForm, resultText, type Writers } from './usage/result.ts'
+
+export function multicastCommand({ out }: Writers): CliCommand {
+  return new CliCommand('multicast')
+    .description('carry the UDP multicast of pods to the pods of other hosts; run it on each host')
+    .example('flannelette multicast', 'run the relay beside the daemon, flanneld or k3s')
+    .example('flannelette lab exec host1 -- flannelette multicast', 'run it on a host of a lab')
+    .exitCodes({
+      ok: 'stopped',
+      failed: 'its port is in use',
+      usage: 'the backend or the kernel cannot carry multicast',
+      notPermitted: 'not permitted',
+    })
+    .option('--subnet-file <path>', 'subnet file of the node (default: that of the daemon which runs)')
+    .addCommand(listCommand(out))
+    .action(relayUntilStopped)
+}
+
+async function relayUntilStopped({ subnetFile }: { readonly subnetFile?: string }): Promise<void> {
+  const { runRelay } = await import('../multicast/run-relay.ts')
+  const { currentLabHost } = await import('../lab/lab-state.ts')
+  const reader = readerOf(process.stderr, process.env.JOURNAL_STREAM)
+  const log = createLog({ format: 'auto', level: 'info', clock: systemClock(), sink: process.stderr, reader })
+  surviveLostOutput()
+  await runRelay(subnetFile ? { subnetFile: resolve(subnetFile) } : (currentLabHost() ?? {}), log, interruption())
+}
+
+function listCommand(out: Writers['out']): CliCommand {
+  return new CliCommand('list')
+    .description('list each group with the hosts that listen, and the peers without a relay')
+    .example('flannelette multicast list', 'list the groups')
+    .example('flannelette multicast list --json', 'print them for a program, with the counters of the relay')
+    .exitCodes({ ok: 'done', failed: 'failed', usage: 'wrong usage', unreachable: 'no relay runs' })
+    .outputForms()
+    .action(async ({ output }: { readonly output: OutputForm }) => {
+      const report = await askRelay()
+      if (report === null) {
+        throw new FlanneletteError('daemon-unreachable', 'no multicast relay runs on this host', {
+          remedy: START_RELAY,
+        })
+      }
+      out(resultText(output, report, listText(report, terminalOf(process.stdout))))
+    })
+}
+
+export function listText(report: RelayReport, terminal: Terminal): string {
+  if (report.waiting !== null) return paragraph(`The relay is waiting: ${report.waiting}.`, terminal)
+  const labels = new Map(report.peers.map((peer) => [peer.subnet, relayPeerLabel(peer)]))
+  const rows = report.groups.map(({ group, isLocal, peers }) => {
+    const hosts = [...(isLocal ? ['this host'] : []), ...peers.map((subnet) => labels.get(subnet))]
+    return [group, hosts.join(', ')]
+  })
+  const lineOn = (relay: RelayPeer['relay'], title: string): string[] => {
+    const peers = report.peers.filter((peer) => peer.relay === relay)
+    return peers.length === 0 ? [] : [`${title}: ${peers.map(relayPeerLabel).join(', ')}`]
+  }
+  const lines = [
+    ...lineOn('ok', 'Peers with a relay'),
+    ...lineOn('one-way', 'Peers whose relay does not hear this one'),
+    ...lineOn('silent', 'Peers without a relay, or behind a firewall'),
+    ...(report.areAllPeersListed ? [] : ['With this backend flanneld does not show the peers without a relay.']),
+    ...(report.bridges.length > 0 ? [] : [`No bridge of this host has a pod in ${report.subnet}.`]),
+  ]
+  const columns = ['GROUP', { title: 'HOSTS THAT LISTEN', wrap: true }]
+  const groups = rows.length === 0 ? 'No pod listens to a group.\n' : table(columns, rows, terminal)
+  return lines.length === 0 ? groups : `${groups}\n${paragraph(lines, terminal)}`
+}

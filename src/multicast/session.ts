@@ -1,0 +1,104 @@
+// The relay for as long as the node has one subnet.
+import { formatAddress, formatIpv4, formatPrefix } from '../../dataplane/index.ts'
+import { loadMulticastRelay, MAX_GROUPS, type MulticastRelay, RELAY_PORT } from '../../dataplane/internal.ts'
+import { errno } from '../../dataplane/linux.ts'
+import { FlanneletteError, withRemedy } from '../base/errors.ts'
+import type { Log } from '../base/log.ts'
+import { findDropCauses } from '../host/firewall/remedy/drop-causes.ts'
+import { filtersBridged } from '../host/flows.ts'
+import { groupFlow, relayFlows } from '../host/multicast-flows.ts'
+import { bridgedPods } from '../host/pod-bridge.ts'
+import { readHost } from '../host/snapshot.ts'
+import type { RelayPeer, RelayReport } from '../model/api/relay-report.ts'
+import { BridgePorts, heldAddresses } from './bridge-ports.ts'
+import type { RelayNode } from './node.ts'
+
+/** The group of DDS stands for any group. */
+const SAMPLE_GROUP = '239.255.0.1'
+
+export class RelaySession {
+  node: RelayNode
+  readonly #relay: MulticastRelay
+  readonly #log: Log
+  readonly #ports: BridgePorts
+  readonly #stop = new AbortController()
+  readonly #running: Promise<void>
+  /** `null` until they are first read. */
+  #bridges: readonly string[] | null = null
+
+  /** @throws FlanneletteError `port-busy` */
+  static async open(node: RelayNode, log: Log, onUnknownRelay: () => void): Promise<RelaySession> {
+    const onTableFull = () =>
+      log.warn('multicast-limit', `pods listen to more than ${MAX_GROUPS} groups; the later ones are not carried`)
+    const opened = (await loadMulticastRelay()).open(node.subnet, { onUnknownRelay, onTableFull })
+    const where = `${formatAddress(node.subnet.address)}:${RELAY_PORT}`
+    if ('step' in opened) {
+      if (opened.errno !== errno.EADDRINUSE) throw new Error(`cannot listen on ${where} (errno ${opened.errno})`)
+      const remedy = `find it with ss -ulpn sport = ${RELAY_PORT}, and give it another port`
+      throw new FlanneletteError('port-busy', `another program has the UDP port ${where}`, { remedy })
+    }
+    log.info('multicast-started', `relaying multicast for ${formatPrefix(node.subnet)} on UDP ${where}`)
+    return new RelaySession(node, opened, log)
+  }
+
+  private constructor(node: RelayNode, relay: MulticastRelay, log: Log) {
+    this.node = node
+    this.#relay = relay
+    this.#log = log
+    this.#ports = new BridgePorts(relay, log)
+    this.#running = relay.run(this.#stop.signal)
+  }
+
+  /** Takes a newer reading of the node, with the same subnet. @throws FlanneletteError `host-command`, `tun-unavailable` */
+  async follow(node: RelayNode): Promise<void> {
+    this.node = node
+    const hostAddresses = node.links.flatMap((link) => heldAddresses(node.subnet, link))
+    this.#relay.setNode(
+      node.peers.map(({ subnet }) => subnet),
+      hostAddresses,
+      node.tunnel.mtu,
+    )
+    const bridges = (await this.#ports.follow(node)).map(({ ifname }) => ifname)
+    if (bridges.join() === this.#bridges?.join()) return
+    this.#bridges = bridges
+    await this.#checkFirewall(node)
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort()
+    await this.#running
+    this.#relay.close()
+  }
+
+  report(): RelayReport {
+    const { local, relays, receivers } = this.#relay.groups
+    const subnets = new Map(this.node.peers.map(({ subnet }) => [subnet.address | 0, formatPrefix(subnet)]))
+    const addresses = [...new Set([...local.keys(), ...receivers.keys()])].sort((a, b) => a - b)
+    const groups = addresses.map((group) => ({
+      group: formatIpv4(group >>> 0),
+      isLocal: local.has(group),
+      peers: (receivers.get(group) ?? []).flatMap((relay) => subnets.get(relay) ?? []).sort(),
+    }))
+    const peers = this.node.peers.flatMap(({ subnet, name }): RelayPeer[] => {
+      const heard = relays.get(subnet.address | 0)
+      const peer = { subnet: formatPrefix(subnet), name }
+      if (heard !== undefined) return [{ ...peer, relay: heard.hearsUs ? 'ok' : 'one-way' }]
+      return this.node.arePeersKnown ? [{ ...peer, relay: 'silent' }] : []
+    })
+    const node = { subnet: formatPrefix(this.node.subnet), bridges: this.#bridges ?? [] }
+    const { counters } = this.#relay
+    return { waiting: null, ...node, groups, peers, areAllPeersListed: this.node.arePeersKnown, counters }
+  }
+
+  async #checkFirewall({ network, subnet, tunnel, links, peers }: RelayNode): Promise<void> {
+    const { ruleset, settings } = await readHost(['ruleset', 'settings'])
+    const bridged = bridgedPods(subnet, links)
+      .filter(({ bridge }) => filtersBridged({ links, settings }, bridge, 'ipv4'))
+      .map(({ bridge, pod }) => groupFlow(formatPrefix(network), bridge, pod, SAMPLE_GROUP))
+    const flows = [...relayFlows(network, subnet, tunnel.ifname, peers[0]?.subnet), ...bridged]
+    for (const { kind, cause, command, remedy } of findDropCauses(flows, ruleset)) {
+      if (kind === 'fault')
+        this.#log.warn('multicast-firewall', withRemedy(cause, command === null ? remedy : `run: ${command}`))
+    }
+  }
+}

@@ -1,9 +1,12 @@
 // `why` for a whole lab: pods, hosts, and the bridges between them are read from their namespaces.
 
 import { familyOf } from '../base/ip-family.ts'
+import { withOwnProgram } from '../base/own-program.ts'
+import { attempt } from '../host/command.ts'
 import { linkWithAddress } from '../host/links.ts'
 import { EMPTY_HOST, HOST_PARTS, readHost } from '../host/snapshot.ts'
 import { askNodeView } from '../tools/node/node-view.ts'
+import { explainGroup, isGroup } from '../tools/why/group.ts'
 import { enterKernel } from '../tools/why/hops/forwarding.ts'
 import type { Followed } from '../tools/why/hops/hop.ts'
 import type { PathNode } from '../tools/why/hops/hop-list.ts'
@@ -11,7 +14,7 @@ import type { Recording } from '../tools/why/hops/recording.ts'
 import type { ImaginedPacket } from '../tools/why/packet.ts'
 import type { PacketPath } from '../tools/why/path.ts'
 import type { Departure, Position } from '../tools/why/position.ts'
-import { addressIn, type PacketOptions, packetOf, seenEndpointOf } from '../tools/why/question.ts'
+import { addressIn, groupPacketOf, type PacketOptions, packetOf, seenEndpointOf } from '../tools/why/question.ts'
 import { followRecording } from '../tools/why/recorded.ts'
 import { type Stack, stackOf } from '../tools/why/stack.ts'
 import { explainPath, type Scope, type WhyResult } from '../tools/why/walk.ts'
@@ -27,6 +30,7 @@ const LAB_TABLES = ['netdev fault-', `netdev ${SOURCE_CHECK_TABLE}`]
 /** `from` and `to` are members or addresses. @throws FlanneletteError */
 export async function askLab(lab: Lab, from: string, to: string, flags: PacketOptions): Promise<WhyResult> {
   refuseWhyIfOff(lab.name)
+  if (isGroup(to)) return askGroup(lab, from, to, flags)
   const family = flags[6] || [from, to].some((word) => familyOf(word) === 'ipv6') ? 'ipv6' : 'ipv4'
   const sender = lab.endpoint(addressIn(from) ?? from, family)
   const packet = packetOf(sender.address, addressIn(to) ?? lab.endpoint(to, family).address, flags)
@@ -36,6 +40,16 @@ export async function askLab(lab: Lab, from: string, to: string, flags: PacketOp
   // A host has several addresses, of which its route selects one.
   const route = await stack.kernel.routeDetails({ packet: { ...packet, source: undefined, direction: 'output' } })
   return explainPath(scope, { ...packet, source: route?.prefsrc ?? packet.source })
+}
+
+async function askGroup(lab: Lab, from: string, group: string, flags: PacketOptions): Promise<WhyResult> {
+  const sender = lab.endpoint(addressIn(from) ?? from)
+  const packet = groupPacketOf(sender.address, group, flags)
+  const host = lab.pods.find(({ name }) => name === sender.name)?.host ?? sender.name
+  // Only a process in the namespace of the host reaches the socket of its relay.
+  const list = withOwnProgram(['flannelette', 'multicast', 'list', '--json'])
+  const { exitCode, stdout } = await attempt(list, { namespace: lab.namespace(host) })
+  return explainGroup(await new LabScope(lab).stack(host), packet, exitCode === 0 ? JSON.parse(stdout) : null)
 }
 
 /** Follows a packet that engines of the lab have recorded. @throws FlanneletteError */

@@ -22,7 +22,7 @@ export function whyData({ legs, ...answer }: WhyResult) {
 /** The verdict and the next step, the drop cause in its own words, and then each decision on the way. */
 export function whyText(answer: WhyResult, from: string, to: string, terminal: Terminal): string {
   const diagnosis = diagnoseWhy(answer, from, to)
-  const said = [WHY_WORDS.arrives, WHY_WORDS.notHere, `→ ${diagnosis.next}`]
+  const said = [WHY_WORDS.arrives, WHY_WORDS.notHere, diagnosis.sentence, `→ ${diagnosis.next}`]
   const reasons = conclusionOf(answer).filter((line) => !said.includes(line))
   const parts = [diagnosisText(diagnosis, terminal), paragraph(reasons, terminal), ...legTexts(answer, terminal)]
   return parts.filter(Boolean).join('\n')

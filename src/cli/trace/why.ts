@@ -33,7 +33,7 @@ export function whyCommand({ out, err }: Writers, exit: (code: number) => void):
       notPermitted: 'not permitted',
     })
     .argument('<from>', 'source: an address, or the name of a node or of a pod of this node or lab')
-    .argument('<to>', 'destination: an address, or the name of a node or of a pod of this node or lab')
+    .argument('<to>', 'destination: the same, or a multicast group')
     .option('--tcp <port>', 'a TCP connection to this port, in place of a ping', wholeNumber)
     .addOption(new Option('--udp <port>', 'a UDP datagram to this port').argParser(wholeNumber).conflicts('tcp'))
     .option('--size <bytes>', 'bytes of the IP packet with its headers, in both directions', wholeNumber)

@@ -47,7 +47,9 @@ const DOUBTS: Readonly<Record<string, Phrase>> = {
 }
 
 /** `from` and `to` name the ends as the operator did. */
-export function diagnoseWhy({ verdict, obstacle, legs, endpoints }: WhyResult, from: string, to: string): Diagnosis {
+export function diagnoseWhy(result: WhyResult, from: string, to: string): Diagnosis {
+  const { verdict, obstacle, legs, endpoints, diagnosis } = result
+  if (diagnosis !== undefined) return diagnosis
   if (verdict === 'yes') {
     return { sign: 'good', sentence: `Yes: a packet from ${from} reaches ${to}, and the reply comes back.`, next: null }
   }

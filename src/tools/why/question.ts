@@ -6,13 +6,16 @@ import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
+import { POD_PORT } from '../../host/flows.ts'
 import { kernelQueries } from '../../host/kernel-queries.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import type { PodPort } from '../../host/pod-ports.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { HOST_PARTS, type HostSnapshot, readHost } from '../../host/snapshot.ts'
+import { askRelay } from '../../model/api/relay-report.ts'
 import { notSetUp } from '../node/flanneld-report.ts'
 import { askNodeView, type NodeView } from '../node/node-view.ts'
+import { explainGroup, isGroup } from './group.ts'
 import type { Followed } from './hops/hop.ts'
 import type { Recording } from './hops/recording.ts'
 import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
@@ -61,6 +64,14 @@ export function packetOf(source: string, destination: string, flags: PacketOptio
   checkCount('--size', sizeBytes, least, 65535)
   const ports = destinationPort === undefined ? {} : { sourcePort: SOURCE_PORT, destinationPort }
   return { family, protocol, state: 'new', source, destination, ...ports, sizeBytes, mayFragment }
+}
+
+/** Returns the datagram to a multicast group, whose port is a sample unless it is given. @throws FlanneletteError `usage` */
+export function groupPacketOf(source: string, group: string, flags: PacketOptions): ImaginedPacket {
+  if (familyOf(group) !== 'ipv4' || flags.tcp !== undefined) {
+    throw usageError('multicast between hosts is carried only for UDP over IPv4', 'give an IPv4 group, and no --tcp')
+  }
+  return { ...packetOf(source, source, { ...flags, udp: flags.udp ?? POD_PORT }), destination: group }
 }
 
 /** @throws FlanneletteError `usage` */
@@ -124,6 +135,11 @@ export async function askNode(
   flags: PacketOptions,
   name?: string,
 ): Promise<WhyResult> {
+  if (isGroup(to)) {
+    const host = await readNode(view, name)
+    const sent = groupPacketOf(addressOf(from, view, host.podPorts, false), to, flags)
+    return explainGroup(host, sent, await askRelay())
+  }
   const isIpv6 = flags[6] === true || [from, to].some((word) => word.includes(':'))
   // A wrong question is refused before the host is read, unless it names a pod.
   const namesPod = [from, to].some((word) => addressIn(word) === null && !addressOfNode(word, view, isIpv6))

@@ -1,5 +1,6 @@
 // Follows an imagined packet and its reply from stack to stack, until they arrive, are stopped, or leave what can be read.
 
+import type { Diagnosis } from '../../base/diagnosis.ts'
 import { withPort } from '../../base/text.ts'
 import { hasCarrier } from '../../host/underlay/topology.ts'
 import { checkDevice } from './devices.ts'
@@ -35,6 +36,8 @@ export interface WhyResult extends WhyVerdict {
   readonly endpoints?: EndpointChoice
   /** Present if a real packet was seen: the destinations that the rules of the sender's node can give it now. */
   readonly natTargets?: readonly string[]
+  /** Present for a packet to a multicast group, which has no reply. */
+  readonly diagnosis?: Diagnosis
 }
 
 /** Where a real packet went. That is the destination of the request if no translation was seen. */

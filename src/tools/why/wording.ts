@@ -72,7 +72,8 @@ export function nextStepOf(legs: readonly WhyLeg[], words = WHY_WORDS): string {
   return words.checkServer(server) + (sender === undefined ? '' : words.checkSender(sender))
 }
 
-function verdictLines({ verdict, obstacle, legs }: WhyResult, words: WhyWords): string[] {
+function verdictLines({ verdict, obstacle, legs, diagnosis }: WhyResult, words: WhyWords): string[] {
+  if (diagnosis !== undefined) return [diagnosis.sentence, ...(diagnosis.next === null ? [] : [`→ ${diagnosis.next}`])]
   if (verdict === 'yes') return [words.arrives]
   if (obstacle === null) return [words.notHere, `→ ${nextStepOf(legs, words)}`]
   const lines = dropCauseLines(obstacle, legs, words)

@@ -1,0 +1,150 @@
+// The relay while listeners, bridges, peers, firewalls and daemons change, and what `why` says of each case.
+// @module-tag daemon
+import { expect, onTestFinished, test } from 'vitest'
+import { run } from '../../../src/host/command.ts'
+import { Lab } from '../../../src/lab/lab.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
+import { downAtEnd, ipOn, killDaemon, labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
+import {
+  expectReceivers,
+  listen,
+  reportOf,
+  send,
+  startRelay,
+  startRelays,
+  WAIT,
+} from '../../support/multicast/relays.ts'
+
+const lab = labUnderTest({ name: 'changes', hosts: 2, pods: 2 })
+const pod = (name: string) => lab().namespace(name)
+const on = (member: string, line: string) => outputOn(lab(), member, 'sh', '-ec', line)
+const GROUP = '239.1.2.3'
+const HOST2 = ['10.244.2.0/24']
+
+async function why(from = 'pod1.1', group = GROUP) {
+  const { stdout, exitCode } = await lab().exec('host1', flannelette('why', from, group, '--json'))
+  return { exitCode, ...JSON.parse(stdout).diagnosis }
+}
+
+async function expectCrossing(listener: { heard(): string[] }, text: string, bytes = 100) {
+  await expectReceivers(lab(), 'host1', GROUP, HOST2)
+  await send(pod('pod1.1'), GROUP, { text, bytes })
+  await expect.poll(() => listener.heard().at(-1), WAIT).toBe(`10.244.1.2 ${bytes} ${text}`)
+}
+
+test('why follows the packet as relays start and a listener of IGMP 2 comes and goes', async () => {
+  expect(await why()).toMatchObject({ exitCode: 1, sentence: 'No: no multicast relay runs on host1.' })
+  await startRelay(lab(), 'host1')
+  expect((await why()).sentence).toMatch(/no relay is heard from /)
+  expect((await reportOf(lab(), 'host1')).peers).toMatchObject([{ subnet: HOST2[0], relay: 'silent' }])
+  const relay2 = await startRelay(lab(), 'host2')
+  await expect.poll(async () => (await why()).sentence, WAIT).toBe(`No: no pod of another host listens to ${GROUP}.`)
+
+  await on('pod2.2', 'sysctl -w net.ipv4.conf.eth0.force_igmp_version=2')
+  const listener = await listen(pod('pod2.2'), GROUP)
+  await expectCrossing(listener, 'joined')
+  for (const from of ['pod1.1', '10.244.1.2']) expect(await why(from)).toMatchObject({ exitCode: 0, sign: 'good' })
+  expect((await why('pod1.1', '224.0.0.1')).sentence).toContain('never carries')
+
+  expect(await relay2.stop()).toBe(0)
+  expect((await reportOf(lab(), 'host1')).peers).toMatchObject([{ relay: 'silent' }])
+  await startRelay(lab(), 'host2')
+  await expectCrossing(listener, 'again')
+  await listener.stop('SIGKILL')
+  await expectReceivers(lab(), 'host1', GROUP, [])
+})
+
+test('a join for one source is carried, but not the group of all hosts, nor a packet of the host', async () => {
+  const [listener, all] = await Promise.all([
+    listen(pod('pod2.1'), GROUP, '10.244.1.2'),
+    listen(pod('pod2.2'), '224.0.0.1'),
+  ])
+  const other = await listen(pod('pod2.2'), '239.9.9.9')
+  await startRelays(lab())
+  await expectReceivers(lab(), 'host1', '239.9.9.9', HOST2)
+  await send(pod('pod1.1'), '224.0.0.1', { text: 'everyone' })
+  await on('host1', 'ip route add 239.9.9.9 dev cni0')
+  await send(pod('host1'), '239.9.9.9', { text: 'host' })
+  await expectCrossing(listener, 'source')
+  expect([...all.heard(), ...other.heard()]).toEqual([])
+})
+
+test('a bridge that appears later gets large datagrams too, and its port goes with its last pod', async () => {
+  const first = await listen(pod('pod2.1'), GROUP)
+  await startRelays(lab())
+  await run(['ip', 'netns', 'add', 'second-bridge'])
+  onTestFinished(async () => void (await run(['ip', 'netns', 'delete', 'second-bridge'])))
+  await on(
+    'host2',
+    `[ ! -d /proc/sys/net/bridge ] || sysctl -w net.bridge.bridge-nf-call-iptables=1
+    ip link add second up type bridge; ip address add 10.244.2.129/25 dev second
+    ip link add late mtu 1450 master second up type veth peer name eth0 mtu 1450 netns second-bridge
+    ip -n second-bridge address add 10.244.2.130/25 dev eth0; ip -n second-bridge link set eth0 up
+    ip -n second-bridge route add default via 10.244.2.129`,
+  )
+  onTestFinished(() => void ipOn(lab(), 'host2', 'link', 'delete', 'second'))
+  const second = await listen('second-bridge', GROUP)
+  await expect.poll(() => on('host2', 'bridge mdb show dev second'), WAIT).toMatch(new RegExp(`port late grp ${GROUP}`))
+  await expect.poll(async () => (await reportOf(lab(), 'host2')).bridges, WAIT).toEqual(['cni0', 'second'])
+  await expectCrossing(first, 'large', 9000)
+  await send(pod('pod2.2'), GROUP, { text: 'neighbour', bytes: 9000 })
+  await expect.poll(second.heard, WAIT).toEqual(['10.244.1.2 9000 large', '10.244.2.3 9000 neighbour'])
+
+  await on('host2', 'ip link delete late')
+  await expect.poll(() => on('host2', 'ip link show master second'), WAIT).toBe('')
+})
+
+test('it survives the deletion of its port, and a restart of the daemon without its device', async () => {
+  const listener = await listen(pod('pod2.1'), GROUP)
+  await startRelays(lab())
+  await on('host1', 'ip link delete "$(ls /sys/class/net | grep mcast)"')
+  await expect.poll(() => on('host1', 'ip link show up master cni0'), WAIT).toContain('mcast')
+  await expectCrossing(listener, 'new port')
+  await killDaemon(lab(), 'host1')
+  await on('host1', 'ip link delete flannel.1')
+  await expect.poll(async () => (await reportOf(lab(), 'host1')).waiting, WAIT).toContain('no device has 10.244.1.0')
+  await lab().restart('host1')
+  await expectCrossing(listener, 'new device')
+})
+
+test('an egress rule holds, and why names it', async (context) => {
+  const enabled = await lab().exec('host1', ['sysctl', '-w', 'net.bridge.bridge-nf-call-iptables=1'])
+  if (enabled.exitCode !== 0) context.skip('not applicable: this kernel has no br_netfilter')
+  const listener = await listen(pod('pod2.1'), GROUP)
+  await startRelays(lab())
+  await expectReceivers(lab(), 'host1', GROUP, HOST2)
+  await on('host1', 'iptables -I FORWARD -s 10.244.1.3 -j DROP')
+  onTestFinished(async () => void (await on('host1', 'iptables -D FORWARD -s 10.244.1.3 -j DROP')))
+  await send(pod('pod1.2'), GROUP, { text: 'forbidden' })
+  await expectCrossing(listener, 'allowed')
+  expect(listener.heard()).toHaveLength(1)
+  expect(await why('pod1.2')).toMatchObject({ exitCode: 1, sentence: expect.stringContaining('-s 10.244.1.3') })
+})
+
+test('the line that it prints for a closed firewall opens it, and a stateful firewall needs none', async () => {
+  const listener = await listen(pod('pod2.1'), GROUP)
+  await on('host2', 'iptables -A INPUT -p udp --dport 8472 -j ACCEPT; iptables -P INPUT DROP')
+  onTestFinished(async () => void (await on('host2', 'iptables -P INPUT ACCEPT; iptables -F INPUT')))
+  const [, closed] = await startRelays(lab())
+  await expect.poll(() => closed!.text, WAIT).toContain('run: iptables')
+  await expect.poll(async () => (await reportOf(lab(), 'host1')).peers[0]!.relay, WAIT).toBe('one-way')
+  await expectReceivers(lab(), 'host1', GROUP, HOST2)
+  expect((await why()).sentence).toMatch(/gets nothing from this host/)
+  await on('host2', /run: (iptables .*ACCEPT)/.exec(closed!.text)![1]!)
+  await expectCrossing(listener, 'opened')
+
+  await closed!.stop()
+  await on('host2', 'iptables -F INPUT; iptables -A INPUT -p udp --dport 8472 -j ACCEPT')
+  await on('host2', 'iptables -A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT')
+  const stateful = await startRelay(lab(), 'host2')
+  await expectCrossing(listener, 'tracked')
+  expect(stateful.text).not.toContain('run: ')
+})
+
+test('with host-gw it says why it cannot run', async () => {
+  downAtEnd('routed')
+  const routed = await Lab.up({ name: 'routed', hosts: 1, pods: 1, backend: 'host-gw' })
+  const { exitCode, stderr } = await routed.exec('host1', flannelette('multicast'), { timeoutMs: WAIT.timeout })
+  expect(stderr).toContain('use the backend vxlan, udp or wireguard')
+  expect(exitCode).toBe(2)
+})

@@ -1,11 +1,11 @@
 // One run of a daemon among many peers: its start, an idle period, and peers that join.
 import { execFileSync, spawn } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { setTimeout as pause } from 'node:timers/promises'
 import { median } from '../median.ts'
 import { memoryMiB } from '../memory.ts'
+import { readUsage } from '../usage.ts'
 import { OWN_NODE } from './stores.ts'
 
 /** The checks that follow a start end within this time. */
@@ -14,20 +14,11 @@ const IDLE_MS = 6000
 /** The work that follows the last join is counted for so long. It includes the writes of leases.json and status.json. */
 const AFTERMATH_MS = 10_000
 const EVENT_LIMIT_MS = 120_000
-const MS_PER_TICK = 10
 
 export interface Joins {
   readonly count: number
   readonly intervalMs: number
   addPeer(): Promise<void>
-}
-
-/** Returns the CPU time and the written bytes of a process, with those of its children that have exited. */
-function readUsage(pid: number): { cpuMs: number; bytes: number } {
-  const afterName = readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ')[1]!.split(' ')
-  const ticks = afterName.slice(11, 15).reduce((sum, field) => sum + Number(field), 0)
-  const bytes = Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))![1])
-  return { cpuMs: ticks * MS_PER_TICK, bytes }
 }
 
 /** Resolves with the figures by their headings. */

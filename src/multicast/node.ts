@@ -64,9 +64,10 @@ export async function readRelayNode(given: NodeFiles): Promise<NodeReading> {
   const address = formatAddress(subnet.address)
   const tunnel = linkWithAddress({ links }, address)
   if (tunnel === undefined) {
-    // Pods have the full MTU of the underlay only where there is no tunnel.
+    // Pods have the full MTU of the underlay only where there is no tunnel. Routes into a tunnel are `onlink`.
     const podMtu = Number(parseDotenv(subnetText!).get('FLANNEL_MTU'))
-    const hasFullMtu = routes.some(({ gateway, dev }) => gateway && linkNamed({ links }, dev)?.mtu === podMtu)
+    const ofUnderlay = routes.filter(({ gateway, flags }) => gateway !== undefined && !flags?.includes('onlink'))
+    const hasFullMtu = ofUnderlay.some(({ dev }) => linkNamed({ links }, dev)?.mtu === podMtu)
     const hasTunnel = status === null ? !hasFullMtu : backendOf(status).carrier === 'tunnel'
     if (hasTunnel) return waitingFor(`no device has ${address}; the daemon of this node gives it to its tunnel`)
     const problem = `the relay needs the address ${address} of a tunnel device, and the backend of this network has none`

@@ -21,8 +21,8 @@ const on = (member: string, line: string) => outputOn(lab(), member, 'sh', '-ec'
 const GROUP = '239.1.2.3'
 const HOST2 = ['10.244.2.0/24']
 
-async function why(from = 'pod1.1', group = GROUP) {
-  const { stdout, exitCode } = await lab().exec('host1', flannelette('why', from, group, '--json'))
+async function why(from = 'pod1.1', group = GROUP, host = 'host1') {
+  const { stdout, exitCode } = await lab().exec(host, flannelette('why', from, group, '--json'))
   return { exitCode, ...JSON.parse(stdout).diagnosis }
 }
 
@@ -44,6 +44,8 @@ test('why follows the packet as relays start and a listener of IGMP 2 comes and 
   const listener = await listen(pod('pod2.2'), GROUP)
   await expectCrossing(listener, 'joined')
   for (const from of ['pod1.1', '10.244.1.2']) expect(await why(from)).toMatchObject({ exitCode: 0, sign: 'good' })
+  expect((await why('10.244.1.2', GROUP, 'host2')).sentence).toContain('delivers it to the pods that listen')
+  expect((await why('10.244.1.2', '239.9.9.9', 'host2')).sentence).toContain('no pod of this host listens')
   expect((await why('pod1.1', '224.0.0.1')).sentence).toContain('never carries')
 
   expect(await relay2.stop()).toBe(0)
@@ -130,7 +132,9 @@ test('the line that it prints for a closed firewall opens it, and a stateful fir
   await expect.poll(async () => (await reportOf(lab(), 'host1')).peers[0]!.relay, WAIT).toBe('one-way')
   await expectReceivers(lab(), 'host1', GROUP, HOST2)
   expect((await why()).sentence).toMatch(/gets nothing from this host/)
-  await on('host2', /run: (iptables .*ACCEPT)/.exec(closed!.text)![1]!)
+  const line = /run: (iptables .*ACCEPT)/.exec(closed!.text)![1]!
+  expect(await why('10.244.1.2', GROUP, 'host2')).toMatchObject({ exitCode: 1, next: line })
+  await on('host2', line)
   await expectCrossing(listener, 'opened')
 
   await closed!.stop()

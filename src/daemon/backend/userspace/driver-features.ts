@@ -64,10 +64,13 @@ export async function findFeatures(
 }
 
 function missingCpuFeatures(): Feature[] {
-  if (hasWasmSimd()) return []
-  const why =
-    'the CPU lacks vector instructions (x86-64: SSE4.1), so checksums are slower; give a virtual machine the CPU model "host"'
-  return [unsupportedFeature('wasm-simd', why)]
+  return hasWasmSimd() ? [] : [unsupportedFeature('wasm-simd', whyNoSimd(process.arch))]
+}
+
+/** Only on x86-64 is the cause known, and a remedy. */
+export function whyNoSimd(architecture: NodeJS.Architecture): string {
+  if (architecture !== 'x64') return `Node has no WebAssembly SIMD on this ${architecture} CPU, so checksums are slower`
+  return 'the CPU lacks vector instructions (x86-64: SSE4.1), so checksums are slower; give a virtual machine the CPU model "host"'
 }
 
 /** Whether packets of each kind are coalesced for the TUN. `kernelRelease` as `uname -r` prints it. */

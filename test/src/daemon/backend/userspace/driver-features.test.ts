@@ -6,6 +6,7 @@ import {
   readingFeatures,
   receivesGroBatches,
   socketFeatures,
+  whyNoSimd,
 } from '../../../../../src/daemon/backend/userspace/driver-features.ts'
 
 test.each([
@@ -61,4 +62,9 @@ describe('GRO batches', () => {
     expect(merged('raw', false)).toMatchObject({ on: false, downgrade: true })
     expect(merged('dgram', false)).toMatchObject({ on: false, downgrade: false })
   })
+})
+
+test('only x86-64 without SIMD is told of SSE4.1 and of a CPU model', () => {
+  expect(whyNoSimd('x64')).toMatch(/SSE4\.1.*CPU model "host"/)
+  expect(whyNoSimd('riscv64')).toBe('Node has no WebAssembly SIMD on this riscv64 CPU, so checksums are slower')
 })

@@ -27,7 +27,7 @@ export const DROP_REASONS = {
   },
   'vxlan-no-vni': { where: 'inbound', about: 'the I flag is clear: the VNI is not valid' },
   'vxlan-reserved-bits': { where: 'inbound', about: 'reserved bits (or GBP bits without GBP) are set' },
-  'vni-unknown': { where: 'inbound', about: 'the VNI is of another network' },
+  'vni-unknown': { where: 'inbound', about: 'the VNI belongs to another network' },
   'inner-destination-mac': { where: 'inbound', about: "the inner destination MAC is not this node's VTEP MAC" },
   'inner-source-mac': { where: 'inbound', about: "the inner source MAC is this node's, zero or not unicast" },
   'inner-ethertype': { where: 'inbound', about: 'the inner EtherType is neither IPv4 nor IPv6' },

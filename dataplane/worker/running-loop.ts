@@ -27,7 +27,7 @@ export const startInThread: StartLoop = (setup, events) => {
   worker.on('error', (error) => {
     cause = error as Error
   })
-  worker.once('exit', (code) => events.onEnd(cause ?? new Error(`the thread ended with code ${code}`)))
+  worker.once('exit', (code) => events.onEnd(cause ?? new Error(`the thread exited with code ${code}`)))
   return {
     post: (command) => worker.postMessage(command),
     terminate: () => void worker.terminate().catch(() => {}),

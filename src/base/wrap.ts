@@ -1,4 +1,5 @@
-// Breaks text into lines that fit a terminal. Addresses, paths and commands stay valid when the operator copies them.
+// Breaks text into lines that fit a terminal. Addresses, paths and commands stay valid when the operator copies them:
+// half of a firewall rule would be a different rule.
 import { shownLine, type Terminal, widthOf } from './terminal.ts'
 
 /** How the commands in remedies begin. */

@@ -19,7 +19,7 @@ interface Flags {
 export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliCommand {
   const disable = new Option(
     '--disable',
-    'end the token and the login that its nodes share; `invite` admits hosts then',
+    'revoke the token and the login that its nodes share; `invite` admits hosts then',
   )
   return new CliCommand('token')
     .description('print the command with which another host joins the network of this host')

@@ -40,7 +40,7 @@ export async function requireProgram(program: string): Promise<void> {
   const { stdout } = await attempt([program, '-V'], { timeoutMs: VERSION_LIMIT_MS })
   const date = /^ip utility, iproute2-ss(\d{6})/.exec(stdout)?.[1]
   if (date !== undefined && Number(date) < OLDEST_IPROUTE_DATE) {
-    const predicate = `is of an iproute2 before 5.0 (ss${date}), whose JSON is missing or invalid`
+    const predicate = `comes from an iproute2 older than 5.0 (ss${date}), whose JSON is missing or invalid`
     throw new MissingProgramError(program, predicate, 'install iproute2 5.4 or newer')
   }
 }

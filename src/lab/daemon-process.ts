@@ -138,7 +138,7 @@ export async function waitReady(lab: string, host: LabHost, peers: number | null
       : hasStartedWell({ state, ...status }) && status.peers.length >= peers
   if (await awaitStatus(lab, host, READY_LIMIT_MS, isReady, signal)) return
   const runs = host.daemon !== null && isAlive(host.daemon)
-  const what = runs ? `is not ready after ${READY_LIMIT_MS / 1000} s` : 'ended at its start'
+  const what = runs ? `is not ready after ${READY_LIMIT_MS / 1000} s` : 'exited during startup'
   const why = lastLine(hostFiles(lab, host.name).log) || 'it wrote no log'
   throw new FlanneletteError('lab-state', `the daemon of ${host.name} ${what}: ${why}`)
 }

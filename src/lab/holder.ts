@@ -131,7 +131,7 @@ async function lock(directory: string): Promise<(() => void) | null> {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
     throw error
   }
-  throw new FlanneletteError('lab-state', 'another command is starting or removing a lab', { remedy: 'end it first' })
+  throw new FlanneletteError('lab-state', 'another command is starting or removing a lab', { remedy: 'stop it first' })
 }
 
 async function startHolder(directory: string): Promise<void> {

@@ -164,7 +164,7 @@ function startServer(at: Endpoint, port: number, signal?: AbortSignal): Promise<
 /** iperf3 prints its error in the middle of its output, after `error - `. */
 export function serverReason(output: string): string {
   const lines = output.trim().split('\n')
-  return /error - (.*)/.exec(output)?.[1] ?? (lines.at(-1) || 'it ended')
+  return /error - (.*)/.exec(output)?.[1] ?? (lines.at(-1) || 'it exited')
 }
 
 /** Returns the number of datagrams so far that found a full socket buffer in this namespace. */

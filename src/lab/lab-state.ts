@@ -274,6 +274,6 @@ export function currentNamespace(): string | null {
 /** Runs `work` while this process holds the lock file. @throws FlanneletteError `lab-state` with the message `busy` */
 export async function withLabLock<T>(path: string, limitMs: number, busy: string, work: () => Promise<T>): Promise<T> {
   const release = await holdFileLock(path, limitMs)
-  if (release === null) throw new FlanneletteError('lab-state', busy, { remedy: 'end it first' })
+  if (release === null) throw new FlanneletteError('lab-state', busy, { remedy: 'stop it first' })
   return work().finally(release)
 }

@@ -23,7 +23,7 @@ export function namespaceRefusal(stderr: string, read: ReadProc = systemFileText
   const setting = (name: string) => read(`/proc/sys/${name.replaceAll('.', '/')}`).trim()
   const forbiddenBy = (name: string, wanted: number) =>
     userRefusal(`${name} is ${setting(name)}`, shellCommand('sysctl', '-w', `${name}=${wanted}`))
-  const said = firstLine(stderr) || 'unshare ended without a message'
+  const said = firstLine(stderr) || 'unshare exited without a message'
   if (said.includes('No space left on device')) {
     const zero = LIMITS.find((name) => setting(name) === '0')
     if (zero !== undefined) return forbiddenBy(zero, AMPLE_LIMIT)

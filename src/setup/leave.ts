@@ -189,7 +189,7 @@ export function leaveMembers(request: LeaveRequest): Promise<LeaveResult> {
     const isMember = !isFirst && isFurtherMember(STORE_DIRECTORY)
     if (!isFirst && !isMember && !record.has('store')) return 'nothing-to-do'
     const options = new NodeOptions(request.readUnitStart).run
-    const question = 'This will end the member of the store on this host, and delete its data and its keys. Go on?'
+    const question = 'This will remove the member of the store on this host, and delete its data and its keys. Go on?'
     if (!(await request.agrees(question))) return 'declined'
     if (isMember && (await withdrawMember(options, request.isForced, request.report)) === 'keep') {
       throw setupError('the member has no login with which it could leave', 'upgrade flannelette on the first host')

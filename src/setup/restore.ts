@@ -40,7 +40,7 @@ async function restoreHost(
   if (record !== null && (record.kind.role === 'external' || hasOtherCa)) {
     const leave = hasStore(STORE_DIRECTORY) ? 'flannelette leave --delete-store' : 'flannelette leave'
     const remedy = `to give up the present network, repeat this command after: ${leave}`
-    throw setupError('this host is a node of another network than the backup', remedy)
+    throw setupError('this host and the backup belong to different networks', remedy)
   }
   const services = record?.kind.manager === 'foreground' ? new Foreground() : new Systemd()
   const service = { isRunning: () => services.isRunning(STORE_SERVICE), stop: () => services.stop(STORE_SERVICE) }

@@ -43,7 +43,8 @@ function segmentedSends({ opened, mode, kernelRelease, selfTest }: UdpFeatureFac
   }
   const result = selfTest()
   if (result === 'refused') return unsupportedFeature('udp-gso', 'the self-test was refused')
-  if (result === 'damaged') return unsupportedFeature('udp-gso', 'the self-test received other datagrams than it sent')
+  if (result === 'damaged')
+    return unsupportedFeature('udp-gso', 'the self-test did not receive the datagrams that it sent')
   return enabledFeature(
     'udp-gso',
     result === 'passed' ? `${why}, self-test passed` : `${why}, self-test without an answer`,

@@ -15,7 +15,7 @@ case $major in
 esac
 
 if [ -z "$last_day" ]; then
-  problem='is of no known LTS line of Node'
+  problem='belongs to no known LTS line of Node'
 elif [[ $2 > $last_day ]]; then
   problem="is Node $major, whose security fixes ended on $last_day"
 else

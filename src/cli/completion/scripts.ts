@@ -1,5 +1,6 @@
 // The completion script of each shell. A script knows no command or flag: it passes the words up to the cursor to
-// `flannelette __complete`, which prints `VALUE<tab>MEANING` for each candidate, or `:files`.
+// `flannelette __complete`, which prints `VALUE<tab>MEANING` for each candidate, or `:files`. So an installed script stays
+// valid after an upgrade.
 
 const BASH = `# bash completion for flannelette
 _flannelette() {

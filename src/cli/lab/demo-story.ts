@@ -23,7 +23,7 @@ export function hostsText({ hosts, pods }: LabReport, terminal: Terminal): strin
   return table(['HOST', 'ADDRESS', 'SUBNET', { title: 'PODS', drop: 1 }, 'TUNNEL'], rows, terminal)
 }
 
-/** Returns the way of a delivered packet as numbered sentences; `null` if its trace lacks a part. */
+/** Returns the path of a delivered packet as numbered sentences; `null` if its trace lacks a part. */
 export function pathText(journey: Journey, names: AddressNames, terminal: Terminal): string | null {
   const [sent, received] = journey.traces
   const packet = summarizePacket(sent.inner)

@@ -1,4 +1,4 @@
-// `flannelette lab demo`: brings a lab up, pings every pair of pods, tells the way of one packet, suggests three commands,
+// `flannelette lab demo`: brings a lab up, pings every pair of pods, describes the path of one packet, suggests three commands,
 // and serves the web page until Ctrl-C. With -v it also prints throughput, leases, and each step and byte of that packet.
 
 import { readFileSync } from 'node:fs'
@@ -44,7 +44,7 @@ export function demoCommand(): CliCommand {
     .description(
       'bring up a lab of three hosts, one of them with the kernel dataplane if possible, and show it step by step',
     )
-    .option('--once', 'clean up and end after the tour')
+    .option('--once', 'clean up and exit after the tour')
     .option('-v, --verbose', 'also show throughput, leases, and each step and byte of the packet', false)
     .option('--name <name>', 'name of the lab', 'demo')
     .example('flannelette lab demo', 'stay up until Ctrl-C; try the other lab commands meanwhile')
@@ -118,7 +118,7 @@ async function tour(lab: Lab, screen: Screen, signal: AbortSignal): Promise<Tour
     ['Three hosts with two pods each, in network namespaces of this machine', async () => showMembers(lab, screen)],
     ['Every pod pings every other pod', () => pingEveryPair(lab, screen)],
     ...(screen.isVerbose ? details : []),
-    ['The way of one ping from pod1.1 to pod3.1', showPing],
+    ['The path of one ping from pod1.1 to pod3.1', showPing],
   ]
   let worked = true
   for (const [title, part] of parts) {

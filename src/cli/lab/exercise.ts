@@ -166,7 +166,7 @@ function solveCommand(): CliCommand {
 }
 
 function stopCommand(): CliCommand {
-  const command = runningCommand('stop', 'end the exercise and remove its lab', 'end the exercise')
+  const command = runningCommand('stop', 'stop the exercise and remove its lab', 'stop the exercise')
   return command.action(async (flags: LabFlags) => {
     const summary = summaryOf(requireExercise(flags.name))
     await Lab.down(flags.name)

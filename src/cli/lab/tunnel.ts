@@ -56,12 +56,16 @@ async function runTunnel(lab: Lab, host: string, file: string, { verbose }: Tunn
   if (!isInterrupted && (signal === 'SIGTERM' || signal === 'SIGKILL')) {
     // A new daemon would undo the work of `lab down` or `lab fault crash`.
     const remedy = `if the host still needs a daemon: ${shellCommand('flannelette', 'lab', 'heal', host, '--name', lab.name)}`
-    throw new FlanneletteError('lab-state', `another process has ended the tunnel of ${host}`, { remedy })
+    throw new FlanneletteError('lab-state', `another process has stopped the tunnel of ${host}`, { remedy })
   }
   await lab.stopAndStart(host)
   process.stderr.write(`the daemon of ${host} runs again\n`)
   if (isInterrupted || exitCode === 0) return
-  throw new FlanneletteError('host-command', `${file} has ended with ${signal ?? `exit code ${exitCode}`}`, {
-    remedy: 'correct the error that it has printed above',
-  })
+  throw new FlanneletteError(
+    'host-command',
+    `${file} ${signal ? `was killed by ${signal}` : `exited with code ${exitCode}`}`,
+    {
+      remedy: 'correct the error that it has printed above',
+    },
+  )
 }

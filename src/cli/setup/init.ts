@@ -77,7 +77,7 @@ export function initCommand(writers: Writers): CliCommand {
         .argParser(parseSubnetFlag)
         .implies({ sameHost: true }),
     )
-    .option('-y, --yes', 'with --restore or --same-host: do not ask; this never ends encryption')
+    .option('-y, --yes', 'with --restore or --same-host: do not ask; this never turns encryption off')
   addRunFlags(addNewNodeFlags(command, 'that of the default route', 'a restored store'), ETCD_FLAGS)
   // The default of `run` would read as if `init` used an etcd on port 2379.
   command.options.find(({ long }) => long === '--etcd-endpoints')?.default(undefined)

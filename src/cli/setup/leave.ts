@@ -31,7 +31,7 @@ export function leaveCommand({ out, err }: Writers): CliCommand {
   return new CliCommand('leave')
     .description('release the lease of this host, and undo what init or join has changed')
     .example('flannelette leave', "leave the network; on the first host the store's data stays")
-    .example('flannelette leave --yes --delete-store', 'on the first host, after all others: end the network')
+    .example('flannelette leave --yes --delete-store', 'on the first host, after all others: delete the network')
     .example('flannelette leave --member-only', 'stop being a member of the store, and stay a node')
     .exitCodes({
       ok: 'done, also when nothing was set up',

@@ -28,10 +28,10 @@ export function traceCommand(exit: (code: number) => void): CliCommand {
         'The steps of a packet on several nodes are printed together. With -o json each packet is one line.',
     )
     .exitCodes({
-      ok: 'done, or ended by Ctrl-C',
+      ok: 'done, or stopped by Ctrl-C',
       failed: 'the packet of --until is not in the file, last drops or full diagram',
-      timeout: '--for ended before --count or --until was reached',
-      unreachable: 'daemon not reachable, or it ended',
+      timeout: '--for expired before --count or --until was reached',
+      unreachable: 'daemon not reachable, or it exited',
     })
   for (const option of [...selectionOptions(), ...sourceOptions(), ...viewOptions(), ...captureOptions()])
     command.addOption(option)
@@ -59,10 +59,10 @@ function selectionOptions(): Option[] {
       .conflicts(NOT_LIVE),
     new Option(
       '-c, --count <n>',
-      'end after n packets, or n verdicts of --connections (default: 200 with --diagram or --html)',
+      'exit after n packets, or n verdicts of --connections (default: 200 with --diagram or --html)',
     ).argParser(between(1, 999_999_999)),
-    new Option('--for <duration>', 'end after this time, as 30s or 2m').argParser(parseSpan).conflicts(NOT_LIVE),
-    new Option('--until <verdict>', 'end after the first packet with this verdict').choices(JOURNEY_VERDICTS),
+    new Option('--for <duration>', 'exit after this time, as 30s or 2m').argParser(parseSpan).conflicts(NOT_LIVE),
+    new Option('--until <verdict>', 'exit after the first packet with this verdict').choices(JOURNEY_VERDICTS),
   ]
 }
 

@@ -44,7 +44,7 @@ export function startWireshark(
     await exited
     if (!child.exitCode) return
     const remedy = 'without a display, write a file with --pcapng and open it elsewhere'
-    throw new FlanneletteError('host-command', `wireshark ended with exit code ${child.exitCode}`, { remedy })
+    throw new FlanneletteError('host-command', `wireshark exited with code ${child.exitCode}`, { remedy })
   }
   return { stream: child.stdin, close }
 }

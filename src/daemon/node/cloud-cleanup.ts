@@ -32,7 +32,8 @@ export async function planCloudCleanup(stateDirectory: string, environment: Node
     const { ignoredVariables } = await import('../backend/cloud/ignored-variables.ts')
     const causes = [error.message, ...ignoredVariables(backend.type, environment).map(messageOf)]
     const message = `cannot look for the route of ${formatPrefix(subnet)} in the cloud: ${causes.join('; ')}`
-    const remedy = "give cleanup the daemon's variables for the cloud; else peers remove the route when the lease ends"
+    const remedy =
+      "give cleanup the daemon's variables for the cloud; else peers remove the route when the lease expires"
     const failure = new FlanneletteError('cloud-failed', withRemedy(message, error.remedy), { remedy })
     return { removals: [], failure }
   }

@@ -47,7 +47,8 @@ export class TraceServer {
     if (tracer === null) return refuseRequest(response, 409, 'only the userspace dataplane has steps to trace')
     if (!tracer.isStarted) return refuseRequest(response, 409, 'the node has not started to forward')
     if (pathname === '/drops' && !searchParams.has('follow')) return sendLastDrops(tracer, response)
-    if (this.#readers === MAX_READERS) return refuseRequest(response, 429, `${MAX_READERS} traces run; end one of them`)
+    if (this.#readers === MAX_READERS)
+      return refuseRequest(response, 429, `${MAX_READERS} traces run; stop one of them`)
     const records = {
       contentType: recordsContentType(),
       send: (all: readonly RecordChunk[]) => sendChunks(all, response),

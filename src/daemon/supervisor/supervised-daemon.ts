@@ -55,7 +55,7 @@ export class SupervisedDaemon {
     this.exited = new Promise((resolve) => {
       child.on('close', (code, signal) => {
         clearTimeout(timer)
-        const how = cause ?? (signal === null ? `exited with code ${code}` : `was ended by ${signal}`)
+        const how = cause ?? (signal === null ? `exited with code ${code}` : `was killed by ${signal}`)
         resolve({ code: cause === null ? code : null, how, pid: child.pid })
       })
     })

@@ -132,7 +132,7 @@ function takeTurn(state: SupervisorState, claims: OtherClaims): Step {
   const effects: SupervisorEffect[] = [{ type: 'start-daemon', succession }, POLL]
   if (phase.name === 'standing-by' || phase.name === 'idle') {
     // Besides a failure, an undo at the moment of a takeover deletes the new pod and keeps this one.
-    effects.push(log('warn', 'supervisor-resumed', 'the newer supervisor has failed or ended: starting a daemon'))
+    effects.push(log('warn', 'supervisor-resumed', 'the newer supervisor has failed or exited: starting a daemon'))
   }
   return [{ ...state, phase: { name: 'watching', progress: 'spawned', knownClaim: claims.latestOther } }, effects]
 }

@@ -100,7 +100,7 @@ export class Handover {
       return 'the offer could not be sent'
     const response = await this.#awaitTrial(channel)
     if (response.type === 'ready' && channel.send({ type: 'done' })) return null
-    if (response.type === 'ready' || response.type === 'closed') return 'the successor ended'
+    if (response.type === 'ready' || response.type === 'closed') return 'the successor exited'
     if (response.type === 'abort') return sanitize(String(response.why), MAX_OF_REASON)
     const fault =
       response.type === 'timeout' ? `was not ready within ${TAKEOVER_LIMIT_MS / 1000} s` : 'sent an unknown message'

@@ -21,7 +21,7 @@ export const REPLACE_FIRST_HOST =
 export const WHAT_A_BACKUP_ADDS =
   'flannelette backup FILE saves config, logins and members; without it, all nodes must join again if this host is lost'
 
-export const RUNS_ANOTHER_STORE = 'runs another store than the one that this node has joined'
+export const RUNS_ANOTHER_STORE = 'runs another store, not the one that this node has joined'
 
 export const ON_FIRST_HOST = `run this command on the first host; ${REPLACE_FIRST_HOST}`
 
@@ -36,7 +36,7 @@ export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record
   joined: {
     unreachable: `if the first host has a new address, run flannelette join ADDRESS with it; else check there: ${STORE_STATUS}; ${REPLACE_FIRST_HOST}`,
     login:
-      'the login of this host has ended: run flannelette invite NAME --subnet CIDR with its subnet on the first host, and here the command that it prints; or flannelette leave',
+      'the login of this host was revoked: run flannelette invite NAME --subnet CIDR with its subnet on the first host, and here the command that it prints; or flannelette leave',
     certificate: 'if the first host has a new address, run flannelette join ADDRESS with it',
     'no-leader': NO_LEADER,
     full: FULL,
@@ -77,7 +77,7 @@ export function keepEitherStore(own: string, other: string): string {
   return (
     `to keep this store, run on each node of the other: ${rejoinCommand(own)}; ` +
     `to keep the other, run on each node of this one: ${rejoinCommand(other)}; ` +
-    'nodes keep their subnets and containers, and the first host of the store that ends joins last; ' +
+    'nodes keep their subnets and containers, and the first host of the store that you give up joins last; ' +
     'get TOKEN on the first host that stays, with flannelette token, or for an invited host with flannelette invite NAME --subnet CIDR'
   )
 }

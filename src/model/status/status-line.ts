@@ -24,8 +24,8 @@ export function endOf({ state, lease }: Pick<DaemonStatus, 'state' | 'lease'>): 
 
 const ENDS: Readonly<Record<Ending, string>> = {
   stopped: 'was stopped',
-  'not-started': 'ended before it had a lease',
-  lost: 'lost its lease and ended',
+  'not-started': 'exited before it had a lease',
+  lost: 'lost its lease and exited',
 }
 
 /** Returns a predicate such as `was stopped`; `otherwise` if the status reports no end. */

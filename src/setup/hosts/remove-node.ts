@@ -183,7 +183,7 @@ function question(node: ListedNode, isMember: boolean): string {
   const effect =
     node.invitation === null
       ? 'If its daemon runs and can log in, it writes its lease again.'
-      : 'Its invitation ends, and its containers are cut off.'
+      : 'Its invitation is revoked, and its containers are cut off.'
   return `This will remove ${nodeInWords(node)}.${member} ${effect} Go on?`
 }
 
@@ -199,7 +199,7 @@ async function withdraw(
   const deleteKeys = (...deletes: string[]) =>
     withCalls(root, (calls) => calls.commit({ when: [], deletes, readOtherwise: { from: keys.record, to: null } }))
   await asRoot(root, (etcd) => deleteAccount(etcd, invitedUser(invitation)))
-  report.changed(`ended the login of ${invitation.name}`)
+  report.changed(`revoked the login of ${invitation.name}`)
   // A node that has had the shared login has also written its name at its address.
   const nameAtAddress = address === null ? [] : [keyUnder(root.prefix, `names/${address}`)]
   await deleteKeys(keys.lease, keys.name, ...nameAtAddress)

@@ -52,7 +52,8 @@ export async function disableSharedLogin(request: DisableRequest): Promise<Disab
     throw setupError(`the shared login is in use by ${nodesInWords(dependent)}`, remedy)
   }
   const loss = dependent.length === 0 ? '' : `, and cut ${nodesInWords(dependent)} off the store`
-  if (!(await request.agrees(`This will end the shared token and its login for good${loss}. Go on?`))) return 'declined'
+  if (!(await request.agrees(`This will permanently revoke the shared token and its login${loss}. Go on?`)))
+    return 'declined'
   if (ownNode !== null) await ownNode.useLogin(await inviteOwnNode(directory, ownNode.options))
   await asRoot(root, deleteSharedUsers)
   writeStoreRecord(directory, { ...readStoreRecord(directory), isTokenDisabled: true })

@@ -16,7 +16,7 @@ const RESTART_LIMIT_MS = 120_000
 export async function endOpenWatches(directory: string, report: Report): Promise<void> {
   const { members } = await asRoot(rootOptions(directory), ({ cluster }) => cluster.memberList({}))
   const until = 'a watch that the removed login has opened receives changes until'
-  if (await restartStore(directory)) report.changed(`restarted ${STORE_SERVICE}, which has ended all open watches`)
+  if (await restartStore(directory)) report.changed(`restarted ${STORE_SERVICE}, which has closed all open watches`)
   else report.warn(`${until} etcd is restarted; in the foreground: Ctrl-C, then flannelette init`)
   if (members.length === 1) return
   const restart = `systemctl restart ${STORE_SERVICE}`

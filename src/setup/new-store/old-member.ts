@@ -32,7 +32,7 @@ export async function retireMember(setup: HostSetup): Promise<void> {
     const aside = mkdtempSync(`${STORE_DIRECTORY}.old-`)
     renameSync(STORE_DIRECTORY, aside)
     request.report.changed(
-      `ended the member of the old store; to delete its data and keys: ${shellCommand('rm', '-r', aside)}`,
+      `stopped the member of the old store; to delete its data and keys: ${shellCommand('rm', '-r', aside)}`,
     )
   }
   await undo([STORE_DIRECTORY])

@@ -37,20 +37,20 @@ export async function refuseOtherNode(options: RunOptions, services: ServiceMana
   if (await services.isEnabled('flanneld')) throw setupError('flanneld.service is enabled on this host', MIGRATE)
   const removeIt = 'remove what it has left: flannelette cleanup --state'
   if ((await services.isEnabled(NODE_SERVICE)) || (await services.isRunning(NODE_SERVICE))) {
-    const remedy = `if that node is to end, run systemctl disable --now ${NODE_SERVICE}, and ${removeIt}`
+    const remedy = `if you no longer need that node, run systemctl disable --now ${NODE_SERVICE}, and ${removeIt}`
     throw setupError(`${NODE_SERVICE}.service is in use on this host, and neither init nor join has set it up`, remedy)
   }
   const daemon = await instanceOf(stateDirectory)
   if (daemon !== undefined) {
     throw setupError(
       `a daemon runs on this host (pid ${daemon.pid})`,
-      `if that node is to end, stop it and ${removeIt}`,
+      `if you no longer need that node, stop it and ${removeIt}`,
     )
   }
   const { steps } = await planCleanup({ stateDirectory, subnetFile, state: true })
   if (steps.some(({ kind }) => kind !== 'directory')) throw setupError('this host has been a node before', removeIt)
   if (existsSync(subnetFile)) {
-    throw setupError(`${subnetFile} belongs to another node`, `remove it if that node has ended; ${MIGRATE}`)
+    throw setupError(`${subnetFile} belongs to another node`, `remove it if that node no longer runs; ${MIGRATE}`)
   }
 }
 

@@ -101,7 +101,7 @@ async function findCause(peer: PeerStatus, view: NodeView, tools: ProofTools): P
 /** The peer's host is up and no rule of this host is in the way. NAT and a firewall look the same from here. */
 async function silenceCause({ publicIp }: PeerStatus, { status }: NodeView, tools: ProofTools): Promise<string> {
   const transport = tunnelTransport(tools.local.backend, tools.local.port).name
-  const firewall = `a firewall on that host or on the way drops ${transport}; run there: flannelette doctor`
+  const firewall = `a firewall on that host or on the path drops ${transport}; run there: flannelette doctor`
   const gateway = await tools.gatewayTo(publicIp)
   const own = status?.lease?.publicIp ?? ''
   if (gateway === null) return firewall

@@ -11,16 +11,16 @@ const CAUSES: ReadonlyMap<string, EndCause> = new Map([
   [
     'watchdog',
     {
-      why: 'it did not answer for seconds, so the watchdog of systemd ended it',
+      why: 'it did not answer for seconds, so the watchdog of systemd killed it',
       remedy: 'check this host for load and swapping (uptime; free -m), then repeat the command',
     },
   ],
-  ['oom-kill', { why: 'the kernel ended it for lack of memory', remedy: 'free memory, then repeat the command' }],
+  ['oom-kill', { why: 'the kernel killed it for lack of memory', remedy: 'free memory, then repeat the command' }],
   [
     'timeout',
     { why: 'it exceeded a time limit of its unit', remedy: 'check this host for load, then repeat the command' },
   ],
-  ['signal', { why: 'a signal ended it', remedy: 'journalctl -e may name the sender; then repeat the command' }],
+  ['signal', { why: 'a signal killed it', remedy: 'journalctl -e may name the sender; then repeat the command' }],
 ])
 
 /** Returns the first cause among the results of a unit's runs; `null` if the program has ended by itself. */

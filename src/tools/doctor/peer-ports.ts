@@ -28,7 +28,7 @@ export function tunnelFirewallFindings(flows: readonly Flow[], ruleset: HostRule
   const alternatives = ofSilentPeers.flatMap((flow) => usualPorts(flow).flatMap((ports) => fromPorts(flow, ports)))
   return firewallFindings(alternatives, ruleset).map((finding) => ({
     ...atMostWarning(finding),
-    message: `a peer does not respond, and may have another dataplane or version than its lease suggests: ${finding.message}`,
+    message: `a peer does not respond, and its dataplane or version may differ from what its lease suggests: ${finding.message}`,
   }))
 }
 

@@ -40,7 +40,7 @@ function processFinding({ settings, store, crash }: Evidence, node: FlanneldNode
   // flanneld ends when its lease is deleted.
   const causes = store.leases !== null && node.lease === null ? ['lease'] : []
   const message = `${launch.program} does not run, so this node does not follow changes of its peers`
-  return { check, causes, ...error(message, `its log says why it ended: ${log}; then ${start}`) }
+  return { check, causes, ...error(message, `its log says why it exited: ${log}; then ${start}`) }
 }
 
 function storeFindings({ store }: Evidence): FlanneldFinding[] {

@@ -39,7 +39,7 @@ export function nodeScope(stack: Stack): Scope {
   return {
     async host(name) {
       if (name === stack.pathNode.name) return stack
-      throw usageError(`the packet was recorded on another node than ${stack.pathNode.name}`, 'choose a newer packet')
+      throw usageError(`the packet was not recorded on ${stack.pathNode.name}`, 'choose a newer packet')
     },
     start: (path, packet) => arrive(path, stack, packet),
     cross: leave,

@@ -63,7 +63,7 @@ test('a death is reported with its cause and the delay before the next thread', 
 test('a thread that ends without an error has died too', () => {
   const { deaths, last } = supervised()
   last().emit('exit', 3)
-  expect(deaths).toEqual([['the thread ended with code 3', 0]])
+  expect(deaths).toEqual([['the thread exited with code 3', 0]])
 })
 
 test('deaths in a row have increasing delays, at most five seconds', () => {

@@ -132,7 +132,7 @@ test('the tour of the demo fits 80 columns, and stays out of its JSON', async ()
   const argv = ['env', 'COLUMNS=80', 'NO_COLOR=1', ...command('lab demo --once --name changes -o json')]
   const { stdout, stderr } = await attempt(argv, LIMIT)
   expect(JSON.parse(stdout)).toEqual({ version: 1, name: 'changes', worked: true })
-  expect(stderr).toContain('The way of one ping')
+  expect(stderr).toContain('The path of one ping')
   expect(stderr.match(/.{81,}/g)).toBeNull()
 })
 

@@ -150,7 +150,7 @@ describe('a lab is removed completely', () => {
 
   test('when a daemon does not start, whose last log lines are reported', async () => {
     const error = await refusal(Lab.up({ name: 'broken', ...KERNEL, daemonArguments: ['--no-such-flag'] }))
-    expect(error.message).toMatch(/daemon of host\d ended at its start: .*--no-such-flag/)
+    expect(error.message).toMatch(/daemon of host\d exited during startup: .*--no-such-flag/)
     expect(await traces('broken')).toEqual([])
   })
 

@@ -69,6 +69,6 @@ test('--verbose prints each packet, and no daemon is started when another comman
   expect(terminal.output()).toContain('out  10.244.1.2 > 10.244.2.2, 84 bytes, to 192.168.56.12')
   await lab().fault({ kind: 'crash', host: 'host1' })
   expect(await terminal.ended).toBe(1)
-  expect(terminal.output()).toContain('another process has ended the tunnel of host1')
+  expect(terminal.output()).toContain('another process has stopped the tunnel of host1')
   expect(current('host1').alive).toBe(false)
 })

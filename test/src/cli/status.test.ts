@@ -296,8 +296,8 @@ describe('the command', () => {
   const READ_LOG = 'journalctl -u flannelette -e; systemctl start flannelette'
   test.each([
     ['was stopped', { state: 'stopping' }, 'stopped', 'was stopped', 'systemctl start flannelette'],
-    ['refused to start', NO_LEASE, 'not started', 'ended before it had a lease', READ_LOG],
-    ['has lost its lease', { state: 'lost' }, 'lost', 'lost its lease and ended', READ_LOG],
+    ['refused to start', NO_LEASE, 'not started', 'exited before it had a lease', READ_LOG],
+    ['has lost its lease', { state: 'lost' }, 'lost', 'lost its lease and exited', READ_LOG],
   ] as const)('reports a daemon that %s, and the next command', async (_, last, heading, words, next) => {
     const { out, code } = await run(withStatusFile(JSON.stringify({ ...HEALTHY, ...last })))
     expect(code).toBe(4)

@@ -70,5 +70,5 @@ test('why a server does not listen is found in the middle of what it says', () =
   const output = 'iperf3: error - unable to start listener: Address already in use\niperf3: exiting\n'
   expect(serverReason(output)).toBe('unable to start listener: Address already in use')
   expect(serverReason('Cannot open network namespace "x"\n')).toBe('Cannot open network namespace "x"')
-  expect(serverReason('')).toBe('it ended')
+  expect(serverReason('')).toBe('it exited')
 })

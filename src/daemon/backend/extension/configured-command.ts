@@ -91,7 +91,7 @@ async function waitForEnd(child: ChildProcess, limitMs: number): Promise<string 
   const closed = new Promise((resolve) => child.once('close', resolve))
   const [code, signal] = await once(child, 'exit').finally(() => clearTimeout(deadline))
   await Promise.race([closed, pause(DRAIN_MS)])
-  return isLate ? `did not end within ${limitMs / 1000} s, killed` : endFailure(code, signal)
+  return isLate ? `did not exit within ${limitMs / 1000} s, killed` : endFailure(code, signal)
 }
 
 function collect(child: ChildProcess): () => Omit<ExtensionResult, 'failure'> {
@@ -115,5 +115,5 @@ function startFailure(program: string, error: Error): string {
 
 function endFailure(code: number | null, signal: NodeJS.Signals | null): string | null {
   if (code === 0) return null
-  return signal === null ? `exit code ${code}` : `ended by ${signal} (${constants.signals[signal]})`
+  return signal === null ? `exit code ${code}` : `killed by ${signal} (${constants.signals[signal]})`
 }

@@ -134,7 +134,7 @@ export async function pathDifference(
   peers: readonly UnderlayAddress[],
   ruleset: HostRuleset,
 ): Promise<string | null> {
-  if (peers.length > MAX_TAP_PEERS) return `only the paths to ${MAX_TAP_PEERS} peers are judged`
+  if (peers.length > MAX_TAP_PEERS) return `only the paths to ${MAX_TAP_PEERS} peers are checked`
   const marking = ruleset.chains.find(({ type, rules }) => type === 'route' && rules.length > 0)?.rules[0]
   if (marking !== undefined) return `its packets would bypass ${describeRule(marking.name)}`
   const forwarded = peers.map((peer) => ({

@@ -82,7 +82,7 @@ export class ProgramDevice implements WireguardDevice {
     while ((await this.#probe(END_LIMIT_MS)) !== 'gone') {
       if (performance.now() >= deadline) {
         throw new FlanneletteError('device-busy', `${this.#socket} belongs to a program that this daemon cannot use`, {
-          remedy: 'end that program; if it serves another network namespace, set --wireguard-socket-dir',
+          remedy: 'stop that program; if it serves another network namespace, set --wireguard-socket-dir',
         })
       }
       await pause(END_POLL_MS)

@@ -197,7 +197,7 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
     if (state !== null) return state
     if (await this.#repair(node)) {
       this.#restarts += 1
-      tools.log.warn('wireguard-restarted', `restarted ${program} for ${name}: it had ended, or did not answer`)
+      tools.log.warn('wireguard-restarted', `restarted ${program} for ${name}: it had exited, or did not answer`)
     } else if (this.#fault === null && !isIntact) {
       tools.log.warn('device-restored', `another process changed ${name}; restored`)
     }

@@ -105,7 +105,7 @@ function connectionFailure(
   ) {
     // The scheme of an endpoint that has answered is right.
     if (hasAnswered) {
-      const remedy = 'check that etcd runs there, and that no firewall or proxy on the way drops connections'
+      const remedy = 'check that etcd runs there, and that no firewall or proxy on the path drops connections'
       return { ...unreachable, why: 'the connection broke', remedy }
     }
     const [other, speaks] = base.endpoint.startsWith('https:') ? ['http', 'does not speak'] : ['https', 'speaks']

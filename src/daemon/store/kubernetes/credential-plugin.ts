@@ -106,7 +106,7 @@ export class CredentialPlugin {
       killGroup(child)
       child.stdout.destroy()
     }
-    const end = () => kill('was ended')
+    const end = () => kill('was stopped')
     const timer = this.#clock.after(PLUGIN_LIFETIME_MS, () => kill(`was killed after ${PLUGIN_LIFETIME_MS / 1000} s`))
     this.#kill = end
     process.once('exit', end)
@@ -124,7 +124,7 @@ export class CredentialPlugin {
       if (whyKilled === null && exitCode === 0) return decodeText(Buffer.concat(chunks))
       await new Promise(setImmediate) // lets the last lines of standard error arrive
       const lastLine = sanitize(maskSecrets(errors).trim().split('\n').at(-1)!, 200)
-      const why = whyKilled ?? `ended with ${signal ?? `exit code ${exitCode}`}`
+      const why = whyKilled ?? (signal ? `was killed by ${signal}` : `exited with code ${exitCode}`)
       throw this.#failure(lastLine === '' ? why : `${why}: ${lastLine}`)
     } finally {
       timer.cancel()

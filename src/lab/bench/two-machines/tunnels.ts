@@ -39,7 +39,7 @@ export async function withTunnels<T>(use: (tunnels: Tunnels) => Promise<T>): Pro
   const unlock = await holdFileLock(lock, 0)
   if (unlock === null) {
     throw new FlanneletteError('port-busy', 'this machine already runs `bench serve --tunnels` or `bench --to`', {
-      remedy: 'each of the two belongs on a machine of its own; end the other command, or wait for it',
+      remedy: 'each of the two belongs on a machine of its own; stop the other command, or wait for it',
     })
   }
   const tunnels = new Tunnels()

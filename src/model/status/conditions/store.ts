@@ -24,7 +24,7 @@ function restoredConfigRemedy({ loss, backend }: RestoredConfig): string {
 
 const AFTER_GOING_BACK =
   'on the first host check flannelette nodes and flannelette network show, and repeat any later remove-node, token --replace or --disable; ' +
-  'then end this notice here: systemctl reload flannelette'
+  'then clear this notice here: systemctl reload flannelette'
 
 export const STORE_CONDITIONS = {
   'store-waiting': kind<Failed>({

@@ -30,7 +30,7 @@ export const WIREGUARD_CONDITIONS = {
     example: ['flannel-wg', { program: 'wireguard-go', times: 2 }],
     message: ({ program, times }, device) => `restarted ${program} for ${device} ${pluralize(times, 'time')}`,
     remedy: () =>
-      "once is normal after the previous pod has ended or you have ended the program; otherwise check the kernel's log for lack of memory",
+      "once is normal after the previous pod has exited or you have killed the program; otherwise check the kernel's log for lack of memory",
   }),
   'clock-behind': kind({
     severity: 'notice',

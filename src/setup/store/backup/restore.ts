@@ -41,7 +41,7 @@ export async function restoreStore(plan: RestorePlan): Promise<void> {
   if (readOwnFile(caFile, 'certificate') !== backup.ca) {
     const move = shellCommand('mv', directory, `${directory}.old`)
     const remedy = `give the backup of this network; or set its store aside, and repeat this command: ${move}`
-    throw setupError(`${directory} belongs to another network than the backup`, remedy)
+    throw setupError(`${directory} and the backup belong to different networks`, remedy)
   }
   if (!hasData) return restoreSnapshot(plan)
   const copy = new DatabaseCopy(directory, report)

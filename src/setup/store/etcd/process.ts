@@ -18,7 +18,7 @@ export class EtcdEndedError extends FlanneletteError {
   readonly isDamage: boolean
 
   constructor(cause: string, isDamage: boolean) {
-    super('host-command', `etcd ended at its start: ${cause}`)
+    super('host-command', `etcd exited during startup: ${cause}`)
     this.isDamage = isDamage
   }
 }

@@ -57,7 +57,7 @@ function daemon({ view, podCrash }: Facts): Finding[] {
   const { start, log } = commandsOf(status.launch)
   if (!view.alive) {
     const left = endInWords(status, 'is gone')
-    const remedy = `its log says why it ended: ${log}; then ${start}`
+    const remedy = `its log says why it exited: ${log}; then ${start}`
     return [error(`the daemon ${left}; its last status is of ${status.since}`, remedy)]
   }
   if (view.answers === false) return [note(`the daemon (pid ${status.pid}) was ${status.state} at ${status.since}`)]

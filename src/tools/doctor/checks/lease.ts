@@ -122,7 +122,7 @@ function evaluateExpiry(lease: NonNullable<DaemonStatus['lease']>, now: number):
   // A small --subnet-lease-renew-margin puts the renewal close to the expiry.
   const isOnSchedule = state === 'held' && renewsAt !== null && Date.parse(renewsAt) > now
   if (left >= LATE_MS || isOnSchedule) return ok(`lease ${subnet} for ${formatSpan(left)} more`)
-  return warning(`the lease ${subnet} ends in ${formatSpan(left)} and was not renewed`, remedy)
+  return warning(`the lease ${subnet} expires in ${formatSpan(left)} and was not renewed`, remedy)
 }
 
 function hasAddress(facts: Facts, address: string): boolean {

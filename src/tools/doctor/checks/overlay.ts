@@ -71,7 +71,7 @@ function evaluateDevice(name: string, links: readonly LinkInfo[], { alive, statu
   }
   if (!hasCarrier(link!) && status?.driver === 'program') {
     const remedy = alive ? 'the daemon restarts it within seconds' : commandsOf(status.launch).start
-    return error(`the program of ${name} has ended: packets of pods are lost`, remedy)
+    return error(`the program of ${name} has exited: packets of pods are lost`, remedy)
   }
   return ok(`${name} is up`)
 }

@@ -68,7 +68,7 @@ function offloads(facts: Facts): Finding[] {
   const install = 'install wireguard-go 0.0.20231211 or newer, or name one with --wireguard-program'
   const pids = slow.flatMap(({ pid }) => (pid === null ? [] : String(pid)))
   const which = pids.length === 0 ? '' : ` (pid ${pids.join(', ')})`
-  const remedy = `${install}; then end the running program${which}, which interrupts the tunnel until the daemon has replaced it`
+  const remedy = `${install}; then kill the running program${which}, which interrupts the tunnel until the daemon has replaced it`
   return [note(message, remedy)]
 }
 

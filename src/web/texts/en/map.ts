@@ -147,7 +147,7 @@ export const map = {
     dropped: (stop: string) => `dropped at ${stop}.`,
     'out-of-sight': (stop: string) => `not known beyond ${stop}.`,
   },
-  nothingSent: 'Send a packet to a pod to see its way.',
+  nothingSent: 'Send a packet to a pod to see its path.',
   preview: 'After your change, this is what would happen to the last packet.',
   chooseEnds: 'Choose where a packet starts and ends.',
   show: 'Show',
@@ -177,7 +177,7 @@ export const map = {
         'The whole Ethernet frame is wrapped in UDP. That works across routers, which see only the addresses of the hosts.',
       direct:
         '`DirectRouting` finds the other host on the same link, and routes as host-gw does. The MTU stays that of the tunnel.',
-      fallback: '`DirectRouting` finds a router on the way to the other host, and chooses the tunnel.',
+      fallback: '`DirectRouting` finds a router on the path to the other host, and chooses the tunnel.',
       hostGw:
         'No tunnel: each host is the gateway to its pods. The frame goes to its MAC, so both must be on one link.',
       noLink:

@@ -90,7 +90,7 @@ export const tour = {
     },
     etcd: {
       title: 'Stop etcd',
-      text: 'Look at the way of the ping: it passes neither flanneld nor etcd. The kernel forwards it alone. Does it need them at all, once the rows are written?',
+      text: 'Look at the path of the ping: it passes neither flanneld nor etcd. The kernel forwards it alone. Does it need them at all, once the rows are written?',
       action: 'Stop etcd',
       result:
         'The rows stay, so pods keep talking. But no host learns of a change. Try it: give host2 a new MAC while etcd is stopped, and then press etcd to start it again.',

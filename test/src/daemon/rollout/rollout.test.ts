@@ -87,7 +87,7 @@ test.each([
   await dying.agent.start()
   await dying.agent.stop('keep')
   expect(stateOf(host).readLease()?.config).toBe(config)
-  explainChange(stateOf(host).path, 'the new daemon was ended by SIGKILL')
+  explainChange(stateOf(host).path, 'the new daemon was killed by SIGKILL')
 
   const node = await booted(host)
   expect(node.failure()).toEqual([expect.stringContaining('SIGKILL')])

@@ -13,7 +13,7 @@ function failureAfter(...results: string[]) {
 }
 
 test('the watchdog is named, also after a restart has reset the result', async () => {
-  expect((await failureAfter('', 'watchdog', 'success')).message).toContain('the watchdog of systemd ended it')
+  expect((await failureAfter('', 'watchdog', 'success')).message).toContain('the watchdog of systemd killed it')
 })
 
 test('a program that has ended by itself has the cause in its log', async () => {

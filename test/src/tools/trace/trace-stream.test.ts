@@ -133,7 +133,7 @@ describe('the trace stream', () => {
     const { path } = await serve([worker])
     const streams = await Promise.all(Array.from({ length: 8 }, () => openTrace(path)))
     const rings = new Set(worker.traces.running.map(({ ring }) => ring))
-    await expect(openTrace(path)).rejects.toThrow('8 traces run; end one of them')
+    await expect(openTrace(path)).rejects.toThrow('8 traces run; stop one of them')
     for (const stream of streams) stream.close()
     worker.send(icmpEcho())
     await expect.poll(() => worker.traces.running.length).toBe(0)

@@ -58,7 +58,7 @@ test('a command that does not end is killed at its time limit, with the processe
   const { output, failure } = await runConfigured({ text, shell: true }, { ...RUN, limitMs })
   expect({ output, failure }).toEqual({
     output: expect.stringMatching(/^\d+$/),
-    failure: 'did not end within 3 s, killed',
+    failure: 'did not exit within 3 s, killed',
   })
   expect(performance.now() - start).toBeLessThan(3 * limitMs)
   await expect.poll(() => hasEnded(Number(output))).toBe(true)
@@ -77,7 +77,7 @@ test('a command ends with the process that runs it', async () => {
   const pid = Number(await until(() => readFileSync(pidFile, 'utf8')))
   expect(process.listeners('exit')).toContain(killRunningCommands)
   killRunningCommands()
-  expect(await end).toMatchObject({ failure: 'ended by SIGKILL (9)' })
+  expect(await end).toMatchObject({ failure: 'killed by SIGKILL (9)' })
   await expect.poll(() => hasEnded(pid)).toBe(true)
 })
 

@@ -90,7 +90,7 @@ test('a plugin ends with its connection', async () => {
   const answer = header()
   await expect.poll(pids, PATIENT).toHaveLength(1)
   credentials.close()
-  expect([await answer, pids().filter(isRunning)]).toEqual(['the credential plugin sh was ended', []])
+  expect([await answer, pids().filter(isRunning)]).toEqual(['the credential plugin sh was stopped', []])
 })
 
 test('the token of a slow plugin serves later requests until it expires', async () => {
@@ -108,7 +108,7 @@ test('the token of a slow plugin serves later requests until it expires', async 
 })
 
 test.each([
-  ['echo "no login for token=abc" >&2; exit 3', 'ended with exit code 3: no login for token=‹masked›'],
+  ['echo "no login for token=abc" >&2; exit 3', 'exited with code 3: no login for token=‹masked›'],
   ['echo secret', 'printed no ExecCredential with a token, or with a certificate and its key'],
   ['yes 2>&-', 'prints without end'],
 ])('the plugin %s is reported without its secrets', async (script, why) => {

@@ -67,8 +67,8 @@ testCheck('daemon', [
   ['no status', neverRun(), 'unseen', /there is no status of a daemon/],
   ['gone', withoutDaemon(), 'error', /is gone; its last status is of 2026/],
   ['stopped', ended({ state: 'stopping' }), 'error', /the daemon was stopped; its last/],
-  ['not started', ended({ state: 'stopping', lease: null }), 'error', /ended before it had a lease; its last/],
-  ['ended without its lease', ended({ state: 'lost' }), 'error', /lost its lease and ended; its last/],
+  ['not started', ended({ state: 'stopping', lease: null }), 'error', /exited before it had a lease; its last/],
+  ['ended without its lease', ended({ state: 'lost' }), 'error', /lost its lease and exited; its last/],
   ['degraded', withStatus({ state: 'degraded' }), 'warning', /is degraded/],
   [
     'degraded, in the status of an earlier version',

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { resultChart } from '../src/lab/bench/chart.ts'
 import { MEASURE_NAMES } from '../src/lab/bench/measures.ts'
 import { type BenchResult, FIGURES } from '../src/lab/bench/result.ts'
-import { benchmarkBlocks, withBlocks } from './support/docs/benchmarks-page.ts'
+import { benchmarkBlocks, publishedResult, withBlocks } from './support/docs/benchmarks-page.ts'
 import { textOf } from './support/rules/source-tree.ts'
 
 const RESULT: BenchResult = JSON.parse(textOf('bench/results/latest.json'))
@@ -12,11 +12,11 @@ const APPLICATIONS: BenchResult = JSON.parse(textOf('bench/results/applications.
 
 test.each(['docs/benchmarks.md', 'README.md'])('%s has the figures of the result', async (path) => {
   expect(withBlocks(textOf(path), {}), 'the markers').not.toBe(textOf(path))
-  await expect(withBlocks(textOf(path), benchmarkBlocks(RESULT, APPLICATIONS))).toMatchFileSnapshot(`../${path}`)
+  await expect(withBlocks(textOf(path), benchmarkBlocks())).toMatchFileSnapshot(`../${path}`)
 })
 
 test('the chart is that of the result', async () => {
-  await expect(resultChart(APPLICATIONS)).toMatchFileSnapshot('../docs/pictures/bench.svg')
+  await expect(resultChart(publishedResult('applications'))).toMatchFileSnapshot('../docs/pictures/bench.svg')
 })
 
 test('the page explains every measure', () => {

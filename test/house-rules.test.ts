@@ -82,6 +82,13 @@ describe('the documents agree with the code', () => {
     expect(codes.filter((code) => !page.includes(`\n| \`${code}\` | `))).toEqual([])
   })
 
+  test('a script writes every sample of output in the README', () => {
+    const blocks = textOf('README.md').match(/(?:<!-- output: .*\n)?^```.*\n[\s\S]*?^```$/gm)!
+    const handWritten = blocks.filter((block) => !/^(<!-- output: |```sh\n)/.test(block))
+    // The list of folders is no output.
+    expect(handWritten).toEqual([expect.stringMatching(/^```text\ndataplane\//)])
+  })
+
   test('npm scripts named in docs exist', () => {
     const { scripts } = JSON.parse(textOf('package.json')) as { scripts: Record<string, string> }
     expect(unknownScripts(FILES, Object.keys(scripts))).toEqual([])

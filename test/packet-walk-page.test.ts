@@ -2,17 +2,16 @@
 import { expect, test } from 'vitest'
 import { figureText } from '../src/lab/bench/figures.ts'
 import { runFacts } from '../src/lab/bench/report.ts'
-import type { BenchEntry, BenchResult } from '../src/lab/bench/result.ts'
-import { withBlocks } from './support/docs/benchmarks-page.ts'
+import type { BenchEntry } from '../src/lab/bench/result.ts'
+import { publishedResult, withBlocks } from './support/docs/benchmarks-page.ts'
 import { textOf } from './support/rules/source-tree.ts'
 
-const RESULT: BenchResult = JSON.parse(textOf('bench/results/additions.json'))
+const RESULT = publishedResult('additions')
 const TITLES: Readonly<Record<string, string>> = {
   example: 'tunnel.ts',
   engine: '+ a thread that calls the kernel directly, and reuses its buffers',
   batches: '+ many datagrams in each call to the socket',
-  offloads: '+ up to 64 KiB in each call to the TUN',
-  polling: '+ polling for a reply before the thread sleeps (the default)',
+  polling: '+ up to 64 KiB in each call to the TUN, and polling for a reply (the default)',
   kernel: "the kernel's VXLAN",
 }
 
@@ -22,11 +21,12 @@ function rowOf({ contestant, measures }: BenchEntry): string {
 }
 
 test('the packet walk has the figures of the result', async () => {
-  expect(RESULT.entries.map(({ contestant }) => contestant)).toEqual(Object.keys(TITLES))
+  const entries = RESULT.entries.filter(({ contestant }) => contestant in TITLES)
+  expect(entries.map(({ contestant }) => contestant)).toEqual(Object.keys(TITLES))
   const lines = [
     '| tunnel | TCP, Gbit/s | 64-byte UDP, k packets/s | round trip, µs |',
     '|---|---|---|---|',
-    ...RESULT.entries.map(rowOf),
+    ...entries.map(rowOf),
     '',
     ...runFacts(RESULT),
   ]

@@ -19,11 +19,10 @@ const START_PINGS = 20
 
 const daemonWith = (...daemonArguments: string[]): Contestant => ({ about: 'flannelette', daemonArguments })
 
-/** Each daemon has one addition more than the one before it. */
+/** Each daemon adds to the one before it. The last one adds offloads and polling, and has the defaults. */
 const CONTESTANTS: Readonly<Record<string, Contestant>> = {
   engine: daemonWith('--busy-poll=0', '--driver=plain'),
   batches: daemonWith('--busy-poll=0', '--tun-offload=off'),
-  offloads: daemonWith('--busy-poll=0'),
   polling: daemonWith(),
   kernel: { about: 'kernel VXLAN', kernel: ['host1', 'host2'] },
 }

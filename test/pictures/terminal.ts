@@ -1,4 +1,4 @@
-// Writes the terminal picture of the README, and the recording of the demo.
+// Writes the terminal picture of docs/lab.md, and the recording of the demo.
 import { onTestFinished, test } from 'vitest'
 import { COLUMNS, record, savePicture, transcript } from '../support/docs/pictures.ts'
 import { animatedSvg, stillSvg } from '../support/docs/terminal-svg.ts'

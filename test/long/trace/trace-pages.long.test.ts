@@ -1,15 +1,12 @@
 // The output shown in docs/tracing.md and docs/packet-walk.md is that of a real lab. This test fails if it
 // differs in more than times and random values; `npm run docs:trace` writes it again.
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { describeLayers } from '../../../dataplane/index.ts'
 import { table } from '../../../src/base/table.ts'
 import { annotatedHexdump } from '../../../src/tools/trace/view/hexdump.ts'
-import { withOutputs } from '../../support/docs/output-blocks.ts'
+import { expectOutputs } from '../../support/docs/output-blocks.ts'
 import { Capture } from '../../support/lab/capture.ts'
 import { labUnderTest, NO_KEEPALIVES } from '../../support/lab/lab-under-test.ts'
-import { ROOT } from '../../support/rules/source-tree.ts'
 import { traceResult } from '../../support/trace/running-trace.ts'
 import { PIPE } from '../../support/trace/traced-pair.ts'
 
@@ -24,16 +21,13 @@ const lab = labUnderTest({
 const ping = () => lab().ping('pod1.1', 'pod2.1')
 const lostPing = () => lab().ping('pod1.1', 'pod2.1', { waitMs: 1000 })
 
+const PAYLOAD_LINES = /^.*\|\n/gm
 const VOLATILE = [
   /\(\w+ ago\)/g,
   /(?:[0-9a-f]{2}:){5}[0-9a-f]{2}/g,
-  /[\dT:.-]{15,}Z|[\d.]+ [µm]s|(?:packet|generation) \d+|(?<=\.1[13]:)\d{4,5}|\d{5}(?= → 8472)/g,
-  /^.*\b(?:checksum|identification|identifier|sourcePort) +(?:0x)?[\da-f]+\b.*|(?: +[0-9a-f]{2}\b){6,}(?: +\|.*)?/gm,
+  /[\dT:.-]{15,}Z|[\d.]+ [µm]s|(?:packet|generation) \d+|(?<=\.1[13]:)6[1-3]\d{3}|6[1-3]\d{3}(?= → 8472)/g,
+  /^.*\b(?:checksum|identification|identifier|sourcePort) +(?:0x)?[\da-f]+\b.*|(?: +[0-9a-f]{2}\b){6,}/gm,
 ]
-
-function stable(text: string): string {
-  return VOLATILE.reduce((rest, pattern) => rest.replace(pattern, '*'), text).replace(/ +/g, ' ')
-}
 
 async function traced(words: string, send?: () => Promise<unknown>): Promise<string> {
   const { stdout, exitCode } = await traceResult(`--lab pages ${words}`, send)
@@ -66,24 +60,16 @@ async function capturePoints() {
 
 test('the pages show what the commands print', async () => {
   const userspace = await capturePoints()
+  // The first traced packets are slow, because Node still compiles code.
+  await traced('-c 20 icmp', () => lab().ping('pod1.1', 'pod2.1', { count: 10 }))
   const outputs: Record<string, string> = {
     points: userspace.text,
-    frame: annotatedHexdump({ bytes: userspace.wire, first: 'ethernet' }, PIPE),
-    line: await traced('-o line -c 2 icmp', ping),
+    frame: annotatedHexdump({ bytes: userspace.wire, first: 'ethernet' }, PIPE).replace(PAYLOAD_LINES, ''),
+
     tree: await traced('-c 1 icmp', ping),
-    diagram: await traced('--diagram text --until lost icmp', async () => {
-      await ping()
-      await lab().fault({ kind: 'firewall', host: 'host2' })
-      await lostPing()
-    }),
   }
-  await lab().heal()
   await lab().fault({ kind: 'vni', host: 'host2' })
   await lostPing()
   outputs.drop = await traced('--last-drops icmp')
-  for (const page of ['docs/tracing.md', 'docs/packet-walk.md']) {
-    const text = readFileSync(join(ROOT, page), 'utf8')
-    const fresh = withOutputs(text, outputs)
-    await expect(stable(fresh) === stable(text) ? text : fresh).toMatchFileSnapshot(join(ROOT, page))
-  }
+  for (const page of ['docs/tracing.md', 'docs/packet-walk.md']) await expectOutputs(page, outputs, VOLATILE)
 })

@@ -12,6 +12,7 @@ import {
   isRate,
 } from '../../../src/lab/bench/result.ts'
 import { sectionsMarkdown } from '../../../src/lab/bench/sections.ts'
+import { textOf } from '../rules/source-tree.ts'
 
 /** The loads of the README. */
 const HEADLINES: Partial<Record<MeasureName, string>> = {
@@ -50,20 +51,47 @@ function shortRatio(entry: BenchEntry, kernel: BenchEntry, name: MeasureName): s
   return `${isTooNoisy(ratio) ? '≈ ' : ''}${figureText(ratio.median)}`
 }
 
-function readmeBlock(result: BenchResult): string {
-  const kernel = findEntry(result, 'wire', 'kernel')!
-  const ours = findEntry(result, 'wire', 'ours')!
-  const heading = ['load', 'kernel', 'flannelette', 'ratio']
-  const rows = (Object.keys(HEADLINES) as MeasureName[]).map((name) => [
+/** Returns `0.51 to 0.64`, or one figure if all values print the same. */
+function rangeText(values: readonly number[]): string {
+  const ends = new Set([Math.min(...values), Math.max(...values)].map(figureText))
+  return [...ends].join(' to ')
+}
+
+/** Returns the kernel's entry and that of flannelette with its defaults, which the packet walk calls `polling`. */
+function pairOf(result: BenchResult): { kernel: BenchEntry; ours: BenchEntry } {
+  const ours = findEntry(result, 'wire', 'ours') ?? findEntry(result, 'wire', 'polling')!
+  return { kernel: findEntry(result, 'wire', 'kernel')!, ours }
+}
+
+/** A load that several runs have measured gets the range of their medians. */
+function readmeRow(name: MeasureName, results: readonly BenchResult[]): string[] {
+  const pairs = results.map(pairOf).filter(({ ours }) => name in ours.measures)
+  const median = ({ measures }: BenchEntry) => measures[name]![MEASURES[name].figure]!.median
+  const [only] = pairs
+  return [
     loadTitle(name, HEADLINES[name]),
-    medianText(kernel, name),
-    medianText(ours, name),
-    shortRatio(ours, kernel, name),
-  ])
-  const { cores, cpu, flannelette } = result.machines[0]!
+    rangeText(pairs.map(({ kernel }) => median(kernel))),
+    rangeText(pairs.map(({ ours }) => median(ours))),
+    pairs.length === 1
+      ? shortRatio(only!.ours, only!.kernel, name)
+      : rangeText(pairs.map(({ kernel, ours }) => median(ours) / median(kernel))),
+  ]
+}
+
+function readmeBlock(results: readonly BenchResult[]): string {
+  const heading = ['load', 'kernel', 'flannelette', 'ratio']
+  const rows = (Object.keys(HEADLINES) as MeasureName[]).map((name) => readmeRow(name, results))
+  const distinct = (fact: (result: BenchResult) => string) => [...new Set(results.map(fact))].join(' or ')
+  const rounds = distinct((result) => `${result.rounds}`)
+  const versions = distinct(({ machines }) => machines[0]!.flannelette.split(' ')[0]!)
+  const processors = distinct(({ machines }) => `${machines[0]!.cores} cores of ${machines[0]!.cpu}`)
   const noise = rows.some((row) => row.at(-1)!.startsWith('≈')) ? '; ≈ is within the noise' : ''
-  const method = `Medians of ${result.rounds} rounds with version ${flannelette.split(' ')[0]}; both hosts share ${cores} cores of ${cpu}${noise}.`
-  return `${markdownTable([heading, ...rows])}\n${[method, ...busyWarning(result.busyPercent)].join('\n')}\n`
+  const notes = [
+    `Medians of ${rounds} rounds with version ${versions}; both hosts share ${processors}${noise}.`,
+    `A range spans ${results.length} separate runs; the other loads were measured in one.`,
+    ...busyWarning(Math.max(...results.map(({ busyPercent }) => busyPercent))),
+  ]
+  return `${markdownTable([heading, ...rows])}\n${notes.join('\n')}\n`
 }
 
 /** Returns a row for each load and a column for each contestant, followed by the facts of the run. */
@@ -74,18 +102,15 @@ function applicationsBlock(result: BenchResult): string {
     const rate = entry === kernel ? medianText(kernel, name) : shortRatio(entry, kernel, name)
     return `${rate} (${p99Text(entry, name)})`
   }
-  const heading = [
-    'load',
-    ...entries.map(({ contestant }) => (contestant === 'release' ? 'previous release' : contestant)),
-  ]
+  const heading = ['load', ...entries.map(({ contestant }) => contestant)]
   const loads = [...CLIENT_LOADS, ...APPLICATION_LOADS, ...OTHER_LOADS]
   const rows = loads.map((name) => [loadTitle(name), ...entries.map((entry) => cell(entry, name))])
   return `${markdownTable([heading, ...rows])}\n${factsOf(result)}`
 }
 
-/** Returns the rate of one TCP stream for every contestant but other builds. */
+/** Returns the rate of one TCP stream for every contestant. */
 function streamBlock(result: BenchResult): string {
-  const entries = result.entries.filter(({ contestant, measures }) => 'tcp' in measures && contestant !== 'release')
+  const entries = result.entries.filter(({ measures }) => 'tcp' in measures)
   const rows = entries.map((entry) => {
     const kernel = findEntry(result, entry.setting, 'kernel')!
     const ratio = entry === kernel ? '1' : shortRatio(entry, kernel, 'tcp')
@@ -98,12 +123,20 @@ function factsOf(result: BenchResult): string {
   return [markdownCode(result.command), ...runFacts(result)].map((line) => `- ${line}\n`).join('')
 }
 
+/** Reads a file of bench/results. The manual has no figures of the earlier release that took part. */
+export function publishedResult(name: 'applications' | 'latest' | 'additions'): BenchResult {
+  const result: BenchResult = JSON.parse(textOf(`bench/results/${name}.json`))
+  return { ...result, entries: result.entries.filter(({ contestant }) => contestant !== 'release') }
+}
+
 /** Returns the generated parts by the names of their markers. */
-export function benchmarkBlocks(streams: BenchResult, applications: BenchResult): Record<string, string> {
+export function benchmarkBlocks(): Record<string, string> {
+  const streams = publishedResult('latest')
+  const applications = publishedResult('applications')
   return {
     stream: streamBlock(streams),
     applications: applicationsBlock(applications),
-    readme: readmeBlock(applications),
+    readme: readmeBlock([applications, streams, publishedResult('additions')]),
   }
 }
 

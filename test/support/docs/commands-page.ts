@@ -1,13 +1,15 @@
-// Generates docs/commands.md: prose from here, the flags of `run` from the definitions of the command line.
+// Generates docs/commands.md: prose from here, the commands and the flags of `run` from their definitions.
 import type { Option } from 'commander'
+import type { CliCommand } from '../../../src/cli/usage/command.ts'
 import { defaultOf } from '../../../src/cli/usage/page.ts'
 import { FLAGS } from '../../../src/config/flag-table.ts'
 import { program } from '../../../src/main.ts'
 
 const INTRODUCTION = `# Commands
 
-\`flannelette --help\` lists the commands by task. \`flannelette COMMAND --help\` and the man pages explain each flag, with examples
-and [exit codes](configuration.md#exit-codes). Many commands share these flags:
+\`flannelette COMMAND --help\` and the man pages explain each flag, with examples and [exit codes](configuration.md#exit-codes).`
+
+const CONVENTIONS = `## Common flags
 
 - \`-o text|json|yaml\` selects the form of a result, and \`--json\` is \`-o json\`. Each document is an object with \`version\`.
   Results go to standard output, everything else to standard error.
@@ -25,10 +27,10 @@ const RUN = `## Flags of run
 
 Flags have flannel's notations: \`-iface=eth1\`, \`--iface eth1\`, \`--ip-masq\`, \`--ip-masq=false\`, \`-v=4\`.
 
-A flag that is not given is read from the variable \`FLANNELETTE_NAME\`, or else from \`FLANNELLETTE_NAME\`, the spelling of
-version 0.1.0. flannel's flags are also read from \`FLANNELD_NAME\`, such as \`FLANNELD_ETCD_ENDPOINTS\`; \`FLANNELETTE_NAME\`
-wins. An empty variable counts as not set, and the variable of a repeatable flag holds one value. A wrong value ends the
-start with exit code 2. \`flannelette config show --origin\` prints the value and the origin of every flag.`
+A flag that is not given is read from the variable \`FLANNELETTE_NAME\`, or else from \`FLANNELLETTE_NAME\`, an older spelling.
+flannel's flags are also read from \`FLANNELD_NAME\`, such as \`FLANNELD_ETCD_ENDPOINTS\`; \`FLANNELETTE_NAME\` wins. An empty
+variable counts as not set, and the variable of a repeatable flag holds one value. With a wrong value the daemon exits with code 2.
+\`flannelette config show --origin\` prints the value and the origin of every flag.`
 
 const code = (text: string): string => `\`${text}\``
 const row = (...cells: string[]): string => `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`
@@ -41,6 +43,16 @@ function runFlagRow(option: Option): string {
   return row(code(flags), defaultOf(option).replace(/.+/, code), option.description + choices)
 }
 
+/** Returns a list for each heading of `flannelette --help`. */
+function commandLists(root: CliCommand): string[] {
+  const headings = new Set(root.listedCommands.map((command) => command.helpGroup()))
+  return [...headings].flatMap((heading) => {
+    const commands = root.listedCommands.filter((command) => command.helpGroup() === heading)
+    const items = commands.map((command) => `- ${code(command.name())}: ${command.summary()}`)
+    return [`## ${heading}`, items.join('\n')]
+  })
+}
+
 /** Returns the whole page. */
 export async function commandsPage(): Promise<string> {
   const root = await program({ out: () => {}, err: () => {} }, () => {})
@@ -50,6 +62,7 @@ export async function commandsPage(): Promise<string> {
     const rows = flags.map(({ name }) => runFlagRow(run.options.find(({ long }) => long === `--${name}`)!))
     return table(['flag', 'default', 'meaning'], rows)
   }
-  const parts = [INTRODUCTION, RUN, "### flannel's flags", runFlags(true), "### flannelette's flags", runFlags(false)]
+  const flagsOfRun = [RUN, "### flannel's flags", runFlags(true), "### flannelette's flags", runFlags(false)]
+  const parts = [INTRODUCTION, ...commandLists(root), CONVENTIONS, ...flagsOfRun]
   return `${parts.join('\n\n')}\n`
 }

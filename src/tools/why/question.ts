@@ -68,10 +68,13 @@ export function packetOf(source: string, destination: string, flags: PacketOptio
 
 /** Returns the datagram to a multicast group, whose port is a sample unless it is given. @throws FlanneletteError `usage` */
 export function groupPacketOf(source: string, group: string, flags: PacketOptions): ImaginedPacket {
-  if (familyOf(group) !== 'ipv4' || flags.tcp !== undefined) {
-    throw usageError('multicast between hosts is carried only for UDP over IPv4', 'give an IPv4 group, and no --tcp')
-  }
+  requireCarried(group, flags)
   return { ...packetOf(source, source, { ...flags, udp: flags.udp ?? POD_PORT }), destination: group }
+}
+
+function requireCarried(group: string, { tcp }: PacketOptions): void {
+  if (familyOf(group) === 'ipv4' && tcp === undefined) return
+  throw usageError('multicast between hosts is carried only for UDP over IPv4', 'give an IPv4 group, and no --tcp')
 }
 
 /** @throws FlanneletteError `usage` */
@@ -136,6 +139,7 @@ export async function askNode(
   name?: string,
 ): Promise<WhyResult> {
   if (isGroup(to)) {
+    requireCarried(to, flags)
     const host = await readNode(view, name)
     const sent = groupPacketOf(addressOf(from, view, host.podPorts, false), to, flags)
     return explainGroup(host, sent, await askRelay())

@@ -17,7 +17,7 @@ interface HeardRelay {
   readonly groups: ReadonlySet<number>
   /** False while that relay says that it does not hear this one. */
   readonly hearsUs: boolean
-  readonly endsMs: number
+  readonly heardMs: number
 }
 
 export class GroupTable {
@@ -43,7 +43,7 @@ export class GroupTable {
     }
     const groups = new Set(announcement.groups.filter(isCarriedGroup))
     this.#setGroups(relay, groups)
-    this.relays.set(relay, { groups, hearsUs: !announcement.wantsResponse, endsMs: nowMs + SILENCE_MS })
+    this.relays.set(relay, { groups, hearsUs: !announcement.isDeaf, heardMs: nowMs })
   }
 
   forget(relay: number): void {
@@ -53,7 +53,7 @@ export class GroupTable {
 
   /** Removes what was not renewed in time. Returns whether a group of this node has ended. */
   expire(nowMs: number): boolean {
-    for (const [relay, { endsMs }] of this.relays) if (endsMs <= nowMs) this.forget(relay)
+    for (const [relay, { heardMs }] of this.relays) if (heardMs + SILENCE_MS <= nowMs) this.forget(relay)
     const countBefore = this.local.size
     for (const [group, endsMs] of this.local) if (endsMs <= nowMs) this.local.delete(group)
     return this.local.size < countBefore

@@ -1,6 +1,7 @@
 // The multicast relay of one subnet: its socket, its TAPs, and the loop that forwards, queries and announces. The loop runs on
 // the main thread, because a worker would cost a fifth more memory.
 import { release } from 'node:os'
+import { setTimeout as pause } from 'node:timers/promises'
 import * as libc from '../io/linux/libc.ts'
 import { PollSet } from '../io/linux/poll-set.ts'
 import { openTun, Tun, type TunFailure } from '../io/linux/tun.ts'
@@ -21,6 +22,7 @@ const RECEIVE_BUFFER_BYTES = 8 << 20
 const SLICE_MS = 20
 /** The longest wait without a packet. A new TAP and a stop are noticed after it. */
 const IDLE_WAIT_MS = 250
+const PROBE_WAITS_MS = [50, 200, 750, 2000]
 
 export interface RelayEvents {
   /** A relay that is no peer has announced itself. */
@@ -78,10 +80,6 @@ export class MulticastRelay {
     return this.#forwarder.counters
   }
 
-  get portNames(): string[] {
-    return [...this.#ports.keys()]
-  }
-
   setNode(peers: readonly Ipv4Prefix[], hostAddresses: readonly number[], mtuBytes: number): void {
     const forwarder = this.#forwarder
     if (peers.some(({ address }) => !forwarder.peers.has(address | 0))) this.#hasNews = true
@@ -116,6 +114,19 @@ export class MulticastRelay {
     this.#nextQueryMs = 0
   }
 
+  /** Asks the relays that count as working for a response now. Resolves with those that give none. */
+  async probe(): Promise<ReadonlySet<number>> {
+    const startMs = performance.now()
+    const pending = (): number[] =>
+      [...this.groups.relays].flatMap(([relay, { hearsUs, heardMs }]) => (hearsUs && heardMs < startMs ? relay : []))
+    for (const waitMs of PROBE_WAITS_MS) {
+      if (pending().length === 0) break
+      this.#announce(pending(), { wantsResponse: true })
+      await pause(waitMs)
+    }
+    return new Set(pending())
+  }
+
   /** Relays until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
@@ -130,9 +141,9 @@ export class MulticastRelay {
 
   /** Tells the peers to stop sending, and removes the TAPs. */
   close(): void {
-    const farewell = emitAnnouncement({ groups: [], wantsResponse: false, isStopping: true })
-    this.#forwarder.announce(farewell, [...this.groups.relays.keys()])
-    for (const name of this.portNames) this.closePort(name)
+    this.#announce([...this.groups.relays.keys()], { isStopping: true })
+    for (const name of [...this.#ports.keys()]) this.closePort(name)
+    for (const relay of this.groups.relays.keys()) this.groups.forget(relay) // ends a probe
     libc.close(this.#fd)
   }
 
@@ -163,13 +174,13 @@ export class MulticastRelay {
     this.#nextAnnouncementMs = nowMs + (this.#hasNews ? QUERY_RESPONSE_MS : ANNOUNCE_INTERVAL_MS)
     this.#hasNews = false
     const silent = [...this.#forwarder.peers.keys()].filter((relay) => !this.groups.relays.has(relay))
-    this.#announce([...this.groups.relays.keys()], false)
-    this.#announce(silent, true)
+    this.#announce([...this.groups.relays.keys()])
+    this.#announce(silent, { wantsResponse: true, isDeaf: true })
   }
 
-  #announce(relays: readonly number[], wantsResponse: boolean): void {
+  #announce(relays: readonly number[], flags: Omit<Announcement, 'groups'> = {}): void {
     const groups = [...this.groups.local.keys()]
-    this.#forwarder.announce(emitAnnouncement({ groups, wantsResponse, isStopping: false }), relays)
+    this.#forwarder.announce(emitAnnouncement({ groups, ...flags }), relays)
   }
 
   #takeReport(message: Uint8Array): void {
@@ -187,6 +198,6 @@ export class MulticastRelay {
     }
     const isNew = !this.groups.relays.has(relay)
     this.groups.hear(relay, announcement, performance.now())
-    if (!announcement.isStopping && (isNew || announcement.wantsResponse)) this.#announce([relay], false)
+    if (!announcement.isStopping && (isNew || announcement.wantsResponse)) this.#announce([relay])
   }
 }

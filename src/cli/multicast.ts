@@ -7,7 +7,14 @@ import { readerOf } from '../base/log-line.ts'
 import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { paragraph } from '../base/wrap.ts'
-import { askRelay, type RelayPeer, type RelayReport, relayPeerLabel, START_RELAY } from '../model/api/relay-report.ts'
+import {
+  askRelay,
+  hostsAtGroupLimit,
+  type RelayPeer,
+  type RelayReport,
+  relayPeerLabel,
+  START_RELAY,
+} from '../model/api/relay-report.ts'
 import { interruption, surviveLostOutput } from './interruption.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
@@ -70,6 +77,9 @@ export function listText(report: RelayReport, terminal: Terminal): string {
     ...lineOn('ok', 'Peers with a relay'),
     ...lineOn('one-way', 'Peers whose relay does not hear this one'),
     ...lineOn('silent', 'Peers without a relay, or behind a firewall'),
+    ...hostsAtGroupLimit(report).map(
+      (host) => `The limit of groups is reached on ${host}; further ones are not carried.`,
+    ),
     ...(report.areAllPeersListed ? [] : ['With this backend flanneld does not show the peers without a relay.']),
     ...(report.bridges.length > 0 ? [] : [`No bridge of this host has a pod in ${report.subnet}.`]),
   ]

@@ -76,7 +76,7 @@ class RelayProcess {
     const server: Server = createServer(async (socket) => {
       socket.on('error', () => {}) // a reader may leave early
       await this.#checks.run()
-      socket.end(JSON.stringify({ version: 1, ...this.#report() }), () => socket.destroy())
+      socket.end(JSON.stringify({ version: 1, ...(await this.#report()) }), () => socket.destroy())
     })
     server.maxConnections = MAX_READERS
     await once(server.listen(RELAY_SOCKET).unref(), 'listening').catch((cause) => {
@@ -86,7 +86,7 @@ class RelayProcess {
     })
   }
 
-  #report(): RelayReport {
+  async #report(): Promise<RelayReport> {
     if (this.#session !== null) return this.#session.report()
     const waiting = this.#reading?.node === null ? this.#reading.missing : 'it cannot start; see its log'
     const counters = { sent: 0, failed: 0, received: 0, refused: 0 }

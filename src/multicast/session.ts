@@ -23,8 +23,9 @@ export class RelaySession {
   readonly #ports: BridgePorts
   readonly #stop = new AbortController()
   readonly #running: Promise<void>
-  /** `null` until they are first read. */
-  #bridges: readonly string[] | null = null
+  #bridges: readonly string[] = []
+  /** The bridges and the number of working relays at the last check of the firewall. */
+  #checkedFor = ''
 
   /** @throws FlanneletteError `port-busy` */
   static async open(node: RelayNode, log: Log, onUnknownRelay: () => void): Promise<RelaySession> {
@@ -58,9 +59,11 @@ export class RelaySession {
       hostAddresses,
       node.tunnel.mtu,
     )
-    const bridges = (await this.#ports.follow(node)).map(({ ifname }) => ifname)
-    if (bridges.join() === this.#bridges?.join()) return
-    this.#bridges = bridges
+    this.#bridges = (await this.#ports.follow(node)).map(({ ifname }) => ifname)
+    const working = [...this.#relay.groups.relays.values()].filter(({ hearsUs }) => hearsUs)
+    const situation = [working.length, ...this.#bridges].join()
+    if (situation === this.#checkedFor) return
+    this.#checkedFor = situation
     await this.#checkFirewall(node)
   }
 
@@ -70,7 +73,8 @@ export class RelaySession {
     this.#relay.close()
   }
 
-  report(): RelayReport {
+  async report(): Promise<RelayReport> {
+    const unresponsive = await this.#relay.probe()
     const { local, relays, receivers } = this.#relay.groups
     const subnets = new Map(this.node.peers.map(({ subnet }) => [subnet.address | 0, formatPrefix(subnet)]))
     const addresses = [...new Set([...local.keys(), ...receivers.keys()])].sort((a, b) => a - b)
@@ -82,10 +86,11 @@ export class RelaySession {
     const peers = this.node.peers.flatMap(({ subnet, name }): RelayPeer[] => {
       const heard = relays.get(subnet.address | 0)
       const peer = { subnet: formatPrefix(subnet), name }
+      if (unresponsive.has(subnet.address | 0)) return [{ ...peer, relay: 'silent' }]
       if (heard !== undefined) return [{ ...peer, relay: heard.hearsUs ? 'ok' : 'one-way' }]
       return this.node.arePeersKnown ? [{ ...peer, relay: 'silent' }] : []
     })
-    const node = { subnet: formatPrefix(this.node.subnet), bridges: this.#bridges ?? [] }
+    const node = { subnet: formatPrefix(this.node.subnet), bridges: this.#bridges }
     const { counters } = this.#relay
     return { waiting: null, ...node, groups, peers, areAllPeersListed: this.node.arePeersKnown, counters }
   }

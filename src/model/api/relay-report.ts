@@ -1,6 +1,7 @@
 // What the multicast relay tells `multicast list` and `why`: one JSON document on each connection to its local socket.
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
+import { MAX_GROUPS } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { MAX_SOCKET_PATH_BYTES } from '../../base/local-socket.ts'
 import { withEscapedStrings } from '../../base/text.ts'
@@ -17,7 +18,7 @@ export interface RelayPeer {
   readonly subnet: string
   /** The name of its host, else its public address; `null` beside flanneld. */
   readonly name: string | null
-  /** `silent`: no relay runs there, or its datagrams do not arrive. `one-way`: that relay does not hear this one. */
+  /** `silent`: no relay responds from there. `one-way`: that relay does not hear this one. */
   readonly relay: 'ok' | 'silent' | 'one-way'
 }
 
@@ -37,6 +38,14 @@ export interface RelayReport {
 
 export function relayPeerLabel({ name, subnet }: RelayPeer): string {
   return name ?? subnet
+}
+
+/** Returns the hosts at the limit of groups, whose pods may listen to further ones. */
+export function hostsAtGroupLimit({ groups, peers }: RelayReport): string[] {
+  if (groups.length < MAX_GROUPS) return []
+  const isFull = (subnet: string) => groups.filter((entry) => entry.peers.includes(subnet)).length >= MAX_GROUPS
+  const full = peers.filter(({ subnet, relay }) => relay === 'ok' && isFull(subnet)).map(relayPeerLabel)
+  return groups.filter(({ isLocal }) => isLocal).length >= MAX_GROUPS ? ['this host', ...full] : full
 }
 
 /** Resolves with `null` if no relay runs in this network namespace. @throws FlanneletteError `daemon-unreachable` */

@@ -1,7 +1,7 @@
 // `why POD GROUP`: follows a multicast packet through the bridge and the relay of one host. The relays' own messages take the
-// same path between the hosts as the packet, so a relay that is heard, and hears this one, proves that path.
+// same path between the hosts as the packet, so a relay that has just responded proves that path.
 import { formatAddress, parseIpAddress, parseIpv4, parsePrefix } from '../../../dataplane/index.ts'
-import { isCarriedGroup } from '../../../dataplane/internal.ts'
+import { isCarriedGroup, MAX_GROUPS } from '../../../dataplane/internal.ts'
 import { usageError } from '../../base/errors.ts'
 import { namedFew } from '../../base/text.ts'
 import { MULTICAST } from '../../host/firewall/rules.ts'
@@ -10,7 +10,14 @@ import { type Flow, filtersBridged, POD_PORT } from '../../host/flows.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import { groupFlow, relayFlows } from '../../host/multicast-flows.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import { type RelayPeer, type RelayReport, relayPeerLabel, START_RELAY } from '../../model/api/relay-report.ts'
+import {
+  hostsAtGroupLimit,
+  type RelayPeer,
+  type RelayReport,
+  relayPeerLabel,
+  START_RELAY,
+} from '../../model/api/relay-report.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import { recordVerdict } from './firewall.ts'
 import { isInOwnSubnet, isInPodNetwork } from './leases.ts'
 import type { ImaginedPacket } from './packet.ts'
@@ -23,7 +30,6 @@ import type { WhyResult } from './walk.ts'
 
 const CHECK_PEER =
   'run flannelette multicast there; if it runs, repeat this command there, or check the path with flannelette ping'
-const START_LISTENER = 'start the program that listens; its pod must let IGMP in and out'
 
 const named = (peers: readonly RelayPeer[]): string => namedFew(peers.map(relayPeerLabel))
 
@@ -39,8 +45,11 @@ export function explainGroup(stack: Stack, packet: ImaginedPacket, report: Relay
   }
   const path = new PacketPath()
   const record = path.at(stack.name, 'relay')
+  const backend = backendOf(stack.view!.status!)
   if (!isCarriedGroup(parseIpv4(destination)!)) {
     record.drop(`the relay never carries ${destination}, the group of all hosts`, { remedy: 'use a different group' })
+  } else if (report === null && backend.carrier !== 'tunnel') {
+    record.drop(`the backend ${backend.type} cannot carry multicast`, { remedy: 'use vxlan, udp or wireguard' })
   } else if (report === null) record.drop(`no multicast relay runs on ${stack.name}`, { remedy: START_RELAY })
   else if (report.waiting !== null) record.drop(`the relay is waiting: ${report.waiting}`)
   else if (isInOwnSubnet(stack, source)) send(path, stack, packet, report)
@@ -50,16 +59,12 @@ export function explainGroup(stack: Stack, packet: ImaginedPacket, report: Relay
   const legs = [{ name: 'request', packet, decisions, frame: null, ...path.hopList.followed } as const]
   const { verdict, obstacle } = verdictOf(legs)
   const { text, remedy = null } = obstacle ?? decisions.at(-1)!
-  const [sign, opening] = OPENINGS[verdict]
+  const good = ['good', `Nothing on ${stack.name} stops it`] as const
+  const [sign, opening] = ({ no: ['bad', 'No'], unknown: ['?', 'Not sure'], 'not-here': good, yes: good } as const)[
+    verdict
+  ]
   return { verdict, obstacle, legs, diagnosis: { sign, sentence: `${opening}: ${text}.`, next: remedy } }
 }
-
-const OPENINGS = {
-  no: ['bad', 'No'],
-  unknown: ['?', 'Not sure'],
-  'not-here': ['good', 'Nothing on this host stops it'],
-  yes: ['good', 'Yes'],
-} as const
 
 function send(path: PacketPath, stack: Stack, packet: ImaginedPacket, report: RelayReport): void {
   const { source, destination } = packet
@@ -73,17 +78,13 @@ function send(path: PacketPath, stack: Stack, packet: ImaginedPacket, report: Re
   const listening = report.groups.find(({ group }) => group === destination)?.peers ?? []
   const receivers = report.peers.filter(({ subnet }) => listening.includes(subnet))
   const silent = report.peers.filter(({ relay }) => relay === 'silent')
-  const deaf = receivers.filter(({ relay }) => relay === 'one-way')
-  const unheard = `no relay is heard from ${named(silent)}`
-  if (deaf.length > 0) {
-    passToRelay(path, stack, report, deaf[0]!)
-    record.drop(`the relay of ${named(deaf)} gets nothing from this host`, { remedy: CHECK_PEER })
-  } else if (receivers.length === 0 && silent.length > 0) {
+  const failing = receivers.find(({ relay }) => relay !== 'ok')
+  const unheard = `no relay responds from ${named(silent)}`
+  if (failing !== undefined) failAtRelay(path, stack, report, failing)
+  else if (receivers.length === 0 && silent.length > 0) {
     passToRelay(path, stack, report, silent[0]!)
     record.drop(`no other host is known to listen to ${destination}, and ${unheard}`, { remedy: CHECK_PEER })
-  } else if (receivers.length === 0) {
-    record.drop(`no pod of another host listens to ${destination}`, { remedy: START_LISTENER })
-  }
+  } else if (receivers.length === 0) lackListener(path, stack, report, `of another host listens to ${destination}`)
   const remedy = 'if it does not arrive, repeat this command there, with the address of the pod'
   const others = silent.length === 0 ? '' : `; ${unheard}`
   record.outOfSight(`the relay sends a copy to ${named(receivers)}, where pods listen${others}`, { remedy })
@@ -93,18 +94,33 @@ function receive(path: PacketPath, stack: Stack, packet: ImaginedPacket, report:
   const { source, destination } = packet
   const record = path.at(stack.name, 'relay')
   const sender = report.peers.find(({ subnet }) => covers(subnet, source))
-  if (sender?.relay !== 'ok') {
-    passToRelay(path, stack, report, sender)
-    const problem = sender?.relay === 'one-way' ? 'gets nothing from this host' : 'is not heard'
-    record.drop(`the relay of the host of ${source} ${problem}`, { remedy: CHECK_PEER })
-  }
+  if (sender === undefined) record.drop(`no relay is known for the subnet of ${source}`, { remedy: CHECK_PEER })
+  else if (sender.relay !== 'ok') failAtRelay(path, stack, report, sender)
   if (!report.groups.some(({ group, isLocal }) => group === destination && isLocal)) {
-    record.drop(`no pod of this host listens to ${destination}`, { remedy: START_LISTENER })
+    lackListener(path, stack, report, `of ${stack.name} listens to ${destination}`)
   }
   for (const bridge of report.bridges) passBridge(path, stack, packet, bridge)
-  record.outOfSight('the relay delivers it to the pods that listen', {
-    remedy: 'check the port and the firewall of the pod',
-  })
+  const remedy =
+    'check the port of the program that listens, the sources that it has asked for, and the firewall of its pod'
+  record.outOfSight('the relay delivers it to the pods that listen', { remedy })
+}
+
+function failAtRelay(path: PacketPath, stack: Stack, report: RelayReport, peer: RelayPeer): void {
+  passToRelay(path, stack, report, peer)
+  const problem = peer.relay === 'one-way' ? `gets nothing from ${stack.name}` : 'does not respond'
+  path.at(stack.name, 'relay').drop(`the relay of ${relayPeerLabel(peer)} ${problem}`, { remedy: CHECK_PEER })
+}
+
+/** `which` continues "no pod". */
+function lackListener(path: PacketPath, stack: Stack, report: RelayReport, which: string): void {
+  const record = path.at(stack.name, 'relay')
+  const full = hostsAtGroupLimit(report)
+  if (full.length === 0) {
+    record.drop(`no pod ${which}`, { remedy: 'start the program that listens; its pod must let IGMP in and out' })
+    return
+  }
+  const text = `either no pod ${which}, or the group is past the limit of ${MAX_GROUPS} groups on ${namedFew(full)}`
+  record.drop(text, { remedy: 'use fewer groups there' })
 }
 
 function passBridge(path: PacketPath, stack: Stack, packet: ImaginedPacket, bridge: string): void {
@@ -116,11 +132,11 @@ function passBridge(path: PacketPath, stack: Stack, packet: ImaginedPacket, brid
 }
 
 /** Looks for the cause in this host's firewall if two relays do not hear each other. */
-function passToRelay(path: PacketPath, stack: Stack, report: RelayReport, peer: RelayPeer | undefined): void {
+function passToRelay(path: PacketPath, stack: Stack, report: RelayReport, peer: RelayPeer): void {
   const subnet = parsePrefix(report.subnet!)!
   const device = linkWithAddress(stack, formatAddress(subnet.address))?.ifname ?? ''
   const network = parsePrefix(stack.view!.status!.node!.network)!
-  passFlows(path, stack, relayFlows(network, subnet, device, peer && parsePrefix(peer.subnet)!))
+  passFlows(path, stack, relayFlows(network, subnet, device, parsePrefix(peer.subnet)!))
 }
 
 function passFlows(path: PacketPath, stack: Stack, flows: readonly Flow[]): void {

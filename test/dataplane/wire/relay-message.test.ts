@@ -4,7 +4,12 @@ import { expect, test } from 'vitest'
 import { emitAnnouncement, holdsPacket, parseAnnouncement } from '../../../dataplane/wire/relay-message.ts'
 
 const announcement = fc.record(
-  { groups: fc.array(fc.integer(), { maxLength: 256 }), wantsResponse: fc.boolean(), isStopping: fc.boolean() },
+  {
+    groups: fc.array(fc.integer(), { maxLength: 256 }),
+    wantsResponse: fc.boolean(),
+    isStopping: fc.boolean(),
+    isDeaf: fc.boolean(),
+  },
   { noNullPrototype: true },
 )
 const viewOf = (bytes: ArrayLike<number>) => new DataView(Uint8Array.from(bytes).buffer)
@@ -13,7 +18,7 @@ const parse = (bytes: ArrayLike<number>) => parseAnnouncement(viewOf(bytes), 0, 
 test('an announcement has the bytes that the manual describes', () => {
   const bytes = emitAnnouncement({ groups: [0xefff_0001 | 0], wantsResponse: true, isStopping: false })
   expect([...bytes]).toEqual([1, 2, 0, 1, 239, 255, 0, 1])
-  expect(parse([1, 2, 0xff, 0xfe])).toEqual({ groups: [], wantsResponse: false, isStopping: true })
+  expect(parse([1, 2, 0xff, 0xfe])).toEqual({ groups: [], wantsResponse: false, isStopping: true, isDeaf: true })
 })
 
 test('an announcement is read as it was written', () => {

@@ -35,7 +35,7 @@ async function expectCrossing(listener: { heard(): string[] }, text: string, byt
 test('why follows the packet as relays start and a listener of IGMP 2 comes and goes', async () => {
   expect(await why()).toMatchObject({ exitCode: 1, sentence: 'No: no multicast relay runs on host1.' })
   await startRelay(lab(), 'host1')
-  expect((await why()).sentence).toMatch(/no relay is heard from /)
+  expect((await why()).sentence).toMatch(/no relay responds from /)
   expect((await reportOf(lab(), 'host1')).peers).toMatchObject([{ subnet: HOST2[0], relay: 'silent' }])
   const relay2 = await startRelay(lab(), 'host2')
   await expect.poll(async () => (await why()).sentence, WAIT).toBe(`No: no pod of another host listens to ${GROUP}.`)
@@ -45,13 +45,17 @@ test('why follows the packet as relays start and a listener of IGMP 2 comes and 
   await expectCrossing(listener, 'joined')
   for (const from of ['pod1.1', '10.244.1.2']) expect(await why(from)).toMatchObject({ exitCode: 0, sign: 'good' })
   expect((await why('10.244.1.2', GROUP, 'host2')).sentence).toContain('delivers it to the pods that listen')
-  expect((await why('10.244.1.2', '239.9.9.9', 'host2')).sentence).toContain('no pod of this host listens')
+  expect((await why('10.244.1.2', '239.9.9.9', 'host2')).sentence).toContain('no pod of this node listens')
   expect((await why('pod1.1', '224.0.0.1')).sentence).toContain('never carries')
 
   expect(await relay2.stop()).toBe(0)
   expect((await reportOf(lab(), 'host1')).peers).toMatchObject([{ relay: 'silent' }])
-  await startRelay(lab(), 'host2')
+  const killed = await startRelay(lab(), 'host2')
   await expectCrossing(listener, 'again')
+  await killed.stop('SIGKILL')
+  expect(await why()).toMatchObject({ exitCode: 1, sentence: expect.stringMatching(/not respond|no relay responds/) })
+  await startRelay(lab(), 'host2')
+  await expectCrossing(listener, 'after a kill')
   await listener.stop('SIGKILL')
   await expectReceivers(lab(), 'host1', GROUP, [])
 })
@@ -131,7 +135,7 @@ test('the line that it prints for a closed firewall opens it, and a stateful fir
   await expect.poll(() => closed!.text, WAIT).toContain('run: iptables')
   await expect.poll(async () => (await reportOf(lab(), 'host1')).peers[0]!.relay, WAIT).toBe('one-way')
   await expectReceivers(lab(), 'host1', GROUP, HOST2)
-  expect((await why()).sentence).toMatch(/gets nothing from this host/)
+  expect((await why()).sentence).toMatch(/gets nothing from host1/)
   const line = /run: (iptables .*ACCEPT)/.exec(closed!.text)![1]!
   expect(await why('10.244.1.2', GROUP, 'host2')).toMatchObject({ exitCode: 1, next: line })
   await on('host2', line)
@@ -143,6 +147,8 @@ test('the line that it prints for a closed firewall opens it, and a stateful fir
   const stateful = await startRelay(lab(), 'host2')
   await expectCrossing(listener, 'tracked')
   expect(stateful.text).not.toContain('run: ')
+  await on('host2', 'iptables -D INPUT 2')
+  await expect.poll(() => stateful.text, WAIT).toContain('run: iptables')
 })
 
 test('with host-gw it says why it cannot run', async () => {
@@ -151,4 +157,6 @@ test('with host-gw it says why it cannot run', async () => {
   const { exitCode, stderr } = await routed.exec('host1', flannelette('multicast'), { timeoutMs: WAIT.timeout })
   expect(stderr).toContain('use the backend vxlan, udp or wireguard')
   expect(exitCode).toBe(2)
+  const asked = await routed.exec('host1', flannelette('why', '10.244.1.2', GROUP), { timeoutMs: WAIT.timeout })
+  expect(asked.stdout).toContain('the backend host-gw cannot carry multicast')
 })

@@ -12,6 +12,7 @@ import { textOf } from './support/rules/source-tree.ts'
 const UNITS = ['flannelette.service', 'flanneld.service.d/flannelette.conf'].map(
   (name) => `src/build/package/systemd/${name}`,
 )
+const RELAY_UNIT = 'src/build/package/systemd/flannelette-multicast.service'
 
 /** Names of metrics in a text that the daemon does not have; a histogram has three series. */
 function unknownMetrics(text: string): string[] {
@@ -142,18 +143,34 @@ test('the unit has no shell program, and supervises the daemon with the same tex
   expect(unit).toContain(/^Type=notify$.*/ms.exec(dropIn!)![0])
 })
 
+test('the unit of the relay has the sandbox of the daemon, and does not repeat a start that cannot succeed', () => {
+  const relay = settingsOf(textOf(RELAY_UNIT))
+  const sandbox = settingsOf(`[Service]\n${/^# The sandbox of every host.*?\n\n/ms.exec(textOf(UNITS[0]!))![0]}`)
+  const stricter = {
+    'Service.RestrictAddressFamilies': ['AF_UNIX AF_INET AF_INET6 AF_NETLINK'],
+    'Service.RestrictNamespaces': ['yes'],
+    'Service.SystemCallFilter': ['@system-service'],
+  }
+  expect(Object.fromEntries(relay)).toMatchObject({ ...Object.fromEntries(sandbox), ...stricter })
+  expect(relay.get('Service.ExecCondition')).toEqual(settingsOf(textOf(UNITS[0]!)).get('Service.ExecCondition'))
+  expect(relay.get('Service.RestartPreventExitStatus')).toEqual(['2'])
+})
+
 test('the drop-in removes the old command before it sets the new one', () => {
   expect(settingsOf(textOf(UNITS[1]!)).get('Service.ExecStart')).toHaveLength(2)
   expect(settingsOf(textOf(UNITS[1]!)).get('Service.ExecStart')![0]).toBe('')
 })
 
-test('systemd accepts the unit, and flanneld’s unit with the drop-in', (context) => {
+test('systemd accepts the units, and flanneld’s unit with the drop-in', (context) => {
   if (spawnSync('systemd-analyze', ['--version']).error !== undefined)
     context.skip('systemd-analyze is missing; on Debian: apt-get install systemd')
   const directory = temporaryDirectory()
   const own = join(directory, 'flannelette.service')
   writeFileSync(own, textOf(UNITS[0]!))
   expect(verify(own)).toBe('')
+  const relay = join(directory, 'flannelette-multicast.service')
+  writeFileSync(relay, textOf(RELAY_UNIT))
+  expect(verify(relay)).toBe('')
   const flanneld = join(directory, 'flanneld.service')
   mkdirSync(`${flanneld}.d`)
   writeFileSync(`${flanneld}.d/flannelette.conf`, textOf(UNITS[1]!))

@@ -15,11 +15,11 @@ import { firstNodes, type Report } from './changes/report.ts'
 import { undoChange } from './changes/undo.ts'
 import { withdrawMember } from './member/member.ts'
 import { recordMember } from './member/store-services.ts'
+import { stopOptionalServices } from './optional-services.ts'
 import { Foreground } from './services/foreground.ts'
 import { KEEPER_SERVICE, type ServiceManager, STORE_SERVICE } from './services/service.ts'
 import { Systemd } from './services/systemd.ts'
 import { unitPath } from './services/units.ts'
-import { stopNames } from './stop-names.ts'
 import { hasStore, STORE_DIRECTORY } from './store/etcd/layout.ts'
 import { findSuccessor } from './store/first-host/replaced-host.ts'
 import { isFurtherMember } from './store/members/further-member.ts'
@@ -69,7 +69,7 @@ export function planLeave(host: LeaveFacts, request: Pick<LeaveRequest, 'deletes
   steps.push('ask')
   if (isMember) steps.push(host.isStartedByHand && !request.deletesStore ? 'keep-member' : 'withdraw-member')
   if (deletesStore && !host.isReplaced) steps.push('withdraw-first-member')
-  if (host.hasNode) steps.push('stop-names', 'remove-container-networks')
+  if (host.hasNode) steps.push('stop-optional-services', 'remove-container-networks')
   if (host.role !== null) steps.push('undo-changes')
   steps.push(deletesStore ? 'delete-store' : 'note-kept-store')
   return steps
@@ -113,7 +113,7 @@ const STEPS = {
     const node = record?.kind.role === 'first' ? options : null
     if (hasStore(STORE_DIRECTORY)) await withdrawMember(node, isForced, report)
   },
-  'stop-names': ({ report }) => stopNames(report),
+  'stop-optional-services': ({ report }) => stopOptionalServices(report),
   async 'remove-container-networks'({ options, report }) {
     const { changes, failures } = await removeContainerNetworks(options!)
     for (const line of changes) report.changed(line)

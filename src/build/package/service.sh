@@ -21,6 +21,7 @@ restart() { systemctl restart --no-block flannelette; }
 
 # flannelette-unit writes it. An earlier version would keep its limits, but never adapt them.
 sandbox=/run/systemd/system/flannelette.service.d/00-sandbox.conf
+relay_sandbox=/run/systemd/system/flannelette-multicast.service.d/00-sandbox.conf
 
 remove_drop_in() { # path
   [ -f "$1" ] || return 0
@@ -62,6 +63,11 @@ replace_names() {
   else
     systemctl try-restart --no-block flannelette-names 2>/dev/null || true # it may be masked
   fi
+}
+
+replace_relay() {
+  has_systemd || return 0
+  systemctl try-restart --no-block flannelette-multicast 2>/dev/null || true # it may be masked
 }
 
 stop_service() { # unit
@@ -118,7 +124,7 @@ clean_host() {
 
 # The units that `pause` has disabled, one on each line.
 paused_units=/var/lib/flannelette/paused-units
-pausable_units='flannelette flannelette-etcd-keeper flannelette-names'
+pausable_units='flannelette flannelette-etcd-keeper flannelette-names flannelette-multicast'
 
 # Lease, login, the store and the networks of the engines stay. etcd runs without this package.
 pause() {
@@ -148,20 +154,26 @@ case $1 in
     replace_daemon "${2:-}"
     print_sandbox_exceptions
     replace_names
+    replace_relay
     resume
     replace_keeper
     [ -n "${2:-}" ] || echo "flannelette: start a network with flannelette init, or see $prefix/share/doc/flannelette/docs/install.md"
     ;;
   node-changed)
     replace_daemon ''
+    replace_relay
     replace_keeper
     ;;
   replacing) remove_drop_in $sandbox ;;
   pausing)
     pause
     remove_drop_in $sandbox
+    remove_drop_in $relay_sandbox
     ;;
   removing)
+    # Its port would keep the bridges of the containers.
+    stop_service flannelette-multicast
+    remove_drop_in $relay_sandbox
     ! has_podman_network || disconnect_containers podman
     ! has_docker_network || disconnect_containers docker --host unix:///var/run/docker.sock
     leave_network

@@ -10,7 +10,7 @@ import { checkNetworkConfig } from '../src/config/check-network-config.ts'
 import { startHeartbeatFile } from '../src/daemon/supervisor/heartbeat-file.ts'
 import { main } from '../src/main.ts'
 import { temporaryDirectory } from './support/host/temporary-directory.ts'
-import { shippedObject, shippedObjects } from './support/kubernetes/objects.ts'
+import { relayDaemonSet, shippedObject, shippedObjects } from './support/kubernetes/objects.ts'
 import { ROOT } from './support/rules/source-tree.ts'
 
 /** Returns the paths in `value` that the type does not have, or has with another type. */
@@ -63,6 +63,16 @@ test('the pod has only the rights that it needs, on its host and in the API', ()
   ])
 })
 
+test('the relay has the rights of the daemon, none in the API, and changes no file of its host', () => {
+  const relay = relayDaemonSet()
+  expect(misfits(relay, 'V1DaemonSet')).toEqual([])
+  const { containers, automountServiceAccountToken } = relay.spec.template.spec
+  const [daemon] = shippedObject('DaemonSet').spec.template.spec.containers
+  expect(containers[0].securityContext).toEqual(daemon.securityContext)
+  expect(automountServiceAccountToken).toBe(false)
+  expect(containers[0].volumeMounts).toMatchObject([{ readOnly: true }, { mountPath: '/dev/net/tun' }])
+})
+
 test('a new pod can start beside the old one, and only its own daemon makes it ready', () => {
   const { updateStrategy, template } = shippedObject('DaemonSet').spec
   const [{ name, args, ports, startupProbe, readinessProbe }] = template.spec.containers
@@ -88,15 +98,18 @@ test('the liveness probe fails for an old heartbeat, and passes with an image th
   expect(probe()).toBe(0)
 })
 
-test.each(['kubernetes/daemonset.yaml', 'uninstall/daemonset.yaml', 'helm/Chart.yaml', 'Dockerfile'])(
-  '%s names this version',
-  (file) => {
-    const found = readFileSync(`${ROOT}/docs/deploy/${file}`, 'utf8').matchAll(
-      /(?:flannelette:|^(?:appV|v)ersion: )(\S+)/gm,
-    )
-    expect(new Set([...found].map(([, version]) => version))).toEqual(new Set([packageVersion()]))
-  },
-)
+test.each([
+  'kubernetes/daemonset.yaml',
+  'multicast/daemonset.yaml',
+  'uninstall/daemonset.yaml',
+  'helm/Chart.yaml',
+  'Dockerfile',
+])('%s names this version', (file) => {
+  const found = readFileSync(`${ROOT}/docs/deploy/${file}`, 'utf8').matchAll(
+    /(?:flannelette:|^(?:appV|v)ersion: )(\S+)/gm,
+  )
+  expect(new Set([...found].map(([, version]) => version))).toEqual(new Set([packageVersion()]))
+})
 
 test('the image has an nft that reads the named sets of a current host: that of Debian 13 or newer', () => {
   const dockerfile = readFileSync(`${ROOT}/docs/deploy/Dockerfile`, 'utf8')

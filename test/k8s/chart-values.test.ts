@@ -5,6 +5,7 @@ import { checkNetworkConfig } from '../../src/config/check-network-config.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 import type { ApiObject } from '../support/kubernetes/api-model.ts'
 import { CHART, needsHelm, nested, type Rendered, refusedValues, renderChart } from '../support/kubernetes/helm.ts'
+import { relayDaemonSet } from '../support/kubernetes/objects.ts'
 
 needsHelm()
 
@@ -179,6 +180,39 @@ describe('with network policies', () => {
     [['-metrics-bind-address', '[::1]:9100'], { host: '::1', port: 9100 }],
   ])('the liveness probe of the controller follows the flags %j', ([args, socket]) => {
     expect(netpol(render({ ...NETPOL, 'netpol.args': args })).livenessProbe.tcpSocket).toEqual(socket)
+  })
+})
+
+describe('multicast.enabled', () => {
+  const MULTICAST = { 'multicast.enabled': true }
+  const isRelay = ({ metadata }: ApiObject) => metadata.name === 'flannelette-multicast'
+
+  test('adds the DaemonSet of the relay with the state of the daemon, and changes nothing else', () => {
+    const { objects } = render(MULTICAST)
+    expect(objects.filter((object) => !isRelay(object))).toEqual(render({}).objects)
+    const { spec } = relayDaemonSet()
+    const path = '/var/lib/flannelette'
+    spec.template.spec.containers[0].volumeMounts.push({ name: 'state', mountPath: path, readOnly: true })
+    spec.template.spec.volumes.push({ name: 'state', hostPath: { path, type: 'DirectoryOrCreate' } })
+    expect(objects.find(isRelay)!.spec).toEqual(spec)
+  })
+
+  test('gives the relay the image and the nodes of the daemon', () => {
+    const values = { 'image.tag': 'next', imagePullSecrets: [{ name: 'pull' }], tolerations: [TOLERATION] }
+    const { objects, pod, daemon } = render({ ...MULTICAST, ...values, 'nodeSelector.edge': 'yes', privileged: true })
+    const { imagePullSecrets, tolerations, nodeSelector } = pod
+    const containers = [{ image: daemon.image, securityContext: daemon.securityContext }]
+    const expected = { imagePullSecrets, tolerations, nodeSelector, containers }
+    expect(objects.find(isRelay)!.spec.template.spec).toMatchObject(expected)
+  })
+
+  test.for<[Values, string]>([
+    [{ 'multicast.enabled': 'false' }, 'true or false'],
+    [{ 'flannel.backend': 'host-gw' }, 'needs a tunnel'],
+    [{ podCidr: '', podCidrv6: 'fd00:42::/48' }, 'only IPv4'],
+  ])('is refused with %j', ([values, why]) => {
+    const refused = refusedValues(nested({ ...MULTICAST, ...values }))
+    expect(refused).toEqual({ 'multicast.enabled': expect.stringContaining(why) })
   })
 })
 

@@ -51,6 +51,12 @@ nodeSelector:
   kubernetes.io/os: linux
 tolerations:
   - operator: Exists
+multicast:
+  enabled: false
+  resources:
+    requests:
+      cpu: 50m
+      memory: 80Mi
 netpol:
   enabled: false
   args:

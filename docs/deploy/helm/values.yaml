@@ -73,6 +73,14 @@ nodeSelector:
 tolerations:
   - operator: Exists
 
+# Carries UDP multicast between the pods of different nodes, with a second DaemonSet. Ingress policies do not stop multicast.
+multicast:
+  enabled: false
+  resources:
+    requests:
+      cpu: 50m
+      memory: 80Mi
+
 # Enforces NetworkPolicies with kube-network-policies, as a second container of the pod.
 netpol:
   enabled: false

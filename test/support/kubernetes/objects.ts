@@ -20,6 +20,10 @@ export function shippedObject(kind: string): ApiObject {
   return shippedObjects().find((object) => object.kind === kind)!
 }
 
+export function relayDaemonSet(): ApiObject {
+  return parse(readFileSync(`${ROOT}/docs/deploy/multicast/daemonset.yaml`, 'utf8'))
+}
+
 /** The rules of the shipped ClusterRole, without one verb. */
 export function shippedRules(without = ''): AccessRule[] {
   const rules = shippedObject('ClusterRole').rules as AccessRule[]

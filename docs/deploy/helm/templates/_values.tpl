@@ -70,7 +70,7 @@ operator has emptied it. The second holds for the keys in $emptiable if the valu
       {{- if not (has $name $.emptiable) }}
         {{- $_ := set $.values $key (deepCopy $default) }}
       {{- end }}
-    {{- else if has $name (list "image" "cni" "netpol" "netpol.image") }}
+    {{- else if has $name (list "image" "cni" "multicast" "netpol" "netpol.image") }}
       {{- if not (kindIs "map" $value) }}
         {{- include "flannelette.failOnProblems" (dict $name (print "must have keys: " (keys $default | sortAlpha | join ", "))) }}
       {{- end }}
@@ -113,6 +113,14 @@ operator has emptied it. The second holds for the keys in $emptiable if the valu
   {{- end }}
   {{- if eq (get ($values.backend | default dict) "Type" | toString) "wireguard-native" }}
     {{- $_ := set .problems "backend.Type" "wireguard-native is the name in k3s; set backend.Type=wireguard and backend.PersistentKeepaliveInterval=25" }}
+  {{- end }}
+  {{- $backendType := get ($values.backend | default dict) "Type" | toString }}
+  {{- if not (kindIs "bool" $values.multicast.enabled) }}
+    {{- $_ := set .problems "multicast.enabled" "must be true or false" }}
+  {{- else if and $values.multicast.enabled (not $values.podCidr) }}
+    {{- $_ := set .problems "multicast.enabled" "the relay carries only IPv4; set podCidr" }}
+  {{- else if and $values.multicast.enabled (has $backendType (list "host-gw" "alloc" "aws-vpc" "gce")) }}
+    {{- $_ := set .problems "multicast.enabled" "the relay needs a tunnel; use the backend vxlan, udp or wireguard" }}
   {{- end }}
   {{- if and $values.namedHealthzPort (not $values.healthzPort) }}
     {{- $_ := set .problems "namedHealthzPort" "there is no port to name; set healthzPort" }}

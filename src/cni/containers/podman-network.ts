@@ -29,6 +29,7 @@ import {
   whyOutdated,
 } from './engine-network.ts'
 import { installEngineUnit, isDaemonService, removeEngineUnit } from './engine-unit.ts'
+import { removePodmanLeftovers } from './podman-leftovers.ts'
 import { NO_PODMAN_RULES, podmanRules } from './podman-rules.ts'
 import { type ContainerHost, readShare, refuseSharedAddresses } from './subnet-share.ts'
 
@@ -52,6 +53,7 @@ export async function setUpPodmanNetwork(
   await checkRules(rules)
   const present = await inspectNetwork()
   if (present !== null && !isOwn(present)) throw foreignNetworkError(PODMAN)
+  if (present === null) await removePodmanLeftovers(share.subnets)
   await refuseSharedAddresses(share, present?.network_interface ?? null)
   const hasFixedRange = needsFixedRange(share.subnets, host.stateDirectory, fixedRange)
   const changes: string[] = []
@@ -63,7 +65,10 @@ export async function setUpPodmanNetwork(
   // This comes first: containers that keep the network from getting a new MTU still need its rules after a boot.
   if (hasRulesFile) changes.push(...(await restoreRules(rules)))
   const differsOnlyInMtu = hasRulesFile && present !== null && describeNetwork(present, share.mtuBytes) === wanted
-  if (outdated !== null) changes.push(await removeOutdatedNetwork(PODMAN, outdated, differsOnlyInMtu))
+  if (present !== null && outdated !== null) {
+    changes.push(await removeOutdatedNetwork(PODMAN, outdated, differsOnlyInMtu))
+    await removePodmanLeftovers(subnetsOf(present))
+  }
   if (!hasRulesFile) {
     writeFileAtomically(file, rules, { mode: 0o644, durable: true })
     changes.push(`wrote ${file}: packets to other pods keep their source address`)
@@ -102,7 +107,12 @@ async function restoreRules(rules: string): Promise<string[]> {
 /** @throws FlanneletteError `device-busy` before any change */
 export async function removePodmanNetwork(stateDirectory: string): Promise<NetworkRemoval> {
   if (!hasNetwork(PODMAN, stateDirectory)) return { changes: [], failure: null }
-  const changes = (await hasOwnNetwork()) ? [await removeUnusedNetwork(PODMAN, 'cannot be removed')] : []
+  const changes: string[] = []
+  const network = await findOwnNetwork()
+  if (network !== null) {
+    changes.push(await removeUnusedNetwork(PODMAN, 'cannot be removed'))
+    await removePodmanLeftovers(subnetsOf(network))
+  }
   changes.push(...(await removeEngineUnit(PODMAN)))
   await removeRules()
   forgetFixedRange(stateDirectory)
@@ -119,12 +129,16 @@ async function removeRules(): Promise<void> {
 
 /** Changes nothing. @throws FlanneletteError `device-busy` */
 export async function refusePodmanContainers(): Promise<void> {
-  if (await hasOwnNetwork()) await refuseContainers(PODMAN, 'cannot be removed')
+  if ((await findOwnNetwork()) !== null) await refuseContainers(PODMAN, 'cannot be removed')
 }
 
-async function hasOwnNetwork(): Promise<boolean> {
+async function findOwnNetwork(): Promise<InspectedNetwork | null> {
   const network = isInstalled('podman') ? await inspectNetwork() : null
-  return network !== null && isOwn(network)
+  return network !== null && isOwn(network) ? network : null
+}
+
+function subnetsOf({ subnets = [] }: InspectedNetwork): string[] {
+  return subnets.map(({ subnet }) => subnet)
 }
 
 function hasRange({ subnets = [] }: InspectedNetwork): boolean {
@@ -144,9 +158,6 @@ async function inspectNetwork(): Promise<InspectedNetwork | null> {
   return JSON.parse(await runEngine(PODMAN, 'network', 'inspect', ENGINE_NETWORK))[0]
 }
 
-function describeNetwork({ subnets = [], options }: InspectedNetwork, mtuBytes = Number(options?.mtu)): string {
-  return describeShare(
-    subnets.map(({ subnet }) => subnet),
-    mtuBytes,
-  )
+function describeNetwork(network: InspectedNetwork, mtuBytes = Number(network.options?.mtu)): string {
+  return describeShare(subnetsOf(network), mtuBytes)
 }

@@ -10,6 +10,7 @@ import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { globalAddresses, linkWithAddress } from '../../host/links.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
+import { podPortsOf } from '../../host/pod-bridge.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { filtersBridge } from './devices.ts'
 import { listEndpoints, MAX_FOLLOWED } from './endpoints.ts'
@@ -159,7 +160,7 @@ export function checkSameBridge(path: PacketPath, { stack, packet }: Position, s
   const isFiltered = filtersBridge(stack, sent.link, packet)
   // With br_netfilter the packet is bridged, and a bridge sends no frame back to its port except in hairpin mode.
   if (!isFiltered || sent.packet.destination !== packet.source || flags.includes('PROMISC')) return
-  const ports = stack.links.filter(({ master }) => master === ifname)
+  const ports = podPortsOf(sent.link, stack.links)
   const closed = ports.filter((port) => !port.linkinfo?.info_slave_data?.hairpin)
   if (closed.length === 0) return
   const text = `the pod is its own endpoint, which needs hairpin mode on its port of ${ifname}`

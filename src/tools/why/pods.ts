@@ -5,6 +5,7 @@ import { missingOwnMacFault, wrongPortFault } from '../../host/faults/neighbours
 import { type AddressedPod, podsWithin, usualGatewayFault } from '../../host/faults/pod-links.ts'
 import { portFault } from '../../host/faults/ports.ts'
 import { linkNamed, linkWithAddress } from '../../host/links.ts'
+import { podPortsOf } from '../../host/pod-bridge.ts'
 import { lossyHooks } from './devices.ts'
 import { passFirewall } from './firewall.ts'
 import { bridgeFaultFor, isInOwnSubnet, peerHolding } from './leases.ts'
@@ -121,9 +122,9 @@ export function checkEndpointExists(path: PacketPath, { stack, link, packet, nex
   const isEndpoint = path.translations.some(({ before }) => before.destination !== packet.destination)
   if (packet.state !== 'new' || !isEndpoint || link.linkinfo?.info_kind !== 'bridge') return
   const pods = stack.podPorts
-  const podLinks = stack.links
-    .filter(({ master }) => master === link.ifname)
-    .map((port) => pods.find((pod) => pod.port.ifname === port.ifname)?.podLink)
+  const podLinks = podPortsOf(link, stack.links).map(
+    (port) => pods.find((pod) => pod.port.ifname === port.ifname)?.podLink,
+  )
   // A pod with a virtual machine passes its frames on to a bridge inside.
   if (podLinks.some((podLink) => podLink === undefined || podLink.master !== undefined)) return
   if (podLinks.some((podLink) => podLink?.addr_info?.some(({ local }) => local === nextHop))) return

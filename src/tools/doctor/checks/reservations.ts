@@ -2,6 +2,7 @@
 
 import { formatPrefix, type Prefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
+import { podPortsOf } from '../../../host/pod-bridge.ts'
 import { countReserved, describeUse, podAddressesOf, remedyForUse, type SubnetUse } from '../../../host/reservations.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { storeTermsOf } from '../../../model/status/store-terms.ts'
@@ -14,8 +15,7 @@ export function podReservations(facts: Facts): Finding[] {
   const subnets = ownSubnets(facts)
   if (subnets.length === 0) return []
   if (!reservations.readable) return [unreadable(`addresses that host-local has reserved: ${reservations.why}`)]
-  const bridges = podBridges(facts).map(({ ifname }) => ifname)
-  const ports = !facts.unread.links ? links.filter(({ master }) => bridges.includes(master ?? '')).length : null
+  const ports = !facts.unread.links ? podBridges(facts).flatMap((bridge) => podPortsOf(bridge, links)).length : null
   const uses = reservations.value.flatMap(({ path, names, usesBridge }) =>
     subnets.map((subnet) => ({
       folder: path,

@@ -2,6 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { formatAddress } from '../../../../../dataplane/index.ts'
+import { relayPortName } from '../../../../../src/host/pod-bridge.ts'
 import { ownSubnets, podBridges } from '../../../../../src/tools/doctor/checks/pod-bridges.ts'
 import { podReservations } from '../../../../../src/tools/doctor/checks/reservations.ts'
 import { readReservations } from '../../../../../src/tools/doctor/read-reservations.ts'
@@ -22,7 +23,8 @@ function judged(reserved: number, pods: number, usesBridge = true) {
     master: bridge.ifname,
     addr_info: [],
   }))
-  const links = [bridge, ...ports]
+  const relayPort = { ...bridge, ifname: relayPortName(bridge), master: bridge.ifname, addr_info: [] }
+  const links = [bridge, relayPort, ...ports]
   return podReservations({ ...facts, links, reservations: readable([{ path: FOLDER, names, usesBridge }]) })
 }
 

@@ -32,9 +32,10 @@ CLUSTER_COMMANDS='git:git containerd:containerd runc:runc buildah:buildah mmdebs
 BROWSER_COMMANDS='chromium:chromium /usr/share/fonts/truetype/wqy/wqy-microhei.ttc:fonts-wqy-microhei'
 BENCH_COMMANDS='sockperf:sockperf nginx:nginx wrk:wrk redis-server:redis-server redis-benchmark:redis-tools'
 BENCH_COMMANDS+=' pg_ctlcluster:postgresql'
+MULTICAST_COMMANDS='ddsperf:cyclonedds-tools avahi-daemon:avahi-daemon avahi-browse:avahi-utils iperf:iperf'
 LONG_COMMANDS="$BENCH_COMMANDS sshd:openssh-server curl:curl git:git nebula:nebula ovs-vswitchd:openvswitch-switch"
 LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish jq:jq'
-LONG_COMMANDS+=" $BROWSER_COMMANDS firefox-esr:firefox-esr"
+LONG_COMMANDS+=" $MULTICAST_COMMANDS $BROWSER_COMMANDS firefox-esr:firefox-esr"
 PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps'
 # test/support/package/clean-machine.ts boots the roots in this folder and never writes to them.
 CACHE=/var/cache/flannelette-test
@@ -215,8 +216,8 @@ case $MODE in
   test | uml) commands=$TEST_COMMANDS ;;
   bench) commands="$TEST_COMMANDS $BENCH_COMMANDS" ;;
   k8s) commands="$TEST_COMMANDS $K8S_COMMANDS" ;;
-  cluster) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $CLUSTER_COMMANDS" ;;
-  package) commands="$TEST_COMMANDS $PACKAGE_COMMANDS" ;;
+  cluster) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $CLUSTER_COMMANDS $MULTICAST_COMMANDS" ;;
+  package) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $MULTICAST_COMMANDS" ;;
   boards) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $BOARD_COMMANDS $ARM64_COMMANDS" ;;
   compat) commands="$TEST_COMMANDS git:git chromium:chromium" ;;
   ci) commands="$TEST_COMMANDS $PACKAGE_COMMANDS git:git g++:g++ make:make $BROWSER_COMMANDS" ;;

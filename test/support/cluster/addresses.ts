@@ -1,11 +1,12 @@
 // The addresses of the test cluster. The host `control` is switch, gateway, control plane and "the outside".
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 
-export type NodeName = 'node1' | 'node2'
+export type NodeName = 'node1' | 'node2' | 'node3'
 export type HostName = 'control' | NodeName
 export type ByFamily = Readonly<Record<IpFamily, string>>
 
 export const NODES: readonly NodeName[] = ['node1', 'node2']
+export const THREE_NODES: readonly NodeName[] = [...NODES, 'node3']
 
 export const POD_NETWORK: ByFamily = { ipv4: '10.244.0.0/16', ipv6: 'fd00:10:244::/56' }
 export const SERVICE_NETWORK: ByFamily = { ipv4: '10.96.0.0/16', ipv6: 'fd00:10:96::/112' }
@@ -15,6 +16,7 @@ export const HOST_ADDRESS: Readonly<Record<HostName, ByFamily>> = {
   control: { ipv4: '192.0.2.1', ipv6: '2001:db8::1' },
   node1: { ipv4: '192.0.2.11', ipv6: '2001:db8::11' },
   node2: { ipv4: '192.0.2.12', ipv6: '2001:db8::12' },
+  node3: { ipv4: '192.0.2.13', ipv6: '2001:db8::13' },
 }
 
 /** The ClusterIP of the Service `kubernetes`. */

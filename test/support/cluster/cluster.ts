@@ -1,5 +1,5 @@
 // A Kubernetes cluster without a pod network, in namespaces of this machine: the control plane on the host `control`, and
-// two nodes with containerd, the kubelet and kube-proxy. It has no route out, and no cluster DNS.
+// by default two nodes with containerd, the kubelet and kube-proxy. It has no route out, and no cluster DNS.
 
 import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
@@ -27,6 +27,7 @@ export type ClusterOptions = Partial<ClusterSettings>
 
 const DEFAULTS: ClusterSettings = {
   families: ['ipv4'],
+  nodes: NODES,
   podNetwork: POD_NETWORK,
   proxyMode: 'iptables',
   iptables: 'nft',
@@ -46,7 +47,7 @@ export class Cluster {
     this.#workspace = new Workspace()
   }
 
-  /** Resolves when both Nodes are registered. They are not ready until a pod network is installed. */
+  /** Resolves when all Nodes are registered. They are not ready until a pod network is installed. */
   static async up(options: ClusterOptions = {}): Promise<Cluster> {
     await sweep()
     const cluster = new Cluster({ ...DEFAULTS, ...options })
@@ -67,6 +68,10 @@ export class Cluster {
 
   get families(): readonly IpFamily[] {
     return this.#settings.families
+  }
+
+  get nodes(): readonly NodeName[] {
+    return this.#settings.nodes
   }
 
   async down(): Promise<void> {
@@ -152,12 +157,12 @@ export class Cluster {
     this.startOn('control', etcd)
     this.startOn('control', apiServer)
     this.startOn('control', ['kubectl', 'proxy', `--unix-socket=${this.#apiSocket}`])
-    for (const node of NODES) await this.#bootNode(node)
+    for (const node of this.nodes) await this.#bootNode(node)
     await until('the API server', () => this.read('/readyz'))
     for (const controller of controllers) this.startOn('control', controller)
-    for (const node of NODES) this.#startKubelet(node)
+    for (const node of this.nodes) this.#startKubelet(node)
     await until('the controllers', () => this.read('/api/v1/namespaces/default/serviceaccounts/default'))
-    for (const node of NODES) await until(`the Node ${node}`, () => this.read(`/api/v1/nodes/${node}`))
+    for (const node of this.nodes) await until(`the Node ${node}`, () => this.read(`/api/v1/nodes/${node}`))
   }
 
   async #bootControl(): Promise<void> {
@@ -187,7 +192,7 @@ export class Cluster {
       ...['bash', `${SCRIPTS}/node-init.sh`, this.folder, node],
       ...[listed(HOST_ADDRESS[node], this.families), this.#settings.iptables, ...this.#archives],
     ])
-    const mac = `02:00:00:00:00:1${NODES.indexOf(node) + 1}`
+    const mac = `02:00:00:00:00:1${this.nodes.indexOf(node) + 1}`
     await this.#ip('control', [`link add ${boot} up master switch type veth peer eth0 address ${mac} netns ${pid}`])
     await this.#ip(node, [
       'link set eth0 up',

@@ -5,12 +5,13 @@ import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { withPort } from '../../../src/base/text.ts'
 import { type Certificates, makeCertificates } from '../etcd/certificates.ts'
-import { API_SERVICE, type ByFamily, HOST_ADDRESS, listed, NODES, SERVICE_NETWORK } from './addresses.ts'
+import { API_SERVICE, type ByFamily, HOST_ADDRESS, listed, type NodeName, SERVICE_NETWORK } from './addresses.ts'
 import { IMAGES } from './images.ts'
 
 export interface ClusterSettings {
   /** The first family is the primary one of the nodes, the pods, the Services and the API server. */
   readonly families: readonly [IpFamily, ...IpFamily[]]
+  readonly nodes: readonly NodeName[]
   readonly podNetwork: ByFamily
   readonly proxyMode: 'iptables' | 'nftables'
   /** The variant of iptables on the nodes. */
@@ -54,7 +55,7 @@ export function configure(folder: string, settings: ClusterSettings): ControlPla
   addAccount(folder, cluster, 'admin', 'admin', 'system:masters')
   addAccount(folder, cluster, 'kube-proxy', 'system:kube-proxy', 'system:authenticated')
   addAccount(folder, cluster, 'k3scontroller', 'system:k3s-controller', 'system:authenticated')
-  for (const node of NODES) addAccount(folder, cluster, node, `system:node:${node}`, 'system:nodes')
+  for (const node of settings.nodes) addAccount(folder, cluster, node, `system:node:${node}`, 'system:nodes')
   writeFileSync(`${folder}/containerd.toml`, containerdConfig(DEFAULT_CNI_FOLDERS))
   writeFileSync(`${folder}/kubelet.json`, JSON.stringify(kubeletConfig(ca)))
   writeFileSync(`${folder}/kube-proxy.json`, JSON.stringify(proxyConfig(folder, settings)))

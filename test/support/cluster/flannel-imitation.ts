@@ -4,7 +4,6 @@
 // name is deleted (pkg/backend/vxlan/vxlan_network.go).
 import { mkdirSync, writeFileSync } from 'node:fs'
 import type { ApiObject } from '../kubernetes/api-model.ts'
-import { NODES } from './addresses.ts'
 import type { Cluster } from './cluster.ts'
 import { IMAGES } from './images.ts'
 import { NAMESPACE } from './install.ts'
@@ -51,7 +50,7 @@ const CNI_PLUGINS = [
 /** Puts the program that the pods run on each node. */
 export async function installFlanneld(cluster: Cluster): Promise<void> {
   const write = ['sh', '-c', 'cat >"$0" && chmod +x "$0"', FLANNELD_PATH]
-  for (const node of NODES) await cluster.on(node, write, FLANNELD_SCRIPT)
+  for (const node of cluster.nodes) await cluster.on(node, write, FLANNELD_SCRIPT)
 }
 
 /** Returns the objects of an installation, without the namespace. */

@@ -76,19 +76,26 @@ export async function deleteWorkloads(cluster: Cluster): Promise<void> {
   await cluster.kubectl(['delete', 'pods', 'web1', 'web2', '--ignore-not-found'])
 }
 
-async function running(cluster: Cluster, name: string): Promise<Workload | undefined> {
+/** Resolves with the path of a pod's network namespace, if the pod runs. */
+export async function namespaceOfPod(cluster: Cluster, name: string): Promise<string | undefined> {
   const { spec, status }: Pod = JSON.parse(await cluster.read(`${DEFAULT_NAMESPACE}/pods/${name}`))
   if (status.containerStatuses?.[0]?.ready !== true || status.podIPs === undefined) return undefined
   // After a reboot the API server still shows the old pod, but no namespace has its address.
   const listing = await cluster.on(spec.nodeName, ['ip', '-all', 'netns', 'exec', 'ip', '-brief', 'address'])
   const namespace = listing.split('netns: ').find((section) => section.includes(` ${status.podIPs?.[0]?.ip}/`))
   if (namespace === undefined) return undefined
+  return `${cluster.procOf(spec.nodeName)}/root/run/netns/${namespace.split('\n')[0]}`
+}
+
+async function running(cluster: Cluster, name: string): Promise<Workload | undefined> {
+  const netns = await namespaceOfPod(cluster, name)
+  if (netns === undefined) return undefined
+  const { status }: Pod = JSON.parse(await cluster.read(`${DEFAULT_NAMESPACE}/pods/${name}`))
   const { clusterIPs } = JSON.parse(await cluster.read(`${DEFAULT_NAMESPACE}/services/${name}`)).spec
-  const files = `${cluster.procOf(spec.nodeName)}/root`
   return {
-    addresses: byFamily(status.podIPs.map(({ ip }) => ip)),
+    addresses: byFamily(status.podIPs!.map(({ ip }) => ip)),
     clusterIps: byFamily(clusterIPs),
-    enter: ['nsenter', `--net=${files}/run/netns/${namespace.split('\n')[0]}`],
+    enter: ['nsenter', `--net=${netns}`],
   }
 }
 

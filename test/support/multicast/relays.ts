@@ -13,7 +13,7 @@ const MEMBER = fileURLToPath(new URL('./group-member.mjs', import.meta.url))
 export const WAIT = { timeout: 60_000, interval: 100 }
 
 /** `text` collects both outputs. */
-export function startProgram(namespace: string, argv: readonly string[]) {
+export function startProgram(namespace: string | undefined, argv: readonly string[]) {
   const [program, ...args] = inNamespace(namespace, argv)
   const child = spawn(program!, args, { stdio: ['ignore', 'pipe', 'pipe'] })
   const ended = once(child, 'close').then(([exitCode]) => exitCode as number | null)

@@ -122,6 +122,11 @@ export class CleanMachine {
     return childrenOf(this.#script.pid!).flatMap(childrenOf).flatMap(childrenOf)
   }
 
+  /** Returns the path by which the test reaches a file of the machine. */
+  pathOf(path: string): string {
+    return `/proc/${this.#init}/root${path}`
+  }
+
   /** Runs a script of bash up to its first failing command. */
   attempt(script: string) {
     const enter = ['nsenter', '--target', String(this.#init), '--mount', '--uts', '--ipc', '--net', '--pid']

@@ -10,6 +10,7 @@ import { isJsonObject, type JsonObject, parseJsonObject } from '../base/json-obj
 import { repairJson } from '../base/json-repair.ts'
 import { orNull } from '../base/or-null.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
+import { isRelayPort } from '../host/pod-bridge.ts'
 import {
   bridgeOf,
   countReserved,
@@ -289,5 +290,7 @@ function withUsedUpSubnet(error: unknown, config: JsonObject, subnets: readonly 
 /** The delegate has attached the new pod to the bridge before it asked for an address, and that port is not counted. */
 function countPods(bridge: string | null): number | null {
   const ports = `/sys/class/net/${bridge}/brif`
-  return bridge !== null && existsSync(ports) ? Math.max(0, namesIn(ports).length - 1) : null
+  if (bridge === null || !existsSync(ports)) return null
+  const podPorts = namesIn(ports).filter((name) => !isRelayPort(name))
+  return Math.max(0, podPorts.length - 1)
 }

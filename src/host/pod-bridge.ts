@@ -28,9 +28,13 @@ export function relayPortName({ ifindex }: LinkInfo): string {
   return `mcast${ifindex}`
 }
 
+export function isRelayPort(name: string): boolean {
+  return /^mcast\d+$/.test(name)
+}
+
 /** Returns the ports of a bridge without that of the multicast relay, which is no reason to keep the bridge. */
 export function podPortsOf(bridge: LinkInfo, links: readonly LinkInfo[]): LinkInfo[] {
-  return links.filter(({ master, ifname }) => master === bridge.ifname && ifname !== relayPortName(bridge))
+  return links.filter(({ master, ifname }) => master === bridge.ifname && !isRelayPort(ifname))
 }
 
 /** A bridge in the config of Podman or of the CNI plugin, with one of its subnets. */

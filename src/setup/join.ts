@@ -6,6 +6,8 @@ import { orNull } from '../base/or-null.ts'
 import { readOwnFile } from '../base/own-file.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { subnetTexts } from '../model/lease/lease.ts'
+import type { DaemonStatus } from '../model/status/daemon-status.ts'
+import { isForwarding } from '../model/status/status-line.ts'
 import { exclusively, SetupRecord, setupError } from './changes/record.ts'
 import { refuseOtherSubnet } from './hosts/own-login.ts'
 import { reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
@@ -16,6 +18,7 @@ import { hasMemberOfOtherStore, retireMember } from './new-store/old-member.ts'
 import { CA_FILE, HostSetup, type ReadyNode, type SetupRequest } from './node/host-setup.ts'
 import { useStoreAt } from './node/new-address.ts'
 import { preferInterfaceTo } from './node/underlay.ts'
+import { Foreground } from './services/foreground.ts'
 import { STORE_DIRECTORY } from './store/etcd/layout.ts'
 import { verifyJoin } from './store/logins/redeem-token.ts'
 import { readCa } from './store/logins/root-login.ts'
@@ -51,11 +54,22 @@ export function joinNetwork(
       if (server?.token) await useToken(setup, { ...server, token: server.token })
       else if (server !== null) await useStoreAt(setup, server.address)
       const succession = await succeedPredecessor(setup, nodeEtcd(setup.options.run))
-      const node = await startNodeAndMember(setup, memberFolder)
+      const isBoot = server === null && memberFolder === undefined && setup.services instanceof Foreground
+      const node = isBoot ? await setup.startNode(hasBooted) : await startNodeAndMember(setup, memberFolder)
       reportSuccession(succession, node, setup)
       return node
     })
   })
+}
+
+/**
+ * A lease that has expired while the host was off keeps the node from being ready until the store responds. A timeout would
+ * stop a daemon that forwards, and a member that the store may need for its quorum. systemd keeps both running too.
+ */
+function hasBooted(status: DaemonStatus): boolean {
+  if (isForwarding(status)) return true
+  const blockers = (status.conditions ?? []).filter(({ severity }) => severity === 'not-ready')
+  return !status.store.reachable && blockers.length === 1 && blockers[0]!.code === 'lease-expired'
 }
 
 async function startNodeAndMember(setup: HostSetup, memberFolder: string | undefined): Promise<ReadyNode> {

@@ -4,6 +4,7 @@ import { withRemedy } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
+import { isForwarding } from '../../model/status/status-line.ts'
 import { type ReadyNode, type SetupRequest, serviceFailure } from '../../setup/node/host-setup.ts'
 import { interruption, surviveLostOutput } from '../interruption.ts'
 import { parseDuration } from '../option-values.ts'
@@ -76,11 +77,14 @@ interface Ending {
 /** Prints the result. In the foreground it then runs the services until they are stopped. */
 export async function finishSetup(node: ReadyNode, { report, signal }: Request, { out }: Writers, ending: Ending) {
   const { command, form, data, text = '', isCutOff = false } = ending
-  const faults = (node.status.conditions ?? []).filter(({ severity }) => severity === 'degraded')
+  const faults = (node.status.conditions ?? []).filter(
+    ({ severity }) => severity === 'degraded' || severity === 'not-ready',
+  )
   for (const { message, remedy } of faults) report.warn(withRemedy(message, remedy))
   const { changes, warnings } = report
   const result = { ...summaryOf(node), changes, warnings, ...data }
-  const health = faults.length > 0 ? 'forwards, but is degraded' : 'is ready'
+  let health = faults.length > 0 ? 'forwards, but is degraded' : 'is ready'
+  if (!isForwarding(node.status)) health = 'runs, but is not ready'
   const verdict = isCutOff ? 'runs, but no packet passes its tunnel' : health
   const state = `${verdict}: it has ${result.subnet} of ${result.network} (${result.backend}), at ${result.publicIp}.`
   const sentence =

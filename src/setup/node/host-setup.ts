@@ -224,8 +224,11 @@ export class HostSetup {
     report.changed(`started ${services.label(name)}`)
   }
 
-  /** Enables forwarding, saves the options, starts the daemon, and waits until it is ready. */
-  async startNode(): Promise<ReadyNode> {
+  /**
+   * Enables forwarding, saves the options, starts the daemon, and waits until it is ready.
+   * @param isStarted ends that wait
+   */
+  async startNode(isStarted = isForwarding): Promise<ReadyNode> {
     const { record, options, services } = this
     const { report } = this.request
     if (!this.isRepeated) {
@@ -252,7 +255,7 @@ export class HostSetup {
     await this.start({ name: NODE_SERVICE, argv, variables, user: null }, () =>
       nodeUnit(process.execPath, mainProgram()),
     )
-    const status = await this.#awaitReady(stateDirectory)
+    const status = await this.#awaitReady(stateDirectory, isStarted)
     await this.#warnOfClosedPorts(stateDirectory)
     this.#warnOfNewSubnet(status)
     return { status, foreground: services instanceof Foreground && services.hasChildren ? services : null }
@@ -293,13 +296,13 @@ export class HostSetup {
     report.changed(`restarted ${services.label(NODE_SERVICE)}`)
   }
 
-  async #awaitReady(stateDirectory: string): Promise<DaemonStatus> {
+  async #awaitReady(stateDirectory: string, isStarted: (status: DaemonStatus) => boolean): Promise<DaemonStatus> {
     let state = 'the daemon does not answer'
     const poll = async (signal: AbortSignal) => {
       for (; ; await pause(POLL_MS, undefined, { signal })) {
         const found = await findStatus({ stateDirectory }).catch(() => null)
         if (found?.isLive !== true) continue
-        if (isForwarding(found.status)) return found.status
+        if (isStarted(found.status)) return found.status
         state = statusLine(found.status)
       }
     }

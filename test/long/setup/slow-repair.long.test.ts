@@ -61,6 +61,18 @@ test('a lost first host gets its subnet back on new hardware, and a host that ha
   await checkDoctorPasses(network)
 })
 
+test('a node that was off for days starts without the store, and is ready when the store returns', async () => {
+  const network = await threeNodes('--network 10.244.0.0/16')
+  const [first, second] = network.hosts as [OwnedHost, OwnedHost]
+  await second.switchOff()
+  await letDaysPass(network)
+  await first.switchOff()
+  expect(await second.boot('join')).toContain(`the lease ${second.subnet} has expired`)
+  await network.checkPaths()
+  await first.boot('init')
+  await network.checkAll()
+})
+
 test('at a terminal, a node that is cut off asks before it becomes the first host', async () => {
   const network = await threeNodes('--network 10.244.0.0/16')
   const host = network.hosts[1]!

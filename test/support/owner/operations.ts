@@ -241,9 +241,19 @@ async function restore(
 }
 
 async function joinRestoredStore(host: OwnedHost, first: OwnedHost): Promise<void> {
-  const printed = await host.boot(`join ${first.address}`)
-  // With a new disk and a new address, only its name relates the host to the lease in the backup.
+  const join = `join ${first.address}`
+  // With a new disk and a new address, only its name or its invitation relates the host to the lease in the backup.
+  if (host.hasNewDisk && host.invitation !== null) return joinOrConfirm(host, join)
+  const printed = await host.boot(join)
   if (host.hasNewDisk) await confirmReplacement(host, printed)
+}
+
+/** An invited host cannot take another subnet, so it refuses to start until the owner confirms that it is no copy. */
+async function joinOrConfirm(host: OwnedHost, join: string): Promise<void> {
+  const printed = await host.tryToBoot(join)
+  if (printed.includes('running in the foreground')) return
+  expect(printed).toContain('repeat flannelette join with --same-host')
+  await host.boot(`${join} --same-host`)
 }
 
 /** A login may have come back only if the restore has said so. */

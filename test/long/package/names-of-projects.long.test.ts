@@ -24,13 +24,16 @@ mv /usr/bin/docker /snap/bin
 systemd-run --unit snap.docker.dockerd --service-type notify dockerd --containerd /run/containerd/containerd.sock
 systemctl restart flannelette-names`
 
-test.for(['docker', 'podman'] as const)(
-  'with %s, names stay with their projects through up, down, a restart and a reboot',
+test.for([
+  { engine: 'docker', kind: '.deb' },
+  { engine: 'podman', kind: 'tarball' },
+] as const)(
+  'with $engine and the $kind, names stay with their projects through up, down, a restart and a reboot',
   { timeout: 2_700_000 },
-  async (engine, context) => {
+  async ({ engine, kind }, context) => {
     const hosts = new NamedProjects(engine, context)
     await packInto(hosts.shared)
-    await hosts.start()
+    await hosts.start(kind)
     await hosts.watch(Object.keys(BOTH))
 
     await hosts.compose('shop', 'up -d')

@@ -15,7 +15,7 @@ test('an upgrade from 0.8.0 loses no name', { timeout: 2_700_000 }, async (conte
   const hosts = new NamedProjects('docker', context)
   copyFileSync(await packDeb(release), `${hosts.shared}/flannelette_released.deb`)
   copyFileSync(await packDeb(ROOT), `${hosts.shared}/new.deb`)
-  await hosts.start(recipe)
+  await hosts.start('.deb', recipe)
   await hosts.compose('shop', 'up -d')
   await hosts.onBoth((host) => host.run('docker rename $(docker ps -q) first'))
   const released = { db: 'shop', first: 'shop' }

@@ -23,10 +23,14 @@ const NEW_MACHINE = `
 systemd-id128 new >/etc/machine-id
 systemctl restart systemd-journald`
 
-const INSTALL = `
+const PREPARE = `
 systemctl disable --now etcd
-install wireguard-go /usr/bin
-dpkg --install flannelette_*.deb`
+install wireguard-go /usr/bin`
+
+export const INSTALLATIONS = {
+  '.deb': `${PREPARE}\ndpkg --install flannelette_*.deb`,
+  tarball: `${PREPARE}\ntar -xzf flannelette-*.tar.gz -C /tmp\n/tmp/flannelette-*/install`,
+}
 
 export interface ComposeHostPlan {
   readonly debian: keyof typeof MANAGER_ROOTS
@@ -68,7 +72,7 @@ export class ComposeSite {
   }
 
   /** Boots a host from a fresh disk, and installs the package. */
-  async install(number: number, installation = INSTALL): Promise<CleanMachine> {
+  async install(number: number, installation = INSTALLATIONS['.deb']): Promise<CleanMachine> {
     const { debian, firewall } = this.#plans[number - 1]!
     const host = await this.lan.boot(number, MANAGER_ROOTS[debian], this.#shared, this.#addresses.get(number))
     this.#machines.set(number, host)

@@ -5,7 +5,7 @@ import { expect, type TestContext } from 'vitest'
 import { linesOf } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import type { CleanMachine } from './clean-machine.ts'
-import { ComposeSite } from './compose-site.ts'
+import { ComposeSite, INSTALLATIONS } from './compose-site.ts'
 import { MANAGER_ROOTS } from './container-host.ts'
 import { installNames, NAME_SERVER_ROOTS, packNameServers } from './names-recipe.ts'
 import { packageObstacle } from './release.ts'
@@ -64,10 +64,11 @@ export class NamedProjects {
     return Promise.all(HOST_NUMBERS.map((number) => step(this.site.host(number), number)))
   }
 
-  /** Installs the .deb of `shared`, and the names by a recipe; by default by that of the manual. */
-  async start(recipe?: string): Promise<void> {
+  /** Installs a package of `shared`, and the names by a recipe; by default by that of the manual. */
+  async start(kind: keyof typeof INSTALLATIONS, recipe?: string): Promise<void> {
     await packNameServers(this.shared)
-    const [first, second] = await Promise.all([this.site.install(1), this.site.install(2)])
+    const install = (number: number) => this.site.install(number, INSTALLATIONS[kind])
+    const [first, second] = await Promise.all([install(1), install(2)])
     await second.run(JOIN_LINE.exec(await first.run('flannelette init 2>&1'))![0])
     await this.onBoth(async (host, number) => {
       await this.site.createNetwork(number)

@@ -74,7 +74,8 @@ export async function bootWhileStoreStops(host: OwnedHost, event: string, networ
   const frozen = freeze()
   try {
     await Promise.all([frozen, host.boot('join --timeout 100s')])
-    await network.checkPaths()
+    // If days have passed before this boot, the peers have dropped the host, and only the store can tell them of it.
+    if (!network.expiredSubnets.has(host.subnet!)) await network.checkPaths()
   } finally {
     await Promise.allSettled([frozen])
     for (const pid of pids) process.kill(pid, 'SIGCONT')

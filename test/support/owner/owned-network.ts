@@ -27,6 +27,8 @@ export class OwnedNetwork {
   readonly backups: string[] = []
   /** The tokens of removed hosts, and shared tokens that were replaced. */
   readonly revoked: string[] = []
+  /** The subnets whose leases have expired since all nodes last reached each other. */
+  readonly expiredSubnets = new Set<string>()
   /** The shared token in force. */
   token = ''
   backend = 'vxlan'
@@ -92,6 +94,7 @@ export class OwnedNetwork {
     await this.awaitConfig(this.nodes)
     await this.#until(() => this.#whyOtherMembers())
     await this.#until(() => this.#whyNotForwarding())
+    this.expiredSubnets.clear()
     for (const host of this.nodes) {
       host.subnet ??= (await host.status())!.lease!.subnet
       host.mustEncrypt = this.backend === 'wireguard'

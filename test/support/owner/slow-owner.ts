@@ -56,7 +56,10 @@ async function expireLeases(first: OwnedHost, network: OwnedNetwork): Promise<vo
     await pause(POLL_MS)
     due = await findDueLeases(first, network)
   }
-  for (const { id } of due) await etcdctl(first, `lease revoke ${id}`)
+  for (const { id, key } of due) {
+    const printed = await etcdctl(first, `lease revoke ${id}`)
+    if (printed.includes('revoked')) network.expiredSubnets.add(key.replace('-', '/'))
+  }
 }
 
 /** Resolves with whether more time would change nothing: the holders are off, and the keeper has noted them. */

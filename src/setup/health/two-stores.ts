@@ -5,6 +5,7 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { interfaceWith } from '../../host/underlay/own-address.ts'
+import { findStatus } from '../../model/instances/status-source.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
 import { hostIn } from '../../model/state/store-members.ts'
 import { joinNewStore, keepEitherStore, RUNS_ANOTHER_STORE } from '../../model/status/setup-remedies.ts'
@@ -37,12 +38,24 @@ export async function findSecondStore(
   const tls = orNull(() => readTlsMaterial(options.etcd))
   if (tls === null) return null
   const absent = missing.absent.map(({ holder }) => holder.address)
-  const probes = await surveyStores(options, tls, absent)
+  const unknown = ownStore === null ? await readUnknownSenders(options) : []
+  const probes = await surveyStores(options, tls, [...absent, ...unknown])
   const url = findOtherCa(probes, health)
   if (url === undefined) return health.hasQuorum ? findOtherCluster(probes, options.etcd) : null
   if (ownStore !== null) return twoWorkingStores(ownStore, url, missing)
   const remedy = joinNewStore(url, options.etcd.username)
   return { about: 'members', severity: 'error', message: `${hostIn(url)} ${RUNS_ANOTHER_STORE}`, remedy }
+}
+
+/**
+ * A store without a quorum cannot name the hosts whose leases have expired. One of them that runs a second store still sends
+ * tunnel packets to this node.
+ */
+async function readUnknownSenders({ stateDirectory }: RunOptions): Promise<string[]> {
+  // Another check reports a daemon without a status.
+  const found = await findStatus({ stateDirectory }).catch(() => null)
+  const offenders = found?.status.offenders ?? []
+  return offenders.filter(({ reason }) => reason === 'unknown-peer').map(({ outerSource }) => outerSource)
 }
 
 /** Returns the URL of a store with another CA that nothing else reports. */

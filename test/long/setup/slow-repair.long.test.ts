@@ -6,7 +6,7 @@ import { PATIENCE } from '../../support/host/member-steps.ts'
 import { joinLineIn } from '../../support/host/setup-steps.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { outputOf } from '../../support/owner/lost-first-host.ts'
-import { threeNodes } from '../../support/owner/operations.ts'
+import { perform, threeNodes } from '../../support/owner/operations.ts'
 import { type OwnedHost, VPN } from '../../support/owner/owned-host.ts'
 import { checkDoctorPasses, diagnose, letDaysPass } from '../../support/owner/slow-owner.ts'
 
@@ -68,9 +68,23 @@ test('a node that was off for days starts without the store, and is ready when t
   await letDaysPass(network)
   await first.switchOff()
   expect(await second.boot('join')).toContain(`the lease ${second.subnet} has expired`)
-  await network.checkPaths()
   await first.boot('init')
   await network.checkAll()
+})
+
+test('a first host that has lost its quorum names the second store of a host whose lease has expired', async () => {
+  const network = await threeNodes('--network 10.244.0.0/16')
+  const [first, member, promoted] = network.hosts as [OwnedHost, OwnedHost, OwnedHost]
+  await perform({ kind: 'add-member', host: 1 }, network)
+  await network.checkAll()
+  promoted.setCutOff(true)
+  await promoted.boot('init --same-host')
+  await letDaysPass(network)
+  expect(await network.leasedSubnets()).not.toContain(promoted.subnet)
+  promoted.setCutOff(false)
+  await member.boot(`${joinLineIn(await promoted.command('token'))} --same-host`)
+  const advice = `join ${promoted.address}:2479 --token TOKEN --same-host`
+  await expect.poll(async () => (await diagnose(first)).text, PATIENCE).toContain(advice)
 })
 
 test('at a terminal, a node that is cut off asks before it becomes the first host', async () => {

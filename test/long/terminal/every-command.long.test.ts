@@ -8,6 +8,7 @@ import { commandTree } from '../../support/commands/command-line.ts'
 import { withSlowReader } from '../../support/commands/output-checks.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { labUnderTest } from '../../support/lab/lab-under-test.ts'
+import { startRelay } from '../../support/multicast/relays.ts'
 
 const lab = labUnderTest({ name: 'forms', hosts: 2, pods: 1, family: 'dual', auto: ['host2'] })
 const LIMIT = { timeoutMs: 300_000 }
@@ -23,6 +24,8 @@ const QUERIES = [
   `install-cni ${labFiles('forms').store}/../cni/flannel`,
   'why 10.244.1.2 10.244.2.2',
   'history',
+  'multicast list',
+  'why 10.244.1.2 239.255.0.1',
   'explain --simulate 450000544e2240004001d39f0af401000af40200',
   'cleanup -n --state-dir /nowhere --subnet-file /nowhere/subnet.env',
   'version',
@@ -108,6 +111,7 @@ test.each([
     expect(stdout, `${line}: ${stderr}`).toMatch(form === 'json' ? /^{\n/ : /^---\n/)
     expect(read(stdout).version, line).toBe(1)
   }
+  await startRelay(lab(), 'host1')
   await Promise.all(QUERIES.map(check))
 })
 
@@ -125,6 +129,7 @@ test.each([80, 120])('the text of each query fits %d columns, except for scripts
       line,
     ).toEqual([])
   }
+  await startRelay(lab(), 'host1')
   await Promise.all(QUERIES.filter((line) => !/^(completion|cleanup|lab logs)/.test(line)).map(check))
 })
 

@@ -12,7 +12,8 @@ export function rawSocketRemedy(root: string): string {
   const isDebOrTarball = existsSync(join(root, 'service'))
   if (isDebOrTarball)
     return 'use another --driver, or install flannelette with npm: the .deb and the tarball lack this one'
-  const isClone = existsSync(join(root, 'src'))
+  // The npm package has a folder src too, with the units.
+  const isClone = existsSync(join(root, 'src/main.ts'))
   const selection = isClone ? ['--include=dev'] : ['--omit=dev', '--legacy-peer-deps']
   const install = shellCommand('npm', 'install', '--prefix', root, '--no-save', '--ignore-scripts', ...selection)
   // With ignore-scripts in its configuration, npm would build nothing and report success.

@@ -1,5 +1,5 @@
 // The remedy for a missing raw-socket in each kind of installation. test/long/package/raw-socket.long.test.ts runs it.
-import { writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { rawSocketRemedy } from '../../../../../src/daemon/backend/userspace/raw-socket-remedy.ts'
 import { temporaryDirectory } from '../../../../support/host/temporary-directory.ts'
@@ -7,7 +7,9 @@ import { ROOT, textOf } from '../../../../support/rules/source-tree.ts'
 
 test('a clone keeps its tools, and an installation gets none', () => {
   expect(rawSocketRemedy(ROOT)).toContain('--include=dev')
-  expect(rawSocketRemedy(temporaryDirectory())).toContain('--omit=dev')
+  const installed = temporaryDirectory()
+  mkdirSync(`${installed}/src/build/package`, { recursive: true })
+  expect(rawSocketRemedy(installed)).toContain('--omit=dev')
 })
 
 test('npm is not sent into the files of a .deb or a tarball', () => {

@@ -19,6 +19,8 @@ ip -brief link | sed -e 's/[@ ].*//' -e 's/^veth.*/veth/' -e 's/^/device /'`
 
 const BACKUP = '/var/lib/flannelette.backup'
 const MEMBER_FOLDER = '/var/lib/flannelette.member'
+/** Before 0.5.0, `leave` fails if `init` or `join` removes this file during its read. A second `leave` finishes the work. */
+const OLD_RACE = /ENOENT: .*\.foreground'/
 
 /** Random parts of names are replaced. */
 async function inventory(first: PrivateHost, second: PrivateHost, hasStore: boolean): Promise<string[]> {
@@ -49,7 +51,9 @@ async function effectsOfScript(root: string): Promise<Effects> {
     return started
   }
   const run = async (host: PrivateHost, line: string): Promise<string> => {
-    const { exitCode, stdout, stderr } = await host.command(line)
+    const result = await host.command(line)
+    const { exitCode, stdout, stderr } =
+      root !== ROOT && OLD_RACE.test(result.stderr) ? await host.command(line) : result
     expect(exitCode, `${line}: ${stderr}`).toBe(0)
     await record(line)
     return stdout
@@ -83,7 +87,10 @@ test.for(withLastRelease(RELEASE_0_4_1))(
   async (release, context) => {
     const root = requireBuild(release, context)
     effectsOfThisBuild ??= effectsOfScript(ROOT)
-    const [promised, actual] = await Promise.all([effectsOfScript(root), effectsOfThisBuild])
+    const scripts = [effectsOfScript(root), effectsOfThisBuild] as const
+    // The hosts of both end with this test, and the next one needs the result of this build.
+    await Promise.allSettled(scripts)
+    const [promised, actual] = await Promise.all(scripts)
     const known = new Set([...promised.values()].flat())
     expect([...known]).toEqual(
       expect.arrayContaining([

@@ -6,7 +6,7 @@ import { usageError } from '../base/errors.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
 import { linkNamed, linkWithAddress } from '../host/links.ts'
-import { optionOf } from '../model/instances/daemon-arguments.ts'
+import { flagsIn } from '../model/instances/flanneld-flags.ts'
 import { listFlannelds, pathOfProcess } from '../model/instances/flanneld-process.ts'
 import { listInstances } from '../model/instances/registry.ts'
 import { findStatus } from '../model/instances/status-source.ts'
@@ -56,11 +56,12 @@ export async function readRelayNode(given: NodeFiles): Promise<NodeReading> {
   const network = subnet && networks.find((candidate) => containsPrefix(candidate, subnet))
   if (!subnet || !network) return waitingFor(`${subnetFile} names no subnet; the daemon of this node writes it`)
 
-  const [links, routes, status] = await Promise.all([
+  const [links, status] = await Promise.all([
     showJson<LinkInfo>('ip', ['address', 'show']),
-    showJson<RouteInfo>('ip', ['-4', 'route', 'show']),
     readOwnStatus(stateDirectory, subnetFile, subnet),
   ])
+  // The status of our daemon has all that the routes would tell.
+  const routes = status === null ? await showJson<RouteInfo>('ip', ['-4', 'route', 'show']) : []
   const address = formatAddress(subnet.address)
   const tunnel = linkWithAddress({ links }, address)
   if (tunnel === undefined) {
@@ -88,7 +89,7 @@ async function locateFiles({ subnetFile, stateDirectory }: NodeFiles): Promise<R
 
 function subnetFileOfFlanneld(): string {
   const [flanneld] = existsSync(DEFAULT_SUBNET_FILE) ? [] : listFlannelds()
-  const path = flanneld && optionOf(flanneld.words, 'subnet-file')
+  const path = flanneld && flagsIn(flanneld.words, flanneld.environment).get('subnet-file')?.at(-1)
   return path ? pathOfProcess(flanneld, path) : DEFAULT_SUBNET_FILE
 }
 

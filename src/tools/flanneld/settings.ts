@@ -7,13 +7,13 @@ import { orNull } from '../../base/or-null.ts'
 import { readRegularFile } from '../../base/own-file.ts'
 import { withPort } from '../../base/text.ts'
 import { splitArguments } from '../../config/environment-file.ts'
-import { flagNames } from '../../config/flag-table.ts'
 import { type Environment, FlagValues, type GivenFlags } from '../../config/flag-values.ts'
 import type { KubernetesOptions } from '../../config/kubernetes-options.ts'
 import { type RunOptions, runOptions } from '../../config/options.ts'
 import { DEFAULT_CNI_DIRECTORY, isCniConfigName, isFlannelPlugin, pluginsIn } from '../../host/cni-config.ts'
 import { namesIn } from '../../host/reservations.ts'
 import { readUnitEnvironment } from '../../host/unit-environment.ts'
+import { type Flags, flagsIn, USED_FLAGS } from '../../model/instances/flanneld-flags.ts'
 import {
   type FlanneldProcess,
   hasK3sFlannel,
@@ -39,9 +39,6 @@ export interface FlanneldSettings {
   readonly stores: readonly RunOptions[]
 }
 
-type Flags = Map<string, readonly string[]>
-
-const USED_FLAGS = flagNames(/^(etcd-|kube|net-config-path$|subnet-file$|iface$|public-ip$)/)
 const UNIT_FILES = ['/etc/sysconfig/flanneld', '/etc/default/flanneld']
 const SERVICE_ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
 /** The first may list Nodes in releases of k3s since January 2025, the second in earlier ones. */
@@ -82,22 +79,6 @@ function flagsOfNode(running: FlanneldProcess | undefined, k3sDirectory: string 
         ['net-config-path', [`${k3sDirectory}/agent/etc/flannel/net-conf.json`]],
       ]),
   )
-}
-
-/** Reads flags as Go does, and skips those that a diagnosis does not need: each release of flanneld has other ones. */
-function flagsIn(words: readonly string[], environment: Environment): Flags {
-  const flags: Flags = new Map()
-  for (const [index, word] of words.entries()) {
-    const [, name = '', attached] = /^--?([\w-]+)(?:=(.*))?$/s.exec(word) ?? []
-    if (!USED_FLAGS.includes(name)) continue
-    const value = attached ?? (name === 'kube-subnet-mgr' ? 'true' : (words[index + 1] ?? ''))
-    flags.set(name, [...(flags.get(name) ?? []), value])
-  }
-  for (const name of USED_FLAGS) {
-    const value = environment[`FLANNELD_${name.toUpperCase().replaceAll('-', '_')}`]
-    if (value && !flags.has(name)) flags.set(name, [value])
-  }
-  return flags
 }
 
 function flagsOfProcess(running: FlanneldProcess): Flags {

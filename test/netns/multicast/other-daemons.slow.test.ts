@@ -11,7 +11,8 @@ const namespace = 'other-daemon'
 const shell = (line: string) => run(['sh', '-ec', line], { namespace })
 const report = async () => JSON.parse(await run(flannelette('multicast', 'list', '--json'), { namespace }))
 
-async function startOnEmptyNode() {
+/** Resolves with a directory for the files of the node. */
+async function makeEmptyNode() {
   await run(['ip', 'netns', 'add', namespace])
   const directory = mkdtempSync(`${tmpdir()}/flannelette-test-`)
   onTestFinished(async () => {
@@ -19,6 +20,11 @@ async function startOnEmptyNode() {
     await run(['ip', 'netns', 'delete', namespace])
   })
   await shell('ip link add tunnel mtu 1450 up type veth peer name far; ip link set far up')
+  return directory
+}
+
+async function startOnEmptyNode() {
+  const directory = await makeEmptyNode()
   const relay = startProgram(namespace, flannelette('multicast', '--subnet-file', `${directory}/subnet.env`))
   await expect.poll(() => relay.text, WAIT).toContain('names no subnet')
   return { relay, write: (...lines: string[]) => writeFileSync(`${directory}/subnet.env`, `${lines.join('\n')}\n`) }
@@ -37,6 +43,21 @@ test('it waits for a subnet, takes its peers from the routes, and follows a new 
   }
   await shell('ip route delete 172.30.2.0/24; ip route add 172.30.0.0/16 dev tunnel')
   await expect.poll(report, WAIT).toMatchObject({ peers: [], areAllPeersListed: false })
+})
+
+test.for([
+  ['a flag', (path: string) => ({ variables: [], flags: ['-subnet-file=/overridden', '--subnet-file', path] })],
+  ['a variable', (path: string) => ({ variables: [`FLANNELD_SUBNET_FILE=${path}`], flags: [] })],
+] as const)('it finds the subnet file that flanneld has from %s', async ([, settingsFor]) => {
+  const directory = await makeEmptyNode()
+  const { variables, flags } = settingsFor(`${directory}/subnet.env`)
+  await shell(`cp /bin/sh ${directory}/flanneld`)
+  const standIn = [`${directory}/flanneld`, '-c', 'echo started; kill -STOP $$', ...flags]
+  const flanneld = startProgram(namespace, ['env', ...variables, ...standIn])
+  await expect.poll(() => flanneld.text, WAIT).toContain('started')
+  const relay = startProgram(namespace, flannelette('multicast'))
+  await expect.poll(() => relay.text, WAIT).toContain('names no subnet')
+  expect(relay.text).toContain(`${directory}/subnet.env`)
 })
 
 test.for([

@@ -49,7 +49,7 @@ function listCommand(out: Writers['out']): CliCommand {
     .description('list each group with the hosts that listen, and the peers without a relay')
     .example('flannelette multicast list', 'list the groups')
     .example('flannelette multicast list --json', 'print them for a program, with the counters of the relay')
-    .exitCodes({ ok: 'done', failed: 'failed', usage: 'wrong usage', unreachable: 'no relay runs' })
+    .exitCodes({ ok: 'done', failed: 'failed', usage: 'wrong usage', unreachable: 'no relay responds' })
     .outputForms()
     .action(async ({ output }: { readonly output: OutputForm }) => {
       const report = await askRelay()

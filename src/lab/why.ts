@@ -2,9 +2,10 @@
 
 import { familyOf } from '../base/ip-family.ts'
 import { withOwnProgram } from '../base/own-program.ts'
-import { attempt } from '../host/command.ts'
+import { run } from '../host/command.ts'
 import { linkWithAddress } from '../host/links.ts'
 import { EMPTY_HOST, HOST_PARTS, readHost } from '../host/snapshot.ts'
+import { RELAY_SOCKET, type RelayReport } from '../model/api/relay-report.ts'
 import { askNodeView } from '../tools/node/node-view.ts'
 import { explainGroup, isGroup } from '../tools/why/group.ts'
 import { enterKernel } from '../tools/why/hops/forwarding.ts'
@@ -46,10 +47,15 @@ async function askGroup(lab: Lab, from: string, group: string, flags: PacketOpti
   const sender = lab.endpoint(addressIn(from) ?? from)
   const packet = groupPacketOf(sender.address, group, flags)
   const host = lab.pods.find(({ name }) => name === sender.name)?.host ?? sender.name
-  // Only a process in the namespace of the host reaches the socket of its relay.
-  const list = withOwnProgram(['flannelette', 'multicast', 'list', '--json'])
-  const { exitCode, stdout } = await attempt(list, { namespace: lab.namespace(host) })
-  return explainGroup(await new LabScope(lab).stack(host), packet, exitCode === 0 ? JSON.parse(stdout) : null)
+  const report = await askRelayIn(lab.namespace(host))
+  return explainGroup(await new LabScope(lab).stack(host), packet, report)
+}
+
+/** Resolves with `null` if no relay runs there. Only a process in its namespace sees its socket. */
+async function askRelayIn(namespace: string): Promise<RelayReport | null> {
+  const sockets = await run(['cat', '/proc/net/unix'], { namespace })
+  if (!sockets.includes(RELAY_SOCKET.replace('\0', '@'))) return null
+  return JSON.parse(await run(withOwnProgram(['flannelette', 'multicast', 'list', '--json']), { namespace }))
 }
 
 /** Follows a packet that engines of the lab have recorded. @throws FlanneletteError */

@@ -60,6 +60,13 @@ test('why follows the packet as relays start and a listener of IGMP 2 comes and 
   await expectReceivers(lab(), 'host1', GROUP, [])
 })
 
+test('why does not take a relay that hangs for one that is not started', async () => {
+  const relay = await startRelay(lab(), 'host1')
+  process.kill(relay.pid, 'SIGSTOP')
+  const { stderr } = await lab().exec('host1', flannelette('why', 'pod1.1', GROUP), { timeoutMs: WAIT.timeout })
+  expect(stderr).toMatch(/the multicast relay gives no report: .*; restart it/)
+})
+
 test('a join for one source is carried, but not the group of all hosts, nor a packet of the host', async () => {
   const [listener, all] = await Promise.all([
     listen(pod('pod2.1'), GROUP, '10.244.1.2'),

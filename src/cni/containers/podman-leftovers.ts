@@ -7,7 +7,7 @@ import { attempt, isInstalled, run } from '../../host/command.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { bridgesIn, podPortsOf } from '../../host/pod-bridge.ts'
 
-const BRIDGE_NAME = /^podman\d+$/
+const NETAVARK_BRIDGE = /^podman\d+$/
 /** The chain that masquerades one network, with iptables and with nftables. */
 const NETWORK_CHAIN = /^(NETAVARK-[0-9A-F]+|nv_\w+)$/
 const NFT_TABLE = 'inet netavark'
@@ -23,7 +23,7 @@ export async function removePodmanLeftovers(subnets: readonly string[]): Promise
   const prefixes = subnets.flatMap((subnet) => parseIpPrefix(subnet) ?? [])
   const links = await showJson<LinkInfo>('ip', ['address', 'show'])
   for (const bridge of bridgesIn(prefixes, links)) {
-    if (!BRIDGE_NAME.test(bridge.ifname) || podPortsOf(bridge, links).length > 0) continue
+    if (!NETAVARK_BRIDGE.test(bridge.ifname) || podPortsOf(bridge, links).length > 0) continue
     for (const prefix of prefixes) {
       await removeIptablesRules(prefix)
       await removeNftRules(prefix)

@@ -24,7 +24,7 @@ MODE=${1:-}
 # Each list has the form of LAB_COMMANDS.
 TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
 TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl groff:groff-base conntrack:conntrack"
-TEST_COMMANDS="$TEST_COMMANDS /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox ps:procps"
+TEST_COMMANDS="$TEST_COMMANDS /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox ps:procps jq:jq"
 TEST_COMMANDS="$TEST_COMMANDS wireguard-go:wireguard-go wg:wireguard-tools xxd:xxd hexdump:bsdextrautils python3:python3-minimal"
 K8S_COMMANDS='bwrap:bubblewrap faketime:faketime'
 CLUSTER_COMMANDS='git:git containerd:containerd runc:runc buildah:buildah mmdebstrap:mmdebstrap'
@@ -34,7 +34,7 @@ BENCH_COMMANDS='sockperf:sockperf nginx:nginx wrk:wrk redis-server:redis-server 
 BENCH_COMMANDS+=' pg_ctlcluster:postgresql'
 MULTICAST_COMMANDS='ddsperf:cyclonedds-tools avahi-daemon:avahi-daemon avahi-browse:avahi-utils iperf:iperf'
 LONG_COMMANDS="$BENCH_COMMANDS sshd:openssh-server curl:curl git:git nebula:nebula ovs-vswitchd:openvswitch-switch"
-LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish jq:jq'
+LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish'
 LONG_COMMANDS+=" $MULTICAST_COMMANDS $BROWSER_COMMANDS firefox-esr:firefox-esr"
 PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps'
 # test/support/package/clean-machine.ts boots the roots in this folder and never writes to them.

@@ -30,6 +30,7 @@ import {
   RELEASE_0_5_0,
   RELEASE_0_6_0,
   RELEASE_0_7_0,
+  RELEASE_0_8_0,
   type Release,
   recordOnce,
 } from './releases.ts'
@@ -40,6 +41,7 @@ import { SETUP_CHECKS } from './stored-by-setup.ts'
 import { DECISION_CHECKS } from './stored-decisions.ts'
 import { IDENTITY_CHECKS } from './stored-identities.ts'
 import { LEASE_CHANGES_CHECKS } from './stored-lease-changes.ts'
+import { NAMES_CHECKS } from './stored-names.ts'
 
 /** In the order of the releases with which the formats began. */
 const CHECKS = {
@@ -104,6 +106,7 @@ const CHECKS = {
   ...IDENTITY_CHECKS,
   ...PACKAGE_CHECKS,
   ...LEASE_CHANGES_CHECKS,
+  ...NAMES_CHECKS,
 } satisfies Record<string, FormatCheck>
 
 function expectLinkOpens(hash: string, scenario: Scenario): void {
@@ -149,6 +152,7 @@ export function formatsOf(release: Release): StoredFormat[] {
   if (release === RELEASE_0_5_0) return before('last leases seen')
   if (release === RELEASE_0_6_0) return before('paused units')
   if (release === RELEASE_0_7_0) return before('changes of the leases')
+  if (release === RELEASE_0_8_0) return before('owners of names')
   return STORED_FORMATS
 }
 

@@ -1,8 +1,9 @@
 // The response of `flannelette why` for terminals, programs and browsers.
 
 import { diagnosisText } from '../../base/diagnosis.ts'
-import { markColumn, type Terminal } from '../../base/terminal.ts'
-import { paragraph } from '../../base/wrap.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { markColumn, paint, type Terminal } from '../../base/terminal.ts'
+import { paragraph, splitAtCommands } from '../../base/wrap.ts'
 import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import type { Block, Page } from '../../tools/trace/html/page.ts'
 import { diagnoseWhy } from '../../tools/why/diagnosis.ts'
@@ -19,13 +20,31 @@ export function whyData({ legs, ...answer }: WhyResult) {
   }
 }
 
+interface WhyQuestion {
+  readonly from: string
+  readonly to: string
+  /** The flags that select the lab; `null` for a question about a node. */
+  readonly labFlags: readonly string[] | null
+}
+
 /** The verdict and the next step, the drop cause in its own words, and then each decision on the way. */
-export function whyText(answer: WhyResult, from: string, to: string, terminal: Terminal): string {
+export function whyText(answer: WhyResult, { from, to, labFlags }: WhyQuestion, terminal: Terminal): string {
   const diagnosis = diagnoseWhy(answer, from, to)
+  const head = diagnosisText(diagnosis, terminal) + (labFlags === null ? '' : placeInLab(answer, labFlags, terminal))
   const said = [WHY_WORDS.arrives, WHY_WORDS.notHere, diagnosis.sentence, `→ ${diagnosis.next}`]
   const reasons = conclusionOf(answer).filter((line) => !said.includes(line))
-  const parts = [diagnosisText(diagnosis, terminal), paragraph(reasons, terminal), ...legTexts(answer, terminal)]
+  const parts = [head, paragraph(reasons, terminal), ...legTexts(answer, terminal)]
   return parts.filter(Boolean).join('\n')
+}
+
+/** In the terminal that runs the lab, the command of a remedy would change the real machine. */
+function placeInLab({ obstacle }: WhyResult, labFlags: readonly string[], terminal: Terminal): string {
+  if (!obstacle?.remedy) return ''
+  const commands = splitAtCommands(obstacle.remedy).filter(({ isCommand }) => isCommand)
+  if (commands.every(({ text }) => text.startsWith('flannelette lab '))) return ''
+  const shell = shellCommand('flannelette', 'lab', 'shell', obstacle.where, ...labFlags)
+  const label = `${paint('bold', 'where', terminal)}: `
+  return paragraph(`in the lab's ${obstacle.where}, not on this machine: ${shell}`, terminal, label)
 }
 
 function legTexts(answer: WhyResult, terminal: Terminal): string[] {

@@ -55,7 +55,9 @@ export function whyCommand({ out, err }: Writers, exit: (code: number) => void):
       const lacksDaemon = view?.flanneld !== undefined && !flags.flanneld
       const asking = view === null ? askNamedLab(from, to, flags) : askNode(view, from, to, flags)
       const result = await (lacksDaemon ? asking.catch(failAsUnreachable) : asking)
-      out(resultText(flags.output, whyData(result), whyText(result, from, to, terminalOf(process.stdout))))
+      const nameFlag = flags.name === undefined ? [] : ['--name', flags.name]
+      const text = whyText(result, { from, to, labFlags: isLab ? nameFlag : null }, terminalOf(process.stdout))
+      out(resultText(flags.output, whyData(result), text))
       const unread = view?.flanneld?.findings.find(({ severity }) => severity === 'unseen')
       if (unread !== undefined) err(`not checked: ${escapeControls(unread.message)}\n`)
       if (flags.html !== undefined) writePage(flags.html, whyPage(result, `${from} to ${to}`))

@@ -105,7 +105,9 @@ test.for([
   ['pod2.1', 'sysctl -w net.ipv4.icmp_echo_ignore_all=1'],
 ] as const)('the remedy of why cures %s of "%s"', async ([member, fault]) => {
   await shell(fault, member)
-  const { stdout } = await attempt(flannelette('why', 'pod1.1', 'pod2.1', '--name', 'remedies', '--json'))
+  const why = (...flags: string[]) => attempt(flannelette('why', 'pod1.1', 'pod2.1', '--name', 'remedies', ...flags))
+  expect((await why()).stdout).toContain(`not on this machine: flannelette lab shell ${member} --name remedies\n`)
+  const { stdout } = await why('--json')
   await shell(commandIn(JSON.parse(stdout).obstacle.remedy), member)
   await expectPodsToAnswer()
 })

@@ -161,7 +161,7 @@ function pluginRules(ask: Ask): void {
   })
 
   test.each([
-    [{}, /exited with code 3/],
+    [{}, /exit(ed with)? code 3/],
     [{ command: 'absent-plugin', installHint: 'ask for the package' }, /ask for the package/],
     [{ interactiveMode: 'Always' }, /terminal/],
   ])('a plugin with %j that cannot log in is reported', async (exec, why) => {

@@ -5,6 +5,7 @@ import { run } from '../../../src/host/command.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { ROOT } from '../rules/source-tree.ts'
 import type { FormatCheck } from './format-check.ts'
+import { relocatedScript } from './relocated-script.ts'
 
 export const PAUSED_UNITS = 'var/lib/flannelette/paused-units'
 
@@ -14,8 +15,7 @@ export const PAUSED_UNITS = 'var/lib/flannelette/paused-units'
  */
 export async function runServiceScript(build: string, hostRoot: string, action: string): Promise<string[]> {
   const tools = temporaryDirectory()
-  const script = readFileSync(`${build}/src/build/package/service.sh`, 'utf8')
-  writeFileSync(`${tools}/service`, script.replace(/(?<=[ =])\/(etc|run|var)\//g, `${hostRoot}/$1/`))
+  writeFileSync(`${tools}/service`, relocatedScript(`${build}/src/build/package/service.sh`, hostRoot))
   writeFileSync(`${tools}/systemctl`, `#!/bin/sh\necho "$*" >>${tools}/calls\necho enabled\n`, { mode: 0o755 })
   mkdirSync(`${hostRoot}/var/lib/flannelette`, { recursive: true })
   await run(['env', `PATH=${tools}:${process.env.PATH}`, 'sh', `${tools}/service`, action])

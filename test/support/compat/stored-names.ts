@@ -6,14 +6,16 @@ import { linesOf } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { ROOT } from '../rules/source-tree.ts'
 import type { Files, FormatCheck } from './format-check.ts'
+import { relocatedScript } from './relocated-script.ts'
 
+const STORED = 'var/lib/flannelette-names'
 const NODES = [{ name: 'one', address: '10.244.1.0', isThisHost: true, hasInvitation: false }]
 
 /**
- * Lets the script of a build decide the names of a host whose only container is the service `db` of a project. `directory`
- * takes the place of /var/lib/flannelette-names. Resolves with the names that are served.
+ * Lets the script of a build decide the names of a host whose only container is the service `db` of a project. `hostRoot`
+ * takes the place of /. Resolves with the names that are served.
  */
-async function namesServed(build: string, directory: string, project: string): Promise<string[]> {
+async function namesServed(build: string, hostRoot: string, project: string): Promise<string[]> {
   const labels = Object.entries({ project, service: 'db', 'container-number': '1' })
   const container = {
     Name: `/${project}-db-1`,
@@ -21,14 +23,13 @@ async function namesServed(build: string, directory: string, project: string): P
     NetworkSettings: { Networks: { flannelette: { IPAddress: '10.244.1.2' } } },
     State: { Pid: 1 },
   }
-  const work = temporaryDirectory()
+  const work = `${hostRoot}/run/flannelette-names`
+  mkdirSync(work, { recursive: true })
   writeFileSync(`${work}/inspect.json`, JSON.stringify([container]))
   writeFileSync(`${work}/refused`, '')
-  const script = readFileSync(`${build}/src/build/package/systemd/flannelette-names`, 'utf8')
-  const definitions = script
-    .slice(0, script.indexOf('\nnotify_socket='))
-    .replaceAll('=/var/lib/flannelette-names', `=${directory}`)
-    .replace('=/run/flannelette-names', `=${work}`)
+  const script = relocatedScript(`${build}/src/build/package/systemd/flannelette-names`, hostRoot)
+  const [definitions, mainPart] = script.split('\nnotify_socket=')
+  expect(mainPart, 'the part of the script that must not run').toBeDefined()
   // As in the script, the call is a condition, so that a grep without a match does not end the function.
   const calls = `inspect_containers() { cat ${work}/inspect.json; }\nread_containers || exit`
   await run(['bash', '-c', `${definitions}\n${calls}`])
@@ -37,17 +38,18 @@ async function namesServed(build: string, directory: string, project: string): P
 
 /** Resolves with the files in which the script of a build gives the name `db` to the project `shop`. */
 export async function ownersOfBuild(build: string): Promise<Files> {
-  const directory = temporaryDirectory()
-  mkdirSync(`${directory}/owners`)
-  writeFileSync(`${directory}/nodes.json`, JSON.stringify(NODES))
-  await namesServed(build, directory, 'shop')
-  const paths = ['nodes.json', ...readdirSync(`${directory}/owners`).map((name) => `owners/${name}`)]
-  return Object.fromEntries(paths.map((path) => [path, readFileSync(`${directory}/${path}`, 'utf8')]))
+  const hostRoot = temporaryDirectory()
+  mkdirSync(`${hostRoot}/${STORED}/owners`, { recursive: true })
+  writeFileSync(`${hostRoot}/${STORED}/nodes.json`, JSON.stringify(NODES))
+  await namesServed(build, hostRoot, 'shop')
+  const owners = readdirSync(`${hostRoot}/${STORED}/owners`).map((name) => `${STORED}/owners/${name}`)
+  const paths = [`${STORED}/nodes.json`, ...owners]
+  return Object.fromEntries(paths.map((path) => [path, readFileSync(`${hostRoot}/${path}`, 'utf8')]))
 }
 
 export const NAMES_CHECKS = {
-  'owners of names': async (_, directory) => {
-    expect(await namesServed(ROOT, directory, 'blog')).toEqual(['blog-db-1.one.internal', 'db.blog.one.internal'])
-    expect(await namesServed(ROOT, directory, 'shop')).toContain('db.one.internal')
+  'owners of names': async (_, hostRoot) => {
+    expect(await namesServed(ROOT, hostRoot, 'blog')).toEqual(['blog-db-1.one.internal', 'db.blog.one.internal'])
+    expect(await namesServed(ROOT, hostRoot, 'shop')).toContain('db.one.internal')
   },
 } satisfies Record<string, FormatCheck>

@@ -18,6 +18,8 @@ interface HeardRelay {
   /** False while that relay says that it does not hear this one. */
   readonly hearsUs: boolean
   readonly heardMs: number
+  /** The time of its last response; `-Infinity` before the first. */
+  readonly respondedMs: number
 }
 
 export class GroupTable {
@@ -43,7 +45,15 @@ export class GroupTable {
     }
     const groups = new Set(announcement.groups.filter(isCarriedGroup))
     this.#setGroups(relay, groups)
-    this.relays.set(relay, { groups, hearsUs: !announcement.isDeaf, heardMs: nowMs })
+    const respondedMs = announcement.isResponse ? nowMs : (this.relays.get(relay)?.respondedMs ?? -Infinity)
+    this.relays.set(relay, { groups, hearsUs: !announcement.isDeaf, heardMs: nowMs, respondedMs })
+  }
+
+  /** Returns the relays that count as working, but have sent no response since that time. */
+  unresponsiveSince(sinceMs: number): number[] {
+    return [...this.relays].flatMap(([relay, { hearsUs, respondedMs }]) =>
+      hearsUs && respondedMs < sinceMs ? relay : [],
+    )
   }
 
   forget(relay: number): void {

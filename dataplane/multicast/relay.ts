@@ -117,8 +117,7 @@ export class MulticastRelay {
   /** Asks the relays that count as working for a response now. Resolves with those that give none. */
   async probe(): Promise<ReadonlySet<number>> {
     const startMs = performance.now()
-    const pending = (): number[] =>
-      [...this.groups.relays].flatMap(([relay, { hearsUs, heardMs }]) => (hearsUs && heardMs < startMs ? relay : []))
+    const pending = (): number[] => this.groups.unresponsiveSince(startMs)
     for (const waitMs of PROBE_WAITS_MS) {
       if (pending().length === 0) break
       this.#announce(pending(), { wantsResponse: true })
@@ -198,6 +197,6 @@ export class MulticastRelay {
     }
     const isNew = !this.groups.relays.has(relay)
     this.groups.hear(relay, announcement, performance.now())
-    if (!announcement.isStopping && (isNew || announcement.wantsResponse)) this.#announce([relay])
+    if (!announcement.isStopping && (isNew || announcement.wantsResponse)) this.#announce([relay], { isResponse: true })
   }
 }

@@ -13,6 +13,7 @@ const ANNOUNCEMENT = 2
 const WANTS_RESPONSE = 0x1
 const IS_STOPPING = 0x2
 const IS_DEAF = 0x4
+const IS_RESPONSE = 0x8
 
 export interface Announcement {
   /** All groups to which pods of the sender listen, as signed 32-bit numbers. */
@@ -21,6 +22,8 @@ export interface Announcement {
   readonly isStopping?: boolean
   /** True if the sender does not hear the receiver. */
   readonly isDeaf?: boolean
+  /** True if an announcement of the receiver has caused this one. Only that proves both directions of the path. */
+  readonly isResponse?: boolean
 }
 
 /** Writes the header that precedes the IP packet of a pod. */
@@ -34,11 +37,16 @@ export function holdsPacket(view: DataView, at: number, length: number): boolean
   return length >= HEADER_LEN && view.getUint8(at) === VERSION && view.getUint8(at + 1) === PACKET
 }
 
-export function emitAnnouncement({ groups, wantsResponse, isStopping, isDeaf }: Announcement): Uint8Array {
+export function emitAnnouncement({ groups, wantsResponse, isStopping, isDeaf, isResponse }: Announcement): Uint8Array {
   const view = new DataView(new ArrayBuffer(HEADER_LEN + 4 * groups.length))
   view.setUint8(0, VERSION)
   view.setUint8(1, ANNOUNCEMENT)
-  view.setUint16(2, (wantsResponse ? WANTS_RESPONSE : 0) | (isStopping ? IS_STOPPING : 0) | (isDeaf ? IS_DEAF : 0))
+  const flags =
+    (wantsResponse ? WANTS_RESPONSE : 0) |
+    (isStopping ? IS_STOPPING : 0) |
+    (isDeaf ? IS_DEAF : 0) |
+    (isResponse ? IS_RESPONSE : 0)
+  view.setUint16(2, flags)
   for (const [index, group] of groups.entries()) view.setInt32(HEADER_LEN + 4 * index, group)
   return new Uint8Array(view.buffer)
 }
@@ -54,5 +62,6 @@ export function parseAnnouncement(view: DataView, at: number, length: number): A
     wantsResponse: (flags & WANTS_RESPONSE) !== 0,
     isStopping: (flags & IS_STOPPING) !== 0,
     isDeaf: (flags & IS_DEAF) !== 0,
+    isResponse: (flags & IS_RESPONSE) !== 0,
   }
 }

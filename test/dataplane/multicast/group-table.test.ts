@@ -39,3 +39,11 @@ test('a relay is forgotten when it stops, or has been silent for 14 seconds', ()
   table.expire(14_000)
   expect([table.receivers.size, table.relays.size]).toEqual([0, 0])
 })
+
+test('a periodic announcement neither counts as a response nor cancels one', () => {
+  const table = new GroupTable()
+  table.hear(1, announcing([], { isResponse: true }), 90)
+  table.hear(2, announcing([], { isResponse: true }), 110)
+  for (const relay of [1, 2, 3]) table.hear(relay, announcing([]), 120)
+  expect(table.unresponsiveSince(100)).toEqual([1, 3])
+})

@@ -9,6 +9,7 @@ const announcement = fc.record(
     wantsResponse: fc.boolean(),
     isStopping: fc.boolean(),
     isDeaf: fc.boolean(),
+    isResponse: fc.boolean(),
   },
   { noNullPrototype: true },
 )
@@ -18,7 +19,14 @@ const parse = (bytes: ArrayLike<number>) => parseAnnouncement(viewOf(bytes), 0, 
 test('an announcement has the bytes that the manual describes', () => {
   const bytes = emitAnnouncement({ groups: [0xefff_0001 | 0], wantsResponse: true, isStopping: false })
   expect([...bytes]).toEqual([1, 2, 0, 1, 239, 255, 0, 1])
-  expect(parse([1, 2, 0xff, 0xfe])).toEqual({ groups: [], wantsResponse: false, isStopping: true, isDeaf: true })
+  expect(parse([1, 2, 0xff, 0xf6])).toEqual({
+    groups: [],
+    wantsResponse: false,
+    isStopping: true,
+    isDeaf: true,
+    isResponse: false,
+  })
+  expect([...emitAnnouncement({ groups: [], isResponse: true })]).toEqual([1, 2, 0, 8])
 })
 
 test('an announcement is read as it was written', () => {

@@ -84,6 +84,6 @@ export function listText(report: RelayReport, terminal: Terminal): string {
     ...(report.bridges.length > 0 ? [] : [`No bridge of this host has a pod in ${report.subnet}.`]),
   ]
   const columns = ['GROUP', { title: 'HOSTS THAT LISTEN', wrap: true }]
-  const groups = rows.length === 0 ? 'No pod listens to a group.\n' : table(columns, rows, terminal)
+  const groups = rows.length === 0 ? 'No pod is known to listen to a group.\n' : table(columns, rows, terminal)
   return lines.length === 0 ? groups : `${groups}\n${paragraph(lines, terminal)}`
 }

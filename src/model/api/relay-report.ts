@@ -11,7 +11,7 @@ import { withEscapedStrings } from '../../base/text.ts'
  * share. Some versions of Node pad a shorter name, and others do not.
  */
 export const RELAY_SOCKET = `\0${'flannelette-multicast'.padEnd(MAX_SOCKET_PATH_BYTES, '.')}`
-export const START_RELAY = 'start it with systemctl enable --now flannelette-multicast, or run flannelette multicast'
+export const START_RELAY = 'run flannelette multicast, or enable its unit flannelette-multicast.service'
 const RESPONSE_TIMEOUT_MS = 10_000
 
 export interface RelayPeer {

@@ -1,7 +1,7 @@
 // `why POD GROUP`: follows a multicast packet through the bridge and the relay of one host. The relays' own messages take the
 // same path between the hosts as the packet, so a relay that has just responded proves that path.
 import { formatAddress, parseIpAddress, parseIpv4, parsePrefix } from '../../../dataplane/index.ts'
-import { isCarriedGroup, MAX_GROUPS } from '../../../dataplane/internal.ts'
+import { isCarriedGroup, MAX_GROUPS, RELAY_PORT } from '../../../dataplane/internal.ts'
 import { usageError } from '../../base/errors.ts'
 import { namedFew } from '../../base/text.ts'
 import { MULTICAST } from '../../host/firewall/rules.ts'
@@ -20,25 +20,47 @@ import {
 import { backendOf } from '../../model/status/status-backend.ts'
 import { recordVerdict } from './firewall.ts'
 import { isInOwnSubnet, isInPodNetwork } from './leases.ts'
-import type { ImaginedPacket } from './packet.ts'
+import { nodeScope } from './node-scope.ts'
+import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import { firewallDropCauses } from './passage.ts'
 import { PacketPath } from './path.ts'
 import { passPodPort, podWith } from './pods.ts'
 import type { Stack } from './stack.ts'
 import { verdictOf } from './verdict.ts'
-import type { WhyResult } from './walk.ts'
+import { explainPath, type WhyResult } from './walk.ts'
 
-const CHECK_PEER =
-  'run flannelette multicast there; if it runs, repeat this command there, or check the path with flannelette ping'
+const RELAY_DATAGRAM: Omit<ImaginedPacket, 'source' | 'destination'> = {
+  family: 'ipv4',
+  protocol: 'udp',
+  state: 'new',
+  sourcePort: RELAY_PORT,
+  destinationPort: RELAY_PORT,
+  sizeBytes: headerBytesOf({ family: 'ipv4', protocol: 'udp' }),
+  mayFragment: true,
+}
 
 const named = (peers: readonly RelayPeer[]): string => namedFew(peers.map(relayPeerLabel))
+
+/** Returns the same question for another host, which does not know the pod by its name. */
+function questionOf({ source, destination, destinationPort }: ImaginedPacket): string {
+  const port = destinationPort === POD_PORT ? '' : ` --udp ${destinationPort}`
+  return `flannelette why ${source} ${destination}${port}`
+}
+
+function checkPeer(packet: ImaginedPacket): string {
+  return `run flannelette multicast there; if it runs, ask there with ${questionOf(packet)}, or check the path with flannelette ping`
+}
 
 export function isGroup(word: string): boolean {
   return parseIpAddress(word) !== null && (covers(MULTICAST.ipv4, word) || covers(MULTICAST.ipv6, word))
 }
 
 /** `report` is `null` if no relay runs on the host of the stack. @throws FlanneletteError `usage` */
-export function explainGroup(stack: Stack, packet: ImaginedPacket, report: RelayReport | null): WhyResult {
+export async function explainGroup(
+  stack: Stack,
+  packet: ImaginedPacket,
+  report: RelayReport | null,
+): Promise<WhyResult> {
   const { source, destination } = packet
   if (!isInPodNetwork(stack, source) || linkWithAddress(stack, source) !== undefined) {
     throw usageError(`${source} is not the address of a pod`, 'the relay does not carry the packets of a host')
@@ -52,8 +74,8 @@ export function explainGroup(stack: Stack, packet: ImaginedPacket, report: Relay
     record.drop(`the backend ${backend.type} cannot carry multicast`, { remedy: 'use vxlan, udp or wireguard' })
   } else if (report === null) record.drop(`no multicast relay runs on ${stack.name}`, { remedy: START_RELAY })
   else if (report.waiting !== null) record.drop(`the relay is waiting: ${report.waiting}`)
-  else if (isInOwnSubnet(stack, source)) send(path, stack, packet, report)
-  else receive(path, stack, packet, report)
+  else if (isInOwnSubnet(stack, source)) await send(path, stack, packet, report)
+  else await receive(path, stack, packet, report)
 
   const { decisions } = path
   const legs = [{ name: 'request', packet, decisions, frame: null, ...path.hopList.followed } as const]
@@ -66,7 +88,7 @@ export function explainGroup(stack: Stack, packet: ImaginedPacket, report: Relay
   return { verdict, obstacle, legs, diagnosis: { sign, sentence: `${opening}: ${text}.`, next: remedy } }
 }
 
-function send(path: PacketPath, stack: Stack, packet: ImaginedPacket, report: RelayReport): void {
+async function send(path: PacketPath, stack: Stack, packet: ImaginedPacket, report: RelayReport): Promise<void> {
   const { source, destination } = packet
   const record = path.at(stack.name, 'relay')
   // Without the right to read the namespaces of pods, their bridge is not known.
@@ -80,22 +102,23 @@ function send(path: PacketPath, stack: Stack, packet: ImaginedPacket, report: Re
   const silent = report.peers.filter(({ relay }) => relay === 'silent')
   const failing = receivers.find(({ relay }) => relay !== 'ok')
   const unheard = `no relay responds from ${named(silent)}`
-  if (failing !== undefined) failAtRelay(path, stack, report, failing)
+  if (failing !== undefined) await failAtRelay(path, stack, packet, report, failing)
   else if (receivers.length === 0 && silent.length > 0) {
-    passToRelay(path, stack, report, silent[0]!)
-    record.drop(`no other host is known to listen to ${destination}, and ${unheard}`, { remedy: CHECK_PEER })
+    await passToRelay(path, stack, report, silent[0]!)
+    const text = `no other host is known to listen to ${destination}, and ${unheard}`
+    path.at(relayPeerLabel(silent[0]!), 'relay').drop(text, { remedy: checkPeer(packet) })
   } else if (receivers.length === 0) lackListener(path, stack, report, `of another host listens to ${destination}`)
-  const remedy = 'if it does not arrive, repeat this command there, with the address of the pod'
+  const remedy = `if it does not arrive, ask there with ${questionOf(packet)}`
   const others = silent.length === 0 ? '' : `; ${unheard}`
   record.outOfSight(`the relay sends a copy to ${named(receivers)}, where pods listen${others}`, { remedy })
 }
 
-function receive(path: PacketPath, stack: Stack, packet: ImaginedPacket, report: RelayReport): void {
+async function receive(path: PacketPath, stack: Stack, packet: ImaginedPacket, report: RelayReport): Promise<void> {
   const { source, destination } = packet
   const record = path.at(stack.name, 'relay')
   const sender = report.peers.find(({ subnet }) => covers(subnet, source))
-  if (sender === undefined) record.drop(`no relay is known for the subnet of ${source}`, { remedy: CHECK_PEER })
-  else if (sender.relay !== 'ok') failAtRelay(path, stack, report, sender)
+  if (sender === undefined) record.drop(`no relay is known for the subnet of ${source}`, { remedy: checkPeer(packet) })
+  else if (sender.relay !== 'ok') await failAtRelay(path, stack, packet, report, sender)
   if (!report.groups.some(({ group, isLocal }) => group === destination && isLocal)) {
     lackListener(path, stack, report, `of ${stack.name} listens to ${destination}`)
   }
@@ -105,10 +128,17 @@ function receive(path: PacketPath, stack: Stack, packet: ImaginedPacket, report:
   record.outOfSight('the relay delivers it to the pods that listen', { remedy })
 }
 
-function failAtRelay(path: PacketPath, stack: Stack, report: RelayReport, peer: RelayPeer): void {
-  passToRelay(path, stack, report, peer)
+async function failAtRelay(
+  path: PacketPath,
+  stack: Stack,
+  packet: ImaginedPacket,
+  report: RelayReport,
+  peer: RelayPeer,
+): Promise<void> {
+  await passToRelay(path, stack, report, peer)
   const problem = peer.relay === 'one-way' ? `gets nothing from ${stack.name}` : 'does not respond'
-  path.at(stack.name, 'relay').drop(`the relay of ${relayPeerLabel(peer)} ${problem}`, { remedy: CHECK_PEER })
+  const host = relayPeerLabel(peer)
+  path.at(host, 'relay').drop(`the relay of ${host} ${problem}`, { remedy: checkPeer(packet) })
 }
 
 /** `which` continues "no pod". */
@@ -131,12 +161,20 @@ function passBridge(path: PacketPath, stack: Stack, packet: ImaginedPacket, brid
   path.at(stack.name, 'bridge').pass(`${bridge} switches the frame between its pods and the relay`)
 }
 
-/** Looks for the cause in this host's firewall if two relays do not hear each other. */
-function passToRelay(path: PacketPath, stack: Stack, report: RelayReport, peer: RelayPeer): void {
+/** Looks for the cause on this host if two relays do not hear each other: first at their port, then in the overlay. */
+async function passToRelay(path: PacketPath, stack: Stack, report: RelayReport, peer: RelayPeer): Promise<void> {
   const subnet = parsePrefix(report.subnet!)!
-  const device = linkWithAddress(stack, formatAddress(subnet.address))?.ifname ?? ''
+  const peerSubnet = parsePrefix(peer.subnet)!
+  const ends = { source: formatAddress(subnet.address), destination: formatAddress(peerSubnet.address) }
+  const device = linkWithAddress(stack, ends.source)?.ifname ?? ''
   const network = parsePrefix(stack.view!.status!.node!.network)!
-  passFlows(path, stack, relayFlows(network, subnet, device, parsePrefix(peer.subnet)!))
+  passFlows(path, stack, relayFlows(network, subnet, device, peerSubnet))
+  if (path.hasEnded) return
+
+  const { obstacle } = await explainPath(nodeScope(stack), { ...RELAY_DATAGRAM, ...ends })
+  if (obstacle?.result !== 'stopped') return
+  const { where, step, cause, text, remedy } = obstacle
+  path.at(where, step, cause).drop(text, remedy === undefined ? {} : { remedy })
 }
 
 function passFlows(path: PacketPath, stack: Stack, flows: readonly Flow[]): void {

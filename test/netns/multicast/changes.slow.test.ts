@@ -36,6 +36,9 @@ test('why follows the packet as relays start and a listener of IGMP 2 comes and 
   expect(await why()).toMatchObject({ exitCode: 1, sentence: 'No: no multicast relay runs on host1.' })
   await startRelay(lab(), 'host1')
   expect((await why()).sentence).toMatch(/no relay responds from /)
+  const { stdout } = await lab().exec('host1', flannelette('why', 'pod1.1', GROUP, '--udp', '7400'))
+  expect(stdout).toContain(`flannelette why 10.244.1.2 ${GROUP} --udp 7400`)
+  expect(stdout).toContain('flannelette lab shell host2')
   expect((await reportOf(lab(), 'host1')).peers).toMatchObject([{ subnet: HOST2[0], relay: 'silent' }])
   const relay2 = await startRelay(lab(), 'host2')
   await expect.poll(async () => (await why()).sentence, WAIT).toBe(`No: no pod of another host listens to ${GROUP}.`)
@@ -156,6 +159,21 @@ test('the line that it prints for a closed firewall opens it, and a stateful fir
   expect(stateful.text).not.toContain('run: ')
   await on('host2', 'iptables -D INPUT 2')
   await expect.poll(() => stateful.text, WAIT).toContain('run: iptables')
+})
+
+test('a tunnel that is blocked in one direction is reported at once, and the remedy of why opens it', async () => {
+  const listener = await listen(pod('pod2.1'), GROUP)
+  await startRelays(lab())
+  await expectCrossing(listener, 'before')
+  onTestFinished(async () => void (await on('host2', 'iptables -F INPUT')))
+  await on('host2', 'iptables -A INPUT -p udp --dport 8472 -j DROP')
+  // The periodic announcements of host2 still arrive, at least one of them during these questions.
+  for (let round = 0; round < 3; round++) expect(await why()).toMatchObject({ exitCode: 1, sign: 'bad' })
+
+  const { sentence, next } = await why('10.244.1.2', GROUP, 'host2')
+  expect(sentence).toContain('--dport 8472 -j DROP')
+  await on('host2', next)
+  await expectCrossing(listener, 'after')
 })
 
 test('with host-gw it says why it cannot run', async () => {

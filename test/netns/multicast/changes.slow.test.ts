@@ -1,5 +1,6 @@
 // The relay while listeners, bridges, peers, firewalls and daemons change, and what `why` says of each case.
 // @module-tag daemon
+import { setTimeout as pause } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
 import { run } from '../../../src/host/command.ts'
 import { Lab } from '../../../src/lab/lab.ts'
@@ -167,8 +168,12 @@ test('a tunnel that is blocked in one direction is reported at once, and the rem
   await expectCrossing(listener, 'before')
   onTestFinished(async () => void (await on('host2', 'iptables -F INPUT')))
   await on('host2', 'iptables -A INPUT -p udp --dport 8472 -j DROP')
-  // The periodic announcements of host2 still arrive, at least one of them during these questions.
-  for (let round = 0; round < 3; round++) expect(await why()).toMatchObject({ exitCode: 1, sign: 'bad' })
+  // The periodic announcements of host2 still arrive. These probes overlap, so that one of them meets an announcement.
+  const reports = await Promise.all(
+    [0, 1500, 3000].map((delayMs) => pause(delayMs).then(() => reportOf(lab(), 'host1'))),
+  )
+  expect(reports.map(({ peers }) => peers[0]!.relay)).not.toContain('ok')
+  expect(await why()).toMatchObject({ exitCode: 1, sign: 'bad' })
 
   const { sentence, next } = await why('10.244.1.2', GROUP, 'host2')
   expect(sentence).toContain('--dport 8472 -j DROP')

@@ -3,6 +3,7 @@
 import { formatAddress, parseIpAddress, parseIpv4, parsePrefix } from '../../../dataplane/index.ts'
 import { isCarriedGroup, MAX_GROUPS, RELAY_PORT } from '../../../dataplane/internal.ts'
 import { usageError } from '../../base/errors.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { namedFew } from '../../base/text.ts'
 import { MULTICAST } from '../../host/firewall/rules.ts'
 import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
@@ -43,8 +44,8 @@ const named = (peers: readonly RelayPeer[]): string => namedFew(peers.map(relayP
 
 /** Returns the same question for another host, which does not know the pod by its name. */
 function questionOf({ source, destination, destinationPort }: ImaginedPacket): string {
-  const port = destinationPort === POD_PORT ? '' : ` --udp ${destinationPort}`
-  return `flannelette why ${source} ${destination}${port}`
+  const port = destinationPort === POD_PORT ? [] : ['--udp', String(destinationPort)]
+  return shellCommand('flannelette', 'why', source, destination, ...port)
 }
 
 function checkPeer(packet: ImaginedPacket): string {

@@ -19,7 +19,8 @@ if (mode === 'listen') {
   for (let index = 0; index < rest.length; index += 3) {
     const [ttl, bytes, text] = rest.slice(index)
     socket.setMulticastTTL(Number(ttl))
-    await new Promise((resolve) => socket.send(text.padEnd(Number(bytes)), PORT, group, resolve))
+    const error = await new Promise((resolve) => socket.send(text.padEnd(Number(bytes)), PORT, group, resolve))
+    if (error) throw error
   }
   socket.close()
 }

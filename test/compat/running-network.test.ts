@@ -1,5 +1,5 @@
 // The formats that began with version 0.4.0. A release writes them, and this build opens them and continues the network.
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { STORE_DIRECTORY } from '../../src/setup/store/etcd/layout.ts'
 import type { Files } from '../support/compat/format-check.ts'
@@ -47,6 +47,15 @@ async function etcdFile(host: PrivateHost, ...prefixes: string[]): Promise<Files
   return { 'etcd.json': JSON.stringify(Object.fromEntries(chosen)) }
 }
 
+/** Returns the file of a build that defines a function. The package does not export it, so it may move between releases. */
+function storeModuleWith(root: string, name: string): string {
+  const folder = `${root}/dist/src/setup/store`
+  const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((path) => `${folder}/${path}`)
+  const found = paths.filter((path) => path.endsWith('.js') && readFileSync(path, 'utf8').includes(`function ${name}(`))
+  expect(found, `the files that define ${name}`).toHaveLength(1)
+  return found[0]!
+}
+
 /**
  * Resolves with a member's request for a certificate, and the answer of the first host's keeper. A real move would take
  * three members, so the function of the build that a moving member calls is run by itself. It deletes its key in the end,
@@ -56,8 +65,8 @@ async function requestAndAnswer(first: PrivateHost, root: string, member: string
   const revision = async (): Promise<number> => (await askEtcd(first, `get ${REQUESTS}`)).header.revision
   const start = await revision()
   await first.sh(`${process.execPath} --input-type=module <<'END'
-import { requestCertificate } from '${root}/dist/src/setup/store/certificate-requests.js'
-import { rootOptions } from '${root}/dist/src/setup/store/provision.js'
+import { requestCertificate } from '${storeModuleWith(root, 'requestCertificate')}'
+import { rootOptions } from '${storeModuleWith(root, 'rootOptions')}'
 await requestCertificate('${member}', rootOptions('${STORE_DIRECTORY}'), '${MOVED_ADDRESS}', new AbortController().signal)
 END`)
   const end = await revision()

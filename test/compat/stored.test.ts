@@ -26,6 +26,7 @@ import {
 import { callPluginOf, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
 import { PAUSED_UNITS, runServiceScript } from '../support/compat/stored-by-package.ts'
 import { LEASE_FILES, saveLeaseChanges, stateOfBuild } from '../support/compat/stored-lease-changes.ts'
+import { ownersOfBuild } from '../support/compat/stored-names.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 import {
   CONFIG,
@@ -201,6 +202,10 @@ describe(`what the last release, ${LAST_RELEASE.version}, has just written`, () 
     const hostRoot = temporaryDirectory()
     await runServiceScript(requireBuild(LAST_RELEASE, context), hostRoot, 'pausing')
     await recordAndOpen(LAST_RELEASE, 'paused units', filesIn(hostRoot, [PAUSED_UNITS]))
+  })
+
+  test('owners of names', { tags: ['jq'] }, async (context) => {
+    await recordAndOpen(LAST_RELEASE, 'owners of names', await ownersOfBuild(requireBuild(LAST_RELEASE, context)))
   })
 
   test('trace file and lab state', async (context) => {

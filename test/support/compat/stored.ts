@@ -142,7 +142,7 @@ export function sampleName(format: string): string {
 
 export const STORED_FORMATS = Object.keys(CHECKS) as StoredFormat[]
 
-/** Returns the formats that a release has. */
+/** Returns the formats that a release writes. */
 export function formatsOf(release: Release): StoredFormat[] {
   const before = (format: StoredFormat) => STORED_FORMATS.slice(0, STORED_FORMATS.indexOf(format))
   if (release === RELEASE_0_1_0) return before('CNI data')
@@ -153,7 +153,8 @@ export function formatsOf(release: Release): StoredFormat[] {
   if (release === RELEASE_0_6_0) return before('paused units')
   if (release === RELEASE_0_7_0) return before('changes of the leases')
   if (release === RELEASE_0_8_0) return before('owners of names')
-  return STORED_FORMATS
+  // Later releases read this format, but no longer write it.
+  return STORED_FORMATS.filter((format) => format !== 'changes of the leases')
 }
 
 export function filesIn(directory: string, paths: readonly string[]): Files {

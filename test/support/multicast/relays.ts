@@ -31,8 +31,9 @@ export function startProgram(namespace: string | undefined, argv: readonly strin
   return running
 }
 
-export async function startRelay(lab: Lab, host: string) {
-  const relay = startProgram(lab.namespace(host), flannelette('multicast'))
+/** `program` is the command that starts a build. */
+export async function startRelay(lab: Lab, host: string, program = flannelette()) {
+  const relay = startProgram(lab.namespace(host), [...program, 'multicast'])
   await expect.poll(() => relay.text, WAIT).toContain('relaying for the pods on')
   return relay
 }

@@ -30,11 +30,12 @@ async function why(from = 'pod1.1', group = GROUP, host = 'host1') {
 /** Sends at most twice: the kernel's queues are shared with the labs of other tests, which may flood them. */
 async function expectCrossing(listener: { heard(): string[] }, text: string, bytes = 100) {
   await expectReceivers(lab(), 'host1', GROUP, HOST2)
-  const sendAndWait = async () => {
-    await send(pod('pod1.1'), GROUP, { text, bytes })
+  const sendDatagram = () => send(pod('pod1.1'), GROUP, { text, bytes })
+  const expectArrival = async () => {
     await expect.poll(() => listener.heard().at(-1), WAIT).toBe(`10.244.1.2 ${bytes} ${text}`)
   }
-  await sendAndWait().catch(sendAndWait)
+  await sendDatagram()
+  await expectArrival().catch(() => sendDatagram().then(expectArrival))
 }
 
 test('why follows the packet as relays start and a listener of IGMP 2 comes and goes', async () => {

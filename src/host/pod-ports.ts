@@ -27,8 +27,7 @@ const GENERATED_NAME = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
 /** Lists the pods and containers: the veths among `links` that lead into another namespace and are not routed. Never rejects. */
 export async function readPodPorts(links: readonly LinkInfo[], where: InNamespace = {}): Promise<PodPort[]> {
   const ports = links.filter(
-    (link) =>
-      link.linkinfo?.info_kind === 'veth' && link.link_netnsid !== undefined && globalAddresses(link).length === 0,
+    (link) => link.linkinfo?.info_kind === 'veth' && link.link_netnsid !== undefined && !isRouted(link),
   )
   if (ports.length === 0) return []
   const ends = await readPodEnds(ports, where)
@@ -43,6 +42,11 @@ export async function readPodPorts(links: readonly LinkInfo[], where: InNamespac
       name: nameOf(port, netns, names),
     }
   })
+}
+
+/** A network manager may have given an address to the port of a bridge. */
+function isRouted(link: LinkInfo): boolean {
+  return link.linkinfo?.info_slave_kind !== 'bridge' && globalAddresses(link).length > 0
 }
 
 function nameOf({ ifname }: LinkInfo, netns: string | undefined, names: PodNames): string | undefined {

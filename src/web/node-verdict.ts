@@ -37,7 +37,7 @@ export interface NodeVerdict extends Diagnosis {
 /** A check that is not listed has no place in the picture, unless its finding names one. */
 export const CHECKS_OF_PARTS: readonly (readonly [NodePart, readonly string[]])[] = [
   ['veth', ['bridge-ports']],
-  ['bridge', ['bridge-address', 'pod-addresses', 'subnet-twice', 'br-netfilter']],
+  ['bridge', ['bridge-address', 'pod-addresses', 'address-twice', 'subnet-twice', 'br-netfilter']],
   ['route', ['ip-forward', 'network-route', 'peer-routes', 'tunnel-routes', 'route-lookup', 'rp-filter']],
   ['firewall', ['forward-policy', 'docker-zone', 'pods-masqueraded', 'pods-outside', 'pods-dns']],
   ['tunnel', ['overlay-device', 'kernel-vtep', 'port-owner', 'mtu', 'offloads', 'wireguard-program', 'ipip-devices']],

@@ -6,6 +6,7 @@ import {
   staticNeighbourFault,
   wrongNeighbourFault,
 } from '../../host/faults/neighbours.ts'
+import { addressTwiceFault } from '../../host/faults/pod-addresses.ts'
 import type { RuleMatch } from '../../host/firewall/verdict/rule-terms.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { neighbourEntry } from '../../host/links.ts'
@@ -28,6 +29,8 @@ export function checkNextHop(path: PacketPath, { stack, packet, link, nextHop }:
   if (arpOff !== null) return
   if (packet.family === 'ipv4') record.fault(doubt, arpIgnoredFault(stack, device))
   checkArpRules(path, stack, packet)
+  // The entry may be that of either pod.
+  if (addressTwiceFault(stack, nextHop) !== null) return
   // The kernel corrects a dynamic entry after some lost packets.
   const isStatic = staticMacOf(stack, device, nextHop) !== undefined
   if (podMac === undefined) record.fault('suspect', staticNeighbourFault(stack, device, nextHop))

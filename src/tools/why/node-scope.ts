@@ -26,7 +26,7 @@ import { checkArpRules, checkNextHop } from './neighbours.ts'
 import { arriveByOverlay } from './overlay.ts'
 import { forwarded, type ImaginedPacket } from './packet.ts'
 import type { Decision, PacketPath } from './path.ts'
-import { checkEndpointExists, checkIsolation, checkPodAddress, checkPodGateway, passPodPort, podWith } from './pods.ts'
+import { checkIsolation, checkPodAddress, checkPodExists, checkPodGateway, passPodPort, podWith } from './pods.ts'
 import { type Departure, isDeparture, type Position } from './position.ts'
 import { checkPeerPath, checkPodRoute, routingFault } from './routing.ts'
 import { deviceIn, neighbourRow } from './rows.ts'
@@ -169,7 +169,7 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
   const record = path.at(stack.name, 'leave')
   askNeighbour(path.hopList, stack.pathNode, deviceIn(stack, link))
   passPodPort(path, stack, { ...packet, destination: nextHop }, 'destination')
-  checkEndpointExists(path, departure)
+  checkPodExists(path, departure)
   checkNextHop(path, departure)
   const row = neighbourRow(departure)
   send(path.hopList, stack.pathNode, deviceIn(stack, link), { nextHop, mac: row?.mac ?? null, row })

@@ -2,10 +2,11 @@
 import { linkSetCommand, shellCommand } from '../../base/shell-command.ts'
 import { duplicateAddressFault, peerPodAddressFault } from '../../host/faults/devices.ts'
 import { missingOwnMacFault, wrongPortFault } from '../../host/faults/neighbours.ts'
+import { absentPodFault, addressTwiceFault } from '../../host/faults/pod-addresses.ts'
 import { type AddressedPod, podsWithin, usualGatewayFault } from '../../host/faults/pod-links.ts'
 import { portFault } from '../../host/faults/ports.ts'
 import { linkNamed, linkWithAddress } from '../../host/links.ts'
-import { podPortsOf } from '../../host/pod-bridge.ts'
+import { isBridge } from '../../host/pod-bridge.ts'
 import { lossyHooks } from './devices.ts'
 import { passFirewall } from './firewall.ts'
 import { bridgeFaultFor, isInOwnSubnet, peerHolding } from './leases.ts'
@@ -40,6 +41,7 @@ export function passPodPort(
 ): void {
   const pod = podWith(stack, packet[end])
   if (pod === undefined) return
+  path.at(stack.name, 'address').fault('mayDivert', addressTwiceFault(stack, packet[end]))
   checkPodPort(path, stack, packet[end])
   const { ifname: device, linkinfo, master } = pod.port
   const record = path.at(stack.name, 'bridge', 'link-down')
@@ -117,18 +119,13 @@ export function checkPodAddress(path: PacketPath, stack: Stack, address: string)
   else if (peerHolding(stack, address) !== undefined) record.fault('warn', peerPodAddressFault(address, holder))
 }
 
-/** Checks that a pod has the address to which NAT sends a request. That is known only if all ports of the bridge can be read. */
-export function checkEndpointExists(path: PacketPath, { stack, link, packet, nextHop }: Departure): void {
+/** Checks that a pod has the address to which a request goes. */
+export function checkPodExists(path: PacketPath, { stack, link, packet, nextHop }: Departure): void {
+  const fault = packet.state === 'new' && isBridge(link) ? absentPodFault(stack, nextHop) : null
+  if (fault === null) return
   const isEndpoint = path.translations.some(({ before }) => before.destination !== packet.destination)
-  if (packet.state !== 'new' || !isEndpoint || link.linkinfo?.info_kind !== 'bridge') return
-  const pods = stack.podPorts
-  const podLinks = podPortsOf(link, stack.links).map(
-    (port) => pods.find((pod) => pod.port.ifname === port.ifname)?.podLink,
-  )
-  // A pod with a virtual machine passes its frames on to a bridge inside.
-  if (podLinks.some((podLink) => podLink === undefined || podLink.master !== undefined)) return
-  if (podLinks.some((podLink) => podLink?.addr_info?.some(({ local }) => local === nextHop))) return
-  path.at(stack.name, 'bridge', 'no-neighbour').drop(`no pod on ${link.ifname} has the address ${nextHop}`, {
-    remedy: 'start that pod, or remove the endpoint from the rule that translates the destination',
-  })
+  const remedy = isEndpoint
+    ? 'start that pod, or remove the endpoint from the rule that translates the destination'
+    : fault.remedy
+  path.at(stack.name, 'bridge', 'no-neighbour').fault('drop', { ...fault, remedy })
 }

@@ -90,6 +90,44 @@ describe('a Service', () => {
   })
 })
 
+test('an address that no pod has is named', async () => {
+  expect(await whyOnHost2('10.244.1.2', '10.244.2.77', '--tcp', '80')).toContain(
+    'No: the request is lost at this node, because no pod on cni0 has the address 10.244.2.77.',
+  )
+  expect(await isPingAnswered('pod1.1', '10.244.2.77', 0.2)).toBe(false)
+})
+
+test('a pod that answers for an address of its loopback is not missed', async () => {
+  await changeForTest(
+    lab(),
+    'pod2.1',
+    'ip address add 10.244.2.78/32 dev lo',
+    'ip address delete 10.244.2.78/32 dev lo',
+  )
+  expect(await isPingAnswered('pod1.1', '10.244.2.78', 10)).toBe(true)
+  expect(await whyOnHost2('10.244.1.2', '10.244.2.78')).toContain('Not here: ')
+})
+
+test('two pods with one address are named', async () => {
+  const flush = 'ip neighbour flush dev cni0'
+  await changeForTest(lab(), 'host2', flush, flush)
+  await outputOn(lab(), 'pod2.2', 'sysctl', 'net.ipv4.conf.eth0.promote_secondaries=1')
+  const move = (from, to) => `ip address add ${to}/24 dev eth0; ip address delete ${from}/24 dev eth0`
+  await changeForTest(lab(), 'pod2.2', move('10.244.2.3', '10.244.2.2'), move('10.244.2.2', '10.244.2.3'))
+  const cause = '2 pods on cni0 have the address 10.244.2.2: pod2.1, pod2.2'
+  for (const ends of [
+    ['10.244.1.2', '10.244.2.2'],
+    ['10.244.2.2', '10.244.1.2'],
+  ]) {
+    const answer = await whyOnHost2(...ends)
+    expect(answer).toContain(`because ${cause}`)
+    expect(answer).not.toContain('ip neighbour')
+  }
+  const { errors, report } = await askDoctor(lab(), 'host2')
+  expect(errors).toMatchObject([{ check: 'address-twice', message: cause }])
+  expect(JSON.stringify(report)).not.toContain('ip neighbour')
+})
+
 test('veths that have left their bridge are named, and the remedies bring them back', async () => {
   const cause = 'pod2.1, the veth of the pod 10.244.2.2, is not on the bridge cni0'
   for (const port of ['pod2.1', 'pod2.2']) {

@@ -12,7 +12,8 @@ import { answersBy, probedPodSides } from '../responding-peers.ts'
 /** Checks whose errors name a fault that stops connections. */
 const CAUSES: readonly string[] = [
   ...PATH_CHECKS.filter((check) => check !== 'peer-steps'),
-  ...['bridge-address', 'bridge-ports', 'subnet-twice', 'ip-forward', 'forward-policy', 'peer-routes', 'lease'],
+  ...['bridge-address', 'bridge-ports', 'address-twice', 'subnet-twice'],
+  ...['ip-forward', 'forward-policy', 'peer-routes', 'lease'],
 ]
 
 /** Checks whose errors say more than that a connection fails. */

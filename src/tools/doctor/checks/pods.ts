@@ -14,6 +14,7 @@ import { linkSetCommand } from '../../../base/shell-command.ts'
 import { sanitize } from '../../../base/text.ts'
 import { isFlannelPlugin } from '../../../host/cni-config.ts'
 import type { PodSubnet } from '../../../host/faults/bridges.ts'
+import { addressTwiceFaults } from '../../../host/faults/pod-addresses.ts'
 import { podBridgeFaults, strayPodFaults } from '../../../host/faults/pod-links.ts'
 import { portFault } from '../../../host/faults/ports.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
@@ -33,6 +34,7 @@ import { podReservations } from './reservations.ts'
 export const POD_CHECKS: readonly Check[] = [
   { id: 'bridge-address', evaluate: bridgeAddress },
   { id: 'pod-addresses', evaluate: podAddresses },
+  { id: 'address-twice', evaluate: (facts) => addressTwiceFaults(facts, ownSubnets(facts)).map(faultFinding) },
   { id: 'bridge-ports', causes: ['bridge-address'], evaluate: bridgePorts },
   { id: 'subnet-twice', evaluate: subnetTwice },
   { id: 'reservations', causes: ['bridge-ports'], evaluate: podReservations },

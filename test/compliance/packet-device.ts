@@ -20,7 +20,11 @@ export interface DeviceHarness {
   /** Waits for so many UDP payloads to {@link HOST} on {@link HOST_PORT}. */
   hostReceives(count: number): Promise<Uint8Array[]>
   setUp(up: boolean): void
+  /** Default: true. */
+  takesUdpSuperPackets?(): boolean
 }
+
+export const NO_USO = 'not applicable: this kernel takes no UDP super-packets from a TUN'
 
 export const HOST = '10.244.1.2'
 export const HOST_PORT = 5000
@@ -142,7 +146,8 @@ function writingRules(harness: () => DeviceHarness): void {
     expect(await harness().hostReceives(20)).toEqual(payloads)
   })
 
-  test('segments super-packets for the host', async () => {
+  test('segments super-packets for the host', async (context) => {
+    context.skip(harness().takesUdpSuperPackets?.() === false, NO_USO)
     const packet = incoming(countingBytes(1000))
     const partial = incoming(countingBytes(1000), 'partial')
     expect(partial).toHaveLength(packet.length)

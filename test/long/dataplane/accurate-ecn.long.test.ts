@@ -24,8 +24,9 @@ async function packetsPerWrite(network: Network, tcpEcn: string): Promise<number
 }
 
 test('a transfer with Accurate ECN arrives intact and coalesced', async (context) => {
-  const probe = await attempt(['sysctl', 'net.ipv4.tcp_ecn_option'], { namespace: ownNamespace() })
-  context.skip(probe.exitCode !== 0, 'not applicable: this kernel has no Accurate ECN')
+  // Linux 6.18 has the other sysctls of Accurate ECN, but refuses the value that turns it on.
+  const probe = await attempt(['sh', '-c', 'echo 3 >/proc/sys/net/ipv4/tcp_ecn'], { namespace: ownNamespace() })
+  context.skip(probe.exitCode !== 0, 'not applicable: this kernel cannot turn Accurate ECN on')
   const network = await openNetwork({ link: 'fast', hosts: [] }, 'userspace')
   const withoutEcn = await packetsPerWrite(network, '0')
   const withAccurateEcn = await packetsPerWrite(network, '3')

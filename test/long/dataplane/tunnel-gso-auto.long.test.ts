@@ -17,7 +17,8 @@ import { expectTransfer } from '../../support/lab/transfer.ts'
 const SENT = 'outbound.super-packets.tunnel-gso'
 
 beforeEach((context) => {
-  if (!isKernelAtLeast(release(), [6, 17, 0])) context.skip(`tunnel GSO needs Linux 6.17, this is ${release()}`)
+  if (!isKernelAtLeast(release(), [6, 17, 0]))
+    context.skip(`not applicable: tunnel GSO needs Linux 6.17, this is ${release()}`)
 })
 
 const hasTap = (lab: Lab) => ipOn(lab, 'host1', 'link', 'show').includes('flannel-gso')

@@ -65,7 +65,8 @@ const SHAPES: readonly (readonly [number, number, TcpOptions])[] = [
 ]
 
 beforeEach((context) => {
-  if (!isKernelAtLeast(release(), [6, 17, 0])) context.skip(`tunnel GSO needs Linux 6.17, this is ${release()}`)
+  if (!isKernelAtLeast(release(), [6, 17, 0]))
+    context.skip(`not applicable: tunnel GSO needs Linux 6.17, this is ${release()}`)
 })
 
 /** The frames that leave host1 for one flow in which single packets and super-packets alternate. */

@@ -39,7 +39,7 @@ const RUN = 'podman run --network flannelette'
  */
 async function stateOf(host: CleanMachine): Promise<string[]> {
   const text = await host.run(`
-    find /etc -type f -exec md5sum {} +; find /etc ! -type f; find /run /var/lib -xdev -path '*flannel*'
+    { find /etc -type f -exec md5sum {} +; find /etc ! -type f; find /run /var/lib -xdev -path '*flannel*'; } | sort
     systemctl list-units --no-legend 'flannel*'; pgrep -x node || true
     ip -brief link; ip -4 route show table all; ip rule; cat /proc/sys/net/ipv4/ip_forward
     nft list ruleset 2>&1 | sed 's/counter packets [0-9]* bytes [0-9]*//' | grep -iE 'flannel|10\\.244' || true`)

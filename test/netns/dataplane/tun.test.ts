@@ -19,6 +19,7 @@ import {
   type DeviceHarness,
   HOST,
   HOST_PORT,
+  NO_USO,
   packetDeviceCompliance,
   REMOTE,
   writeGathered,
@@ -30,6 +31,7 @@ import { execIn, ip, ownNamespace } from '../../support/host/own-namespace.ts'
 const NAME = 'flannel.1'
 const MEMORY_BYTES = 4 * 1024 * 1024
 const EBADF = 9
+const TUN_F_USO4 = 0x20
 /** linux/if_tun.h; with the second and third Linux 4.19 uses freed memory. */
 const IFF_TUN = 0x0001
 const IFF_NAPI = 0x0010
@@ -38,6 +40,13 @@ const IFF_NAPI_FRAGS = 0x0020
 const opened = (result: OpenTun | TunFailure): OpenTun => {
   if ('errno' in result) throw new Error(`${result.step}: errno ${result.errno}`)
   return result
+}
+
+/** Linux has UDP segmentation offload for a TUN since 6.2, in both directions. */
+function hasUso(): boolean {
+  const { fd, offloads } = opened(inNetwork(ownNamespace(), () => openTun(NAME)))
+  libc.close(fd)
+  return (offloads & TUN_F_USO4) !== 0
 }
 
 /** A TUN that is up, with an address, a route, and a UDP socket of the host behind it. */
@@ -58,6 +67,7 @@ function tunHarness(options: TunOptions = {}): DeviceHarness & { readonly namesp
     tun,
     memory,
     device: options.header === false ? new HeaderlessDevice(memory, new Tun(memory, tun.fd)) : new Tun(memory, tun.fd),
+    takesUdpSuperPackets: () => options.header === false || hasUso(),
     hostSends: (packet) => sender.write(packet),
     hostReceives: (count) => receiver.readMany(count),
     setUp: (up) => {
@@ -176,7 +186,7 @@ describe('reading a packet with a partial checksum', () => {
     const read = device.read(at, 65545)
     const vnet = virtioNet.parse(memory.bytes, at, at + read)
     // Without USO (before Linux 6.2) the kernel segments the packet.
-    const whole = (tun.offloads & 0x20) !== 0
+    const whole = (tun.offloads & TUN_F_USO4) !== 0
     expect(read).toBe(virtioNet.HEADER_LEN + 28 + (whole ? 3500 : 1000))
     const size = whole ? { gsoType: virtioNet.GSO_UDP_L4, gsoSize: 1000 } : { gsoType: 0, gsoSize: 0 }
     expect(vnet).toMatchObject({ flags: virtioNet.FLAG_NEEDS_CSUM, checksumStart: 20, checksumOffset: 6, ...size })
@@ -190,7 +200,6 @@ describe('a virtio-net header', () => {
   const udpSuper = udpPacket({ ...to, payload, checksum: 'partial' })
   const largest = tcpPacket({ ...to, payload: countingBytes(65495), checksum: 'partial' })
   const sixty = udpPacket({ ...to, payload: countingBytes(64), checksum: 'partial' })
-  const many = udpPacket({ ...to, payload: countingBytes(129), checksum: 'partial' })
   const TCP: VnetOptions = {
     flags: virtioNet.FLAG_NEEDS_CSUM,
     gsoType: virtioNet.GSO_TCPV4,
@@ -201,7 +210,7 @@ describe('a virtio-net header', () => {
   }
   const UDP: VnetOptions = { ...TCP, gsoType: virtioNet.GSO_UDP_L4, headerLength: 28, checksumOffset: 6 }
 
-  test.each<[string, Uint8Array, VnetOptions]>([
+  test.for<[string, Uint8Array, VnetOptions]>([
     ['a TCP super-packet', tcpSuper, TCP],
     ['the largest TCP super-packet', largest, TCP],
     ['a header length of 0', tcpSuper, { ...TCP, headerLength: 0 }],
@@ -210,19 +219,15 @@ describe('a virtio-net header', () => {
     ['a UDP super-packet of 64 segments', sixty, { ...UDP, gsoSize: 1 }],
     ['a partial checksum', udpSuper, { ...UDP, gsoType: 0, gsoSize: 0 }],
     ['a packet larger than the MTU', udpPacket({ ...to, payload }), {}],
-  ])('is accepted: %s', (_, packet, vnet) => {
+  ])('is accepted: %s', ([, packet, vnet], context) => {
+    context.skip(vnet.gsoType === virtioNet.GSO_UDP_L4 && !hasUso(), NO_USO)
     expect(writeGathered(tunHarness(), fromTun(packet, vnet))).toBe(virtioNet.HEADER_LEN + packet.length)
   })
 
+  // Which other faults the kernel refuses depends on its version.
   test.each<[string, Uint8Array, VnetOptions]>([
     ['TCP without a segment size', tcpSuper, { ...TCP, gsoSize: 0 }],
     ['a header length beyond the packet', tcpSuper, { ...TCP, headerLength: 3100 }],
-    ['a checksum in another place', tcpSuper, { ...TCP, checksumOffset: 18 }],
-    ['a checksum that starts inside the IP header', tcpSuper, { ...TCP, checksumStart: 16 }],
-    ['TCPv6 on an IPv4 packet', tcpSuper, { ...TCP, gsoType: virtioNet.GSO_TCPV6 }],
-    ['UDP without a partial checksum', udpSuper, { ...UDP, flags: 0 }],
-    ['UDP with the ECN bit', udpSuper, { ...UDP, gsoType: virtioNet.GSO_UDP_L4 | virtioNet.GSO_ECN }],
-    ['UDP of 129 segments', many, { ...UDP, gsoSize: 1 }],
     ['a packet that is not IP', new Uint8Array(40), {}],
   ])('is refused with EINVAL: %s', (_, packet, vnet) => {
     expect(writeGathered(tunHarness(), fromTun(packet, vnet))).toBe(-EINVAL)

@@ -49,7 +49,7 @@ test('two commands make a network, can be repeated, and leave restores both host
 
   // A host of an earlier release lacks this option, and a repetition must not add it.
   await second.sh(`sed -i /FULLY_RANDOM/d ${OPTIONS_FILE}`)
-  const setupFiles = 'find /etc /var/lib/flannelette-etcd -name data -prune -o -type f -exec md5sum {} + || true'
+  const setupFiles = 'find /etc /var/lib/flannelette-etcd -name data -prune -o -type f -exec md5sum {} + | sort -k2'
   for (const [host, again] of [
     [first, 'init'],
     [second, line],

@@ -115,7 +115,7 @@ export class FlanneldHost {
   }
 
   #state(): string {
-    const state = this.shell(`${NETWORK_STATE}; find ${this.files} -printf '%p %s %T@\\n'`)
+    const state = this.shell(`${NETWORK_STATE}; find ${this.files} -printf '%p %s %T@\\n' | sort`)
     // The kernel updates the operational state of a new device up to a second late.
     return state.replace(/ +(UP|DOWN|UNKNOWN|LOWERLAYERDOWN) +|NO-CARRIER,|,LOWER_UP| linkdown/g, '')
   }

@@ -20,7 +20,7 @@ import { restoreFirstHost } from '../../setup/restore.ts'
 import type { Consent } from '../../setup/store/backup/restore-plan.ts'
 import { DEFAULT_STORE_PORT } from '../../setup/store/etcd/layout.ts'
 import { type ListedNode, needsInvitation } from '../../setup/store/network/node-list.ts'
-import { agreement, confirm } from '../confirm.ts'
+import { agreement, canReadTerminal, confirmUnlessRefused } from '../confirm.ts'
 import { wholeNumber } from '../option-values.ts'
 import { addRunFlags, givenFlags } from '../run.ts'
 import { CliCommand } from '../usage/command.ts'
@@ -100,9 +100,10 @@ export function initCommand(writers: Writers): CliCommand {
     const agrees = async (question: string, consent: Consent): Promise<boolean> =>
       consent === 'optional' && !process.stdin.isTTY ? true : ask(question)
     if (flags.restore !== undefined) await restoreFirstHost(request, flags.restore, agrees)
-    const canAsk = process.stdin.isTTY === true && flags.yes !== true
+    const canAsk = flags.yes !== true && canReadTerminal()
+    const askBriefly = (question: string) => confirmUnlessRefused(question, request.signal)
     const withOwnStore = () =>
-      isPromotion(request) ? promoteNode(request, canAsk ? confirm : null) : initWithOwnStore(request)
+      isPromotion(request) ? promoteNode(request, canAsk ? askBriefly : null) : initWithOwnStore(request)
     const node = await (etcd === null ? withOwnStore() : initWithEtcd(request, etcd))
     const line = node.join === null ? initLine(etcd ?? {}) : joinLine(node.join)
     const data = { join: { ...node.join, command: line } }

@@ -147,3 +147,11 @@ export function withPort(address: string, port: number | string | null = null): 
   if (port === null) return address
   return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`
 }
+
+/** Returns the name of the first character that looks like a space, or like nothing, and is no blank of ASCII; else `null`. */
+export function nameOddBlank(text: string): string | null {
+  const [blank] = /[^\S \t-\r]|[\u00ad\u200b-\u200f\u2060]/.exec(text) ?? []
+  if (blank === undefined) return null
+  const kind = '\u00a0\u2007\u202f'.includes(blank) ? 'a no-break space' : 'an invisible character'
+  return `${kind} (U+${blank.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')})`
+}

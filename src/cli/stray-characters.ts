@@ -6,7 +6,7 @@ import type { Environment } from '../config/flag-values.ts'
 const STRAYS: readonly (readonly [RegExp, string])[] = [
   [/\r$/, 'ends with a carriage return, as in a file with Windows line endings'],
   [/\ufeff/, 'has a byte order mark'],
-  [/[\u00a0\u200b\u202f]/, 'has a no-break or zero-width space'],
+  [/[\u00a0\u2000-\u200b\u202f\u3000]/, 'has a no-break, zero-width or other typographic space'],
   [/^[ \t]+\S|\S[ \t]+$/, 'begins or ends with a blank'],
   [/^[\u2010-\u2015\u2212]/, 'begins with a typographic dash in place of "-" or "--"'],
   [/(^|=)[\u2018\u201c\u201e]/, 'has typographic quotes'],

@@ -1,6 +1,7 @@
 // The syntax in which systemd reads the file of `EnvironmentFile=`, and splits `$VARIABLE` in a command line
 // (systemd.exec(5), systemd.service(5)). It is not that of a shell: nothing is expanded, `#` begins a comment only at the
 // start of a line, and `export` is no keyword.
+import { nameOddBlank } from '../base/text.ts'
 
 /** A line that does not have the effect that its author expects. The sentence never quotes it: it may hold a password. */
 export interface LineProblem {
@@ -33,6 +34,7 @@ const VALID_NAME = /^[A-Za-z_]\w*$/
 /** What a decoder of UTF-8 makes of other bytes. */
 const NOT_UTF8 = '\ufffd'
 const BYTE_ORDER_MARK = '\ufeff'
+const RETYPE = 'delete that character, or type a plain space in its place'
 
 class Scanner {
   readonly #text: string
@@ -79,15 +81,21 @@ export function parseEnvironmentFile(text: string, continuesComments: ContinuesC
     const hasMark = name.startsWith(BYTE_ORDER_MARK)
     if (hasMark)
       report('is ignored by systemd: it begins with a byte order mark', 'save the file as UTF-8 without a BOM')
+    const oddInName = hasMark ? null : nameOddBlank(name)
+    if (oddInName !== null) report(`is ignored by systemd: it has ${oddInName}`, RETYPE)
+    const isReported = hasMark || oddInName !== null
     if (scanner.take(EQUALS) === null) {
-      if (hasMark) continue
+      if (isReported) continue
       report('is ignored by systemd: it has no "="', 'write NAME=VALUE, or end the line before it with a backslash')
       continue
     }
     const { value, isClosed, hasComment } = readValue(scanner)
     if ((name + value).includes(NOT_UTF8)) return refusedFile(line, 'is not UTF-8')
     if (!isClosed) report('opens a quote that takes the rest of the file into its value', 'close the quote')
-    if (hasMark) continue
+    if (isReported) continue
+    // Another variable may be a password, which can have any character.
+    const oddInFlags = name.endsWith('_OPTS') ? nameOddBlank(value) : null
+    if (oddInFlags !== null) report(`has ${oddInFlags}, which does not separate flags`, RETYPE)
     if (hasComment)
       report('ends in a comment, which systemd takes as part of the value', 'move the comment to a line of its own')
     if (VALID_NAME.test(name)) variables.set(name, value)

@@ -30,9 +30,18 @@ test.each([
   ['A="hunter2" # old', 'ends in a comment'],
   ['\ufeffA=hunter2', 'byte order mark'],
   ['\ufeff# hunter2', 'byte order mark'],
+  ['FLANNELETTE_OPTS="--iface=hunter2\u00a0--ip-masq"', 'a no-break space (U+00A0), which does not separate flags'],
+  ['FLANNELLETTE_OPTS=--iface\u3000hunter2', 'U+3000'],
+  ['FLANNELETTE_OPTS=--iface=hunter2\u200b', 'an invisible character (U+200B)'],
+  ['\u00a0A=hunter2', 'ignored by systemd: it has a no-break space'],
+  ['\u00a0# hunter2', 'ignored by systemd: it has a no-break space'],
   ['A=hunter2\ufffd', 'the whole file'],
 ])('the line %j is named by its number, and not quoted', (line, words) => {
   const { problems } = parse(`# comment\nB="1\n2"\n\n${line}\n`)
   expect(problems).toMatchObject([{ line: 5, message: expect.stringContaining(words) }])
   expect(JSON.stringify(problems)).not.toContain('hunter2')
+})
+
+test('a password and a comment may have a no-break space', () => {
+  expect(parse('# a\u00a0b\nFLANNELETTE_ETCD_PASSWORD=a\u00a0b\n').problems).toEqual([])
 })

@@ -9,14 +9,16 @@ import { FlanneletteError } from '../base/errors.ts'
 import { namedFew } from '../base/text.ts'
 import { parseInvitedUser } from '../config/invited-user.ts'
 import type { RunOptions } from '../config/options.ts'
+import { acceptsConnection } from '../host/open-port.ts'
 import { interfaceWith } from '../host/underlay/own-address.ts'
 import { identityInWords, identityOf, type Lease, leaseKey } from '../model/lease/lease.ts'
-import { hostIn } from '../model/state/store-members.ts'
+import { recallHolder } from '../model/state/lasting-holders.ts'
+import { hostIn, KnownMembers } from '../model/state/store-members.ts'
 import { joinNewStore, RUNS_ANOTHER_STORE, WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
 import { isServing } from '../model/status/store-health.ts'
 import type { NodeOptions } from './changes/node-options.ts'
 import { SetupRecord, setupError } from './changes/record.ts'
-import { surveyStores } from './health/store-survey.ts'
+import { type StoreProbe, surveyStores } from './health/store-survey.ts'
 import { askAddresses } from './hosts/responses.ts'
 import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
 import { type FirstNode, type InitRequest, refuseOtherConfig, startStore, storeAddresses } from './init.ts'
@@ -34,6 +36,7 @@ import { STORE_DIRECTORY, storePorts } from './store/etcd/layout.ts'
 import { inviteHost } from './store/first-host/invite.ts'
 import { findEtcd } from './store/first-host/prepare.ts'
 import { provisionStore, rootOptions } from './store/first-host/provision.ts'
+import { RESPONSE_MS } from './store/members/find-members.ts'
 import { copyLeases, readConfigWrite } from './store/network/carry-over.ts'
 import { readAwaitedNodes } from './store/network/node-list.ts'
 
@@ -68,7 +71,7 @@ async function promote(setup: HostSetup, request: InitRequest, agrees: Agrees): 
 
   if (existsSync(STORE_DIRECTORY) || setup.record.has('store')) await retireMember(setup)
   await refuseBusyPorts(storePorts(port), true)
-  const isInviteOnly = request.isInviteOnly === true || [remembered.own, ...remembered.peers].every(isInvited)
+  const isInviteOnly = request.isInviteOnly === true || areAllInvited(remembered.peers, options.run)
   await startStore(setup, { ...request, isInviteOnly }, { etcd, addresses, port }, true)
   const store = await fillStore(setup, remembered)
   const token = await sharedTokenOf(store, STORE_DIRECTORY, isInviteOnly)
@@ -96,13 +99,22 @@ async function refuseRunningStores(options: RunOptions): Promise<void> {
       `if that store is obsolete, stop it there with ${STOP_MEMBER}; ${joinNewStore(newStore.url, options.etcd.username)}`,
     )
   }
-  const members = found.filter(({ state }) => state !== 'unreachable').map(({ url }) => hostIn(url))
+  const known = new KnownMembers(options.stateDirectory).endpoints(options.etcd.endpoints)
+  const runs = await Promise.all(found.map((probe) => runsStore(probe, known)))
+  const members = found.filter((_, index) => runs[index]).map(({ url }) => hostIn(url))
   if (members.length === 0) return
   throw setupError(
     `the store of this node still responds at ${namedFew(members)}`,
     'to stay a node, use flannelette join; if the first host is lost and you have a backup, run flannelette init --restore BACKUP on a member; ' +
       `to replace the store and its CA, repeat this command after you have run on each member: ${STOP_MEMBER}`,
   )
+}
+
+/** A member on a busy host may respond late, or close the connection, so an open port is enough. */
+async function runsStore({ url, state, otherStore }: StoreProbe, memberUrls: readonly string[]): Promise<boolean> {
+  if (state !== 'unreachable') return true
+  if (otherStore !== undefined || !memberUrls.includes(url)) return false
+  return acceptsConnection(hostIn(url), Number(new URL(url).port), RESPONSE_MS)
 }
 
 /** A node that reaches no other cannot tell a lost first host from a fault of its own link. */
@@ -119,9 +131,9 @@ async function confirmIfCutOff(peers: readonly Lease[], { report }: InitRequest,
   throw new FlanneletteError('interrupted', 'nothing was changed')
 }
 
-/** The lease of an invited host does not expire. */
-function isInvited({ expiresAtMs }: Lease): boolean {
-  return expiresAtMs === null
+function areAllInvited(peers: readonly Lease[], { etcd, stateDirectory }: RunOptions): boolean {
+  const { lasting } = new KnownMembers(stateDirectory).read()
+  return parseInvitedUser(etcd.username) !== null && peers.every((peer) => recallHolder(peer, lasting).isInvited)
 }
 
 /** `join` has chosen the interface by the route to the lost host. A mesh VPN deletes that route with the host. */

@@ -10,6 +10,7 @@ import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { parseEndpoints } from '../../config/etcd-options.ts'
 import { STORE_MEMBERS_FILE } from './file-names.ts'
+import { formatLastingHolder, type LastingHolder, parseLastingHolders } from './lasting-holders.ts'
 import { readSetupRole } from './setup-record.ts'
 
 /** A member's ID follows, as etcdctl writes it. */
@@ -44,11 +45,12 @@ export function parseMemberEntry(text: string): MemberEntry | null {
   return { url, keyId: isKeyId ? keyId : null, isFirst: isFirst === true, isLearner: isLearner === true }
 }
 
-interface KnownEndpoints {
+interface KnownStore {
   /** The URLs of the voting members. */
   readonly members: readonly string[]
   /** Endpoints that the node's options had earlier. State that names them belongs to this store. */
   readonly former: readonly string[]
+  readonly lasting: readonly LastingHolder[]
 }
 
 /** The file in a state directory. The daemon and `join` both write it. */
@@ -59,19 +61,29 @@ export class KnownMembers {
     this.#path = `${stateDirectory}/${STORE_MEMBERS_FILE}`
   }
 
-  read(): KnownEndpoints {
+  read(): KnownStore {
     // Without the file the configured endpoints remain, and the daemon writes it again.
-    const { Version, Members, Former } = orNull(() => parseJsonObject(readOwnFile(this.#path))) ?? {}
+    const { Version, Members, Former, Lasting } = orNull(() => parseJsonObject(readOwnFile(this.#path))) ?? {}
     const urlsIn = (list: unknown): string[] =>
       Version === VERSION && Array.isArray(list) ? list.slice(0, MAX_ENDPOINTS).filter(isEndpoint) : []
-    return { members: urlsIn(Members), former: urlsIn(Former) }
+    return {
+      members: urlsIn(Members),
+      former: urlsIn(Former),
+      lasting: Version === VERSION ? parseLastingHolders(Lasting) : [],
+    }
   }
 
   /** Returns false if the file has these lists already. @throws Error of the file system */
-  write(change: Partial<KnownEndpoints>): boolean {
-    const { members, former } = { ...this.read(), ...change }
+  write(change: Partial<KnownStore>): boolean {
+    const { members, former, lasting } = { ...this.read(), ...change }
     const bounded = (urls: readonly string[]): string[] => [...new Set(urls)].slice(0, MAX_ENDPOINTS)
-    const text = `${JSON.stringify({ Version: VERSION, Members: bounded(members), Former: bounded(former) })}\n`
+    const content = {
+      Version: VERSION,
+      Members: bounded(members),
+      Former: bounded(former),
+      ...(lasting.length > 0 && { Lasting: lasting.map(formatLastingHolder) }),
+    }
+    const text = `${JSON.stringify(content)}\n`
     if (holdsAlready(this.#path, text)) return false
     writeFileAtomically(this.#path, text, { mode: 0o644, durable: true })
     return true

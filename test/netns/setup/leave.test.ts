@@ -33,6 +33,15 @@ test('leave does not release a lease that another host has taken', { tags: ['roo
   expect(readFileSync(leaseFile, 'utf8')).toBe(ofOther)
 })
 
+test('leave deletes the nodes and the owners of names, which belong to the old network', async () => {
+  const leaving = await PrivateHost.inNamespace(twoHosts()[0].namespace)
+  await leaving.sh(`mkdir /etc/flannelette; echo '${JSON.stringify(RECORD)}' >/etc/flannelette/setup.json
+    echo 'FLANNELETTE_OPTS=--store=file:/var/lib/store' >${OPTIONS_FILE}
+    mkdir -p /var/lib/flannelette-names/owners; cd /var/lib/flannelette-names; echo [] >nodes.json; echo shop >owners/db`)
+  expect(await leaving.command('leave --yes')).toMatchObject({ exitCode: 0 })
+  expect(await leaving.sh('ls /var/lib')).not.toContain('flannelette-names')
+})
+
 test.each([
   ['docker0', '172.17.0.1/16', '1', 'kept net.ipv4.ip_forward until the next boot: docker0 may need forwarding'],
   ['docker0', 'fd00:17::1/64', '0', 'restored net.ipv4.ip_forward'],

@@ -4,8 +4,10 @@
 // @module-tag daemon
 // @module-tag etcd
 
+import { createServer } from 'node:net'
 import { expect, test } from 'vitest'
 import { STORE_DIRECTORY } from '../../../src/setup/store/etcd/layout.ts'
+import { inNetwork } from '../../support/host/namespace-socket.ts'
 import { ip } from '../../support/host/own-namespace.ts'
 import { expectPing, expectRefusal, joinLineIn, statusOf, twoPrivateHosts } from '../../support/host/setup-steps.ts'
 
@@ -25,6 +27,9 @@ test('a subnet stays with its running host, also when the store is lost', { time
   const { subnet } = (await statusOf(second)).lease
   await expectRefusal(second, 'init --same-host', /still responds at 192.0.2.1/)
   await first.command('leave --yes --force --delete-store')
+  // A busy etcd closes a connection whose handshake has taken too long.
+  const busyStore = inNetwork(first.namespace, () => createServer((socket) => socket.destroy()).listen(2479))
+  await expectRefusal(second, 'init --same-host', /still responds at 192.0.2.1/).finally(() => busyStore.close())
 
   // eth0 stands for a VPN, and the new store is outside of it.
   ip('-n', first.namespace, 'link', 'add', 'eth1', 'type', 'veth', 'peer', 'name', 'eth1', 'netns', second.namespace)

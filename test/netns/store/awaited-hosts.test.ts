@@ -7,14 +7,15 @@ import { openEtcdStore } from '../../../src/daemon/store/etcd/etcd-store.ts'
 import { type Lease, nameOf } from '../../../src/model/lease/lease.ts'
 import { KnownMembers } from '../../../src/model/state/store-members.ts'
 import type { Report } from '../../../src/setup/changes/report.ts'
+import { findSecondStore } from '../../../src/setup/health/two-stores.ts'
 import { awaitedProblems } from '../../../src/setup/health/unfinished-repair.ts'
 import { clientOptions, withEtcd } from '../../../src/setup/store/etcd/client.ts'
 import { noteLastHolders, readAbsentHosts } from '../../../src/setup/store/first-host/last-holders.ts'
 import { rootOptions } from '../../../src/setup/store/first-host/provision.ts'
 import { copyLeases } from '../../../src/setup/store/network/carry-over.ts'
-import { listAdmittedNodes, readAwaitedNodes } from '../../../src/setup/store/network/node-list.ts'
+import { listAdmittedNodes, readAwaitedNodes, readSnapshot } from '../../../src/setup/store/network/node-list.ts'
 import { PREFIX } from '../../support/etcd/etcd-network.ts'
-import { firstHost, joinAs } from '../../support/etcd/first-host.ts'
+import { firstHost, joinAs, optionsOfNode } from '../../support/etcd/first-host.ts'
 import { createOwnStore, etcdctlAsRoot } from '../../support/etcd/own-store.ts'
 import { request, startManager } from '../../support/etcd/store-harness.ts'
 import { hostLease } from '../../support/host/peer-lease.ts'
@@ -54,6 +55,47 @@ test('a copied lease does not expire until its host has joined, in whatever way 
   expect((await readAwaitedNodes(login)).map((node) => nameOf(node.lease))).toEqual(['10.244.4.0/24'])
 })
 
+test('a copied lease does not replace that of another node', async () => {
+  const { access } = await createOwnStore()
+  const login = clientOptions(access)
+  const { lease } = await joinAs(access, 'host9', '192.0.2.9', '10.244.1.0/24')
+  const notes: string[] = []
+  await copyLeases([peer(1)], temporaryDirectory(), login, { ...SILENT, note: (text) => void notes.push(text) })
+  expect(await listAdmittedNodes(login)).toMatchObject([{ name: 'host9', lease: { revision: lease.revision } }])
+  expect(notes).toEqual(['left out the lease 10.244.1.0/24: another node has its subnet'])
+})
+
+test('awaited hosts keep their names and their kind of login when the store is lost again', async () => {
+  const lost = await createOwnStore()
+  const next = await createOwnStore()
+  const login = clientOptions(lost.access)
+  const before = temporaryDirectory()
+  const named = (number: number, isInvited: boolean) => ({
+    subnet: `10.244.${number}.0/24`,
+    address: `192.0.2.${number}`,
+    name: `host${number}`,
+    isInvited,
+  })
+  const lasting = [named(1, false), named(2, true)]
+  new KnownMembers(before).write({ lasting })
+  await copyLeases([peer(1, null), peer(2, null), peer(3)], before, login, SILENT)
+
+  const stateDirectory = temporaryDirectory()
+  const known = new KnownMembers(stateDirectory)
+  const node = { stateDirectory, isDaemon: true, appliesConfig: true }
+  const store = openEtcdStore(login, { ...TOOLS, node }, known)
+  onTestFinished(() => store.close())
+  const { leases } = await readSnapshot(store)
+  await expect.poll(() => known.read().lasting).toHaveLength(3)
+
+  await copyLeases(leases, stateDirectory, clientOptions(next.access), SILENT)
+  expect((await readAwaitedNodes(clientOptions(next.access))).map(({ awaited }) => awaited)).toMatchObject([
+    { name: 'host1', awaited: 'shared-token' },
+    { name: 'host2', awaited: 'invitation' },
+    { name: null, awaited: 'shared-token' },
+  ])
+})
+
 test('a host whose lease has expired stays known until it is removed, and a new node avoids its subnet', async () => {
   const { directory, access } = await createOwnStore()
   const root = rootOptions(directory)
@@ -73,4 +115,23 @@ test('a host whose lease has expired stays known until it is removed, and a new 
   expect((await removeNode('host1')).outcome).toBe('removed')
   expect(await readAbsent()).toEqual([])
   expect((await removeNode('host1')).outcome).toBe('nothing-to-do')
+})
+
+test('a host whose lease has expired is asked whether it runs a second store', async () => {
+  const own = await createOwnStore()
+  const other = await createOwnStore('127.0.0.2')
+  const root = rootOptions(own.directory)
+  const { store, lease } = await joinAs(own.access, 'host1', '127.0.0.2')
+  await withEtcd(root, noteLastHolders)
+  await store.release(lease)
+  const missing = { awaited: [], absent: await readAbsentHosts(root, []) }
+
+  // All stores of a network have one port, which two on one host cannot.
+  const { port } = other.plan
+  const options = { ...optionsOfNode(), etcd: { ...root, endpoints: [`https://127.0.0.1:${port}`] } }
+  const health = { members: [], hasQuorum: true, problems: [], limitation: null }
+  expect(await findSecondStore(health, `192.0.2.9:${port}`, missing, options)).toMatchObject({
+    message: expect.stringMatching(/^127\.0\.0\.2 .*its lease here has expired$/),
+    remedy: expect.stringContaining(`join 127.0.0.2:${port} `),
+  })
 })

@@ -127,7 +127,7 @@ export const NETWORK_CHECKS = {
   'known members': (files, directory) => {
     const { Members, Former } = JSON.parse(files['store-members.json']!)
     expect(Members).toEqual(['https://192.0.2.1:2479'])
-    expect(new KnownMembers(directory).read()).toEqual({ members: Members, former: Former })
+    expect(new KnownMembers(directory).read()).toEqual({ members: Members, former: Former, lasting: [] })
   },
   backup: async (files, directory) => {
     const content = Buffer.from(files['backup in base64']!, 'base64')

@@ -128,7 +128,13 @@ export class EtcdStore implements LeaseStore {
     this.#options = options
     this.#keys = new LeaseKeys(inBytes(prefix), options.clock)
     this.#invitee = parseInvitedUser(etcd.username)
-    this.#names = new NameKeys(prefix, calls, options, this.#invitee !== null)
+    this.#names = new NameKeys(
+      prefix,
+      calls,
+      options,
+      this.#invitee !== null,
+      options.node?.isDaemon ? members : undefined,
+    )
     this.#guard = options.node && new RestoreGuard(options.node, this.locations, options.log)
     if (members && options.node?.isDaemon) this.#history = new StoreHistory(options.node.stateDirectory, options.log)
   }

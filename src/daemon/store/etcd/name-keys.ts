@@ -18,6 +18,8 @@ import {
 } from '../../../model/lease/holder.ts'
 import { identityInWords, type Lease, type LeaseKey, leaseKey } from '../../../model/lease/lease.ts'
 import type { HolderState, LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
+import { type LastingHolder, lastingHolder } from '../../../model/state/lasting-holders.ts'
+import type { KnownMembers } from '../../../model/state/store-members.ts'
 import {
   type Change,
   type ChangeResponse,
@@ -51,6 +53,7 @@ export class NameKeys {
   readonly #range: KeyRange
   readonly #leasePrefix: string
   readonly #isInvited: boolean
+  readonly #known: KnownMembers | undefined
   readonly #loop: Reconciler
   #names: HostNames = new Map()
   #mayWrite = true
@@ -58,8 +61,12 @@ export class NameKeys {
   #writtenAddress: string | null = null
   #nextListingMs = Number.NEGATIVE_INFINITY
 
-  /** `isInvited`: the user may write only one lease and its record. */
-  constructor(prefix: string, calls: EtcdCalls, options: StoreOptions, isInvited = false) {
+  /**
+   * @param isInvited true if the user may write only one lease and its record
+   * @param known where a daemon of `init` remembers the holders of leases that do not expire
+   */
+  constructor(prefix: string, calls: EtcdCalls, options: StoreOptions, isInvited = false, known?: KnownMembers) {
+    this.#known = known
     this.#calls = calls
     this.#options = options
     this.#isInvited = isInvited
@@ -231,12 +238,23 @@ export class NameKeys {
       const { pairs } = await this.#calls.range({ ...this.#range, limit: MAX_KEYS, isOptional: true })
       this.#names = this.#namesIn(pairs)
       this.#nextListingMs = clock.bootMs() + REST_PER_PAIR_MS * this.#names.size * pairs.length
+      this.#known?.write({ lasting: this.#lastingHoldersIn(pairs) })
       return 'in-sync'
     } catch (error) {
       log.debug('names-unread', `cannot read the names of peers: ${inOneLine(error)}`)
       if (isRefusal(error)) this.close()
       return { retryInMs: RETRY_MS }
     }
+  }
+
+  /** A record has the etcd lease of its lease. */
+  #lastingHoldersIn(pairs: readonly KeyValue[]): LastingHolder[] {
+    return pairs.flatMap(({ key, value, leaseId }) => {
+      if (leaseId !== null) return []
+      const subnets = parseSubnetKey(key.slice(this.#range.from.length))
+      const holder = parseHolder(value)
+      return subnets === null || holder === null ? [] : lastingHolder(formatPrefix(subnets[0]), holder)
+    })
   }
 
   #namesIn(pairs: readonly KeyValue[]): HostNames {

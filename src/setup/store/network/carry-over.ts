@@ -10,6 +10,8 @@ import { collide } from '../../../model/lease/diff.ts'
 import { formatLeaseValue, formatSubnetKey } from '../../../model/lease/flannel-json.ts'
 import { formatHolder, type Holder } from '../../../model/lease/holder.ts'
 import { identityInWords, type Lease, leaseKey, nameOf } from '../../../model/lease/lease.ts'
+import { recallHolder } from '../../../model/state/lasting-holders.ts'
+import { KnownMembers } from '../../../model/state/store-members.ts'
 import type { Report } from '../../changes/report.ts'
 import { withCalls } from '../etcd/client.ts'
 
@@ -40,11 +42,13 @@ export async function copyLeases(
 ): Promise<void> {
   if (peers.length === 0) return
   const names = await readPeerNames(stateDirectory)
+  const { lasting } = new KnownMembers(stateDirectory).read()
   const copied: Lease[] = []
   await withCalls(login, async (calls) => {
     for (const peer of peers) {
       const isFree = !copied.some((other) => collide(other, leaseKey(peer)))
-      const change = awaitedLease(peer, names.get(nameOf(peer)) ?? null, login.prefix)
+      const { name, isInvited } = recallHolder(peer, lasting)
+      const change = awaitedLease(peer, names.get(nameOf(peer)) ?? name, isInvited, login.prefix)
       if (isFree && (await calls.commit(change)).done) copied.push(peer)
       else report.note(`left out the lease ${nameOf(peer)}: another node has its subnet`)
     }
@@ -60,7 +64,7 @@ async function readPeerNames(stateDirectory: string): Promise<Map<string, string
 }
 
 /** Returns the transaction that writes a lease and the record of its awaited holder, unless the subnet is taken. */
-function awaitedLease(peer: Lease, name: string | null, prefix: string): Change {
+function awaitedLease(peer: Lease, name: string | null, wasInvited: boolean, prefix: string): Change {
   const subnets = leaseKey(peer)
   const key = keyUnder(prefix, `subnets/${formatSubnetKey(subnets)}`)
   const rivals = keysUnder(keyUnder(prefix, `subnets/${formatSubnetKey([subnets[0]])}`))
@@ -70,7 +74,7 @@ function awaitedLease(peer: Lease, name: string | null, prefix: string): Change 
     machine: null,
     isInvited: false,
     isAsked: false,
-    awaited: peer.expiresAtMs === null ? 'invitation' : 'shared-token',
+    awaited: wasInvited ? 'invitation' : 'shared-token',
   }
   return {
     when: [{ ...rivals, version: 0 }],

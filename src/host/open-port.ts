@@ -1,0 +1,17 @@
+// Tells whether a program listens at a TCP port. The kernel accepts a connection also for a program that is too busy to respond.
+import { connect } from 'node:net'
+
+export function acceptsConnection(host: string, port: number, limitMs: number): Promise<boolean> {
+  const socket = connect({ host, port })
+  let timer: NodeJS.Timeout
+  const outcome = new Promise<boolean>((resolve) => {
+    socket.on('connect', () => resolve(true))
+    socket.on('error', () => resolve(false))
+    // After a stall of this process, timers run before the responses that have arrived meanwhile are read.
+    timer = setTimeout(() => setImmediate(resolve, false), limitMs)
+  })
+  return outcome.finally(() => {
+    clearTimeout(timer)
+    socket.destroy()
+  })
+}

@@ -61,6 +61,19 @@ test('a lost first host gets its subnet back on new hardware, and a host that ha
   await checkDoctorPasses(network)
 })
 
+test('a host that is still awaited when the store is lost again keeps its name and the shared login', async () => {
+  const network = await threeNodes('--network 10.244.0.0/16')
+  const [first, second, third] = network.hosts as [OwnedHost, OwnedHost, OwnedHost]
+  await first.switchOff()
+  await second.boot('init --same-host')
+  await third.boot(`${joinLineIn(await second.command('token'))} --same-host`)
+  await expect.poll(() => third.knownMembers(), PATIENCE).toContain('host0')
+  await second.switchOff()
+  await third.boot('init --same-host')
+  await expect.poll(() => outputOf(third, 'status'), PATIENCE).toContain(`host0 (${first.address}, ${first.subnet})`)
+  expect(await outputOf(third, 'status')).not.toContain('flannelette invite')
+})
+
 test('a node that was off for days starts without the store, and is ready when the store returns', async () => {
   const network = await threeNodes('--network 10.244.0.0/16')
   const [first, second] = network.hosts as [OwnedHost, OwnedHost]

@@ -2,6 +2,7 @@
 // here, and their verdicts are functions of it. Reading changes nothing.
 import { inOneLine } from '../base/errors.ts'
 import { IP_FAMILIES, type IpFamily } from '../base/ip-family.ts'
+import { type BootSetting, readBootSettings } from './boot-settings.ts'
 import { type InNamespace, run } from './command.ts'
 import { readConfiguredBridges } from './configured-bridges.ts'
 import { readRuleset } from './firewall/verdict/read-ruleset.ts'
@@ -29,6 +30,8 @@ export interface HostSnapshot {
   readonly ipsecPolicies: readonly IpsecPolicy[]
   /** By path below /proc/sys. A setting that the kernel lacks is absent. */
   readonly settings: ReadonlyMap<string, string>
+  /** By the same paths; empty for another namespace. */
+  readonly bootSettings: ReadonlyMap<string, BootSetting>
   /** The veths that may belong to pods. */
   readonly podPorts: readonly PodPort[]
   /** Empty for another namespace, whose config files are not known. */
@@ -60,6 +63,7 @@ export const EMPTY_HOST: HostSnapshot = {
   ruleset: { chains: [], bridges: [], unread: IP_FAMILIES.map((family) => ({ family, why: 'they were not listed' })) },
   ipsecPolicies: [],
   settings: new Map(),
+  bootSettings: new Map(),
   podPorts: [],
   configuredBridges: [],
 }
@@ -114,6 +118,7 @@ function readersIn(where: InNamespace): { readonly [Part in HostPart]: () => Pro
     ipsecPolicies: () => readIpsecPolicies(where),
     // Without `ip`, the settings that belong to no device can still be read.
     settings: async () => readNetworkSettings(await links().catch(() => []), where),
+    bootSettings: async () => (where.namespace === undefined ? readBootSettings() : new Map()),
     podPorts: async () => readPodPorts(await links(), where),
     configuredBridges: async () => (where.namespace === undefined ? readConfiguredBridges() : []),
   }

@@ -125,7 +125,7 @@ test.for(['iptables', 'nftables'])(
       await expectReached(lab, 'host2', addressOf('host1'), 30_011)
       await expectReached(lab, 'host2', addressOf('host1'), 30_015)
       await expectReached(lab, 'pod2.2', addressOf('host1'), 30_011)
-      await expectStopped(lab, 'pod1.1', service('empty'), /kube-proxy.*without endpoints/)
+      await expectStopped(lab, 'pod1.1', service('empty'), /kube-proxy, which implements Services/)
 
       const { verdict, endpoints } = await why(lab, 'pod1.1', service('sticky'), '--tcp', '80')
       const [, chosen] = (await connection(lab, 'pod1.1', service('sticky'), 80, 20)).split(' ')

@@ -34,7 +34,9 @@ export function underlayFault(
   const link = linkNamed({ links }, device)
   if (link === undefined) return { device, cause: `${subject} is gone`, remedy: `restore it, or ${chooseAnother}` }
   const fault = linkFault(link, subject)
-  if (fault !== null) return fault
+  // The remedy for a link that is down is a command.
+  if (fault !== null)
+    return { ...fault, remedy: `${fault.remedy}${link.flags.includes('UP') ? ';' : ' #'} or ${chooseAnother}` }
   if (isPort(link))
     return {
       device,
@@ -45,7 +47,7 @@ export function underlayFault(
   const lost = addresses.find((address) => linkWithAddress(holders, address) === undefined)
   if (lost === undefined) return null
   const cause = `${device} no longer has the address ${lost} that peers send to`
-  return { device, cause, remedy: 'add the address again, or restart the daemon' }
+  return { device, cause, remedy: `add the address again, or restart the daemon; or ${chooseAnother}` }
 }
 
 /** For the overlay device of a running daemon. Its carrier depends on the dataplane, and is not checked. */

@@ -9,11 +9,6 @@ export interface HostFault {
   readonly device?: string
 }
 
-/** sysctl(8) applies the assignments in their order. */
-export function sysctlRemedy(...assignments: readonly string[]): string {
-  return `${shellCommand('sysctl', '-w', ...assignments)} # and in /etc/sysctl.d for the next boot`
-}
-
 /** Returns the remedy that removes what the operator or another program has added. */
 export function removalRemedy(...words: readonly (string | number)[]): string {
   return `${shellCommand(...words)} # unless it is there on purpose`

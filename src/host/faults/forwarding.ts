@@ -7,7 +7,8 @@ import { isBridge } from '../pod-bridge.ts'
 import { type AdvertisedInterface, advertisedInterfaces } from '../router-advertisements.ts'
 import type { HostSnapshot } from '../snapshot.ts'
 import { deviceSysctl } from '../sysctl.ts'
-import { type HostFault, sysctlRemedy } from './fault.ts'
+import type { HostFault } from './fault.ts'
+import { sysctlRemedy } from './settings.ts'
 
 /** Returns a setting by its path below /proc/sys, without the line feed; `undefined` if there is no such setting. */
 export type ReadSetting = (path: string) => string | undefined
@@ -50,12 +51,12 @@ export function closedSettings(family: IpFamily, ingress: IngressDevices, read: 
     .map((device) => ({ setting: deviceSysctl('ipv4', device, 'forwarding'), device }))
 }
 
-type RoutingHost = Pick<HostSnapshot, 'links' | 'routes' | 'settings'>
+type RoutingHost = Pick<HostSnapshot, 'links' | 'routes' | 'settings' | 'bootSettings'>
 
 /** IPv6 forwarding deletes the default routes of router advertisements, unless accept_ra is set to 2 first. */
 export function forwardingFault(host: RoutingHost, family: IpFamily, { setting, device }: ClosedSetting): HostFault {
   const before = family === 'ipv6' ? dependentOnAdvertisements(host).map(({ name }) => acceptAdvertisements(name)) : []
-  const remedy = sysctlRemedy(...before, `${setting}=1`)
+  const remedy = sysctlRemedy(host, ...before, `${setting}=1`)
   return { ...(device !== null && { device }), cause: forwardingCause({ setting, device }), remedy }
 }
 
@@ -78,15 +79,16 @@ export function acceptAdvertisements(device: string): string {
 
 /** Returns `null` if br_netfilter shows the frames of all bridges to the rules for IP. */
 export function bridgeNetfilterFault(
-  { settings, links }: RoutingHost,
+  host: RoutingHost,
   family: IpFamily,
   podBridges: readonly string[],
 ): HostFault | null {
+  const { settings, links } = host
   const tables = family === 'ipv4' ? 'iptables' : 'ip6tables'
   const setting = `net.bridge.bridge-nf-call-${tables}`
   const value = settings.get(setting.replaceAll('.', '/'))
   if (value === '1') return null
-  const forAll = `${sysctlRemedy(`${setting}=1`)}; ${AFFECTS_ALL_BRIDGES}`
+  const forAll = `${sysctlRemedy(host, `${setting}=1`)}; ${AFFECTS_ALL_BRIDGES}`
   if (value === undefined) {
     return {
       cause: 'the module br_netfilter is not loaded',

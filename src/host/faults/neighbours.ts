@@ -6,7 +6,8 @@ import { effectiveSetting, settingValue } from '../network-settings.ts'
 import type { PodPort } from '../pod-ports.ts'
 import type { HostSnapshot } from '../snapshot.ts'
 import { deviceSysctl } from '../sysctl.ts'
-import { type HostFault, removalRemedy, sysctlRemedy } from './fault.ts'
+import { type HostFault, removalRemedy } from './fault.ts'
+import { sysctlRemedy } from './settings.ts'
 
 /** With this value of arp_ignore, the kernel answers no request (ip-sysctl.rst). */
 const IGNORE_ALL = 8
@@ -32,7 +33,7 @@ export function arpSettingFault(host: HostSnapshot, device: string, name: 'arp_i
   return {
     device,
     cause: `${settings[0]} is ${value}: ${device} may not answer ARP requests`,
-    remedy: sysctlRemedy(...settings.map((setting) => `${setting}=0`)),
+    remedy: sysctlRemedy(host, ...settings.map((setting) => `${setting}=0`)),
   }
 }
 

@@ -96,5 +96,7 @@ export const PUBLISH_STORE_ADDRESS =
 
 /** Returns the advice to move a node to another interface. */
 export function chooseAnotherInterface(role: SetupRole | null = null): string {
-  return role === null ? 'restart with another --iface' : `choose another: ${repeatedSetup(role, '--iface NAME')}`
+  return role === null
+    ? 'restart with another --iface'
+    : `move the node to another interface: ${repeatedSetup(role, '--iface NAME')}`
 }

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { shellCommand } from '../../base/shell-command.ts'
 import { pluralize } from '../../base/text.ts'
-import type { FirewallCause } from '../../host/firewall/remedy/drop-causes.ts'
+import { type FirewallCause, openingLine } from '../../host/firewall/remedy/drop-causes.ts'
 import { describeRule, type HostRuleset, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type Flow, reversed } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
@@ -22,10 +22,9 @@ export function firewallFindings(flows: readonly Flow[], ruleset: HostRuleset): 
   )
 }
 
-function findingOf(
-  { kind, cause, command, remedy, rule, isRedirection, flows }: FirewallCause,
-  ruleset: HostRuleset,
-): Finding {
+function findingOf(dropCause: FirewallCause, ruleset: HostRuleset): Finding {
+  const { kind, cause, remedy, rule, isRedirection, flows } = dropCause
+  const command = openingLine([dropCause]) || null
   const [flow] = flows
   if (kind === 'fault') {
     const ofRule = rule && { rule: describeRule(rule), ...(isRedirection && { isRedirection }) }

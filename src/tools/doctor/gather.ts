@@ -75,7 +75,7 @@ const NODE_START_MS = 30_000
 const OTHER_NAMESPACE = 'the daemon runs in another network namespace'
 
 /** What the checks of the preflight read. */
-const PREFLIGHT_PARTS = [...FLOW_PARTS, 'routes', 'settings'] as const
+const PREFLIGHT_PARTS = [...FLOW_PARTS, 'routes', 'settings', 'bootSettings'] as const
 
 /** Reads a fact of the daemon's network. */
 type ReadHere = <T>(read: () => Promise<T>) => Promise<Reading<T>>

@@ -2,6 +2,7 @@
 // other packet no command.
 
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
+import { openingLine } from '../../host/firewall/remedy/drop-causes.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type Flow, flowsBetween, networkOfAddress } from '../../host/flows.ts'
@@ -36,7 +37,7 @@ export function firewallRemedy(
     const note = cause.replace(repetition, 'that rule ')
     return command === null && commands.length > 0 ? `${note}; ${remedy}` : note
   })
-  return { notes, remedy: (commands.length > 0 ? commands : dropCauses.map(({ remedy }) => remedy)).join('; ') }
+  return { notes, remedy: openingLine(dropCauses) || dropCauses.map(({ remedy }) => remedy).join('; ') }
 }
 
 /** Returns the flows to which the packet belongs, beginning with its own; empty if the overlay does not need it. */

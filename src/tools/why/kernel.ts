@@ -1,9 +1,11 @@
 // What the kernel of one stack does with a packet: route, firewall, NAT and MTU.
 
+import { pluralize } from '../../base/text.ts'
 import { duplicateAddressFault } from '../../host/faults/devices.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
-import { sysctlRemedy } from '../../host/faults/fault.ts'
 import { closedSettings, forwardingFault } from '../../host/faults/forwarding.ts'
+import { portRouteFault } from '../../host/faults/port-routes.ts'
+import { sysctlRemedy } from '../../host/faults/settings.ts'
 import { withSamplePort } from '../../host/firewall/verdict/sample-ports.ts'
 import { firewallVerdict, verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
@@ -59,6 +61,7 @@ export async function passKernel(path: PacketPath, arrival: Position): Promise<D
   }
   if (!isLocal) await checkPeerPath(path, stack, packet.destination)
   checkFlanneld(path, stack, packet.destination, ['device', 'route'])
+  path.at(stack.name, 'route', 'unroutable').fault('drop', routing.entry && portRouteFault(stack, routing.entry))
   const hop = checkRoute(path, stack, routing)
   if (hop === null) return null
   checkDetour(path, stack, packet.destination, routing)
@@ -136,7 +139,7 @@ function setFirstTtl(
   const ttl = metrics?.hoplimit || settingValue(stack, setting) || FIRST_TTL
   if (ttl === 1 && !metrics?.hoplimit && peerHolding(stack, packet.destination) !== undefined) {
     const text = `${setting} is 1, so the peer does not forward the packet to its pods`
-    path.at(stack.name, 'route').suspect(text, { remedy: sysctlRemedy(`${setting}=${FIRST_TTL}`) })
+    path.at(stack.name, 'route').suspect(text, { remedy: sysctlRemedy(stack, `${setting}=${FIRST_TTL}`) })
   }
   path.hopList.headers = withTtlChanged(path.hopList.headers, ttl - FIRST_TTL)
   return FIRST_TTL - ttl
@@ -283,6 +286,6 @@ function fitMtu(
   }
   const error = isSender ? 'EMSGSIZE' : 'an ICMP error with this MTU'
   const notes = [`the sender gets ${error}; TCP adapts its segments`]
-  record.drop(text, { notes, remedy: `send ${packet.sizeBytes - mtu} bytes less` })
+  record.drop(text, { notes, remedy: `send ${pluralize(packet.sizeBytes - mtu, 'byte')} less` })
   return packet
 }

@@ -49,6 +49,7 @@ export async function translateDestination(
   // The kernel has routed its own packet already.
   if (target.isStateless && position.inputDevice === undefined) return unchanged
   recordTargets(path, position, target, targets)
+  path.destinationRule = target.rule
   const { destination, destinationPort } = packet
   const isLocal = linkWithAddress(stack, destination) !== undefined
   return {

@@ -2,6 +2,7 @@
 
 import type { TunnelName } from '../../../dataplane/index.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
+import type { RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import type { DropCause } from './hops/hop.ts'
 import { HopList } from './hops/hop-list.ts'
@@ -76,6 +77,8 @@ export class PacketPath {
   frame: { readonly bytes: Uint8Array; readonly encapsulation: TunnelName } | null = null
   /** The packet as the last firewall for IP on the path has seen it. */
   lastFiltered: DescribedPacket | undefined
+  /** The last rule that has translated the destination. */
+  destinationRule: RuleName | undefined
   hasEnded = false
   /** `null` unless a decision has stopped the packet. */
   dropCause: DropCause | null = null

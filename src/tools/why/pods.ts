@@ -5,6 +5,8 @@ import { missingOwnMacFault, wrongPortFault } from '../../host/faults/neighbours
 import { absentPodFault, addressTwiceFault } from '../../host/faults/pod-addresses.ts'
 import { type AddressedPod, podsWithin, usualGatewayFault } from '../../host/faults/pod-links.ts'
 import { portFault } from '../../host/faults/ports.ts'
+import { ownerOf } from '../../host/firewall/remedy/owners.ts'
+import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { linkNamed, linkWithAddress } from '../../host/links.ts'
 import { isBridge } from '../../host/pod-bridge.ts'
 import { lossyHooks } from './devices.ts'
@@ -123,9 +125,12 @@ export function checkPodAddress(path: PacketPath, stack: Stack, address: string)
 export function checkPodExists(path: PacketPath, { stack, link, packet, nextHop }: Departure): void {
   const fault = packet.state === 'new' && isBridge(link) ? absentPodFault(stack, nextHop) : null
   if (fault === null) return
-  const isEndpoint = path.translations.some(({ before }) => before.destination !== packet.destination)
-  const remedy = isEndpoint
-    ? 'start that pod, or remove the endpoint from the rule that translates the destination'
-    : fault.remedy
+  const rule = path.destinationRule
+  let { remedy } = fault
+  // kube-proxy would write its rule again.
+  if (rule && ownerOf(rule)?.name === 'kube-proxy')
+    remedy = 'check the endpoints of the Service, and that kube-proxy runs on this node'
+  else if (rule)
+    remedy = `if that pod is gone for good, delete the rule that sends the packet to it: ${describeRule(rule)}`
   path.at(stack.name, 'bridge', 'no-neighbour').fault('drop', { ...fault, remedy })
 }

@@ -128,6 +128,43 @@ test('two pods with one address are named', async () => {
   expect(JSON.stringify(report)).not.toContain('ip neighbour')
 })
 
+test('the rule of a published port for a pod that is gone hides that of its successor', async () => {
+  const publish = (pod) => `PREROUTING -d 192.168.56.12 -p tcp --dport 8080 -j DNAT --to-destination ${pod}:8080`
+  const both = `iptables -t nat -A ${publish('10.244.2.77')}; iptables -t nat -A ${publish('10.244.2.2')}`
+  await changeForTest(lab(), 'host2', both, 'iptables -t nat -F PREROUTING')
+  await outputOn(lab(), 'pod2.1', 'iperf3', '--server', '--daemon', '--port', '8080')
+  const connect = ['timeout', '2', 'bash', '-c', ': </dev/tcp/192.168.56.12/8080']
+  const rowsIn = ({ report }) => report.connections.filter(({ path }) => path === 'published')
+
+  expect((await lab().exec('host1', connect)).exitCode).not.toBe(0)
+  const broken = await askDoctor(lab(), 'host2', '--strict')
+  expect(broken.exitCode).toBe(1)
+  expect(rowsIn(broken)).toMatchObject([{ result: 'fails', reason: 'no pod on cni0 has the address 10.244.2.77' }])
+  const [, position] = /delete the rule .* nat PREROUTING rule (\d+) /.exec(rowsIn(broken)[0].fault.remedy)!
+
+  await outputOn(lab(), 'host2', 'iptables', '-t', 'nat', '-D', 'PREROUTING', position!)
+  await expect.poll(async () => (await lab().exec('host1', connect)).exitCode).toBe(0)
+  await outputOn(lab(), 'host2', 'sh', '-c', `iptables -t nat -A ${publish('10.244.2.77')}`)
+  expect(rowsIn(await askDoctor(lab(), 'host2'))).toMatchObject([{ result: 'works' }])
+})
+
+test.each([
+  // This is what ConnMan 1.41 adds.
+  ['ip address add 169.254.9.9/16 dev pod2.1; ip route prepend default dev pod2.1', /ignore veth\*.*: (ip address .*)/],
+  ['ip route add 203.0.113.0/24 dev pod2.1', /^(ip route delete .*)/],
+])('a route that leaves by the port of a bridge is an error: %s', async (change, expected) => {
+  await changeForTest(lab(), 'host2', change, 'ip -4 address flush dev pod2.1; ip -4 route flush dev pod2.1')
+  const { errors } = await askDoctor(lab(), 'host2')
+  expect(errors).toMatchObject([{ check: 'port-routes', message: expect.stringContaining('leaves by pod2.1') }])
+  for (const sender of ['10.244.2.2', '192.168.56.12']) {
+    expect(await whyOnHost2(sender, '203.0.113.1')).toContain(
+      `No: the request is lost at this node, because ${errors[0]!.message}`,
+    )
+  }
+  await outputOn(lab(), 'host2', 'sh', '-c', expected.exec(errors[0]!.remedy)![1]!)
+  expect(await outputOn(lab(), 'host2', 'ip', 'route')).not.toContain('pod2.1')
+})
+
 test('veths that have left their bridge are named, and the remedies bring them back', async () => {
   const cause = 'pod2.1, the veth of the pod 10.244.2.2, is not on the bridge cni0'
   for (const port of ['pod2.1', 'pod2.2']) {

@@ -54,6 +54,7 @@ test('neither tunnel nor store leaves a link that is late or gone, until the ope
   await host.sh(VPN_DOWN)
   await untilLinkIsMissed(host)
   await untilKeeperSays('eth0 is in another network')
+  expect((await host.command('status')).stdout.replace(/\s+/g, ' ')).toContain('flannelette join --iface NAME')
   await host.sh(VPN_UP)
   await first.sh(`ping -c 1 -w 30 ${subnet.split('/')[0]}`)
   await expectTunnelAt('10.8.0.2')

@@ -227,6 +227,13 @@ function mayStop(
   return true
 }
 
+/** Returns the line that runs the commands of these causes. The operator may have closed most ports on purpose. */
+export function openingLine(causes: readonly FirewallCause[]): string {
+  const opened = causes.filter(({ command }) => command !== null)
+  const isForPods = opened.some(({ flows }) => flows.some(({ kind }) => kind === 'pods' || kind === 'local'))
+  return opened.map(({ command }) => command).join('; ') + (isForPods ? ' # opens all ports between pods' : '')
+}
+
 type Explanation = Pick<FirewallCause, 'kind' | 'cause' | 'remedy' | 'rule' | 'isRedirection'>
 
 /** Returns `null` unless the rule drops on purpose, so that no remedy may accept its packets. */
@@ -248,7 +255,7 @@ function explanationOf(
       remedy,
     }
   }
-  const remedy = 'this is no fault of the node; change that rule if these packets should pass'
+  const remedy = 'change that rule if these packets should pass'
   const whose = owner === undefined ? '' : `, a rule of ${owner.name}`
   if (!isCertain && rule.position !== null && dropsOnlyUnusual(rule, verdict.rule)) {
     return { kind: 'intended', cause: `${what}${whose}, which hits only floods or unusual packets`, remedy }

@@ -73,9 +73,9 @@ const OWNERS: readonly Owner[] = [
     name: 'kube-proxy',
     pattern: /^(\S+ ){1,2}KUBE-|^\S+ kube-proxy /,
     purpose: {
-      meaning: 'implements Services, and refuses packets to those without endpoints',
+      meaning: 'implements Services',
       remedy:
-        'check the Service with this address or port, and that no range of Services overlaps the pod network: kubectl get services,endpointslices --all-namespaces',
+        'check that the Service with this address or port has this protocol and ready endpoints, and that no range of Services overlaps the pod network: kubectl get services,endpointslices --all-namespaces',
     },
     withoutMasquerading: 'give kube-proxy the pod network as its clusterCIDR, and turn masqueradeAll off',
   },

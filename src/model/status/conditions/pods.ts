@@ -1,6 +1,6 @@
 // Conditions of the path between the overlay and the pods of this host. The operator and the CNI plugin own that path.
 import { withRemedy } from '../../../base/errors.ts'
-import { sysctlRemedy } from '../../../host/faults/fault.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
 import { type Caused, type Failed, kind } from './kind.ts'
 
 const bridgeLines = ({ remedy }: Failed, bridge: string, message: string) =>
@@ -12,7 +12,7 @@ const bridgeLines = ({ remedy }: Failed, bridge: string, message: string) =>
 /** IPv6 forwarding makes the kernel ignore router advertisements; doctor knows which interfaces depend on them. */
 function forwardingRemedy({ family }: { readonly family: string }, setting: string): string {
   if (family === 'IPv6') return 'flannelette doctor prints the command, which keeps routes of router advertisements'
-  return sysctlRemedy(`${setting}=1`)
+  return `${shellCommand('sysctl', '-w', `${setting}=1`)} # flannelette doctor says how to keep it after the next boot`
 }
 
 export const POD_CONDITIONS = {

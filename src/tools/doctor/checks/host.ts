@@ -2,7 +2,6 @@
 
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { formatSpan } from '../../../base/text.ts'
-import { sysctlRemedy } from '../../../host/faults/fault.ts'
 import {
   acceptAdvertisements,
   bridgeNetfilterFault,
@@ -10,6 +9,8 @@ import {
   dependentOnAdvertisements,
   forwardingFault,
 } from '../../../host/faults/forwarding.ts'
+import { portRouteFaults } from '../../../host/faults/port-routes.ts'
+import { sysctlRemedy } from '../../../host/faults/settings.ts'
 import { zoneConflict } from '../../../host/firewall/remedy/docker-zone.ts'
 import { filtersBridged } from '../../../host/flows.ts'
 import { KERNEL_FEATURES } from '../../../host/kernel-features.ts'
@@ -28,6 +29,7 @@ export const HOST_CHECKS: readonly Check[] = [
   { id: 'forward-policy', preflight: true, evaluate: forwardPolicy },
   { id: 'docker-zone', evaluate: dockerZone },
   { id: 'br-netfilter', preflight: true, evaluate: bridgeNetfilter },
+  { id: 'port-routes', evaluate: portRoutes },
   { id: 'managed-device', preflight: true, appliesTo: hasTunnel, evaluate: managedDevice },
 ]
 
@@ -56,6 +58,13 @@ function devicesFromPeers(family: IpFamily, facts: Facts): string[] {
   const devices = carriedNetworks(facts).flatMap((one) => (one.family === family && one.device ? [one.device] : []))
   const isRouted = status.dataplane === 'routes' || peers.some(({ ways }) => ways?.some(({ way }) => way === 'direct'))
   return isRouted ? [...devices, status.node.underlayInterface] : devices
+}
+
+/** A network manager treats all veths alike, so one finding is enough. */
+function portRoutes(facts: Facts): Finding[] {
+  const faults = portRouteFaults(facts)
+  const worst = faults.find(({ isUsed }) => isUsed) ?? faults[0]
+  return worst === undefined ? [] : [(worst.isUsed ? error : warning)(worst.cause, worst.remedy)]
 }
 
 function dockerZone(facts: Facts): Finding[] {
@@ -88,6 +97,6 @@ function routerAdvertisements(facts: Facts): Finding[] {
   return ignoring.map(({ name, what, seconds }) => {
     const end = seconds === undefined ? 'is not renewed' : `expires in ${formatSpan(seconds * 1000)}`
     const message = `${name} ignores router advertisements because it forwards: its ${what} ${end}`
-    return finding(message, sysctlRemedy(acceptAdvertisements(name)))
+    return finding(message, sysctlRemedy(facts, acceptAdvertisements(name)))
   })
 }

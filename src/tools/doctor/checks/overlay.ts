@@ -47,7 +47,15 @@ export const OVERLAY_CHECKS: readonly Check[] = [
   { id: 'peer-address', evaluate: peerAddresses },
   {
     id: 'route-lookup',
-    causes: ['underlay-interface', 'overlay-device', 'ip-forward', 'bridge-address', 'subnet-twice', 'peer-address'],
+    causes: [
+      'underlay-interface',
+      'overlay-device',
+      'ip-forward',
+      'bridge-address',
+      'subnet-twice',
+      'peer-address',
+      'port-routes',
+    ],
     evaluate: routeLookup,
   },
   { id: 'rp-filter', appliesTo: hasTunnel, evaluate: rpFilter },

@@ -1,6 +1,7 @@
 // What the firewall of this host does to a connection, according to `why`, and the remedy if it stops one.
 import { formatPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
+import { openingLine } from '../../../host/firewall/remedy/drop-causes.ts'
 import { ownerOf } from '../../../host/firewall/remedy/owners.ts'
 import { reachableRules, ruleMatches } from '../../../host/firewall/verdict/reachable-rules.ts'
 import { describeRule, type RuleName } from '../../../host/firewall/verdict/ruleset.ts'
@@ -150,7 +151,7 @@ export function openingCommand(
     .flatMap((request) => [request, expectedReply(request)])
     .map((packet) => ({ kind, network: carried && formatPrefix(carried.network), packet }))
   const faults = firewallDropCauses(flows, node.ruleset).filter((dropCause) => dropCause.kind === 'fault')
-  return faults.flatMap(({ command }) => command ?? []).join('; ') || null
+  return openingLine(faults) || null
 }
 
 export function ruleRemedy(rule: RuleName): string {

@@ -1,8 +1,7 @@
-// Checks the ports that Docker, Podman and `hostPort` publish. Only another machine could try them, so the rules decide.
+// Checks the ports that Docker, Podman and `hostPort` publish. Only another machine could try them, so `why` decides.
 import { formatAddress, formatPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
-import { destinationTargets, type NatTarget } from '../../../host/firewall/verdict/destination-nat.ts'
+import { destinationTargets } from '../../../host/firewall/verdict/destination-nat.ts'
 import { addressText, fieldsOf } from '../../../host/firewall/verdict/fields.ts'
 import { reachableRules, ruleMatches } from '../../../host/firewall/verdict/reachable-rules.ts'
 import { matchedValues } from '../../../host/firewall/verdict/rule-terms.ts'
@@ -12,7 +11,7 @@ import { covers } from '../../../host/routes/policy-rules.ts'
 import { carriedNetworks } from '../../node/family.ts'
 import { routeBack } from '../../why/kernel.ts'
 import { blockOf, type FirewallBlock } from '../../why/passage.ts'
-import { packetOf } from '../../why/question.ts'
+import { askStack, packetOf } from '../../why/question.ts'
 import type { ConnectionRow, ProbeVerdict } from './connection-row.ts'
 import {
   bypassVerdict,
@@ -25,6 +24,8 @@ import {
   ruleRemedy,
 } from './firewall.ts'
 import type { TestedNode } from './plan.ts'
+
+type PortEnds = ConnectionEnds & { readonly port: number }
 
 /** For each family and protocol. */
 const MAX_PORTS = 16
@@ -40,11 +41,10 @@ export async function checkPublishedPorts(node: TestedNode): Promise<ConnectionR
     for (const protocol of ['tcp', 'udp'] as const) {
       const ends = { protocol, source, destination, port: undefined }
       const ports = findPorts(node, firstPacket(node, ends, inputDevice), formatPrefix(subnet))
-      rows.push(
-        ...(await Promise.all(
-          ports.map(({ port, target }) => checkPort(node, { ...ends, port }, inputDevice, target)),
-        )),
-      )
+      const checks = [...ports]
+        .slice(0, MAX_PORTS)
+        .map(([port, pod]) => checkPort(node, { ...ends, port }, inputDevice, pod))
+      rows.push(...(await Promise.all(checks)))
     }
   }
   return rows.flat()
@@ -55,40 +55,46 @@ async function deviceOfArrival(node: TestedNode, source: string, destination: st
   return hops[0]?.device
 }
 
-/** Reads the rules one by one, because a packet may be stopped before it reaches them. */
-function findPorts(node: TestedNode, packet: DescribedPacket, subnet: string): { port: number; target: NatTarget }[] {
-  const ports = reachableRules(node.ruleset).flatMap((rule) => {
+/** Returns a pod for each port. It reads the rules one by one, because a packet may be stopped before it reaches them. */
+function findPorts(node: TestedNode, packet: DescribedPacket, subnet: string): Map<number, string> {
+  const ports = new Map<number, string>()
+  for (const rule of reachableRules(node.ruleset)) {
     const port = Number(matchedValues(rule.name, 'destinationPort')[0])
-    if (Number.isNaN(port) || !rule.name.actions?.includes('dnat') || ruleMatches(rule, packet) === false) return []
+    if (Number.isNaN(port) || !rule.name.actions?.includes('dnat') || ruleMatches(rule, packet) === false) continue
     const [effect] = rule.statements.at(-1)!(fieldsOf(packet))
-    if (effect?.kind !== 'dnat') return []
-    const target = {
-      address: addressText(effect.address, packet.family),
-      port: Number(effect.port ?? port),
-      rule: rule.name,
-    }
-    return covers(subnet, target.address) ? { port, target } : []
-  })
-  return ports.slice(0, MAX_PORTS)
+    const pod = effect?.kind === 'dnat' ? addressText(effect.address, packet.family) : null
+    if (pod !== null && covers(subnet, pod) && !ports.has(port)) ports.set(port, pod)
+  }
+  return ports
 }
 
 /** Returns no row for a port that is published only on another address, or only to certain clients. */
 async function checkPort(
   node: TestedNode,
-  ends: ConnectionEnds,
+  ends: PortEnds,
   inputDevice: string | undefined,
-  target: NatTarget,
+  pod: string,
 ): Promise<ConnectionRow[]> {
   const { source, destination, protocol, port } = ends
   const packet = firstPacket(node, ends, inputDevice)
-  const isReached = destinationTargets(node.ruleset, packet, 'possible').some(
-    ({ address }) => address === target.address,
-  )
-  const verdict = isReached ? await portVerdict(node, ends) : unreachedVerdict(node, packet)
+  const isTranslated = destinationTargets(node.ruleset, packet, 'possible').length > 0
+  let verdict: ProbeVerdict | null = { result: 'not-checked', reason: `no route leads back to ${source}` }
+  if (inputDevice !== undefined) verdict = isTranslated ? await askWhy(node, ends) : unreachedVerdict(node, packet)
   if (verdict === null) return []
-  const bridge = (await deviceOfArrival(node, target.address, source)) ?? null
+  const bridge = (await deviceOfArrival(node, pod, source)) ?? null
   const names = { from: 'other machines', to: `the published port ${port}/${protocol}` }
   return [{ path: 'published', bridge, ...names, source, destination, ...verdict }]
+}
+
+async function askWhy(node: TestedNode, ends: PortEnds): Promise<ProbeVerdict> {
+  const answer = await askStack(node, packetOf(ends.source, ends.destination, { [ends.protocol]: ends.port }))
+  // The client stands for any machine, so it does not count that this one is silent.
+  const obstacle = answer.obstacle?.isSymptom ? null : answer.obstacle
+  if (obstacle === null) return { result: 'works', reason: 'according to the rules' }
+  const ofFirewall = obstacle.step === 'firewall' ? await blockedVerdict(node, ends) : null
+  if (ofFirewall !== null) return ofFirewall
+  if (obstacle.result !== 'stopped') return { result: 'unknown', reason: obstacle.text }
+  return closed([obstacle.text, ...(obstacle.notes ?? [])].join('; '), obstacle.remedy ?? '')
 }
 
 function unreachedVerdict(node: TestedNode, packet: DescribedPacket): ProbeVerdict | null {
@@ -115,16 +121,11 @@ function isRestriction({ chain, matches = [] }: FirewallBlock['rule']): boolean 
   return /^(DOCKER-USER|ufw6?-(user|docker))/.test(chain) || matches.some(({ field }) => fields.includes(field))
 }
 
-async function portVerdict(node: TestedNode, ends: ConnectionEnds): Promise<ProbeVerdict> {
+/** Tells a restriction from a fault, whose remedy opens the firewall for translated connections only. */
+async function blockedVerdict(node: TestedNode, ends: ConnectionEnds): Promise<ProbeVerdict | null> {
   const [packets = []] = await roundTrips(node, ends)
-  if (packets.length === 0) return { result: 'not-checked', reason: 'its packets do not get as far as the firewall' }
-  const device = packets[0]?.inputDevice
-  const setting = `net/ipv4/conf/${device}/forwarding`
-  if (familyOf(ends.destination) === 'ipv4' && node.settings.get(setting) === '0') {
-    return closed(`forwarding is off for ${device}`, shellCommand('sysctl', '-w', `${setting}=1`))
-  }
   const block = blockOf(node.ruleset, packets)
-  if (block === undefined) return { result: 'works', reason: 'according to the rules' }
+  if (block === undefined) return null
   const intended = intendedVerdict(block, ends.protocol)
   if (intended !== null) return intended
   return closed(

@@ -58,7 +58,8 @@ export async function tryConnections(
   return [
     ...(bridges.length === 0 ? [withoutPods(node)] : []),
     ...(await Promise.all(rows)).filter((row) => row !== null),
-    ...(await checkPublishedPorts(node)),
+    // The check `api-socket` reports a daemon whose tables cannot be read.
+    ...(await checkPublishedPorts({ ...(await stackFor(node).catch(() => node)), view })),
   ]
 }
 

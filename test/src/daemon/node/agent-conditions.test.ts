@@ -171,5 +171,6 @@ test.each([
     node.carry(addresses, 1500, { flags })
     await node.clock.advance(500)
     expect(node.status().conditions).toMatchObject([{ message, remedy: expect.stringContaining(remedy) }])
+    expect(node.status().conditions![0]!.remedy).toMatch(/[;#] or restart with another --iface$/)
   },
 )

@@ -36,6 +36,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
     'cloud-routes',
     ...ofTunnels,
     'docker-zone',
+    'port-routes',
     'address-twice',
     'pods-outside',
     'pods-dns',
